@@ -5,7 +5,6 @@ from __future__ import annotations
 import os
 import shutil
 import subprocess
-import sys
 from pathlib import Path
 
 
@@ -23,8 +22,6 @@ def install() -> None:
 
 
 def main() -> None:
-    if sys.platform != "linux":
-        sys.exit(0)  # The test explains how to skip it.
     if not find():
         print("installing libfaketime for the tests ...", flush=True)
         install()

@@ -1,7 +1,7 @@
 """Sets up a checkout: Python environment, browser client, demo, and for the tests a browser and nginx.
 
 Each step stores a hash of its inputs in .install/. A step with unchanged inputs and existing results does nothing, so a
-second run is immediate and needs no network. Uses only the standard library.
+second run is immediate and needs no network. Uses only the standard library, and runs on Linux, Windows and macOS.
 """
 
 from __future__ import annotations
@@ -19,7 +19,8 @@ from pathlib import Path
 
 ROOT = Path(__file__).resolve().parent.parent
 STAMPS = ROOT / ".install"
-VENV_PYTHON = ROOT / ".venv/bin/python"
+BIN, EXE = (ROOT / ".venv/Scripts", ".exe") if sys.platform == "win32" else (ROOT / ".venv/bin", "")
+VENV_PYTHON = BIN / f"python{EXE}"
 STATIC = ROOT / "server/static"
 #: The locked versions that all tests use; `--newest` regenerates the file.
 CONSTRAINTS = ROOT / "scripts/constraints.txt"
@@ -40,7 +41,7 @@ def main() -> None:
     for name in ("client-js", "demo"):
         node_package(ROOT / name, node)
     places()
-    if arguments.for_tests:
+    if arguments.for_tests and sys.platform == "linux":  # other systems run fewer tests: scripts/test.py
         for found in ("browser", "nginx", "iproute", "strace", "faketime"):
             subprocess.run([VENV_PYTHON, f"scripts/{found}.py"], check=True)
 
@@ -58,7 +59,7 @@ def python_environment(purpose: str, newest: bool) -> None:
     step(
         f"python-{purpose}",
         digest([ROOT / "pyproject.toml", CONSTRAINTS], f"{sys.version} {ROOT}"),
-        [ROOT / ".venv/bin/sharelite", *([ROOT / ".venv/bin/pytest"] if purpose == "test" else [])],
+        [BIN / f"sharelite{EXE}", *([BIN / f"pytest{EXE}"] if purpose == "test" else [])],
         lambda: install_python([*packages, "--constraint", str(CONSTRAINTS)], "installing the Python packages"),
     )
 
@@ -68,28 +69,22 @@ def install_python(packages: Sequence[str], what: str) -> None:
     Pip does it where uv cannot, for example because only pip knows the credentials."""
     pip = [str(VENV_PYTHON), "-m", "pip"]
     run([*pip, "install", "--quiet", "--disable-pip-version-check", "uv"], "installing uv")
-    index = subprocess.run([*pip, "config", "get", "global.index-url"], capture_output=True, text=True).stdout.strip()
-    mirror = ["--default-index", index] if index else []
-    uv: list[str | Path] = [
-        VENV_PYTHON,
-        "-m",
-        "uv",
-        "pip",
-        "install",
-        "--quiet",
-        "--python",
-        VENV_PYTHON,
-        *mirror,
-        *packages,
-    ]
+    uv = [str(BIN / f"uv{EXE}"), "pip", "install", "--quiet", "--python", str(VENV_PYTHON), *uv_index(), *packages]
     if failed(uv, what):
         run([*pip, "install", "--quiet", "--disable-pip-version-check", *packages], f"{what} with pip instead")
+
+
+def uv_index() -> list[str]:
+    """The options that make uv use the same index as pip."""
+    command = [str(VENV_PYTHON), "-m", "pip", "config", "get", "global.index-url"]
+    index = subprocess.run(command, capture_output=True, text=True).stdout.strip()
+    return ["--default-index", index] if index else []
 
 
 def venv_is_ours() -> bool:
     """Whether it was created at this path (which its scripts contain) with the current version of Python."""
     config = ROOT / ".venv/pyvenv.cfg"
-    if not (config.is_file() and str(ROOT / ".venv") in config.read_text()):
+    if not (config.is_file() and str(ROOT / ".venv") in config.read_text("utf-8")):
         return False
     question = f"import sys; sys.exit(sys.version != {sys.version!r})"
     return subprocess.run([VENV_PYTHON, "-c", question]).returncode == 0
@@ -181,7 +176,13 @@ def failed(command: Sequence[str | Path], what: str, folder: Path = ROOT) -> sub
     print(f"{what} ...", end="", flush=True)
     begun = time.monotonic()
     done = subprocess.run(
-        command, cwd=folder, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True
+        [shutil.which(str(command[0])) or command[0], *command[1:]],  # on Windows, npm is npm.cmd
+        cwd=folder,
+        stdin=subprocess.DEVNULL,
+        stdout=subprocess.PIPE,
+        stderr=subprocess.STDOUT,
+        encoding="utf-8",
+        errors="replace",
     )
     print(f" {'failed' if done.returncode else 'done'} in {time.monotonic() - begun:.0f} s", flush=True)
     return done if done.returncode else None
@@ -192,8 +193,9 @@ def debian_package(package: str, why: str) -> None:
     if not (shutil.which("apt-get") and os.geteuid() == 0):
         sys.exit(f"{why} On Debian and Ubuntu: sudo apt install {package}")
     os.environ["DEBIAN_FRONTEND"] = "noninteractive"
-    run(["apt-get", "update", "-q"], "asking Debian for its packages")
-    run(["apt-get", "install", "-q", "-y", "--no-install-recommends", package], f"installing {package}")
+    apt = ["apt-get", "-q", "-o", "DPkg::Lock::Timeout=600"]
+    run([*apt, "update"], "updating the list of Debian packages")
+    run([*apt, "install", "-y", "--no-install-recommends", package], f"installing {package}")
 
 
 if __name__ == "__main__":

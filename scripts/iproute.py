@@ -24,8 +24,6 @@ def install() -> None:
 
 
 def main() -> None:
-    if sys.platform != "linux":
-        sys.exit(0)  # No network namespaces: those tests explain how to skip them.
     if not find():
         print("installing iproute2 for the tests ...", flush=True)
         install()

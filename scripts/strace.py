@@ -5,7 +5,6 @@ from __future__ import annotations
 import os
 import shutil
 import subprocess
-import sys
 
 
 def find() -> str | None:
@@ -22,8 +21,6 @@ def install() -> None:
 
 
 def main() -> None:
-    if sys.platform != "linux":
-        sys.exit(0)  # Those tests explain how to skip them.
     if not find():
         print("installing strace for the tests ...", flush=True)
         install()

@@ -5,7 +5,9 @@ Exits with status 1 if any failed. The output ends with the summaries of vitest 
 
 from __future__ import annotations
 
+import io
 import os
+import shutil
 import subprocess
 import sys
 import time
@@ -15,7 +17,7 @@ from pathlib import Path
 from typing import NamedTuple
 
 ROOT = Path(__file__).resolve().parent.parent
-BIN = ROOT / ".venv/bin"
+BIN = ROOT / (".venv/Scripts" if sys.platform == "win32" else ".venv/bin")
 CLIENT, DEMO = ROOT / "client-js", ROOT / "demo"
 
 
@@ -29,13 +31,16 @@ VITEST = Check("vitest", CLIENT, ("npm", "run", "--silent", "test"))
 #: One test often starts several servers or a browser, so more workers than cores only slow each other down.
 WORKERS = str(min(max(os.cpu_count() or 2, 2), 6))
 PYTEST_OPTIONS = ("--dist", "loadgroup", "--max-worker-restart", "2", "-q", "--durations", "25")
-PYTEST = Check("pytest", ROOT, (str(BIN / "pytest"), "-n", WORKERS, *PYTEST_OPTIONS))
+#: The tests for Windows and macOS. Most others need /proc, Unix signals, network namespaces or Debian's programs.
+PORTABLE = ("tests/unit/test_platforms.py",)
+SELECTION = () if sys.platform == "linux" else PORTABLE
+PYTEST = Check("pytest", ROOT, (str(BIN / "pytest"), "-n", WORKERS, *PYTEST_OPTIONS, *SELECTION))
 PYTEST_LONG = PYTEST._replace(command=(*PYTEST.command, "-m", "long", "-o", "faulthandler_timeout=7200"))
 FOR_WINDOWS = ("--platform", "win32", "--cache-dir", ".mypy_cache/win32", "--package", "sharelite")
 #: Each uses at most one core most of the time. In the order of the report.
 BESIDE_EACH_OTHER = (
     Check("ruff", ROOT, (str(BIN / "ruff"), "check")),
-    Check("mypy", ROOT, (str(BIN / "mypy"),)),
+    Check("mypy", ROOT, (str(BIN / "mypy"), "--platform", "linux")),
     Check("mypy for Windows", ROOT, (str(BIN / "mypy"), *FOR_WINDOWS)),
     Check("tsc", CLIENT, ("npm", "run", "--silent", "typecheck")),
     Check("reference", CLIENT, ("npm", "run", "--silent", "docs")),
@@ -45,57 +50,63 @@ BESIDE_EACH_OTHER = (
 
 
 def main() -> int:
-    lines = long_run() if "--long" in sys.argv[1:] else [*two_at_a_time(), told(PYTEST, surroundings(long=False))]
+    if isinstance(sys.stdout, io.TextIOWrapper):
+        sys.stdout.reconfigure(encoding="utf-8")  # on Windows, pipes use a legacy code page
+    if "--long" in sys.argv[1:]:
+        lines = long_run()
+    else:
+        lines = [*two_at_a_time(), run_live(PYTEST, test_environment(long=False))]
     print("", *lines, sep="\n")
     return 1 if any(line.startswith("FAILED") for line in lines) else 0
 
 
 def two_at_a_time() -> Iterator[str]:
     """Run the checks in pairs, the longest first. Yields the output of each as a whole."""
-    environment = surroundings(long=False)
+    environment = test_environment(long=False)
     with ThreadPoolExecutor(2) as pool:
         running = [(check, pool.submit(run, check, environment, True)) for check in reversed(BESIDE_EACH_OTHER)]
         for check, future in reversed(running):
-            yield retold(check, *future.result())
+            yield print_output(check, *future.result())
 
 
 def long_run() -> list[str]:
     """The long run of vitest uses at most one core, so it runs beside the rest."""
-    environment = surroundings(long=True)
+    environment = test_environment(long=True)
     with ThreadPoolExecutor(1) as pool:
         editors = pool.submit(run, VITEST, environment, True)
-        others = told(PYTEST_LONG, environment)
-        return [retold(VITEST, *editors.result()), others]
+        others = run_live(PYTEST_LONG, environment)
+        return [print_output(VITEST, *editors.result()), others]
 
 
-def told(check: Check, environment: Mapping[str, str]) -> str:
+def run_live(check: Check, environment: Mapping[str, str]) -> str:
     """Run a check that prints its own output."""
     print(f"\n--- {check.name}", flush=True)
     return run(check, environment, False)[0]
 
 
-def retold(check: Check, line: str, said: bytes) -> str:
-    print(f"\n--- {check.name}\n{said.decode(errors='replace')}", end="", flush=True)
+def print_output(check: Check, line: str, output: bytes) -> str:
+    print(f"\n--- {check.name}\n{output.decode(errors='replace')}", end="", flush=True)
     return line
 
 
-def run(check: Check, environment: Mapping[str, str], no_progress: bool) -> tuple[str, bytes]:
+def run(check: Check, environment: Mapping[str, str], capture: bool) -> tuple[str, bytes]:
     start = time.monotonic()
     done = subprocess.run(
-        check.command,
+        (shutil.which(check.command[0]) or check.command[0], *check.command[1:]),  # on Windows, npm is npm.cmd
         cwd=check.folder,
         env=environment,
         stdin=subprocess.DEVNULL,
-        stdout=subprocess.PIPE if no_progress else None,
-        stderr=subprocess.STDOUT if no_progress else None,
+        stdout=subprocess.PIPE if capture else None,
+        stderr=subprocess.STDOUT if capture else None,
     )
     line = f"{'FAILED' if done.returncode else 'ok    '} {check.name} ({time.monotonic() - start:.0f} s)"
     return line, done.stdout or b""
 
 
-def surroundings(long: bool) -> dict[str, str]:
+def test_environment(long: bool) -> dict[str, str]:
     """Let Python cache bytecode: the tests start hundreds of servers, each in half the time (measured)."""
     environment = {name: value for name, value in os.environ.items() if name != "PYTHONDONTWRITEBYTECODE"}
+    environment["PYTHONUTF8"] = "1"  # tests read their files without naming an encoding
     if long:
         environment |= {"SHARELITE_LONG": "1", "FUZZ_HISTORIES": "1000", "FUZZ_ROUNDS": "40"}
     environment["FORCE_COLOR" if sys.stdout.isatty() else "NO_COLOR"] = "1"

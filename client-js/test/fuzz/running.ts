@@ -6,7 +6,8 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 
-const INSTALLED = fileURLToPath(new URL('../../../.venv/bin/sharelite', import.meta.url));
+const PROGRAM = process.platform === 'win32' ? 'Scripts/sharelite.exe' : 'bin/sharelite';
+const INSTALLED = fileURLToPath(new URL(`../../../.venv/${PROGRAM}`, import.meta.url));
 const COMMAND = process.env['SHARELITE'] ?? (existsSync(INSTALLED) ? INSTALLED : 'sharelite');
 const PATIENCE = 60_000;
 
