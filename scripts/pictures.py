@@ -1,11 +1,12 @@
-"""Regenerates the pictures of demo/README.md: `.venv/bin/python -m scripts.pictures [NAME ...]`.
+"""Regenerates the pictures of the demo: `.venv/bin/python -m scripts.pictures [NAME ...]`.
 
 Starts the demo on a new project, acts as two users in a headless browser, takes screenshots, and compresses them with
-`pngquant` (Debian, Ubuntu: apt install pngquant). Look at each picture before you commit it.
+`pngquant` and `img2webp` (Debian, Ubuntu: apt install pngquant webp). Look at each picture before you commit it.
 """
 
 from __future__ import annotations
 
+import base64
 import shutil
 import subprocess
 import sys
@@ -20,6 +21,7 @@ from tests.support.scene_editor import Scene
 from tests.support.server_process import ROOT, RunningServer
 
 PICTURES = ROOT / "demo/pictures"
+ANIMATION = "together"
 COLORS = 128
 WIDE, LOW = ViewportSize(width=1360, height=820), ViewportSize(width=1100, height=640)
 PATIENCE = 120_000
@@ -32,7 +34,7 @@ class Stage:
         self.browser, self.url = browser, url
 
     def enter(self, name: str, size: ViewportSize = WIDE, *, theme: str = "dark", lang: str = "en") -> Scene:
-        context = self.browser.new_context(viewport=size)
+        context = self.browser.new_context(viewport=size, reduced_motion="reduce")
         context.set_default_timeout(PATIENCE)
         context.add_init_script(f"localStorage.setItem('sharelite-demo-theme', '{theme}')")
         page = context.new_page()
@@ -144,19 +146,51 @@ def photograph(page: Page, path: Path) -> None:
     print(f"{path.relative_to(ROOT)}: {path.stat().st_size:,} bytes")
 
 
+def animate(stage: Stage, folder: Path) -> None:
+    """Two windows side by side, with one frame for each edit. Without a GPU, a video would stutter."""
+    size = ViewportSize(width=1100, height=560)
+    ada, mira = stage.enter("Ada", size), stage.enter("Mira", size, theme="light", lang="zh")
+    for scene in (ada, mira):
+        city(scene, "Istanbul")
+    both = stage.browser.new_page(viewport={"width": 1210, "height": 410})
+    edits = [
+        *((ada, "slider:icon.size", str(value)) for value in (16, 24, 32, 40, 48)),
+        *((mira, "color:icon.color", color) for color in ("#e5484d", "#2f6fdf")),
+        *((mira, "slider:icon.size", str(value)) for value in (36, 24)),
+    ]
+    frames: list[str] = []
+    for number, (editor, field, value) in enumerate(edits):
+        editor.find(field).fill(value)
+        editor.settled()
+        html = '<body style="margin: 0; display: flex; gap: 10px; background: #888">'
+        for scene in (ada, mira):
+            scene.up_to(editor.version)
+            image = base64.b64encode(scene.page.screenshot(clip={"x": 280, "y": 0, "width": 820, "height": 560}))
+            html += f'<img width="600" height="410" src="data:image/png;base64,{image.decode()}">'
+        both.set_content(html)
+        both.screenshot(path=folder / f"{number}.png")
+        frames += ["-d", "900" if field.startswith("color") else "400", str(folder / f"{number}.png")]
+    output = str(PICTURES / f"{ANIMATION}.webp")
+    subprocess.run(["img2webp", "-min_size", "-lossy", "-q", "80", *frames, "-o", output], check=True)
+
+
 def main() -> None:
-    names = sys.argv[1:] or list(MADE)
-    unknown = [name for name in names if name not in MADE]
+    known = [*MADE, ANIMATION]
+    names = sys.argv[1:] or known
+    unknown = [name for name in names if name not in known]
     if unknown:
-        sys.exit(f"no picture {unknown[0]}; there are {', '.join(MADE)}")
+        sys.exit(f"no picture {unknown[0]}; there are {', '.join(known)}")
     browser = find()
-    if not shutil.which("pngquant") or not browser:
-        sys.exit("needs pngquant (Debian, Ubuntu: apt install pngquant) and a browser (scripts/browser.py)")
+    if not (shutil.which("pngquant") and shutil.which("img2webp") and browser):
+        sys.exit("needs pngquant, img2webp (Debian, Ubuntu: apt install pngquant webp) and a browser (scripts/browser.py)")
     with tempfile.TemporaryDirectory() as folder, RunningServer(Path(folder) / "data", command="demo") as server:
         with sync_playwright() as playwright:
             stage = Stage(playwright.chromium.launch(executable_path=browser, args=list(FLAGS)), server.url)
             for name in names:
-                photograph(MADE[name](stage), PICTURES / f"{name}.png")
+                if name == ANIMATION:
+                    animate(stage, Path(folder))
+                else:
+                    photograph(MADE[name](stage), PICTURES / f"{name}.png")
                 stage.leave()
 
 

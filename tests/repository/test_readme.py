@@ -25,7 +25,7 @@ from tests.support.server_process import ExampleServer, RunningServer
 
 ROOT = Path(__file__).resolve().parents[2]
 #: Joined, because later pages build on the examples of earlier ones.
-README = "\n".join((ROOT / page).read_text() for page in ("README.md", "docs/projects.md", "docs/operating.md"))
+README = "\n".join((ROOT / f"docs/{page}.md").read_text() for page in ("first-steps", "projects", "operating"))
 #: Generated or installed files.
 MADE = re.compile(r"(^|/)(\.[^/]*|node_modules|dist|build|reference|static)/")
 PAGES = sorted(path for path in ROOT.rglob("*.md") if not MADE.search(path.relative_to(ROOT).as_posix()))
