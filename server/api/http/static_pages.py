@@ -1,4 +1,4 @@
-"""Built files (console, browser client, demo), health checks, metrics and the OpenAPI document."""
+"""Built files (console, browser client, demo, documentation), health checks, metrics and the OpenAPI document."""
 
 from __future__ import annotations
 

@@ -1,0 +1,63 @@
+"""The navigation of the documentation site, and the texts of its frame in each language."""
+
+from __future__ import annotations
+
+#: These pages are generated and have no file in the repository.
+HTTP, COMMANDS = "docs/http.md", "docs/commands.md"
+#: TypeDoc's output.
+CLIENT_REFERENCE = "client-js/reference/"
+
+#: For each section, the files with their English and Chinese labels. The site also has every file that they link to.
+NAVIGATION = {
+    ("Get started", "入门"): {
+        "README.md": ("Overview", "概览"),
+        "docs/first-steps.md": ("First steps", "快速上手"),
+        "docs/react.md": ("React", "React"),
+        "docs/vue.md": ("Vue", "Vue"),
+        "docs/concepts.md": ("Concepts", "核心概念"),
+        "docs/comparison.md": ("Comparison", "选型对比"),
+    },
+    ("Guides", "指南"): {
+        "client-js/GUIDE.md": ("Build an editor", "构建编辑器"),
+        "client-js/README.md": ("Browser client", "浏览器客户端"),
+        "docs/shared-text.md": ("Shared text", "协同文本"),
+        "docs/changing-the-contract.md": ("Changing the contract", "修改数据契约"),
+        "docs/login.md": ("Your own login", "接入登录系统"),
+        "docs/projects.md": ("SQL, import and history", "SQL、导入与历史"),
+    },
+    ("Operations", "运维"): {
+        "docs/operating.md": ("Running Sharelite", "运行 Sharelite"),
+        "SECURITY.md": ("Security", "安全"),
+    },
+    ("Reference", "参考"): {
+        "docs/contract.md": ("Contract", "数据契约"),
+        f"{CLIENT_REFERENCE}README.md": ("Client API", "客户端 API"),
+        HTTP: ("HTTP API", "HTTP API"),
+        COMMANDS: ("Command line", "命令行"),
+        "server/dbapi/README.md": ("Python driver", "Python 驱动"),
+        "server/SPEC.md": ("Glossary and rules", "术语与规则"),
+    },
+    ("Project", "关于项目"): {
+        "demo/README.md": ("Demo", "演示"),
+        "bench/README.md": ("Benchmarks", "基准测试"),
+        "server/DESIGN.md": ("Architecture", "架构"),
+        "CONTRIBUTING.md": ("Contributing", "参与开发"),
+        "CHANGELOG.md": ("Changelog", "更新日志"),
+    },
+}
+
+LANGUAGES = ("en", "zh")
+WORDS = {
+    "lang": ("en", "zh-CN"),
+    "other_lang": ("zh-CN", "en"),
+    "other_language": ("简体中文", "English"),
+    "skip": ("Skip to content", "跳到正文"),
+    "menu": ("Menu", "目录"),
+    "on_this_page": ("On this page", "本页内容"),
+    "search": ("Search", "搜索"),
+    "no_results": ("No results. Try fewer words.", "没有结果，请减少关键词后重试。"),
+    "search_failed": ("The search index did not load. Check your connection.", "无法加载搜索索引，请检查网络连接。"),
+    "copy": ("Copy", "复制"),
+    "copied": ("Copied", "已复制"),
+}
+NOT_TRANSLATED = '<p class="notice">本页只有英文版。术语的中英对照见<a href="concepts.html#术语">核心概念</a>。</p>'
