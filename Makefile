@@ -17,8 +17,8 @@ wheel: install ## one file with server, client and demo, for `pip install`; prin
 	@.venv/bin/uv build --wheel --out-dir dist . >dist/log 2>&1 || { cat dist/log; exit 1; }
 	@rm -rf build && ls dist/sharelite-*.whl
 
-docs: install ## the reference of the browser client, from its source; prints where it lies
-	@cd client-js && npm run --silent docs && echo client-js/reference/index.html
+docs: install ## the documentation, which the server has at /docs; prints its folder, for a static host
+	@echo server/static/docs
 
 develop:      ## like install, and all that the tests need: pytest, linters, a browser, nginx
 	$(RUN) scripts/install.py --for-tests
@@ -33,4 +33,4 @@ bench: develop ## one table of figures: gate and measured
 	@.venv/bin/python -m bench
 
 clean:        ## forgets what was built and installed; data directories stay
-	rm -rf .venv .install client-js/node_modules client-js/dist client-js/reference demo/node_modules demo/dist server/static/client server/static/demo server/static/places.json.gz
+	rm -rf .venv .install client-js/node_modules client-js/dist client-js/reference demo/node_modules demo/dist server/static/client server/static/demo server/static/docs server/static/places.json.gz

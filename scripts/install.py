@@ -15,6 +15,7 @@ import subprocess
 import sys
 import time
 from collections.abc import Callable, Iterable, Iterator, Sequence
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 ROOT = Path(__file__).resolve().parent.parent
@@ -26,6 +27,10 @@ STATIC = ROOT / "server/static"
 CONSTRAINTS = ROOT / "scripts/constraints.txt"
 #: The inputs of a package's build; everything else in its folder is output or a test.
 SOURCES = ("src", "scripts", "index.html", "package.json", "package-lock.json", "*.config.*", "tsconfig*.json")
+DOCS_SOURCES = (
+    *("*.md", "*/*.md", "server/*/*.md", "docs/**/*", "demo/pictures/*"),
+    *("contracts/*", "examples/*", "server/**/*.py", "scripts/docs_site/**/*"),
+)
 NODE_OLDEST = (20, 19)
 
 
@@ -38,9 +43,12 @@ def main() -> None:
     STAMPS.mkdir(exist_ok=True)
     python_environment("test" if arguments.for_tests or arguments.newest else "demo", arguments.newest)
     node = node_version()
-    for name in ("client-js", "demo"):
-        node_package(ROOT / name, node)
-    places()
+    node_package(ROOT / "client-js", node)
+    with ThreadPoolExecutor(1) as pool:
+        site = pool.submit(documentation)
+        node_package(ROOT / "demo", node)
+        places()
+        site.result()
     if arguments.for_tests and sys.platform == "linux":  # other systems run fewer tests: scripts/test.py
         for found in ("browser", "nginx", "iproute", "strace", "faketime"):
             subprocess.run([VENV_PYTHON, f"scripts/{found}.py"], check=True)
@@ -142,6 +150,17 @@ def places() -> None:
     step("places", digest([source, ROOT / "pyproject.toml"]), [target], lambda: run(pack, "packing the demo's cities"))
 
 
+def documentation() -> None:
+    """Build the site at /docs. Missing comments in the client fail `make test`, not the installation."""
+    client = ROOT / "client-js"
+    typedoc = ["npm", "run", "--silent", "docs", "--", "--treatValidationWarningsAsErrors", "false"]
+    api = digest([*source_files(client), client / "typedoc.json"])
+    step("reference", api, [client / "reference"], lambda: run(typedoc, "generating the client's reference", client))
+    sources = {path for pattern in DOCS_SOURCES for path in ROOT.glob(pattern) if "__pycache__" not in path.parts}
+    site = [str(VENV_PYTHON), "-m", "scripts.docs_site.build"]
+    step("docs", digest(sources, api), [STATIC / "docs"], lambda: run(site, "building the documentation"))
+
+
 def source_files(folder: Path) -> Iterator[Path]:
     for pattern in SOURCES:
         for path in folder.glob(pattern):
@@ -173,7 +192,7 @@ def run(command: Sequence[str | Path], what: str, folder: Path = ROOT) -> None:
 
 def failed(command: Sequence[str | Path], what: str, folder: Path = ROOT) -> subprocess.CompletedProcess[str] | None:
     """Run a command and print how long it took. Returns the result if it failed."""
-    print(f"{what} ...", end="", flush=True)
+    print(f"{what} ...", flush=True)
     begun = time.monotonic()
     done = subprocess.run(
         [shutil.which(str(command[0])) or command[0], *command[1:]],  # on Windows, npm is npm.cmd
@@ -184,7 +203,7 @@ def failed(command: Sequence[str | Path], what: str, folder: Path = ROOT) -> sub
         encoding="utf-8",
         errors="replace",
     )
-    print(f" {'failed' if done.returncode else 'done'} in {time.monotonic() - begun:.0f} s", flush=True)
+    print(f"{what}: {'failed' if done.returncode else 'done'} in {time.monotonic() - begun:.0f} s", flush=True)
     return done if done.returncode else None
 
 

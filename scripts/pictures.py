@@ -148,15 +148,16 @@ def photograph(page: Page, path: Path) -> None:
 
 def animate(stage: Stage, folder: Path) -> None:
     """Two windows side by side, with one frame for each edit. Without a GPU, a video would stutter."""
-    size = ViewportSize(width=1100, height=560)
+    size = ViewportSize(width=1100, height=620)
     ada, mira = stage.enter("Ada", size), stage.enter("Mira", size, theme="light", lang="zh")
     for scene in (ada, mira):
         city(scene, "Istanbul")
+        scene.find("slider:icon.size").evaluate("(slider) => slider.scrollIntoView({ block: 'center' })")
     both = stage.browser.new_page(viewport={"width": 1210, "height": 410})
     edits = [
-        *((ada, "slider:icon.size", str(value)) for value in (16, 24, 32, 40, 48)),
-        *((mira, "color:icon.color", color) for color in ("#e5484d", "#2f6fdf")),
-        *((mira, "slider:icon.size", str(value)) for value in (36, 24)),
+        *((ada, "slider:icon.size", str(value)) for value in (16, 36, 56, 76, 96)),
+        *((mira, "color:icon.color", color) for color in ("#f4d35e", "#2f6fdf")),
+        *((mira, "slider:icon.size", str(value)) for value in (70, 44)),
     ]
     frames: list[str] = []
     for number, (editor, field, value) in enumerate(edits):
@@ -165,13 +166,13 @@ def animate(stage: Stage, folder: Path) -> None:
         html = '<body style="margin: 0; display: flex; gap: 10px; background: #888">'
         for scene in (ada, mira):
             scene.up_to(editor.version)
-            image = base64.b64encode(scene.page.screenshot(clip={"x": 280, "y": 0, "width": 820, "height": 560}))
+            image = base64.b64encode(scene.page.screenshot(clip={"x": 280, "y": 60, "width": 820, "height": 560}))
             html += f'<img width="600" height="410" src="data:image/png;base64,{image.decode()}">'
         both.set_content(html)
         both.screenshot(path=folder / f"{number}.png")
         frames += ["-d", "900" if field.startswith("color") else "400", str(folder / f"{number}.png")]
     output = str(PICTURES / f"{ANIMATION}.webp")
-    subprocess.run(["img2webp", "-min_size", "-lossy", "-q", "80", *frames, "-o", output], check=True)
+    subprocess.run(["img2webp", "-min_size", "-lossy", "-q", "88", *frames, "-o", output], check=True)
 
 
 def main() -> None:
@@ -182,7 +183,7 @@ def main() -> None:
         sys.exit(f"no picture {unknown[0]}; there are {', '.join(known)}")
     browser = find()
     if not (shutil.which("pngquant") and shutil.which("img2webp") and browser):
-        sys.exit("needs pngquant, img2webp (Debian, Ubuntu: apt install pngquant webp) and a browser (scripts/browser.py)")
+        sys.exit("needs pngquant, img2webp (Debian: apt install pngquant webp) and a browser (scripts/browser.py)")
     with tempfile.TemporaryDirectory() as folder, RunningServer(Path(folder) / "data", command="demo") as server:
         with sync_playwright() as playwright:
             stage = Stage(playwright.chromium.launch(executable_path=browser, args=list(FLAGS)), server.url)

@@ -16,7 +16,7 @@ from pathlib import Path
 from string import Template
 
 from .contents import CLIENT_REFERENCE, COMMANDS, HTTP, LANGUAGES, NAVIGATION, NOT_TRANSLATED, WORDS
-from .markdown import Document, render
+from .markdown import Document, Section, render
 from .references import command_reference, http_reference
 
 HERE = Path(__file__).resolve().parent
@@ -64,13 +64,12 @@ def read_documents() -> dict[str, Document]:
 
 
 def read_markdown(path: str) -> str:
-    """A folder becomes a list of its files, and a source file one block of code."""
+    """A source file becomes one block of code. The files of a folder are not published: some may be private."""
     file = ROOT / path
     if path in GENERATED:
         return "\n\n".join(GENERATED[path]())
     if file.is_dir():
-        names = sorted(each.name for each in file.glob("[!._]*"))
-        return f"# {path}\n\n" + "".join(f"- [{name}]({file.name}/{name})\n" for name in names)
+        return f"# {path}\n\nYou can find this folder in a checkout of Sharelite.\n"
     text = file.read_text("utf-8")
     return text if file.suffix == ".md" else f"# {path}\n\n````{file.suffix[1:]}\n{text.rstrip()}\n````\n"
 
@@ -128,12 +127,13 @@ def html_page(path: str, document: Document, language: str) -> str:
         notice=NOT_TRANSLATED if language == "zh" and not is_chinese else "",
         body_lang="zh-CN" if is_chinese else "en",
         body=body,
-        outline="\n".join(
-            f'<a class="level{each.level}" href="#{each.anchor}">{escape(each.title)}</a>'
-            for each in sections
-            if each.level <= 3
-        ),
+        outline="\n".join(outline_link(section) for section in sections if section.level <= 3),
     )
+
+
+def outline_link(section: Section) -> str:
+    label = escape(section.title).replace("/v1/projects/{project}/", "…/").replace("/", "<wbr>/")
+    return f'<a class="level{section.level}" href="#{section.anchor}">{label}</a>'
 
 
 def navigation(current: str, language_index: int) -> Iterator[str]:

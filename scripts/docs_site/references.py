@@ -88,7 +88,8 @@ def type_of(schema: Json) -> str:
 def command_reference() -> Iterator[str]:
     """Yields paragraphs."""
     yield "# Command line\n\nThis page has the output of `--help` for every command."
-    yield from command_help(click.Context(sharelite, info_name="sharelite", terminal_width=96))
+    context = click.Context(sharelite, info_name="sharelite", terminal_width=96, **sharelite.context_settings)
+    yield from command_help(context)
 
 
 def command_help(context: click.Context) -> Iterator[str]:
@@ -97,4 +98,4 @@ def command_help(context: click.Context) -> Iterator[str]:
     if isinstance(command, click.Group):
         for name in command.list_commands(context):
             if (child := command.get_command(context, name)) and not child.hidden:
-                yield from command_help(click.Context(child, context, name))
+                yield from command_help(click.Context(child, context, name, **child.context_settings))

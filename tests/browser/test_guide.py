@@ -20,7 +20,7 @@ from tests.browser.conftest import PATIENCE, Open
 from tests.support.server_process import ROOT, RunningServer
 
 PIECE = re.compile(r"^```\w+ ([\w./]+)\n(.*?)^```$", re.MULTILINE | re.DOTALL)
-STEPS, REST = (ROOT / "client-js/GUIDE.md").read_text().split("# From a REST editor to this\n")
+STEPS, REST = (ROOT / "client-js/GUIDE.md").read_text().split("# Migrate an editor from REST\n")
 
 
 class GuideServer(RunningServer):

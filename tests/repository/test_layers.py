@@ -93,7 +93,7 @@ def texts() -> list[tuple[Path, str]]:
     found = []
     for path in [*files, *ROOT.glob("*"), *(ROOT / ".ci").glob("*")]:
         inside = path.relative_to(ROOT).parts
-        built = BUILT & set(inside) or inside[:3] in {("server", "static", "client"), ("server", "static", "demo")}
+        built = BUILT & set(inside) or inside[:3] in {("server", "static", each) for each in ("client", "demo", "docs")}
         if path.is_file() and path.suffix in TEXT and not built and path != Path(__file__).resolve():
             found.append((path.relative_to(ROOT), path.read_text(encoding="utf-8")))
     return found

@@ -28,7 +28,7 @@ function result({ url, page, title, text }, [word]) {
   const start = text.toLowerCase().indexOf(word);
   const end = start + word.length;
   const excerpt = start < 0 ? [text.slice(0, 140)]
-    : [start > 30 ? `…${text.slice(start - 30, start)}` : text.slice(0, start), element('mark', {}, text.slice(start, end)), text.slice(end, end + 140)];
+    : [start > 15 ? `…${text.slice(start - 15, start)}` : text.slice(0, start), element('mark', {}, text.slice(start, end)), text.slice(end, end + 140)];
   return element('a', { href: url }, element('strong', {}, page === title ? title : `${page} › ${title}`), element('span', {}, ...excerpt));
 }
 
