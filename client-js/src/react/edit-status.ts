@@ -5,6 +5,7 @@
  */
 import { createElement as h, useEffect, useRef, useState, type CSSProperties, type HTMLAttributes, type ReactElement } from 'react';
 import type { RejectedEdit, Status, Tree } from '../api.js';
+import { errorMessage, type ErrorLike } from '../zh.js';
 import { useRejected, useStatus, useStore } from './hooks.js';
 
 /** Attributes of the outer element, such as `className`, and the language of the texts. */
@@ -25,6 +26,7 @@ const en = {
     forbidden: 'You may not edit this.',
     conflict: 'Another user changed it first.',
   } as Record<string, string>,
+  error: ({ message }: ErrorLike) => message,
   change: { inserted: ' (added)', updated: '', deleted: ' (removed)' },
   retry: 'Try again',
   edit: 'Edit',
@@ -43,6 +45,7 @@ const zh: typeof en = {
   reasons: {
     not_found: '对象已被删除；恢复后可以重试。', contract_changed: '项目中已不存在要修改的内容。', forbidden: '你无权编辑此内容。', conflict: '其他人已先修改。',
   },
+  error: errorMessage,
   change: { inserted: '（新增）', updated: '', deleted: '（删除）' },
   retry: '重试',
   edit: '编辑',
@@ -71,7 +74,7 @@ export function SyncStatus({ language, style, ...more }: EditsProps): ReactEleme
   const rejected = useRejected().length;
   const isSaving = useLasting(connection === 'online' && pending > 0);
   const isWaiting = pending > 0 && (connection !== 'online' || isSaving);
-  return h('span', { title: error?.message, ...more, style: { ...ROW, display: 'inline-flex', ...style } },
+  return h('span', { title: error && words.error(error), ...more, style: { ...ROW, display: 'inline-flex', ...style } },
     h('span', { 'aria-hidden': true, style: { width: '0.6em', height: '0.6em', borderRadius: '50%', background: colorOf(connection, isWaiting) } }),
     h('span', { role: 'status' }, isSaving ? words.saving : words.connection[connection]),
     isWaiting && h('span', null, `${words.waiting(pending)} · ${words.kept[kept]}`),
@@ -123,7 +126,7 @@ function Edit({ edit, words, onEdit, done }: { edit: RejectedEdit; words: typeof
       act();
       done();
     } catch (error) {
-      setMessage((error as Error).message);
+      setMessage(words.error(error as Error));
     }
   };
   const copy = (): void => {
@@ -131,7 +134,7 @@ function Edit({ edit, words, onEdit, done }: { edit: RejectedEdit; words: typeof
     Promise.resolve(navigator.clipboard).then((clipboard) => clipboard.writeText(textOf(edit, words))).then(() => setMessage(words.copied), () => setMessage(words.notCopied));
   };
   return h('li', { style: { borderTop: LINE, marginTop: '0.6em', paddingTop: '0.6em' } },
-    words.reasons[reason.code] ?? reason.message,
+    words.reasons[reason.code] ?? words.error(reason),
     h('pre', { style: { font: 'inherit', margin: '0.5em 0', maxHeight: '10em', overflow: 'auto', whiteSpace: 'pre-wrap', overflowWrap: 'anywhere', userSelect: 'text' }, tabIndex: 0 }, textOf(edit, words)),
     h('div', { style: ROW },
       button(words.retry, end(() => rejected.retry(id))),

@@ -103,6 +103,12 @@ describe('RejectedEditList', () => {
     expect([store.get(X), store.drafts.length, onEdit.mock.calls.length, page.innerHTML]).toEqual([6, 1, 1, '']);
   });
 
+  it('gives the reason in Chinese (S470)', async () => {
+    await draw(h(RejectedEditList, { language: 'zh' }));
+    await reject(4, 'unique');
+    expect(page.textContent).toContain('该值已被使用');
+  });
+
   it('copies an edit, and reports failed actions (S393)', async () => {
     await draw(h(RejectedEditList, { language: 'zh', onEdit: () => { throw new Error('another draft is open'); } }));
     await reject(4);

@@ -105,7 +105,7 @@ async function start(host: HTMLElement, opening: Opening, toasts: ToastList, end
     const shown = showDrafts(store);
     ends.push(() => shown.stop(), takeDrops(editing, toasts.say));
   }
-  ends.push(store.on('rejected', ({ rejection }) => toasts.say(wordsCell.get().rejected(rejection.message), 'problem')), expose(world));
+  ends.push(store.on('rejected', ({ rejection }) => toasts.say(wordsCell.get().rejected(rejection), 'problem')), expose(world));
   const undo = viewer ? undefined : createUndoManager(store);
   if (undo) ends.push(() => undo.close());
   await Promise.all([letters, prepared]);

@@ -43,7 +43,7 @@ function internalsOf({ store, viewer, user }: Opened, address: string, toasts: T
   const editing = new Editing(store, (error) => toasts.say(error instanceof Error ? error.message : String(error), 'problem'), !viewer);
   const selection = followedSelection(address);
   editing.spread = (path) => selection.group.spread(path);
-  store.on('rejected', ({ rejection }) => toasts.say(wordsCell.get().rejected(rejection.message), 'problem'));
+  store.on('rejected', ({ rejection }) => toasts.say(wordsCell.get().rejected(rejection), 'problem'));
   if (!viewer) showDrafts(store);
   const of = new URLSearchParams(location.search).get('panel') || undefined;
   const people = new People(store, user, of);

@@ -1,4 +1,5 @@
 /** All texts of the page in English and Chinese. The English titles of properties come from the contract. */
+import { errorMessage, type ErrorLike } from 'sharelite/zh';
 import { Cell, useCell } from '../cell';
 import { remember, remembered } from '../storage';
 import { titlesInChinese } from './titles';
@@ -117,7 +118,7 @@ const en = {
     unknown: 'the contract no longer has this property.', rejected: 'the result would be invalid.',
   },
   andMore: (count: number) => `(and ${count} more)`,
-  rejected: (message: string) => `Not accepted: ${message}`,
+  rejected: ({ message }: ErrorLike) => `Not accepted: ${message}`,
   shareLink: 'Share a read-only link',
   readOnlyLink: 'Read-only link',
   aboutLink: 'Anyone who can read this project sees the scene as it is when they open the link. They load only the parts of the file that they look at.',
@@ -285,7 +286,7 @@ const zh: Words = {
     unknown: '数据契约中已没有该属性。', rejected: '结果将无效。',
   },
   andMore: (count) => `（另有 ${count} 项）`,
-  rejected: (message) => `未被接受：${message}`,
+  rejected: (rejection) => `未被接受：${errorMessage(rejection)}`,
   shareLink: '分享只读链接',
   readOnlyLink: '只读链接',
   aboutLink: '有权查看此项目的人打开链接后，会看到当时的最新场景，并且只加载所浏览的部分。',
