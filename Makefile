@@ -1,7 +1,7 @@
 # Sets up what is missing, then runs. Every target can be run again at once; nothing asks the network twice.
 RUN := @sh scripts/python.sh
 
-.PHONY: install develop demo cluster wheel docs test test-long bench clean
+.PHONY: install develop demo cluster release docs test test-long bench clean
 
 install:      ## Python environment, browser client and demo, ready to serve
 	$(RUN) scripts/install.py
@@ -12,10 +12,8 @@ demo: install ## the scene editor on real data; prints its address
 cluster: install ## three nodes of one cluster on this machine, each with the demo; prints their addresses
 	@.venv/bin/python scripts/cluster.py
 
-wheel: install ## one file with server, client and demo, for `pip install`; prints where it lies
-	@rm -rf build && mkdir -p dist
-	@.venv/bin/uv build --wheel --out-dir dist . >dist/log 2>&1 || { cat dist/log; exit 1; }
-	@rm -rf build && ls dist/sharelite-*.whl
+release: install ## wheel, sdist, npm tarballs, checksums and release notes in dist/
+	@.venv/bin/python scripts/release.py
 
 docs: install ## the documentation, which the server has at /docs; prints its folder, for a static host
 	@echo server/static/docs

@@ -24,7 +24,7 @@ function besideTheScript(): Plugin {
     // Who joins needs the store: it is the other file, loaded then.
     resolveId: (source, importer) => (source === '../store/open-store.js' && importer?.endsWith('src/viewer/open-viewer.ts') ? { id: './sharelite.js', external: true } : null),
     transform: (code, id) => {
-      if (/sqlite-wasm\/dist|src\/engine\/sqljs/.test(id))
+      if (/sqlite-wasm-browser|src\/engine\/sqljs/.test(id))
         return code.replace(/new URL\((["'])(?:\.\/)?([\w-]+\.(?:wasm|m?js))\1, import\.meta\.url\)/g, 'new URL(/* @vite-ignore */ "./$2", import.meta.url)');
       if (id.endsWith('src/device/device.ts')) return code.replace("'../worker/start-device-worker.js'", '/* @vite-ignore */ "./device-worker.js"');
       return id.endsWith('src/viewer.ts') ? code.replace("'./worker/start-viewer-worker.js'", '/* @vite-ignore */ "./viewer-worker.js"') : null;

@@ -11,9 +11,11 @@ CLIENT_REFERENCE = "client-js/reference/"
 NAVIGATION = {
     ("Get started", "入门"): {
         "README.md": ("Overview", "概览"),
+        "docs/install.md": ("Install", "安装"),
         "docs/first-steps.md": ("First steps", "快速上手"),
         "docs/react.md": ("React", "React"),
         "docs/vue.md": ("Vue", "Vue"),
+        "docs/bundlers.md": ("Next.js, bundlers, Node", "Next.js、打包工具与 Node"),
         "docs/concepts.md": ("Concepts", "核心概念"),
         "docs/comparison.md": ("Comparison", "选型对比"),
     },

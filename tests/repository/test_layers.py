@@ -38,7 +38,7 @@ PEERS = LAYERS[8]
 LAYER = {package: number for number, packages in enumerate(LAYERS) for package in packages}
 #: Libraries that only one package may import, so that they can be replaced.
 ONE_PACKAGE = {"pysyncobj": "cluster", "boto3": "storage", "uvicorn": "cli"}
-SOURCES = ("server", "client-js", "demo", "tests", "scripts", "bench", "examples", "contracts")
+SOURCES = ("server", "client-js", "demo", "tests", "scripts", "bench", "examples", "contracts", "create-sharelite")
 TEXT = {".py", ".ts", ".tsx", ".js", ".json", ".html", ".css", ".md", ".toml", ".sh", ""}
 TEST_FOLDERS = {"unit", "http", "cluster", "simulation", "crash", "browser", "compat", "repository", "support"}
 BUILT = {".git", "node_modules", "dist", "__pycache__", "typings", "package-lock.json"}

@@ -7,6 +7,8 @@
  *       return <input value={value} title={node?.title} onFocus={field.focus} onChange={change} />;
  *     }
  */
+'use client';
+
 import { useMemo, useSyncExternalStore } from 'react';
 import { useContract, useOpenDraft, useStore } from '../react/index.js';
 import type { PathOf, Registered } from '../api.js';

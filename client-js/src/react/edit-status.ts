@@ -3,6 +3,8 @@
  * `--sharelite-good`, `--sharelite-waiting`, `--sharelite-bad` and `--sharelite-line`. Text has the colour and font of
  * the page.
  */
+'use client';
+
 import { createElement as h, useEffect, useRef, useState, type CSSProperties, type HTMLAttributes, type ReactElement } from 'react';
 import type { RejectedEdit, Status, Tree } from '../api.js';
 import { errorMessage, type ErrorLike } from '../zh.js';

@@ -10,6 +10,8 @@
  *
  * Setters write into the draft of the nearest `DraftProvider`, or directly into the store if there is none.
  */
+'use client';
+
 import { createContext, createElement, useCallback, useContext, useEffect, useMemo, useRef, useState, useSyncExternalStore, type ReactElement, type ReactNode } from 'react';
 import type { Draft, DraftOptions, ValidationError, PathOf, Presence, Registered, RejectedEdit, Sender, Sent, Status, Store, Tree, UndoManager, Value, WriteOptions } from '../api.js';
 import { entryAt, writeInto } from '../bindings/entry.js';

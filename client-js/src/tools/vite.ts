@@ -1,5 +1,5 @@
 /**
- * A Vite plugin that generates TypeScript types from contracts, at each start and after each change.
+ * Vite plugins: one generates TypeScript types from contracts, the other runs a server during development.
  *
  *     import { shareliteTypes } from 'sharelite/vite';
  *     export default defineConfig({ plugins: [shareliteTypes({ contracts: 'contracts', output: 'src/contracts' })] });
@@ -8,7 +8,9 @@ import { resolve } from 'node:path';
 import type { Plugin, ViteDevServer } from 'vite';
 import { contractFiles, writeTypes } from './write-types.js';
 
-/** Options of the plugin. */
+export { shareliteServer, type DevServerOptions } from './dev-server.js';
+
+/** Options of `shareliteTypes`. */
 export interface TypesOptions {
   /** Contract files (`*.schema.json`) or folders with them, relative to Vite's root. */
   contracts: string | string[];
@@ -16,7 +18,7 @@ export interface TypesOptions {
   output: string;
 }
 
-/** Creates the plugin. Invalid contracts stop a build; the development server shows the error in the browser. */
+/** Generates types at each start and after each change. An invalid contract stops a build, or is shown in the page. */
 export function shareliteTypes({ contracts, output }: TypesOptions): Plugin {
   let root = process.cwd();
   const sources = new Set<string>();

@@ -1,0 +1,9 @@
+import { shareliteServer, shareliteTypes } from 'sharelite/vite';
+import { defineConfig } from 'vite';
+
+export default defineConfig({
+  plugins: [
+    shareliteTypes({ contracts: 'contracts', output: 'src/contracts' }),
+    shareliteServer({ contracts: 'contracts', wheel: 'vendor/sharelite-{{version}}-py3-none-any.whl' }),
+  ],
+});

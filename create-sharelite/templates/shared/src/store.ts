@@ -1,0 +1,17 @@
+import { openStore } from 'sharelite';
+import type { Project } from './contracts/board';
+import { texts } from './texts';
+
+// From here on, TypeScript checks and completes every path and value.
+declare module 'sharelite' {
+  interface Register { project: Project }
+}
+
+export const store = await openStore({
+  url: import.meta.env.VITE_SHARELITE_URL,
+  project: 'name:Board',
+  contract: 'board',
+}).catch((error: Error) => {
+  document.body.textContent = `${texts.notOpened} ${error.message}`;
+  throw error;
+});

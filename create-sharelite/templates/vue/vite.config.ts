@@ -1,0 +1,11 @@
+import vue from '@vitejs/plugin-vue';
+import { shareliteServer, shareliteTypes } from 'sharelite/vite';
+import { defineConfig } from 'vite';
+
+export default defineConfig({
+  plugins: [
+    vue(),
+    shareliteTypes({ contracts: 'contracts', output: 'src/contracts' }),
+    shareliteServer({ contracts: 'contracts', wheel: 'vendor/sharelite-{{version}}-py3-none-any.whl' }),
+  ],
+});

@@ -1,0 +1,207 @@
+"""The files of a release work in empty environments and fresh projects. Needs npm's registry and PyPI."""
+
+from __future__ import annotations
+
+import json
+import os
+import re
+import shutil
+import sys
+import tempfile
+from collections.abc import Iterator
+from pathlib import Path
+
+import pytest
+from playwright.sync_api import Browser, Page, expect
+
+from scripts import release
+from tests.browser.conftest import Open, opening
+from tests.support.free_ports import free_port
+from tests.support.fresh_projects import documented, run, serving, wait_for, write_samples
+from tests.support.server_process import ROOT, RunningServer
+from tests.support.static_file_host import files
+
+pytestmark = pytest.mark.long
+USE_EVERY_FILE = ROOT / "tests/support/use_every_file.js"
+#: The folder of this Python also has uv.
+WITH_UV = f'PATH="$PATH{os.pathsep}{Path(sys.executable).parent}"'
+
+
+@pytest.fixture(scope="module")
+def release_files(tmp_path_factory: pytest.TempPathFactory) -> list[Path]:
+    expect.set_options(timeout=120_000)
+    return release.build(tmp_path_factory.mktemp("release"))
+
+
+@pytest.fixture
+def downloads(release_files: list[Path]) -> Iterator[Path]:
+    """A folder with the files of the release. Not in `tmp_path`, which may be in memory and forbid programs."""
+    with tempfile.TemporaryDirectory(dir="/var/tmp") as folder:
+        for file in release_files:
+            shutil.copy(file, folder)
+        yield Path(folder)
+
+
+@pytest.fixture
+def project(downloads: Path) -> Path:
+    """An npm project with nothing but the client."""
+    (downloads / "package.json").write_text('{"private": true, "type": "module"}')
+    run(documented("npm install"), downloads)
+    shutil.copy(USE_EVERY_FILE, downloads)
+    return downloads
+
+
+def server_for(origin: str, folder: Path) -> RunningServer:
+    return RunningServer(folder / "data", "--contracts", str(ROOT / "contracts"), "--origin", origin)
+
+
+def assert_every_file_loads(page: Page, server: RunningServer, name: str) -> None:
+    page.wait_for_function("() => 'useEveryFile' in window")
+    results = page.evaluate("([url, project]) => useEveryFile(url, project)", [server.url, f"name:{name}"])
+    assert results == [["sqlite-wasm", "committed", True], ["sqljs", "committed", False], [{"name": "todo"}]]
+
+
+class InstalledServer(RunningServer):
+    def python(self) -> tuple[str, ...]:
+        return (str(self.data.parent / ".venv/bin/python"),)
+
+
+def test_the_checksums_cover_all_packages(downloads: Path) -> None:
+    assert run(documented("sha256sum"), downloads).count(": OK") == 4
+
+
+@pytest.mark.parametrize("ending", ["-py3-none-any.whl", ".tar.gz"])
+def test_the_installed_server_serves_its_pages(ending: str, downloads: Path) -> None:
+    commands = documented("python3").replace("python3", sys.executable).replace("-py3-none-any.whl", ending)
+    assert f"version {release.version()}" in run(commands, downloads)
+    with InstalledServer(downloads / "data", command="demo") as server:
+        for path in ("/console/", "/demo/", "/docs/", "/client/sharelite.js", "/client/sqlite3.wasm"):
+            assert server.ask("GET", path)[0] == 200, path
+
+
+def test_node_edits_a_project(project: Path, tmp_path: Path) -> None:  # S500
+    with RunningServer(tmp_path / "data", "--contracts", str(ROOT / "contracts")) as server:
+        write_samples(project, server.url)
+        run("npm install ws", project)
+        assert run("node add-todo.mjs", project) == "committed\n"
+
+
+def test_the_tarball_has_every_entry_point_and_its_command(project: Path) -> None:  # S500
+    package = project / "node_modules/sharelite"
+    entries = re.findall(r'"\./(dist/[^"]+)"', (package / "package.json").read_text())
+    assert "dist/index.js" in entries
+    assert [name for name in (*entries, "LICENSE") if not (package / name).is_file()] == []
+    assert "Project" in run(f"node_modules/.bin/sharelite types '{ROOT}/contracts/todo.schema.json'", project)
+
+
+def test_a_script_tag_loads_the_client(project: Path, tmp_path: Path, open_window: Open) -> None:  # S500
+    shutil.copytree(project / "node_modules/sharelite/dist/browser", project / "lib")
+    names = json.dumps({"imports": {"sharelite": "./lib/sharelite.js", "sharelite/viewer": "./lib/viewer.js"}})
+    scripts = f'<script type="importmap">{names}</script><script type="module" src="use_every_file.js"></script>'
+    (project / "index.html").write_text(scripts)
+    with files(site=project) as host, server_for(host.url, tmp_path) as server:
+        assert_every_file_loads(open_window(f"{host.url}/site/index.html"), server, "script")
+
+
+def test_webpack_needs_no_configuration(project: Path, tmp_path: Path, open_window: Open) -> None:  # S500
+    run("npm install webpack@5 webpack-cli@7", project)
+    run("npx webpack --mode production --no-performance --fail-on-warnings ./use_every_file.js", project)
+    (project / "dist/index.html").write_text('<meta charset="utf-8"><script src="main.js"></script>')
+    with files(site=project / "dist") as host, server_for(host.url, tmp_path) as server:
+        assert_every_file_loads(open_window(f"{host.url}/site/index.html"), server, "webpack")
+
+
+def test_vite_needs_no_configuration(project: Path, tmp_path: Path, chromium: Browser) -> None:  # S500
+    (project / "index.html").write_text('<script type="module" src="/use_every_file.js"></script>')
+    run("npm install vite@8; npx vite build", project)
+    for mode in ("dev", "preview"):
+        with (
+            serving(f"npx vite {mode} --port {free_port()}", project) as url,
+            server_for(url, tmp_path) as server,
+            opening(chromium) as open_window,
+        ):
+            assert_every_file_loads(open_window(url), server, mode)
+
+
+@pytest.mark.parametrize("command", ["npx next dev", "npx next build && npx next start"], ids=["dev", "build"])
+def test_next_renders_on_the_server_and_edits_in_the_browser(
+    command: str, project: Path, tmp_path: Path, chromium: Browser
+) -> None:  # S500
+    run("npm install next@16 react@19 react-dom@19", project)
+    port = free_port()
+    with server_for(f"http://127.0.0.1:{port}", tmp_path) as server:
+        write_samples(project, server.url)
+        (project / "app/layout.jsx").write_text(
+            "'use client'; import '../use_every_file.js';"
+            "export default function Layout({ children }) { return <html><body>{children}</body></html>; }"
+        )
+        with serving(f"{command} -H 127.0.0.1 -p {port}", project) as url, opening(chromium) as open_window:
+            ada = open_window("about:blank")
+            ada.goto(url, timeout=600_000)  # the development server compiles the page now
+            bob = open_window(url)
+            ada.get_by_role("textbox").fill("Milk")
+            ada.get_by_role("button", name="Add").click()
+            expect(bob.get_by_role("listitem")).to_have_text("Milk")
+            assert "<li>Milk</li>" in bob.request.get(url).text()
+            assert_every_file_loads(ada, server, "next")
+
+
+def edit_together(open_window: Open, url: str) -> None:
+    """Two users try each feature of a template, and leave three notes."""
+    ada = open_window(url)
+    expect(ada.get_by_role("status")).to_have_text("Online")
+    bob = open_window(url)
+    ada.get_by_role("button", name="Add note").click()
+    mine, theirs = (page.get_by_role("article").nth(3) for page in (ada, bob))
+    mine.get_by_role("textbox").press_sequentially("Hi 你好")
+    expect(theirs.get_by_role("textbox")).to_have_value("Hi 你好")
+    theirs.get_by_label("Pink").click()
+    expect(mine).to_have_class("note pink")
+    mine.get_by_label("Move note").hover()
+    ada.mouse.down()
+    ada.mouse.move(1, 400)
+    expect(theirs).to_have_css("left", "0px")
+    expect(bob.locator(".pointer")).to_have_css("top", "400px")
+    ada.mouse.up()
+    mine.get_by_label("Move note").press("ArrowRight")
+    expect(theirs).to_have_css("left", "24px")
+    ada.get_by_role("button", name="Undo").click()
+    expect(theirs).to_have_css("left", "0px")
+    theirs.get_by_label("Delete note").click()
+    expect(ada.get_by_role("article")).to_have_count(3)
+
+
+@pytest.mark.parametrize("template", ["react", "vue", "svelte", "plain"])
+def test_one_command_starts_an_editor(template: str, downloads: Path, chromium: Browser) -> None:  # S501
+    command = f"{WITH_UV} {documented('npx').replace('react', template)}"
+    with serving(command, downloads) as url, opening(chromium) as open_window:
+        edit_together(open_window, url)
+    with serving("npm run build && npm run preview", downloads / "my-editor") as url, opening(chromium) as open_window:
+        edit_together(open_window, url)
+
+
+def test_creating_an_editor_overwrites_nothing(downloads: Path) -> None:  # S501
+    assert "Choose one of" in run(documented("npx").replace("react", "angular"), downloads, status=1)
+    run(f"{documented('npx')} --no-start", downloads)
+    assert "my-editor is not empty" in run(documented("npx"), downloads, status=1)
+
+
+def test_the_development_server_follows_the_contract(downloads: Path, chromium: Browser) -> None:  # S502
+    editor, log = downloads / "my-editor", downloads / "serving.log"
+    contract = editor / "contracts/board.schema.json"
+    evaluate = "import('/src/store.ts').then(({{ store }}) => {})".format
+    with serving(documented("npx").replace("react", "plain"), downloads) as url, opening(chromium) as open_window:
+        (editor / "vite.config.ts").touch()
+        wait_for(lambda: "server restarted" in log.read_text())
+        page, original = open_window(url), contract.read_text()
+        expect(page.get_by_role("status")).to_have_text("Online")
+
+        contract.write_text(original.replace('"text":', '"votes": {"type": "integer", "default": 7}, "text":'))
+        wait_for(lambda: page.evaluate(evaluate("store.get('note/welcome-0/votes')")) == 7)
+        page.evaluate(evaluate("store.set('note/welcome-0/votes', 8).confirmed"))
+
+        contract.write_text(original)
+        expect(page.get_by_text("would lose values")).to_be_visible()
+        assert page.evaluate(evaluate("store.get('note/welcome-0/votes')")) == 8
+        assert "upgraded, with losses" in run(re.findall(r".+ --yes", log.read_text())[-1], editor)
+    assert "no authentication" in run("npx vite --host 127.0.0.2", editor, status=1)
