@@ -31,4 +31,4 @@ bench: develop ## one table of figures: gate and measured
 	@.venv/bin/python -m bench
 
 clean:        ## forgets what was built and installed; data directories stay
-	rm -rf .venv .install client-js/node_modules client-js/dist client-js/reference demo/node_modules demo/dist server/static/client server/static/demo server/static/docs server/static/places.json.gz
+	rm -rf .venv .install client-js/node_modules client-js/dist client-js/reference console/node_modules server/static/console demo/node_modules demo/dist server/static/client server/static/demo server/static/docs server/static/places.json.gz

@@ -44,11 +44,12 @@ def main() -> None:
     python_environment("test" if arguments.for_tests or arguments.newest else "demo", arguments.newest)
     node = node_version()
     node_package(ROOT / "client-js", node)
-    with ThreadPoolExecutor(1) as pool:
-        site = pool.submit(documentation)
+    with ThreadPoolExecutor(2) as pool:
+        site, console = pool.submit(documentation), pool.submit(node_package, ROOT / "console", node)
         node_package(ROOT / "demo", node)
         places()
         site.result()
+        console.result()
     if arguments.for_tests and sys.platform == "linux":  # other systems run fewer tests: scripts/test.py
         for found in ("browser", "nginx", "iproute", "strace", "faketime"):
             subprocess.run([VENV_PYTHON, f"scripts/{found}.py"], check=True)

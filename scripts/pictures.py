@@ -1,4 +1,4 @@
-"""Regenerates the pictures of the demo: `.venv/bin/python -m scripts.pictures [NAME ...]`.
+"""Regenerates the pictures of the demo and the console: `.venv/bin/python -m scripts.pictures [NAME ...]`.
 
 Starts the demo on a new project, acts as two users in a headless browser, takes screenshots, and compresses them with
 `pngquant` and `img2webp` (Debian, Ubuntu: apt install pngquant webp). Look at each picture before you commit it.
@@ -19,6 +19,7 @@ from playwright.sync_api import Browser, Page, ViewportSize, sync_playwright
 from scripts.browser import FLAGS, find
 from tests.support.scene_editor import Scene
 from tests.support.server_process import ROOT, RunningServer
+from tests.support.web_console import button, follow
 
 PICTURES = ROOT / "demo/pictures"
 ANIMATION = "together"
@@ -127,6 +128,32 @@ def panel(stage: Stage) -> Page:
     return opened.value
 
 
+def console(stage: Stage) -> Page:
+    """The console with a nested list."""
+    page = stage.browser.new_context(viewport=LOW).new_page()
+    page.set_default_timeout(PATIENCE)
+    page.goto(stage.url)
+    follow(page, "World", "route")
+    page.locator("button.chip").nth(2).click()
+    page.locator(".nested tbody [type=checkbox]").first.wait_for()
+    page.locator(".avatar").first.wait_for()
+    return page
+
+
+def console_history(stage: Stage) -> Page:
+    """The history in the console after an edit, in the dark theme."""
+    page = console(stage)
+    button(page, "Dark theme").click()
+    follow(page, "SQL")
+    changes = """population = population + 4200, note = 'Census', "icon.color" = '#ff8800'"""
+    page.get_by_label("SQL").fill(f"UPDATE annotation SET {changes} WHERE name IN ('Oslo', 'Shanghai')")
+    button(page, "Run").click()
+    page.locator(".result").wait_for()
+    follow(page, "History")
+    page.locator("ins").first.wait_for()
+    return page
+
+
 MADE: dict[str, Callable[[Stage], Page]] = {
     "globe": globe,
     "session": session,
@@ -134,6 +161,8 @@ MADE: dict[str, Callable[[Stage], Page]] = {
     "past": past,
     "day": day,
     "panel": panel,
+    "console": console,
+    "console-history": console_history,
 }
 
 
@@ -191,7 +220,8 @@ def main() -> None:
                 if name == ANIMATION:
                     animate(stage, Path(folder))
                 else:
-                    photograph(MADE[name](stage), PICTURES / f"{name}.png")
+                    pictures = ROOT / "docs/pictures" if name.startswith("console") else PICTURES
+                    photograph(MADE[name](stage), pictures / f"{name}.png")
                 stage.leave()
 
 

@@ -44,6 +44,7 @@ BESIDE_EACH_OTHER = (
     Check("mypy for Windows", ROOT, (str(BIN / "mypy"), *FOR_WINDOWS)),
     Check("tsc", CLIENT, ("npm", "run", "--silent", "typecheck")),
     Check("reference", CLIENT, ("npm", "run", "--silent", "docs")),
+    Check("tsc console", ROOT / "console", ("npm", "run", "--silent", "typecheck")),
     Check("tsc demo", DEMO, ("npm", "run", "--silent", "typecheck")),
     VITEST,
 )

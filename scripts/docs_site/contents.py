@@ -16,6 +16,7 @@ NAVIGATION = {
         "docs/react.md": ("React", "React"),
         "docs/vue.md": ("Vue", "Vue"),
         "docs/bundlers.md": ("Next.js, bundlers, Node", "Next.js、打包工具与 Node"),
+        "docs/console.md": ("Console", "控制台"),
         "docs/concepts.md": ("Concepts", "核心概念"),
         "docs/comparison.md": ("Comparison", "选型对比"),
     },

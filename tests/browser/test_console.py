@@ -1,4 +1,4 @@
-"""The console in a real browser: create, watch, rename, download and delete a project."""
+"""The console in a real browser: projects, versions, and the state of the server."""
 
 from __future__ import annotations
 
@@ -9,171 +9,221 @@ from contextlib import closing
 from pathlib import Path
 
 import pytest
-from playwright.sync_api import expect
+from playwright.sync_api import Route, expect
 
-from tests.browser.conftest import Open
+from tests.browser.conftest import PATIENCE, Open
+from tests.support.in_process_cluster import in_process_cluster
 from tests.support.server_process import RunningServer
 from tests.support.server_thread import NOTES
+from tests.support.web_console import button, column, edit, follow, run_sql, submit
 
 
 @pytest.fixture(scope="module")
 def server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[RunningServer]:
-    with RunningServer(tmp_path_factory.mktemp("console") / "data") as running:
+    expect.set_options(timeout=PATIENCE)
+    folder = tmp_path_factory.mktemp("console")
+    with RunningServer(folder / "data", "--backup", str(folder / "backup")) as running:
         yield running
 
 
-def test_the_console_names_forks_and_restores_a_version(server: RunningServer, open_window: Open) -> None:  # H18
-    project = server.create("Quay", NOTES)
-    for id in "ab":
-        server.ask("POST", f"/v1/projects/{project}/mutations", {"changes": [["i", "note", [id], {}]]})
-    page = open_window(server.url)
-    page.locator("#rows .row", has_text="Quay").get_by_role("button", name="History").click()
-    box = page.locator("#history-dialog")
-    expect(box.locator("li")).to_have_count(3)
-    second = box.locator("li").nth(1)
-    second.get_by_role("button", name="Name", exact=True).click()
-    second.locator("input").fill("only a")
-    second.get_by_role("button", name="OK").click()
-    expect(box.get_by_role("button", name="only a")).to_be_visible()
-    second.get_by_role("button", name="Fork").click()
-    second.get_by_role("button", name="OK").click()
-    expect(page.locator("#rows b", has_text="Quay 2")).to_have_count(1)
-    second.get_by_role("button", name="Restore").click()
-    expect(second.locator("form")).to_contain_text("note: 1 deleted")
-    second.get_by_role("button", name="OK").click()
-    expect(box.locator("li").first).to_contain_text("restored version 2")
-    box.get_by_role("button", name="Close").click()
-    for each in server.ask("GET", "/v1/projects")[1]["projects"]:
-        server.ask("DELETE", f"/v1/projects/{each['id']}")
+@pytest.fixture(autouse=True)
+def no_projects(server: RunningServer) -> None:
+    for project in server.ask("GET", "/v1/projects")[1]["projects"]:
+        assert server.ask("DELETE", f"/v1/projects/{project['id']}")[0] == 204
+
+
+def write(server: RunningServer, project: str, **texts: str) -> str:
+    """Make one commit for each note. Returns the project."""
+    for id, text in texts.items():
+        changes = {"changes": [["s", "note", [id], {"text": text}]]}
+        assert server.ask("POST", f"/v1/projects/{project}/mutations", changes)[0] == 200
+    return project
+
+
+def test_the_console_names_restores_and_forks_a_version(server: RunningServer, open_window: Open) -> None:  # H18
+    project = write(server, server.create("Quay", NOTES), a="one", b="two")
+    page = open_window(f"{server.url}/#/projects/{project}/history?version=2")
+    commits = page.locator(".commits li")
+    button(page, "Name this version").click()
+    page.get_by_label("Name", exact=True).fill("only a")
+    submit(page)
+    expect(commits.nth(1)).to_contain_text("only a")
+    button(page, "Remove this name").click()
+    expect(commits.nth(1)).not_to_contain_text("only a")
+    with page.expect_download() as downloading:
+        button(page, "Download .db").click()
+    assert downloading.value.suggested_filename == "Quay-2.db"
+
+    button(page, "Roll back").click()
+    expect(page.locator("dialog")).to_contain_text("note: 1 deleted")
+    submit(page)
+    expect(commits.first).to_contain_text("restored version 2")
+
+    commits.nth(1).click()
+    expect(page.get_by_role("heading", name="Version 3")).to_be_visible()
+    button(page, "Fork").click()
+    submit(page)
+    expect(page.locator("h1")).to_have_text("Quay 3")
+    expect(column(page, "text")).to_have_text(["one", "two"])
 
 
 def test_the_console_merges_a_fork(server: RunningServer, open_window: Open) -> None:  # H21, H22
-    origin = server.create("Harbour", NOTES)
-
-    def write(project: str, id: str, text: str) -> None:
-        changes = {"changes": [["s", "note", [id], {"text": text}]]}
-        assert server.ask("POST", f"/v1/projects/{project}/mutations", changes)[0] == 200
-
-    write(origin, "a", "one")
+    origin = write(server, server.create("Harbour", NOTES), a="one")
     fork = server.ask("POST", "/v1/projects", {"name": "Harbour B", "from": {"project": origin}})[1]["id"]
-    for project, text in ((origin, "two"), (fork, "three")):
-        write(project, "a", text)
-    write(fork, "b", "new")
-    page = open_window(server.url)
-    page.locator("#rows .row", has_text="Harbour").first.get_by_role("button", name="History").click()
-    page.get_by_role("button", name="Merge another project").click()
-    box = page.locator("#merge-dialog")
-    box.get_by_label("From").select_option("Harbour B")
-    expect(box.get_by_role("status")).to_have_text("note: 1 inserted")
-    expect(box.locator("li")).to_have_text(["note a: text is 'two' here and 'three' there"])
-    box.get_by_label("Properties that both changed").select_option("Take the values of the other project")
-    expect(box.get_by_role("status")).to_have_text("note: 1 inserted, 1 updated")
-    box.get_by_role("button", name="Merge", exact=True).click()
-    expect(page.locator("#history-dialog li").first).to_contain_text("merged Harbour B, version 3")
-    found = server.ask("POST", f"/v1/projects/{origin}/sql", {"statements": ["SELECT text FROM note ORDER BY id"]})[1]
-    assert found["results"][0]["rows"] == [["three"], ["new"]]
-    for each in (origin, fork):
-        server.ask("DELETE", f"/v1/projects/{each}")
+    write(server, origin, a="two")
+    write(server, fork, a="three", b="new")
+    page = open_window(f"{server.url}/#/projects/{origin}/history")
+    button(page, "Merge").click()
+    dialog = page.locator("dialog")
+    dialog.get_by_label("From").select_option("Harbour B")
+    expect(dialog.get_by_role("status")).to_have_text("note: 1 inserted")
+    expect(dialog.locator("li")).to_have_text(["note a: text is 'two' here and 'three' there"])
+    dialog.get_by_label("Properties that both changed").select_option("Take the values of the other project")
+    expect(dialog.get_by_role("status")).to_have_text("note: 1 inserted, 1 updated")
+    submit(page)
+    expect(page.locator(".commits li").first).to_contain_text("merged Harbour B, version 3")
+    follow(page, "Data")
+    expect(column(page, "text")).to_have_text(["three", "new"])
 
 
 def test_the_console_creates_a_filtered_copy(server: RunningServer, open_window: Open) -> None:  # E1
-    project = server.create("Bridge", NOTES)
-    for id in "ab":
-        server.ask("POST", f"/v1/projects/{project}/mutations", {"changes": [["i", "note", [id], {}]]})
-    page = open_window(server.url)
-    page.locator("#rows .row", has_text="Bridge").get_by_role("button", name="Filtered copy").click()
-    box = page.locator("#part-dialog")
-    box.get_by_role("button", name="Create").click()
-    expect(box.get_by_role("alert")).to_have_text("Select at least one table.")
-    box.get_by_label("note", exact=True).check()
-    box.get_by_label("Only rows where").fill("id = 'a' OR")
-    box.get_by_role("button", name="Create").click()
-    expect(box.get_by_role("alert")).to_contain_text("note: where")
-    box.get_by_label("Only rows where").fill("id = 'a'")
-    box.get_by_role("button", name="Create").click()
-    part = page.locator("#rows .row", has_text="Bridge (filtered)")
-    expect(part.locator("small")).to_contain_text("filtered copy of Bridge")
-    found = {each["name"]: each["id"] for each in server.ask("GET", "/v1/projects")[1]["projects"]}
-    rows = server.ask("POST", f"/v1/projects/{found['Bridge (filtered)']}/sql", {"statements": ["SELECT id FROM note"]})
-    assert rows[1]["results"][0]["rows"] == [["a"]]
-    for each in found.values():
-        server.ask("DELETE", f"/v1/projects/{each}")
+    project = write(server, server.create("Bridge", NOTES), a="one", b="two")
+    page = open_window(f"{server.url}/#/projects/{project}/settings")
+    button(page, "Create a filtered copy").click()
+    button(page, "Create").click()
+    expect(page.get_by_role("alert")).to_have_text("Select at least one table.")
+    page.get_by_label("note", exact=True).check()
+    page.get_by_label("Only rows where").fill("id = 'a' OR")
+    button(page, "Create").click()
+    expect(page.get_by_role("alert")).to_contain_text("note: where")
+    page.get_by_label("Only rows where").fill("id = 'a'")
+    submit(page)
+    expect(column(page, "id")).to_have_text(["a"])
+    expect(page.locator(".sync")).to_have_text("Online")
+    expect(button(page, "Add row")).to_have_count(0)
+    follow(page, "Projects")
+    expect(page.get_by_role("row", name="Bridge (filtered)")).to_contain_text("filtered copy of Bridge")
 
 
-def test_the_console_creates_renames_and_deletes_a_project(
+def test_the_console_creates_changes_and_deletes_a_project(
     server: RunningServer, open_window: Open, tmp_path: Path
-) -> None:  # W18
+) -> None:  # W41, N7
     page = open_window(server.url)
-    expect(page.get_by_text("No projects yet")).to_be_visible()
+    button(page, "New project").click()
+    name = page.get_by_label("Name", exact=True)
+    name.fill("a/b")
+    page.get_by_label("Contract").select_option("own")
+    page.get_by_label("JSON Schema").fill(json.dumps(NOTES))
+    name.press("Enter")
+    expect(page.get_by_role("alert")).to_contain_text("the name is")
+    name.fill("Harbour")
+    submit(page)
 
-    page.locator("#new").click()
-    page.locator("#new-dialog [name=name]").fill("a/b")
-    page.locator("#new-dialog select").select_option("own")
-    page.locator("textarea").fill(json.dumps(NOTES))
-    page.get_by_role("button", name="Create").click()
-    expect(page.locator("#new-dialog .error")).to_contain_text("/name")
-    page.locator("#new-dialog [name=name]").fill("Harbour")
-    page.get_by_role("button", name="Create").click()
-    row = page.locator("#rows .row")
-    expect(row.locator("b")).to_have_text("Harbour")
-
-    made = server.ask("GET", "/v1/projects")[1]["projects"][0]["id"]
-    server.ask("POST", f"/v1/projects/{made}/mutations", {"changes": [["i", "note", ["n"], {}]]})
-    expect(row.locator(".version")).to_have_text("2")
-
+    write(server, "name:Harbour", n="one")
+    follow(page, "Settings")
     with page.expect_download() as downloading:
-        row.get_by_role("button", name="Download .db").click()
-    assert downloading.value.suggested_filename == "Harbour-2.db"
+        button(page, "Download .db").click()
+    version = downloading.value.suggested_filename.removeprefix("Harbour-").removesuffix(".db")
     downloading.value.save_as(tmp_path / "copy.db")
     with closing(sqlite3.connect(tmp_path / "copy.db")) as copy:
-        assert copy.execute("SELECT id FROM note").fetchall() == [("n",)]
+        assert (version, copy.execute("SELECT id FROM note").fetchall()) == ("2", [("n",)])
+    expect(button(page.get_by_label("Snapshots"), "Version 2")).to_be_visible()
 
-    row.get_by_role("button", name="Rename").click()
-    page.locator("#rename-dialog input").fill("Harbour & Bridge")
-    page.locator("#rename-dialog .primary").click()
-    expect(row.locator("b")).to_have_text("Harbour & Bridge")
+    button(page, "Change access").click()
+    page.get_by_label("Anyone can read it").check()
+    submit(page)
+    assert server.ask("GET", "/v1/projects/name:Harbour")[1]["public"]
+    button(page, "Rename").click()
+    name.fill("Harbour & Bridge")
+    submit(page)
+    expect(page.locator("h1")).to_have_text("Harbour & Bridge")
 
-    row.get_by_role("button", name="Delete").click()
-    sure = page.locator("#delete-dialog .primary")
-    expect(sure).to_be_disabled()
-    page.locator("#delete-dialog input").fill("Harbour & Bridge")
-    sure.click()
+    button(page, "Delete").click()
+    expect(page.locator("dialog .primary")).to_be_disabled()
+    page.get_by_label("Type its name").fill("Harbour & Bridge")
+    submit(page)
     expect(page.get_by_text("No projects yet")).to_be_visible()
 
 
-@pytest.mark.parametrize("width", [1360, 1200, 390])
-def test_texts_of_a_project_row_do_not_overlap(server: RunningServer, open_window: Open, width: int) -> None:  # W18
-    project = server.create("A project with a name of many words that take more room than there is", NOTES)
+def test_the_list_keeps_the_focus_and_the_filter(server: RunningServer, open_window: Open) -> None:  # W41
+    server.create("Plan B", NOTES)
     page = open_window(server.url)
-    page.set_viewport_size({"width": width, "height": 700})
-    expect(page.locator("#rows .row")).to_have_count(1)
-    page.locator("#rows .open").evaluate("link => { link.hidden = false }")  # as for the demo's project
-    boxes = [page.locator(f"#rows {part}").bounding_box() for part in (".size", ".open", ".delete")]
-    size, first, last = (box for box in boxes if box is not None)
-    assert size["x"] + size["width"] <= first["x"] or size["y"] + size["height"] <= first["y"]
-    assert last["x"] + last["width"] <= width
-    server.ask("DELETE", f"/v1/projects/{project}")
+    page.get_by_label("Filter by name").fill("plan")
+    page.get_by_role("link", name="Plan B").focus()
+    for name in ("Other", "Plan A"):
+        server.create(name, NOTES)
+    expect(page.locator(".projects a")).to_have_text(["Plan A", "Plan B"])
+    expect(page.get_by_role("link", name="Plan B")).to_be_focused()
 
 
-def test_a_project_without_a_contract_takes_tables_from_sql(server: RunningServer, open_window: Open) -> None:  # Q17
+def test_a_late_error_does_not_appear_in_another_dialog(server: RunningServer, open_window: Open) -> None:  # W41
     page = open_window(server.url)
-    page.locator("#new").click()
-    page.locator("#new-dialog [name=name]").fill("Shop")
-    expect(page.locator("textarea")).to_be_hidden()
-    page.get_by_role("button", name="Create").click()
-    expect(page.locator("#rows .row b")).to_have_text("Shop")
-    (made,) = server.ask("GET", "/v1/projects")[1]["projects"]
-    statements = ["CREATE TABLE item(id INTEGER PRIMARY KEY)"]
-    assert server.ask("POST", f"/v1/projects/{made['id']}/sql", {"statements": statements})[0] == 200
-    assert server.ask("DELETE", f"/v1/projects/{made['id']}")[0] < 300
+    held: list[Route] = []
+    page.route("**/v1/projects", lambda route: held.append(route) if route.request.post_data else route.continue_())
+    button(page, "New project").click()
+    page.get_by_label("Name", exact=True).fill("a/b")
+    page.keyboard.press("Enter")
+    while not held:
+        page.wait_for_event("request")
+    button(page, "Cancel").click()
+    button(page, "New project").click()
+    held[0].continue_()
+    expect(page.locator(".toast")).to_contain_text("the name is")
+    expect(button(page, "Create")).to_be_enabled()
+    expect(page.locator("dialog [role=alert]")).to_have_count(0)
+    page.unroute_all(behavior="wait")
+
+
+def test_a_new_project_gets_its_tables_from_sql(server: RunningServer, open_window: Open) -> None:  # Q17, N3, N7
+    page = open_window(server.url)
+    button(page, "New project").click()
+    page.get_by_label("Name", exact=True).fill("Shop")
+    submit(page)
+    expect(page.get_by_text("No tables yet")).to_be_visible()
+    run_sql(
+        page,
+        """CREATE TABLE item(id INTEGER PRIMARY KEY, name TEXT); -- it's a comment; not a statement
+        INSERT INTO item VALUES (1, 'a;b'), (2, 'it''s'); SELECT name, id FROM item;""",
+    )
+    expect(page.locator(".result td")).to_have_text(["a;b", "1", "it's", "2"])
+    button(page, "Bar chart").click()
+    expect(page.locator(".chart title")).to_have_text(["a;b · id: 1", "it's · id: 2"])
+    follow(page, "item")
+    edit(page, "item/2/name", "second")
+    button(page, "Add row").click()
+    submit(page)
+    expect(column(page, "id")).to_have_text(["1", "2", "3"])
+
+    statements = ["ALTER TABLE item DROP COLUMN name", "ALTER TABLE item ADD COLUMN price REAL"]
+    assert server.ask("POST", "/v1/projects/name:Shop/sql", {"statements": statements})[0] == 200
+    expect(page.locator(".grid th")).to_have_text(["id integer", "price number"])
+    expect(page.get_by_role("alert")).to_have_count(0)
+
+
+def test_the_console_shows_the_backup(server: RunningServer, open_window: Open) -> None:  # N7
+    write(server, server.create("Saved", NOTES), a="one")
+    page = open_window(f"{server.url}/#/server")
+    expect(page.get_by_label("Cluster")).to_contain_text("This server runs alone")
+    expect(page.get_by_role("row", name="Saved").locator("td").nth(1)).to_have_text("2")
+
+
+@pytest.mark.long
+def test_the_console_shows_a_node_that_is_cut_off(open_window: Open, tmp_path: Path) -> None:  # N7
+    with in_process_cluster(tmp_path) as cluster:
+        page = open_window(f"{cluster['a'].url}/#/server")
+        expect(page.locator(".node")).to_contain_text(["a · leader", "b · follower", "c · follower"])
+        cluster.memory.cut("c")
+        cluster["a"].project()
+        expect(page.locator(".node .badge")).to_contain_text(["up to date", "up to date", "Not connected"])
+        expect(page.locator(".node").last).to_contain_text("behind")
+        cluster.memory.heal()
+        page.close()
 
 
 def test_the_console_reports_a_lost_server_until_it_is_back(server: RunningServer, open_window: Open) -> None:  # W18
     page = open_window(server.url)
-    expect(page.locator("#pulse")).to_have_text("connected")
+    expect(page.get_by_text("No projects yet")).to_be_visible()
     server.kill()
-    expect(page.locator("#pulse")).to_have_text("not connected")
-    expect(page.locator("#error")).to_have_text("The server does not answer.")
+    expect(page.get_by_role("alert")).to_have_text("The server does not answer.")
     server.start()
-    expect(page.locator("#pulse")).to_have_text("connected", timeout=15_000)
-    expect(page.locator("#error")).to_be_hidden()
+    expect(page.get_by_role("alert")).to_have_count(0)

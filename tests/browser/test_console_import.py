@@ -16,9 +16,17 @@ from tests.browser.conftest import PATIENCE, Open
 from tests.support.foreign_databases import SAMPLE, small
 from tests.support.import_export import content
 from tests.support.server_process import RunningServer
+from tests.support.web_console import button, follow
 
 PROJ = Path(pyproj.datadir.get_data_dir()) / "proj.db"
 NAME = "metre, as two people know it"
+EXPORTS = {
+    "db": "Plain SQLite file",
+    "sql": "SQL text",
+    "json": "JSON tree",
+    "csv": "CSV",
+    "ndjson": "History (NDJSON)",
+}
 OPEN = """async (engine) => {
   const client = await import('/client/sharelite.js');
   window.store = await client.openStore({ project: 'name:proj', engine });
@@ -41,6 +49,7 @@ def server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[RunningServer]:
 
 
 def drop(page: Page, name: str, content: bytes) -> None:
+    button(page, "Import a file").wait_for()
     page.evaluate(DROP, [name, list(content)])
 
 
@@ -49,11 +58,11 @@ def test_proj_db_is_imported_edited_in_two_windows_and_exported(
 ) -> None:  # J12, J19
     expect.set_options(timeout=PATIENCE)
     ada, bob = open_window(server.url), open_window(server.url)
-    ada.locator("#file").set_input_files(PROJ)
-    expect(ada.locator(".import small")).to_contain_text("37 tables, 74,568 rows")
+    ada.locator("[type=file]").set_input_files(PROJ)
+    expect(ada.locator(".import [role=status]")).to_contain_text("37 tables · 74,568 rows")
     expect(ada.locator(".import summary")).to_contain_text("not imported exactly")
     for window in (ada, bob):
-        expect(window.locator("#rows .row b")).to_have_text("proj")
+        expect(window.locator(".projects a")).to_have_text("proj")
         window.evaluate(OPEN, "sqlite-wasm" if window is ada else "sqljs")
 
     ada.evaluate(WROTE, ["unit_of_measure/EPSG,9001/name", NAME])
@@ -63,8 +72,9 @@ def test_proj_db_is_imported_edited_in_two_windows_and_exported(
     bob.evaluate(WROTE, ["usage/20/scope_code", other])
     ada.wait_for_function(SHOWS, arg=["usage/20/scope_code", other])
 
+    follow(ada, "proj", "Settings")
     with ada.expect_download() as downloading:
-        ada.locator("#rows .export").select_option("db")
+        button(ada, "Plain SQLite file").click()
     assert downloading.value.suggested_filename == "proj-3.db"
     downloading.value.save_as(tmp_path / "out.db")
     original, edited = content(PROJ), content(tmp_path / "out.db")
@@ -79,11 +89,11 @@ def test_a_dropped_database_is_imported_and_other_files_are_rejected(
     expect.set_options(timeout=PATIENCE)
     page = open_window(server.url)
     drop(page, "sample.sqlite", small(tmp_path / "sample.db", SAMPLE))
-    expect(page.locator("#rows .row b", has_text="sample")).to_be_visible()
+    expect(page.locator(".projects a", has_text="sample")).to_be_visible()
     expect(page.locator(".import li", has_text="trigger loud")).to_have_count(1)
     page.locator(".import button").click()
     drop(page, "notes.txt", b"no database")
-    expect(page.locator(".import.failed small")).to_contain_text("This is not a SQLite file")
+    expect(page.locator(".import [role=alert]")).to_contain_text("This is not a SQLite file")
 
 
 def test_each_form_of_an_export_is_downloaded(server: RunningServer, open_window: Open, tmp_path: Path) -> None:  # J19
@@ -92,12 +102,11 @@ def test_each_form_of_an_export_is_downloaded(server: RunningServer, open_window
     drop(
         page, "forms.db", small(tmp_path / "forms.db", "CREATE TABLE t(a INTEGER PRIMARY KEY); INSERT INTO t VALUES(7)")
     )
-    row = page.locator("#rows .row", has_text="forms")
-    expect(row).to_be_visible()
+    follow(page, "forms", "Settings")
     found: dict[str, Any] = {}
-    for form in ("db", "sql", "json", "csv", "ndjson"):
+    for form, label in EXPORTS.items():
         with page.expect_download() as downloading:
-            row.locator(".export").select_option(form)
+            button(page, label).click()
         assert downloading.value.suggested_filename == f"forms-1.{form}"
         downloading.value.save_as(tmp_path / form)
         found[form] = (tmp_path / form).read_bytes()

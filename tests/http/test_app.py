@@ -405,7 +405,7 @@ def test_the_application_can_be_mounted_in_another(tmp_path: Path) -> None:  # W
     made, listed, console = asyncio.run(ask())
     assert location(made) == f"http://outer.example/sharelite/v1/projects/{made.json()['id']}"
     assert [each["name"] for each in listed["projects"]] == ["x"]
-    assert 'href="console/console.css"' in console
+    assert 'href="console/assets/' in console
 
 
 def test_requests_before_startup_are_unavailable(tmp_path: Path) -> None:  # W19

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import logging
+import re
 import secrets
 import sqlite3
 import threading
@@ -331,9 +332,8 @@ def test_the_console_loads_nothing_from_other_hosts(server: Serving) -> None:  #
     page = server.http.get("/")
     assert page.headers["content-type"].startswith("text/html")
     assert "default-src 'self'" in page.headers["content-security-policy"]
-    for name in ("console.js", "console.css", "icon.svg"):
-        assert f"console/{name}" in page.text
-        assert server.http.get(f"/console/{name}").status_code == 200
+    files = re.findall(r'(?:src|href)="([^"]+)"', page.text)
+    assert {server.http.get(f"/{file}").status_code for file in files} == {200}
     assert "://" not in page.text.replace("http://www.w3.org", "")
 
 

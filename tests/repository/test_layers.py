@@ -38,7 +38,9 @@ PEERS = LAYERS[8]
 LAYER = {package: number for number, packages in enumerate(LAYERS) for package in packages}
 #: Libraries that only one package may import, so that they can be replaced.
 ONE_PACKAGE = {"pysyncobj": "cluster", "boto3": "storage", "uvicorn": "cli"}
-SOURCES = ("server", "client-js", "demo", "tests", "scripts", "bench", "examples", "contracts", "create-sharelite")
+SOURCES = (
+    "server", "client-js", "console", "demo", "tests", "scripts", "bench", "examples", "contracts", "create-sharelite",
+)  # fmt: skip
 TEXT = {".py", ".ts", ".tsx", ".js", ".json", ".html", ".css", ".md", ".toml", ".sh", ""}
 TEST_FOLDERS = {"unit", "http", "cluster", "simulation", "crash", "browser", "compat", "repository", "support"}
 BUILT = {".git", "node_modules", "dist", "__pycache__", "typings", "package-lock.json"}
@@ -93,7 +95,7 @@ def texts() -> list[tuple[Path, str]]:
     found = []
     for path in [*files, *ROOT.glob("*"), *(ROOT / ".ci").glob("*")]:
         inside = path.relative_to(ROOT).parts
-        built = BUILT & set(inside) or inside[:3] in {("server", "static", each) for each in ("client", "demo", "docs")}
+        built = BUILT & set(inside) or inside[:2] == ("server", "static")
         if path.is_file() and path.suffix in TEXT and not built and path != Path(__file__).resolve():
             found.append((path.relative_to(ROOT), path.read_text(encoding="utf-8")))
     return found

@@ -16,6 +16,7 @@ NEEDED = (
     "sharelite/py.typed",
     "sharelite/SPEC.md",
     "sharelite/static/client/sharelite.js",
+    "sharelite/static/console/index.html",
     "sharelite/static/demo/index.html",
     "sharelite/static/docs/zh/index.html",
     "sharelite/static/places.json.gz",

@@ -1,14 +1,12 @@
 import { afterEach, expect, it, vi } from 'vitest';
-
-type Ask = (method: string, path: string, body?: unknown) => Promise<Response>;
-type ImportFile = (file: Blob, name: string, ask: Ask, tell: () => void, signal: AbortSignal) => Promise<{ state: string }>;
+import { importFile, type Send } from '../../../console/src/projects/importFile.js';
 
 const PIECE = 50;
 
 afterEach(() => vi.unstubAllGlobals());
 
 /** A server that accepts uploads, and does not respond to the requests whose numbers are in `away`. */
-function server(size: number, away: (request: number) => boolean): Ask {
+function server(size: number, away: (request: number) => boolean): Send {
   let received = 0, requests = 0, looks = 0;
   return async (method, path, body) => {
     if (away(++requests)) throw Object.assign(new Error('the server does not answer'), { status: 0 });
@@ -20,9 +18,7 @@ function server(size: number, away: (request: number) => boolean): Ask {
   };
 }
 
-async function imported(file: Blob, ask: Ask, signal = new AbortController().signal): Promise<{ state: string }> {
-  const path = new URL('../../../server/static/console/import.js', import.meta.url).href;
-  const { importFile } = (await import(path)) as { importFile: ImportFile };
+async function imported(file: Blob, ask: Send, signal = new AbortController().signal): Promise<{ state: string }> {
   return importFile(file, 'plan', ask, () => undefined, signal);
 }
 

@@ -102,6 +102,46 @@ class ProjectContract(Struct):
     document: dict[str, Any]
 
 
+class TableReference(Struct):
+    """The values of `columns` are those of `target` in a row of `table`."""
+
+    columns: tuple[str, ...]
+    table: str
+    target: tuple[str, ...]
+
+
+class TableInfo(Struct):
+    """`fulltext`: the columns that a search reads. A nested list has a reference to its parent table."""
+
+    name: str
+    key: tuple[str, ...]
+    fulltext: tuple[str, ...]
+    references: list[TableReference]
+
+
+class TableList(Struct):
+    """`contract`: the hash of the contract that defines the tables."""
+
+    contract: str
+    tables: list[TableInfo]
+
+
+class CurrentUser(Struct):
+    """`user`: null without a token. `role`: for the whole server (`*`). `can_create`: whether you are an owner for at
+    least one name, which creating a project requires."""
+
+    user: str | None
+    role: Role | None
+    can_create: bool
+
+
+async def get_current_user(call: RouteCall) -> CurrentUser:
+    """Get the user that you are authenticated as."""
+    identity = call.identity
+    can_create = any(role == "owner" for _, role in identity.grants)
+    return CurrentUser(None if identity.anonymous else identity.user, identity.role_everywhere(), can_create)
+
+
 async def list_projects(call: RouteCall, query: ProjectQuery) -> ProjectList:
     """List the projects that you can read."""
     server, identity = call.server, call.identity
@@ -203,6 +243,17 @@ async def get_contract(call: ProjectCall) -> ProjectContract:
     """
     async with call.project() as project:
         return ProjectContract(call.record.contract, project.contract.hash, project.contract.document)
+
+
+async def list_tables(call: ProjectCall) -> TableList:
+    """List the tables of a project with their keys and references."""
+    async with call.project() as project:
+        contract = project.contract
+    tables = []
+    for table in contract.tables.values():
+        references = [TableReference(link.columns, link.table, link.target) for link in table.links]
+        tables.append(TableInfo(table.name, table.key, table.fulltext, references))
+    return TableList(contract.hash, tables)
 
 
 async def push_mutation(request: Request) -> Response:

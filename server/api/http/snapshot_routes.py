@@ -73,6 +73,15 @@ class SnapshotInfo(Struct):
     hash: str
 
 
+class ListedSnapshot(Struct):
+    version: int
+    hash: str
+
+
+class SnapshotList(Struct):
+    snapshots: list[ListedSnapshot]
+
+
 class PagesQuery(Struct):
     """Two snapshots as VERSION-HASH, as in their URLs. A version can have another snapshot after an old copy of the
     data directory was restored."""
@@ -385,6 +394,13 @@ async def get_snapshot(call: ProjectCall, query: VersionQuery) -> SnapshotInfo:
         async with call.project() as project:
             snapshot = await project.snapshot()
     return convert(shown(call.server, call.record, snapshot, call.request.scope), SnapshotInfo)
+
+
+async def list_snapshots(call: ProjectCall) -> SnapshotList:
+    """List the published snapshots that this node stores, newest first."""
+    names = await asyncio.to_thread(call.server.snapshot_stores.of(call.record.id).names)
+    oldest = await _oldest(call.server, call.record)
+    return SnapshotList([ListedSnapshot(name.version, name.hash) for name in reversed(names) if name.version >= oldest])
 
 
 async def _former(server: Backend, record: ProjectRecord, version: int) -> Snapshot:

@@ -72,8 +72,10 @@ class BuiltFiles(StaticFiles):
 
 async def console(request: Request) -> Response:
     """The start page of the console."""
-    headers = {"cache-control": "no-cache", "content-security-policy": POLICY}
-    return FileResponse(STATIC / "console" / "index.html", headers=headers)
+    page = STATIC / "console" / "index.html"
+    if not page.is_file():
+        raise ClientNotBuilt("the console")
+    return FileResponse(page, headers={"cache-control": "no-cache", "content-security-policy": POLICY})
 
 
 async def healthz(request: Request) -> Response:

@@ -1,0 +1,47 @@
+import { useLayoutEffect } from 'react';
+import logo from '../icon.svg';
+import { ProjectPage } from '../project/ProjectPage';
+import { ProjectList } from '../projects/ProjectList';
+import { ServerPage } from '../server/ServerPage';
+import { IconButton } from '../ui/Icon';
+import { Toast } from '../ui/messages';
+import { statusOf, useUser } from './api';
+import { route } from './route';
+import { SignIn } from './SignIn';
+import { language, theme, token } from './state';
+import { t } from './text';
+
+export function App() {
+  const [page, id] = route.use().path;
+  const isChinese = language.use() === 'zh', isDark = theme.use() === 'dark';
+  useLayoutEffect(() => {
+    document.documentElement.lang = isChinese ? 'zh-CN' : 'en';
+    document.documentElement.dataset.theme = isDark ? 'dark' : 'light';
+  }, [isChinese, isDark]);
+  return (
+    // Nothing that one user has loaded remains for the next one.
+    <div className="app" key={token.use()}>
+      <header className="top">
+        <a className="brand" href="#/" aria-label="Sharelite"><img src={logo} width="24" height="24" alt="" /><span className="wide-only">Sharelite</span></a>
+        <nav aria-label={t('Main menu')}>
+          <a href="#/" aria-current={page !== 'server'}>{t('Projects')}</a>
+          <a href="#/server" aria-current={page === 'server'}>{t('Server')}</a>
+          <a href={isChinese ? 'docs/zh/' : 'docs/'}>{t('Docs')}</a>
+          <a className="wide-only" href="openapi.json">API</a>
+          <a className="wide-only" href="demo/">{t('Demo')}</a>
+        </nav>
+        <Connection />
+        <button className="plain" lang={isChinese ? 'en' : 'zh-CN'} onClick={() => language.set(isChinese ? 'en' : 'zh')}>{isChinese ? 'EN' : '中文'}</button>
+        <IconButton icon={isDark ? 'sun' : 'moon'} label={t(isDark ? 'Light theme' : 'Dark theme')} onClick={() => theme.set(isDark ? 'light' : 'dark')} />
+        <SignIn />
+      </header>
+      {page === 'projects' && id ? <ProjectPage key={id} id={encodeURIComponent(id)} /> : page === 'server' ? <ServerPage /> : <ProjectList />}
+      <Toast />
+    </div>
+  );
+}
+
+function Connection() {
+  const { error } = useUser();
+  return <span role="status" className="wide-only">{error && <span className="badge bad">{t(statusOf(error) === 401 ? 'Token not valid' : 'Not connected')}</span>}</span>;
+}

@@ -1,0 +1,42 @@
+import { uploads } from '../projects/Imports';
+import { DialogButton, Form } from '../ui/Dialog';
+import { Icon } from '../ui/Icon';
+import { Empty, ErrorMessage } from '../ui/messages';
+import { queries, request, statusOf, useUser } from './api';
+import { token } from './state';
+import { t } from './text';
+
+function changeToken(next: string): void {
+  if (next === token.get()) return;
+  uploads.get().forEach(({ cancel }) => cancel());
+  queries.clear();
+  token.set(next);
+}
+
+export function SignIn() {
+  const user = useUser().data?.user;
+  return (
+    <DialogButton className="plain" title={t('Account')} label={<><Icon name="user" /><span className="wide-only">{user ?? t('Sign in')}</span></>}>
+      {token.get() && <p className="row spread">{user && t('Signed in as {user}', { user })}<button onClick={() => changeToken('')}>{t('Sign out')}</button></p>}
+      <TokenForm />
+    </DialogButton>
+  );
+}
+
+function TokenForm() {
+  const signIn = async (bearer: string) => {
+    await request('GET', 'v1/me', undefined, { bearer });
+    changeToken(bearer);
+  };
+  return (
+    <Form action={t('Sign in')} onSubmit={(field) => signIn(field('token'))}>
+      <label>{t('Token')}<input name="token" type="password" required autoComplete="off" /></label>
+      <p className="soft">{t('Create a token with the command “sharelite token”. It is kept in this tab until you close it.')}</p>
+    </Form>
+  );
+}
+
+/** Why a page cannot be loaded, or the form for the token that it needs. */
+export function PageError({ error }: { error: Error | null }) {
+  return statusOf(error) === 401 ? <Empty icon="user" title={t('This server requires a token')}><TokenForm /></Empty> : <ErrorMessage error={error} />;
+}

@@ -1,0 +1,71 @@
+import { keepPreviousData, useQuery } from '@tanstack/react-query';
+import { useId, type HTMLAttributes } from 'react';
+import type { Tree } from 'sharelite';
+import { runSql } from '../app/api';
+import { quoted, type Leaf, type Table } from '../app/clientInternals';
+import { useProject, type Reference } from '../project/context';
+import { combine, condition, fromTable } from './rows';
+import { isBoolean, isNumeric, toText } from './values';
+
+export function useReference(table: Table, leaf: Leaf): Reference | undefined {
+  return useProject().schema.info.get(table.name)?.references.find(({ columns }) => columns.includes(leaf.column));
+}
+
+/** Whether a property of an existing row can be edited as text. */
+export function isEditable(table: Table, leaf: Leaf, value: Tree | undefined): boolean {
+  return !table.key.includes(leaf.column) && leaf.schema.readOnly !== true && leaf.type !== 'BLOB' && !(value instanceof Uint8Array);
+}
+
+export interface InputProps extends HTMLAttributes<HTMLElement> {
+  table: Table;
+  leaf: Leaf;
+  text: string;
+  onText?: (text: string) => void;
+  /** Prevents the form from being submitted. */
+  error?: string;
+  readOnly?: boolean;
+}
+
+/** The control that fits a property. */
+export function Input({ table, leaf, text, onText, error, readOnly, ...attributes }: InputProps) {
+  const reference = useReference(table, leaf), list = useId();
+  const common = {
+    ...attributes,
+    value: text,
+    'aria-invalid': error !== undefined,
+    ref: (element: Pick<HTMLInputElement, 'setCustomValidity'> | null) => element?.setCustomValidity(error ?? ''),
+    onChange: ({ target }: { target: { value: string } }) => onText?.(target.value),
+  };
+  const choices = isBoolean(leaf) ? [true, false] : (leaf.schema.enum as Tree[] | undefined);
+  if (choices && !readOnly) {
+    const options = new Set([...(leaf.default === undefined ? [''] : []), ...choices.map((choice) => toText(choice, leaf))]);
+    return <select {...common}>{[...options.add(text)].map((option) => <option key={option} value={option}>{option}</option>)}</select>;
+  }
+  const typing = { ...common, readOnly, autoComplete: 'off', spellCheck: false, onFocus: ({ target }: { target: { select(): void } }) => attributes.autoFocus && target.select() };
+  if (reference && !readOnly) return <><input {...typing} list={list} /><Suggestions id={list} table={reference.table} column={reference.target[reference.columns.indexOf(leaf.column)]!} text={text} /></>;
+  if (isNumeric(leaf) && !leaf.kinds.has('string')) return <input {...typing} />;
+  // An input would remove line breaks from the value.
+  return (
+    <textarea {...typing} rows={Math.min(8, text.split('\n').length)} className={leaf.form === 'json' ? 'code fit' : 'fit'} onKeyDown={(event) => {
+      const submit = event.currentTarget.form?.querySelector<HTMLElement>('.primary');
+      if (!submit || event.key !== 'Enter' || event.shiftKey || event.nativeEvent.isComposing || event.keyCode === 229) return;
+      event.preventDefault();
+      submit.click();
+    }} />
+  );
+}
+
+/** Rows that a reference could point to, found by their key or name. */
+function Suggestions({ id, table: name, column, text }: { id: string; table: string; column: string; text: string }) {
+  const { project, schema } = useProject();
+  const table = schema.tables.get(name)!;
+  const columns = [column, ...table.columns.filter((other) => /^(name|title|label)$/i.test(other)).slice(0, 1)];
+  const { sql, params } = combine(columns.map((each) => condition(table, [each, 'contains', text])), 'OR');
+  const { data, error } = useQuery({
+    queryKey: ['suggestions', project.id, name, column, text],
+    queryFn: () => runSql(project.id, [{ sql: `SELECT ${columns.map(quoted).join()} ${fromTable(table)} WHERE ${sql} LIMIT 20`, params }]),
+    placeholderData: keepPreviousData,
+  });
+  if (error) return <small className="soft">{error.message}</small>;
+  return <datalist id={id}>{data?.results[0]!.rows.map(([key, label], index) => <option key={index} value={toText(key)} label={toText(label)} />)}</datalist>;
+}

@@ -1,0 +1,174 @@
+import { Fragment, useLayoutEffect, useReducer, useState, useSyncExternalStore, type ReactNode } from 'react';
+import type { Key, Store } from 'sharelite';
+import { listPath, valueAt, type Leaf, type Table } from '../app/clientInternals';
+import { t } from '../app/text';
+import { useProject } from '../project/context';
+import { DialogButton } from '../ui/Dialog';
+import { Icon, IconButton } from '../ui/Icon';
+import { attempt, ErrorMessage, Loading, notify } from '../ui/messages';
+import { Cell } from './Cell';
+import { Grid } from './Grid';
+import { NewRowPanel, RowPanel } from './RowPanel';
+import { cellValue, equalTo, hasPath, MAX_MATCHES, PAGE, rowsHref, useRows, type Row, type View } from './rows';
+import { inDisplayOrder, typeName } from './values';
+
+const DEFAULT_COLUMNS = 16;
+
+interface Props {
+  table: Table;
+  /** The key of the row that contains the list. Empty for all rows of the table. */
+  parent: Key;
+  view: View;
+  onChange: (view: View) => void;
+  /** The beginning of the toolbar. */
+  children: ReactNode;
+}
+
+/** One page of a table or nested list, with its toolbar. */
+export function TableView({ table, parent, view, onChange, children }: Props) {
+  const { project } = useProject();
+  const store = useEditableStore(table, view.at);
+  const { rows: { data, error, isPlaceholderData }, count } = useRows(table, view);
+  const [chosenColumns, setChosenColumns] = useState<string[]>();
+  const [selection, setSelection] = useState<string[]>([]);
+  const [expanded, setExpanded] = useState<string[]>([]);
+  const [panel, setPanel] = useState<Row | 'new'>();
+
+  const leaves = inDisplayOrder(table, table.root.leaves);
+  const columns = chosenColumns ?? leaves.map(({ column }) => column).filter((column) => column !== table.order).slice(0, DEFAULT_COLUMNS);
+  const shown = leaves.filter(({ column }) => columns.includes(column));
+  const storeFor = (key: Key) => (hasPath(table, key) ? store : undefined);
+  // The store also has the edits that the server has not confirmed yet.
+  const isCurrent = store && data && (store.status.version >= data.version || store.status.pending > 0);
+  const rows = (data?.rows ?? []).flatMap((row) => {
+    const local = storeFor(row.key), tree = local?.get(row.path);
+    if (local && !tree && isCurrent) return [];
+    const read = (leaf: Leaf) => (leaf.type === 'BLOB' ? row.cells.get(leaf.column) : tree && isCurrent ? valueAt(tree, leaf.column) : cellValue(leaf, row.cells.get(leaf.column)));
+    return [{ ...row, read, store: tree ? local : undefined }];
+  });
+  const deletable = table.singleton ? [] : rows.filter((row) => row.store?.canWrite(row.path));
+  const selected = deletable.filter(({ id }) => selection.includes(id));
+  /** Set if the rows of all lists of a nested table are shown together. */
+  const parentTable = parent.length === 0 ? table.parent : undefined;
+  const canAdd = !table.singleton && !parentTable && storeFor(parent)?.canWrite(listPath(table, parent));
+
+  const deleteSelected = () => attempt(() => {
+    store!.transact((transaction) => selected.forEach(({ path }) => transaction.delete(path)));
+    setSelection([]);
+    notify(t('Deleted {n} row. You can undo this.|Deleted {n} rows. You can undo this.', { n: selected.length }));
+  });
+  const sortBy = (column: string) => {
+    const isSorted = view.sort === column;
+    onChange({ ...view, page: 0, sort: isSorted && view.isDescending ? undefined : column, isDescending: isSorted && !view.isDescending });
+  };
+
+  return (
+    <section className="table-view">
+      <div className="row bar">
+        {children}
+        <span className="grow" />
+        {selected.length > 0 && <button className="danger" onClick={deleteSelected}>{t('Delete {n} row|Delete {n} rows', { n: selected.length })}</button>}
+        <DialogButton title={t('Columns')} label={<><Icon name="columns" /><span className="wide-only">{t('Columns')} <span className="soft">{shown.length}/{leaves.length}</span></span></>}>
+          <div className="fields">
+            {leaves.map(({ column }) => <label key={column} className="check"><input type="checkbox" checked={columns.includes(column)} onChange={() => setChosenColumns(toggled(columns, column))} />{column}</label>)}
+          </div>
+        </DialogButton>
+        {canAdd && <button className={table.parent ? undefined : 'primary'} title={t('Add row')} onClick={() => setPanel('new')}><Icon name="plus" /><span className="wide-only">{t('Add row')}</span></button>}
+      </div>
+      <ErrorMessage error={error ?? count.error} />
+      <div className="scroll" aria-busy={isPlaceholderData}>
+        <Grid label={table.name}>
+          <thead>
+            <tr>
+              <td className="control">
+                {deletable.length > 0 && <input type="checkbox" tabIndex={-1} aria-label={t('Select all rows on this page')} checked={selected.length === deletable.length} onChange={({ target }) => setSelection(target.checked ? deletable.map(({ id }) => id) : [])} />}
+              </td>
+              <td className="control" />
+              {parentTable && <th>{parentTable.name}</th>}
+              {table.children.map(({ table: child }) => <th key={child.name}>{child.name.slice(table.name.length + 1)} <small>list</small></th>)}
+              {shown.map((leaf) => (
+                <th key={leaf.column} aria-sort={view.sort !== leaf.column ? undefined : view.isDescending ? 'descending' : 'ascending'}>
+                  <button tabIndex={-1} onClick={() => sortBy(leaf.column)}>
+                    {table.key.includes(leaf.column) && <Icon name="key" />}{leaf.column} <small>{typeName(leaf)}</small>
+                    {view.sort === leaf.column && <Icon name={view.isDescending ? 'down' : 'up'} />}
+                  </button>
+                </th>
+              ))}
+            </tr>
+          </thead>
+          <tbody>
+            {rows.map((row) => {
+              const parentKey = row.key.slice(0, -table.own.length);
+              const lists = table.children.map(({ table: child }) => ({ child, path: listPath(child, row.key) }));
+              return (
+                <Fragment key={row.id}>
+                  <tr data-path={row.path} aria-selected={selected.includes(row)}>
+                    <td className="control">
+                      {deletable.includes(row) && <input type="checkbox" tabIndex={-1} aria-label={t('Select row')} checked={selected.includes(row)} onChange={() => setSelection(toggled(selection, row.id))} />}
+                    </td>
+                    <td className="control"><IconButton icon="open" tabIndex={-1} label={t('Open row')} onClick={() => setPanel(row)} /></td>
+                    {parentTable && <td><a className="chip" tabIndex={-1} href={rowsHref(project.id, parentTable.name, equalTo(parentTable.key, parentKey), view.at)}>{parentKey.join(', ')} →</a></td>}
+                    {lists.map(({ path }, index) => (
+                      <td key={path}>
+                        <button className="chip" tabIndex={-1} aria-expanded={expanded.includes(path)} onClick={() => setExpanded(toggled(expanded, path))}>
+                          {t('{n} row|{n} rows', { n: row.lengths[index] ?? 0 })}<Icon name={expanded.includes(path) ? 'down' : 'right'} />
+                        </button>
+                      </td>
+                    ))}
+                    {shown.map((leaf) => <Cell key={leaf.column} table={table} leaf={leaf} row={row} value={row.read(leaf)} store={row.store} at={view.at} />)}
+                  </tr>
+                  {lists.filter(({ path }) => expanded.includes(path)).map(({ child, path }) => (
+                    <tr key={path} className="nested"><td colSpan={(parentTable ? 3 : 2) + lists.length + shown.length}><NestedList table={child} parent={row.key} at={view.at} /></td></tr>
+                  ))}
+                </Fragment>
+              );
+            })}
+          </tbody>
+        </Grid>
+        {!data && !error && <Loading />}
+        {data && rows.length === 0 && <p className="loading soft">{t('No rows')}</p>}
+      </div>
+      <footer className="row bar soft">
+        <span role="status" className="grow count">
+          {count.data !== undefined && t('{n} row|{n} rows', { n: count.data })}
+          {data?.isCut && ` · ${t('Only the best {n} matches are used. Add words to narrow the search.', { n: MAX_MATCHES })}`}
+        </span>
+        {(view.page > 0 || data?.hasMore) && <Pager page={view.page} count={count.data} hasMore={data?.hasMore ?? false} onChange={(page) => onChange({ ...view, page })} />}
+      </footer>
+      {panel === 'new' ? store && <NewRowPanel table={table} parent={parent} store={store} onClose={() => setPanel(undefined)} />
+        : panel && <RowPanel table={table} row={rows.find(({ id }) => id === panel.id) ?? panel} store={storeFor(panel.key)} onClose={() => setPanel(undefined)} />}
+    </section>
+  );
+}
+
+const toggled = (list: string[], item: string): string[] => (list.includes(item) ? list.filter((other) => other !== item) : [...list, item]);
+
+/** The store, if it has the version and the contract that are shown. Renders again when rows of the table change in it. */
+function useEditableStore(table: Table, at: number | undefined): Store | undefined {
+  const { store: loaded, schema } = useProject();
+  const hash = useSyncExternalStore((onChange) => loaded?.on('contract', onChange) ?? (() => undefined), () => loaded?.contract.hash);
+  const store = !at && hash === schema.hash ? loaded : undefined;
+  const [, render] = useReducer((count: number) => count + 1, 0);
+  let top = table;
+  while (top.parent) top = top.parent;
+  useLayoutEffect(() => (top.singleton ? store?.subscribe(top.name, render) : store?.subscribe({ rows: top.name }, render)), [store, top]);
+  return store;
+}
+
+function NestedList({ table, parent, at }: { table: Table; parent: Key; at: number | undefined }) {
+  const [view, setView] = useState<View>({ filters: equalTo(table.key, parent), page: 0, at });
+  return <TableView table={table} parent={parent} view={view} onChange={setView}><code>{table.name}</code></TableView>;
+}
+
+function Pager({ page, count, hasMore, onChange }: { page: number; count: number | undefined; hasMore: boolean; onChange: (page: number) => void }) {
+  const pages = count === undefined ? undefined : Math.max(1, Math.ceil(count / PAGE));
+  return (
+    <span className="pager">
+      <IconButton icon="first" label={t('First page')} disabled={page === 0} onClick={() => onChange(0)} />
+      <IconButton icon="left" label={t('Previous page')} disabled={page === 0} onClick={() => onChange(page - 1)} />
+      {t('Page {n} of {pages}', { n: page + 1, pages: pages ?? '…' })}
+      <IconButton icon="right" label={t('Next page')} disabled={!hasMore} onClick={() => onChange(page + 1)} />
+      <IconButton icon="last" label={t('Last page')} disabled={!hasMore || !pages} onClick={() => onChange(pages! - 1)} />
+    </span>
+  );
+}

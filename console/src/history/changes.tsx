@@ -1,0 +1,108 @@
+/** Commits and what they changed, property by property. */
+import { useInfiniteQuery, useMutation } from '@tanstack/react-query';
+import type { Commit, Key, RowDifference, Value } from 'sharelite';
+import { useProjects } from '../app/api';
+import { rowPath, showLeaf, type Table } from '../app/clientInternals';
+import { formatTime, t } from '../app/text';
+import { ValueText } from '../data/Cell';
+import { equalTo, hasPath, rowsHref } from '../data/rows';
+import { liveKey, useProject } from '../project/context';
+import { Avatar, More } from '../ui/controls';
+import { ErrorMessage, notify } from '../ui/messages';
+import { restoreRow } from './restoreRow';
+
+export const PAGED = { initialPageParam: undefined as number | undefined, getNextPageParam: ({ next }: { next?: number }) => next };
+const TONES = { inserted: 'good', updated: 'warning', deleted: 'bad' };
+
+export function CommitLine({ commit: { by, at, version } }: { commit: Commit }) {
+  return <span className="row commit-line"><Avatar user={by} /><b>{by}</b><small className="soft grow">{formatTime(at)}</small><code className="soft">v{version}</code></span>;
+}
+
+export function CommitSummary({ commit: { version, kind, tag, restored, source, rows } }: { commit: Commit & { rows: Record<string, number> } }) {
+  const counts = Object.entries(rows).map(([table, n]) => t('{n} row of {table}|{n} rows of {table}', { n, table })).join(', ');
+  const text = restored !== undefined ? t('restored version {n}', { n: restored }) : version === 1 ? t('created the project') : kind === 'schema' ? t('changed the contract') : counts || t('No changes');
+  return <span>{kind === 'merge' && source && <MergeSource {...source} />}{text} {tag && <span className="badge">{tag}</span>}</span>;
+}
+
+function MergeSource({ project, version }: { project: string; version: number }) {
+  const name = useProjects().data?.projects.find(({ id }) => id === project)?.name ?? t('another project');
+  return `${t('merged {name}, version {n}', { name, n: version })} · `;
+}
+
+/** The rows that differ between two versions. */
+export function Diff({ from, to }: { from: number; to: number }) {
+  const { project, schema, history } = useProject();
+  const query = useInfiniteQuery({ queryKey: ['diff', project.id, from, to], queryFn: ({ pageParam }) => history.diff(from, to, { from: pageParam, limit: 25 }), ...PAGED, staleTime: 'static' });
+  const rows = query.data?.pages.flatMap(({ items }) => items);
+  return (
+    <>
+      {rows?.length === 0 && <p className="soft">{t('No rows differ.')}</p>}
+      {rows?.map((row, index) => {
+        const table = schema.tables.get(row.table), name = `${row.table} / ${row.key.join(', ')}`;
+        return (
+          <section key={index} className="card change" aria-label={name}>
+            <header className="row">
+              <span className={`badge ${TONES[row.change]}`}>{t(row.change)}</span>
+              <code className="grow">{table && row.change !== 'deleted' ? <a href={rowsHref(project.id, row.table, equalTo(table.key, row.key))}>{name}</a> : name}</code>
+              {table && row.change !== 'inserted' && <RestoreButton table={table} rowKey={row.key} version={from} />}
+            </header>
+            <Properties table={table} row={row} authors={Math.abs(to - from) > 1 ? row.by : undefined} />
+          </section>
+        );
+      })}
+      <More query={query} />
+    </>
+  );
+}
+
+export function RowHistory({ table, rowKey }: { table: Table; rowKey: Key }) {
+  const { project, history } = useProject();
+  const query = useInfiniteQuery({ queryKey: liveKey(project.id, 'row', rowPath(table, rowKey)), queryFn: ({ pageParam }) => history.row(table.name, rowKey, { from: pageParam }), ...PAGED });
+  const commits = query.data?.pages.flatMap(({ items }) => items);
+  return (
+    <>
+      {commits?.length === 0 && !query.hasNextPage && <p className="soft">{t('No changes')}</p>}
+      {commits?.map((commit, index) => (
+        <section key={`${commit.version} ${commit.change}`} className="card change" aria-label={t('Version {n}', { n: commit.version })}>
+          <header className="row">
+            <CommitLine commit={commit} /><span className={`badge ${TONES[commit.change]}`}>{t(commit.change)}</span>
+            {index > 0 && commit.change !== 'deleted' && <RestoreButton table={table} rowKey={rowKey} version={commit.version} />}
+          </header>
+          <Properties table={table} row={commit} />
+        </section>
+      ))}
+      <More query={query} />
+    </>
+  );
+}
+
+function Properties({ table, row, authors }: { table: Table | undefined; row: Pick<RowDifference, 'change' | 'old' | 'new'>; authors?: RowDifference['by'] }) {
+  const columns = Object.keys({ ...row.old, ...row.new });
+  const show = (column: string, cell: Value | undefined) => {
+    const leaf = table?.root.leaves.find((each) => each.column === column);
+    return <ValueText value={leaf && leaf.type !== 'BLOB' ? showLeaf(leaf, cell) : cell} leaf={leaf} limit={10_000} />;
+  };
+  return columns.length > 0 && (
+    <table className="list">
+      <thead><tr><th>{t('Property')}</th><th>{t('Before')}</th><th>{t('After')}</th>{authors && <th>{t('Changed by')}</th>}</tr></thead>
+      <tbody>
+        {columns.map((column) => (
+          <tr key={column}>
+            <td><code>{column}</code></td>
+            <td>{row.change !== 'inserted' && <del>{show(column, row.old[column])}</del>}</td>
+            <td>{row.change !== 'deleted' && <ins>{show(column, row.new[column])}</ins>}</td>
+            {authors && <td className="soft">{authors[column] && `${authors[column].by} · v${authors[column].version}`}</td>}
+          </tr>
+        ))}
+      </tbody>
+    </table>
+  );
+}
+
+function RestoreButton({ table, rowKey, version }: { table: Table; rowKey: Key; version: number }) {
+  const { store } = useProject();
+  const { mutate, isPending, error } = useMutation({ mutationFn: () => restoreRow(store!, table, rowKey, version), onSuccess: () => notify(t('Row restored. You can undo this.')) });
+  return hasPath(table, rowKey) && store?.canWrite(rowPath(table, rowKey)) && (
+    <><button aria-busy={isPending} onClick={() => isPending || mutate()}>{t('Restore row to v{version}', { version: String(version) })}</button><ErrorMessage error={error} /></>
+  );
+}

@@ -1,0 +1,7 @@
+import { QueryClientProvider } from '@tanstack/react-query';
+import { createRoot } from 'react-dom/client';
+import { queries } from './app/api';
+import { App } from './app/App';
+import './style.css';
+
+createRoot(document.getElementById('root')!, { onCaughtError: (error) => reportError(error) }).render(<QueryClientProvider client={queries}><App /></QueryClientProvider>);

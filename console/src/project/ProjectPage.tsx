@@ -1,0 +1,116 @@
+import { useEffect, useMemo, useState } from 'react';
+import { createHistory } from 'sharelite';
+import { RejectedEditList, StoreProvider, SyncStatus, useStatus, useStore, useUndo } from 'sharelite/react';
+import { access, usePolled, type ProjectInfo } from '../app/api';
+import { href, route } from '../app/route';
+import { PageError } from '../app/SignIn';
+import { language } from '../app/state';
+import { formatBytes, t } from '../app/text';
+import { ContractPage } from '../contract/ContractPage';
+import { currentTable, DataPage, topTables } from '../data/DataPage';
+import { FeedPage } from '../history/FeedPage';
+import { HistoryPage } from '../history/HistoryPage';
+import { SqlPage } from '../sql/SqlPage';
+import { Avatars } from '../ui/controls';
+import { Icon, IconButton } from '../ui/Icon';
+import { attempt, ErrorBoundary, ErrorMessage, Loading, notify } from '../ui/messages';
+import { ProjectContext, useLiveQueries, useOpenStore, useSchema } from './context';
+import { SettingsPage } from './SettingsPage';
+
+/** Larger projects are loaded into the browser only if the user asks for it. */
+const AUTO_LOAD_BYTES = 32 * 1024 * 1024;
+
+const SECTIONS = [
+  { name: 'data', label: 'Data', icon: 'table', Page: DataPage },
+  { name: 'history', label: 'History', icon: 'history', Page: HistoryPage },
+  { name: 'contract', label: 'Contract', icon: 'contract', Page: ContractPage },
+  { name: 'sql', label: 'SQL', icon: 'sql', Page: SqlPage },
+  { name: 'feed', label: 'Changefeed', icon: 'feed', Page: FeedPage },
+  // Settings also work for a project whose files cannot be read.
+  { name: 'settings', label: 'Settings', icon: 'settings', Page: undefined },
+] as const;
+
+export function ProjectPage({ id }: { id: string }) {
+  const { data, error } = usePolled<ProjectInfo>(`v1/projects/${id}`);
+  return data ? <Project project={data} error={error} /> : <main><div className="page">{error ? <PageError error={error} /> : <Loading />}</div></main>;
+}
+
+function Project({ project, error }: { project: ProjectInfo; error: Error | null }) {
+  const { id, size } = project;
+  const { path, query } = route.use();
+  const section = SECTIONS.find(({ name }) => name === path[2]) ?? SECTIONS[0];
+  const { data: schema, error: schemaError } = useSchema(id);
+  const [loads, setLoads] = useState(size !== null && size <= AUTO_LOAD_BYTES ? 1 : 0);
+  const { store, error: storeError } = useOpenStore(id, loads);
+  const history = useMemo(() => createHistory(access(id)), [id]);
+  // Queries that failed while the server was away run again when it is back.
+  useLiveQueries(id, error ? null : project.version, store);
+  const isEditor = project.role !== 'reader' && !project.follows;
+  const clientLanguage = language.get() === 'zh' ? 'zh' : 'en';
+  return (
+    <div className="project">
+      <title>{`${project.name} · Sharelite`}</title>
+      <aside>
+        <nav aria-label={project.name}>
+          {SECTIONS.map(({ name, label, icon }) => <a key={name} href={href(`projects/${id}/${name}`)} aria-current={name === section.name}><Icon name={icon} />{t(label)}</a>)}
+        </nav>
+        {schema && (
+          <nav aria-label={t('Tables')} className={section.name === 'data' ? 'tables' : 'tables wide-only'}>
+            <small className="soft wide-only">{t('Tables')}</small>
+            {topTables(schema).map((table) => (
+              <a key={table.name} href={href(`projects/${id}/data`, { table: table.name, at: query.at })} aria-current={section.name === 'data' && table === currentTable(schema, query.table)}>{table.name}</a>
+            ))}
+          </nav>
+        )}
+      </aside>
+      <main>
+        <header className="row bar">
+          <h1>{project.name}</h1>
+          {store ? <StoreProvider store={store}><Rights project={project} /></StoreProvider> : <span className="badge">{t(project.role)}</span>}
+          {project.follows && <span className="badge">{t('Filtered copy')}</span>}
+          <span className="soft grow">{project.contract === 'annotation' && <a href={`demo/?project=${id}`} target="_blank" rel="noopener">{t('Open demo')}</a>}</span>
+          <Avatars users={project.users} />
+          {store ? <StoreProvider store={store}><SyncStatus className="sync soft" language={clientLanguage} /><UndoButtons /></StoreProvider>
+            : loads > 0 && !storeError ? <span className="soft">{t('Loading…')}</span>
+            : size !== null && !project.follows && <button onClick={() => setLoads(loads + 1)}>{t('Load for editing ({size})', { size: formatBytes(size) })}</button>}
+        </header>
+        <ErrorMessage error={error ?? (project.problem ? { message: project.problem } : schemaError ?? storeError)} />
+        {store && <StoreProvider store={store}><RejectedEditList className="notice bad" language={clientLanguage} /></StoreProvider>}
+        {!section.Page ? <SettingsPage project={project} schema={schema} />
+          : schema ? <ProjectContext value={{ project, schema, history, store, isEditor }}><ErrorBoundary key={`${section.name} ${query.table}`}><section.Page /></ErrorBoundary></ProjectContext>
+          : !schemaError && <Loading />}
+      </main>
+    </div>
+  );
+}
+
+function Rights({ project }: { project: ProjectInfo }) {
+  const { role, edits = [] } = useStatus();
+  return <span className="badge">{role === 'reader' && edits.length > 0 ? t('can edit {parts}', { parts: edits.join(', ') }) : t(project.role)}</span>;
+}
+
+function UndoButtons() {
+  const canWrite = useStore().canWrite();
+  const { canUndo, canRedo, manager } = useUndo();
+  const report = (left: { path: string }[]) => {
+    if (left.length > 0) notify(t('Kept because of later changes: {paths}', { paths: left.slice(0, 5).map(({ path }) => path).join(', ') }));
+  };
+  const run = (step: 'undo' | 'redo') => attempt(() => report(manager[step]().left));
+  useEffect(() => manager.subscribe(report), [manager]);
+  useEffect(() => {
+    const onKeyDown = (event: KeyboardEvent) => {
+      const isTyping = (event.target as Element).closest('input:not([type=checkbox]), textarea, dialog');
+      if (!canWrite || isTyping || !(event.ctrlKey || event.metaKey) || event.key.toLowerCase() !== 'z') return;
+      event.preventDefault();
+      run(event.shiftKey ? 'redo' : 'undo');
+    };
+    addEventListener('keydown', onKeyDown);
+    return () => removeEventListener('keydown', onKeyDown);
+  });
+  return canWrite && (
+    <span>
+      <IconButton icon="undo" label={t('Undo')} disabled={!canUndo} onClick={() => run('undo')} />
+      <IconButton icon="redo" label={t('Redo')} disabled={!canRedo} onClick={() => run('redo')} />
+    </span>
+  );
+}

@@ -1,0 +1,104 @@
+/**
+ * The open project. The server filters, sorts and counts rows, so a project of any size opens at once. Edits go through
+ * a store like those of any other client, with its validation, rights and undo.
+ */
+import { useQuery } from '@tanstack/react-query';
+import { createContext, useContext, useEffect, useMemo, useState } from 'react';
+import { openStore, type History, type Store } from 'sharelite';
+import { access, json, queries, type ProjectInfo } from '../app/api';
+import { readContract, type Contract } from '../app/clientInternals';
+import { notifyError } from '../ui/messages';
+
+export interface Reference { columns: string[]; table: string; target: string[] }
+interface TableInfo { name: string; fulltext: string[]; references: Reference[] }
+export interface Schema extends Contract { info: Map<string, TableInfo> }
+
+interface OpenProject {
+  project: ProjectInfo;
+  schema: Schema;
+  history: History;
+  /** Undefined until the project is loaded into the browser. */
+  store: Store | undefined;
+  /** Whether the user may change all of the content. */
+  isEditor: boolean;
+}
+
+export const ProjectContext = createContext<OpenProject | undefined>(undefined);
+export const useProject = (): OpenProject => useContext(ProjectContext)!;
+
+/** The key of a query that runs again after each commit. */
+export const liveKey = (project: string, ...rest: unknown[]): unknown[] => ['live', project, ...rest];
+
+export function useSchema(id: string) {
+  const queryKey = liveKey(id, 'schema');
+  const queryFn = async (): Promise<Schema> => {
+    const { contract, tables } = await json<{ contract: string; tables: TableInfo[] }>('GET', `v1/projects/${id}/tables`);
+    const known = queries.getQueryData<Schema>(queryKey);
+    if (known?.hash === contract) return known;
+    const { document, hash } = await json<Store['contract']>('GET', `v1/projects/${id}/contract`);
+    return hash === contract ? { ...readContract(document, hash), info: new Map(tables.map((table) => [table.name, table])) } : queryFn();
+  };
+  return useQuery({ queryKey, queryFn, structuralSharing: false });
+}
+
+/** Loads a project into the browser if `attempt` is not 0, and again whenever it changes. */
+export function useOpenStore(id: string, attempt: number): { store?: Store; error?: Error } {
+  const [state, setState] = useState({});
+  useEffect(() => {
+    if (attempt === 0) return undefined;
+    setState({});
+    const opening = openStore(access(id)).then((store) => {
+      setState({ store });
+      return protectEdits(store);
+    }, (error: unknown) => setState({ error }));
+    return () => void opening.then((close) => close?.());
+  }, [id, attempt]);
+  return state;
+}
+
+/** Warns before the tab is closed with unsent edits. Returns a function that closes the store once they are sent. */
+function protectEdits(store: Store): () => void {
+  const warn = (event: Event) => {
+    if (store.status.pending > 0) event.preventDefault();
+  };
+  addEventListener('beforeunload', warn);
+  return () => {
+    const closeIfSent = () => {
+      if (store.status.pending > 0) return;
+      unsubscribe();
+      removeEventListener('beforeunload', warn);
+      // After the callbacks for the last answer, which may be a rejection.
+      setTimeout(() => store.close());
+    };
+    const unsubscribe = store.on('status', closeIfSent);
+    store.on('rejected', ({ rejection }) => notifyError(rejection));
+    closeIfSent();
+  };
+}
+
+const PAUSE_MS = 250;
+
+/** Runs the live queries again when the store or, without one, the polled `version` shows a new commit. */
+export function useLiveQueries(id: string, version: number | null, store: Store | undefined): void {
+  const refresh = useMemo(() => {
+    const filter = { queryKey: liveKey(id) };
+    let seen = version, isRunning = false, isStale = false;
+    return async (current: number | null) => {
+      if (current === seen) return;
+      seen = current;
+      isStale = true;
+      if (isRunning) return;
+      isRunning = true;
+      while (isStale) {
+        // Running queries are not cancelled, or a slow one would never finish in a busy project. They run once more.
+        isStale = queries.isFetching(filter) > 0;
+        const started = performance.now();
+        await queries.invalidateQueries(filter, { cancelRefetch: false });
+        await new Promise((resolve) => setTimeout(resolve, Math.max(PAUSE_MS, performance.now() - started)));
+      }
+      isRunning = false;
+    };
+  }, [id]);
+  useEffect(() => void refresh(version), [refresh, version]);
+  useEffect(() => store?.on('status', (status) => void refresh(status.version)), [refresh, store]);
+}

@@ -1,0 +1,34 @@
+import { useMutation, type UseInfiniteQueryResult } from '@tanstack/react-query';
+import type { ComponentProps } from 'react';
+import { t, type Message } from '../app/text';
+import { ErrorMessage, Loading, notifyError } from './messages';
+
+/** A button that is busy while its action runs, and reports a failure. */
+export function ActionButton({ action, ...button }: { action: () => Promise<unknown> } & ComponentProps<'button'>) {
+  const { mutate, isPending } = useMutation({ mutationFn: action, onError: notifyError });
+  return <button type="button" aria-busy={isPending} onClick={() => isPending || mutate()} {...button} />;
+}
+
+export function Switcher<T extends Message>({ options, value, onChange }: { options: readonly T[]; value: T; onChange: (value: NoInfer<T>) => void }) {
+  return <div className="switcher">{options.map((option) => <button key={option} type="button" aria-pressed={option === value} onClick={() => onChange(option)}>{t(option)}</button>)}</div>;
+}
+
+/** The end of a list that is loaded in pages. */
+export function More({ query }: { query: UseInfiniteQueryResult }) {
+  return (
+    <>
+      {query.isPending && <Loading />}
+      <ErrorMessage error={query.error} />
+      {query.hasNextPage && <ActionButton className="more" action={() => query.fetchNextPage()}>{t('Show more')}</ActionButton>}
+    </>
+  );
+}
+
+export function Avatar({ user }: { user: string }) {
+  const hue = [...user].reduce((sum, letter) => (sum * 31 + letter.codePointAt(0)!) % 360, 7);
+  return <span className="avatar" role="img" aria-label={user} title={user} style={{ background: `oklch(0.48 0.12 ${hue})` }}>{[...user][0]?.toUpperCase()}</span>;
+}
+
+export function Avatars({ users }: { users: string[] }) {
+  return <span className="avatars">{users.slice(0, 4).map((user) => <Avatar key={user} user={user} />)}{users.length > 4 && <small>+{users.length - 4}</small>}</span>;
+}

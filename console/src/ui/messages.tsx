@@ -1,0 +1,53 @@
+import { Component, useEffect, type ReactNode } from 'react';
+import type { ErrorLike } from 'sharelite/zh';
+import { shared } from '../app/state';
+import { errorText, t } from '../app/text';
+import { Icon, IconButton, type IconName } from './Icon';
+
+export function ErrorMessage({ error }: { error: ErrorLike | null | undefined }) {
+  return error && <p className="notice bad" role="alert">{errorText(error)}</p>;
+}
+
+/** Shows an error that occurred while rendering, so that the rest of the console stays usable. */
+export class ErrorBoundary extends Component<{ children: ReactNode }, { error?: Error }> {
+  override state: { error?: Error } = {};
+  static getDerivedStateFromError = (error: Error) => ({ error });
+
+  override render() {
+    return this.state.error ? <ErrorMessage error={this.state.error} /> : this.props.children;
+  }
+}
+
+export function Empty({ icon, title, children }: { icon: IconName; title: string; children?: ReactNode }) {
+  return <div className="empty"><Icon name={icon} /><h2>{title}</h2>{children}</div>;
+}
+
+export const Loading = () => <p className="loading soft">{t('Loading…')}</p>;
+
+const toast = shared<{ text: string; isError: boolean } | undefined>(undefined);
+
+export const notify = (text: string): void => toast.set({ text, isError: false });
+export const notifyError = (error: ErrorLike): void => toast.set({ text: errorText(error), isError: true });
+
+/** Runs an action that has no place of its own for an error. */
+export function attempt(action: () => void): void {
+  try {
+    action();
+  } catch (error) {
+    notifyError(error as Error);
+  }
+}
+
+/** The latest notification. An error stays until it is closed. */
+export function Toast() {
+  const shown = toast.use();
+  useEffect(() => {
+    const timer = shown && !shown.isError ? setTimeout(() => toast.set(undefined), 6000) : undefined;
+    return () => clearTimeout(timer);
+  }, [shown]);
+  return (
+    <div aria-live="polite">
+      {shown && <div className={shown.isError ? 'toast bad' : 'toast'}>{shown.text}<IconButton icon="close" label={t('Close')} onClick={() => toast.set(undefined)} /></div>}
+    </div>
+  );
+}

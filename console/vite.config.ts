@@ -1,0 +1,23 @@
+import { defineConfig } from 'vite';
+
+export default defineConfig({
+  // Relative, because a proxy may serve Sharelite below a path. The page is at `/`, its files are at `/console/`.
+  base: './',
+  experimental: { renderBuiltUrl: (file, { hostType }) => (hostType === 'html' ? `console/${file}` : { relative: true }) },
+  build: {
+    outDir: '../server/static/console', emptyOutDir: true, target: 'es2022', assetsInlineLimit: 0, chunkSizeWarningLimit: 900, reportCompressedSize: false,
+    rolldownOptions: {
+      // The demo loads `import.js` for dropped files.
+      input: { index: 'index.html', import: 'src/projects/importFile.ts' },
+      preserveEntrySignatures: 'allow-extension',
+      // "use client" in libraries is meant for server rendering.
+      checks: { moduleLevelDirective: false },
+      output: { entryFileNames: ({ name }) => (name === 'import' ? 'import.js' : 'assets/[name]-[hash].js') },
+    },
+  },
+  // The client has a React of its own for its tests.
+  resolve: { dedupe: ['react'] },
+  worker: { format: 'es' },
+  optimizeDeps: { exclude: ['sharelite', '@sqlite.org/sqlite-wasm'] },
+  server: { fs: { allow: ['.', '../client-js'] }, proxy: { '/v1': { target: 'http://127.0.0.1:8080', ws: true } } },
+});

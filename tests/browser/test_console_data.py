@@ -1,0 +1,373 @@
+"""The console in a real browser: browse and edit rows, with each role."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Iterator
+from dataclasses import dataclass
+from typing import Any
+
+import httpx
+import pytest
+from playwright.sync_api import Page, expect
+
+from sharelite.app import create_app
+from sharelite.auth import Identity
+from tests.browser.conftest import PATIENCE, Open
+from tests.browser.test_accessibility import serious
+from tests.support.server_thread import TEXT, Serving
+from tests.support.web_console import add_filter, button, cell, column, edit, follow, row, run_sql, submit
+
+USERS = {
+    "olga": Identity("olga", (("*", "owner"),)),
+    "ed": Identity("ed", (("*", "editor"),)),
+    "rita": Identity("rita", (("*", "reader"),)),
+    "pat": Identity("pat", (), edits=(("*", ("book.stock", "review@by")),)),
+}
+
+
+def table(*required: str, **properties: Any) -> dict[str, Any]:
+    return {"type": "array", "items": {"type": "object", "required": list(required), "properties": properties}}
+
+
+TITLE = {"type": "string", "minLength": 1, "x-sql": {"fulltext": True}}
+STOCK = {"type": "integer", "minimum": 0, "default": 1}
+AUTHOR = {"type": "string", "x-sql": {"references": "author"}}
+TAGS = {"type": "array", "items": TEXT}
+LIBRARY = {
+    "book": table(
+        "id", "title", id=TEXT, title=TITLE, stock=STOCK, author=AUTHOR, tags=TAGS, parts=table(heading=TEXT)
+    ),
+    "author": table("id", id=TEXT, name=TEXT, alive={"type": "boolean", "default": False}),
+    "review": table("id", id=TEXT, by=TEXT, text=TEXT),
+}
+ROWS = (
+    "INSERT INTO author(id, name) VALUES ('lu', '鲁迅'), ('ja', 'Jane Austen')",
+    "INSERT INTO book(id, title, stock, author) VALUES ('a', 'Emma', 7, 'ja'), ('b', '呐喊', NULL, 'lu'), "
+    "('c', 'Persuasion', 12, 'ja')",
+    """INSERT INTO "book.parts"("_parent.id", _id, _order, heading) VALUES ('a', 'y', 'a0', 'One'), """
+    "('a', 'x', 'a1', 'Two')",
+    "INSERT INTO review(id, by, text) VALUES ('r', 'ed', 'Good')",
+)
+
+
+async def authenticate(token: str | None, connection: object) -> Identity | None:
+    return USERS.get(token or "")
+
+
+@pytest.fixture(scope="module")
+def server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Serving]:
+    expect.set_options(timeout=PATIENCE)
+    data = tmp_path_factory.mktemp("console") / "data"
+    with Serving(data, create_app(data, authenticate=authenticate), token="olga") as serving:
+        yield serving
+
+
+@dataclass
+class Project:
+    server: Serving
+    open_window: Open
+    id: str
+
+    def sql(self, *statements: str) -> Any:
+        """Run statements as Olga. Returns the rows of the last one."""
+        response = self.server.http.post(f"/v1/projects/{self.id}/sql", json={"statements": statements})
+        assert response.status_code == 200, response.text
+        return response.json()["results"][-1]["rows"]
+
+    def sign_in(self, user: str) -> Page:
+        page = self.open_window(f"{self.server.url}/#/projects/{self.id}/data?table=book")
+        page.get_by_label("Token").fill(user)
+        page.keyboard.press("Enter")
+        return page
+
+    def open(self, user: str = "ed") -> Page:
+        """The table of books, once the project is loaded for editing."""
+        page = self.sign_in(user)
+        expect(page.locator(".sync")).to_have_text("Online")
+        page.locator("[data-path]").first.wait_for()
+        return page
+
+    def wait_for(self, version: int) -> None:
+        deadline = time.monotonic() + PATIENCE / 1000
+        while self.server.http.get(f"/v1/projects/{self.id}").json()["version"] < version:
+            assert time.monotonic() < deadline
+            time.sleep(0.02)
+
+
+@pytest.fixture
+def library(server: Serving, open_window: Open) -> Project:
+    """Three books, at version 2."""
+    project = Project(server, open_window, server.project(contract={"type": "object", "properties": LIBRARY}))
+    project.sql(*ROWS)
+    return project
+
+
+def test_rows_are_sorted_filtered_searched_and_linked(library: Project) -> None:  # N1
+    page = library.open("rita")
+    button(page, "stock integer").click()
+    expect(column(page, "stock")).to_have_text(["1", "7", "12"])
+    add_filter(page, "stock", "<", "10")
+    page.reload()
+    expect(column(page, "title")).to_have_text(["呐喊", "Emma"])
+    page.get_by_label("Search book").fill("em")
+    expect(column(page, "title")).to_have_text(["Emma"])
+    expect(page.locator(".count")).to_have_text("1 row")
+    button(page, "2 rows").click()
+    expect(column(page, "heading")).to_have_text(["One", "Two"])
+
+    follow(page, "ja →")
+    expect(column(page, "name")).to_have_text(["Jane Austen"])
+    button(page, "Remove filter").click()
+    page.get_by_label("Search author").fill("迅")
+    expect(column(page, "name")).to_have_text(["鲁迅"])
+    button(page, "Open row").click()
+    follow(page, "book.author →")
+    expect(column(page, "title")).to_have_text(["呐喊"])
+
+
+def test_a_cell_is_edited_validated_and_undone_with_the_keyboard(library: Project) -> None:  # N2, N8
+    page = library.open()
+    button(page, "Add row").focus()
+    for key in ("Tab", "ArrowDown", *["ArrowRight"] * 4):
+        page.keyboard.press(key)
+    expect(cell(page, "book/a/title")).to_be_focused()
+    page.keyboard.type("\nDiscarded")
+    page.keyboard.press("Escape")
+    edit(page, "book/a/stock", "-1")
+    expect(page.get_by_role("alert")).to_contain_text("at least 0")
+    page.keyboard.press("Control+a")
+    page.keyboard.type("9\n")
+    expect(cell(page, "book/a/stock")).to_be_focused()
+    library.wait_for(3)
+    assert library.sql("SELECT title, stock FROM book WHERE id = 'a'") == [["Emma", 9]]
+    for key, shown in (("Control+z", "7"), ("Control+Shift+z", "9"), ("Delete", "1")):
+        page.keyboard.press(key)
+        expect(cell(page, "book/a/stock")).to_have_text(shown)
+
+    follow(page, "author")
+    cell(page, "author/ja/alive").press("Space")
+    library.wait_for(7)
+    assert library.sql("SELECT id FROM author WHERE alive") == [["ja"]]
+
+
+def test_rows_are_added_and_deleted(library: Project) -> None:  # N2
+    page = library.open()
+    button(page, "Add row").click()
+    page.get_by_label("id", exact=True).fill("d/1")
+    page.keyboard.press("Enter")
+    expect(page.get_by_role("alert")).to_contain_text("title")
+    page.get_by_label("title").fill("Sanditon")
+    page.get_by_label("tags").fill('["unfinished"]')
+    submit(page)
+    button(row(page, "book/d%2F1"), "0 rows").click()
+    button(page.locator(".nested"), "Add row").click()
+    page.get_by_label("heading").fill("Arrival")
+    submit(page)
+    expect(column(page, "heading")).to_have_text(["Arrival"])
+    assert library.sql("SELECT title, tags FROM book WHERE id = 'd/1'") == [["Sanditon", '["unfinished"]']]
+
+    page.get_by_label("Select all rows").first.check()
+    button(page, "Delete 4 rows").click()
+    expect(page.locator(".count")).to_have_text(["0 rows"])
+    button(page, "Undo").click()
+    expect(page.locator(".count").last).to_have_text("4 rows")
+
+
+def test_a_form_shows_conflicts_and_saves_only_its_changes(library: Project) -> None:  # N2, N3
+    page = library.open()
+    button(row(page, "book/a"), "Open row").click()
+    page.get_by_label("title").fill("Discarded")
+    button(page, "Cancel").click()
+    expect(cell(page, "book/a/title")).to_have_text("Emma")
+
+    button(row(page, "book/a"), "Open row").click()
+    page.get_by_label("title").fill("Emma II")
+    page.get_by_label("stock").fill("8")
+    library.sql("UPDATE book SET stock = 3, author = 'lu' WHERE id = 'a'")
+    expect(page.locator("dialog")).to_contain_text("olga has changed this to “3”.")
+    button(page, "Use their value").click()
+    page.get_by_label("tags").fill("[")
+    button(page, "Save").click()
+    expect(page.locator("dialog")).to_contain_text("This is not valid JSON")
+    page.get_by_label("tags").fill("")
+    submit(page)
+    library.wait_for(4)
+    assert library.sql("SELECT title, stock, author FROM book WHERE id = 'a'") == [["Emma II", 3, "lu"]]
+
+
+def test_changes_of_other_users_appear(library: Project) -> None:  # N3, N7
+    page = library.open("rita")
+    library.sql("INSERT INTO book(id, title) VALUES ('d', 'Sanditon')", "DELETE FROM book WHERE id < 'c'")
+    expect(column(page, "title")).to_have_text(["Persuasion", "Sanditon"])
+    follow(page, "Changefeed")
+    with library.server.open(library.id, "ed"):
+        expect(page.locator(".avatars").get_by_title("ed")).to_be_visible()
+    library.sql("UPDATE book SET stock = 5 WHERE id = 'c'")
+    expect(page.locator("article").first.locator("td")).to_have_text(["stock", "12", "5"])
+
+
+def test_versions_are_compared_and_rows_restored(library: Project) -> None:  # N6
+    library.sql("UPDATE book SET stock = 4 WHERE id = 'b'")
+    library.sql("DELETE FROM book WHERE id = 'a'")
+    page = library.open()
+    follow(page, "History")
+    page.get_by_label("Changes since version").fill("2")
+    button(page, "Compare").click()
+    expect(page.get_by_label("book / b").locator("td")).to_have_text(["stock", "1", "4", "olga · v3"])
+    button(page.get_by_label("book / a"), "Restore row to v2").click()
+    library.wait_for(5)
+    assert library.sql('SELECT _id, heading FROM "book.parts" ORDER BY _order') == [["y", "One"], ["x", "Two"]]
+
+    follow(page, "Browse")
+    expect(page.get_by_text("You are viewing version 4")).to_be_visible()
+    follow(page, "book")
+    expect(column(page, "title")).to_have_text(["呐喊", "Persuasion"])
+    expect(page.locator("[aria-readonly=false]")).to_have_count(0)
+    button(page, "Back to the current version").click()
+    button(row(page, "book/b"), "Open row").click()
+    button(page, "History").click()
+    button(page, "Restore row to v2").click()
+    library.wait_for(6)
+    assert library.sql("SELECT stock FROM book ORDER BY id") == [[7], [None], [12]]
+
+
+@pytest.mark.parametrize(
+    ("user", "editable", "actions"),
+    [
+        ("olga", 4, {"Add row", "Merge", "Roll back", "Fork", "Rename", "Delete", "New project"}),
+        ("ed", 4, {"Add row", "Merge", "Roll back"}),
+        ("pat", 1, set()),
+        ("rita", 0, set()),
+    ],
+    ids=["owner", "editor", "partial editor", "reader"],
+)
+def test_each_role_is_offered_what_it_may_do(
+    library: Project, user: str, editable: int, actions: set[str]
+) -> None:  # N4
+    page = library.open(user)
+    expect(button(page, user)).to_be_visible()
+    expect(row(page, "book/a").locator("[aria-readonly=false]")).to_have_count(editable)
+    offered = set(page.get_by_role("button").all_inner_texts())
+    for link, heading in (("History", "Version 2"), ("Settings", "Export"), ("Projects", "Projects")):
+        follow(page, link)
+        page.get_by_role("heading", name=heading).wait_for()
+        offered |= set(page.get_by_role("button").all_inner_texts())
+    assert offered & {"Add row", "Merge", "Roll back", "Fork", "Rename", "Delete", "New project"} == actions
+
+
+def test_a_partial_editor_edits_only_granted_properties_and_own_rows(library: Project) -> None:  # N4
+    page = library.open("pat")
+    edit(page, "book/a/stock", "6")
+    follow(page, "review")
+    expect(cell(page, "review/r/text")).to_have_attribute("aria-readonly", "true")
+    button(page, "Add row").click()
+    page.get_by_label("id", exact=True).fill("s")
+    submit(page)
+    edit(page, "review/s/text", "Mine")
+    library.wait_for(5)
+    run_sql(page, "DELETE FROM review")
+    expect(page.get_by_role("alert")).to_be_visible()
+    assert library.sql("SELECT by, text FROM review ORDER BY id") == [["ed", "Good"], ["pat", "Mine"]]
+
+    button(page, "pat").click()
+    button(page, "Sign out").click()
+    expect(page.get_by_text("This server requires a token")).to_be_visible()
+    assert "pat" not in page.evaluate("Object.values({ ...sessionStorage, ...localStorage })")
+
+
+def test_unusual_keys_and_values_are_kept_apart(server: Serving, open_window: Open) -> None:  # N1, N2
+    books = table("id", id={"type": ["integer", "string"]}, count={"type": "integer"}, text=TEXT)
+    project = Project(server, open_window, server.project(contract={"type": "object", "properties": {"book": books}}))
+    project.sql("INSERT INTO book(id, count, text) VALUES (1, 1, '<b>'), ('1', 2, '50%'), ('x', 3, '500')")
+    page = project.open()
+    expect(column(page, "text")).to_have_text(["<b>", "50%", "500"])
+    expect(column(page, "text").nth(1)).to_have_attribute("aria-readonly", "true")
+    edit(page, "book/x/count", str(2**63 - 1))
+    project.wait_for(3)
+    assert project.sql(f"SELECT id FROM book WHERE count = {2**63 - 1}") == [["x"]]
+    page.get_by_label("Search book").fill("0%")
+    expect(column(page, "text")).to_have_text(["50%"])
+
+
+PAGES = {
+    "data?table=book": "[data-path]",
+    "history": "ins",
+    "contract": ".diagram .card:has-text('→ author')",
+    "sql": "textarea",
+    "feed": "article",
+    "settings": "dl",
+}
+OVERFLOWS = "[...document.querySelectorAll('html, main')].some((box) => box.scrollWidth > box.clientWidth)"
+
+
+@pytest.mark.parametrize(
+    ("switches", "width", "title", "error"),
+    [
+        (("Dark theme", "中文"), 390, "数据", "不能小于 0"),
+        pytest.param((), 1100, "Data", "it must be at least 0", marks=pytest.mark.long),
+    ],
+    ids=["dark Chinese phone", "light English desktop"],
+)
+def test_pages_are_accessible_and_fit(
+    library: Project, switches: tuple[str, ...], width: int, title: str, error: str
+) -> None:  # N8
+    page = library.open("olga")
+    page.set_viewport_size({"width": width, "height": 760})
+    for name in switches:
+        button(page, name).click()
+    expect(page.locator("aside a").first).to_have_text(title)
+    page.locator("tbody .control button").first.click()
+    page.get_by_label("stock").fill("-1")
+    expect(page.locator("dialog .error")).to_have_text(error)
+    violations = serious(page, "form")
+    page.keyboard.press("Escape")
+    routes = {f"projects/{library.id}/{name}": content for name, content in PAGES.items()}
+    for route, content in {**routes, "": ".projects", "server": ".badge"}.items():
+        page.goto(f"{library.server.url}/#/{route}")
+        page.locator(content).first.wait_for()
+        violations += serious(page, route)
+        assert not page.evaluate(OVERFLOWS), route
+    assert violations == []
+
+
+def test_the_routes_of_the_console_respect_access(library: Project) -> None:  # N9
+    http, path = library.server.http, f"/v1/projects/{library.id}"
+    assert http.get("/v1/me").json() == {"user": "olga", "role": "owner", "can_create": True}
+    assert httpx.get(f"{library.server.url}/v1/me").json() == {"user": None, "role": None, "can_create": False}
+    references = [{"columns": ["author"], "table": "author", "target": ["id"]}]
+    book = {"name": "book", "key": ["id"], "fulltext": ["title"], "references": references}
+    assert book in http.get(f"{path}/tables").json()["tables"]
+    published = http.get(f"{path}/snapshot").json()
+    assert published["hash"] in [snapshot["hash"] for snapshot in http.get(f"{path}/snapshots").json()["snapshots"]]
+    assert {httpx.get(f"{library.server.url}{path}/{name}").status_code for name in ("tables", "snapshots")} == {401}
+
+
+@pytest.mark.long
+def test_a_million_rows_are_browsed_on_the_server_and_then_edited(server: Serving, open_window: Open) -> None:  # N1, N5
+    books = table("id", id={"type": "integer"}, title=TITLE, stock=STOCK)
+    project = Project(server, open_window, server.project(contract={"type": "object", "properties": {"book": books}}))
+    for start in range(0, 1_000_000, 10_000):
+        project.sql(
+            f"WITH RECURSIVE n(i) AS (SELECT {start + 1} UNION ALL SELECT i + 1 FROM n LIMIT 10000) "
+            "INSERT INTO book(id, title, stock) SELECT i, 'The collected works, volume v' || i, i % 1000 FROM n"
+        )
+    page = project.sign_in("ed")
+    expect(page.locator(".count")).to_have_text("1,000,000 rows")
+    button(page, "Last page").click()
+    expect(column(page, "id").last).to_have_text("1000000")
+    button(page, "stock integer").click()
+    expect(column(page, "id").first).to_have_text("1000")
+    add_filter(page, "stock", "=", "321")
+    expect(page.locator(".count")).to_have_text("1,000 rows")
+    page.get_by_label("Search book").fill("v654321")
+    expect(column(page, "id")).to_have_text(["654321"], timeout=5 * PATIENCE)  # the first search builds the index
+    project.sql("UPDATE book SET title = 'Reprint of v654321' WHERE id = 654321")
+    expect(column(page, "title")).to_have_text(["Reprint of v654321"])
+    assert not page.evaluate("performance.getEntriesByType('resource').some(({ name }) => name.endsWith('/db'))")
+
+    page.get_by_role("button", name="Load for editing").click()
+    expect(page.locator(".sync")).to_have_text("Online", timeout=5 * PATIENCE)
+    edit(page, "book/654321/stock", "5")
+    expect(page.locator(".count")).to_have_text("0 rows")
+    assert project.sql("SELECT stock FROM book WHERE id = 654321") == [[5]]
