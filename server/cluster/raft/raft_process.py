@@ -19,7 +19,6 @@ from contextlib import closing, suppress
 from typing import Any
 
 import msgspec
-from pysyncobj.poller import createPoller
 
 from ...child_process import SocketWriter
 from ...errors import ShareliteError
@@ -31,9 +30,9 @@ from .journal import Journal
 from .journal_disk import SystemDisk
 from .journal_segments import JournalIdentity
 from .owner_events import Barriers, Delivery, JournalManifest, Roles
+from .poller import READ, WRITE, Poller
 from .process_pipe import PipeMessage, Setup, packed, taken
 from .raft_node import RaftNode
-from .tcp_connection import ERROR, READ, WRITE
 from .transport import Transport
 
 logger = logging.getLogger("sharelite.cluster.raft.raft_process")
@@ -64,7 +63,7 @@ class RaftProcess:
         self._sock, self._outbox = sock, SocketWriter(sock)
         self._received = received
         self._parent = parent
-        self._poller = createPoller("auto")
+        self._poller = Poller()
         founders = members.pack(setup.founders) if setup.founders else b""
         identity = JournalIdentity(setup.cluster, setup.me.node, setup.me.incarnation)
         journal = Journal(SystemDisk(), setup.folder, identity, setup.sizes, members.CONFIG, founders)
@@ -149,7 +148,7 @@ class RaftProcess:
     # From the owner
 
     def _watch(self) -> None:
-        mask = READ | ERROR | (WRITE if self._outbox.waiting else 0)
+        mask = READ | (WRITE if self._outbox.waiting else 0)
         if mask != self._watching:
             self._watching = mask
             self._poller.subscribe(self._sock.fileno(), self._event, mask)
@@ -159,7 +158,7 @@ class RaftProcess:
             if events & WRITE:
                 self._outbox.flush()
                 self._watch()
-            if events & (READ | ERROR):
+            if events & READ:
                 data = self._sock.recv(1 << 20)
                 if not data:
                     raise PipeClosed

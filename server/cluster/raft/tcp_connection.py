@@ -5,25 +5,17 @@ from __future__ import annotations
 import socket
 from collections import deque
 from collections.abc import Callable
-from typing import Protocol
 
 from ...platforms import system
 from ...tcp_keepalive import limit_silence
 from ..cluster_config import CannotListen
 from .message_guard import SafetyViolation
+from .poller import READ, WRITE, Poller
 
-READ, WRITE, ERROR = 1, 2, 4
 #: Bytes per read before and after authentication, and per event.
 HANDSHAKE_CHUNK = 2 << 10
 CHUNK = 256 << 10
 MOST_READ = 1 << 20
-
-
-class Poller(Protocol):
-    """PySyncObj's poller."""
-
-    def subscribe(self, descr: int, callback: Callable[[int, int], None], eventMask: int) -> None: ...
-    def unsubscribe(self, descr: int) -> None: ...
 
 
 class TcpConnection:
@@ -46,7 +38,7 @@ class TcpConnection:
         self.closed = False
         self.chunk = HANDSHAKE_CHUNK
         self._watching = 0
-        self._watch(READ | WRITE | ERROR)
+        self._watch(READ | WRITE)
 
     def send(self, data: bytes) -> None:
         """Send as much as the socket accepts now, and the rest later."""
@@ -74,7 +66,7 @@ class TcpConnection:
                     raise OSError(problem, "no connection")
                 self.connected = True
                 self._write()
-            if events & (READ | ERROR) and not self.closed:
+            if events & READ and not self.closed:
                 self._read()
         except SafetyViolation:  # the fault is in this node, not in the connection
             raise
@@ -95,7 +87,7 @@ class TcpConnection:
         except OSError as problem:
             self.close(problem)
             return
-        self._watch(READ | ERROR | (WRITE if self._sending else 0))
+        self._watch(READ | (WRITE if self._sending else 0))
 
     def _read(self) -> None:
         received = 0

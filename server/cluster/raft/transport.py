@@ -19,7 +19,8 @@ import msgpack
 from ..peer_encryption import Answerer, ConnectionRejected, Dialer, Secrets
 from ..raft_port import Member
 from .message_guard import Message
-from .tcp_connection import CHUNK, READ, Poller, TcpConnection, listening, prepare
+from .poller import READ, Poller
+from .tcp_connection import CHUNK, TcpConnection, listening, prepare
 
 logger = logging.getLogger(__name__)
 
@@ -201,10 +202,12 @@ class Transport:
 
     def _accept(self, _: int, events: int) -> None:
         try:
-            sock, _address = self._listener.accept()
+            with ExitStack() as on_failure:
+                sock = on_failure.enter_context(self._listener.accept()[0])
+                prepare(sock)  # fails on macOS if the connection has been reset
+                on_failure.pop_all()
         except OSError:
             return
-        prepare(sock)
         unauthenticated = [incoming for incoming in self._in if incoming.peer is None]
         if len(unauthenticated) >= UNAUTHENTICATED:
             unauthenticated[0].connection.close(ConnectionRejected("too many unauthenticated connections"))

@@ -16,7 +16,6 @@ from typing import Any
 
 import msgpack
 import pytest
-from pysyncobj.poller import createPoller
 
 from sharelite.cluster.peer_encryption import (
     FRAME,
@@ -29,6 +28,7 @@ from sharelite.cluster.peer_encryption import (
     Session,
 )
 from sharelite.cluster.raft import transport as transports
+from sharelite.cluster.raft.poller import Poller
 from sharelite.cluster.raft.transport import Transport
 from sharelite.cluster.raft_port import Member
 from tests.support.raft_processes import KEY, RealCluster
@@ -121,7 +121,7 @@ class Post:
     """A transport on loopback that the test advances, and the messages it received."""
 
     def __init__(self, name: str, **changed: Any) -> None:
-        self.poller = createPoller("auto")
+        self.poller = Poller()
         self.heard: list[tuple[str, Any]] = []
         self.up: set[str] = set()
         given: dict[str, Any] = {"key": KEY, "cluster": "c", "me": Member(name, 1, "127.0.0.1:0")} | changed
