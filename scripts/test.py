@@ -32,7 +32,7 @@ VITEST = Check("vitest", CLIENT, ("npm", "run", "--silent", "test"))
 WORKERS = str(min(max(os.cpu_count() or 2, 2), 6))
 PYTEST_OPTIONS = ("--dist", "loadgroup", "--max-worker-restart", "2", "-q", "--durations", "25")
 #: The tests for Windows and macOS. Most others need /proc, Unix signals, network namespaces or Debian's programs.
-PORTABLE = ("tests/unit/test_platforms.py",)
+PORTABLE = ("tests/unit/test_platforms.py", "tests/compat/test_any_platform.py")
 SELECTION = () if sys.platform == "linux" else PORTABLE
 PYTEST = Check("pytest", ROOT, (str(BIN / "pytest"), "-n", WORKERS, *PYTEST_OPTIONS, *SELECTION))
 PYTEST_LONG = PYTEST._replace(command=(*PYTEST.command, "-m", "long", "-o", "faulthandler_timeout=7200"))

@@ -83,7 +83,8 @@ def main() -> None:
         if isinstance(stream, io.TextIOWrapper) and not stream.isatty():  # Windows: otherwise without most alphabets
             stream.reconfigure(encoding="utf-8", errors=stream.errors)
     try:
-        sharelite(prog_name="sharelite")
+        # On Windows, click would replace 'team-*' with file names, and '%path%' in SQL with a variable.
+        sharelite(prog_name="sharelite", windows_expand_args=False)
     except ShareliteError as problem:
         _fail(str(problem))
     except OSError as problem:

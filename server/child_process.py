@@ -123,7 +123,8 @@ class ChildProcess:
             self._socket, its_end = map(on_failure.enter_context, system.socket_pair())
             self._wake, waker = map(on_failure.enter_context, system.socket_pair())
             for end in (self._socket, its_end):
-                end.setsockopt(socket.SOL_SOCKET, socket.SO_SNDBUF, BUFFER)
+                with suppress(OSError):  # Linux reduces a size above its limit, but macOS rejects it
+                    end.setsockopt(socket.SOL_SOCKET, socket.SO_SNDBUF, BUFFER)
             # With `-m`, the module would be `__main__`, and the server could not unpickle its classes.
             code = f"import sys; from {module} import main; main(*sys.argv[1:])"
             self._process = system.start_child(("-c", code, *arguments), its_end, env, new_session=new_session)

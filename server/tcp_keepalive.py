@@ -14,6 +14,7 @@ def limit_silence(sock: socket.socket, seconds: int) -> None:
     sock.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
     options = {
         "TCP_KEEPIDLE": 1,
+        "TCP_KEEPALIVE": 1,  # the same on macOS
         "TCP_KEEPINTVL": 1,
         "TCP_KEEPCNT": seconds - 1,
         "TCP_USER_TIMEOUT": seconds * 1000,  # includes data that was sent

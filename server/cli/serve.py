@@ -43,6 +43,15 @@ BACKLOG = 2048
 PORT = click.IntRange(0, 65535)
 
 
+def start_service(context: click.Context, option: click.Parameter, log: Path | None) -> None:
+    """Become a Windows service before the other options are checked, so that their errors reach the log."""
+    if log is not None:
+        try:
+            context.with_resource(system.windows_service(log))
+        except OSError as problem:
+            raise CommandFailed(f"--windows-service works only in a service made by sc.exe: {problem}") from None
+
+
 @click.command()
 @click.argument("data", type=click.Path(path_type=Path, file_okay=False))
 @click.option(
@@ -121,6 +130,15 @@ PORT = click.IntRange(0, 65535)
     help="The log format. Default: rich in a terminal, otherwise json.",
 )
 @click.option("--log-level", default="INFO", type=click.Choice(LEVELS), show_default=True)
+@click.option(
+    "--windows-service",
+    metavar="LOG",
+    type=click.Path(path_type=Path, dir_okay=False),
+    callback=start_service,
+    is_eager=True,
+    expose_value=False,
+    help="Run as a Windows service and append all output to this file.",
+)
 def serve(
     data: Path,
     port: int | None,
@@ -228,7 +246,7 @@ def open_many_files() -> None:
     """
     try:
         system.allow_open_files(MOST_FILES)
-    except (OSError, ValueError) as problem:  # macOS has a second, undocumented limit
+    except (OSError, ValueError) as problem:
         logger.warning("the limit of open files stays low: %s", problem)
 
 

@@ -14,7 +14,7 @@ import subprocess
 import sys
 import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from contextlib import contextmanager, suppress
+from contextlib import AbstractContextManager, contextmanager, suppress
 from pathlib import Path
 from typing import NoReturn
 
@@ -26,6 +26,8 @@ PIECE = 1 << 20
 NOT_SHARED = frozenset({errno.EXDEV, errno.ENOSYS, errno.EOPNOTSUPP, errno.EINVAL, errno.EPERM})
 #: Flags of sync_file_range(2): wait for writes in progress; start writing the rest without waiting.
 WAIT, WRITE = 1, 2
+#: macOS may reject a higher limit of open files, even below the hard limit (setrlimit(2)). Its default is 256.
+MACOS_OPEN_MAX = 10_240
 #: Parameter of mallopt(3).
 M_ARENA_MAX = -8
 #: With this niceness, a process gets about a tenth of a busy processor, and all of an idle one.
@@ -71,7 +73,12 @@ def try_lock(handle: int) -> bool:
 def sync(handle: int) -> None:
     """Make a file's content and size durable. On macOS, fsync leaves data in the drive's cache."""
     if sys.platform == "darwin":
-        fcntl.fcntl(handle, fcntl.F_FULLFSYNC)
+        try:
+            fcntl.fcntl(handle, fcntl.F_FULLFSYNC)
+        except OSError as problem:
+            if problem.errno != errno.ENOTSUP:
+                raise
+            os.fsync(handle)  # a network share, such as the folder of a backup
     else:
         os.fdatasync(handle)
 
@@ -80,7 +87,7 @@ def sync_folder(path: Path) -> None:
     """Make file names in a folder durable."""
     handle = os.open(path, os.O_RDONLY)
     try:
-        os.fsync(handle)
+        (sync if sys.platform == "darwin" else os.fsync)(handle)
     finally:
         os.close(handle)
 
@@ -152,6 +159,8 @@ def allow_open_files(wanted: int) -> None:
     """Raise the limit of open files to this number, or as far as allowed. Raises OSError and ValueError."""
     soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
     wanted = wanted if hard == resource.RLIM_INFINITY else min(hard, wanted)
+    if sys.platform == "darwin":
+        wanted = min(wanted, MACOS_OPEN_MAX)
     if soft != resource.RLIM_INFINITY and soft < wanted:
         resource.setrlimit(resource.RLIMIT_NOFILE, (wanted, hard))
 
@@ -162,7 +171,8 @@ def limit_resources(
     """Limit this process for good: processor time, bytes of memory, bytes of each file it writes, and open files."""
     for what, value in (
         (resource.RLIMIT_CPU, seconds),
-        (resource.RLIMIT_AS, memory),
+        # A new process of macOS has already reserved more addresses than any useful limit, so setting one fails.
+        (resource.RLIMIT_AS, None if sys.platform == "darwin" else memory),
         (resource.RLIMIT_FSIZE, file_size),
         (resource.RLIMIT_NOFILE, files),
         (resource.RLIMIT_CORE, 0),
@@ -181,6 +191,11 @@ def now() -> float:
 def has_screen() -> bool:
     """Whether the user can see windows of this process."""
     return sys.platform == "darwin" or bool(os.environ.get("DISPLAY") or os.environ.get("WAYLAND_DISPLAY"))
+
+
+def windows_service(log: Path) -> AbstractContextManager[None]:
+    """See `windows_service.py`. Raises OSError."""
+    raise OSError("this system is not Windows")
 
 
 # Child processes
@@ -227,8 +242,8 @@ def after_fork(call: Callable[[], None]) -> None:
     os.register_at_fork(after_in_child=call)
 
 
-#: How `multiprocessing` starts processes fastest.
-START_METHOD = "fork"
+#: How `multiprocessing` starts processes fastest. The system libraries of macOS can crash after a fork.
+START_METHOD = "spawn" if sys.platform == "darwin" else "fork"
 
 
 # The event loop and sockets

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import ctypes
+import logging
 import msvcrt
 import os
 import signal
@@ -16,10 +17,13 @@ from contextlib import contextmanager
 from ctypes import wintypes
 from pathlib import Path
 from types import FrameType
-from typing import NoReturn
+from typing import Any, NoReturn
+
+from . import windows_service as service
 
 assert sys.platform == "win32"
 
+logger = logging.getLogger(__name__)
 #: Bytes copied per call.
 PIECE = 1 << 20
 #: Byte of a file that `try_lock` locks. Locked bytes cannot be read by other processes, so it lies behind the content.
@@ -29,6 +33,8 @@ FILE_SHARE_ALL = 7
 OPEN_EXISTING, OPEN_ALWAYS = 3, 4
 FILE_FLAG_BACKUP_SEMANTICS = 0x02000000
 ERROR_LOCK_VIOLATION, ERROR_HANDLE_EOF = 33, 38
+#: ERROR_UNEXP_NET_ERR, ERROR_NETNAME_DELETED, ERROR_CONNECTION_ABORTED, WSAECONNABORTED, WSAECONNRESET, WSAENOTCONN.
+CLIENT_GONE = (59, 64, 1236, 10053, 10054, 10057)
 BELOW_NORMAL_PRIORITY_CLASS = 0x4000
 JOB_OBJECT_EXTENDED_LIMIT_INFORMATION = 9
 JOB_OBJECT_LIMIT_PROCESS_TIME, JOB_OBJECT_LIMIT_PROCESS_MEMORY = 0x2, 0x100
@@ -189,6 +195,9 @@ def has_screen() -> bool:
     return True
 
 
+windows_service = service.running
+
+
 # Child processes
 
 
@@ -239,7 +248,36 @@ START_METHOD = "spawn"
 
 # The event loop and sockets
 
-new_event_loop = asyncio.ProactorEventLoop
+
+class _Proactor(asyncio.IocpProactor):
+    """asyncio closes a listening socket if a client resets its connection before it is accepted (CPython issue 93821).
+    This accepts the next connection instead."""
+
+    def accept(self, listener: socket.socket) -> asyncio.Future[Any]:
+        return asyncio.ensure_future(self._accept(listener))
+
+    async def _accept(self, listener: socket.socket) -> Any:
+        while True:
+            try:
+                return await super().accept(listener)
+            except OSError as problem:
+                if listener.fileno() == -1:
+                    raise
+                if problem.winerror not in CLIENT_GONE:  # out of resources, for example
+                    logger.warning("cannot accept a connection, retrying in a second: %s", problem)
+                    await asyncio.sleep(1)
+
+
+def _log_error(loop: asyncio.AbstractEventLoop, context: dict[str, Any]) -> None:
+    """asyncio would log a traceback for each client that resets its connection. On Unix it logs nothing."""
+    if getattr(context.get("exception"), "winerror", None) not in CLIENT_GONE:
+        loop.default_exception_handler(context)
+
+
+def new_event_loop() -> asyncio.AbstractEventLoop:
+    loop = asyncio.ProactorEventLoop(_Proactor())
+    loop.set_exception_handler(_log_error)
+    return loop
 
 
 @contextmanager
@@ -247,10 +285,10 @@ def stop_signals(stop: Callable[[int], None]) -> Iterator[None]:
     """Ctrl-C, and Ctrl-Break or the end of the console."""
     loop = asyncio.get_running_loop()
 
-    def told(number: int, _: FrameType | None) -> None:
+    def handle_signal(number: int, _: FrameType | None) -> None:
         loop.call_soon_threadsafe(stop, number)
 
-    before = {number: signal.signal(number, told) for number in (signal.SIGINT, signal.SIGBREAK)}
+    before = {number: signal.signal(number, handle_signal) for number in (signal.SIGINT, signal.SIGBREAK)}
     try:
         yield
     finally:

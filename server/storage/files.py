@@ -13,6 +13,7 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from pathlib import Path
 from typing import Literal
+from urllib.parse import quote
 
 import apsw
 
@@ -119,9 +120,6 @@ class Files:
             ("cell_size_check", "ON", 1),
             ("temp_store", "MEMORY", 2),
             ("busy_timeout", 10_000, 10_000),
-            # macOS only: otherwise a sync leaves data in the drive's cache
-            ("fullfsync", "ON", 1),
-            ("checkpoint_fullfsync", "ON", 1),
         ]
         connection = self._open(path, read_only=read_only)
         connection.config(apsw.SQLITE_DBCONFIG_ENABLE_TRIGGER, 0)
@@ -141,7 +139,7 @@ class Files:
         ]
         flags = apsw.SQLITE_OPEN_READWRITE | apsw.SQLITE_OPEN_CREATE | apsw.SQLITE_OPEN_URI
         connection = self._set(self._opened(str(path), flags, self.vfs), path, pragmas, create=True)
-        self.attach(connection, f"{data.absolute().as_uri()}?mode=ro", "data")
+        self.attach(connection, f"file:{quote(str(data))}?mode=ro", "data")
         return connection
 
     def attach(self, connection: apsw.Connection, name: str, schema: str) -> None:
@@ -198,6 +196,7 @@ class Files:
         pragmas = [
             ("journal_mode", None, "wal"), ("page_size", None, PAGE_SIZE), ("auto_vacuum", None, 0),
             ("checksum_verification", None, "1"), *pragmas,
+            ("fullfsync", "ON", 1),  # macOS only: otherwise commits and checkpoints leave data in the drive's cache
         ]  # fmt: skip
         try:
             if create:

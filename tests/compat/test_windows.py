@@ -1,123 +1,126 @@
-"""The server on Windows, under Wine: scripts/windows.py. The clients run on this system."""
+"""The wheel on Windows, under Wine: scripts/windows.py."""
 
 from __future__ import annotations
 
+import signal
 import subprocess
-import sys
-import threading
-from collections.abc import Iterator
-from contextlib import closing, suppress
+from contextlib import suppress
 from pathlib import Path
 
-import apsw
 import httpx
 import pytest
-from websockets.exceptions import ConnectionClosed
+from playwright.sync_api import expect, sync_playwright
 
 from scripts import windows
-from tests.cluster.test_cluster_commands import Grown, run
-from tests.support.import_export import exported, imported
-from tests.support.raw_client import Window
-from tests.support.server_process import PATIENCE, RunningServer
+from scripts.browser import FLAGS, find
+from scripts.test import PORTABLE
+from scripts.windows import windows_path
+from tests.browser.test_hello_example import add
+from tests.support.backup_stores import wait_for
+from tests.support.cluster_processes import NodeProcess
+from tests.support.emulated_servers import check_mixed_cluster, run_tests
+from tests.support.free_ports import free_port
+from tests.support.server_process import PATIENCE, ROOT, RunningServer
 from tests.support.server_thread import NOTES
-
-ROOT = Path(__file__).resolve().parents[2]
-#: Python under Wine can write to pipes, but not to files.
-WINE = ("bash", "-c", 'exec "$@" > >(cat) 2>&1', "-", "wine", str(windows.PYTHON))
-#: Tests that also run there: of the functions in `platforms/windows.py`.
-THERE = "tests/unit/test_platforms.py"
 
 pytestmark = pytest.mark.long
 
 
 class WindowsServer(RunningServer):
     def python(self) -> tuple[str, ...]:
-        return WINE
+        """Without the launcher of the virtual environment, so that signals reach the server. Its output passes through
+        a pipe, because Python under Wine cannot write to inherited files."""
+        venv = f"__PYVENV_LAUNCHER__={windows_path(windows.PYTHON)}"
+        return "bash", "-c", 'exec "$@" > >(cat) 2>&1', "-", "env", venv, *windows.WINE, str(windows.INTERPRETER)
 
     def module(self, command: str) -> tuple[str, ...]:
-        return "sharelite", command, windows.windows_path(self.data)
+        return "sharelite", command, windows_path(self.data)
+
+
+class WindowsNode(WindowsServer, NodeProcess):
+    pass
 
 
 @pytest.fixture(scope="module", autouse=True)
 def python_for_windows() -> None:
-    subprocess.run([sys.executable, ROOT / "scripts/windows.py"], check=True)
+    windows.main()
 
 
-@pytest.fixture
-def server(tmp_path: Path) -> Iterator[WindowsServer]:
-    with WindowsServer(tmp_path / "数据 ü", **windows.environment()) as server:
-        yield server
+def test_the_portable_tests_pass(tmp_path: Path) -> None:  # X1, X2, X3
+    # With its default folder, pytest would rely on symbolic links, which Wine 8 only pretends to create.
+    run_tests([*windows.WINE, str(windows.PYTHON)], f"--basetemp={windows_path(tmp_path / 'tests')}", *PORTABLE)
 
 
-def sql(text: str, **options: object) -> dict[str, object]:
-    return {"statements": [{"sql": text}], **options}
+def test_a_node_in_a_cluster_with_linux_has_the_same_snapshots(tmp_path: Path) -> None:  # X1
+    check_mixed_cluster(tmp_path, WindowsNode)
 
 
-def note(id: str, text: str) -> list[object]:
-    return ["s", "note", [id], {"text": text}]
+def test_two_browsers_continue_after_the_server_was_killed(tmp_path: Path) -> None:  # X1
+    expect.set_options(timeout=PATIENCE * 1000)
+    contracts = windows_path(ROOT / "contracts")
+    with WindowsServer(tmp_path / "数据", "--contracts", contracts) as server, sync_playwright() as playwright:
+        server.create("Hello", "todo")
+        browser = playwright.chromium.launch(executable_path=find(), args=list(FLAGS))
+        ada, bob = browser.new_page(), browser.new_page()
+        for page in (ada, bob):
+            page.set_default_timeout(PATIENCE * 1000)
+            page.context.grant_permissions(["local-network-access"])  # a routed page does not count as local
+            page.route("**/hello.html", lambda route: route.fulfill(path=ROOT / "examples/hello.html"))
+            page.goto(f"{server.url}/examples/hello.html")
+            page.wait_for_function("() => document.forms[0].onsubmit !== null")
+        add(ada, "牛奶")
+        expect(bob.get_by_label("牛奶")).not_to_be_checked()
 
-
-def test_the_system_functions_work() -> None:
-    command = [*WINE, "-m", "pytest", "-q", "-p", "no:cacheprovider", THERE]
-    done = subprocess.run(command, cwd=ROOT, env=windows.environment(), stdin=subprocess.DEVNULL, capture_output=True)
-    assert done.returncode == 0, done.stdout.decode()
-
-
-def test_two_editors_lose_nothing_when_the_server_is_killed(server: WindowsServer) -> None:
-    project = server.create("项目", NOTES)
-    acknowledged: list[str] = []
-
-    def write(editor: Window, name: str) -> None:
-        with suppress(ConnectionClosed):
-            for number in range(10_000):
-                editor.push([note(f"{name}{number}", "牛奶")])
-                acknowledged.append(f"{name}{number}")
-
-    with Window(server, project) as ann, Window(server, project) as bob:
-        ann.push([note("first", "of ann")])
-        assert bob.hear()["commits"][0]["changes"] == [["i", "note", ["first"], {"text": "of ann"}]]
-        threads = [threading.Thread(target=write, args=each) for each in ((ann, "a"), (bob, "b"))]
-        for thread in threads:
-            thread.start()
-        threading.Event().wait(3.0)
         server.kill()
-        for thread in threads:
-            thread.join(PATIENCE)
-    server.start()
-    answer = server.ask("POST", f"/v1/projects/{project}/sql", sql("SELECT id FROM note"))[1]
-    assert len(acknowledged) > 20
-    assert {"first", *acknowledged} <= {id for (id,) in answer["results"][0]["rows"]}
+        bob.get_by_label("牛奶").check()
+        add(ada, "Bread")
+        server.start()
+        expect(ada.get_by_label("牛奶")).to_be_checked()
+        expect(bob.get_by_label("Bread")).to_be_visible()
 
 
-def test_import_export_snapshots_and_history(server: WindowsServer, tmp_path: Path) -> None:
-    with httpx.Client(base_url=server.url, timeout=PATIENCE) as http, closing(apsw.Connection(":memory:")) as plain:
-        plain.execute("CREATE TABLE town(name TEXT PRIMARY KEY, people INTEGER); INSERT INTO town VALUES('东京', 14)")
-        project = imported(http, plain.serialize("main"), "towns.db")["project"]
-        http.post(f"/v1/projects/{project}/sql", json=sql("UPDATE town SET people = 15")).raise_for_status()
-        assert "东京,15" in exported(http, project, "csv").decode()
-        snapshot = http.get(f"/v1/projects/{project}/snapshot").raise_for_status().json()
-        (tmp_path / "snapshot.db").write_bytes(http.get(snapshot["url"]).raise_for_status().content)
-        with closing(apsw.Connection(str(tmp_path / "snapshot.db"))) as copy:
-            assert copy.execute("SELECT * FROM town").fetchall() == [("东京", 15)]
-        old = http.post(f"/v1/projects/{project}/sql", json=sql("SELECT people FROM town", at=1))
-        assert old.raise_for_status().json()["results"][0]["rows"] == [[14]]
+def test_the_demo_starts_and_ctrl_c_stops_it(tmp_path: Path) -> None:  # X4
+    with WindowsServer(tmp_path / "data", command="demo") as server:
+        assert [server.ask("GET", page)[0] for page in ("/", "/demo/")] == [200, 200]
+        assert server.process
+        server.process.send_signal(signal.SIGINT)  # Wine turns it into CTRL_C_EVENT
+        assert server.process.wait(PATIENCE) == 0
+    assert "Traceback" not in server.log.read_text()
 
 
-def test_a_node_in_a_cluster_with_linux_has_the_same_snapshots(tmp_path: Path) -> None:
-    cluster = Grown(tmp_path)
-    linux = cluster.nodes["a"]
-    config = windows.windows_path(cluster.configs / "b.toml")
-    node = WindowsServer(tmp_path / "b", "--cluster", config, **windows.environment())
+def wine(*command: str) -> None:
+    subprocess.run([*windows.WINE, *command], stdin=subprocess.DEVNULL, check=True, timeout=PATIENCE)
+
+
+def power_off() -> None:
+    """Kill all processes of this checkout's Wine."""
+    for option in ("--kill", "--wait"):
+        subprocess.run([*windows.ENVIRONMENT, "wineserver", option], timeout=PATIENCE)
+
+
+def test_a_service_starts_at_boot_and_stops_on_request(tmp_path: Path) -> None:  # X4
+    port, log = free_port(), tmp_path / "日志.log"
+    serve = [windows_path(windows.SHARELITE), "serve", windows_path(tmp_path / "data"), "--port", str(port)]
+    command = subprocess.list2cmdline([*serve, "--windows-service", windows_path(log)])
+
+    def is_ready() -> bool:
+        with suppress(httpx.TransportError):
+            return http.get("/readyz").is_success
+        return False
+
+    wine("sc", "create", "Sharelite", "binPath=", command, "start=", "auto")
+    power_off()
+    # Wine boots for its first program, and shuts down when the last one has ended.
+    session = subprocess.Popen([*windows.WINE, "cmd"], stdin=subprocess.PIPE)
     try:
-        linux.start()
-        project = linux.create("plan", NOTES)
-        linux.stop()
-        cluster.init()
-        run("cluster", "add", cluster.configs / "a.toml", "b=127.0.0.1", *cluster.ports(node))
-        node.start()
-        assert node.ask("POST", f"/v1/projects/{project}/sql", sql("INSERT INTO note(id) VALUES ('b')"))[0] == 200
-        found = [each.ask("GET", f"/v1/projects/{project}/snapshot?version=2")[1] for each in (linux, node)]
-        assert found[0]["hash"] == found[1]["hash"] and found[0]["version"] == 2
+        with httpx.Client(base_url=f"http://127.0.0.1:{port}", timeout=PATIENCE) as http:
+            wait_for(is_ready, PATIENCE)
+            http.post("/v1/projects", json={"name": "plan", "contract": NOTES}).raise_for_status()
+            http.get("/v1/projects/name:plan/export?format=csv").raise_for_status()  # needs child processes
+            wine("sc", "stop", "Sharelite")
+            wait_for(lambda: "The service has stopped." in log.read_text(), PATIENCE)
+            assert not is_ready() and "Traceback" not in log.read_text()
     finally:
-        for each in (linux, node):
-            each.stop()
+        wine("sc", "delete", "Sharelite")
+        power_off()
+        session.communicate()

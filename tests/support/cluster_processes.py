@@ -8,7 +8,6 @@ import os
 import signal
 import socket
 import subprocess
-import sys
 import threading
 import time
 from collections.abc import Iterator
@@ -198,6 +197,3 @@ def cluster_processes(
         yield cluster
     finally:
         cluster.stop()
-
-
-assert sys.platform != "win32"

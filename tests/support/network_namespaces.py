@@ -15,7 +15,6 @@ from scripts.iproute import find
 
 CLONE_NEWNET = 0x40000000
 NOWHERE = "02:53:4c:ff:ff:ff"
-libc = ctypes.CDLL(None, use_errno=True)
 
 
 class Network:
@@ -116,7 +115,7 @@ def _run(*words: str) -> None:
 
 def _enter(space: int) -> None:
     """Move this thread into a network namespace."""
-    if libc.setns(space, CLONE_NEWNET):
+    if ctypes.CDLL(None, use_errno=True).setns(space, CLONE_NEWNET):
         raise OSError(ctypes.get_errno(), "setns")
 
 

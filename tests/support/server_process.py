@@ -5,11 +5,10 @@ from __future__ import annotations
 import http.client
 import json
 import os
-import signal
 import subprocess
 import sys
 import time
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from contextlib import closing, suppress
 from pathlib import Path
 from types import MappingProxyType, TracebackType
@@ -41,6 +40,9 @@ class RunningServer:
         """The arguments of Python, up to the server's options."""
         return "sharelite", command, str(self.data)
 
+    def working_directory(self) -> Path:
+        return self.data.parent
+
     def __enter__(self) -> Self:
         self.start()
         return self
@@ -59,7 +61,7 @@ class RunningServer:
         with self.log.open("ab") as log:
             self.process = subprocess.Popen(
                 self._command,
-                cwd=self.data.parent,
+                cwd=self.working_directory(),
                 env=self._environment,
                 stdin=subprocess.DEVNULL,
                 stdout=log,
@@ -69,14 +71,15 @@ class RunningServer:
 
     def kill(self) -> None:
         """kill -9. Returns after the process has ended."""
-        self._end(signal.SIGKILL)
+        self._end(subprocess.Popen.kill)
 
     def stop(self) -> None:
-        self._end(signal.SIGTERM)
+        """SIGTERM; on Windows the same as `kill`."""
+        self._end(subprocess.Popen.terminate)
 
-    def _end(self, how: signal.Signals) -> None:
+    def _end(self, how: Callable[[subprocess.Popen[bytes]], None]) -> None:
         if self.process and self.process.poll() is None:
-            self.process.send_signal(how)
+            how(self.process)
             self.process.wait(PATIENCE)
 
     def _wait_until_ready(self, seconds: float = PATIENCE) -> None:

@@ -1,0 +1,40 @@
+"""Installs programs from conda-forge, and Python packages for other platforms. Used by the long tests."""
+
+from __future__ import annotations
+
+import shutil
+import sys
+from pathlib import Path
+
+from scripts.install import BIN, CONSTRAINTS, ROOT, digest, run, step, uv_index
+
+#: What the portable tests need in addition to the server's dependencies.
+TEST_PACKAGES = ("pytest", "pytest-xdist", "hypothesis", "moto[server]", "sqlalchemy")
+
+
+def install_conda_packages(target: Path, platform: str, *packages: str) -> None:
+    """Create an environment in `target`. `platform` is conda's name for it, such as win-64."""
+    if not shutil.which("micromamba"):
+        sys.exit(f"Installing {', '.join(packages)} needs micromamba. See https://mamba.readthedocs.io")
+    shutil.rmtree(target, ignore_errors=True)
+    options = ["--yes", "--override-channels", "--channel", "conda-forge", "--platform", platform]
+    run(["micromamba", "create", *options, "--prefix", target, *packages], f"installing {', '.join(packages)}")
+
+
+def install_dependencies(target: Path, platform: str, python_version: str) -> None:
+    """Install the locked packages in `target`. uv runs natively, which is much faster than an emulated pip."""
+    command = [str(BIN / "uv"), "pip", "install", *uv_index(), "--target", str(target)]
+    command += ["--python-platform", platform, "--python-version", python_version, "--constraint", str(CONSTRAINTS)]
+    command += ["--requirements", "pyproject.toml", *TEST_PACKAGES]
+    inputs = digest([ROOT / "pyproject.toml", CONSTRAINTS], str(command))
+    step(platform, inputs, [target / "apsw"], lambda: run(command, f"installing the Python packages for {platform}"))
+
+
+def build_wheel(folder: Path) -> Path:
+    """Build the wheel from a copy of the sources in `folder`, so that earlier builds have no effect."""
+    shutil.rmtree(folder, ignore_errors=True)
+    shutil.copytree(ROOT / "server", folder / "server", ignore=shutil.ignore_patterns("__pycache__"))
+    for name in ("pyproject.toml", "README.md", "LICENSE"):
+        shutil.copy(ROOT / name, folder)
+    run([BIN / "uv", "build", "--wheel", *uv_index()], "building the wheel", folder)
+    return next(folder.glob("dist/*.whl"))
