@@ -30,6 +30,7 @@ NAVIGATION = {
     },
     ("Operations", "运维"): {
         "docs/operating.md": ("Running Sharelite", "运行 Sharelite"),
+        "docs/deploy.md": ("Deployment", "部署"),
         "SECURITY.md": ("Security", "安全"),
     },
     ("Reference", "参考"): {

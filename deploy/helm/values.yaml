@@ -1,0 +1,42 @@
+# Required: the image with its tag, such as registry.example/sharelite:0.1.0.
+image: ""
+imagePullSecrets: []
+
+# 1 for a single server, 3 or 5 for a cluster. It cannot be changed after the installation.
+nodes: 3
+
+# An existing Secret with `keys.json` and, for a cluster, `cluster.key`.
+keysSecret: sharelite-keys
+
+# Pages of these origins may use the server, such as https://app.example.
+origins: []
+# More options of `sharelite serve`.
+extraArgs: []
+
+backup:
+  # Such as s3://backups/sharelite?region=eu-central-1. Empty for no backup.
+  url: ""
+  # An existing Secret with AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY. Not needed if the service account has access.
+  credentialsSecret: ""
+serviceAccountName: default
+
+# One volume for each node. Use block storage: SQLite is not safe on NFS.
+storage:
+  size: 10Gi
+  className: ""
+
+resources:
+  requests:
+    cpu: 500m
+    memory: 1Gi
+
+ingress:
+  # Empty for no Ingress. The controller must pass websockets and bodies of 32 MiB.
+  host: ""
+  className: ""
+  tlsSecret: ""
+  annotations: {}
+
+nodeSelector: {}
+tolerations: []
+clusterDomain: cluster.local
