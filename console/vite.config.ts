@@ -19,5 +19,5 @@ export default defineConfig({
   resolve: { dedupe: ['react'] },
   worker: { format: 'es' },
   optimizeDeps: { exclude: ['sharelite', '@sqlite.org/sqlite-wasm'] },
-  server: { fs: { allow: ['.', '../client-js'] }, proxy: { '/v1': { target: 'http://127.0.0.1:8080', ws: true } } },
+  server: { fs: { allow: ['.', '../client-js'] }, proxy: { '^/(v1|readyz|docs|demo|openapi)': { target: 'http://127.0.0.1:8080', ws: true } } },
 });

@@ -220,10 +220,15 @@ def test_the_console_shows_a_node_that_is_cut_off(open_window: Open, tmp_path: P
         page.close()
 
 
-def test_the_console_reports_a_lost_server_until_it_is_back(server: RunningServer, open_window: Open) -> None:  # W18
-    page = open_window(server.url)
-    expect(page.get_by_text("No projects yet")).to_be_visible()
+def test_an_edit_is_sent_when_a_lost_server_is_back(server: RunningServer, open_window: Open) -> None:  # W18, N2
+    project = write(server, server.create("Pier", NOTES), a="one")
+    page = open_window(f"{server.url}/#/projects/{project}")
+    page.locator("[aria-readonly=false]").wait_for()
     server.kill()
-    expect(page.get_by_role("alert")).to_have_text("The server does not answer.")
+    edit(page, "note/a/text", "two")
+    follow(page, "Projects")
+    expect(page.locator(".page").get_by_role("alert")).to_have_text("The server does not answer.")
     server.start()
+    follow(page, "Pier")
+    expect(column(page, "text")).to_have_text("two")
     expect(page.get_by_role("alert")).to_have_count(0)

@@ -174,6 +174,17 @@ def test_rows_are_added_and_deleted(library: Project) -> None:  # N2
     expect(page.locator(".count").last).to_have_text("4 rows")
 
 
+def test_a_new_row_gets_the_items_that_its_list_requires(server: Serving, open_window: Open) -> None:  # N2
+    books = table("id", id=TEXT, parts={**table(heading=TEXT), "minItems": 1})
+    project = Project(server, open_window, server.project(contract={"type": "object", "properties": {"book": books}}))
+    page = project.sign_in("ed")
+    button(page, "Add row").click()
+    page.get_by_label("parts: at least 1").fill('[{"heading": "One"}]')
+    submit(page)
+    button(page, "1 row").click()
+    expect(column(page, "heading")).to_have_text(["One"])
+
+
 def test_a_form_shows_conflicts_and_saves_only_its_changes(library: Project) -> None:  # N2, N3
     page = library.open()
     button(row(page, "book/a"), "Open row").click()

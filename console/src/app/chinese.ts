@@ -196,6 +196,7 @@ export const chinese = {
   // Contract and SQL
   'Contract': '数据契约',
   'Diagram': '关系图',
+  'Zoom': '缩放',
   'List': '列表',
   'JSON Schema': 'JSON Schema',
   'Type': '类型',

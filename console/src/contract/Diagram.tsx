@@ -1,5 +1,5 @@
 import dagre from '@dagrejs/dagre';
-import { useMemo } from 'react';
+import { useLayoutEffect, useMemo, useRef, useState } from 'react';
 import type { Table } from '../app/clientInternals';
 import { href } from '../app/route';
 import { t } from '../app/text';
@@ -9,15 +9,19 @@ import { Icon } from '../ui/Icon';
 
 /** In pixels; style.css has the same heights. */
 const WIDTH = 210, HEAD = 34, LINE = 24;
-const MAX_LINES = 9;
+const MAX_LINES = 9, MIN_ZOOM = 0.2;
 interface Point { x: number; y: number }
 
 export function Diagram() {
   const { project, schema } = useProject();
   const { width, height, boxes, edges } = useMemo(() => layOut(schema), [schema]);
+  const viewport = useRef<HTMLDivElement>(null);
+  const [zoom, setZoom] = useState(1);
+  useLayoutEffect(() => setZoom(Math.max(MIN_ZOOM, Math.min(1, viewport.current!.clientWidth / width))), [width]);
   return (
-    <div className="scroll diagram">
-      <div style={{ width, height }}>
+    <div ref={viewport} className="scroll diagram">
+      <label className="check card">{t('Zoom')}<input type="range" min={MIN_ZOOM} max={1} step="any" value={zoom} onChange={({ target }) => setZoom(target.valueAsNumber)} /></label>
+      <div style={{ width, height, zoom }}>
         <svg width={width} height={height} aria-hidden>
           <marker id="arrow" viewBox="0 0 8 8" refX="8" refY="4" markerWidth="6" markerHeight="6" orient="auto"><path d="M0 0l8 4-8 4z" /></marker>
           {edges.map(({ points, isNested }, index) => <path key={index} className="edge" d={curve(points)} markerEnd="url(#arrow)" strokeDasharray={isNested ? '4 4' : undefined} />)}

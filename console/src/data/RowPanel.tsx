@@ -84,19 +84,18 @@ export function NewRowPanel({ table, parent, store, onClose }: { table: Table; p
   const owners = (store.status.edits ?? []).filter((edit) => edit.startsWith(`${table.name}@`)).map((edit) => edit.slice(table.name.length + 1));
   const [texts, setTexts] = useState(() => new Map(owners.map((column) => [column, store.status.user ?? ''])));
   const [errors, setErrors] = useState<ValidationError[]>([]);
-  const requiredLists = table.children.filter((list) => list.table.minimum > 0);
+  const [lists, setLists] = useState(new Map<Table, string>());
 
   const insert = () => store.transact((transaction) => {
     const newKey = ({ column, type }: Leaf) => (type === 'INTEGER' ? transaction.query(`SELECT coalesce(max(${quoted(column)}), 0) + 1 AS id FROM ${quoted(table.name)}`)[0]!.id! : newId());
     const treeOf = (branch: Branch): Record<string, Tree> => Object.fromEntries([...branch.properties].flatMap(([name, node]): [string, Tree][] => {
       if (node.kind === 'branch') return [[name, treeOf(node)]];
-      if (node.kind === 'list') return [];
+      if (node.kind === 'list') return [[name, parseJson(lists.get(node.table) || '[]')]];
       const text = texts.get(node.column);
       if (node === generated && !text) return [[name, newKey(node)]];
       return text === undefined ? [] : [[name, fromText(text, node)]];
     }));
-    const path = transaction.insert(listPath(table, parent), treeOf(table.root));
-    for (const list of requiredLists) transaction.set(`${path}/${listName(table, list.table)}`, parseJson(texts.get(list.table.name) ?? '[]'));
+    transaction.insert(listPath(table, parent), treeOf(table.root));
   });
   const submit = () => {
     try {
@@ -120,9 +119,9 @@ export function NewRowPanel({ table, parent, store, onClose }: { table: Table; p
             {leaf === generated && <small className="soft">{t('Leave it empty to generate a key.')}</small>}
           </Field>
         )} />
-        {requiredLists.map(({ table: child }) => (
-          <label key={child.name}>{t('{list}: at least {n} as a JSON array', { list: listName(table, child), n: child.minimum })}
-            <textarea className="code" rows={4} onChange={({ target }) => setText(child.name, target.value)}
+        {table.children.filter((list) => list.table.minimum > 0).map(({ name, table: child }) => (
+          <label key={child.name}>{t('{list}: at least {n} as a JSON array', { list: name, n: child.minimum })}
+            <textarea className="code" rows={4} onChange={({ target }) => setLists(new Map(lists).set(child, target.value))}
               placeholder={`[{${((child.root.schema.required ?? []) as string[]).map((name) => `"${name}": …`).join(', ')}}]`} />
           </label>
         ))}
@@ -130,8 +129,6 @@ export function NewRowPanel({ table, parent, store, onClose }: { table: Table; p
     </Dialog>
   );
 }
-
-const listName = (table: Table, child: Table): string => child.name.slice(table.name.length + 1);
 
 function Fields({ table, branch, render }: { table: Table; branch: Branch; render: (leaf: Leaf) => ReactNode }) {
   const nodes = [...branch.properties.values()];

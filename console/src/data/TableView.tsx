@@ -151,7 +151,7 @@ function useEditableStore(table: Table, at: number | undefined): Store | undefin
   const [, render] = useReducer((count: number) => count + 1, 0);
   let top = table;
   while (top.parent) top = top.parent;
-  useLayoutEffect(() => (top.singleton ? store?.subscribe(top.name, render) : store?.subscribe({ rows: top.name }, render)), [store, top]);
+  useLayoutEffect(() => (top.singleton ? store?.subscribe(top.name, render, { when: 'frame' }) : store?.subscribe({ rows: top.name }, render, { when: 'frame' })), [store, top]);
   return store;
 }
 

@@ -62,11 +62,11 @@ export function RowHistory({ table, rowKey }: { table: Table; rowKey: Key }) {
   return (
     <>
       {commits?.length === 0 && !query.hasNextPage && <p className="soft">{t('No changes')}</p>}
-      {commits?.map((commit, index) => (
+      {commits?.map((commit) => (
         <section key={`${commit.version} ${commit.change}`} className="card change" aria-label={t('Version {n}', { n: commit.version })}>
           <header className="row">
             <CommitLine commit={commit} /><span className={`badge ${TONES[commit.change]}`}>{t(commit.change)}</span>
-            {index > 0 && commit.change !== 'deleted' && <RestoreButton table={table} rowKey={rowKey} version={commit.version} />}
+            {commit.change !== 'inserted' && <RestoreButton table={table} rowKey={rowKey} version={commit.version - 1} />}
           </header>
           <Properties table={table} row={commit} />
         </section>

@@ -3,7 +3,7 @@
  * a store like those of any other client, with its validation, rights and undo.
  */
 import { useQuery } from '@tanstack/react-query';
-import { createContext, useContext, useEffect, useMemo, useState } from 'react';
+import { createContext, useContext, useEffect, useMemo, useRef, useState } from 'react';
 import { openStore, type History, type Store } from 'sharelite';
 import { access, json, queries, type ProjectInfo } from '../app/api';
 import { readContract, type Contract } from '../app/clientInternals';
@@ -78,14 +78,12 @@ function protectEdits(store: Store): () => void {
 
 const PAUSE_MS = 250;
 
-/** Runs the live queries again when the store or, without one, the polled `version` shows a new commit. */
+/** Runs the live queries again when the store or the polled `version` shows a new commit. */
 export function useLiveQueries(id: string, version: number | null, store: Store | undefined): void {
   const refresh = useMemo(() => {
     const filter = { queryKey: liveKey(id) };
-    let seen = version, isRunning = false, isStale = false;
-    return async (current: number | null) => {
-      if (current === seen) return;
-      seen = current;
+    let isRunning = false, isStale = false;
+    return async () => {
       isStale = true;
       if (isRunning) return;
       isRunning = true;
@@ -99,6 +97,16 @@ export function useLiveQueries(id: string, version: number | null, store: Store 
       isRunning = false;
     };
   }, [id]);
-  useEffect(() => void refresh(version), [refresh, version]);
-  useEffect(() => store?.on('status', (status) => void refresh(status.version)), [refresh, store]);
+  const polled = useRef(version);
+  useEffect(() => {
+    if (version !== null && version !== polled.current) void refresh();
+    polled.current = version;
+  }, [refresh, version]);
+  useEffect(() => {
+    let seen = polled.current;
+    return store?.on('status', (status) => {
+      if (status.version !== seen) void refresh();
+      seen = status.version;
+    });
+  }, [refresh, store]);
 }
