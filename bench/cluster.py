@@ -20,7 +20,7 @@ from tests.support.server_thread import NOTES
 
 from . import ground
 from .figure import Bench, Figure, quantile
-from .raft import cpu_seconds
+from .ground import cpu_seconds
 from .raw import Line, new_client, push
 from .sequential import latencies, medians
 from .throughput import load, open_writers

@@ -4,7 +4,9 @@ from __future__ import annotations
 
 import json
 import subprocess
+import time
 import urllib.request
+from contextlib import suppress
 from typing import Any
 
 from tests.support.server_process import RunningServer
@@ -38,6 +40,20 @@ def project(server: RunningServer, name: str, columns: int = 10) -> str:
 def memory_kib(pid: int) -> int:
     """Resident memory of a process."""
     return int(subprocess.run(["ps", "-o", "rss=", "-p", str(pid)], capture_output=True, check=True).stdout)
+
+
+def cpu_seconds(pid: int) -> float:
+    """Processor time of a process on Linux. The clock id is what `clock_getcpuclockid` returns."""
+    return time.clock_gettime(~pid << 3 | 2)
+
+
+def cpu_seconds_with_children(pid: int) -> float:
+    """Processor time of a process and of its running children."""
+    seconds = cpu_seconds(pid)
+    for child in subprocess.run(["pgrep", "-P", str(pid)], capture_output=True).stdout.split():
+        with suppress(OSError):  # it has just ended
+            seconds += cpu_seconds(int(child))
+    return seconds
 
 
 def download(server: RunningServer, path: str) -> bytes:

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import multiprocessing
-import os
 import time
 from collections import deque
 from collections.abc import Callable
@@ -20,6 +19,7 @@ from sharelite.cluster.raft_port import Proposal, RaftRole
 from tests.support.raft_processes import PATIENCE, RealCluster
 
 from .figure import Bench, Figure, quantile
+from .ground import cpu_seconds
 
 RECORD = 200
 IN_SEQUENCE = 2000
@@ -146,8 +146,3 @@ def idle_share(handle: RaftClient) -> float:
     before = cpu_seconds(handle.pid)
     time.sleep(IDLE_SECONDS)
     return (cpu_seconds(handle.pid) - before) / IDLE_SECONDS
-
-
-def cpu_seconds(pid: int) -> float:
-    fields = Path(f"/proc/{pid}/stat").read_text("utf-8").rpartition(")")[2].split()
-    return (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK")

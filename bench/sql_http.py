@@ -24,7 +24,7 @@ from tests.support.server_process import RunningServer
 
 from . import ground
 from .figure import Bench, Figure
-from .raft import cpu_seconds
+from .ground import cpu_seconds
 from .raw import post
 from .sql import inserted
 
