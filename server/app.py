@@ -20,11 +20,10 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from msgspec import Struct
 from starlette.applications import Starlette
-from starlette.types import ASGIApp, Receive, Scope, Send
+from starlette.types import ASGIApp
 
 from .api import embedded
 from .api.http.backend import Backend, Backup
-from .api.http.fast_range import FastRanges
 from .api.http.leader_proxy import LeaderProxy, forwarded_request_handler
 from .api.http.middleware import RequestGuard
 from .api.http.routes import all_routes
@@ -169,11 +168,6 @@ class Sharelite(Starlette):
             lifespan=lambda app: self.running(),
         )
         self.state.backend = None
-        self.fast_ranges = FastRanges(settings, self.metrics, lambda: self.state.backend)
-
-    async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
-        if scope.get("method") != "GET" or not await self.fast_ranges.respond(scope, receive, send):
-            await super().__call__(scope, receive, send)
 
     def build_middleware_stack(self) -> ASGIApp:
         """One layer around the routes instead of Starlette's two, and those that the application has added."""

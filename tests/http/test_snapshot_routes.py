@@ -388,3 +388,16 @@ def test_built_files_are_sent_compressed_except_to_clients_that_do_not_accept_it
     assert "content-encoding" not in plain.headers
     assert (headers["content-encoding"], gzip.decompress(body)) == ("gzip", plain.content)
     assert server.http.get("/console/index.html", headers={"if-none-match": headers["etag"]}).status_code == 304
+
+
+def test_access_is_checked_for_every_range(server: Serving, project: str) -> None:  # R9
+    server.http.patch(f"/v1/projects/{project}", json={"public": True})
+    url = snapshot(server, project)["url"]
+    assert anonymous(server, url, range="bytes=0-9").status_code == 206
+    server.http.patch(f"/v1/projects/{project}", json={"public": False})
+    assert anonymous(server, url, range="bytes=0-9").status_code == 401
+    signed = snapshot(server, project)["url"]
+    assert anonymous(server, signed, range="bytes=0-9").status_code == 206
+    assert anonymous(server, signed[:-1], range="bytes=0-9").status_code == 403
+    server.http.delete(f"/v1/projects/{project}")
+    assert anonymous(server, signed, range="bytes=0-9").status_code == 404

@@ -11,8 +11,7 @@ import json
 import logging
 import re
 import time
-from collections.abc import AsyncIterator, Iterator
-from contextlib import asynccontextmanager
+from collections.abc import Iterator
 from itertools import islice
 from typing import TYPE_CHECKING, Any
 from urllib.parse import quote
@@ -206,23 +205,16 @@ async def send_snapshot(
     if response.status == 206:
         headers.append((b"content-range", f"bytes {response.start}-{response.end - 1}/{size}".encode()))
     bodiless = response.status == 304 or scope["method"] == "HEAD"
-    async with _reading(snapshots, snapshot):
-        plain = SnapshotBody(server.snapshot_stores.chunks, snapshot, response)
-        pieces = CompressedBody(plain, compressor) if compressor is not None and packed else plain
-        first = b"" if bodiless else await pieces.next()
-        await send({"type": "http.response.start", "status": response.status, "headers": headers})
-        if bodiless or not pieces.more:
-            await send({"type": "http.response.body", "body": first})
-        else:
-            await _send_all(pieces, first, receive, send)
-
-
-@asynccontextmanager
-async def _reading(snapshots: Snapshots, snapshot: Snapshot) -> AsyncIterator[None]:
-    """Protects a snapshot from deletion while it is read, and retires it if a chunk is damaged."""
     try:
         with snapshots.reading(snapshot):
-            yield
+            plain = SnapshotBody(server.snapshot_stores.chunks, snapshot, response)
+            pieces = CompressedBody(plain, compressor) if compressor is not None and packed else plain
+            first = b"" if bodiless else await pieces.next()
+            await send({"type": "http.response.start", "status": response.status, "headers": headers})
+            if bodiless or not pieces.more:
+                await send({"type": "http.response.body", "body": first})
+            else:
+                await _send_all(pieces, first, receive, send)
     except Damaged as problem:
         snapshots.report_damage(problem)
         logger.error("%s", problem)

@@ -182,10 +182,6 @@ class Snapshots:
         with self._cache.reading(self._key(name_of(snapshot)), snapshot):
             yield
 
-    def was_read(self, snapshot: Snapshot) -> None:
-        """Record a completed read."""
-        self._cache.was_read(self._key(name_of(snapshot)))
-
     def retire_old(
         self, policy: SnapshotPolicy, now: float, named: Callable[[], Collection[int]] = frozenset
     ) -> list[SnapshotName]:
@@ -319,10 +315,6 @@ class ManifestCache:
                 self._readers[key] -= 1
                 if not self._readers[key]:
                     del self._readers[key], self._held[key]
-
-    def was_read(self, key: Key) -> None:
-        with self._lock:
-            self._read[key] = time.time()
 
     def last_read(self, key: Key) -> float | None:
         """Time of the last read in seconds since 1970; infinity during a read; None if not read since the server
