@@ -122,14 +122,15 @@ async def seen(project: Project, version: int) -> None:
             raise Unavailable(f"this node is at version {project.version}, not yet at {version}") from None
 
 
-async def read(project: Project, request: SqlRequest) -> bytes:
-    """Run read-only statements, all on the same state of the project. Raises Rejected, VersionGone."""
+async def read(project: Project, request: SqlRequest, more: More | None = None) -> bytes:
+    """Run read-only statements, all on the same state of the project. `more` receives the rows of a long result early.
+    Raises Rejected, VersionGone."""
     statements = request.statements
     if request.at is None and all(map(reads.may_be_quick, statements)) and not await searched(project, statements):
         answer = await project.readers.query(partial(reads.read_quickly, asked=statements))
         if answer is not None:  # the statements were as fast as expected
             return answer
-    return await _asked(project, request, reads.read, None)
+    return await _asked(project, request, reads.read, more)
 
 
 async def _asked(project: Project, request: SqlRequest, function: Callable[..., bytes], more: More | None) -> bytes:
@@ -176,7 +177,7 @@ async def results_of(project: Project, statements: Sequence[Statement]) -> tuple
 
 def pieces(project: Project, request: SqlRequest) -> AsyncGenerator[bytes]:
     """Like `read`, but streams the rows of long reads before the response body."""
-    return flow(lambda spool: _asked(project, request, reads.read, spool.put))
+    return flow(lambda spool: read(project, request, spool.put))
 
 
 def lines(project: Project, request: SqlRequest) -> AsyncGenerator[bytes]:
