@@ -37,7 +37,6 @@ from .catalog.catalog_records import NodeRecord
 from .catalog.filtered_copies import FilteredCopies
 from .catalog.snapshot_maintenance import SnapshotMaintenance
 from .cluster.cluster_config import ClusterConfig
-from .cluster.cluster_replicator import ClusterReplicator
 from .cluster.node_links import NodeLinks
 from .cluster.raft_port import RaftPort
 from .cluster.replication.cluster_node import ClusterNode
@@ -286,9 +285,10 @@ class Sharelite(Starlette):
             filtered_copies,
             backup,
         )
-        catalog.when_stopped(backend.stopped)
+        catalog.on_stop.append(backend.stopped)
         if node is not None:
-            node.following.altered, node.divergence.dismissed = sockets.review, backend.dismiss
+            node.following.on_project_change.append(sockets.review)
+            node.divergence.on_quarantine.append(backend.dismiss)
         for start in (imports.start, exports.start):
             await asyncio.get_running_loop().run_in_executor(workers.reads, start)
         stack.push_async_callback(exports.close)
@@ -307,7 +307,8 @@ class Sharelite(Starlette):
             scheduler.forget(project)
             filtered_copies.replaced(project)
 
-        catalog.fetch_rows, catalog.closed = scheduler.fetch_rows, scheduler.closed
+        catalog.on_missing_rows.append(scheduler.fetch_rows)
+        catalog.on_close.append(scheduler.closed)
         return Backup(scheduler, RestoreService(catalog, data, worker.restore, scheduler.level, replaced))
 
     @asynccontextmanager
@@ -345,13 +346,13 @@ class Sharelite(Starlette):
             await links.close()
             raise
         me = NodeRecord(known.node, known.incarnation, config.me.raft, config.me.peer, config.me.url)
-        cluster = ClusterReplicator(within.port(config, known, data, joins))
-        cluster.outbox.more, workers.batches.paused = workers.batches.has_waiting, cluster.outbox.send
-        node = ClusterNode(config, cluster, links, files, data, lambda why: self.ended(why))
-        limits = self.settings.limits
+        node = ClusterNode(
+            config, within.port(config, known, data, joins), workers.batches, links, files, data,
+            ended=lambda why: self.ended(why), after_election=lambda catalog: self._put_contracts(catalog, contracts),
+        )  # fmt: skip
+        cluster, limits = node.cluster, self.settings.limits
         catalog = Catalog(files, data, workers, cluster, self._functions, snapshots, cluster, node, limits=limits)
         links.handle("http", forwarded_request_handler(self, self, lambda: cluster.answered))
-        node.led = lambda: self._put_contracts(catalog, contracts)
         try:
             await node.start(catalog, me if joins else None)
             node.run(node.membership.register(me))

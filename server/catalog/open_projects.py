@@ -58,7 +58,7 @@ class OpenProjects:
     """Opens and closes projects with the functions `open` and `close`. Event loop's thread.
 
     Errors of `open` are raised for the waiting clients; errors of `close` are logged. `tidy` is called after projects
-    were closed, at most once a second. `stopped` is called before a stopped project closes, so that its users can
+    were closed, at most once a second. `on_stop` is called before a stopped project closes, so that its users can
     leave.
     """
 
@@ -81,7 +81,7 @@ class OpenProjects:
         self._tasks: set[asyncio.Task[None]] = set()
         self._clock: asyncio.Task[None] | None = None
         self._acting = False
-        self.stopped: Callable[[str, ShareliteError], None] = lambda project, problem: None
+        self.on_stop: list[Callable[[str, ShareliteError], None]] = []
 
     def start(self) -> None:
         self._clock = asyncio.create_task(self._tick())
@@ -135,7 +135,8 @@ class OpenProjects:
         self._act()
         if project in self._projects:
             self._projects[project].readers.end_comparisons(told)
-            self.stopped(project, told)
+            for listener in self.on_stop:
+                listener(project, told)
         await asyncio.shield(going)
 
     def stop(self, opened: Project, problem: ProjectStopped) -> None:
@@ -144,7 +145,8 @@ class OpenProjects:
             self._lifecycles.stopped(opened.id, problem, self._now())
             self._act()
             opened.readers.end_comparisons(problem)
-            self.stopped(opened.id, problem)
+            for listener in self.on_stop:
+                listener(opened.id, problem)
 
     async def enter(self, project: str) -> tuple[Project, int]:
         """See `hold`. Returns the project and its generation, for `leave`."""

@@ -86,7 +86,6 @@ class ProjectFolders:
         self._files, self._data, self._workers = files, data, workers
         self._replicator, self._functions, self._leader = replicator, functions, leader
         self._snapshot_stores = snapshot_stores
-        snapshot_stores.named = self.named
         self._accepted: set[str] = set()
 
     def create(

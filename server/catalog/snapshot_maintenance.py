@@ -94,7 +94,7 @@ class SnapshotMaintenance:
             everywhere = now - self._everywhere >= self._policy.sweep
             self._retired = now
             self._everywhere = now if everywhere else self._everywhere
-            await loop.run_in_executor(self._reads, snapshot_stores.retire_old, self._policy, everywhere)
+            await loop.run_in_executor(self._reads, self._catalog.retire_old_snapshots, self._policy, everywhere)
         if snapshot_stores.has_garbage and now - self._swept >= self._policy.sweep:
             self._swept = now
             try:

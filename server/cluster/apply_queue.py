@@ -77,7 +77,7 @@ class ApplyQueue:
         if self.wake is not None:
             self.wake()
         else:
-            self._cluster.open_project(self.project)
+            self._cluster.host.open_project(self.project)
 
     def peek(self) -> ProposedEntry | None:
         """The first entry without its index."""
@@ -90,7 +90,7 @@ class ApplyQueue:
 
     def fetch_base(self, base: str) -> None:
         """Fetch the base file that the log continues from. Worker thread, blocks. Raises Unavailable."""
-        self._cluster.fetch_base(self.project, base)
+        self._cluster.host.fetch_base(self.project, base)
 
     def report_divergence(self, seq: int, last: int) -> None:
         """Start a comparison between nodes, because a proposal does not match the local state after `seq`. `last` is
@@ -98,7 +98,7 @@ class ApplyQueue:
         with self._lock:
             for known in [known for known in self._digests if known > last]:
                 del self._digests[known]
-        self._cluster.diverged(self.project, seq)
+        self._cluster.host.on_divergence(self.project, seq)
 
     def record_digests(self, seq: int, log: bytes, rows: bytes) -> None:
         """Remember the digests after an entry. Worker thread."""
@@ -123,7 +123,7 @@ class ApplyQueue:
 
     def report_snapshot_divergence(self, seq: int) -> None:
         """Start a comparison between nodes because snapshots differ. Worker thread."""
-        self._cluster.diverged(self.project, -seq)
+        self._cluster.host.on_divergence(self.project, -seq)
 
     def digests(self) -> dict[int, bytes]:
         """The current digests by seq, and the snapshots by negative seq. Any thread."""

@@ -82,34 +82,40 @@ class BarrierWait(NamedTuple):
         self.barrier.add_done_callback(lambda _: go_on())
 
 
+class ReplicatorHost(Protocol):
+    """The node that a replicator runs in. Called on the port's thread and on workers."""
+
+    def open_project(self, project: str) -> None:
+        """Open a project, because an entry has arrived for it."""
+
+    def install(self, index: int) -> None:
+        """Fetch the state up to an index from another node. Blocks."""
+
+    def fetch_base(self, project: str, base: str) -> None:
+        """Fetch the file that a project's log continues from. Blocks."""
+
+    def on_divergence(self, project: str, seq: int) -> None:
+        """After the entry `seq` (negative: in its snapshot), a project differs from the proposer's."""
+
+    def on_role(self, role: RaftRole) -> None: ...
+
+    def on_failure(self, why: str) -> None:
+        """The node must stop."""
+
+
 class ClusterReplicator:
     """Connects this node's projects to the replicated log. `replicate` runs on workers, `on_...` methods on the port's
-    thread.
+    thread. For `expects_more`, see ProposalBatcher."""
 
-    Callbacks on the port's thread:
-    - `open_project(project)`: an entry arrived for a project that is not open
-    - `changed(role)`: the role changed
-    - `failed(why)`: the node must stop
-    - `install(index)`: blocks until the state up to `index` has been fetched from another node
-    """
-
-    def __init__(self, port: RaftPort) -> None:
-        self.port = port
+    def __init__(self, port: RaftPort, host: ReplicatorHost, expects_more: Callable[[], bool] = lambda: False) -> None:
+        self.port, self.host = port, host
         self.role = NO_LEADER
-        self.open_project: Callable[[str], None] = lambda project: None
-        self.changed: Callable[[RaftRole], None] = lambda role: None
-        self.failed: Callable[[str], None] = lambda why: None
-        self.install: Callable[[int], None] = lambda index: None
-        #: Called on a worker: fetch the base file that a project's log continues from.
-        self.fetch_base: Callable[[str, str], None] = lambda project, base: None
-        #: Called on a worker: after the entry `seq` (negative: in its snapshot), a project differs from the proposer's.
-        self.diverged: Callable[[str, int], None] = lambda project, seq: None
         #: Index of the newest record in the apply queues.
         self.delivered = 0
         self._coming = 0
         #: All records up to this index are in synced files.
         self.level = 0
-        self.outbox = ProposalBatcher(port)
+        self.outbox = ProposalBatcher(port, expects_more)
         self._apply_queues: dict[str, ApplyQueue] = {}
         self._lock = threading.Lock()
         self._room = threading.Condition()
@@ -244,12 +250,12 @@ class ClusterReplicator:
         logger.info("role", extra={"leader": role.leader, "term": role.term, "leads": role.leader_node})
         for apply_queue in self.apply_queues():
             apply_queue.wake_waiter()
-        self.changed(role)
+        self.host.on_role(role)
 
     def on_manifest(self, index: int, term: int, manifest: bytes) -> None:
         """Port's thread. Fetches the state up to `index` from another node unless it is already here."""
         if index > self.level:
-            self.install(index)
+            self.host.install(index)
             self.level = index
         self.delivered = max(self.delivered, index)
 
@@ -258,7 +264,7 @@ class ClusterReplicator:
         self.role = RaftRole(False, self.role.term, None)
         for apply_queue in self.apply_queues():
             apply_queue.wake_waiter()
-        self.failed(why)
+        self.host.on_failure(why)
 
     def _wait_until_delivered(
         self, apply_queue: ApplyQueue, log: ReplicatedLog[RecordT, EntryT], proposal: PendingProposal

@@ -87,12 +87,12 @@ class RemoteError(ShareliteError):
 class LinkConnection:
     """The link to one other node, reconnected for as long as this node runs."""
 
-    def __init__(self, secrets: Secrets, node: str, address: str, connected: Callable[[str], None]) -> None:
+    def __init__(self, secrets: Secrets, node: str, address: str, on_connect: list[Callable[[str], None]]) -> None:
         self.node = node
         self._secrets = secrets
         #: Used from the next connection attempt on.
         self.address = address
-        self._connected = connected
+        self._on_connect = on_connect
         self.up = False
         #: Time of the last change between connected and disconnected.
         self.since = time.monotonic()
@@ -176,7 +176,8 @@ class LinkConnection:
         for caller in self._waiting:
             if not caller.done():
                 caller.set_result(None)
-        self._connected(self.node)
+        for listener in self._on_connect:
+            listener(self.node)
         sender = asyncio.create_task(_send_all(socket, session, self._outgoing))
         try:
             async for frame in socket:
@@ -194,8 +195,8 @@ class LinkConnection:
 
 
 class NodeLinks:
-    """The links of this node and its request handlers. `disconnected(node)` is called when another node disconnects,
-    `connected(node)` when this node has connected to it."""
+    """The links of this node and its request handlers. `on_disconnect` is called when another node disconnects,
+    `on_connect` when this node has connected to it."""
 
     def __init__(self, key: bytes, cluster: str, me: str) -> None:
         self.me = me
@@ -205,8 +206,8 @@ class NodeLinks:
         self._server: Server | None = None
         self._rejected, self._reported = 0, -REPORT_SECONDS
         self._unauthenticated: dict[ServerConnection, None] = {}
-        self.disconnected: Callable[[str], None] = lambda node: None
-        self.connected: Callable[[str], None] = lambda node: None
+        self.on_disconnect: list[Callable[[str], None]] = []
+        self.on_connect: list[Callable[[str], None]] = []
 
     def handle(self, name: str, handler: Handler) -> None:
         """Register the handler for requests and notifications of this name."""
@@ -234,9 +235,7 @@ class NodeLinks:
             if (link := self._links.get(node)) is not None:
                 link.address = address
             elif node != self.me:
-                self._links[node] = LinkConnection(
-                    self._secrets, node, address, lambda connected: self.connected(connected)
-                )
+                self._links[node] = LinkConnection(self._secrets, node, address, self.on_connect)
 
     def nodes(self) -> list[str]:
         return list(self._links)
@@ -314,7 +313,8 @@ class NodeLinks:
         except (WebSocketException, ConnectionRejected) as problem:
             logger.debug("node %s: %s", node, problem)
         finally:
-            self.disconnected(node)
+            for listener in self.on_disconnect:
+                listener(node)
 
     async def _receive(self, socket: ServerConnection, node: str, session: Session) -> None:
         outgoing: asyncio.Queue[bytes] = asyncio.Queue()

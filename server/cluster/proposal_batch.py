@@ -41,8 +41,9 @@ class PendingProposal:
 class ProposalBatcher:
     """Groups proposals into records and proposes them. The records of one project keep their order. Any thread."""
 
-    def __init__(self, port: RaftPort) -> None:
-        self._port = port
+    def __init__(self, port: RaftPort, expects_more: Callable[[], bool] = lambda: False) -> None:
+        """`expects_more`: whether other callers are about to add entries and will call `send` afterwards."""
+        self._port, self._expects_more = port, expects_more
         self._lock = threading.Lock()
         self._waiting: deque[PendingProposal] = deque()
         self._bytes = 0
@@ -50,8 +51,6 @@ class ProposalBatcher:
         #: The remaining parts of each large entry.
         self._large: deque[deque[PendingProposal]] = deque()
         self._parts_in_flight = 0
-        #: Whether other callers are about to add entries and will call `send` afterwards.
-        self.more: Callable[[], bool] = lambda: False
 
     def add(self, proposals: Sequence[PendingProposal]) -> None:
         """Propose the records of one entry."""
@@ -65,7 +64,7 @@ class ProposalBatcher:
 
     def _gather(self) -> None:
         """Send now, unless more entries are about to arrive and there is space for them."""
-        if self._large or self._bytes >= AIM or not self.more():
+        if self._large or self._bytes >= AIM or not self._expects_more():
             self.send()
 
     def send(self) -> None:

@@ -55,7 +55,7 @@ class ReplicaApplier:
         self._parse, self._forget = parse, forget
         #: Called on the worker thread after an entry of another node that requests a snapshot or reports a published
         #: one.
-        self.snapshot_taken: Callable[[LogEntry], None] = lambda entry: None
+        self.on_snapshot_entry: list[Callable[[LogEntry], None]] = []
         #: data.db was rebuilt because its rows differed from the cluster's, and they still differ.
         self._doubted = False
 
@@ -117,7 +117,8 @@ class ReplicaApplier:
         except apsw.FullError:
             files.lag()
         if entry is not None and entry.kind in ("publish", "published"):
-            self.snapshot_taken(entry)
+            for listener in self.on_snapshot_entry:
+                listener(entry)
         received.commits += () if entry is None else with_digest(entry.commits, files.log.position.digest)
         for commit in commits:
             if commit.contract is not None and self._parse is not None:

@@ -98,9 +98,10 @@ class WritePipeline:
         """The named versions in the log."""
         return self._log.named_versions()
 
-    def when_snapshot_taken(self, snapshot_taken: Callable[[LogEntry], None]) -> None:
-        """Set the callback for entries of other nodes that request a snapshot or report a published one."""
-        self._replica.snapshot_taken = snapshot_taken
+    @property
+    def on_snapshot_entry(self) -> list[Callable[[LogEntry], None]]:
+        """See `ReplicaApplier.on_snapshot_entry`."""
+        return self._replica.on_snapshot_entry
 
     def follow(self, contract: Contract) -> None:
         """Validate mutations against this contract from now on."""

@@ -32,6 +32,9 @@ class LeaderAccess(Protocol):
     async def fresh(self, project: str) -> None:
         """Wait until this node has everything that the leader has acknowledged for a project. Raises NotLeading."""
 
+    async def proven(self, strict: bool) -> int:
+        """Wait until this node's catalog has everything that the leader has acknowledged. Raises NotLeading."""
+
     def spread(self, project: str, base: str) -> None:
         """Have a majority of the nodes fetch and sync the file on which a new project's log is based. Call it on a
         worker thread. Raises Unavailable."""

@@ -110,7 +110,7 @@ class WorkerPool:
         self._begun = 0
         self._has_thread_check = self._has_timeout_check = False
         #: Called when a thread runs out of work, and when one is stuck in a long job.
-        self.paused: Callable[[], None] = lambda: None
+        self.on_pause: list[Callable[[], None]] = []
         #: Finished jobs whose callbacks are due. The event loop has been woken for them.
         self._finished: list[tuple[_Job, Any, BaseException | None]] = []
 
@@ -130,7 +130,7 @@ class WorkerPool:
             self._watch_threads(job.loop)
 
     def has_waiting(self) -> bool:
-        """Whether a job waits for a thread; `paused` will be called. Any thread."""
+        """Whether a job waits for a thread; `on_pause` will be called. Any thread."""
         return bool(self._resumed or self._waiting)
 
     def _reserve_thread(self) -> bool:
@@ -156,7 +156,8 @@ class WorkerPool:
                     job.waits += 1
                     number = self._suspended[job] = job.waits
                 wait.then(partial(self._resume, job, number))
-        self.paused()
+        for listener in self.on_pause:
+            listener()
 
     def _next(self) -> _Job | None:
         """The next job of a thread; None ends the thread."""
@@ -222,7 +223,8 @@ class WorkerPool:
         if needs_thread:
             self._pool.submit(self._work)
         if is_stuck:
-            self.paused()
+            for listener in self.on_pause:
+                listener()
         if self._threads:
             self._watch_threads(loop)
 

@@ -20,7 +20,6 @@ from sharelite.catalog.catalog_records import NodeRecord
 from sharelite.catalog.local_replicas import LocalReplicas
 from sharelite.catalog.project_folders import FilesNotHere, ProjectFolders
 from sharelite.cluster.apply_queue import ApplyQueue
-from sharelite.cluster.cluster_replicator import ClusterReplicator
 from sharelite.cluster.record_payload import ProposedEntry
 from sharelite.cluster.replication import catch_up, file_copies
 from sharelite.cluster.replication.catch_up import CatchUp
@@ -516,7 +515,7 @@ def test_files_emptied_by_a_power_loss_count_as_damaged_only_if_the_cluster_has_
     project, files = "a" * 32, Files(in_cluster=True)
     (tmp_path / "projects" / project).mkdir(parents=True)
     files.log(tmp_path / "projects" / project / "log.db").close()
-    apply_queue = ClusterReplicator(MemoryCluster("a").port("a")).apply_queue(project)
+    apply_queue = MemoryCluster("a").replicator("a").apply_queue(project)
     with ThreadPoolExecutor(2) as pool:
         folders = ProjectFolders(
             files, tmp_path, workers_on(pool), SingleNode(), {}, SnapshotStores(files, tmp_path, InProcessChunkMaker())

@@ -12,7 +12,6 @@ import apsw
 import pytest
 
 from sharelite.cluster.apply_queue import ApplyQueue
-from sharelite.cluster.cluster_replicator import ClusterReplicator
 from sharelite.cluster.replica_vote import ReplicaVote, vote
 from sharelite.config import SnapshotPolicy
 from sharelite.project.project import Project
@@ -225,7 +224,7 @@ def test_followers_retain_as_many_snapshots_as_the_leader(cluster: InProcessClus
         shown_everywhere(cluster, project, str(number))
     for node in "abc":
         snapshot_stores = cluster.node(node).catalog.snapshot_stores
-        snapshot_stores.retire_old(SnapshotPolicy(unread=0, read=0), True)
+        cluster.node(node).catalog.retire_old_snapshots(SnapshotPolicy(unread=0, read=0), True)
         assert [name.version for name in snapshot_stores.of(project).names()] == [5]
     shown_everywhere(cluster, project, "2")
 
@@ -248,7 +247,7 @@ def full_disk(pinned: PinnedVersion) -> Snapshot:
 
 
 def apply_queue() -> ApplyQueue:
-    return ClusterReplicator(MemoryCluster("a").port("a")).apply_queue("p")
+    return MemoryCluster("a").replicator("a").apply_queue("p")
 
 
 def test_a_snapshot_staged_before_a_restart_can_be_published(tmp_path: Path) -> None:  # K76, I14

@@ -24,8 +24,7 @@ def server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Serving]:
 
 def retire(server: Serving, plan: Plan) -> None:
     """Delete all snapshots except the newest and those of named versions."""
-    snapshot_stores = server.app.state.backend.catalog.snapshot_stores
-    snapshot_stores.retire_old(SnapshotPolicy(unread=-1e9, read=-1e9), everywhere=True)
+    server.app.state.backend.catalog.retire_old_snapshots(SnapshotPolicy(unread=-1e9, read=-1e9), everywhere=True)
 
 
 def snapshot(plan: Plan, version: int) -> Any:

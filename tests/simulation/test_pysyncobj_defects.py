@@ -526,7 +526,7 @@ class Waits(NullPoller):
 def test_commits_are_delivered_before_waiting_for_messages(time: Time) -> None:  # K24
     ours, told = Ours(), [0]
     ours.lead(time)
-    ours.node.decided = lambda: told.append(ours.node.commit)
+    ours.node.on_commit.append(lambda: told.append(ours.node.commit))
     ours.node._poller = waits = Waits(told)
     ours.ack(B, ours.journal.last, ours.node.term)
     assert waits.known == ours.node.commit == ours.journal.last > 1

@@ -18,7 +18,9 @@ from concurrent.futures import Future, InvalidStateError
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass, field
 from typing import TypeVar
+from unittest.mock import Mock
 
+from sharelite.cluster.cluster_replicator import ClusterReplicator, ReplicatorHost
 from sharelite.cluster.raft_port import (
     RECORD_LIMIT,
     Member,
@@ -219,6 +221,10 @@ class MemoryCluster:
         self._held: list[_Held] = []
         self._threads: dict[str, threading.Thread] = {}
         self._threaded = False
+
+    def replicator(self, name: str) -> ClusterReplicator:
+        """A replicator without a server around it."""
+        return ClusterReplicator(self.port(name), Mock(ReplicatorHost))
 
     def port(self, node: str) -> MemoryPort:
         return self._ports[node]

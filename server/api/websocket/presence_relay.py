@@ -23,7 +23,8 @@ class PresenceRelay:
         links.handle("presence", self._heard_presence)
         links.handle("signal", self._heard_signal)
         links.handle("who", self._heard_who)
-        links.disconnected, links.connected = self._gone, self._back
+        links.on_disconnect.append(self._gone)
+        links.on_connect.append(self._back)
 
     def outward(self, project: str) -> Outward:
         self._links.notify_all("who", project)

@@ -55,12 +55,12 @@ class Bridge(Transport):  # type: ignore[misc]
     """PySyncObj's transport, which passes outgoing messages to the guard. Does not accept PySyncObj's admin
     commands."""
 
-    def __init__(self) -> None:
+    def __init__(self, outgoing: Callable[[str, Message], None]) -> None:
         super().__init__(None, None, [])
-        self.outgoing: Callable[[str, Message], None] = lambda peer, message: None
+        self._outgoing = outgoing
 
     def send(self, node: Peer, message: Message) -> bool:
-        self.outgoing(node.id, message)
+        self._outgoing(node.id, message)
         return True
 
 
@@ -96,13 +96,13 @@ class RaftNode(SyncObj):  # type: ignore[misc]
         self.me, self.journal, self.links, self._pace, self._chance = me, journal, links, pace, chance
         self.on_lost = on_lost
         #: Called when a tick has updated the commit index, before it waits for messages.
-        self.decided: Callable[[], None] = lambda: None
+        self.on_commit: list[Callable[[], None]] = []
         self._joined = False
         self._known = b""
         self._told = (0, 0)
         self._snapshot_sent: dict[str, float] = {}
         self._moving: float | None = None
-        bridge = Bridge()
+        bridge = Bridge(lambda peer, message: self.guard.outgoing(peer, message))
         super().__init__(Peer(me.id), [], _configuration(pace), transport=bridge)
         self._SyncObj__serializer = JournalSnapshots()
         self._SyncObj__raftLog = journal
@@ -111,8 +111,7 @@ class RaftNode(SyncObj):  # type: ignore[misc]
             journal.vote,
         )
         self._SyncObj__raftCommitIndex = self._SyncObj__raftLastApplied = journal.commit
-        self.guard = self.guard_class(self, journal, links.send, pysyncobj_engine.now, pace)
-        bridge.outgoing = self.guard.outgoing
+        self.guard: MessageGuard = self.guard_class(self, journal, links.send, pysyncobj_engine.now, pace)
         links.attach(self.guard.incoming, self._up, self._down)
         self.settle_members()
 
@@ -225,7 +224,8 @@ class RaftNode(SyncObj):  # type: ignore[misc]
 
     def _checkCommandsToApply(self) -> None:
         """Runs between the decisions of a tick and its wait for messages. PySyncObj's own command queue is not used."""
-        self.decided()
+        for listener in self.on_commit:
+            listener()
         self._send_news()
         self.guard.flush()
 

@@ -89,7 +89,7 @@ class RaftProcess:
         sock.setblocking(False)
         self._watch()
         self._send(PipeMessage.ROLE, False, 0, None)
-        self.node.decided = self._deliver
+        self.node.on_commit.append(self._deliver)
 
     def run(self) -> None:
         """Run until the pipe closes. Errors that must end the node propagate."""

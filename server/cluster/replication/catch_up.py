@@ -40,12 +40,14 @@ LOOK_SECONDS = 5.0
 PAGE_BYTES = 4 << 20
 ASK_SECONDS = 60.0
 PAUSE = 0.2
+COPYING = "it is being copied from other nodes"
 START = bytes(32)
 NOTHING = LogPosition(0, 0, START)
 
 
 class CatchUp:
-    """Syncs files, trims the journal and fetches logs. `data` is the data directory."""
+    """Syncs files, trims the journal and fetches logs. `data` is the data directory. `differs` reports that a project
+    differs from the cluster's, with the reason."""
 
     def __init__(
         self,
@@ -55,21 +57,19 @@ class CatchUp:
         following: ReplicatedCatalog,
         files: Files,
         data: Path,
+        differs: Callable[[str, str], None],
     ) -> None:
         self._cluster, self._links, self._catalog, self._following = cluster, links, catalog, following
         self._files, self._path = files, data / "level"
         self._trimmed_at = asyncio.get_running_loop().time()
         self._copies = FileCopies(
-            links, files, data, self._as_of, self._ask, cluster.fetch_base, catalog.replicas.close_and_rename
+            links, files, data, self._as_of, self._ask, cluster.host.fetch_base, catalog.replicas.close_and_rename
         )
-        #: Whether a local replica rejects entries. It is repaired elsewhere, so nothing here waits for it.
-        self.stuck: Callable[[str], bool] = lambda project: False
-        #: Whether a local replica is incomplete because it is being copied from other nodes.
-        self.is_partial: Callable[[str], bool] = lambda project: False
+        #: Local replicas that reject new entries, with the reason. Divergence repairs them and updates this.
+        self.failing: dict[str, str] = {}
         #: Whether `install` runs. Until it ends, this node lacks projects that will arrive.
         self.installing = False
-        #: Report that a project differs from the cluster's, with the reason.
-        self.differs: Callable[[str, str], None] = lambda project, why: None
+        self._differs = differs
         links.handle("log", self._handle_log)
         known = files.read(self._path)
         if known is not None:
@@ -138,7 +138,7 @@ class CatchUp:
             if record.state != "deleting":
                 await self._have(record.id, index)
         for apply_queue in self._cluster.apply_queues():
-            while apply_queue.first() is not None and not self.stuck(apply_queue.project):
+            while apply_queue.first() is not None and not self._is_stuck(apply_queue.project):
                 await asyncio.sleep(PAUSE)
         self._cluster.delivered = max(self._cluster.delivered, index)  # recorded, so that a restart needs no other node
         await self.trim()
@@ -152,7 +152,7 @@ class CatchUp:
                 logger.warning("%s", problem)
                 return
             except LogDiverged as problem:
-                self.differs(id, str(problem))
+                self._differs(id, str(problem))
                 return
             except ShareliteError as problem:
                 logger.warning("project %s was not copied, retrying: %s", id, problem)
@@ -188,7 +188,7 @@ class CatchUp:
         `right` limits the nodes to fetch from. `rows` also copies the rows instead of deriving them from the log.
         """
         apply_queue = self._cluster.apply_queue(id)
-        while id != CATALOG_ID and apply_queue.first() is not None and not self.stuck(id):
+        while id != CATALOG_ID and apply_queue.first() is not None and not self._is_stuck(id):
             await asyncio.sleep(PAUSE / 10)  # the position is known only once the queue is empty
         seq, version, digest = await self._position(id)
         if id != CATALOG_ID and apply_queue.first() is None:
@@ -207,10 +207,14 @@ class CatchUp:
                     raise ShareliteError(f"project {id}: another node sent a damaged entry {number}")
                 self._cluster.put(apply_queue, index, item, fetched=True)
                 seq, digest = number, chained
-            if sum([len(body) for _, _, _, body, _ in page]) < PAGE_BYTES or self.stuck(id):
+            if sum([len(body) for _, _, _, body, _ in page]) < PAGE_BYTES or self._is_stuck(id):
                 return  # last page; while others write, an empty page may never come
-            while apply_queue.first() is not None and apply_queue.bytes > PAGE_BYTES and not self.stuck(id):
+            while apply_queue.first() is not None and apply_queue.bytes > PAGE_BYTES and not self._is_stuck(id):
                 await asyncio.sleep(PAUSE / 10)
+
+    def _is_stuck(self, id: str) -> bool:
+        """Whether a replica waits for its repair to begin, so that its apply queue does not advance."""
+        return self.failing.get(id, COPYING) != COPYING
 
     async def _position(self, id: str) -> LogPosition:
         try:
@@ -250,7 +254,7 @@ class CatchUp:
     @asynccontextmanager
     async def _as_of(self, id: str, index: int) -> AsyncIterator[Project]:
         """A local project that includes everything up to an index. Raises Behind, NotFound."""
-        if self._cluster.delivered < index or self.is_partial(id):
+        if self._cluster.delivered < index or self.failing.get(id) == COPYING:
             raise Behind
         await self._following.wait_for_index(CATALOG_ID, index)
         async with self.held(id) as project:

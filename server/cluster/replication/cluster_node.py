@@ -18,12 +18,13 @@ from ...catalog.catalog import Catalog
 from ...catalog.catalog_records import NodeRecord
 from ...catalog.project_folders import CATALOG_ID
 from ...errors import MutationOutcomeUnknown, NotFound, NotLeading, NotProcessed, ShareliteError, Unavailable
+from ...project.worker_pool import WorkerPool
 from ...storage.files import Files
 from ..cluster_config import ClusterConfig
 from ..cluster_replicator import ClusterReplicator
 from ..forwarding import ForwardedMutation, Forwarding, ProjectNotHere
 from ..node_links import NOT_AUTHENTICATED, NodeLinks, RemoteError, Unreachable
-from ..raft_port import RaftNotLeader, RaftRole
+from ..raft_port import RaftNotLeader, RaftPort, RaftRole
 from .base_files import BaseFiles
 from .catch_up import CatchUp
 from .divergence import RETRY_SECONDS, Divergence
@@ -47,25 +48,29 @@ WRITING_SECONDS = 20.0
 class ClusterNode:
     """Created before the catalog and started with it. `ended(why)` stops the server.
 
-    Implements LeaderAccess (project/project_interfaces.py), through which projects use the cluster.
+    Implements LeaderAccess (project/project_interfaces.py), through which projects use the cluster, and
+    ReplicatorHost.
     """
 
     def __init__(
         self,
         config: ClusterConfig,
-        cluster: ClusterReplicator,
+        port: RaftPort,
+        batches: WorkerPool,
         links: NodeLinks,
         files: Files,
         data: Path,
         ended: Callable[[str], None],
+        after_election: Callable[[Catalog], Awaitable[None]],
     ) -> None:
+        """`batches` runs the pipelines that propose entries. `after_election` is additional work for a new leader."""
+        cluster = ClusterReplicator(port, self, batches.has_waiting)
+        batches.on_pause.append(cluster.outbox.send)
         self._files, self._data = files, data
         self.config, self.cluster, self.links = config, cluster, links
         self._forwarding = Forwarding(cluster, links, lambda id: self.catalog.hold(id))
         self.submit, self.again = self._forwarding.submit, self._forwarding.again
-        self._ended = ended
-        #: Additional work for a new leader.
-        self.led: Callable[[], Awaitable[None]] = _nothing
+        self._ended, self._after_election = ended, after_election
         self._loop = asyncio.get_running_loop()
         self._tasks: set[asyncio.Task[None]] = set()
         self._yielding: asyncio.Task[None] | None = None
@@ -75,7 +80,7 @@ class ClusterNode:
         self._bases = BaseFiles(
             links, cluster.others, files, data, lambda snapshot: self.peer_snapshots.have_all(snapshot)
         )
-        cluster.fetch_base, self.spread = self._bases.fetch, self._bases.spread
+        self.spread = self._bases.spread
         links.handle("barrier", self._handle_barrier)
         links.handle("upgrade", self._handle_upgrade)
         links.handle("status", self._status)
@@ -84,11 +89,10 @@ class ClusterNode:
     async def start(self, catalog: Catalog, joins: NodeRecord | None = None) -> None:
         """Start Raft and wait for the catalog. `joins`: this node's record, if it joins an existing cluster."""
         self.catalog = catalog
-        catalog.catch_up = partial(self.proven, False)
         await catalog.replicas.finish_reset()
         withdrawn = await catalog.replicas.withdrawn()
         self.following = ReplicatedCatalog(catalog, self.cluster, self.broken)
-        self.catchup = CatchUp(self.cluster, self.links, catalog, self.following, self._files, self._data)
+        self.catchup = CatchUp(self.cluster, self.links, catalog, self.following, self._files, self._data, self.differs)
         self.peer_snapshots = PeerSnapshots(self.links, catalog.snapshot_stores, lambda: catalog.nodes)
         self.divergence = Divergence(
             self.cluster, self.links, catalog, self.catchup, self.transfer_leadership, self._ended
@@ -98,15 +102,7 @@ class ClusterNode:
             partial(self.catchup.install, 0), self.catchup.trim, self.ask_leader,
         )  # fmt: skip
         self.divergence.withdraw(withdrawn)
-        self.cluster.diverged = self._on_loop(self.divergence.compare)
         self.agreed = self.divergence.agreed
-        self.cluster.open_project = self._on_loop(self.following.open_project)
-        self.cluster.changed = self._on_loop(self._role_changed)
-        self.cluster.failed = self._on_loop(self._ended)
-        # Blocks the port's thread until the data is here.
-        self.cluster.install = lambda index: asyncio.run_coroutine_threadsafe(
-            self.catchup.install(index), self._loop
-        ).result()
         self.cluster.start()
         new = joins is not None and not self.membership.joined(joins)
         joining = self.run(self.membership.join(joins)) if joins is not None and new else None
@@ -114,7 +110,7 @@ class ClusterNode:
         self.run(self._compare_withdrawn())
         if joining is not None:
             await joining
-        self.following.nodes_changed = self._know
+        self.following.on_nodes_change.append(self._know)
         self._know()
         self.run(self.catchup.run())
         if self.cluster.leading:
@@ -365,7 +361,7 @@ class ClusterNode:
             await self.transfer_leadership()
         try:
             await self.catalog.lead()
-            await self.led()
+            await self._after_election(self.catalog)
         except (NotProcessed, NotFound) as problem:
             logger.info("interrupted operations are left to the next leader: %s", problem)
         except ShareliteError:
@@ -409,14 +405,26 @@ class ClusterNode:
         task.add_done_callback(self._tasks.discard)
         return task
 
-    def _on_loop(self, function: Callable[..., None]) -> Callable[..., None]:
-        """Wrap a function for the port's thread: it runs on the event loop, if that is still open."""
+    # ReplicatorHost: called on other threads
 
-        def call(*arguments: Any) -> None:
-            if not self._loop.is_closed():
-                self._loop.call_soon_threadsafe(function, *arguments)
+    def open_project(self, project: str) -> None:
+        self._call_on_loop(self.following.open_project, project)
 
-        return call
+    def install(self, index: int) -> None:
+        asyncio.run_coroutine_threadsafe(self.catchup.install(index), self._loop).result()
 
+    def fetch_base(self, project: str, base: str) -> None:
+        self._bases.fetch(project, base)
 
-async def _nothing() -> None: ...
+    def on_divergence(self, project: str, seq: int) -> None:
+        self._call_on_loop(self.divergence.compare, project, seq)
+
+    def on_role(self, role: RaftRole) -> None:
+        self._call_on_loop(self._role_changed, role)
+
+    def on_failure(self, why: str) -> None:
+        self._call_on_loop(self._ended, why)
+
+    def _call_on_loop(self, function: Callable[..., None], *arguments: object) -> None:
+        if not self._loop.is_closed():
+            self._loop.call_soon_threadsafe(function, *arguments)

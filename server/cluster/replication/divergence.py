@@ -20,7 +20,7 @@ from ...project.snapshot_publisher import NotPublished
 from ..cluster_replicator import ClusterReplicator
 from ..node_links import NodeLinks, RemoteError, Unreachable
 from ..replica_vote import BUILD_BYTES, Digests, ReplicaVote, vote
-from .catch_up import Behind, CatchUp
+from .catch_up import COPYING, Behind, CatchUp
 from .replica_choice import ReplicaChoice
 
 logger = logging.getLogger(__name__)
@@ -39,7 +39,6 @@ NO_MAJORITY = (
     "no majority of the nodes has the same data{here}; compare them with `sharelite cluster replicas {project}` and "
     "choose one with `sharelite cluster choose {project} NODE`"
 )
-COPYING = "it is being copied from other nodes"
 RESULTS = {
     "differs": "it differs from the majority",
     "no_majority": "no majority of the nodes agrees",
@@ -48,8 +47,7 @@ RESULTS = {
 
 
 class Divergence:
-    """Compares and repairs replicas. `transfer_leadership` makes another node the leader, `ended` stops this node, and
-    `dismissed` disconnects the clients of a project."""
+    """Compares and repairs replicas. `transfer_leadership` makes another node the leader; `ended` stops this node."""
 
     def __init__(
         self,
@@ -62,19 +60,16 @@ class Divergence:
     ) -> None:
         self._cluster, self._links, self._catalog, self._catchup = cluster, links, catalog, catchup
         self._transfer_leadership, self._ended = transfer_leadership, ended
-        self.dismissed: Callable[[str, ShareliteError], None] = lambda project, problem: None
+        #: Called when a project is taken out of service.
+        self.on_quarantine: list[Callable[[str, ShareliteError], None]] = []
         #: Comparisons in progress, by project.
         self._comparisons: dict[str, asyncio.Task[None]] = {}
-        #: Local replicas that reject new entries, with the reason.
-        self._failing: dict[str, str] = {}
+        self._failing = catchup.failing
         #: Projects whose files were rebuilt because all snapshots differed, which happens once per project; and the seq
         #: of their logs after all nodes had done so.
         self._rebuilds: dict[str, asyncio.Task[None]] = {}
         self._rebuilt: dict[str, int] = {}
         self.choosing = ReplicaChoice(cluster, links, catalog, self._is_doubted, self._failing)
-        catchup.stuck = lambda project: self._failing.get(project, COPYING) != COPYING
-        catchup.is_partial = lambda project: self._failing.get(project) == COPYING
-        catchup.differs = lambda project, why: self.compare(project, None, stuck=why)
         links.handle("digests", self._handle_digests)
         links.handle("compare", self._handle_compare)
         links.handle("snapshot_taken", self._handle_snapshot_taken)
@@ -276,7 +271,8 @@ class Divergence:
         served = project not in self._catalog.withdrawn
         problem = self._catalog.withdrawn[project] = Quarantined(project, why)
         if served:
-            self.dismissed(project, problem)
+            for listener in self.on_quarantine:
+                listener(project, problem)
         await self._catalog.replicas.withdraw(project, why)
 
     async def _restore_to_service(self, project: str) -> None:

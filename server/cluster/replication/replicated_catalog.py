@@ -30,13 +30,13 @@ PAUSE, LONGEST_PAUSE = 0.2, 5.0
 
 
 class ReplicatedCatalog:
-    """Keeps a catalog in step with the cluster. `altered` is called for changed projects, `broken` if files cannot be
-    read or written."""
+    """Keeps a catalog in step with the cluster. `on_project_change` is called for changed projects, `broken` if files
+    cannot be read or written."""
 
     def __init__(self, catalog: Catalog, cluster: ClusterReplicator, broken: Callable[[BaseException], None]) -> None:
         self._catalog, self._cluster, self._broken = catalog, cluster, broken
-        self.altered: Callable[[ProjectRecord], None] = lambda record: None
-        self.nodes_changed: Callable[[], None] = lambda: None
+        self.on_project_change: list[Callable[[ProjectRecord], None]] = []
+        self.on_nodes_change: list[Callable[[], None]] = []
         self._own: Project | None = None
         self._learnt = 0
         self._news = asyncio.Event()
@@ -179,7 +179,8 @@ class ReplicatedCatalog:
                 self._catalog.nodes.pop(id, None)
             else:
                 self._catalog.nodes[id] = NodeRecord(**{**known, "id": id, **new})
-            self.nodes_changed()
+            for listener in self.on_nodes_change:
+                listener()
         elif change.table == "project":
             await self._learn_project(str(change.key[0]), change.op, fields(new))
 
@@ -196,4 +197,5 @@ class ReplicatedCatalog:
             if record.state == "deleting":
                 await self._catalog.replicas.close(id)
             elif record.state == "ready":
-                self.altered(record)
+                for listener in self.on_project_change:
+                    listener(record)

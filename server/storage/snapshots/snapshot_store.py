@@ -338,8 +338,6 @@ class SnapshotStores:
         self._cache = ManifestCache()
         self._lock = threading.Lock()
         self._projects: dict[str, Snapshots] = {}
-        #: Returns the named versions of a project. Called from any thread.
-        self.named: Callable[[str], Collection[int]] = lambda project: ()
         #: Whether unreferenced chunks may exist. True at startup, because a crash may have left some.
         self.has_garbage = True
 
@@ -359,14 +357,15 @@ class SnapshotStores:
             self._projects.pop(project, None)
             self.has_garbage = True
 
-    def retire_old(self, policy: SnapshotPolicy, everywhere: bool) -> None:
-        """Retire old snapshots of all projects, or only of those used since the server started."""
+    def retire_old(self, policy: SnapshotPolicy, everywhere: bool, named: Callable[[str], Collection[int]]) -> None:
+        """Retire old snapshots of all projects, or only of those used since the server started. `named` returns the
+        named versions of a project, whose snapshots are kept."""
         with self._lock:
             known = dict(self._projects)
         projects = self._files.folders(self._data / "projects") if everywhere else list(known)
         for project in projects:
             snapshots = known.get(project) or Snapshots(self._files, self._data / "projects" / project, self._cache)
-            if snapshots.retire_old(policy, time.time(), partial(self.named, project)):
+            if snapshots.retire_old(policy, time.time(), partial(named, project)):
                 self.has_garbage = True
 
     def sweep(self) -> int:

@@ -380,7 +380,7 @@ def test_a_failed_sync_neither_loses_nor_repeats_a_mutation(tmp_path: Path) -> N
     async def story(catalog: Catalog) -> str:
         (project,) = await made(catalog, 1)
         stopped: list[tuple[str, str]] = []
-        catalog.when_stopped(lambda who, problem: stopped.append((who, problem.code)))
+        catalog.on_stop.append(lambda who, problem: stopped.append((who, problem.code)))
         async with catalog.hold(project) as opened:
             await opened.mutate(write("a", 1))
             disk.fails = 2

@@ -49,8 +49,7 @@ def test_entries_that_wait_travel_together() -> None:  # K50
 
 def test_entries_that_are_about_to_come_travel_along() -> None:  # K50
     port, coming = Port(), ["q", "r"]
-    outbox = ProposalBatcher(port)
-    outbox.more = lambda: bool(coming)
+    outbox = ProposalBatcher(port, lambda: bool(coming))
     outbox.add([ticket(b"x")])
     while coming:
         outbox.add([ticket(b"x", coming.pop())])

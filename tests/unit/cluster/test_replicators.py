@@ -54,7 +54,7 @@ class Body:
 
     def start(self, name: str) -> None:
         assert self.cluster is not None
-        self.nodes[name] = node = ClusterReplicator(self.cluster.port(name))
+        self.nodes[name] = node = self.cluster.replicator(name)
         node.start()
 
     def pipeline(self, name: str = "a") -> WritePipeline:

@@ -668,7 +668,7 @@ def test_the_worker_pool_reports_when_it_is_idle() -> None:  # K50
         with ThreadPoolExecutor(1) as threads:
             freed, paused, done = threading.Event(), threading.Event(), asyncio.Event()
             pool = WorkerPool(threads, 1)
-            pool.paused = paused.set
+            pool.on_pause.append(paused.set)
             pool.run(freed.wait, 60, then=lambda result, problem: None)
             pool.run(paused.clear, then=lambda result, problem: done.set())
             assert await asyncio.to_thread(paused.wait, 60), "the thread is stuck"
