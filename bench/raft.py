@@ -43,7 +43,7 @@ def measure(bench: Bench) -> list[Figure]:
 
 
 def one_run(folder: Path) -> tuple[float, float, float, float]:
-    cluster = RealCluster(folder, sizes=Sizes(), pace=RaftTiming())
+    cluster = RealCluster(folder, sizes=Sizes(), timing=RaftTiming())
     with ExitStack() as stack:
         nodes = [stack.enter_context(Serving(cluster, place)) for place in cluster.members]
         leader = leading(nodes)

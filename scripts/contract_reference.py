@@ -33,7 +33,7 @@ SECTIONS = (
 LIMITS = (
     ("size of a contract, without whitespace", f"{contract_document.MAX_BYTES // 1024} KiB"),
     ("levels of nested objects and arrays in a contract", f"{contract_document.MAX_DEPTH}"),
-    ("properties of all tables, with references expanded", f"{table_layout.MOST_PROPERTIES:,}"),
+    ("properties of all tables, with references expanded", f"{table_layout.MAX_PROPERTIES:,}"),
     ("columns of a table", f"{table_options.MAX_COLUMNS:,}"),
     ("name of a table or property", f"{table_layout.LONGEST_NAME} bytes"),
     ("`pattern`", f"{patterns.MAX_LENGTH:,} characters"),

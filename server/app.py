@@ -40,7 +40,7 @@ from .cluster.cluster_config import ClusterConfig
 from .cluster.node_links import NodeLinks
 from .cluster.raft_port import RaftPort
 from .cluster.replication.cluster_node import ClusterNode
-from .cluster.replication.joining import introduced
+from .cluster.replication.joining import resolve_identity
 from .cluster.single_node import SingleNode
 from .config import LOOPBACK_HOSTS, BackupPolicy, Limits, Settings, SnapshotPolicy
 from .errors import ShareliteError, Unavailable
@@ -52,7 +52,7 @@ from .schema.contract import Contract
 from .schema.contract_files import SUFFIX, read
 from .storage.directory_lock import DirectoryLock
 from .storage.files import Files
-from .storage.node_identity import ClusterIdentity, NodeIdentity, clear_left, identity, in_cluster
+from .storage.node_identity import ClusterIdentity, NodeIdentity, finish_leaving, identity, in_cluster
 from .storage.snapshots.chunk_worker import ChunkWorker
 from .storage.snapshots.signed_urls import Signer, signer
 from .storage.snapshots.snapshot_store import SnapshotStores
@@ -65,7 +65,7 @@ if TYPE_CHECKING:
 
 logger = logging.getLogger(__name__)
 #: Threads for writes and for reads; they mostly wait for the disk, or for Raft.
-TURN_THREADS = 64
+WRITE_THREADS = 64
 READ_THREADS = 8
 
 
@@ -227,7 +227,7 @@ class Sharelite(Starlette):
             raise Unavailable("the server is not running; enter `running()` first")
         return backend
 
-    async def farewell(self) -> None:
+    async def disconnect_clients(self) -> None:
         """Close all websockets with a goodbye message, and end streaming responses."""
         backend: Backend | None = self.state.backend
         if backend is not None:
@@ -244,23 +244,25 @@ class Sharelite(Starlette):
         async with AsyncExitStack() as stack:
             stack.enter_context(DirectoryLock(data))
             queries = await stack.enter_async_context(QueryProcesses())
-            turns = stack.enter_context(ThreadPoolExecutor(TURN_THREADS, "turn"))
+            writes = stack.enter_context(ThreadPoolExecutor(WRITE_THREADS, "write"))
             reads = stack.enter_context(ThreadPoolExecutor(READ_THREADS, "read"))
-            workers = Workers.of(turns, reads, queries, in_cluster=cluster is not None)
+            workers = Workers.of(writes, reads, queries, in_cluster=cluster is not None)
             chunk_worker = stack.enter_context(closing(ChunkWorker(data / "chunks")))
-            clear_left(Files(), data)
+            finish_leaving(Files(), data)
             snapshots = SnapshotStores(Files(in_cluster=cluster is not None), data, chunk_worker)
-            opened = self._alone(workers, snapshots) if cluster is None else self._node(cluster, workers, snapshots)
-            backend = await self._started(await stack.enter_async_context(opened), workers, stack)
+            opened = (
+                self._standalone(workers, snapshots) if cluster is None else self._node(cluster, workers, snapshots)
+            )
+            backend = await self._start_services(await stack.enter_async_context(opened), workers, stack)
             backend.sockets.start()
             self.state.backend = backend
             try:
                 yield
             finally:
-                await self.farewell()
+                await self.disconnect_clients()
                 self.state.backend = None
 
-    async def _started(self, parts: _Parts, workers: Workers, stack: AsyncExitStack) -> Backend:
+    async def _start_services(self, parts: _Parts, workers: Workers, stack: AsyncExitStack) -> Backend:
         """Start the services around a catalog. They stop before it is closed."""
         catalog, signer, node = parts
         settings, files, data = self.settings, Files(), self.settings.data
@@ -287,8 +289,8 @@ class Sharelite(Starlette):
         )
         catalog.on_stop.append(backend.stopped)
         if node is not None:
-            node.following.on_project_change.append(sockets.review)
-            node.divergence.on_quarantine.append(backend.dismiss)
+            node.replicated_catalog.on_project_change.append(sockets.update_rights)
+            node.divergence.on_quarantine.append(backend.disconnect)
         for start in (imports.start, exports.start):
             await asyncio.get_running_loop().run_in_executor(workers.reads, start)
         stack.push_async_callback(exports.close)
@@ -309,10 +311,10 @@ class Sharelite(Starlette):
 
         catalog.on_missing_rows.append(scheduler.fetch_rows)
         catalog.on_close.append(scheduler.closed)
-        return Backup(scheduler, RestoreService(catalog, data, worker.restore, scheduler.level, replaced))
+        return Backup(scheduler, RestoreService(catalog, data, worker.restore, scheduler.upload_now, replaced))
 
     @asynccontextmanager
-    async def _alone(self, workers: Workers, snapshots: SnapshotStores) -> AsyncIterator[_Parts]:
+    async def _standalone(self, workers: Workers, snapshots: SnapshotStores) -> AsyncIterator[_Parts]:
         """A standalone server."""
         files = Files()
         if in_cluster(self.settings.data):
@@ -341,7 +343,7 @@ class Sharelite(Starlette):
         try:
             await links.listen(config.me.peer)
             links.connect({name: address.peer for name, address in config.nodes.items()})
-            known, joins = await introduced(config, known, files, data, links)
+            known, joins = await resolve_identity(config, known, files, data, links)
         except BaseException:
             await links.close()
             raise
@@ -359,8 +361,8 @@ class Sharelite(Starlette):
             yield _Parts(catalog, Signer.of(config.key), node)
         finally:
             await node.transfer_leadership()
-            await node.write_all()
-            await node.following.close()
+            await node.flush_journal()
+            await node.replicated_catalog.close()
             await node.divergence.close()
             await catalog.close()
             await node.close()

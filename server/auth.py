@@ -23,7 +23,7 @@ ANONYMOUS = "anonymous"
 #: A path, optionally followed by `@` and the property that holds the owner of a row.
 PART = re.compile(r"[^@]+(@[^@.]+)?")
 #: Tolerance for clock differences in seconds: identities stay valid for this long after they expire.
-LEEWAY = 30
+LEEWAY_SECONDS = 30
 
 
 class Identity(Struct, frozen=True):
@@ -120,8 +120,8 @@ class Authorizer:
         return identity or VISITOR
 
     def role(self, identity: Identity, project: NamedProject) -> Role | None:
-        anybody: Role | None = "reader" if project.public else self._public.role(project.name, project.id)
-        return max(identity.role(project.name, project.id), anybody, key=RANK.__getitem__)
+        public_role: Role | None = "reader" if project.public else self._public.role(project.name, project.id)
+        return max(identity.role(project.name, project.id), public_role, key=RANK.__getitem__)
 
     def edits(self, identity: Identity, project: NamedProject) -> tuple[str, ...]:
         """What a reader may edit in a project. Nothing in a filtered copy, which is edited through its origin."""

@@ -21,21 +21,21 @@ from .errors import TooLarge
 from .platforms import system
 
 #: Requested size in bytes of the socket's buffer in each direction.
-BUFFER = 4 << 20
+BUFFER_BYTES = 4 << 20
 #: Bytes written or read at once.
-PORTION = 1 << 20
+IO_BYTES = 1 << 20
 #: Maximum bytes of a message. The largest value of SQLite (64 MiB) fits in as base64.
-LONGEST = 128 << 20
+MAX_MESSAGE_BYTES = 128 << 20
 _LENGTH = 4
 
 
 def framed(message: bytes) -> bytes:
     """Prefix a message with its length. Raises TooLarge."""
-    _check(len(message), LONGEST)
+    _check(len(message), MAX_MESSAGE_BYTES)
     return len(message).to_bytes(_LENGTH, "big") + message
 
 
-def messages(buffer: bytearray, longest: int = LONGEST) -> Iterator[bytes]:
+def messages(buffer: bytearray, longest: int = MAX_MESSAGE_BYTES) -> Iterator[bytes]:
     """Remove and yield the complete messages at the start of a buffer. Raises TooLarge as soon as a length exceeds
     `longest`."""
     start = 0
@@ -91,7 +91,7 @@ class SocketWriter:
         """Send waiting data; True if none is left."""
         with self._lock:
             while self._rest:
-                sent = self._try(bytes(self._rest[:PORTION]))
+                sent = self._try(bytes(self._rest[:IO_BYTES]))
                 if not sent:
                     return False
                 del self._rest[:sent]
@@ -124,7 +124,7 @@ class ChildProcess:
             self._wake, waker = map(on_failure.enter_context, system.socket_pair())
             for end in (self._socket, its_end):
                 with suppress(OSError):  # Linux reduces a size above its limit, but macOS rejects it
-                    end.setsockopt(socket.SOL_SOCKET, socket.SO_SNDBUF, BUFFER)
+                    end.setsockopt(socket.SOL_SOCKET, socket.SO_SNDBUF, BUFFER_BYTES)
             # With `-m`, the module would be `__main__`, and the server could not unpickle its classes.
             code = f"import sys; from {module} import main; main(*sys.argv[1:])"
             self._process = system.start_child(("-c", code, *arguments), its_end, env, new_session=new_session)
@@ -144,7 +144,7 @@ class ChildProcess:
         with suppress(OSError):
             self._writer.send(message)
 
-    def read(self, receive: Callable[[bytes], None], longest: int = LONGEST) -> int:
+    def read(self, receive: Callable[[bytes], None], longest: int = MAX_MESSAGE_BYTES) -> int:
         """Pass each message from the process to `receive` until the process ends. Returns its exit status.
 
         Kills the process if `receive` fails, or if a message has more than `longest` bytes: raises TooLarge.
@@ -181,9 +181,9 @@ class ChildProcess:
         selector.modify(self._socket, selectors.EVENT_READ | writes)
         try:
             if self._wake in ready:
-                self._wake.recv(PORTION)
+                self._wake.recv(IO_BYTES)
             if self._socket in ready:
-                data = self._socket.recv(PORTION)
+                data = self._socket.recv(IO_BYTES)
                 received += data
                 return bool(data)
         except BlockingIOError:

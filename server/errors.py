@@ -12,7 +12,7 @@ from .model import Rejection, ValidationError
 
 #: Limits of a rejection: number of validation errors, and characters in each text.
 MAX_ERRORS = 20
-LONGEST = 1000
+MAX_TEXT_LENGTH = 1000
 
 
 class ShareliteError(Exception):
@@ -47,7 +47,7 @@ class Rejected(ShareliteError):
 
 def _brief(error: ValidationError) -> ValidationError:
     """Shorten the texts, and drop a key that is too long: half a key would name another row."""
-    key = error.key if error.key is None or len(repr(error.key)) <= LONGEST else None
+    key = error.key if error.key is None or len(repr(error.key)) <= MAX_TEXT_LENGTH else None
     table, pointer = error.table and _short(error.table), error.pointer and _short(error.pointer)
     return ValidationError(_short(error.message), table, key, pointer)
 
@@ -55,7 +55,7 @@ def _brief(error: ValidationError) -> ValidationError:
 def _short(text: str) -> str:
     """Shorten a text, and replace surrogates, which cannot be encoded, by question marks."""
     text = text.encode("utf-8", "replace").decode()
-    return text if len(text) <= LONGEST else text[: LONGEST - 3] + "..."
+    return text if len(text) <= MAX_TEXT_LENGTH else text[: MAX_TEXT_LENGTH - 3] + "..."
 
 
 class NotProcessed(ShareliteError):
@@ -80,18 +80,18 @@ class Unavailable(NotProcessed):
         self.message = f"{why}; try again in {retry_after:g} s"
 
 
-class DiskTrouble(Unavailable):
+class DiskError(Unavailable):
     """The disk does not allow opening or writing files. An operator has to fix it."""
 
 
-class DiskFull(DiskTrouble):
+class DiskFull(DiskError):
     """The disk of this node is full."""
 
     def __init__(self) -> None:
         super().__init__("the server's disk is full; nothing was written", 5.0)
 
 
-class NotWritable(DiskTrouble):
+class NotWritable(DiskError):
     """A file belongs to another user, for example after a copy or a restore."""
 
     def __init__(self, path: str) -> None:

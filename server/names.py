@@ -13,14 +13,14 @@ from .errors import BadRequest, Rejected
 from .json_values import SAFE
 from .model import MutationId, ValidationError
 
-MOST_BYTES = 200
+MAX_BYTES = 200
 #: Length of a project id, in hexadecimal digits. A project has an id and a name.
 ID_DIGITS = 32
 is_project_id = re.compile(rf"[0-9a-f]{{{ID_DIGITS}}}").fullmatch
 CONTRACT_NAME = re.compile(r"[A-Za-z0-9](?:[A-Za-z0-9._-]{0,62}[A-Za-z0-9])?")
 #: Unicode categories of invisible characters: control, format, surrogate, private use, unassigned, line and paragraph
 #: separators.
-UNSEEN = {"Cc", "Cf", "Cs", "Co", "Cn", "Zl", "Zp"}
+INVISIBLE_CATEGORIES = {"Cc", "Cf", "Cs", "Co", "Cn", "Zl", "Zp"}
 
 
 def mutation_id(value: Any) -> MutationId | None:
@@ -47,9 +47,9 @@ def valid_name(name: str) -> str:
     name = unicodedata.normalize("NFC", name) if isinstance(name, str) else ""
     if not name or name != name.strip():
         raise _bad("is empty, or begins or ends with a space")
-    if len(name.encode("utf-8", "surrogatepass")) > MOST_BYTES:
-        raise _bad(f"has more than {MOST_BYTES} bytes")
-    if any(unicodedata.category(character) in UNSEEN for character in name):
+    if len(name.encode("utf-8", "surrogatepass")) > MAX_BYTES:
+        raise _bad(f"has more than {MAX_BYTES} bytes")
+    if any(unicodedata.category(character) in INVISIBLE_CATEGORIES for character in name):
         raise _bad("contains an invisible character")
     if name in (".", "..") or any(character in name for character in '/\\"*<>?|`'):
         raise _bad('is . or .., or contains one of / \\ " * < > ? | `')

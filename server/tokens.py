@@ -22,17 +22,17 @@ import msgspec
 from msgspec import Meta, Struct
 from starlette.requests import HTTPConnection
 
-from .auth import ANONYMOUS, LEEWAY, Identity, Role
+from .auth import ANONYMOUS, LEEWAY_SECONDS, Identity, Role
 from .errors import ShareliteError, Unauthenticated
 
 logger = logging.getLogger(__name__)
-LONGEST_TOKEN = 8 * 1024
+MAX_TOKEN_LENGTH = 8 * 1024
 #: Minimum interval between downloads of a key set for an unknown `kid`.
 REFRESH_SECONDS = 60.0
 #: Key sets are reloaded after LIFETIME_SECONDS, so that revoked keys expire. If reloading fails, the old keys are
 #: trusted until LONGEST_SECONDS.
 LIFETIME_SECONDS = 600.0
-LONGEST_SECONDS = 3600.0
+MAX_KEY_AGE_SECONDS = 3600.0
 #: Time limit of a download, and how long requests with a known key wait for it.
 DOWNLOAD_SECONDS = 10.0
 WAIT_SECONDS = 1.0
@@ -74,7 +74,7 @@ class Key(Struct, frozen=True):
             algorithms=[self.algorithm],
             audience=self.audience,
             issuer=self.issuer,
-            leeway=LEEWAY,
+            leeway=LEEWAY_SECONDS,
             options={"require": ["exp", "sub"]},
         )
         return claims
@@ -88,19 +88,19 @@ class KeySet:
         self._audience, self._issuer = audience, issuer
         self._keys: dict[str, Key] = {}
         #: The times of the last download attempt and of the last success.
-        self._asked = self._came = float("-inf")
+        self._requested_at = self._loaded_at = float("-inf")
         self._download: asyncio.Task[None] | None = None
 
     def knows(self, kid: str) -> bool:
         """Whether a key with this id can be used now."""
-        return kid in self._keys and time.monotonic() - self._came < LONGEST_SECONDS
+        return kid in self._keys and time.monotonic() - self._loaded_at < MAX_KEY_AGE_SECONDS
 
     async def key(self, kid: str) -> Key | None:
         """The key with this id. Waits for a new key set if the key is unknown, and shortly if the key is old."""
         now = time.monotonic()
-        if not self.knows(kid) or now - self._came >= LIFETIME_SECONDS:
-            if now - self._asked >= REFRESH_SECONDS:
-                self._asked = now
+        if not self.knows(kid) or now - self._loaded_at >= LIFETIME_SECONDS:
+            if now - self._requested_at >= REFRESH_SECONDS:
+                self._requested_at = now
                 # A task of its own: it continues if the client that caused it disconnects.
                 self._download = asyncio.create_task(self._renew())
             if self._download is not None and not self._download.done():
@@ -108,11 +108,11 @@ class KeySet:
         return self._keys[kid] if self.knows(kid) else None
 
     async def _renew(self) -> None:
-        started = self._asked
+        started = self._requested_at
         try:
             async with asyncio.timeout(DOWNLOAD_SECONDS):
                 self._keys = dict(self._read(await self._load()))
-            self._came = started
+            self._loaded_at = started
         except INVALID_TOKEN_ERRORS as problem:
             logger.warning("cannot refresh a key set: %s", type(problem).__name__)
 
@@ -169,7 +169,7 @@ class Keyring:
 
 def _header(token: str) -> dict[str, Any]:
     """The header of a token, which must be short and must not contain keys of its own."""
-    if len(token) > LONGEST_TOKEN or token.count(".") != 2:
+    if len(token) > MAX_TOKEN_LENGTH or token.count(".") != 2:
         raise ValueError("not a token")
     header = _json_object(token.split(".")[0])
     if not header.keys() <= {"alg", "typ", "kid", "cty"}:

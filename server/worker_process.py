@@ -26,7 +26,7 @@ from typing import Any, NoReturn
 import apsw
 from msgspec import Struct
 
-from .child_process import LONGEST, PORTION, ChildProcess, framed, messages
+from .child_process import IO_BYTES, MAX_MESSAGE_BYTES, ChildProcess, framed, messages
 from .errors import ShareliteError, Unavailable
 from .platforms import system
 
@@ -85,7 +85,7 @@ class WorkerProcess:
         env: Mapping[str, str] | None = None,
         idle_seconds: float | None = None,
         cancel_seconds: float | None = None,
-        longest: int = LONGEST,
+        longest: int = MAX_MESSAGE_BYTES,
         when_stuck: Callable[..., None] = lambda *arguments: None,
     ) -> None:
         """The process is killed after `idle_seconds` without requests, if it works on a cancelled request for more than
@@ -465,7 +465,7 @@ class _Server:
     def _read(self) -> bytes:
         while (message := next(messages(self._received), None)) is None:
             try:
-                data = self._socket.recv(PORTION)
+                data = self._socket.recv(IO_BYTES)
             except ConnectionResetError:  # Windows: the server was killed
                 data = b""
             if not data:

@@ -19,7 +19,7 @@ if TYPE_CHECKING:
     from ..catalog.catalog_records import ProjectRecord
     from .http.backend import Backend
 
-PAGE = 100
+PAGE_COMMITS = 100
 
 
 def find_project(catalog: Catalog, project: str) -> ProjectRecord:
@@ -47,7 +47,7 @@ async def follow(backend: Backend, project: str, after: int | None) -> AsyncGene
                 if backend.stopping:
                     raise Unavailable("the server is shutting down")
                 event.clear()
-                page = await opened.commits(cursor, PAGE)
+                page = await opened.commits(cursor, PAGE_COMMITS)
                 for commit in page:
                     yield decode_commit(commit.json)
                     cursor = commit.version

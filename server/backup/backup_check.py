@@ -37,7 +37,7 @@ def check(backup: ObjectStore) -> Iterator[Step]:
             raise ObjectStoreError(backup.address, what, "do not use this store for backups")
 
     def clock() -> None:
-        found = backup.look(name)
+        found = backup.stat(name)
         off = 0.0 if found is None else time.time() - found.at
         right(found is not None and found.size == len(content), "an object that was just written is missing")
         if abs(off) > CLOCK_SECONDS:
@@ -49,7 +49,7 @@ def check(backup: ObjectStore) -> Iterator[Step]:
 
     def gone() -> None:
         backup.delete(name)
-        right(backup.look(name) is None, "a deleted object still exists")
+        right(backup.stat(name) is None, "a deleted object still exists")
 
     steps: dict[str, Callable[[], None]] = {
         "write": lambda: backup.put(name, content),
@@ -84,7 +84,7 @@ def verify_restore(
     finally:
         files.remove_folder(folder / index.id)
     for name in sorted(index.named()):
-        if backup.look(name) is None:
+        if backup.stat(name) is None:
             versions = [snapshot.version for snapshot in index.snapshots if snapshot.name == name]
             problems.append(
                 str(ObjectNotFound(name)) + (f" (the snapshot of version {versions[0]})" if versions else "")

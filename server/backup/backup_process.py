@@ -18,7 +18,7 @@ from .restore_service import RestoredFiles, RestoreRequest
 from .uploader import Uploader, UploadReport, UploadTask
 
 #: Parallel requests.
-AT_ONCE = 4
+CONCURRENCY = 4
 
 
 class BackupWork:
@@ -60,4 +60,4 @@ class BackupWork:
 
 def main(address: str, data: str, policy: str) -> None:
     system.lower_priority()
-    serve(BackupWork(address, Path(data), msgspec.json.decode(policy, type=BackupPolicy)), AT_ONCE)
+    serve(BackupWork(address, Path(data), msgspec.json.decode(policy, type=BackupPolicy)), CONCURRENCY)

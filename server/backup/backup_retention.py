@@ -10,7 +10,7 @@ from .backup_layout import FormerLog, StoredSnapshot
 MINUTES, HOUR, DAY = 600_000, 3600_000, 86_400_000
 
 
-def leaving(snapshots: Sequence[StoredSnapshot], policy: BackupPolicy, now: int) -> list[StoredSnapshot]:
+def expired_snapshots(snapshots: Sequence[StoredSnapshot], policy: BackupPolicy, now: int) -> list[StoredSnapshot]:
     """Return the snapshots to remove. `snapshots` is ordered oldest first, and `now` is in ms since 1970.
 
     The newest snapshot is always kept. The one before it is never removed because of its age, in case the newest is

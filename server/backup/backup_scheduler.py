@@ -32,18 +32,18 @@ TICK_SECONDS = 0.5
 #: Seconds between checks for new, renamed and deleted projects.
 LIST_SECONDS = 2.0
 #: Parallel uploads.
-AT_ONCE = 4
-FIRST_PAUSE, LONGEST_PAUSE = 1.0, 300.0
+CONCURRENCY = 4
+FIRST_PAUSE, MAX_PAUSE = 1.0, 300.0
 #: Seconds between garbage collection attempts, and from the start to the first one.
 SWEEP_SECONDS, FIRST_SWEEP_SECONDS = 3600.0, 600.0
 SWEEPING = "sweeping"
 #: Seconds between checks for unused projects.
 IDLE_SECONDS, DAY_SECONDS = 3600.0, 86_400.0
-LIGHTENING = "lightening"
+EVICTING = "lightening"
 #: Time limit for the final uploads when the server stops.
 LAST_SECONDS = 5.0
 #: A manifest needs 67 bytes per chunk and is always uploaded whole, so large projects upload snapshots less often.
-SECONDS_OF_CHUNK = 0.06
+SECONDS_PER_CHUNK = 0.06
 
 
 class BackupState(Struct):
@@ -99,7 +99,7 @@ class BackupScheduler:
             with suppress(TimeoutError):
                 async with asyncio.timeout(LAST_SECONDS):
                     self._list(now)
-                    self._look(now)
+                    self._find_changes(now)
                     await self._flush()
         for task in self._uploads.values():
             task.cancel()
@@ -126,7 +126,7 @@ class BackupScheduler:
     def waiting(self) -> int:
         return len(self._seen)
 
-    def there(self, project: str) -> UploadReport | None:
+    def uploaded(self, project: str) -> UploadReport | None:
         """What the backup contains of a project, as far as this server knows."""
         return self._reports.get(project)
 
@@ -137,14 +137,14 @@ class BackupScheduler:
         self._known.pop(project, None)
 
     @property
-    def _ours(self) -> bool:
+    def _owns_backup(self) -> bool:
         """Whether the backup is known to belong to this server, which is certain once it has accepted the catalog."""
         return CATALOG_ID in self._reports
 
-    async def level(self, project: str) -> None:
+    async def upload_now(self, project: str) -> None:
         """Upload everything that a project has now. Raises ShareliteError."""
-        if project != CATALOG_ID and not self._ours:
-            await self.level(CATALOG_ID)
+        if project != CATALOG_ID and not self._owns_backup:
+            await self.upload_now(CATALOG_ID)
         while (uploading := self._uploads.get(project)) is not None:
             await asyncio.wait([uploading])
         now = asyncio.get_running_loop().time()
@@ -157,12 +157,12 @@ class BackupScheduler:
     async def _run(self) -> None:
         while True:
             try:
-                await self._turn()
+                await self._tick()
             except Exception:
                 logger.exception("backing up failed, retrying")
             await asyncio.sleep(TICK_SECONDS)
 
-    async def _turn(self) -> None:
+    async def _tick(self) -> None:
         now = asyncio.get_running_loop().time()
         if not self._catalog.leads:
             self._leading = False
@@ -178,25 +178,25 @@ class BackupScheduler:
         if now - self._listed >= LIST_SECONDS:
             self._listed = now
             self._list(now)
-        self._look(now)
+        self._find_changes(now)
         if now < self._paused:
             return
-        if self._policy.idle_days is not None and now >= self._next_idle and LIGHTENING not in self._uploads:
+        if self._policy.idle_days is not None and now >= self._next_idle and EVICTING not in self._uploads:
             self._next_idle = now + min(IDLE_SECONDS, self._policy.idle_days * DAY_SECONDS / 10)
-            self._uploads[LIGHTENING] = asyncio.create_task(self._lighten(self._policy.idle_days))
-        if self._ours and now >= self._next_sweep and SWEEPING not in self._uploads:
+            self._uploads[EVICTING] = asyncio.create_task(self._evict_unused(self._policy.idle_days))
+        if self._owns_backup and now >= self._next_sweep and SWEEPING not in self._uploads:
             self._next_sweep = now + SWEEP_SECONDS
             self._uploads[SWEEPING] = asyncio.create_task(self._sweep())
         for project, seen in list(self._seen.items()):
-            if len(self._uploads) >= AT_ONCE:
+            if len(self._uploads) >= CONCURRENCY:
                 return
-            if self._may_go(project) and due(seen, self._policy, now):
+            if self._can_upload(project) and due(seen, self._policy, now):
                 self._uploads[project] = asyncio.create_task(self._upload(project, seen))
 
     def closed(self, project: str, seq: int) -> None:
         """Record the final position of a project that was closed."""
         if self._leading:
-            self._moved(project, seq, asyncio.get_running_loop().time())
+            self._mark_changed(project, seq, asyncio.get_running_loop().time())
 
     async def fetch_rows(self, project: str) -> None:
         """Fetch the rows of a project that has only its log on this node. On failure, they are rebuilt from the log."""
@@ -207,7 +207,7 @@ class BackupScheduler:
             except ShareliteError as problem:
                 logger.warning("project %s: the rows are rebuilt from the log: %s", project, problem)
 
-    async def _lighten(self, days: float) -> None:
+    async def _evict_unused(self, days: float) -> None:
         """Delete local data except the log for projects not opened for this many days, if the backup is complete."""
         try:
             busy = self._seen.keys() | self._uploads.keys()
@@ -218,7 +218,7 @@ class BackupScheduler:
         except (ShareliteError, OSError) as problem:
             logger.warning("unused projects keep their local files: %s", problem)
         finally:
-            del self._uploads[LIGHTENING]
+            del self._uploads[EVICTING]
 
     def _unused(self, projects: Iterable[str], days: float) -> list[str]:
         """Find projects by the time their folder changed. SQLite creates and removes files there whenever a database is
@@ -242,13 +242,13 @@ class BackupScheduler:
         finally:
             del self._uploads[SWEEPING]
 
-    def _look(self, now: float) -> None:
+    def _find_changes(self, now: float) -> None:
         """Find projects with new changes. Closed projects cost nothing."""
         own = self._catalog.own
-        if own is not None and not self._ours:  # the catalog must be uploaded first
+        if own is not None and not self._owns_backup:  # the catalog must be uploaded first
             self._seen.setdefault(own.id, BackupState(own.position.seq, now, now - self._policy.quiet))
         for project in [*([own] if own is not None else []), *self._catalog.opened()]:
-            self._moved(project.id, project.position.seq, now)
+            self._mark_changed(project.id, project.position.seq, now)
         for id in [id for id, at in self._next_snapshot.items() if now >= at]:
             del self._next_snapshot[id]
             report = self._reports.get(id)
@@ -261,16 +261,16 @@ class BackupScheduler:
             if self._known.get(record.id) != record:
                 self._known[record.id] = record
                 self._seen.setdefault(record.id, BackupState(-1, now, now - self._policy.quiet))
-        self._tell_deletions()
+        self._record_deletions()
 
-    def _tell_deletions(self) -> None:
+    def _record_deletions(self) -> None:
         """Also covers projects that were created and deleted between two checks."""
         for project in (self._known.keys() | self._seen.keys() | self._reports.keys()) - {CATALOG_ID}:
-            if self._catalog.projects.known(project) is None and self._may_go(project):
+            if self._catalog.projects.known(project) is None and self._can_upload(project):
                 self._known.pop(project, None)
                 self._uploads[project] = asyncio.create_task(self._delete(project))
 
-    def _moved(self, project: str, seq: int, now: float) -> None:
+    def _mark_changed(self, project: str, seq: int, now: float) -> None:
         seen, report = self._seen.get(project), self._reports.get(project)
         if seen is not None:
             if seen.seq != seq:
@@ -292,12 +292,12 @@ class BackupScheduler:
                     return
                 except ShareliteError as problem:
                     logger.warning("recording the deletion of project %s failed, retrying: %s", project, problem)
-                    await asyncio.sleep(LONGEST_PAUSE / 10)
+                    await asyncio.sleep(MAX_PAUSE / 10)
         finally:
             del self._uploads[project]
 
-    def _may_go(self, project: str) -> bool:
-        return project not in self._uploads and (project == CATALOG_ID or self._ours)
+    def _can_upload(self, project: str) -> bool:
+        return project not in self._uploads and (project == CATALOG_ID or self._owns_backup)
 
     async def _upload(self, project: str, seen: BackupState) -> None:
         """Changes that arrive during the upload start the next one."""
@@ -318,10 +318,10 @@ class BackupScheduler:
 
     def _failed(self, project: str, seen: BackupState, problem: ShareliteError, now: float) -> None:
         if self._catalog.projects.known(project) is None and project != CATALOG_ID:
-            return  # deleted meanwhile; `_tell_deletions` handles it
+            return  # deleted meanwhile; `_record_deletions` handles it
         if problem.code == "backup":  # the storage is unavailable for all projects
             self._failures += 1
-            self._paused = now + min(LONGEST_PAUSE, FIRST_PAUSE * 2 ** min(self._failures - 1, 20))
+            self._paused = now + min(MAX_PAUSE, FIRST_PAUSE * 2 ** min(self._failures - 1, 20))
             if self.trouble is None:
                 logger.error("the backup is unavailable, retrying: %s", problem)
             self.trouble = str(problem)
@@ -329,7 +329,7 @@ class BackupScheduler:
         if project == CATALOG_ID and problem.code == "backup_conflict":
             self._reports.clear()
         seen.failures += 1
-        seen.not_before = now + min(LONGEST_PAUSE, FIRST_PAUSE * 2 ** min(seen.failures - 1, 20))
+        seen.not_before = now + min(MAX_PAUSE, FIRST_PAUSE * 2 ** min(seen.failures - 1, 20))
         if project not in self.troubles:
             logger.error("backing up project %s failed, retrying: %s", project, problem)
         self.troubles[project] = str(problem)
@@ -348,7 +348,7 @@ class BackupScheduler:
                     snapshot = await asyncio.to_thread(snapshots.newest)
             if snapshot is not None:
                 stack.enter_context(snapshots.reading(snapshot))
-                self._next_snapshot[project] = now + snapshot.manifest.count() * SECONDS_OF_CHUNK
+                self._next_snapshot[project] = now + snapshot.manifest.count() * SECONDS_PER_CHUNK
             task = UploadTask(
                 project, str(self._data / "projects" / project), record.name, record.contract,
                 record.public and not record.follows,  # a filtered copy restored as a new project exposes its whole log
@@ -360,9 +360,9 @@ class BackupScheduler:
     async def _flush(self) -> None:
         """Upload everything that is pending, unless an upload fails."""
         while self._seen and self.trouble is None:
-            self._tell_deletions()
+            self._record_deletions()
             for project, seen in list(self._seen.items()):
-                if self._may_go(project) and project not in self.troubles and len(self._uploads) < AT_ONCE:
+                if self._can_upload(project) and project not in self.troubles and len(self._uploads) < CONCURRENCY:
                     self._uploads[project] = asyncio.create_task(self._upload(project, seen))
             if not self._uploads:
                 return

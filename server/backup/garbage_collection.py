@@ -32,7 +32,7 @@ from .backup_retention import remaining
 DAY_SECONDS = 86_400
 T = TypeVar("T")
 
-ABOUT = b"""{
+ROOT_DOCUMENT = b"""{
  "format": 1,
  "what": "backups of Sharelite projects: projects/<id>/project.json says what there is of each",
  "read": "a snapshot's chunks, one behind the other, are an SQLite database"
@@ -42,7 +42,7 @@ ABOUT = b"""{
 
 def sweep_in_time(backup: ObjectStore, policy: BackupPolicy) -> int:
     """Run `sweep` if enough time has passed since the last run on any node."""
-    about = backup.look(ROOT)
+    about = backup.stat(ROOT)
     return 0 if about is not None and time.time() - about.at < policy.sweep else sweep(backup, policy)
 
 
@@ -51,10 +51,10 @@ def sweep(backup: ObjectStore, policy: BackupPolicy) -> int:
 
     Raises ObjectStoreError and Damaged, and then removes nothing more.
     """
-    backup.put(ROOT, ABOUT)
-    about = backup.look(ROOT)
+    backup.put(ROOT, ROOT_DOCUMENT)
+    about = backup.stat(ROOT)
     now = time.time() if about is None else about.at
-    before = backup.look(GARBAGE)
+    before = backup.stat(GARBAGE)
     if before is not None and now - before.at < policy.grace:
         return 0
     unneeded = _unneeded(backup, policy, now)
@@ -71,7 +71,7 @@ def sweep(backup: ObjectStore, policy: BackupPolicy) -> int:
 
 def _removed(backup: ObjectStore, name: str, old: float) -> bool:
     """Remove an object unless it was rewritten since it was listed."""
-    there = backup.look(name)
+    there = backup.stat(name)
     if there is None or there.at > old:
         return False
     backup.delete(name)

@@ -16,10 +16,10 @@ from ..sync.log_entry import LogRecord
 from .backup_layout import LogSegment
 
 #: Segments of this size in bytes are final: they are not merged.
-LARGE = 4 << 20
+FINAL_BYTES = 4 << 20
 #: Bytes of records read and compressed at a time.
 PAGE_BYTES = 16 << 20
-LEVEL = 6
+COMPRESSION_LEVEL = 6
 
 
 class LogRow(NamedTuple):
@@ -32,14 +32,14 @@ class LogRow(NamedTuple):
     body: bytes
 
 
-def taken_in(log: Sequence[LogSegment], size: int) -> int:
+def segments_to_merge(log: Sequence[LogSegment], size: int) -> int:
     """Number of segments at the end of the log to merge into a new one of `size` bytes: those no larger than the result
     so far.
 
     Each byte is rewritten about ten times at most, and a long log has few segments.
     """
     count = 0
-    while count < len(log) and log[-1 - count].size <= size < LARGE:
+    while count < len(log) and log[-1 - count].size <= size < FINAL_BYTES:
         size += log[-1 - count].size
         count += 1
     return count
@@ -47,7 +47,7 @@ def taken_in(log: Sequence[LogSegment], size: int) -> int:
 
 def pack(rows: Sequence[LogRow]) -> bytes:
     """Compress records. Deterministic."""
-    return gzip.compress(b"".join([msgpack.packb(tuple(row)) for row in rows]), LEVEL, mtime=0)
+    return gzip.compress(b"".join([msgpack.packb(tuple(row)) for row in rows]), COMPRESSION_LEVEL, mtime=0)
 
 
 def unpack(content: bytes, segment: LogSegment, before: bytes) -> Iterator[LogRow]:

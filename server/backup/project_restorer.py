@@ -50,7 +50,7 @@ from .restore_point import Point, up_to
 logger = logging.getLogger(__name__)
 
 #: Segments to prefetch, and records to write at a time.
-AHEAD, TOGETHER = 4, 2_000
+PREFETCH, ENTRIES_PER_TRANSACTION = 4, 2_000
 WAL_PAGES = 4_000
 EPOCH = "SELECT epoch FROM identity"
 TAKE_OVER = 'UPDATE "_sharelite" SET project=?, epoch=?, log_digest=? WHERE id=1'
@@ -170,7 +170,7 @@ class Restorer:
         try:
             self._progress("log", sum(segment.last - segment.first + 1 for segment in self._segments))
             records = up_to(self._rows(), point)
-            while some := list(islice(records, TOGETHER)):
+            while some := list(islice(records, ENTRIES_PER_TRANSACTION)):
                 self._restore_base(some[0], folder)
                 log.receive_all(some)
                 if databases.wal_pages() > WAL_PAGES:
@@ -192,14 +192,14 @@ class Restorer:
             with closing(databases.data("read")) as reader:
                 if digests.database_digest(reader, read_tables(reader).values()) != apply.row_digest:
                     raise Unrestorable(f"project {name!r}: its rows do not match their digest")
-            databases.settle()
+            databases.truncate_wal()
             return Restored(version, log.position.seq, snapshot, without)
         finally:
             databases.close()
 
     def _rows(self) -> Iterator[LogRow]:
         before = digests.START
-        for segment, content in in_parallel(lambda segment: (segment, self._fetch(segment)), self._segments, AHEAD):
+        for segment, content in in_parallel(lambda segment: (segment, self._fetch(segment)), self._segments, PREFETCH):
             try:
                 yield from unpack(content, segment, before)
             except Damaged as problem:

@@ -23,7 +23,7 @@ from .restore_point import Point
 
 READY = "SELECT id, name FROM project WHERE state='ready' ORDER BY name"
 #: Projects restored in parallel, each with several requests.
-AT_ONCE = 4
+CONCURRENCY = 4
 
 
 class RestoreOutcome(Struct, frozen=True):
@@ -55,7 +55,7 @@ def restore_everything(
         projects: Any = reader.execute(READY).fetchall()
     progress("projects", len(projects))
     outcomes: list[RestoreOutcome] = []
-    for outcome in in_parallel(lambda project: _restore(backup, files, data, project, point), projects, AT_ONCE):
+    for outcome in in_parallel(lambda project: _restore(backup, files, data, project, point), projects, CONCURRENCY):
         outcomes.append(outcome)
         progress(None, 1)
     files.make_folder(data / "projects")

@@ -34,13 +34,13 @@ def up_to(rows: Iterable[LogRow], point: Point) -> Iterator[LogRecord]:
         if point.at is not None and entry_time(entry[0].body) > point.at:
             return
         if point.version is not None and row.version > point.version:
-            cut = _cut(entry, point.version)
+            cut = _truncate(entry, point.version)
             yield from (*dropped, *cut) if cut else ()
             return
         yield from (*dropped, *map(_without_build, entry))
 
 
-def _cut(records: list[LogRecord], version: int) -> list[LogRecord]:
+def _truncate(records: list[LogRecord], version: int) -> list[LogRecord]:
     """Remove the commits after a version from an entry. Returns nothing if none are left."""
     entry = decode(records[0].body if records[0].kind != "part" else join([each.body for each in records]))
     if entry.base_version >= version:

@@ -46,18 +46,18 @@ Make = Callable[[RestoreRequest], Awaitable[RestoredFiles]]
 
 
 class RestoreService:
-    """`level` uploads all changes of a project before it is replaced. `replaced` reports that it has a new log."""
+    """`upload_now` uploads all changes of a project before it is replaced. `replaced` reports that it has a new log."""
 
     def __init__(
         self,
         catalog: Catalog,
         data: Path,
         make: Make,
-        level: Callable[[str], Awaitable[None]],
+        upload_now: Callable[[str], Awaitable[None]],
         replaced: Callable[[str], None],
     ) -> None:
         self._catalog, self._data, self.make = catalog, data, make
-        self._level, self._replaced = level, replaced
+        self._upload_now, self._replaced = upload_now, replaced
         #: Projects currently being replaced.
         self._under_way: set[str] = set()
 
@@ -71,7 +71,7 @@ class RestoreService:
         if name is not None and self._catalog.projects.named(valid_project_name(name)) is not None:
             raise AlreadyExists("project", name)
         id, known = secrets.token_hex(16), self._catalog.projects.named(project)
-        ready = await self._made(project if known is None else known.id, point, id)
+        ready = await self._restore_files(project if known is None else known.id, point, id)
         record = ProjectRecord(id, name or ready.name, "creating", 0, by, ready.contract, ready.public)
         return await self._catalog.create_from_backup(record, self._folder(id)), ready.restored
 
@@ -88,15 +88,15 @@ class RestoreService:
             raise Conflict(f"project {record.name!r} is already being restored; wait until it is finished")
         self._under_way.add(record.id)
         try:
-            await self._level(record.id)
-            ready = await self._made(record.id, point, record.id)
-            await self._catalog.replace(record.id, self._folder(record.id), lambda: self._level(record.id))
+            await self._upload_now(record.id)
+            ready = await self._restore_files(record.id, point, record.id)
+            await self._catalog.replace(record.id, self._folder(record.id), lambda: self._upload_now(record.id))
             self._replaced(record.id)
             return ready.restored
         finally:
             self._under_way.discard(record.id)
 
-    async def _made(self, project: str, point: Point, id: str) -> RestoredFiles:
+    async def _restore_files(self, project: str, point: Point, id: str) -> RestoredFiles:
         return await self.make(RestoreRequest(project, point, str(self._folder(id)), id, secrets.token_hex(16)))
 
     def _folder(self, id: str) -> Path:

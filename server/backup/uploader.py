@@ -51,17 +51,17 @@ from .backup_layout import (
     of_snapshot,
     pieces,
 )
-from .backup_retention import leaving, remaining
-from .log_segments import PAGE_BYTES, LogRow, pack, taken_in
+from .backup_retention import expired_snapshots, remaining
+from .log_segments import PAGE_BYTES, LogRow, pack, segments_to_merge
 
 EPOCH = "SELECT epoch FROM identity"
 DIGEST_AT = "SELECT digest FROM entries WHERE seq=?"
 FIRST = "SELECT body FROM entries WHERE seq=1 AND kind='base'"
 #: Parallel chunk uploads per project.
-AT_ONCE = 8
+CONCURRENCY = 8
 #: Chunks uploaded within this many seconds are not uploaded again, because garbage collection keeps them. The second
 #: value limits how many are remembered.
-REUPLOAD_SECONDS, MOST_REMEMBERED = 3600.0, 200_000
+REUPLOAD_SECONDS, MAX_REMEMBERED = 3600.0, 200_000
 
 
 class UploadTask(Struct, frozen=True):
@@ -135,7 +135,7 @@ class Uploader:
             if found.seq and _digest_at(reader, found.seq) != found.digest:
                 raise BackupConflict(address, task, f"has a different entry {found.seq} in the backup")
             former = found.former
-            if former and (about := self._backup.look(ROOT)) is not None:  # written by each garbage collection
+            if former and (about := self._backup.stat(ROOT)) is not None:  # written by each garbage collection
                 former = remaining(former, self._policy, about.at)
             index = replace(
                 found, name=task.name, contract=task.contract, public=task.public, created=task.created, by=task.by,
@@ -185,7 +185,7 @@ class Uploader:
             index = new
         if written is not None and written.epoch == epoch and written.at > index.at:
             missing = {segment.name for segment in written.log} - {segment.name for segment in index.log}
-            if all(self._backup.look(name) is not None for name in missing):
+            if all(self._backup.stat(name) is not None for name in missing):
                 index = self._write(written, index)  # write it again, so that other readers see it
         if index.epoch == epoch:
             return index
@@ -205,7 +205,7 @@ class Uploader:
         if base is None or index.base == of_base(task.id, base.hash):
             return index
         name = of_base(task.id, base.hash)
-        chunks = list(in_parallel(self._put_chunk, self._base_chunks(task, base), AT_ONCE))
+        chunks = list(in_parallel(self._put_chunk, self._base_chunks(task, base), CONCURRENCY))
         self._backup.put(name, encode(ChunkList(FORMAT, task.id, base.size, chunks, hash=base.hash)))
         return replace(index, base=name)
 
@@ -236,7 +236,7 @@ class Uploader:
         while index.seq < end:
             rows = _rows(reader, index.seq, end, PAGE_BYTES)
             content = pack(rows)
-            merged = taken_in(index.log, len(content))
+            merged = segments_to_merge(index.log, len(content))
             if merged:
                 rows = _rows(reader, index.log[-merged].first - 1, rows[-1].seq)
                 content = pack(rows)
@@ -260,18 +260,18 @@ class Uploader:
             if newest is not None:
                 known.update(decode(self._backup.get(newest.name), ChunkList, newest.name).chunks)
             new = [chunk for chunk in dict.fromkeys(document.chunks) if chunk not in known]
-            list(in_parallel(self._put_chunk, (self._chunks.read(bytes.fromhex(chunk)) for chunk in new), AT_ONCE))
+            list(in_parallel(self._put_chunk, (self._chunks.read(bytes.fromhex(chunk)) for chunk in new), CONCURRENCY))
             self._backup.put(name, encode(document))
             newest = StoredSnapshot(name, manifest.seq, manifest.version, manifest.at, manifest.size, manifest.hash)
             index = replace(index, snapshots=(*index.snapshots, newest))
-        old = leaving(index.snapshots, self._policy, _now())
+        old = expired_snapshots(index.snapshots, self._policy, _now())
         return replace(index, snapshots=tuple(snapshot for snapshot in index.snapshots if snapshot not in old))
 
     def _put_chunk(self, content: bytes) -> str:
         name, now = sha256(content).hexdigest(), time.monotonic()
         if now - self._lately.get(name, -self._again) >= self._again:
             self._backup.put(of_chunk(name), content)
-            if len(self._lately) >= MOST_REMEMBERED:
+            if len(self._lately) >= MAX_REMEMBERED:
                 self._lately.clear()
             self._lately[name] = now
         return name

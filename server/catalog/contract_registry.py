@@ -60,9 +60,9 @@ class ContractRegistry:
         """Replace all contracts by the rows of the query `CONTRACTS`."""
         self._versions = {}
         for name, version, digest, document, created, by in rows:
-            self.learn(ContractRecord(name, version, digest, json.loads(document), created, by))
+            self.add(ContractRecord(name, version, digest, json.loads(document), created, by))
 
-    def learn(self, record: ContractRecord) -> None:
+    def add(self, record: ContractRecord) -> None:
         """Add a version that was written to the catalog. Known versions are ignored."""
         versions = self._versions.get(record.name, [])
         if record.version == len(versions) + 1:
@@ -104,7 +104,7 @@ class ContractRegistry:
                 text = json.dumps(record.document, separators=(",", ":"))
                 values = {"hash": record.hash, "document": text, "created": record.created, "by": by}
                 await self._mutate(Operation("i", "contract", (name, record.version), values), by)
-                self.learn(record)
+                self.add(record)
         return record
 
     @uncancelled

@@ -30,7 +30,7 @@ from .project_folders import CATALOG_ID
 
 NAMES = "SELECT id, name FROM project ORDER BY name"
 #: Chunks that are hashed at the same time.
-AT_ONCE = 4
+CONCURRENCY = 4
 
 
 class Finding(Struct, frozen=True):
@@ -181,13 +181,13 @@ class Verifier:
         there = {path.name for path in folder.iterdir()} if folder.exists() else set()
         self.unneeded = len(there - {chunk.hex() for chunk in self._needed})
         self._progress("chunks", len(self._needed))
-        with ThreadPoolExecutor(AT_ONCE) as pool:
+        with ThreadPoolExecutor(CONCURRENCY) as pool:
             for chunk, problem in zip(self._needed, pool.map(self._problem, self._needed), strict=True):
                 versions: dict[str, set[int]] = defaultdict(set)
                 for name, version, _ in self._needed[chunk] if problem else ():
                     versions[name].add(version)
-                for name, harmed in versions.items():
-                    self.findings.append(Finding(name, f"chunk {chunk.hex()} {problem}", tuple(sorted(harmed))))
+                for name, affected in versions.items():
+                    self.findings.append(Finding(name, f"chunk {chunk.hex()} {problem}", tuple(sorted(affected))))
                 self._progress(None, 1)
 
     def _problem(self, chunk: bytes) -> str:

@@ -13,7 +13,7 @@ from typing import NamedTuple
 import apsw
 
 from ..errors import ShareliteError
-from ..project.filtered_copy_update import CannotFollowOrigin, change, check, follow, reached
+from ..project.filtered_copy_update import CannotFollowOrigin, change, check, copied_version, follow
 from ..schema.contract import Contract
 from ..schema.contract_filter import Only, filtered_contract, present_filters
 from .catalog import Catalog
@@ -84,12 +84,12 @@ class FilteredCopies:
     async def _run(self) -> None:
         while True:
             try:
-                self._look()
+                self._start_updates()
             except Exception:
                 logger.exception("cannot check the filtered copies; retrying")
             await asyncio.sleep(TICK_SECONDS if self._catalog.projects.filtered_copies() else IDLE_SECONDS)
 
-    def _look(self) -> None:
+    def _start_updates(self) -> None:
         """Start to update outdated copies."""
         if not self._catalog.leads:  # the leader updates them
             self._reached.clear()
@@ -130,7 +130,11 @@ class FilteredCopies:
             self._replaced.discard(record.id)
             known, contract = self._reached.pop(record.id, None), origin.contract
             only = present_filters(contract, part.only)
-            since = known.version if known is not None and known.epoch == origin.epoch else await reached(mine, origin)
+            since = (
+                known.version
+                if known is not None and known.epoch == origin.epoch
+                else await copied_version(mine, origin)
+            )
             if known is None or known.contract != contract.hash:
                 wanted = await asyncio.to_thread(_contract, contract, only)
                 if wanted.hash != mine.contract.hash:

@@ -20,11 +20,11 @@ class LocalReplicas:
         projects: ProjectIndex,
         openings: OpenProjects,
         folders: ProjectFolders,
-        seen: ProjectSummaries,
+        summaries: ProjectSummaries,
         workers: Workers,
     ) -> None:
         self._projects, self._open_projects = projects, openings
-        self._folders, self._seen, self._workers = folders, seen, workers
+        self._folders, self._summaries, self._workers = folders, summaries, workers
 
     async def open_catalog(self, apply_queue: ApplyQueue) -> Project:
         """Open the catalog's project and apply what the cluster has delivered. Raises FilesNotHere, Damaged."""
@@ -52,11 +52,11 @@ class LocalReplicas:
         read."""
         return await self._workers.run_on_pipeline_thread(self._folders.describe, project)
 
-    async def accept(self, project: str, told: ShareliteError) -> None:
-        """Accept the rows of a project as correct, and reopen it. Clients that wait meanwhile get the error `told`.
+    async def accept(self, project: str, error: ShareliteError) -> None:
+        """Accept the rows of a project as correct, and reopen it. Clients that wait meanwhile get the error `error`.
         Raises Quarantined if the project still differs."""
         self._folders.accept(project)
-        await self._open_projects.retire(project, told)
+        await self._open_projects.retire(project, error)
         await self.apply_delivered(project)
 
     async def withdraw(self, project: str, why: str) -> None:
@@ -77,18 +77,19 @@ class LocalReplicas:
         found: bool = await self._workers.run_on_pipeline_thread(self._folders.is_complete, project)
         return found
 
-    async def set_aside_files(self, project: str, told: ShareliteError) -> None:
-        """Close a project and set its files aside for inspection, so that it is rebuilt. Waiting clients get `told`."""
-        await self._open_projects.retire(project, told)
-        await self._workers.run_on_pipeline_thread(self._seen.forget, project)
+    async def set_aside_files(self, project: str, error: ShareliteError) -> None:
+        """Close a project and set its files aside for inspection, so that it is rebuilt. Waiting clients get
+        `error`."""
+        await self._open_projects.retire(project, error)
+        await self._workers.run_on_pipeline_thread(self._summaries.forget, project)
         await self._workers.run_on_pipeline_thread(self._folders.set_aside_files, project)
 
     async def close_and_rename(self, project: str, ending: str) -> None:
         """Close a project and rename its files, if it has any, so that another node's files can be copied here."""
-        if not await self._workers.run_on_pipeline_thread(self._folders.is_here, project):
+        if not await self._workers.run_on_pipeline_thread(self._folders.has_files, project):
             return
         await self._open_projects.retire(project, Unavailable("the project is being copied from another node", 2.0))
-        await self._workers.run_on_pipeline_thread(self._seen.forget, project)
+        await self._workers.run_on_pipeline_thread(self._summaries.forget, project)
         await self._workers.run_on_pipeline_thread(self._folders.close_and_rename, project, ending)
 
     async def unknown_folders(self) -> set[str]:
@@ -104,5 +105,5 @@ class LocalReplicas:
         """Delete this node's files of a deleted project."""
         self._projects.drop(project)
         await self.close(project)
-        await self._workers.run_on_pipeline_thread(self._seen.forget, project)
+        await self._workers.run_on_pipeline_thread(self._summaries.forget, project)
         await self._workers.run_on_pipeline_thread(self._folders.remove, project)

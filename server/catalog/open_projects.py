@@ -86,14 +86,14 @@ class OpenProjects:
     def start(self) -> None:
         self._clock = asyncio.create_task(self._tick())
 
-    async def end(self, told: ShareliteError) -> None:
-        """Close all projects, even those in use. New requests get the error `told`."""
+    async def end(self, error: ShareliteError) -> None:
+        """Close all projects, even those in use. New requests get the error `error`."""
         if self._clock is not None:
             self._clock.cancel()
             await asyncio.wait([self._clock])
             self._clock = None
-        left = self._lifecycles.end(told, self._now())
-        going = [self._going(project) for project in left]
+        left = self._lifecycles.end(error, self._now())
+        going = [self._closed_future(project) for project in left]
         self._act()
         if going:
             await asyncio.wait(going)
@@ -128,15 +128,15 @@ class OpenProjects:
     def counts(self) -> dict[State, int]:
         return {state: self._lifecycles.count(state) for state in STATES}
 
-    async def retire(self, project: str, told: ShareliteError) -> None:
+    async def retire(self, project: str, error: ShareliteError) -> None:
         """Close a project permanently. Clients are disconnected after at most 5 s."""
-        going = self._going(project)
-        self._lifecycles.retire(project, told, self._now())
+        going = self._closed_future(project)
+        self._lifecycles.retire(project, error, self._now())
         self._act()
         if project in self._projects:
-            self._projects[project].readers.end_comparisons(told)
+            self._projects[project].readers.end_comparisons(error)
             for listener in self.on_stop:
-                listener(project, told)
+                listener(project, error)
         await asyncio.shield(going)
 
     def stop(self, opened: Project, problem: ProjectStopped) -> None:
@@ -163,7 +163,7 @@ class OpenProjects:
             waiting = self._waiting.get(project, [])
             if future in waiting:
                 waiting.remove(future)
-                self._lifecycles.give_up(project)
+                self._lifecycles.cancel_wait(project)
             elif not future.cancelled() and future.exception() is None:  # it got the project in the same moment
                 self.leave(project, future.result()[1])
             raise
@@ -202,7 +202,7 @@ class OpenProjects:
                     if not future.done():
                         future.set_exception(problem)
             case ProjectGone(project):
-                self._going(project).set_result(None)
+                self._closed_future(project).set_result(None)
                 del self._gone[project]
 
     def _begin(self, work: Coroutine[None, None, None]) -> None:
@@ -239,7 +239,7 @@ class OpenProjects:
                 self._untidy = False
                 await self._tidy()
 
-    def _going(self, project: str) -> asyncio.Future[None]:
+    def _closed_future(self, project: str) -> asyncio.Future[None]:
         return self._gone.setdefault(project, asyncio.get_running_loop().create_future())
 
     def _now(self) -> float:

@@ -30,7 +30,7 @@ from ..storage.project_databases import ProjectDatabases
 from ..storage.project_summaries import ProjectSummary
 from ..storage.snapshots.manifest import Manifest, encode
 from ..storage.snapshots.snapshot_store import FOLDER, SnapshotStores
-from ..sync.apply_changes import POSITION, DatabaseWriter, blame_data, has_wrong_content
+from ..sync.apply_changes import POSITION, DatabaseWriter, errors_as_mismatch, has_wrong_content
 from ..sync.named_versions import listed
 from ..sync.project_log import ProjectLog, entries, last_commit_time, last_position, published
 from ..sync.server_functions import ServerFunction
@@ -41,9 +41,9 @@ CATALOG_ID = "0" * 32
 #: restored folder as complete. The file holds the time of the replacement, as Unix time in ms.
 RESTORED, FORMER, WHOLE = "restored", ".former", "whole"
 #: Marks a project whose files were deleted except for the log.
-LIGHT = "light"
+LOG_ONLY_MARKER = "log-only"
 #: Marks that the catalog must be fetched again from the cluster.
-LEFT = "catalog-differs"
+REFETCH_MARKER = "catalog-differs"
 #: Marks a replica that is out of service, so that it stays so after a restart. The file holds the reason.
 WITHDRAWN = "withdrawn"
 
@@ -108,7 +108,7 @@ class ProjectFolders:
             else:
                 self._files.write(databases.base_snapshot(base.hash), encode(content))
             if self._leader is not None:
-                self._leader.spread(project, base.hash)
+                self._leader.replicate_base(project, base.hash)
         with self._new_files(databases, apply_queue) as pipeline:
             if origin is None:
                 begin(pipeline, contract, by)
@@ -131,7 +131,7 @@ class ProjectFolders:
         for base in restored.glob("base-*.db"):
             self._files.move(base, databases.data_path.parent / base.name)
             if self._leader is not None:
-                self._leader.spread(project, base.stem.removeprefix("base-"))
+                self._leader.replicate_base(project, base.stem.removeprefix("base-"))
         with (
             closing(self._files.log(restored / "log.db", read_only=True)) as reader,
             self._new_files(databases, apply_queue) as pipeline,
@@ -161,12 +161,12 @@ class ProjectFolders:
         """Whether `keep_only_log` has deleted the rows of this project. False for a new fork, which has no rows yet
         either."""
         path = self._databases(project).data_path
-        return path.with_name(LIGHT).exists() and not path.exists()
+        return path.with_name(LOG_ONLY_MARKER).exists() and not path.exists()
 
     def keep_only_log(self, project: str) -> None:
         """Delete everything but the log of a closed project. All else can be rebuilt from it."""
         databases = self._databases(project)
-        self._files.write(databases.data_path.with_name(LIGHT), b"")
+        self._files.write(databases.data_path.with_name(LOG_ONLY_MARKER), b"")
         databases.forget_search()
         for ending in ("", "-wal", "-shm"):  # data.db first: without its write-ahead log it may be inconsistent
             self._files.remove(databases.data_path.with_name(databases.data_path.name + ending))
@@ -189,7 +189,7 @@ class ProjectFolders:
 
     def open(self, project: str, apply_queue: ApplyQueue | None = None) -> Project:
         """Open a project and apply what the cluster has delivered. On a single node, a damaged log.db is rebuilt first.
-        Raises NotFound or, in a cluster, FilesNotHere; DiskTrouble, Damaged, apsw errors. After an error, all files are
+        Raises NotFound or, in a cluster, FilesNotHere; DiskError, Damaged, apsw errors. After an error, all files are
         closed."""
         databases = self._databases(project)
         with disk_errors_explained(databases.data_path.parent):
@@ -226,7 +226,7 @@ class ProjectFolders:
             raise
 
     def open_catalog(self) -> Project:
-        """Open the catalog's project on a single node, creating it if necessary. Raises DiskTrouble."""
+        """Open the catalog's project on a single node, creating it if necessary. Raises DiskError."""
         databases = self._databases(CATALOG_ID)
         with disk_errors_explained(databases.data_path.parent):
             self._files.make_folder(databases.data_path.parent)
@@ -285,7 +285,7 @@ class ProjectFolders:
         markers = (self._data / "projects").glob(f"*/{WITHDRAWN}")
         return {marker.parent.name: marker.read_text("utf-8") for marker in markers}
 
-    def is_here(self, project: str) -> bool:
+    def has_files(self, project: str) -> bool:
         return self._databases(project).log_path.exists()
 
     def close_and_rename(self, project: str, ending: str) -> None:
@@ -329,14 +329,14 @@ class ProjectFolders:
 
     def abandon_catalog(self) -> None:
         """Set the catalog's files aside at the next start."""
-        self._files.write(self._data / LEFT, b"")
+        self._files.write(self._data / REFETCH_MARKER, b"")
 
     def finish_reset(self) -> None:
         """Set the catalog's files aside if `abandon_catalog` was called. Call it first."""
-        if (self._data / LEFT).exists():
+        if (self._data / REFETCH_MARKER).exists():
             self.set_aside_files(CATALOG_ID)
-            self._files.unlink(self._data / "level")
-            self._files.unlink(self._data / LEFT)
+            self._files.unlink(self._data / "synced-index")
+            self._files.unlink(self._data / REFETCH_MARKER)
 
     def folders(self) -> list[str]:
         """The ids of all projects that have a folder."""
@@ -382,7 +382,7 @@ class ProjectFolders:
             pipeline, databases, stores.of(databases.project), stores.chunks, stores.chunk_maker,
             in_cluster=apply_queue is not None,
         )  # fmt: skip
-        publisher.settle()
+        publisher.recover()
         return Project(pipeline, databases, self._workers, contract, publisher, self._leader, apply_queue)
 
     def _databases(self, project: str) -> ProjectDatabases:
@@ -401,11 +401,11 @@ def _accept_rows(databases: ProjectDatabases) -> None:
     """Accept the current rows as the correct result of the log, although they differ. Only an operator should decide
     this. Call it before the project is opened. Raises Mismatch if there are no rows."""
     try:
-        with blame_data("its rows cannot be accepted"):
+        with errors_as_mismatch("its rows cannot be accepted"):
             databases.resync()
             log = ProjectLog(databases.log(), databases.project, "", str(databases.log_path))
             apply = DatabaseWriter(databases.writer(), log.project, log.epoch)
             apply.accept(max(log.position, apply.position))
-            databases.settle()
+            databases.truncate_wal()
     finally:
         databases.close()

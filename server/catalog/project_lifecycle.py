@@ -16,17 +16,17 @@ from typing import Literal
 
 from msgspec import Struct
 
-from ..errors import DiskTrouble, ShareliteError, Unavailable
+from ..errors import DiskError, ShareliteError, Unavailable
 
 State = Literal["opening", "open", "closing", "failed"]
 STATES: tuple[State, ...] = ("opening", "open", "closing", "failed")
 
 #: Seconds before a failed project can be opened again. The pause doubles with each failure, up to the maximum.
-FIRST_PAUSE, LONGEST_PAUSE = 0.25, 30.0
+FIRST_PAUSE, MAX_PAUSE = 0.25, 30.0
 #: Seconds that the users of a stopped or deleted project have to leave it.
 GRACE_SECONDS = 5.0
 #: Idle projects that are closed at the same time. More would take worker threads from clients that write.
-CLOSED_AT_ONCE = 2
+MAX_CLOSING = 2
 
 
 class TooManyOpen(Unavailable):
@@ -112,20 +112,24 @@ class ProjectLifecycles:
 
     def state(self, project: str) -> State | None:
         """The state of a project; None if it is closed."""
-        life = self._lifecycles.get(project)
-        return None if life is None else life.state
+        lifecycle = self._lifecycles.get(project)
+        return None if lifecycle is None else lifecycle.state
 
     def count(self, state: State) -> int:
-        return sum(life.state == state for life in self._lifecycles.values())
+        return sum(lifecycle.state == state for lifecycle in self._lifecycles.values())
 
     def problem(self, project: str) -> Exception | None:
         """Why the project stopped, or could not be opened the last time."""
-        life = self._lifecycles.get(project)
-        return None if life is None else life.problem or life.trouble
+        lifecycle = self._lifecycles.get(project)
+        return None if lifecycle is None else lifecycle.problem or lifecycle.trouble
 
     def troubles(self) -> dict[str, ShareliteError]:
         """The errors of stopped projects that are not open again."""
-        return {project: life.trouble for project, life in self._lifecycles.items() if life.trouble is not None}
+        return {
+            project: lifecycle.trouble
+            for project, lifecycle in self._lifecycles.items()
+            if lifecycle.trouble is not None
+        }
 
     def generation(self, project: str) -> int:
         """Identifies the current opening of a project. Pass it to `leave`."""
@@ -136,103 +140,103 @@ class ProjectLifecycles:
 
         Raises TooManyOpen, the error of an opening that has just failed, or the error of a retired project.
         """
-        life = self._lifecycles.get(project)
-        told = life.retired if life is not None and life.retired is not None else self._ended
-        if told is not None:
-            raise told.with_traceback(None)
-        if life is not None and life.state == "open":
-            life.holders += 1
+        lifecycle = self._lifecycles.get(project)
+        error = lifecycle.retired if lifecycle is not None and lifecycle.retired is not None else self._ended
+        if error is not None:
+            raise error.with_traceback(None)
+        if lifecycle is not None and lifecycle.state == "open":
+            lifecycle.holders += 1
             self._idle.pop(project, None)
             return True
-        if life is None or life.state == "failed":
-            life = self._begin(project, life, now)
-        life.waiting += 1
+        if lifecycle is None or lifecycle.state == "failed":
+            lifecycle = self._begin(project, lifecycle, now)
+        lifecycle.waiting += 1
         return False
 
-    def give_up(self, project: str) -> None:
+    def cancel_wait(self, project: str) -> None:
         """A waiting client was cancelled."""
         self._lifecycles[project].waiting -= 1
 
     def leave(self, project: str, generation: int, now: float) -> None:
         """A client no longer uses the project."""
-        life = self._lifecycles.get(project)
-        if life is None or life.generation != generation:
+        lifecycle = self._lifecycles.get(project)
+        if lifecycle is None or lifecycle.generation != generation:
             return  # it was closed while the client held it
-        life.holders -= 1
-        if life.holders:
+        lifecycle.holders -= 1
+        if lifecycle.holders:
             return
-        if life.state == "open":
+        if lifecycle.state == "open":
             self._idle[project] = now
         elif project in self._draining:
             self._close(project)
 
     def opened(self, project: str, now: float) -> None:
-        life = self._lifecycles[project]
-        life.state, life.failures, life.problem, life.trouble = "open", 0, None, None
-        life.holders, life.waiting = life.waiting, 0
-        if life.holders:
+        lifecycle = self._lifecycles[project]
+        lifecycle.state, lifecycle.failures, lifecycle.problem, lifecycle.trouble = "open", 0, None, None
+        lifecycle.holders, lifecycle.waiting = lifecycle.waiting, 0
+        if lifecycle.holders:
             self._actions.append(EnterProject(project))
         else:
             self._idle[project] = now
-        if life.retired is not None:
-            self._drain(project, life, now)
+        if lifecycle.retired is not None:
+            self._drain(project, lifecycle, now)
 
     def failed(self, project: str, problem: Exception, now: float) -> None:
         """Opening the project has failed."""
-        life = self._lifecycles[project]
+        lifecycle = self._lifecycles[project]
         self._taken -= 1
-        life.state, life.problem = "failed", problem
-        if isinstance(problem, DiskTrouble):  # reported to operators, and retried automatically
-            life.trouble = problem
+        lifecycle.state, lifecycle.problem = "failed", problem
+        if isinstance(problem, DiskError):  # reported to operators, and retried automatically
+            lifecycle.trouble = problem
         # Unavailable errors have their own retry time.
-        pause = 0.0 if isinstance(problem, Unavailable) else FIRST_PAUSE * 2 ** min(life.failures, 20)
-        life.not_before = now + min(LONGEST_PAUSE, pause)
-        life.failures += 1
-        self._reject(project, life, problem)
-        if life.retired is not None:
+        pause = 0.0 if isinstance(problem, Unavailable) else FIRST_PAUSE * 2 ** min(lifecycle.failures, 20)
+        lifecycle.not_before = now + min(MAX_PAUSE, pause)
+        lifecycle.failures += 1
+        self._reject(project, lifecycle, problem)
+        if lifecycle.retired is not None:
             self._gone(project)
 
     def stopped(self, project: str, problem: ShareliteError, now: float) -> None:
         """The project has stopped after an error. It closes, and its next use reopens it."""
-        life = self._lifecycles.get(project)
-        if life is not None and life.state == "open":
-            life.trouble = problem
-            self._drain(project, life, now)
+        lifecycle = self._lifecycles.get(project)
+        if lifecycle is not None and lifecycle.state == "open":
+            lifecycle.trouble = problem
+            self._drain(project, lifecycle, now)
 
     def closed(self, project: str, now: float) -> None:
-        life = self._lifecycles[project]
+        lifecycle = self._lifecycles[project]
         self._closing -= 1
-        life.holders = life.generation = 0
-        if life.retired is not None:
+        lifecycle.holders = lifecycle.generation = 0
+        if lifecycle.retired is not None:
             self._gone(project)
-        elif life.waiting:
+        elif lifecycle.waiting:
             try:
-                self._begin(project, life, now)
+                self._begin(project, lifecycle, now)
             except TooManyOpen as problem:
-                self._reject(project, life, problem)
-                self._rest(project, life)
+                self._reject(project, lifecycle, problem)
+                self._forget(project, lifecycle)
         else:
-            self._rest(project, life)
+            self._forget(project, lifecycle)
         self._sweep(now)
 
-    def retire(self, project: str, told: ShareliteError, now: float) -> None:
+    def retire(self, project: str, error: ShareliteError, now: float) -> None:
         """Close a project permanently. `ProjectGone` follows. Clients that wait for it or request it get the error."""
-        life = self._lifecycles.get(project)
-        if life is None:
+        lifecycle = self._lifecycles.get(project)
+        if lifecycle is None:
             self._actions.append(ProjectGone(project))
             return
-        life.retired = told
-        self._reject(project, life, told)
-        if life.state == "open":
-            self._drain(project, life, now)
-        elif life.state == "failed":
+        lifecycle.retired = error
+        self._reject(project, lifecycle, error)
+        if lifecycle.state == "open":
+            self._drain(project, lifecycle, now)
+        elif lifecycle.state == "failed":
             self._gone(project)
 
-    def end(self, told: ShareliteError, now: float) -> list[str]:
+    def end(self, error: ShareliteError, now: float) -> list[str]:
         """Close all projects, even those in use. Returns those for which `ProjectGone` will follow."""
-        self._ended = told
+        self._ended = error
         for project in list(self._lifecycles):
-            self.retire(project, told, now)
+            self.retire(project, error, now)
         for project in list(self._draining):
             self._close(project)
         return list(self._lifecycles)
@@ -241,37 +245,42 @@ class ProjectLifecycles:
         """Do what is due: close idle projects and those whose users did not leave in time, and reopen stopped ones."""
         for project in [project for project, until in self._draining.items() if until <= now]:
             self._close(project)
-        for project, life in list(self._lifecycles.items()):
-            if life.trouble is not None and life.state == "failed" and life.not_before <= now:
+        for project, lifecycle in list(self._lifecycles.items()):
+            if lifecycle.trouble is not None and lifecycle.state == "failed" and lifecycle.not_before <= now:
                 try:
-                    self._begin(project, life, now)
+                    self._begin(project, lifecycle, now)
                 except TooManyOpen:
                     break
         self._sweep(now)
 
-    def _begin(self, project: str, life: _Lifecycle | None, now: float) -> _Lifecycle:
+    def _begin(self, project: str, lifecycle: _Lifecycle | None, now: float) -> _Lifecycle:
         """Start to open a project. Raises TooManyOpen, or the error of an opening that has just failed."""
-        if life is not None and life.state == "failed" and life.problem is not None and now < life.not_before:
-            raise life.problem.with_traceback(None)
+        if (
+            lifecycle is not None
+            and lifecycle.state == "failed"
+            and lifecycle.problem is not None
+            and now < lifecycle.not_before
+        ):
+            raise lifecycle.problem.with_traceback(None)
         if self._taken >= self._most:  # make room: close the least recently used idle project
             idle = next((other for other in self._idle if not self._working(other)), None)
             if idle is None:
                 raise TooManyOpen(self._most)
             self._drain(idle, self._lifecycles[idle], now)
-        if life is None:
-            life = self._lifecycles[project] = _Lifecycle()
-        life.state, life.generation = "opening", next(self._generations)
+        if lifecycle is None:
+            lifecycle = self._lifecycles[project] = _Lifecycle()
+        lifecycle.state, lifecycle.generation = "opening", next(self._generations)
         self._taken += 1
         self._actions.append(OpenProject(project))
-        return life
+        return lifecycle
 
-    def _drain(self, project: str, life: _Lifecycle, now: float) -> None:
+    def _drain(self, project: str, lifecycle: _Lifecycle, now: float) -> None:
         """Close a project as soon as its last user has left. This cannot be undone."""
-        life.state = "closing"
+        lifecycle.state = "closing"
         self._taken -= 1
         self._idle.pop(project, None)
         self._draining[project] = now + GRACE_SECONDS
-        if not life.holders:
+        if not lifecycle.holders:
             self._close(project)
 
     def _close(self, project: str) -> None:
@@ -279,27 +288,27 @@ class ProjectLifecycles:
         self._closing += 1
         self._actions.append(CloseProject(project))
 
-    def _rest(self, project: str, life: _Lifecycle) -> None:
+    def _forget(self, project: str, lifecycle: _Lifecycle) -> None:
         """Forget a closed project, unless it must be reopened automatically."""
-        if life.trouble is None:
+        if lifecycle.trouble is None:
             del self._lifecycles[project]
         else:
-            life.state, life.problem, life.not_before = "failed", None, 0.0
+            lifecycle.state, lifecycle.problem, lifecycle.not_before = "failed", None, 0.0
 
     def _gone(self, project: str) -> None:
         del self._lifecycles[project]
         self._actions.append(ProjectGone(project))
 
-    def _reject(self, project: str, life: _Lifecycle, problem: Exception) -> None:
-        if life.waiting:
-            life.waiting = 0
+    def _reject(self, project: str, lifecycle: _Lifecycle, problem: Exception) -> None:
+        if lifecycle.waiting:
+            lifecycle.waiting = 0
             self._actions.append(RejectUse(project, problem))
 
     def _sweep(self, now: float) -> None:
         """Close projects that have been idle for too long, a few at a time. Background work restarts their idle
         time."""
         for project, since in list(self._idle.items()):
-            if self._closing >= CLOSED_AT_ONCE or since + self._idle_seconds > now:
+            if self._closing >= MAX_CLOSING or since + self._idle_seconds > now:
                 return
             if self._working(project):
                 del self._idle[project]

@@ -60,7 +60,7 @@ class SnapshotMaintenance:
             await asyncio.sleep(TICK_SECONDS)
             try:
                 await self._publish()
-                await self._tidy()
+                await self._collect_garbage()
             except Exception:
                 logger.exception("snapshot maintenance failed; retrying")
 
@@ -77,7 +77,7 @@ class SnapshotMaintenance:
 
     def _is_due(self, project: Project, now: float) -> bool:
         snapshots = self._catalog.snapshot_stores.of(project.id)
-        if project.version <= snapshots.version and not snapshots.harmed:
+        if project.version <= snapshots.version and not snapshots.is_damaged:
             self._seen.pop(project.id, None)
             return False
         seen = self._seen.get(project.id)
@@ -87,7 +87,7 @@ class SnapshotMaintenance:
             seen.version, seen.moved = project.version, now
         return due(seen, self._policy, now)
 
-    async def _tidy(self) -> None:
+    async def _collect_garbage(self) -> None:
         loop, snapshot_stores = asyncio.get_running_loop(), self._catalog.snapshot_stores
         now = loop.time()
         if now - self._retired >= RETIRE_SECONDS:

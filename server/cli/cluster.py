@@ -15,7 +15,7 @@ from ..storage.directory_lock import DirectoryLock
 from ..storage.files import Files
 from ..storage.node_identity import identity, in_cluster, renamed
 from .command_failed import CommandFailed
-from .remote_server import RemoteServer, asks, says_where
+from .remote_server import RemoteServer, asks, server_options
 from .text_table import print_table
 
 KEY_FILE = "cluster.key"
@@ -24,7 +24,7 @@ NODE = re.compile(r"[A-Za-z0-9_-]{1,32}=\S+\Z")
 
 
 @click.group()
-@says_where
+@server_options
 @click.pass_context
 def cluster(context: click.Context, url: str, token: str | None) -> None:
     """Set up a cluster of three or five nodes, show its status, and change its members.

@@ -14,13 +14,13 @@ import click
 from ..errors import ContractInvalid
 from ..schema.contract_files import SUFFIX, read
 from ..sql_syntax import quoted
-from .remote_server import ADDRESS, RemoteServer, asks, says_where
+from .remote_server import ADDRESS, RemoteServer, asks, server_options
 
 FILE = click.Path(exists=True, dir_okay=False, path_type=Path)
 
 
 @click.group()
-@says_where
+@server_options
 @click.pass_context
 def contract(context: click.Context, url: str, token: str | None) -> None:
     """Check contract files, and exchange them with a server, which upgrades the projects that use them.

@@ -29,7 +29,7 @@ from .demo_data import CITIES, Cities, batches, operations
 from .demo_places import SCENE
 from .http_server import HttpServer, configured
 from .progress import progress_bar
-from .serve import PORT, bound, trouble_told
+from .serve import PORT, bound, data_directory_errors
 
 PROJECT, CONTRACT, BY = "World", "annotation", "demo"
 BATCH = 1_000
@@ -72,7 +72,7 @@ def demo(data: Path, port: int, browser: bool | None) -> None:
         if has_screen if browser is None else browser:
             webbrowser.open(address)
 
-    with trouble_told(data), asyncio.Runner(loop_factory=system.new_event_loop) as runner:
+    with data_directory_errors(data), asyncio.Runner(loop_factory=system.new_event_loop) as runner:
         runner.run(_serve(app, listener, ready))
 
 
@@ -80,7 +80,7 @@ async def _serve(app: Sharelite, listener: socket.socket, ready: Callable[[], No
     """Open the data directory and load the demo data before the server accepts connections."""
     async with app.running():
         await fill(app.state.backend.catalog)
-        server = HttpServer(configured(app, app.schedule, lifespan="off"), ready, app.farewell)
+        server = HttpServer(configured(app, app.schedule, lifespan="off"), ready, app.disconnect_clients)
         await server.serve(sockets=[listener])
 
 

@@ -9,7 +9,7 @@ from pathlib import Path
 import click
 
 from .progress import progress_bar
-from .remote_server import RemoteServer, says_where
+from .remote_server import RemoteServer, server_options
 
 FORMS = ("db", "sql", "json", "csv", "zip", "ndjson")
 ENDINGS = {"": "db", "sqlite": "db", "sqlite3": "db", "db3": "db", "jsonl": "ndjson"}
@@ -29,7 +29,7 @@ ENDINGS = {"": "db", "sqlite": "db", "sqlite3": "db", "db3": "db", "jsonl": "ndj
     type=click.Path(dir_okay=False, path_type=Path),
     help="The output file. Default: the name that the server proposes.",
 )
-@says_where
+@server_options
 def export(project: str, form: str | None, output: Path | None, url: str, token: str) -> None:
     """Export PROJECT (id or name) to a file: a SQLite database, SQL text, a JSON tree, CSV, a ZIP archive with one CSV
     file per table, or its log as NDJSON with one commit per line.

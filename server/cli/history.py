@@ -9,12 +9,12 @@ from urllib.parse import urlencode
 
 import click
 
-from .remote_server import Remote, RemoteServer, asks, says_where
+from .remote_server import Remote, RemoteServer, asks, server_options
 from .text_table import print_table
 
 
 @click.group()
-@says_where
+@server_options
 @click.pass_context
 def history(context: click.Context, url: str, token: str | None) -> None:
     """Show the history of a project, name versions, compare them, roll back and merge.

@@ -30,22 +30,22 @@ LIMITS = Limits()
 #: Time limit for receiving the head of a request.
 HEAD_SECONDS = 10.0
 #: Input is parsed in pieces of this size, so that many tiny frames cannot block the event loop.
-PIECE = 8 * 1024
+PARSE_BYTES = 8 * 1024
 #: Parsing time of one connection before others are served.
 SLICE_SECONDS = 0.005
 #: Maximum pings per second; our client sends one every 20 s.
-PINGS = 200
+MAX_PINGS_PER_SECOND = 200
 #: Maximum frames per message; our client sends one.
-FRAGMENTS = 256
+MAX_FRAGMENTS = 256
 #: Maximum unsent bytes for a client that does not read: two of the largest messages.
-UNREAD = 4 * 1024 * 1024
+MAX_UNREAD_BYTES = 4 * 1024 * 1024
 #: A client that reads nothing of a response for this long is disconnected.
 UNREAD_SECONDS = 60.0
 #: Time for a client to read the remaining data after a websocket was closed.
 LINGER_SECONDS = 5.0
 #: Finds the project in the first line of a request.
 PROJECT = re.compile(rb"[A-Z]+ [^ ?]*?/v1/projects/([^/ ?]+)")
-LONGEST_PATH = 200
+MAX_PATH_LENGTH = 200
 #: Runs a step of a request for a project when it is the project's turn.
 Schedule = Callable[[str, Callable[[], object]], None]
 
@@ -85,7 +85,7 @@ class HttpProtocol(HttpToolsProtocol):
         if self._waiting:
             self._waiting += data
             self.transport.pause_reading()
-        elif self._in_head and not self._head_bytes and (project := PROJECT.match(data[:LONGEST_PATH])):
+        elif self._in_head and not self._head_bytes and (project := PROJECT.match(data[:MAX_PATH_LENGTH])):
             self._waiting = data
             self._cancel(self._head_timer)  # its time does not run while it waits
             self._schedule(project[1].decode("latin-1"), self._begin)
@@ -162,9 +162,9 @@ class HttpProtocol(HttpToolsProtocol):
         """Disconnect the client if its unsent data does not shrink within a while."""
         self._cancel(self._reader_timer)
         if left := self.transport.get_write_buffer_size():
-            self._reader_timer = self.loop.call_later(UNREAD_SECONDS, self._look_at_reader, left)
+            self._reader_timer = self.loop.call_later(UNREAD_SECONDS, self._check_reader, left)
 
-    def _look_at_reader(self, before: int) -> None:
+    def _check_reader(self, before: int) -> None:
         if self.transport.get_write_buffer_size() >= before:
             self.transport.abort()
         else:
@@ -233,7 +233,7 @@ class WebsocketProtocol(WebSocketsSansIOProtocol):
     def data_received(self, data: bytes) -> None:
         if self._rest:
             self._rest += data
-            if len(self._rest) > UNREAD:
+            if len(self._rest) > MAX_UNREAD_BYTES:
                 self.transport.abort()
         else:
             self._parse(data)
@@ -241,21 +241,21 @@ class WebsocketProtocol(WebSocketsSansIOProtocol):
     def _parse(self, data: bytes) -> None:
         """Parse for a short time; continue after other connections had a chance to run."""
         until = time.perf_counter() + SLICE_SECONDS
-        for start in range(0, len(data), PIECE):
+        for start in range(0, len(data), PARSE_BYTES):
             if self.transport.is_closing():
                 return
-            super().data_received(data[start : start + PIECE])
-            if time.perf_counter() > until and start + PIECE < len(data):
-                self._rest = data[start + PIECE :]
-                self.loop.call_soon(self._go_on)
+            super().data_received(data[start : start + PARSE_BYTES])
+            if time.perf_counter() > until and start + PARSE_BYTES < len(data):
+                self._rest = data[start + PARSE_BYTES :]
+                self.loop.call_soon(self._resume_parsing)
                 return
 
-    def _go_on(self) -> None:
+    def _resume_parsing(self) -> None:
         data, self._rest = self._rest, b""
         self._parse(data)
 
     def handle_cont(self, event: Frame) -> None:
-        if len(self.frames) >= FRAGMENTS:
+        if len(self.frames) >= MAX_FRAGMENTS:
             self._fail(1009, "too many fragments")
         else:
             super().handle_cont(event)
@@ -265,9 +265,9 @@ class WebsocketProtocol(WebSocketsSansIOProtocol):
         if now - self._second > 1.0:
             self._pings, self._second = 0, now
         self._pings += 1
-        if self._pings > PINGS:
+        if self._pings > MAX_PINGS_PER_SECOND:
             self._fail(1008, "too many pings")
-        elif self.transport.get_write_buffer_size() > UNREAD:
+        elif self.transport.get_write_buffer_size() > MAX_UNREAD_BYTES:
             self.transport.abort()
         else:
             super().handle_ping()
@@ -286,10 +286,10 @@ class HttpServer(uvicorn.Server):
     """uvicorn with callbacks when it listens and before it closes websockets."""
 
     def __init__(
-        self, config: uvicorn.Config, ready: Callable[[], None], farewell: Callable[[], Awaitable[None]]
+        self, config: uvicorn.Config, ready: Callable[[], None], disconnect_clients: Callable[[], Awaitable[None]]
     ) -> None:
         super().__init__(config)
-        self._ready, self._farewell = ready, farewell
+        self._ready, self._disconnect_clients = ready, disconnect_clients
 
     async def serve(self, sockets: list[socket.socket] | None = None) -> None:
         """Serve until SIGINT or SIGTERM. Unlike uvicorn, this returns instead of raising the signal again, because the
@@ -307,7 +307,7 @@ class HttpServer(uvicorn.Server):
     async def shutdown(self, sockets: list[socket.socket] | None = None) -> None:
         for server in self.servers:
             server.close()
-        await self._farewell()
+        await self._disconnect_clients()
         await super().shutdown(sockets)
 
 

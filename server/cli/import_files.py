@@ -21,17 +21,17 @@ from .command_failed import CommandFailed
 from .import_history import replay
 from .import_rows import fill
 from .progress import progress_bar
-from .remote_server import TRIES, WAIT_SECONDS, Remote, RemoteServer, says_where
+from .remote_server import TRIES, WAIT_SECONDS, Remote, RemoteServer, server_options
 
 MAGIC = b"SQLite format 3\x00"
-LOOK_SECONDS = 0.2
-SHOWN = 20
+POLL_SECONDS = 0.2
+MAX_LISTED = 20
 #: Names listed per line of the report.
-NAMED = 5
+NAMES_PER_LINE = 5
 
 
 #: Time limit for reading them, in seconds.
-PATIENCE = 10.0
+READ_SECONDS = 10.0
 TRIGGERS = "SELECT name, sql FROM main.sqlite_schema WHERE type='trigger' ORDER BY rowid"
 
 
@@ -40,7 +40,7 @@ def stored(file: Path) -> list[tuple[str, str]]:
     FileRejected."""
     from ..storage.foreign.foreign_database import Clock, foreign_database
 
-    with foreign_database(file, Clock(PATIENCE)) as connection:
+    with foreign_database(file, Clock(READ_SECONDS)) as connection:
         rows: Any = connection.execute(TRIGGERS).fetchall()
         return list(rows)
 
@@ -79,7 +79,7 @@ def _known(context: click.Context, option: click.Parameter, encoding: str | None
 )
 @click.option("--encoding", callback=_known, help="With --into: the text encoding, unless it is UTF-8 or UTF-16.")
 @click.option("--replace", is_flag=True, help="With --into: update rows whose key exists instead of rejecting them.")
-@says_where
+@server_options
 def import_(
     file: Path,
     name: str | None,
@@ -173,11 +173,11 @@ def _make(server: RemoteServer, file: Path, name: str, public: bool, triggers: b
         while found["state"] == "working":
             at = found["progress"] or {"phase": "working", "done": 0, "of": 0}
             progress.update(bar, description=at["phase"], completed=at["done"], total=at["of"] or None)
-            time.sleep(LOOK_SECONDS)
+            time.sleep(POLL_SECONDS)
             found = server.ask("GET", f"/v1/imports/{found['id']}")
     if found["state"] != "ready":
         raise CommandFailed(f"{file}: {found['problem']}")
-    _tell(found, take(server, found["project"], definitions))
+    _print_report(found, take(server, found["project"], definitions))
 
 
 @contextmanager
@@ -225,7 +225,7 @@ def _send(server: RemoteServer, file: Path, found: dict[str, Any], progress: Any
     return found
 
 
-def _tell(found: dict[str, Any], triggers: dict[str, str | None]) -> None:
+def _print_report(found: dict[str, Any], triggers: dict[str, str | None]) -> None:
     """Print the id of the new project to stdout, and a report of what was and was not imported to stderr. `triggers`:
     the requested triggers, with the reason if one was rejected."""
     out = Console(stderr=True, highlight=False, soft_wrap=True)
@@ -236,16 +236,16 @@ def _tell(found: dict[str, Any], triggers: dict[str, str | None]) -> None:
         if reason is not None:
             kinds[each["kind"]] += 1
             names.setdefault((each["kind"], reason), []).append(each["name"])
-    out.print(f"[bold]{found['name']}[/]: {_some(len(rows), 'table')}, {_some(sum(rows.values()), 'row')}")
+    out.print(f"[bold]{found['name']}[/]: {_pluralize(len(rows), 'table')}, {_pluralize(sum(rows.values()), 'row')}")
     if kinds:
         out.print(
-            f"Not imported exactly: {', '.join(_some(count, kind) for kind, count in kinds.items())}", style="dim"
+            f"Not imported exactly: {', '.join(_pluralize(count, kind) for kind, count in kinds.items())}", style="dim"
         )
-    for (kind, reason), some in list(names.items())[:SHOWN]:
-        more = f" and {len(some) - NAMED} more" if len(some) > NAMED else ""
-        out.print(f"  {kind} {', '.join(some[:NAMED])}{more}: {reason}", style="dim", markup=False)
-    if len(names) > SHOWN:
-        out.print(f"  ... and {len(names) - SHOWN} more", style="dim")
+    for (kind, reason), some in list(names.items())[:MAX_LISTED]:
+        more = f" and {len(some) - NAMES_PER_LINE} more" if len(some) > NAMES_PER_LINE else ""
+        out.print(f"  {kind} {', '.join(some[:NAMES_PER_LINE])}{more}: {reason}", style="dim", markup=False)
+    if len(names) > MAX_LISTED:
+        out.print(f"  ... and {len(names) - MAX_LISTED} more", style="dim")
     click.echo(found["project"])
 
 
@@ -258,6 +258,6 @@ def _hash(path: Path, progress: Any) -> str:
     return found.hexdigest()
 
 
-def _some(count: int, what: str) -> str:
+def _pluralize(count: int, what: str) -> str:
     many = f"{what}es" if what.endswith("x") else f"{what}s"
     return f"{count:,} {what}" if count == 1 else f"{count:,} {many}"

@@ -20,12 +20,12 @@ if TYPE_CHECKING:
     from ..schema.contract_table import Table
     from ..transfer.import_documents import DocumentRow
 
-MOST_CHANGES, MOST_BYTES = 1000, 1 << 20
+MAX_CHANGES, MAX_BYTES = 1000, 1 << 20
 WHOLE_CHANGES, WHOLE_BYTES = 150_000, 24 << 20
-SHOWN = 20
+MAX_LISTED = 20
 ROWS = TextColumn("{task.completed:,.0f} rows")
 #: Formats that can hold a whole project.
-WHOLE = frozenset({"json", "zip"})
+PROJECT_FORMATS = frozenset({"json", "zip"})
 
 
 def fill(
@@ -49,7 +49,7 @@ def fill(
     form = import_documents.FORMS.get(file.suffix.lower())
     if form is None:
         raise CommandFailed(f"{file}: unsupported file extension; expected {', '.join(import_documents.FORMS)}")
-    if table is None and form not in WHOLE:
+    if table is None and form not in PROJECT_FORMATS:
         raise CommandFailed(
             "choose a table with --table; only .json files and .zip archives of CSV files can hold a whole project"
         )
@@ -64,7 +64,7 @@ def fill(
         found = import_documents.items(
             content, form, contract, table, op, new, lambda rows: progress.update(bar, completed=rows)
         )
-    changes, size = (WHOLE_CHANGES, WHOLE_BYTES) if table is None else (MOST_CHANGES, MOST_BYTES)
+    changes, size = (WHOLE_CHANGES, WHOLE_BYTES) if table is None else (MAX_CHANGES, MAX_BYTES)
     if op == "s":
         changes, size = changes // 2, size // 2  # leaves room for the deleted list items in the same mutation
 
@@ -93,7 +93,7 @@ def _push(
         while waiting:
             batch = waiting.pop()
             content = body(batch)
-            if len(content["changes"]) > wire_format.MOST_OPERATIONS and len(batch) > 1:
+            if len(content["changes"]) > wire_format.MAX_OPERATIONS and len(batch) > 1:
                 half = len(batch) // 2
                 waiting += [batch[half:], batch[:half]]
                 continue
@@ -103,7 +103,7 @@ def _push(
                 error = response["error"]
                 errors = import_documents.locate_errors(batch, error["errors"]) or [DocumentError("", error["message"])]
                 rest = "nothing was written" if not done else f"{done:,} of {rows:,} rows were written before it"
-                lines = "\n  ".join(map(str, errors[:SHOWN]))
+                lines = "\n  ".join(map(str, errors[:MAX_LISTED]))
                 raise CommandFailed(f"rejected by the server ({error['code']}); {rest}:\n  {lines}")
             done, version = done + len(batch), response["version"]
             progress.update(bar, completed=done)
@@ -111,7 +111,7 @@ def _push(
 
 
 #: Parent rows per SQL statement.
-AT_ONCE = 500
+PARENTS_PER_STATEMENT = 500
 _encode = msgspec.json.encode
 
 
@@ -130,8 +130,8 @@ def dropped(
         table = tables[name]
         columns = ", ".join(map(quoted, table.key))
         parent_columns = ", ".join(map(quoted, table.key[: len(keys[0])]))
-        for start in range(0, len(keys), AT_ONCE):
-            page = keys[start : start + AT_ONCE]
+        for start in range(0, len(keys), PARENTS_PER_STATEMENT):
+            page = keys[start : start + PARENTS_PER_STATEMENT]
             values = ", ".join([f"({', '.join('?' * len(keys[0]))})"] * len(page))
             sql = f"SELECT {columns} FROM {quoted(name)} WHERE ({parent_columns}) IN (VALUES {values})"
             statement = {"sql": sql, "params": [value for key in page for value in key]}

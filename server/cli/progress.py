@@ -35,7 +35,7 @@ def progress_of() -> Iterator[Callable[[str | None, int], None]]:
     with progress_bar(MofNCompleteColumn()) as progress:
         bar: list[TaskID] = []
 
-        def tell(description: str | None, steps: int) -> None:
+        def report_progress(description: str | None, steps: int) -> None:
             with lock:
                 if description is None:
                     progress.advance(bar[0], steps)
@@ -44,4 +44,4 @@ def progress_of() -> Iterator[Callable[[str | None, int], None]]:
                     progress.remove_task(former)
                 bar[:] = [progress.add_task(description, total=steps)]
 
-        yield tell
+        yield report_progress

@@ -9,14 +9,14 @@ from typing import Any
 
 import click
 
-from .remote_server import RemoteServer, asks, says_where
+from .remote_server import RemoteServer, asks, server_options
 from .text_table import print_table
 
 WHERE = re.compile(r"\swhere\s", re.IGNORECASE)
 
 
 @click.group()
-@says_where
+@server_options
 @click.pass_context
 def projects(context: click.Context, url: str, token: str | None) -> None:
     """List, create, fork, rename and delete projects of a running server.

@@ -18,9 +18,9 @@ from ..app import create_app
 from ..errors import Damaged, NotFound
 from ..storage.files import Files
 from ..storage.snapshots.chunk_store import ChunkStore
-from ..storage.snapshots.manifest import CHUNK, Snapshot, described
+from ..storage.snapshots.manifest import CHUNK, Snapshot, describe
 from .progress import progress_bar
-from .remote_server import Remote, RemoteServer, says_where
+from .remote_server import Remote, RemoteServer, server_options
 
 FORMAT = 1
 LATEST = "latest.json"
@@ -31,7 +31,7 @@ VIEWER = ("viewer.js", "viewer-worker.js", "sqlite3.wasm", "sharelite.js", "sql-
 @click.command()
 @click.argument("project")
 @click.argument("folder", metavar="DIR", type=click.Path(path_type=Path, file_okay=False))
-@says_where
+@server_options
 @click.option(
     "--data",
     type=click.Path(path_type=Path, exists=True, file_okay=False),
@@ -96,13 +96,13 @@ async def _from_data(data: Path, project: str, folder: Path) -> None:
                 snapshots = catalog.snapshot_stores.of(record.id)
                 snapshots.report_damage(problem)
                 _write_snapshot(folder, record.name, await opened.snapshot(), catalog.snapshot_stores.chunks)
-                snapshots.give_up(snapshot, problem)
+                snapshots.retire_damaged(snapshot, problem)
 
 
 def _write_snapshot(folder: Path, name: str, snapshot: Snapshot, chunks: ChunkStore) -> None:
     manifest = snapshot.manifest
     pieces = (chunks.read(manifest.chunk(index)) for index in range(manifest.count()))
-    write(folder, name, described(snapshot, ""), pieces)
+    write(folder, name, describe(snapshot, ""), pieces)
 
 
 def write(

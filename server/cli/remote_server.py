@@ -145,7 +145,7 @@ def _error_text(response: httpx.Response) -> str:
         return f"{response.request.url}: HTTP status {response.status_code} without an explanation"
 
 
-def says_where(command: Callable[..., Any]) -> Callable[..., Any]:
+def server_options(command: Callable[..., Any]) -> Callable[..., Any]:
     """Add the options `--url` and `--token` to a command."""
     url = click.option(
         "--url",

@@ -102,8 +102,8 @@ def restore(
                 done = restore_everything(open_backup(address), Files(), data, at, progress)
             asyncio.run(_delete_missing(data, done))
         else:
-            done = [asyncio.run(_one(data, address, project, point, name, replace, progress))]
-    _tell(data, done)
+            done = [asyncio.run(_restore_project(data, address, project, point, name, replace, progress))]
+    _print_report(data, done)
 
 
 async def _delete_missing(data: Path, outcomes: list[RestoreOutcome]) -> None:
@@ -115,14 +115,14 @@ async def _delete_missing(data: Path, outcomes: list[RestoreOutcome]) -> None:
                 await app.state.backend.catalog.delete(each.id, "restore")
 
 
-async def _one(
+async def _restore_project(
     data: Path, address: str, project: str, point: Point, name: str | None, replace: bool, progress: Progress
 ) -> RestoreOutcome:
     """Restore one project as the server would, with progress bars. A restored copy under a new id is not backed up
     here: the server does that when it runs."""
 
-    async def make(wish: RestoreRequest) -> RestoredFiles:
-        return await asyncio.to_thread(_made, address, wish, progress)
+    async def make(request: RestoreRequest) -> RestoredFiles:
+        return await asyncio.to_thread(_restore_files, address, request, progress)
 
     app = create_app(data, backup=address if replace else None)
     async with app.running():
@@ -133,23 +133,25 @@ async def _one(
             record = backend.catalog.projects.named(project) or backend.catalog.projects.get(project)
             done = await restores.in_place(record, point)
         else:
-            restores = RestoreService(backend.catalog, data, make, _nothing_first, lambda project: None)
+            restores = RestoreService(backend.catalog, data, make, _skip_upload, lambda project: None)
             record, done = await restores.as_new(project, point, name, "restore")
         return RestoreOutcome(record.id, record.name, done.version, without=done.without)
 
 
-async def _nothing_first(project: str) -> None:
+async def _skip_upload(project: str) -> None:
     """No preparation: a new project replaces nothing."""
 
 
-def _made(address: str, wish: RestoreRequest, progress: Progress) -> RestoredFiles:
+def _restore_files(address: str, request: RestoreRequest, progress: Progress) -> RestoredFiles:
     backup = open_backup(address)
-    project = find(backup, wish.project)
-    done = Restorer(backup, Files(), project, progress).restore(wish.point, Path(wish.folder), wish.id, wish.epoch)
+    project = find(backup, request.project)
+    done = Restorer(backup, Files(), project, progress).restore(
+        request.point, Path(request.folder), request.id, request.epoch
+    )
     return RestoredFiles(project.name, project.contract, project.public, done)
 
 
-def _tell(data: Path, done: list[RestoreOutcome]) -> None:
+def _print_report(data: Path, done: list[RestoreOutcome]) -> None:
     out = Console(stderr=True, highlight=False, soft_wrap=True)
     for each in done:
         if each.missing:

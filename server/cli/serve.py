@@ -21,7 +21,7 @@ from ..app import InCluster, Sharelite, create_app
 from ..cluster.cluster_config import ClusterConfig, is_loopback, read_cluster_config
 from ..cluster.raft_port import Member, RaftPort
 from ..config import BackupPolicy, Limits
-from ..errors import DiskTrouble
+from ..errors import DiskError
 from ..platforms import system
 from ..storage.node_identity import NodeIdentity
 from ..storage.object_store import parse_address
@@ -30,12 +30,12 @@ from .http_server import HttpServer, configured
 
 logger = logging.getLogger(__name__)
 SWITCH_SECONDS = 0.0005
-MOST_FILES = 65_536
-USUAL = Limits()
+MAX_FILES = 65_536
+DEFAULT_LIMITS = Limits()
 LEVELS = ("DEBUG", "INFO", "WARNING", "ERROR")
 
 
-PORT_OF_CLIENTS = 8080
+DEFAULT_PORT = 8080
 #: Length of the accept queue.
 BACKLOG = 2048
 
@@ -111,14 +111,14 @@ def start_service(context: click.Context, option: click.Parameter, log: Path | N
 )
 @click.option(
     "--open-projects",
-    default=USUAL.open_projects,
+    default=DEFAULT_LIMITS.open_projects,
     show_default=True,
     type=click.IntRange(1),
     help="Maximum number of open projects, with nine files each. Idle projects are closed first.",
 )
 @click.option(
     "--idle-seconds",
-    default=USUAL.idle_seconds,
+    default=DEFAULT_LIMITS.idle_seconds,
     show_default=True,
     type=click.FloatRange(0.1),
     help="Close projects that have been idle for this many seconds.",
@@ -179,7 +179,7 @@ def serve(
         parse_address(backup)  # report an invalid address immediately
     cluster = None if config is None else InCluster(read_cluster_config(config), raft_port)
     if port is None:
-        port = PORT_OF_CLIENTS if cluster is None else cluster.config.me.port or PORT_OF_CLIENTS
+        port = DEFAULT_PORT if cluster is None else cluster.config.me.port or DEFAULT_PORT
     limits = Limits(open_projects=open_projects, idle_seconds=idle_seconds)
     app = create_app(
         data,
@@ -220,7 +220,7 @@ def run(app: Sharelite, host: str, port: int, note: str = "") -> None:
         logger.info("ready", extra={"address": address})
 
     tune()
-    with trouble_told(app.settings.data), asyncio.Runner(loop_factory=system.new_event_loop) as runner:
+    with data_directory_errors(app.settings.data), asyncio.Runner(loop_factory=system.new_event_loop) as runner:
         runner.run(_serve(app, listener, ready))
 
 
@@ -233,19 +233,19 @@ def tune() -> None:
     """
     sys.setswitchinterval(SWITCH_SECONDS)
     system.limit_memory_arenas()
-    open_many_files()
+    raise_file_limit()
     gc.collect()
     gc.freeze()
 
 
-def open_many_files() -> None:
+def raise_file_limit() -> None:
     """Raise the limit of open files as far as allowed.
 
     An open project needs nine files and a connection one. The usual limit of 1,024 was exhausted by 111 projects
     (measured).
     """
     try:
-        system.allow_open_files(MOST_FILES)
+        system.allow_open_files(MAX_FILES)
     except (OSError, ValueError) as problem:
         logger.warning("the limit of open files stays low: %s", problem)
 
@@ -255,7 +255,7 @@ async def _serve(app: Sharelite, listener: socket.socket, ready: Callable[[], No
     Raises CommandFailed if a cluster node had to stop, because it cannot trust or write its files."""
     why: list[str] = []
     task = asyncio.current_task()
-    server = HttpServer(configured(app, app.schedule, lifespan="off"), ready, app.farewell)
+    server = HttpServer(configured(app, app.schedule, lifespan="off"), ready, app.disconnect_clients)
 
     def ended(reason: str) -> None:
         why.append(reason)
@@ -285,7 +285,7 @@ def bound(host: str, port: int) -> socket.socket:
         listener.bind((host, port))
     except OSError as problem:
         listener.close()
-        raise _taken(host, port, problem) from None
+        raise _listen_error(host, port, problem) from None
     listener.set_inheritable(True)
     return listener
 
@@ -297,20 +297,20 @@ def listening(listener: socket.socket) -> None:
     try:
         listener.listen(BACKLOG)
     except OSError as problem:
-        raise _taken(host, port, problem) from None
+        raise _listen_error(host, port, problem) from None
 
 
-def _taken(host: str, port: int, problem: OSError) -> CommandFailed:
+def _listen_error(host: str, port: int, problem: OSError) -> CommandFailed:
     why = os.strerror(problem.errno) if problem.errno else str(problem)
     return CommandFailed(f"cannot listen on {host} port {port}: {why}; choose another --port, or 0 for any free one")
 
 
 @contextmanager
-def trouble_told(data: Path) -> Iterator[None]:
+def data_directory_errors(data: Path) -> Iterator[None]:
     """Report operating system errors as errors of the data directory."""
     try:
         yield
-    except DiskTrouble as problem:
+    except DiskError as problem:
         raise CommandFailed(f"{data}: {problem.why}; fix this, then start the server again") from problem
     except OSError as problem:
         raise CommandFailed(f"{problem.filename or data}: {problem.strerror or problem}") from problem

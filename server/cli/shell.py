@@ -33,11 +33,11 @@ COLUMNS = "SELECT DISTINCT p.name FROM sqlite_schema m, pragma_table_info(m.name
 WORDS = """SELECT INSERT UPDATE DELETE FROM WHERE VALUES INTO SET ORDER GROUP BY LIMIT OFFSET JOIN LEFT ON AND OR NOT
     NULL DISTINCT LIKE BETWEEN CREATE ALTER DROP TABLE INDEX BEGIN COMMIT ROLLBACK SAVEPOINT RETURNING EXPLAIN"""
 #: An incomplete name before the cursor, with dots and possibly an opening quote.
-BEGUN = re.compile(r"\"(?:[^\"]|\"\")*\Z|[\w.$]*\Z")
+PARTIAL_NAME = re.compile(r"\"(?:[^\"]|\"\")*\Z|[\w.$]*\Z")
 PLAIN = re.compile(r"[^\W\d][\w$]*\Z")
 #: Control characters that a terminal would interpret.
 CONTROLS = re.compile(r"[\x00-\x08\x0b-\x1f\x7f-\x9f]")
-WIDEST = 1_000_000
+MAX_WIDTH = 1_000_000
 HISTORY = re.compile(
     r"\s*HA\s+(?P<verb>SNAPSHOT|RESTORE)\s+(?:'(?P<quoted>(?:[^']|'')+)'|(?P<bare>[\w-]+))\s*;?\s*", re.IGNORECASE
 )
@@ -145,7 +145,7 @@ class Shell:
                 found = self._server.ask("POST", f"{self._path()}/sql", {"statements": [text], "at": self._at})
                 (result,) = found["results"]
                 rows = [tuple(map(decode_value, row)) for row in result["rows"]]
-                self._show("\n".join(shown(self.mode, result["columns"], rows)))
+                self._show("\n".join(format_rows(self.mode, result["columns"], rows)))
             if self.timer:
                 self._show(f"{(time.perf_counter() - start) * 1000:.1f} ms")
 
@@ -156,7 +156,7 @@ class Shell:
 
     def _show_members(self, names: list[str], objects: list[dict[str, Any]]) -> None:
         rows = [tuple([each[name] for name in names]) for each in objects]
-        self._show("\n".join(shown(self.mode, names, rows)))
+        self._show("\n".join(format_rows(self.mode, names, rows)))
 
     def _open(self) -> Connection:
         if self._connection is None:
@@ -214,7 +214,7 @@ class Shell:
                 self._show(f"{cursor.rowcount} row{'' if cursor.rowcount == 1 else 's'}")
             return
         names = [column[0] for column in cursor.description]
-        self._show("\n".join(shown(self.mode, names, cursor.fetchall(), self._width())))
+        self._show("\n".join(format_rows(self.mode, names, cursor.fetchall(), self._width())))
 
 
 def completions(text: str, words: Sequence[str]) -> tuple[str, list[str]]:
@@ -224,7 +224,7 @@ def completions(text: str, words: Sequence[str]) -> tuple[str, list[str]]:
         return begun, [command for command in DOTTED if command.startswith(begun.lower())]
     if mode := re.fullmatch(r"\s*\.mode\s+(\w*)", text):
         return mode[1], [each for each in MODES if each.startswith(mode[1])]
-    found = BEGUN.search(text)
+    found = PARTIAL_NAME.search(text)
     begun = found[0] if found else ""
     plain = unquoted(begun if begun[-1:] == '"' != begun else begun + '"') if begun[:1] == '"' else begun
     if not plain:
@@ -253,7 +253,7 @@ def _with_constraints(sql: str, items: Mapping[str, Any]) -> str:
     return sql
 
 
-def shown(mode: str, names: list[str], rows: list[tuple[Any, ...]], width: int | None = None) -> Iterator[str]:
+def format_rows(mode: str, names: list[str], rows: list[tuple[Any, ...]], width: int | None = None) -> Iterator[str]:
     """Format rows as lines. NULL is empty in csv and NULL elsewhere; blobs are hexadecimal. A table wider than `width`
     is shown in line mode, since wrapped tables are unreadable."""
     match mode:
@@ -273,7 +273,7 @@ def shown(mode: str, names: list[str], rows: list[tuple[Any, ...]], width: int |
         case _:
             table = _table(names, rows)
             if width is not None and len(names) > 1 and max(map(cell_len, table.splitlines())) > width:
-                yield from shown("line", names, rows)
+                yield from format_rows("line", names, rows)
             else:
                 yield table
 
@@ -285,7 +285,7 @@ def _table(names: list[str], rows: list[tuple[Any, ...]]) -> str:
         table.add_column(Text(visible(name)), no_wrap=True)
     for row in rows:
         table.add_row(*[Text(visible(_cell(cell))) for cell in row])
-    console = Console(width=WIDEST)
+    console = Console(width=MAX_WIDTH)
     with console.capture() as captured:
         console.print(table)
     return "\n".join(line.rstrip() for line in captured.get().splitlines())

@@ -12,7 +12,7 @@ import click
 from ..dbapi import Error
 from ..dbapi.driver_statements import statements
 from ..errors import ShareliteError
-from .remote_server import Remote, RemoteServer, says_where
+from .remote_server import Remote, RemoteServer, server_options
 from .shell import MODES, Shell, is_command
 
 
@@ -22,7 +22,7 @@ from .shell import MODES, Shell, is_command
 @click.option("-c", "--command", help="Run this SQL and exit; the same as the SQL argument.")
 @click.option("--mode", type=click.Choice(MODES), default="table", show_default=True, help="The output format.")
 @click.option("--at", type=click.IntRange(1), metavar="VERSION", help="Read an earlier version of the project.")
-@says_where
+@server_options
 def sql(
     project: str | None,
     statement: str | None,
@@ -53,7 +53,7 @@ def sql(
             if project is not None:
                 shell.use(project)
             if command is None and sys.stdin.isatty():
-                _talk(shell)
+                _run_interactive(shell)
             else:
                 # Text mode would turn "\r\n" inside of texts into "\n".
                 stdin = (line.decode() for line in sys.stdin.buffer)
@@ -86,7 +86,7 @@ def pieces(lines: Iterable[str]) -> Iterator[str]:
     yield from statements(begun)
 
 
-def _talk(shell: Shell) -> None:
+def _run_interactive(shell: Shell) -> None:
     """Read and run input until the user leaves. Errors are printed and do not end the loop."""
     from prompt_toolkit import PromptSession
 

@@ -14,9 +14,11 @@ from ..storage.directory_lock import DirectoryLock
 from ..storage.node_identity import in_cluster
 from .progress import progress_of
 
-MENDING = "Repair chunks with `sharelite publish`; restore logs and databases with `sharelite restore`."
+REPAIR_HINT = "Repair chunks with `sharelite publish`; restore logs and databases with `sharelite restore`."
 
-OF_CLUSTER = "This directory belongs to a cluster node, whose Raft log may hold newer commits: start it with --cluster."
+CLUSTER_HINT = (
+    "This directory belongs to a cluster node, whose Raft log may hold newer commits: start it with --cluster."
+)
 
 
 @click.command()
@@ -42,12 +44,12 @@ def verify(data: Path, replay: bool) -> None:
         click.echo(line(finding))
     if findings:
         places = "one place" if len(findings) == 1 else f"{len(findings)} places"
-        out.print(f"[bold red]{escape(str(data))} is damaged[/] in {places}. {MENDING}")
+        out.print(f"[bold red]{escape(str(data))} is damaged[/] in {places}. {REPAIR_HINT}")
         sys.exit(1)
     spare = f" {verifier.unneeded} unreferenced chunks will be garbage-collected." if verifier.unneeded else ""
     out.print(f"[bold]{escape(str(data))}[/]: OK.{spare}")
     if in_cluster(data):
-        out.print(OF_CLUSTER)
+        out.print(CLUSTER_HINT)
 
 
 def line(finding: Finding) -> str:

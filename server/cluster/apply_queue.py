@@ -28,8 +28,8 @@ class DeliveredEntry(Struct, frozen=True, gc=False):
 
 
 #: Number of recent digests and snapshot hashes kept per project, for comparison with other nodes.
-MOST_DIGESTS = 512
-MOST_SNAPSHOTS = 16
+MAX_DIGESTS = 512
+MAX_SNAPSHOTS = 16
 
 
 class ApplyQueue:
@@ -105,14 +105,14 @@ class ApplyQueue:
         with self._lock:
             self._digests[seq] = log[:DIGEST_BYTES] + rows
             self._digests.move_to_end(seq)
-            while len(self._digests) > MOST_DIGESTS:
+            while len(self._digests) > MAX_DIGESTS:
                 self._digests.popitem(last=False)
 
     def record_snapshot(self, seq: int, snapshot: bytes) -> None:
         """Remember the snapshot made at an entry. Any thread."""
         with self._lock:
             self._snapshots[seq] = snapshot
-            while len(self._snapshots) > MOST_SNAPSHOTS:
+            while len(self._snapshots) > MAX_SNAPSHOTS:
                 self._snapshots.popitem(last=False)
 
     def snapshot_of(self, seq: int) -> bytes | None:
@@ -130,16 +130,16 @@ class ApplyQueue:
         with self._lock:
             return self._digests | {-seq: snapshot for seq, snapshot in self._snapshots.items() if snapshot}
 
-    def pause(self, level: int) -> None:
+    def pause(self, synced_index: int) -> None:
         """Drop the queue, since another node's log has the same entries, and hold back new ones until `resume`.
-        Meanwhile the journal keeps everything after `level`."""
+        Meanwhile the journal keeps everything after `synced_index`."""
         with self._lock:
             left = self._waiting()
             self._items.clear()
             self._digests.clear()
             self._snapshots.clear()
             self._later = deque() if self._later is None else self._later
-            self.unsynced = level + 1
+            self.unsynced = synced_index + 1
         self.wake_waiter()
         self._cluster.release(left)
 
@@ -163,14 +163,14 @@ class ApplyQueue:
             delivered = self._items.popleft()
         self._cluster.release(len(delivered.item.body))
 
-    def when_delivered(self, go_on: Callable[[], None], worth_waiting: Callable[[], bool]) -> None:
-        """Call `go_on` once, when an entry arrives or on `wake_waiter`. Calls it immediately if an entry is queued or
+    def when_delivered(self, proceed: Callable[[], None], worth_waiting: Callable[[], bool]) -> None:
+        """Call `proceed` once, when an entry arrives or on `wake_waiter`. Calls it immediately if an entry is queued or
         `worth_waiting`, evaluated under the lock, returns False."""
         with self._lock:
             if not self._items and worth_waiting():
-                self._listening = go_on
+                self._listening = proceed
                 return
-        go_on()
+        proceed()
 
     def wake_waiter(self) -> None:
         """Wake the waiting caller to check its condition again."""

@@ -29,7 +29,7 @@ logger = logging.getLogger(__name__)
 #: Seconds to wait for a proposed entry, or for the next part of a large one. After that its outcome is unknown.
 PROPOSAL_SECONDS = 20.0
 #: Maximum bytes in all apply queues; delivery pauses above it.
-MOST_BYTES = 64 << 20
+MAX_BYTES = 64 << 20
 NO_LEADER = RaftRole(False, 0, None)
 
 EntryT = TypeVar("EntryT", contravariant=True)
@@ -68,8 +68,8 @@ class DeliveryWait(NamedTuple):
     seconds: float
     worth_waiting: Callable[[], bool]
 
-    def then(self, go_on: Callable[[], None]) -> None:
-        self.apply_queue.when_delivered(go_on, self.worth_waiting)
+    def then(self, proceed: Callable[[], None]) -> None:
+        self.apply_queue.when_delivered(proceed, self.worth_waiting)
 
 
 class BarrierWait(NamedTuple):
@@ -78,8 +78,8 @@ class BarrierWait(NamedTuple):
     barrier: Future[int]
     seconds: float
 
-    def then(self, go_on: Callable[[], None]) -> None:
-        self.barrier.add_done_callback(lambda _: go_on())
+    def then(self, proceed: Callable[[], None]) -> None:
+        self.barrier.add_done_callback(lambda _: proceed())
 
 
 class ReplicatorHost(Protocol):
@@ -112,9 +112,9 @@ class ClusterReplicator:
         self.role = NO_LEADER
         #: Index of the newest record in the apply queues.
         self.delivered = 0
-        self._coming = 0
+        self._delivering = 0
         #: All records up to this index are in synced files.
-        self.level = 0
+        self.synced_index = 0
         self.outbox = ProposalBatcher(port, expects_more)
         self._apply_queues: dict[str, ApplyQueue] = {}
         self._lock = threading.Lock()
@@ -133,7 +133,7 @@ class ClusterReplicator:
     def answered(self) -> int:
         """An index that covers every answer given by this node. A record can be applied and answered while it is still
         being queued, before `delivered` advances."""
-        return max(self._coming, self.delivered)
+        return max(self._delivering, self.delivered)
 
     @property
     def waiting(self) -> int:
@@ -227,15 +227,15 @@ class ClusterReplicator:
 
     def on_record(self, index: int, term: int, payload: bytes) -> None:
         """Port's thread. An unreadable record raises and so stops the node."""
-        if index <= self.level:
+        if index <= self.synced_index:
             return
         items = unpack(payload)
-        self._coming = index
+        self._delivering = index
         for item in items:
             self.put(self.apply_queue(item.project), index, item)
         self.delivered = index
         with self._room:
-            while self._bytes > MOST_BYTES and not self._stopped:
+            while self._bytes > MAX_BYTES and not self._stopped:
                 self._room.wait(1.0)
 
     def put(self, apply_queue: ApplyQueue, index: int, item: ProposedEntry, fetched: bool = False) -> None:
@@ -254,9 +254,9 @@ class ClusterReplicator:
 
     def on_manifest(self, index: int, term: int, manifest: bytes) -> None:
         """Port's thread. Fetches the state up to `index` from another node unless it is already here."""
-        if index > self.level:
+        if index > self.synced_index:
             self.host.install(index)
-            self.level = index
+            self.synced_index = index
         self.delivered = max(self.delivered, index)
 
     def on_failure(self, why: str) -> None:
@@ -295,5 +295,5 @@ class ClusterReplicator:
         """Note that this many bytes have left an apply queue. Any thread."""
         with self._room:
             self._bytes -= size
-            if self._bytes <= MOST_BYTES:
+            if self._bytes <= MAX_BYTES:
                 self._room.notify_all()

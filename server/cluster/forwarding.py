@@ -21,14 +21,14 @@ from .node_links import NodeLinks, RemoteError, Unreachable
 logger = logging.getLogger(__name__)
 
 #: Seconds to look for a leader before the client gets `unknown` or `not leading`.
-SECONDS = 12.0
+LEADER_SECONDS = 12.0
 #: Seconds the leader may take for one mutation: 200,000 rows take a busy machine a minute. A lost or replaced leader is
 #: noticed immediately.
 ANSWER_SECONDS = 120.0
 #: Larger mutations are encoded on a worker thread, so that the event loop keeps answering requests and pings.
-LARGE = 256 << 10
+LARGE_BYTES = 256 << 10
 #: Seconds between attempts while there is no leader.
-PAUSE = 0.05
+RETRY_SECONDS = 0.05
 #: Seconds to retry a gap in a client's counters, which mutations sent through other nodes may be about to close.
 GAP_SECONDS = 1.0
 #: Errors of a mutation that cannot be sent to another node.
@@ -44,7 +44,7 @@ class Local(Protocol):
     async def wait_for_version(self, version: int) -> None: ...
 
 
-class ProjectNotHere(ShareliteError):
+class WrongNode(ShareliteError):
     """This node does not lead. The request had no effect; send it to another node."""
 
     code = "not_here"
@@ -75,7 +75,7 @@ class Forwarding:
     ) -> None:
         self._cluster, self._links, self._hold = cluster, links, hold
         self._leader: str | None = None
-        self._news = asyncio.Event()
+        self._changed = asyncio.Event()
         self._tasks: set[asyncio.Task[None]] = set()
         links.handle("mutate", self._handle_mutate)
 
@@ -85,15 +85,17 @@ class Forwarding:
         if self._leader is not None and leader not in (None, self._leader):
             self._links.abandon(self._leader)
         self._leader = leader or self._leader
-        self._news.set()
-        self._news.clear()
+        self._changed.set()
+        self._changed.clear()
 
     def submit(self, project: Local, mutation: Mutation) -> asyncio.Future[Outcome]:
         future: asyncio.Future[Outcome] = asyncio.get_running_loop().create_future()
         self._start(project, mutation, future, False)
         return future
 
-    def again(self, project: Local, mutation: Mutation, future: asyncio.Future[Outcome], problem: NotProcessed) -> None:
+    def resubmit(
+        self, project: Local, mutation: Mutation, future: asyncio.Future[Outcome], problem: NotProcessed
+    ) -> None:
         """Forward a mutation that was in progress when this node stopped leading."""
         maybe = isinstance(problem, MutationOutcomeUnknown)
         if maybe and mutation.id is None:
@@ -124,7 +126,7 @@ class Forwarding:
                 return
             # This node needs about as long as the leader did. If it falls behind, for example on a full disk, the
             # outcome is unknown.
-            async with asyncio.timeout(SECONDS + loop.time() - began):
+            async with asyncio.timeout(LEADER_SECONDS + loop.time() - began):
                 await project.wait_for_version(outcome.version)
             if not future.done():
                 future.set_result(outcome)
@@ -141,7 +143,7 @@ class Forwarding:
         loop = asyncio.get_running_loop()
         began = loop.time()
         while True:
-            left = began + SECONDS - loop.time()
+            left = began + LEADER_SECONDS - loop.time()
             try:
                 return await self._once(project, mutation, left)
             except OutOfOrder:  # certainly not committed
@@ -154,11 +156,11 @@ class Forwarding:
                     raise
             if maybe and mutation.id is None:
                 raise MutationOutcomeUnknown
-            if left <= PAUSE:
+            if left <= RETRY_SECONDS:
                 raise MutationOutcomeUnknown() if maybe else NotLeading()
             with suppress(TimeoutError):
-                async with asyncio.timeout(PAUSE):
-                    await self._news.wait()
+                async with asyncio.timeout(RETRY_SECONDS):
+                    await self._changed.wait()
 
     async def _once(self, project: Local, mutation: Mutation, seconds: float) -> Outcome:
         if self._cluster.leading:
@@ -178,23 +180,23 @@ class Forwarding:
         """Run a mutation that another node forwarded to this leader."""
         id, packed = content
         if not self._cluster.leading:
-            raise ProjectNotHere
+            raise WrongNode
         mutation: Mutation = await _run(mutation_codec.decode, packed, len(packed))
         try:
             async with self._hold(id) as project:
                 return mutation_codec.encode(await asyncio.shield(project.submit(mutation)))
         except NotLeading:
-            raise ProjectNotHere from None
+            raise WrongNode from None
 
 
 async def _run(function: Callable[[Any], Any], value: Any, size: int) -> Any:
     """Call a function, on a worker thread if the value is large."""
-    return await asyncio.to_thread(function, value) if size > LARGE else function(value)
+    return await asyncio.to_thread(function, value) if size > LARGE_BYTES else function(value)
 
 
 def _problem(error: RemoteError) -> NotProcessed:
     """Map the leader's error to the exception to handle here. The message of an OutOfOrder contains its counters."""
-    if error.code == ProjectNotHere.code:
+    if error.code == WrongNode.code:
         return NotLeading()
     # The other errors may have happened after the commit: the answer is too large with its results, which a repeated
     # request does not get.

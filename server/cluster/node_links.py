@@ -22,14 +22,23 @@ from websockets.frames import CloseCode
 from ..errors import NotProcessed, ShareliteError, TooLarge
 from ..tcp_keepalive import limit_silence
 from .cluster_config import CannotListen
-from .peer_encryption import GREETING, LENGTH, TAG, Answerer, ConnectionRejected, Dialer, Secrets, Session
+from .peer_encryption import (
+    LENGTH_BYTES,
+    MAX_HANDSHAKE_BYTES,
+    TAG_BYTES,
+    ConnectionRejected,
+    Initiator,
+    Responder,
+    Secrets,
+    Session,
+)
 from .raft_port import Member
 
 logger = logging.getLogger(__name__)
 
 #: Largest frame in bytes. A mutation has at most 32 MiB as JSON (SPEC M28), and a short number such as `0.5` takes
 #: more than twice as many bytes in a frame.
-MOST_FRAME = 128 << 20
+MAX_FRAME = 128 << 20
 HANDSHAKE_SECONDS = 5.0
 CONNECT_SECONDS = 3.0
 PING_SECONDS = 2.0
@@ -37,12 +46,12 @@ PING_SECONDS = 2.0
 DEAD_SECONDS = 4
 CLOSE_SECONDS = 0.5
 #: First and longest pause between connection attempts, in seconds.
-SOON, LATER = 0.05, 1.0
+MIN_RETRY_SECONDS, MAX_RETRY_SECONDS = 0.05, 1.0
 REQUEST, ANSWER, ERROR, NOTIFICATION = range(4)
 #: Minimum seconds between log lines about unauthenticated connections, so that they cannot fill the disk.
 REPORT_SECONDS = 10.0
 #: Maximum unauthenticated connections; above it the oldest is closed.
-MOST_UNAUTHENTICATED = 32
+MAX_UNAUTHENTICATED = 32
 NOT_AUTHENTICATED = (
     "node %s: the process at its address does not belong to this cluster or has another key. Compare the cluster "
     "configurations and the cluster.key files of both nodes"
@@ -148,7 +157,7 @@ class LinkConnection:
             await self._task
 
     async def _stay_connected(self) -> None:
-        pause = SOON
+        pause = MIN_RETRY_SECONDS
         while True:
             try:
                 async with asyncio.timeout(CONNECT_SECONDS):
@@ -157,7 +166,7 @@ class LinkConnection:
                     limit_silence(socket.transport.get_extra_info("socket"), DEAD_SECONDS)
                     async with asyncio.timeout(HANDSHAKE_SECONDS):
                         session = await _authenticate(socket, self._secrets, self.node)
-                    pause, self.rejected = SOON, False
+                    pause, self.rejected = MIN_RETRY_SECONDS, False
                     await self._exchange(socket, session)
             except ConnectionRejected:
                 if not self.rejected:
@@ -168,7 +177,7 @@ class LinkConnection:
             except Exception:  # without this task, the node would stay unreachable until a restart
                 logger.exception("the link to node %s failed, reconnecting", self.node)
             await asyncio.sleep(pause)
-            pause = min(2 * pause, LATER)
+            pause = min(2 * pause, MAX_RETRY_SECONDS)
 
     async def _exchange(self, socket: ClientConnection, session: Session) -> None:
         self._outgoing = asyncio.Queue()
@@ -200,7 +209,7 @@ class NodeLinks:
 
     def __init__(self, key: bytes, cluster: str, me: str) -> None:
         self.me = me
-        self._secrets = Secrets(key, cluster, Member(me, 0, ""), "link", MOST_FRAME)
+        self._secrets = Secrets(key, cluster, Member(me, 0, ""), "link", MAX_FRAME)
         self._handlers: dict[str, Handler] = {}
         self._links: dict[str, LinkConnection] = {}
         self._server: Server | None = None
@@ -290,13 +299,13 @@ class NodeLinks:
 
     async def _serve(self, socket: ServerConnection) -> None:
         limit_silence(socket.transport.get_extra_info("socket"), DEAD_SECONDS)
-        answerer = Answerer(self._secrets)
+        responder = Responder(self._secrets)
         try:
             async with asyncio.timeout(HANDSHAKE_SECONDS):
-                while answerer.session is None:
-                    await socket.send(answerer.feed(_buffer(await socket.recv())))
+                while responder.session is None:
+                    await socket.send(responder.feed(_buffer(await socket.recv())))
             self._unauthenticated.pop(socket, None)
-            socket.protocol.max_message_size = MOST_FRAME
+            socket.protocol.max_message_size = MAX_FRAME
         except (TimeoutError, WebSocketException, ConnectionRejected):
             self._rejected += 1
             if (now := time.monotonic()) > self._reported + REPORT_SECONDS:
@@ -306,10 +315,10 @@ class NodeLinks:
                 )  # fmt: skip
                 self._reported, self._rejected = now, 0
             return
-        assert answerer.peer is not None
-        node = answerer.peer.node
+        assert responder.peer is not None
+        node = responder.peer.node
         try:
-            await self._receive(socket, node, answerer.session)
+            await self._receive(socket, node, responder.session)
         except (WebSocketException, ConnectionRejected) as problem:
             logger.debug("node %s: %s", node, problem)
         finally:
@@ -356,7 +365,7 @@ class _Unauthenticated(ServerConnection):
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         super().connection_made(transport)
         self.waiting[self] = None
-        while len(self.waiting) > MOST_UNAUTHENTICATED:
+        while len(self.waiting) > MAX_UNAUTHENTICATED:
             oldest = next(iter(self.waiting))
             del self.waiting[oldest]
             oldest.transport.abort()
@@ -368,7 +377,7 @@ class _Unauthenticated(ServerConnection):
 
 _OPTIONS: dict[str, Any] = {
     "compression": None,
-    "max_size": 2 * GREETING,
+    "max_size": 2 * MAX_HANDSHAKE_BYTES,
     "ping_interval": PING_SECONDS,
     "ping_timeout": DEAD_SECONDS,
     "close_timeout": CLOSE_SECONDS,
@@ -377,18 +386,18 @@ _OPTIONS: dict[str, Any] = {
 
 async def _authenticate(socket: ClientConnection, secrets: Secrets, node: str) -> Session:
     """Authenticate both ends. Raises ConnectionRejected."""
-    dialer = Dialer(secrets, Member(node, 0, "").id)
-    await socket.send(dialer.hello)
+    initiator = Initiator(secrets, Member(node, 0, "").id)
+    await socket.send(initiator.hello)
     try:
-        while dialer.session is None:
-            if answer := dialer.feed(_buffer(await socket.recv())):
+        while initiator.session is None:
+            if answer := initiator.feed(_buffer(await socket.recv())):
                 await socket.send(answer)
     except ConnectionClosedOK as closed:
         if closed.rcvd is not None and closed.rcvd.code == CloseCode.NORMAL_CLOSURE:  # rejected by the other node
             raise ConnectionRejected("the other node rejected this one") from None
         raise
-    socket.protocol.max_message_size = MOST_FRAME
-    return dialer.session
+    socket.protocol.max_message_size = MAX_FRAME
+    return initiator.session
 
 
 async def _send_all(
@@ -402,8 +411,8 @@ async def _send_all(
 def _frame(kind: int, number: int, name: str, content: Any) -> bytes:
     """Raises TooLarge, because the other node would close the link, on which other requests wait."""
     frame: bytes = msgpack.packb([kind, number, name, content])
-    if len(frame) + LENGTH + TAG > MOST_FRAME:
-        raise TooLarge("the message to another node", len(frame), MOST_FRAME)
+    if len(frame) + LENGTH_BYTES + TAG_BYTES > MAX_FRAME:
+        raise TooLarge("the message to another node", len(frame), MAX_FRAME)
     return frame
 
 

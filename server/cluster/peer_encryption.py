@@ -1,10 +1,10 @@
 """Authentication and encryption between nodes (SPEC K14, K15, K57). No I/O.
 
-    dialer   -> MAGIC, 32 random bytes
-    answerer -> MAGIC, 32 random bytes           handshake keys: HKDF(cluster key, both randoms, purpose, cluster id)
-    dialer   -> sealed [node, incarnation, address, id of the node it wants to reach]
-    answerer -> sealed [its own id]              session keys: as above, plus both node ids
-    both     -> sealed messages
+    initiator -> MAGIC, 32 random bytes
+    responder -> MAGIC, 32 random bytes           handshake keys: HKDF(cluster key, both randoms, purpose, cluster id)
+    initiator -> sealed [node, incarnation, address, id of the node it wants to reach]
+    responder -> sealed [its own id]              session keys: as above, plus both node ids
+    both      -> sealed messages
 
 Frames are encrypted with AES-256-GCM. The length is authenticated as associated data, and the nonce is the frame's
 number. Frames that are repeated, dropped, reordered, or taken from another session, node or cluster fail to decrypt.
@@ -26,15 +26,15 @@ from ..errors import ShareliteError
 from .raft_port import Member
 
 MAGIC = b"SLNODE\x00\x01"
-RANDOM = 32
-HELLO = len(MAGIC) + RANDOM
-KEY = 32
-LENGTH = 4
-TAG = 16
+RANDOM_BYTES = 32
+HELLO = len(MAGIC) + RANDOM_BYTES
+KEY_BYTES = 32
+LENGTH_BYTES = 4
+TAG_BYTES = 16
 #: Maximum size in bytes of an encrypted message between Raft processes: a batch of entries or a manifest.
-FRAME = 4 << 20
+MAX_RAFT_FRAME = 4 << 20
 #: Maximum size in bytes of an encrypted handshake message.
-GREETING = 1024
+MAX_HANDSHAKE_BYTES = 1024
 
 
 class ConnectionRejected(ShareliteError):
@@ -57,7 +57,7 @@ class Secrets(NamedTuple):
     cluster: str
     me: Member
     purpose: str = "raft"
-    limit: int = FRAME
+    limit: int = MAX_RAFT_FRAME
 
     def __repr__(self) -> str:
         """Omits the key."""
@@ -72,36 +72,36 @@ class Session:
         self._sent = self._received = 0
 
     def seal(self, plain: bytes) -> bytes:
-        length = (len(plain) + TAG).to_bytes(LENGTH, "big")
+        length = (len(plain) + TAG_BYTES).to_bytes(LENGTH_BYTES, "big")
         sealed = self._sending.encrypt(self._sent.to_bytes(12, "big"), plain, length)
         self._sent += 1
         return length + sealed
 
     def take(self, buffer: bytearray) -> bytes | None:
         """Remove and decrypt the next message; None if it is incomplete. Raises ConnectionRejected."""
-        if len(buffer) < LENGTH:
+        if len(buffer) < LENGTH_BYTES:
             return None
-        length = int.from_bytes(buffer[:LENGTH], "big")
-        if not TAG <= length <= self._limit:
+        length = int.from_bytes(buffer[:LENGTH_BYTES], "big")
+        if not TAG_BYTES <= length <= self._limit:
             raise ConnectionRejected(f"a frame has {length:,} bytes")
-        if len(buffer) < LENGTH + length:
+        if len(buffer) < LENGTH_BYTES + length:
             return None
-        head, sealed = bytes(buffer[:LENGTH]), bytes(buffer[LENGTH : LENGTH + length])
+        head, sealed = bytes(buffer[:LENGTH_BYTES]), bytes(buffer[LENGTH_BYTES : LENGTH_BYTES + length])
         try:
             plain = self._receiving.decrypt(self._received.to_bytes(12, "big"), sealed, head)
         except InvalidTag:
             raise ConnectionRejected("a frame cannot be decrypted; the cluster keys may differ") from None
-        del buffer[: LENGTH + length]
+        del buffer[: LENGTH_BYTES + length]
         self._received += 1
         return plain
 
 
-class Dialer:
+class Initiator:
     """The connecting end of the handshake. Send `hello` first, then pass received data to `feed`."""
 
     def __init__(self, known: Secrets, wanted: str) -> None:
         self._known, self._wanted = known, wanted
-        self._mine = secrets.token_bytes(RANDOM)
+        self._mine = secrets.token_bytes(RANDOM_BYTES)
         self._salt = b""
         self._handshake: Session | None = None
         self.hello = MAGIC + self._mine
@@ -116,7 +116,7 @@ class Dialer:
             if theirs is None:
                 return answer
             self._salt = self._mine + theirs
-            self._handshake = Session(*_keys(self._known, self._salt), GREETING)
+            self._handshake = Session(*_keys(self._known, self._salt), MAX_HANDSHAKE_BYTES)
             answer = self._handshake.seal(msgpack.packb([me.node, me.incarnation, me.address, self._wanted]))
         found = self._handshake.take(buffer)
         if found is not None:
@@ -126,7 +126,7 @@ class Dialer:
         return answer
 
 
-class Answerer:
+class Responder:
     """The listening end of the handshake. `peer` and `session` are set when the other end is authenticated."""
 
     def __init__(self, known: Secrets) -> None:
@@ -143,9 +143,9 @@ class Answerer:
             theirs = _hello(buffer)
             if theirs is None:
                 return answer
-            mine = secrets.token_bytes(RANDOM)
+            mine = secrets.token_bytes(RANDOM_BYTES)
             self._salt = theirs + mine
-            self._handshake = Session(*_keys(self._known, self._salt)[::-1], GREETING)
+            self._handshake = Session(*_keys(self._known, self._salt)[::-1], MAX_HANDSHAKE_BYTES)
             answer = MAGIC + mine
         found = self._handshake.take(buffer)
         if found is None:
@@ -173,7 +173,7 @@ def _hello(buffer: bytearray) -> bytes | None:
 
 
 def _keys(known: Secrets, salt: bytes, *ids: str) -> tuple[bytes, bytes]:
-    """The keys for messages from the dialer and to the dialer."""
+    """The keys for messages from the initiator and to the initiator."""
     about = msgpack.packb([f"sharelite {known.purpose} 1", known.cluster, *ids])
-    found = HKDF(SHA256(), 2 * KEY, salt, about).derive(known.key)
-    return found[:KEY], found[KEY:]
+    found = HKDF(SHA256(), 2 * KEY_BYTES, salt, about).derive(known.key)
+    return found[:KEY_BYTES], found[KEY_BYTES:]

@@ -18,12 +18,12 @@ from .raft_port import Proposal, RaftPort
 from .record_payload import ITEM_BYTES, ProposedEntry, pack
 
 #: Target size in bytes of a record with several entries. A single entry may use the full RECORD_LIMIT.
-AIM = 256 << 10
+TARGET_BYTES = 256 << 10
 #: Maximum full records in flight. A partly filled record waits while any other is in flight, because a record costs
 #: each node more than an entry.
-MOST_IN_FLIGHT = 4
+MAX_IN_FLIGHT = 4
 #: Maximum parts of large entries in flight. The second one is sent while the first is being synced.
-MOST_PARTS_IN_FLIGHT = 2
+MAX_PARTS_IN_FLIGHT = 2
 
 ProposalStatus = Literal["open", "committed", "not_leader", "unknown"]
 
@@ -64,7 +64,7 @@ class ProposalBatcher:
 
     def _gather(self) -> None:
         """Send now, unless more entries are about to arrive and there is space for them."""
-        if self._large or self._bytes >= AIM or not self._expects_more():
+        if self._large or self._bytes >= TARGET_BYTES or not self._expects_more():
             self.send()
 
     def send(self) -> None:
@@ -85,14 +85,14 @@ class ProposalBatcher:
     def _next_group(self) -> list[PendingProposal]:
         """Entries that share the next record, or the next part of a large entry. Large entries take turns."""
         group: list[PendingProposal] = []
-        if self._waiting and self._in_flight < (MOST_IN_FLIGHT if self._bytes >= AIM else 1):
+        if self._waiting and self._in_flight < (MAX_IN_FLIGHT if self._bytes >= TARGET_BYTES else 1):
             self._in_flight += 1
             size = 0
-            while self._waiting and (not group or size + _size(self._waiting[0]) <= AIM):
+            while self._waiting and (not group or size + _size(self._waiting[0]) <= TARGET_BYTES):
                 group.append(self._waiting.popleft())
                 size += _size(group[-1])
             self._bytes -= size
-        elif self._large and self._parts_in_flight < MOST_PARTS_IN_FLIGHT:
+        elif self._large and self._parts_in_flight < MAX_PARTS_IN_FLIGHT:
             self._parts_in_flight += 1
             parts = self._large.popleft()
             group.append(parts.popleft())

@@ -36,7 +36,7 @@ LEGACY_TRANSACTION_CONTROL = -1
 #: Maximum number of parameter sets and of bytes in one message of `executemany`.
 SETS, BYTES = 1000, 1 << 20
 #: Bytes reserved in a message for everything except the parameters.
-AROUND = 1024
+OVERHEAD_BYTES = 1024
 LEVELS = {"": "deferred", "DEFERRED": "deferred", "IMMEDIATE": "immediate", "EXCLUSIVE": "immediate"}
 Answer = dict[str, Any]
 Isolation = Literal["", "DEFERRED", "IMMEDIATE", "EXCLUSIVE"] | None
@@ -288,7 +288,7 @@ class Connection:
             prepared = self._prepared(sql)
             if prepared.reads:
                 raise ProgrammingError("executemany runs statements that write; this one only reads")
-            most = min(BYTES, self._line.connected().most) - AROUND
+            most = min(BYTES, self._line.connected().most) - OVERHEAD_BYTES
             for sets in _messages(parameters, prepared, most):
                 self._begin_if_due(False)
                 done(self._statement(sql, False, {"many": sets}))
@@ -310,7 +310,7 @@ class Connection:
                 raise ProgrammingError("HA CREATE DB takes exactly one name")
             row = (self._line.create(name),)
             return {"columns": ["dbId"], "types": ["TEXT"], "rows": [row], "affected": -1, "last_id": None}, True
-        line = self._lines.get(name) or self._lines.setdefault(name, self._home.beside(name))
+        line = self._lines.get(name) or self._lines.setdefault(name, self._home.for_project(name))
         if self.in_transaction and line is not self._line:
             raise OperationalError("a transaction is open in another project; commit it or roll it back", "bad_request")
         self._line = line
@@ -342,7 +342,7 @@ class Connection:
             if not self.in_transaction:
                 raise OperationalError(f"{first_word(sql)} needs a transaction: BEGIN first", "bad_request")
         ask: Callable[[SqlSocket], Answer] = lambda wire: wire.ask("sql", statements=[sql])  # noqa: E731
-        answer = self._took(self._inside(ask) if self.in_transaction else self._line.once(ask))
+        answer = self._record_result(self._inside(ask) if self.in_transaction else self._line.once(ask))
         return {**answer, "affected": -1}
 
     def _prepared(self, sql: str) -> Prepared:
@@ -358,11 +358,11 @@ class Connection:
 
         if self.in_transaction:
             self._wrote = self._wrote or not reads
-            return self._took(self._inside(ask))
+            return self._record_result(self._inside(ask))
         if reads:
             seen = {"level": "session", "version": self.version}
-            return self._took(self._line.repeat(lambda wire: ask(wire, **seen)))
-        return self._took(self._write(ask))
+            return self._record_result(self._line.repeat(lambda wire: ask(wire, **seen)))
+        return self._record_result(self._write(ask))
 
     def _write(self, ask: Callable[..., Answer]) -> Answer:
         """Run a write as one commit. Its id lets the server recognize repeats."""
@@ -394,7 +394,7 @@ class Connection:
     def _end(self, why: str) -> None:
         self._transaction, self._over = None, why
 
-    def _took(self, answer: Answer) -> Answer:
+    def _record_result(self, answer: Answer) -> Answer:
         self.version = answer["version"]
         if answer.get("repeated"):
             return {"columns": [], "types": [], "rows": [], "affected": -1, "last_id": None, "repeated": True}

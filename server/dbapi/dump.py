@@ -11,7 +11,7 @@ if TYPE_CHECKING:
     from .connection import Connection
 
 #: Leaves out Sharelite's and SQLite's own tables, and the `_full` views that the contract defines.
-MADE = """SELECT type, name, sql FROM sqlite_schema WHERE sql IS NOT NULL AND tbl_name <> '_sharelite'
+SCHEMA_OBJECTS = """SELECT type, name, sql FROM sqlite_schema WHERE sql IS NOT NULL AND tbl_name <> '_sharelite'
     AND tbl_name NOT GLOB 'sqlite_*' AND NOT (type = 'view' AND name GLOB '*_full')
     AND (:filter IS NULL OR tbl_name LIKE :filter) ORDER BY type <> 'table', rowid"""
 COLUMNS = "SELECT name FROM pragma_table_info(?) ORDER BY cid"
@@ -25,7 +25,7 @@ def dump(connection: Connection, filter: str | None) -> Iterator[str]:
     try:
         yield "BEGIN TRANSACTION;"
         after: list[str] = []
-        for kind, name, sql in connection.cursor().execute(MADE, {"filter": filter}).all():
+        for kind, name, sql in connection.cursor().execute(SCHEMA_OBJECTS, {"filter": filter}).all():
             if kind == "table":
                 yield f"{sql};"
                 yield from _rows(connection, name)

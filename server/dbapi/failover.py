@@ -20,9 +20,9 @@ from .sql_socket import SocketLost, SqlSocket
 T = TypeVar("T")
 #: Error codes after which a request is retried. NOTHING: the server did nothing, so a retry is always safe. PASSING
 #: adds `unknown`, after which only requests that have one effect however often they run can be retried.
-NOTHING = frozenset({"unavailable", "rate_limited"})
-PASSING = NOTHING | {"unknown"}
-SHORTEST, LONGEST = 0.02, 0.5
+NOT_PROCESSED_CODES = frozenset({"unavailable", "rate_limited"})
+TRANSIENT_CODES = NOT_PROCESSED_CODES | {"unknown"}
+MIN_RETRY_SECONDS, MAX_RETRY_SECONDS = 0.02, 0.5
 
 
 #: Returns the current token. Called for every new connection, and when the server reports that a token has expired.
@@ -77,9 +77,11 @@ class FailoverConnection:
             except SocketLost as lost:
                 raise OutcomeUnknown(f"the connection broke: {lost}", "unknown") from lost
 
-        return self.repeat(carefully, passing=NOTHING)
+        return self.repeat(carefully, passing=NOT_PROCESSED_CODES)
 
-    def repeat(self, attempt: Callable[[SqlSocket], T], writes: bool = False, passing: frozenset[str] = PASSING) -> T:
+    def repeat(
+        self, attempt: Callable[[SqlSocket], T], writes: bool = False, passing: frozenset[str] = TRANSIENT_CODES
+    ) -> T:
         """Run an idempotent request. If it fails, retry it until the timeout.
 
         Raises ConnectionLost if no node answers in time, OutcomeUnknown if a write may have taken effect, and the
@@ -89,7 +91,7 @@ class FailoverConnection:
         passed: DatabaseError | None = None
         renewed = self._renew is None
         # The time limit starts with the first failure: it can take longer to notice that a host has lost its power.
-        for _ in chain((self.timeout,), self._patience()):
+        for _ in chain((self.timeout,), self._attempts()):
             try:
                 return attempt(self.connected())
             except SocketLost as lost:
@@ -121,7 +123,7 @@ class FailoverConnection:
         if self.wire is not None:
             return self.wire
         reasons: list[str] = []
-        for left in self._patience():
+        for left in self._attempts():
             self._check()
             reasons = []
             for host in list(self._hosts):
@@ -143,7 +145,7 @@ class FailoverConnection:
 
         return self.repeat(ask)
 
-    def beside(self, project: str) -> FailoverConnection:
+    def for_project(self, project: str) -> FailoverConnection:
         """A connection to another project on the same nodes."""
         return FailoverConnection(self.address._replace(project=project), self.timeout, self._kept, self._renew)
 
@@ -181,13 +183,13 @@ class FailoverConnection:
     def _current_address(self) -> ProjectUrl:
         return self.address if self._renew is None else self.address._replace(token=self._renew())
 
-    def _patience(self) -> Iterator[float]:
+    def _attempts(self) -> Iterator[float]:
         """Yield the remaining seconds before each attempt. Always allows one; pauses grow between the others."""
-        end, pause = time.monotonic() + self.timeout, SHORTEST
+        end, pause = time.monotonic() + self.timeout, MIN_RETRY_SECONDS
         yield self.timeout
         while (left := end - time.monotonic()) > 0:
             time.sleep(min(pause, left))
-            pause = min(2 * pause, LONGEST)
+            pause = min(2 * pause, MAX_RETRY_SECONDS)
             yield max(0.0, end - time.monotonic())
 
 

@@ -15,13 +15,13 @@ import msgspec
 from ..json_values import commit_of
 from ..model import Commit
 from .exceptions import DatabaseError, OperationalError, rejection, untrusted
-from .failover import SHORTEST, project_id
+from .failover import MIN_RETRY_SECONDS, project_id
 from .project_url import ProjectUrl, parse, with_token
 from .sql_socket import FINAL, SocketLost
 
 #: Seconds without data after which the connection counts as lost. The server sends something every 15 s.
-SILENCE = 40.0
-LONGEST = 5.0
+TIMEOUT_SECONDS = 40.0
+MAX_RETRY_SECONDS = 5.0
 
 
 async def follow(
@@ -37,8 +37,8 @@ async def follow(
     load the project again in that case. Also raises ProgrammingError if the project does not exist, OperationalError
     if the token is invalid or has expired, and Untrusted if a host fails the TLS check.
     """
-    (address, renew), cursor, pause, host_number = with_token(parse(url), token), after, SHORTEST, 0
-    limits = httpx.Timeout(timeout, read=SILENCE)
+    (address, renew), cursor, pause, host_number = with_token(parse(url), token), after, MIN_RETRY_SECONDS, 0
+    limits = httpx.Timeout(timeout, read=TIMEOUT_SECONDS)
     project: str | None = None
     async with httpx.AsyncClient(timeout=limits, verify=address.context() or True) as http:
         while True:
@@ -55,14 +55,14 @@ async def follow(
                     cursor = int(response.json()["version"])
                 async with aclosing(_events(http, address, host, project, cursor)) as events:
                     async for commit in events:
-                        cursor, pause = commit.cursor, SHORTEST
+                        cursor, pause = commit.cursor, MIN_RETRY_SECONDS
                         yield commit
             except (SocketLost, httpx.TransportError) as problem:
                 if (final := untrusted(host, problem)) is not None:
                     raise final from problem
                 host_number += 1
             await asyncio.sleep(pause)
-            pause = min(2 * pause, LONGEST)
+            pause = min(2 * pause, MAX_RETRY_SECONDS)
 
 
 async def _events(

@@ -30,7 +30,7 @@ class SocketLost(Exception):
 
 
 #: Maximum characters of all prepared statements of a connection. The server accepts 4 MiB.
-TEXT = 2 << 20
+MAX_PREPARED_TEXT = 2 << 20
 
 
 class Prepared(NamedTuple):
@@ -98,7 +98,9 @@ class SqlSocket:
         if (found := self._prepared.get(sql)) is not None:
             self._prepared.move_to_end(sql)
             return found
-        while self._prepared and (len(self._prepared) >= self._kept or sum(map(len, self._prepared)) + len(sql) > TEXT):
+        while self._prepared and (
+            len(self._prepared) >= self._kept or sum(map(len, self._prepared)) + len(sql) > MAX_PREPARED_TEXT
+        ):
             _, old = self._prepared.popitem(last=False)
             self.ask("forget", prepared=old.number)
         answer = self.ask("prepare", sql=sql, version=seen)
@@ -114,7 +116,7 @@ class SqlSocket:
         before: dict[int, list[Any]] = {}
         try:
             self._socket.send(message, text=True)
-            while (answer := self._hear(timeout))["type"] == "rows":
+            while (answer := self._receive(timeout))["type"] == "rows":
                 before.setdefault(answer["statement"], []).extend(decode_rows(answer["rows"]))
         except (ConnectionClosed, OSError, EOFError) as problem:
             self.close()
@@ -128,7 +130,7 @@ class SqlSocket:
                 result["last_id"] = decode_sql_value(result["last_id"])
         return answer
 
-    def _hear(self, timeout: float | None) -> dict[str, Any]:
+    def _receive(self, timeout: float | None) -> dict[str, Any]:
         message: dict[str, Any] = msgspec.json.decode(self._socket.recv(timeout, decode=False))
         if message["type"] == "goodbye":
             if message["code"] in FINAL:

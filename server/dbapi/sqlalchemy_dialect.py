@@ -105,11 +105,11 @@ class ShareliteDialect(_SQLite):  # type: ignore[misc]
         return isinstance(e, ConnectionLost) or (isinstance(connection, Connection) and connection.closed)
 
     def do_execute(self, cursor: DBAPICursor, statement: str, parameters: Any, context: Any = None) -> None:
-        _alone(cursor, statement)
+        _commit_before_ddl(cursor, statement)
         super().do_execute(cursor, statement, parameters, context)
 
     def do_execute_no_params(self, cursor: DBAPICursor, statement: str, context: Any = None) -> None:
-        _alone(cursor, statement)
+        _commit_before_ddl(cursor, statement)
         super().do_execute_no_params(cursor, statement, context)
 
     @cache
@@ -127,10 +127,10 @@ class ShareliteDialect(_SQLite):  # type: ignore[misc]
         found = super().get_columns(connection, table_name, schema, **options)
         items = self._contract(connection, **options)["properties"].get(table_name, {}).get("items", {})
         for column in found:
-            said = items.get("properties", {}).get(column["name"], {})
-            if declared := said.get("x-sql", {}).get("declared"):
+            definition = items.get("properties", {}).get(column["name"], {})
+            if declared := definition.get("x-sql", {}).get("declared"):
                 column["type"] = self._resolve_type_affinity(declared)
-            if column["name"] in items.get("required", ()) and "default" not in said:
+            if column["name"] in items.get("required", ()) and "default" not in definition:
                 column["nullable"] = False
         return found
 
@@ -214,7 +214,7 @@ def _constraint(index: dict[str, Any]) -> dict[str, Any]:
     return {"name": index["name"], "column_names": index["column_names"], "duplicates_index": index["name"]}
 
 
-def _alone(cursor: Any, statement: str) -> None:
+def _commit_before_ddl(cursor: Any, statement: str) -> None:
     """Commit the open transaction before DDL, which is a commit of its own, as in MySQL and Oracle."""
     if first_word(statement) in SCHEMA and cursor.connection.in_transaction:
         cursor.connection.commit()

@@ -16,7 +16,7 @@ from ..sync.project_log import ENTRIES_AFTER, ProjectLog
 logger = logging.getLogger(__name__)
 
 #: Entries per transaction.
-TOGETHER = 1000
+ENTRIES_PER_TRANSACTION = 1000
 
 
 def rebuild_log(databases: ProjectDatabases) -> bool:
@@ -65,7 +65,7 @@ def _copy(old: apsw.Connection, new: ProjectLog) -> None:
     for seq, kind, version, digest, body in entries:
         last = digest
         records.append(LogRecord(seq, kind, version, body))
-        if len(records) == TOGETHER:
+        if len(records) == ENTRIES_PER_TRANSACTION:
             new.receive_all(records)
             records.clear()
     new.receive_all(records)

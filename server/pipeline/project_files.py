@@ -56,7 +56,7 @@ class ProjectFiles:
                 self.rebuild(str(mismatch))
         self.lagging = False
 
-    def bring(self, prepared: PreparedEntry) -> None:
+    def apply_or_rebuild(self, prepared: PreparedEntry) -> None:
         """Apply an entry that is already logged. Rebuild data.db if it does not match the log."""
         try:
             self.database.apply(prepared.entry, prepared.commits, self.log.position)
@@ -64,9 +64,9 @@ class ProjectFiles:
             self.rebuild(str(mismatch))
 
     def apply(self, prepared: PreparedEntry) -> None:
-        """Like `bring`, but tolerate a full disk: the entry is committed, and data.db catches up later."""
+        """Like `apply_or_rebuild`, but tolerate a full disk: the entry is committed, and data.db catches up later."""
         try:
-            self.bring(prepared)
+            self.apply_or_rebuild(prepared)
         except apsw.FullError:
             self.lag(any(commit.contract is not None for commit in prepared.commits))
 
@@ -103,7 +103,7 @@ class ProjectFiles:
         """
         self._close_others()
         try:
-            if self._databases.settle() and self._inbox is not None:
+            if self._databases.truncate_wal() and self._inbox is not None:
                 self._inbox.synced()
         except (apsw.IOError, apsw.FullError, apsw.ConnectionClosedError) as problem:
             logger.warning("project %s: closed without a checkpoint: %s", self._databases.project, problem)

@@ -16,7 +16,7 @@ from ..errors import Damaged
 from ..model import Commit, EncodedCommit
 from ..schema.contract import Contract
 from ..sync import wire_format
-from ..sync.apply_changes import DatabaseWriter, Mismatch, blame_data
+from ..sync.apply_changes import DatabaseWriter, Mismatch, errors_as_mismatch
 from ..sync.log_entry import LogEntry, LogRecord, PreparedEntry, decode
 from ..sync.log_recovery import based_on
 from ..sync.project_log import LogPosition, ProjectLog, with_digest
@@ -25,8 +25,8 @@ from .interfaces import DeliveredRecord, Inbox
 from .project_files import ProjectFiles
 
 #: Limits of one transaction: records and bytes.
-MOST = 64
-MOST_BYTES = 4 << 20
+MAX_RECORDS = 64
+MAX_BYTES = 4 << 20
 
 
 class Received(Struct):
@@ -57,7 +57,7 @@ class ReplicaApplier:
         #: one.
         self.on_snapshot_entry: list[Callable[[LogEntry], None]] = []
         #: data.db was rebuilt because its rows differed from the cluster's, and they still differ.
-        self._doubted = False
+        self._is_suspect = False
 
     def catch_up(self, received: Received) -> None:
         """Apply all delivered records.
@@ -70,20 +70,20 @@ class ReplicaApplier:
             return
         files.check()
         while (record := inbox.peek()) is not None:
-            if self._several(inbox, received):
+            if self._apply_batch(inbox, received):
                 continue
             if record.fits(files.log.position):
-                with blame_data(f"entry {record.seq} cannot be applied"):
-                    self._one(inbox, record, received)
+                with errors_as_mismatch(f"entry {record.seq} cannot be applied"):
+                    self._apply_one(inbox, record, received)
             elif record.contradicts(files.log.position):
                 files.record_digests()
                 inbox.report_divergence(record.base_seq, files.log.position.seq)
             inbox.pop()
 
-    def _several(self, inbox: Inbox, received: Received) -> bool:
+    def _apply_batch(self, inbox: Inbox, received: Received) -> bool:
         """Apply several records in one transaction. Returns False if they must be applied one by one."""
         files = self._files
-        records, reached = inbox.peek_many(MOST), files.log.position
+        records, reached = inbox.peek_many(MAX_RECORDS), files.log.position
         if len(records) < 2 or files.database.position != reached or not records[0].fits(reached):
             return False
         files.check()
@@ -99,10 +99,10 @@ class ReplicaApplier:
             inbox.pop()
             received.commits += with_digest(decoded.entry.commits, position.digest)
         self._forget()
-        self._doubted = False
+        self._is_suspect = False
         return bool(taken)
 
-    def _one(self, inbox: Inbox, record: DeliveredRecord, received: Received) -> None:
+    def _apply_one(self, inbox: Inbox, record: DeliveredRecord, received: Received) -> None:
         files = self._files
         if files.database.position.seq <= files.log.position.seq:
             files.check()
@@ -134,7 +134,7 @@ class ReplicaApplier:
         elif applied.seq < position.seq and entry is None:
             files.database.move(position)
         elif applied.seq < position.seq and entry is not None:
-            files.bring(PreparedEntry(entry, (), commits))
+            files.apply_or_rebuild(PreparedEntry(entry, (), commits))
         elif applied.seq == position.seq and applied.digest != position.digest:
             files.rebuild("its position is not in the log")
 
@@ -146,9 +146,9 @@ class ReplicaApplier:
         files = self._files
         seq = files.log.position.seq
         if not stated or files.rows == stated:
-            self._doubted = False
-        elif not self._doubted:
-            self._doubted = True
+            self._is_suspect = False
+        elif not self._is_suspect:
+            self._is_suspect = True
             files.rebuild("its rows differ from those of the cluster")
             if files.rows != stated:
                 inbox.report_divergence(seq, seq)
@@ -169,14 +169,14 @@ class AppliedPosition(NamedTuple):
 
 
 def ready(records: Sequence[DeliveredRecord]) -> list[DecodedRecord]:
-    """Decode the leading records that only change rows, up to `MOST_BYTES`."""
+    """Decode the leading records that only change rows, up to `MAX_BYTES`."""
     found: list[DecodedRecord] = []
     size = 0
     for record in records:
         size += len(record.body)
-        if record.kind != "commits" or (found and size > MOST_BYTES):
+        if record.kind != "commits" or (found and size > MAX_BYTES):
             break
-        with blame_data(f"entry {record.seq} cannot be read"):
+        with errors_as_mismatch(f"entry {record.seq} cannot be read"):
             entry = decode(record.body)
             commits = tuple([wire_format.decode_commit(commit.json) for commit in entry.commits])
         if any(commit.contract is not None for commit in commits):
@@ -194,7 +194,7 @@ def take(log: ProjectLog, apply: DatabaseWriter, wanted: Sequence[DecodedRecord]
     """
     reached: list[AppliedPosition] = []
     try:
-        with blame_data("entries cannot be applied"), apply.together(), log.together():
+        with errors_as_mismatch("entries cannot be applied"), apply.batch(), log.batch():
             for record, entry, commits in wanted:
                 if not record.fits(log.position):
                     break

@@ -17,7 +17,7 @@ from ..sql.statement_runner import StatementRunner
 from ..sql_syntax import quoted
 from ..storage.project_databases import ProjectDatabases
 from ..sync import row_sql, wire_format
-from ..sync.row_checks import TreeCheck, check_lengths, unmet
+from ..sync.row_checks import TreeCheck, check_lengths, dangling_condition
 from ..sync.schema_steps import run_steps
 from ..sync.stored_tables import read_tables
 
@@ -120,7 +120,8 @@ def _invalid_rows(connection: apsw.Connection, change: SchemaChange) -> list[Val
     for table in change.contract.tables.values():
         check_lengths(connection, table)
         for reference in table.references:
-            found = f"SELECT {row_sql.listed(table.key)} FROM main.{quoted(table.name)} a WHERE {unmet(reference)}"
+            dangling = dangling_condition(reference)
+            found = f"SELECT {row_sql.listed(table.key)} FROM main.{quoted(table.name)} a WHERE {dangling}"
             message = f"refers to a row of {reference.table} that does not exist"
             errors += _errors_of(connection, table, f"{found} LIMIT {MAX_ERRORS}", message, reference.columns[-1])
     return errors

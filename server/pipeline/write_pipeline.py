@@ -237,7 +237,7 @@ class WritePipeline:
         if entry.kind == "base":
             self._files.follow_base()
         else:
-            self._files.bring(prepared)
+            self._files.apply_or_rebuild(prepared)
 
     def append(self, make: Callable[[LogPosition, int], LogEntry]) -> LogPosition:
         """Append an entry without mutations. `make` builds it from the current position and time.

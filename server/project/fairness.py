@@ -7,10 +7,10 @@ from collections import deque
 from collections.abc import Callable
 
 #: Steps in one pass of the event loop. More of them cost less, but delay the other projects.
-STEPS = 4
+STEPS_PER_PASS = 4
 
 
-class LoopShares:
+class FairScheduler:
     """Runs a few steps of work in each pass of the event loop, round-robin over the waiting projects.
 
     Without it, the loop handles 300 requests for a busy project in one pass, and every request for another project
@@ -32,7 +32,7 @@ class LoopShares:
 
     def _pass(self) -> None:
         try:
-            for _ in range(STEPS):
+            for _ in range(STEPS_PER_PASS):
                 if not self._waiting:
                     break
                 project, steps = next(iter(self._waiting.items()))

@@ -26,10 +26,10 @@ from ..sync.wire_format import decode_commit
 from .project import Project
 
 #: Limits of the changes found by one comparison, and of the operations in one mutation.
-MOST_FOUND, MOST_FOUND_BYTES = 50_000, 64 << 20
-MOST_OPERATIONS, MOST_BYTES = 5000, 4 << 20
+MAX_FOUND, MAX_FOUND_BYTES = 50_000, 64 << 20
+MAX_OPERATIONS, MAX_BYTES = 5000, 4 << 20
 #: Time limit of one comparison.
-SECONDS = 600.0
+TIMEOUT_SECONDS = 600.0
 
 
 class CannotFollowOrigin(ShareliteError):
@@ -75,7 +75,7 @@ async def change(copy: Project, contract: Contract, by: str) -> None:
         await copy.upgrade(contract, by, lose_data=True)
 
 
-async def reached(copy: Project, origin: Project) -> int | None:
+async def copied_version(copy: Project, origin: Project) -> int | None:
     """The version of its origin that a filtered copy is known to match, or None."""
     newest = await copy.commits(copy.version - 1, 1)
     version = version_of(decode_commit(newest[-1].json).tag if newest else None, origin.epoch)
@@ -95,7 +95,9 @@ async def follow(origin: Project, copy: Project, only: Only, by: str, since: int
     found = sources(copy.contract, only)
     while True:
         try:
-            lack = await origin.readers.beside(copy.readers, partial(lacking, found=found, since=since))
+            lack = await origin.readers.with_attached(
+                copy.readers, partial(find_missing_changes, found=found, since=since)
+            )
         except apsw.Error as problem:  # a condition fails on a row, or a file is damaged
             raise CannotFollowOrigin(str(problem)) from problem
         pieces = list(_pieces(lack.operations))
@@ -110,19 +112,19 @@ async def follow(origin: Project, copy: Project, only: Only, by: str, since: int
         since = None
 
 
-def lacking(
+def find_missing_changes(
     reader: StatementRunner, log: apsw.Connection, found: Sequence[FilteredTable], since: int | None
 ) -> MissingChanges:
     """Find the differences. `reader`: reads the origin, with the copy attached as schema `beside`; `since`: the version
     of the origin that the copy matches, or None."""
-    with consistent_read(reader) as version, reader.guard.within(SECONDS):
+    with consistent_read(reader) as version, reader.guard.within(TIMEOUT_SECONDS):
         tables = [source.table.name for source in found]
         rows = None if since is None else changed_keys(log, since, version, tables)
-        look = _Look(reader.connection, found)
+        look = _Comparison(reader.connection, found)
         operations: list[Operation] = []
         size = 0
         for operation in look.everything() if rows is None else look.only(rows):
-            if len(operations) == MOST_FOUND or size > MOST_FOUND_BYTES:
+            if len(operations) == MAX_FOUND or size > MAX_FOUND_BYTES:
                 return MissingChanges(version, operations, True)
             operations.append(operation)
             size += _size(operation)
@@ -144,7 +146,7 @@ def _index(table: Table, where: str) -> None:
         scratch.close()
 
 
-class _Look:
+class _Comparison:
     """One comparison of a filtered copy with its origin."""
 
     def __init__(self, connection: apsw.Connection, found: Sequence[FilteredTable]) -> None:
@@ -206,7 +208,7 @@ def _pieces(operations: Sequence[Operation]) -> Iterator[tuple[Operation, ...]]:
     for operation in operations:
         size += _size(operation)
         piece.append(operation)
-        if len(piece) == MOST_OPERATIONS or size > MOST_BYTES:
+        if len(piece) == MAX_OPERATIONS or size > MAX_BYTES:
             yield tuple(piece)
             piece, size = [], 0
     if piece:

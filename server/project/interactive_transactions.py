@@ -25,13 +25,13 @@ from ..sql.sql_requests import Mode, SqlRequest
 from ..sql.transaction_lease import READING, WRITING, Lease, LeaseExpired
 from ..sync.open_transaction import OpenTransaction, WriteConflict, savepoint_number
 from .project import Project
-from .project_sql import ONLY_READS, More, StatementRejected, encoded, searched
+from .project_sql import ONLY_READS, More, StatementRejected, encoded, uses_search_index
 from .worker_pool import uncancelled
 
 #: Limits for HTTP: open transactions in total and per client, and ended ones that are remembered to report why.
-MOST = 1000
-MOST_OF_CLIENT = 64
-REMEMBERED = 200
+MAX_OPEN = 1000
+MAX_PER_CLIENT = 64
+MAX_REMEMBERED = 200
 STOP_SECONDS = 0.05
 
 
@@ -62,8 +62,8 @@ class InteractiveTransaction:
         self._held: OpenTransaction | None = None
         self._savepoints: list[str] = []
         self._alarm: asyncio.TimerHandle | None = None
-        project.guests.add(self)
-        self._set_alarm()
+        project.holders.add(self)
+        self._set_timeout()
 
     @classmethod
     async def begin(cls, project: Project, user: str, mode: Mode) -> InteractiveTransaction:
@@ -92,7 +92,7 @@ class InteractiveTransaction:
     @uncancelled
     async def _begin_writing(self) -> None:
         async with self._statement():
-            await self._take_turn()
+            await self._lease_pipeline()
 
     @uncancelled
     async def run(self, request: SqlRequest, more: More | None = None) -> bytes:
@@ -126,9 +126,9 @@ class InteractiveTransaction:
     @uncancelled
     async def leave(self, why: str) -> None:
         """End the transaction now, interrupting a running statement."""
-        await self._cut(LeaseExpired(why))
+        await self._interrupt_until_ended(LeaseExpired(why))
 
-    async def _cut(self, why: LeaseExpired) -> None:
+    async def _interrupt_until_ended(self, why: LeaseExpired) -> None:
         """Interrupt running statements until the transaction has ended. Repeated, because a statement may just be
         starting."""
         ending = asyncio.ensure_future(self._finish(why))
@@ -156,7 +156,7 @@ class InteractiveTransaction:
     def _set_busy(self, busy: bool) -> None:
         self._busy = busy
         self._lease.touch(self._loop.time())
-        self._set_alarm()
+        self._set_timeout()
 
     async def _answer(self, statement: Statement, index: int, more: More | None) -> bytes:
         kind = statement_kind.kind(statement.sql)
@@ -167,13 +167,13 @@ class InteractiveTransaction:
                 raise Rejected(
                     "failed", "tables cannot be changed in a transaction; send the statement in a separate request"
                 )
-            searches = await searched(self._project, (statement,))
+            searches = await uses_search_index(self._project, (statement,))
             if searches and (self._held is not None or kind != "read"):
                 raise Rejected("failed", ONLY_READS)
             if self._held is None and kind in ("read", "empty"):
                 return await self._read(statement, index, more, searches)
             if self._held is None:
-                await self._take_turn()
+                await self._lease_pipeline()
             (found,) = await encoded([await self._write(statement)])
             return found
         except WriteConflict:
@@ -235,7 +235,7 @@ class InteractiveTransaction:
                 await self._end(LeaseExpired(f"a statement rolled it back ({problem})"))
             raise
 
-    async def _take_turn(self) -> None:
+    async def _lease_pipeline(self) -> None:
         """Lease the pipeline for the first write. Raises Rejected, WriteConflict, Unavailable."""
         if self._mode == "read_only":
             raise Rejected("forbidden", "this transaction is read-only; begin another one to write")
@@ -249,7 +249,7 @@ class InteractiveTransaction:
             raise
         self._held = held
         self._lease.begin(self._loop.time(), WRITING)
-        self._set_alarm()
+        self._set_timeout()
         await self._end_reads()
         for name in self._savepoints:
             await self._project.run_exclusive(partial(held.savepoint, name))
@@ -301,25 +301,25 @@ class InteractiveTransaction:
             if held is not None:
                 self._project.release()
             await self._end_reads()
-            self._project.guests.discard(self)
+            self._project.holders.discard(self)
 
     async def _end_reads(self) -> None:
         session, self._session = self._session, None
         if session is not None:
             await self._project.readers.end_session(session)
 
-    def _set_alarm(self) -> None:
+    def _set_timeout(self) -> None:
         if self._alarm is not None:
             self._alarm.cancel()
         if self.ended is None:
-            self._alarm = self._loop.call_at(self._lease.left(self._busy), self._ring)
+            self._alarm = self._loop.call_at(self._lease.left(self._busy), self._on_timeout)
 
-    def _ring(self) -> None:
+    def _on_timeout(self) -> None:
         over = self._lease.over(self._loop.time(), self._busy)
         if over is None:
-            self._set_alarm()
+            self._set_timeout()
             return
-        ending = self._loop.create_task(self._cut(over))
+        ending = self._loop.create_task(self._interrupt_until_ended(over))
         ending.add_done_callback(lambda done: done.cancelled() or done.exception())
 
     def _interrupt(self, why: str) -> None:
@@ -345,7 +345,7 @@ class InteractiveTransactions:
         node. Raises RateLimited if too many are open."""
         self._forget()
         counted = [client for id, client in self._clients.items() if self._open[id].ended is None]
-        if client is not None and (counted.count(client) >= MOST_OF_CLIENT or len(counted) >= MOST):
+        if client is not None and (counted.count(client) >= MAX_PER_CLIENT or len(counted) >= MAX_OPEN):
             raise RateLimited("open transactions", 2.0)
         transaction = await InteractiveTransaction.begin(project, user, mode)
         self._open[transaction.id] = transaction
@@ -372,7 +372,7 @@ class InteractiveTransactions:
     def _forget(self) -> None:
         over = [id for id, each in self._open.items() if each.ended is not None and id not in self._over]
         self._over += over
-        while len(self._over) > REMEMBERED:
+        while len(self._over) > MAX_REMEMBERED:
             self._open.pop(gone := self._over.popleft(), None)
             self._clients.pop(gone, None)
 

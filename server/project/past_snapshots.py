@@ -26,7 +26,7 @@ from ..worker_process import Cancelled, NoProgress, ProcessEnded, WorkerProcess
 from .past_snapshot_process import PastSnapshot, PastSnapshotTask
 
 #: Limit of processor seconds for one snapshot, and the factor that gives the wall-clock limit.
-SECONDS, PATIENCE = 120, 4
+SECONDS, WAIT_SECONDS = 120, 4
 
 
 class PastSnapshots:
@@ -102,7 +102,7 @@ def _run(task: PastSnapshotTask, cancelled: threading.Event) -> PastSnapshot:
     version = task.wanted.version
     with closing(WorkerProcess(f"{__package__}.past_snapshot_process")) as process:
         try:
-            built: PastSnapshot = process.run("build", task, cancelled=cancelled, silence=task.seconds * PATIENCE)
+            built: PastSnapshot = process.run("build", task, cancelled=cancelled, silence=task.seconds * WAIT_SECONDS)
             return built
         except Cancelled:
             raise Unavailable("the project is being closed") from None

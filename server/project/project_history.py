@@ -42,7 +42,7 @@ if TYPE_CHECKING:
     from .snapshot_publisher import Publisher
 
 #: Maximum named versions of a project.
-MOST = 10_000
+MAX_NAMED_VERSIONS = 10_000
 #: Seconds for which a comparison is cached, so that a client can fetch it page by page.
 KEPT_SECONDS = 30.0
 #: Returns the named version to write, given the existing ones, the log position and the time.
@@ -107,9 +107,9 @@ class History:
             if (twin := _named(present, name)) is not None:
                 if twin.version == named and version is not None:
                     raise _Same(twin)
-                raise _taken(name)
-            if len(present) >= MOST:
-                raise Rejected("too_large", f"a project has at most {MOST:,} named versions; delete some")
+                raise _name_exists(name)
+            if len(present) >= MAX_NAMED_VERSIONS:
+                raise Rejected("too_large", f"a project has at most {MAX_NAMED_VERSIONS:,} named versions; delete some")
             return NamedVersion(position.seq + 1, name, named, at, by)
 
         return await self._append_named_version(named_version)
@@ -122,7 +122,7 @@ class History:
             if found.name == name:
                 raise _Same(found)
             if (twin := _named(present, name)) is not None and twin.id != id:
-                raise _taken(name)
+                raise _name_exists(name)
             return NamedVersion(id, name, found.version, found.at, found.by)
 
         return await self._append_named_version(named_version)
@@ -163,7 +163,7 @@ class History:
         """Provide a version as the basis of another project. Its chunks are kept until the `with` block ends; then the
         new project must reference them. Raises what `snapshot` raises."""
         snapshot = await (self._project.snapshot() if version is None else self.snapshot(version))
-        with self._publisher.snapshots.reading(snapshot), self._publisher.keeping():
+        with self._publisher.snapshots.reading(snapshot), self._publisher.protect_chunks():
             found = await self._project.readers.run(self._publisher.past_snapshots.base, snapshot)
             yield ForkSource(snapshot.manifest.version, *found)
 
@@ -183,7 +183,7 @@ class History:
             await self.snapshot(version)
 
         def work() -> list[Change]:
-            with self._publisher.shown(start) as before, self._publisher.shown(end) as after:
+            with self._publisher.open_snapshot(start) as before, self._publisher.open_snapshot(end) as after:
                 if before is None or after is None:
                     raise Unavailable("the snapshot of a version was just deleted; try again")
                 former, present = (Contract.parse(document(each)) for each in (before, after))
@@ -213,7 +213,7 @@ class History:
         make = partial(Mutation, by, id=id, tag=tag, body_hash=body_hash)
         if not dry_run and (outcome := await self.first_outcome(make(PreparedChanges(0)))) is not None:
             return await self._repeated(to, outcome)
-        return await self._back_to(await self.version(to), make, fitting, dry_run)
+        return await self._roll_back_to(await self.version(to), make, fitting, dry_run)
 
     @uncancelled
     async def first_outcome(self, mutation: Mutation) -> Outcome | None:
@@ -229,7 +229,7 @@ class History:
     async def _repeated(self, to: int | str, outcome: Outcome) -> RollbackResult:
         """Return the original result of a rollback, even if the named version has changed since."""
         if outcome.kind == "committed":
-            return await self._did(outcome)
+            return await self._recorded_result(outcome)
         if isinstance(to, int):
             return RollbackResult(outcome, await self.version(to), (), ())
         # The rows were already those of a version: the named one, if it still has the same rows.
@@ -240,13 +240,13 @@ class History:
             return RollbackResult(outcome, version, (), ())
         return RollbackResult(outcome, await self.version(found.version), (), ())
 
-    async def _did(self, outcome: Outcome) -> RollbackResult:
+    async def _recorded_result(self, outcome: Outcome) -> RollbackResult:
         commit = await self._project.readers.log(partial(commit_at, outcome.version))
         assert commit.restored is not None, "the hash of its body says that it is a rollback"
         return RollbackResult(outcome, commit.restored, commit.changes, ())
 
     @uncancelled
-    async def _back_to(
+    async def _roll_back_to(
         self, version: int, make: Callable[[PreparedChanges], Mutation], fitting: bool, dry_run: bool
     ) -> RollbackResult:
         project = self._project
@@ -273,7 +273,7 @@ class History:
 
         found = await self.write(changes, lambda done: make(replace(done, restored=version)), fitting, dry_run)
         if found.repeated:
-            return await self._did(found.outcome)
+            return await self._recorded_result(found.outcome)
         assert isinstance(plan, RollbackPlan), "what rejects it was raised"
         return RollbackResult(found.outcome, version, found.changes, (*plan.left, *found.left))
 
@@ -315,7 +315,7 @@ class History:
 
         def compared(statements: StatementRunner) -> RollbackPlan:
             now = statements.connection
-            with consistent_read(statements) as base, self._publisher.shown(snapshot.manifest.version) as then:
+            with consistent_read(statements) as base, self._publisher.open_snapshot(snapshot.manifest.version) as then:
                 if then is None:
                     raise Unavailable("the snapshot of the version was just deleted; try again")
                 former = Contract.parse(document(then))
@@ -386,5 +386,5 @@ def _of(versions: Sequence[NamedVersion], id: int) -> NamedVersion:
     raise Rejected("not_found", f"there is no named version {id}")
 
 
-def _taken(name: str) -> Rejected:
+def _name_exists(name: str) -> Rejected:
     return Rejected("already_exists", f"a named version {name!r} already exists; choose another name")

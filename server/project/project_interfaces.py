@@ -24,38 +24,38 @@ class LeaderAccess(Protocol):
         """Forward a mutation to the leader. The future resolves once the local feed has reached the outcome's
         version."""
 
-    def again(
+    def resubmit(
         self, project: Project, mutation: Mutation, future: asyncio.Future[Outcome], problem: NotProcessed
     ) -> None:
         """Resolve the future of a mutation that was pending when this node lost leadership."""
 
-    async def fresh(self, project: str) -> None:
+    async def wait_until_current(self, project: str) -> None:
         """Wait until this node has everything that the leader has acknowledged for a project. Raises NotLeading."""
 
-    async def proven(self, strict: bool) -> int:
+    async def wait_for_catalog(self, strict: bool) -> int:
         """Wait until this node's catalog has everything that the leader has acknowledged. Raises NotLeading."""
 
-    def spread(self, project: str, base: str) -> None:
+    def replicate_base(self, project: str, base: str) -> None:
         """Have a majority of the nodes fetch and sync the file on which a new project's log is based. Call it on a
         worker thread. Raises Unavailable."""
 
     async def request_upgrade(self, project: str) -> None:
         """Ask the leader to upgrade a project to the newest version of its contract, if possible, and wait for it."""
 
-    def differs(self, project: str, why: str) -> None:
+    def report_divergence(self, project: str, why: str) -> None:
         """Report that a project still differs from the cluster after its data was rebuilt from the log."""
 
-    def missing(self, project: str) -> None:
+    def report_missing_files(self, project: str) -> None:
         """Report that a project has no files on this node. They are fetched unless its entries are about to arrive."""
 
-    def agreed(self, project: str, seq: int) -> Coroutine[Any, Any, None]:
+    def confirm_snapshot(self, project: str, seq: int) -> Coroutine[Any, Any, None]:
         """Wait until a majority of the nodes has built an identical snapshot of this log entry. Raises NotPublished if
         their snapshots differ."""
 
-    def full(self) -> None:
+    def report_disk_full(self) -> None:
         """Report a full disk, so that another node takes over leadership."""
 
-    def broken(self, problem: BaseException) -> None:
+    def report_io_error(self, problem: BaseException) -> None:
         """Report an I/O error on this node's files. The node shuts down."""
 
 
@@ -68,7 +68,7 @@ class WakeableInbox(Inbox, Protocol):
     def wake_project(self) -> None: ...
 
 
-class ProjectGuest(Protocol):
+class ResourceHolder(Protocol):
     """Holds a reader or the write pipeline of a project for longer than one call."""
 
     async def leave(self, why: str) -> None:

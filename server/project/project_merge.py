@@ -27,7 +27,7 @@ if TYPE_CHECKING:
     from .project import Project
 
 #: Maximum conflicts listed in a rejection.
-NAMED = 100
+MAX_LISTED = 100
 
 
 class MergeOutcome(Struct, frozen=True):
@@ -57,11 +57,11 @@ async def merge(
         raise NotLeading
     make = partial(Mutation, by, id=id, tag=tag, body_hash=body_hash)
     if not dry_run and (outcome := await here.history.first_outcome(make(PreparedChanges(0)))) is not None:
-        return await _did(here, there, outcome)
+        return await _recorded_outcome(here, there, outcome)
     return await _merge(here, there, make, prefer, dry_run)
 
 
-async def _did(here: Project, there: Project, outcome: Outcome) -> MergeOutcome:
+async def _recorded_outcome(here: Project, there: Project, outcome: Outcome) -> MergeOutcome:
     if outcome.kind != "committed":
         return MergeOutcome(outcome, MergeSource(there.id, there.epoch, there.version), ())
     commit = await here.readers.log(partial(commit_at, outcome.version))
@@ -77,7 +77,7 @@ async def _merge(
     # Merges in both directions at once would each start from rows that the other one is about to change.
     async with min(here, there, key=lambda project: project.id).history.merging:
         source = MergeSource(there.id, there.epoch, there.version)
-        theirs = await _since_alike(here, there, source.version)
+        theirs = await _changes_since_base(here, there, source.version)
         whole = await _deleted_here(here, there, theirs) if prefer == "there" else {}
         contract = here.contract.hash
 
@@ -88,11 +88,11 @@ async def _merge(
             nonlocal found
             if here.contract.hash != contract:
                 raise Rejected("conflict", "the contract has changed in the meantime; repeat the merge")
-            found = merged(theirs, held.dry_run.look(), lambda table, key: whole.get((table, key)), prefer)
+            found = merged(theirs, held.dry_run.row_reader(), lambda table, key: whole.get((table, key)), prefer)
             if found.conflicts and prefer is None and not dry_run:
                 errors = [
                     ValidationError(str(each), each.change.table, encode_key(each.change.key))
-                    for each in found.conflicts[:NAMED]
+                    for each in found.conflicts[:MAX_LISTED]
                 ]
                 many = f"{len(found.conflicts):,} values were" if len(found.conflicts) > 1 else "one value was"
                 why = f"{many} changed in both projects; choose which side wins with `prefer`"
@@ -104,11 +104,11 @@ async def _merge(
 
         written = await here.history.write(changes, mutation, False, dry_run)
     if written.repeated:
-        return await _did(here, there, written.outcome)
+        return await _recorded_outcome(here, there, written.outcome)
     return MergeOutcome(written.outcome, source, written.changes, tuple(found.conflicts))
 
 
-async def _since_alike(here: Project, there: Project, end: int) -> list[Change]:
+async def _changes_since_base(here: Project, there: Project, end: int) -> list[Change]:
     """The changes made in `there`, up to version `end`, since both projects last had the same rows. Raises Rejected
     `unrelated`, `contract_changed`, `too_large` or `over_budget`."""
     if here.contract.hash != there.contract.hash:
@@ -116,7 +116,7 @@ async def _since_alike(here: Project, there: Project, end: int) -> list[Change]:
             "contract_changed", "the projects have different contracts; upgrade both to the same contract first"
         )
     mine, theirs = [await each.readers.log(partial(commit_at, 1)) for each in (here, there)]
-    start = _parted(here, there, mine.source, theirs.source)
+    start = _fork_point(here, there, mine.source, theirs.source)
     brought = _latest(await here.readers.log(partial(merges, start[0], here.version)), there)
     given = _latest(await there.readers.log(partial(merges, start[1], end)), here)
     if not given[0] or brought[0] > given[1]:  # the last merge from there is the newest common state
@@ -155,7 +155,7 @@ def _latest(merges: Mapping[int, MergeSource], other: Project) -> tuple[int, int
     return max(((version, source.version) for version, source in found), default=(0, 0))
 
 
-def _parted(here: Project, there: Project, mine: MergeSource | None, theirs: MergeSource | None) -> tuple[int, int]:
+def _fork_point(here: Project, there: Project, mine: MergeSource | None, theirs: MergeSource | None) -> tuple[int, int]:
     """The versions at which two projects had the same rows, according to the first commit of each."""
     if mine is not None and (mine.project, mine.epoch) == (there.id, there.epoch):
         return 1, mine.version

@@ -15,13 +15,13 @@ from ..sql import reads
 from ..sql_syntax import quoted
 from .project import Project
 
-MOST_WORDS, LONGEST = 32, 1000
+MAX_WORDS, MAX_QUERY_LENGTH = 32, 1000
 #: Words of context in a snippet, and its maximum characters, because a single word can be as long as its row.
 AROUND, PASSAGE = 16, 1000
 #: Mark each match in the snippets that SQLite returns. They are removed from the response.
 BEGIN, END = "\x02", "\x03"
 #: Operator that compares a bound of the row with the opposite bound of the box.
-OF = {"min": "<=", "max": ">="}
+COMPARISONS = {"min": "<=", "max": ">="}
 MARKED = re.compile(f"{BEGIN}([^{BEGIN}{END}]*)(?:{END}|\\Z)")
 
 
@@ -75,7 +75,7 @@ async def find(project: Project, search: SearchQuery) -> Hits:
     """Find the rows that contain all words, each as a prefix, and overlap the box; best matches first. Raises
     BadRequest, Unavailable, and Rejected if it takes too long."""
     tables = project.contract.tables
-    queries = [(index.table, _query(index, search)) for index in _asked(project, search)]
+    queries = [(index.table, _query(index, search)) for index in _select_indexes(project, search)]
 
     def hit(table: Table, row: Sequence[Any]) -> Hit:
         key, more = tuple(row[: len(table.key)]), row[len(table.key) :]
@@ -91,7 +91,7 @@ async def find(project: Project, search: SearchQuery) -> Hits:
     return await project.readers.run(best)
 
 
-def _asked(project: Project, search: SearchQuery) -> list[SearchIndex]:
+def _select_indexes(project: Project, search: SearchQuery) -> list[SearchIndex]:
     """The indexes that apply to a search. Raises BadRequest if there are none."""
     if search.text is None and not search.within:
         raise BadRequest("a search needs `text`, `within` or both")
@@ -116,13 +116,13 @@ def _query(index: SearchIndex, search: SearchQuery) -> Statement:
     box |= {f"max{axis}": search.within[position] for position, axis in enumerate(axes)}
     inside = ""
     if box:  # check the exact values of the row, because an R*Tree index stores rounded numbers
-        ends = " AND ".join(f"{bound}{OF[bound[:3]]}?" for bound in box)
+        ends = " AND ".join(f"{bound}{COMPARISONS[bound[:3]]}?" for bound in box)
         inside = f" AND EXISTS(SELECT 1 FROM ({index.boxes('main', '_rowid_=_row._rowid_')}) WHERE {ends})"
     keys = ", ".join(f"_row.{quoted(name)}" for name in index.table.key)
     rows = f"CROSS JOIN main.{quoted(index.table.name)} AS _row ON _row._rowid_"
     if search.text is None:
         name = quoted(str(index.table.space_index))
-        near = " AND ".join(f"_found.{bound}{OF[bound[:3]]}max(min(?, {EDGE}), -{EDGE})" for bound in box)
+        near = " AND ".join(f"_found.{bound}{COMPARISONS[bound[:3]]}max(min(?, {EDGE}), -{EDGE})" for bound in box)
         sql = (
             f"SELECT {keys} FROM search.{name} AS _found {rows}=_found.id "
             f"WHERE {near}{inside} ORDER BY _found.id LIMIT ?"
@@ -140,8 +140,8 @@ def _query(index: SearchIndex, search: SearchQuery) -> Statement:
 def _words(text: str) -> str:
     """Quote plain words for FTS5, so that none is read as an operator. Raises BadRequest."""
     words = text.replace("\0", " ").split()
-    if len(text) > LONGEST or len(words) > MOST_WORDS:
-        raise BadRequest(f"text: at most {MOST_WORDS} words and {LONGEST:,} characters")
+    if len(text) > MAX_QUERY_LENGTH or len(words) > MAX_WORDS:
+        raise BadRequest(f"text: at most {MAX_WORDS} words and {MAX_QUERY_LENGTH:,} characters")
     if not words:
         raise BadRequest("text: needs at least one word")
     return " ".join('"' + word.replace('"', '""') + '"*' for word in words)

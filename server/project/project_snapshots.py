@@ -26,17 +26,17 @@ logger = logging.getLogger(__name__)
 
 
 class ProjectSnapshots:
-    """`alike` and `leader` are set in a cluster only."""
+    """`agreement` and `leader` are set in a cluster only."""
 
     def __init__(
         self,
         project: Project,
         publisher: Publisher,
-        alike: SnapshotAgreement | None = None,
+        agreement: SnapshotAgreement | None = None,
         leader: LeaderAccess | None = None,
     ) -> None:
         self._project, self._publisher = project, publisher
-        self._alike, self._leader = alike, leader
+        self._agreement, self._leader = agreement, leader
         self._making = asyncio.Lock()
         self._following: asyncio.Task[None] | None = None
         self._asking: asyncio.Task[None] | None = None
@@ -44,7 +44,7 @@ class ProjectSnapshots:
 
     @property
     def is_busy(self) -> bool:
-        return self._making.locked() or (self._alike is not None and self._alike.waiting)
+        return self._making.locked() or (self._agreement is not None and self._agreement.waiting)
 
     def versions(self) -> list[int]:
         """The versions that have a snapshot on this node."""
@@ -61,7 +61,7 @@ class ProjectSnapshots:
         NotPublished."""
         async with self._making:
             newest = await self._project.readers.run(self._publisher.newest)
-            if newest is not None and newest.manifest.version >= wanted and not self._publisher.snapshots.harmed:
+            if newest is not None and newest.manifest.version >= wanted and not self._publisher.snapshots.is_damaged:
                 return newest
             return await self._publish()
 
@@ -69,12 +69,18 @@ class ProjectSnapshots:
         """Return a snapshot that is at most this many log entries behind, publishing one if necessary."""
         newest = await self._project.readers.run(self._publisher.newest)
         far = newest is None or self._project.position.seq - newest.manifest.seq > entries
-        return await self._project.snapshot() if newest is None or far or self._publisher.snapshots.harmed else newest
+        return (
+            await self._project.snapshot() if newest is None or far or self._publisher.snapshots.is_damaged else newest
+        )
 
     def follow(self) -> None:
         """Build the snapshot that the cluster has asked for, if any."""
-        if self._alike is not None and self._alike.waiting and (self._following is None or self._following.done()):
-            self._following = asyncio.create_task(self._make_alike(self._alike))
+        if (
+            self._agreement is not None
+            and self._agreement.waiting
+            and (self._following is None or self._following.done())
+        ):
+            self._following = asyncio.create_task(self._build_requested(self._agreement))
 
     def abandon(self) -> None:
         """Abort the snapshot that is being built, because the project is closing."""
@@ -89,8 +95,8 @@ class ProjectSnapshots:
 
     def close_files(self) -> None:
         """Release pending snapshots. Call it on a worker, last."""
-        if self._alike is not None:
-            self._alike.let_go()
+        if self._agreement is not None:
+            self._agreement.release_all()
 
     async def _publish(self) -> Snapshot:
         project, leads = self._project, True
@@ -101,11 +107,11 @@ class ProjectSnapshots:
                     await project.append_entry(partial(self._publisher.begin, pinned))
                 except NotLeading:
                     leads = False
-                    await project.run_exclusive(partial(self._publisher.here, pinned))
+                    await project.run_exclusive(partial(self._publisher.pin_current, pinned))
             with project.readers.reporting_damage():
                 snapshot = await project.readers.run(self._publisher.make, pinned)
             if leads:
-                await self._agreed(snapshot)
+                await self._wait_for_majority(snapshot)
                 async with project.exclusive():
                     await project.append_entry(partial(self._publisher.finish, pinned, snapshot))
             await project.readers.run(self._publisher.show, snapshot, leads)
@@ -116,12 +122,12 @@ class ProjectSnapshots:
         finally:
             await project.readers.finish(pinned.close)
 
-    async def _agreed(self, snapshot: Snapshot) -> None:
+    async def _wait_for_majority(self, snapshot: Snapshot) -> None:
         """Wait for a majority to confirm the snapshot. Raises NotPublished if other nodes have different bytes."""
-        if self._alike is None or self._leader is None:
+        if self._agreement is None or self._leader is None:
             return
-        self._alike.note(snapshot)
-        self._asking = asyncio.create_task(self._leader.agreed(self._project.id, snapshot.manifest.seq))
+        self._agreement.report_hash(snapshot)
+        self._asking = asyncio.create_task(self._leader.confirm_snapshot(self._project.id, snapshot.manifest.seq))
         try:
             await asyncio.wait([self._asking])
             if self._asking.cancelled():
@@ -131,23 +137,23 @@ class ProjectSnapshots:
             await self._project.readers.finish(self._publisher.snapshots.unstage, snapshot)
             raise
 
-    async def _make_alike(self, alike: SnapshotAgreement) -> None:
+    async def _build_requested(self, agreement: SnapshotAgreement) -> None:
         """Build snapshots until the cluster asks for no more."""
         project = self._project
-        while alike.waiting:
+        while agreement.waiting:
             async with self._making:
-                pinned = None if self._closed else alike.take()
+                pinned = None if self._closed else agreement.take()
                 if pinned is None:
                     return
                 try:
                     with project.readers.reporting_damage():
                         snapshot = await project.readers.run(self._publisher.make, pinned)
                     async with project.exclusive():
-                        await project.run_exclusive(partial(alike.made, pinned, snapshot))
+                        await project.run_exclusive(partial(agreement.made, pinned, snapshot))
                 except (ShareliteError, apsw.Error, OSError) as problem:
                     logger.warning(
                         "project %s: cannot build the snapshot of entry %d: %s", project.id, pinned.seq, problem
                     )
-                    alike.failed(pinned.seq)
+                    agreement.failed(pinned.seq)
                 finally:
                     await project.readers.finish(pinned.close)

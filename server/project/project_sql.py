@@ -26,15 +26,15 @@ if TYPE_CHECKING:
     from .project import Project
 
 #: Seconds that a read waits for a version that this node does not have yet.
-PATIENCE = 5.0
+VERSION_WAIT_SECONDS = 5.0
 #: Parameter sets per mutation for statements that run separately. Limits how long other writers wait.
-PIECE = 1000
+SETS_PER_MUTATION = 1000
 #: Matches the start of a pointer in a mutation with one statement.
 _OF_PIECE = re.compile(r"^/statements/0(?:/many/(\d+))?")
 #: Receives part of the rows of a long read.
 More = Callable[[bytes], None]
 #: Responses with more rows are encoded on a thread, not on the event loop.
-LARGE = 200
+LARGE_ROWS = 200
 ONLY_READS = "search indexes are only available to requests that only read; send the writes in a separate request"
 
 
@@ -54,15 +54,15 @@ async def run(project: Project, request: SqlRequest, user: str) -> bytes:
     if request.defines:
         return await _define(project, request, user)
     if request.reads and request.id is None:
-        await reached(project, request)
+        await wait_for_consistency(project, request)
         return await read(project, request)
-    if await searched(project, request.statements):
+    if await uses_search_index(project, request.statements):
         raise Rejected("failed", ONLY_READS)
     if request.at is not None:
         raise BadRequest("at: writes use the current version; read an earlier one in a separate request")
     if request.together:
-        return await _together(project, request, user)
-    return await _each(project, request, user)
+        return await _run_atomically(project, request, user)
+    return await _run_separately(project, request, user)
 
 
 def check(request: SqlRequest) -> None:
@@ -101,7 +101,7 @@ async def _define(project: Project, request: SqlRequest, user: str) -> bytes:
     return sql_responses.answer(project.version, found)
 
 
-async def reached(project: Project, request: SqlRequest) -> None:
+async def wait_for_consistency(project: Project, request: SqlRequest) -> None:
     """Wait until this node is recent enough for the request: it has the version that the client has seen or, for a
     linearizable read, everything acknowledged so far. Raises Unavailable.
 
@@ -109,14 +109,14 @@ async def reached(project: Project, request: SqlRequest) -> None:
     """
     if request.level == "linearizable":
         await project.wait_until_current()
-    await seen(project, max(request.version, request.at or 0))
+    await wait_for_version(project, max(request.version, request.at or 0))
 
 
-async def seen(project: Project, version: int) -> None:
+async def wait_for_version(project: Project, version: int) -> None:
     """Wait until this node has a version. Raises Unavailable after 5 seconds."""
     if project.version < version:
         try:
-            async with asyncio.timeout(PATIENCE):
+            async with asyncio.timeout(VERSION_WAIT_SECONDS):
                 await project.wait_for_version(version)
         except TimeoutError:
             raise Unavailable(f"this node is at version {project.version}, not yet at {version}") from None
@@ -126,16 +126,22 @@ async def read(project: Project, request: SqlRequest, more: More | None = None) 
     """Run read-only statements, all on the same state of the project. `more` receives the rows of a long result early.
     Raises Rejected, VersionGone."""
     statements = request.statements
-    if request.at is None and all(map(reads.may_be_quick, statements)) and not await searched(project, statements):
+    if (
+        request.at is None
+        and all(map(reads.may_be_quick, statements))
+        and not await uses_search_index(project, statements)
+    ):
         answer = await project.readers.query(partial(reads.read_quickly, asked=statements))
         if answer is not None:  # the statements were as fast as expected
             return answer
-    return await _asked(project, request, reads.read, more)
+    return await _read_in_process(project, request, reads.read, more)
 
 
-async def _asked(project: Project, request: SqlRequest, function: Callable[..., bytes], more: More | None) -> bytes:
+async def _read_in_process(
+    project: Project, request: SqlRequest, function: Callable[..., bytes], more: More | None
+) -> bytes:
     """Read the requested version: from its snapshot, or from data.db if it is the current one."""
-    statements, searches = request.statements, await searched(project, request.statements)
+    statements, searches = request.statements, await uses_search_index(project, request.statements)
     ask = partial(project.readers.ask, function, statements, request.at, seconds=seconds_for(statements), more=more)
     if request.at in (None, project.version):
         try:
@@ -151,10 +157,10 @@ async def _asked(project: Project, request: SqlRequest, function: Callable[..., 
 
 async def describe(project: Project, sql: str) -> Description:
     """Describe a statement, based on the current tables. Raises Rejected."""
-    return await project.readers.ask(reads.described, sql, searches=await searched(project, (Statement(sql),)))
+    return await project.readers.ask(reads.describe, sql, searches=await uses_search_index(project, (Statement(sql),)))
 
 
-async def searched(project: Project, statements: Iterable[Statement]) -> bool:
+async def uses_search_index(project: Project, statements: Iterable[Statement]) -> bool:
     """Whether a statement uses a search index. If a table has the same name, only `search.name` means the index."""
     contract = project.contract
     for text in (each.sql.lower() for each in statements):
@@ -171,22 +177,22 @@ async def results_of(project: Project, statements: Sequence[Statement]) -> tuple
     if not SqlRequest(tuple(statements)).reads:
         return None
 
-    searches = await searched(project, statements)
+    searches = await uses_search_index(project, statements)
     return await project.readers.ask(reads.values, statements, searches=searches, seconds=seconds_for(statements))
 
 
-def pieces(project: Project, request: SqlRequest) -> AsyncGenerator[bytes]:
+def stream_results(project: Project, request: SqlRequest) -> AsyncGenerator[bytes]:
     """Like `read`, but streams the rows of long reads before the response body."""
-    return flow(lambda spool: read(project, request, spool.put))
+    return stream(lambda spool: read(project, request, spool.put))
 
 
-def lines(project: Project, request: SqlRequest) -> AsyncGenerator[bytes]:
+def stream_lines(project: Project, request: SqlRequest) -> AsyncGenerator[bytes]:
     """Stream the rows of read-only statements, one line each. An error before the first line is raised; a later one
     becomes the last line."""
-    return _with_last_words(flow(lambda spool: _asked(project, request, reads.read_lines, spool.put)))
+    return _with_error_line(stream(lambda spool: _read_in_process(project, request, reads.read_lines, spool.put)))
 
 
-async def flow(begin: Callable[[Spool], Awaitable[bytes]]) -> AsyncGenerator[bytes]:
+async def stream(begin: Callable[[Spool], Awaitable[bytes]]) -> AsyncGenerator[bytes]:
     """Stream what a reader writes to a spool, then its return value. A slow consumer does not slow the reader down."""
     loop = asyncio.get_running_loop()
     news = asyncio.Event()
@@ -196,7 +202,7 @@ async def flow(begin: Callable[[Spool], Awaitable[bytes]]) -> AsyncGenerator[byt
 
     spool = Spool(wake)
     reading = asyncio.ensure_future(begin(spool))
-    reading.add_done_callback(lambda done: _seen(done, news))
+    reading.add_done_callback(lambda done: _on_read_done(done, news))
     try:
         while True:
             news.clear()
@@ -213,7 +219,7 @@ async def flow(begin: Callable[[Spool], Awaitable[bytes]]) -> AsyncGenerator[byt
         reading.cancel()
 
 
-async def _with_last_words(flowing: AsyncGenerator[bytes]) -> AsyncGenerator[bytes]:
+async def _with_error_line(flowing: AsyncGenerator[bytes]) -> AsyncGenerator[bytes]:
     begun = False
     try:
         async with aclosing(flowing):
@@ -226,14 +232,14 @@ async def _with_last_words(flowing: AsyncGenerator[bytes]) -> AsyncGenerator[byt
         yield sql_responses.error(problem) + b"\n"
 
 
-def _seen(done: asyncio.Future[bytes], news: asyncio.Event) -> None:
+def _on_read_done(done: asyncio.Future[bytes], news: asyncio.Event) -> None:
     """Retrieve the exception, so that asyncio does not log it if the consumer has gone."""
     if not done.cancelled():
         done.exception()
     news.set()
 
 
-async def _together(project: Project, request: SqlRequest, user: str) -> bytes:
+async def _run_atomically(project: Project, request: SqlRequest, user: str) -> bytes:
     body = Sql(request.statements, answered=True)
     mutation = Mutation(
         user, body, request.id, None, request.tag, request.body_hash, size=request.size, acked=request.acked
@@ -247,19 +253,19 @@ async def _together(project: Project, request: SqlRequest, user: str) -> bytes:
 
 
 async def encoded(results: Sequence[Result]) -> list[bytes]:
-    if sum(len(result.rows) for result in results) > LARGE:
+    if sum(len(result.rows) for result in results) > LARGE_ROWS:
         return await asyncio.to_thread(lambda: [sql_responses.result(result) for result in results])
     return [sql_responses.result(result) for result in results]
 
 
-async def _each(project: Project, request: SqlRequest, user: str) -> bytes:
+async def _run_separately(project: Project, request: SqlRequest, user: str) -> bytes:
     """Run each statement separately. An error in one does not stop the others."""
     found: list[bytes] = []
     version = project.version
     for index, statement in enumerate(request.statements):
         try:
             if kind(statement.sql) == "read":
-                searches, seconds = await searched(project, (statement,)), seconds_for((statement,))
+                searches, seconds = await uses_search_index(project, (statement,)), seconds_for((statement,))
                 found.append(
                     await project.readers.ask(reads.read_alone, statement, index, searches=searches, seconds=seconds)
                 )
@@ -270,12 +276,14 @@ async def _each(project: Project, request: SqlRequest, user: str) -> bytes:
                 try:
                     outcome = await project.mutate(mutation)
                 except NotProcessed as problem:
-                    done = f"the first {number * PIECE:,} parameter sets"
+                    done = f"the first {number * SETS_PER_MUTATION:,} parameter sets"
                     raise PartlyCommitted(done, problem) if number else problem from None
                 version = max(version, outcome.version)
                 if outcome.rejection is not None:
                     raise StatementRejected(
-                        structs.replace(outcome, rejection=_in_request(outcome.rejection, index, number * PIECE))
+                        structs.replace(
+                            outcome, rejection=_in_request(outcome.rejection, index, number * SETS_PER_MUTATION)
+                        )
                     )
                 results += outcome.results or ()
             first, rows = results[0], [row for result in results for row in result.rows]
@@ -289,11 +297,11 @@ async def _each(project: Project, request: SqlRequest, user: str) -> bytes:
 
 def _pieces(statement: Statement) -> Iterator[Statement]:
     """Split a statement with many parameter sets into several mutations, so that other writers do not wait long."""
-    if statement.many is None or len(statement.many) <= PIECE:
+    if statement.many is None or len(statement.many) <= SETS_PER_MUTATION:
         yield statement
     else:
-        for start in range(0, len(statement.many), PIECE):
-            yield Statement(statement.sql, many=statement.many[start : start + PIECE])
+        for start in range(0, len(statement.many), SETS_PER_MUTATION):
+            yield Statement(statement.sql, many=statement.many[start : start + SETS_PER_MUTATION])
 
 
 def _in_request(rejection: Rejection, index: int, done: int) -> Rejection:

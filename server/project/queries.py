@@ -17,11 +17,11 @@ MODULE = f"{__package__}.query_process"
 PROCESSES = 2
 START_SECONDS = 5.0
 #: Seconds between interrupting a statement at its time limit and killing its process.
-GRACE = 1.0
+GRACE_SECONDS = 1.0
 #: Seconds between cancelling a statement and killing its process.
 CANCEL_SECONDS = 1.0
 #: Larger parts of a result are processed on a thread, because the callback may write them to a disk.
-LARGE = 16 << 10
+LARGE_BYTES = 16 << 10
 
 
 class QueryRunner(Protocol):
@@ -89,7 +89,7 @@ class QueryProcesses:
             nonlocal has_parts
             has_parts = True
             assert more is not None
-            if len(part) > LARGE:
+            if len(part) > LARGE_BYTES:
                 await asyncio.to_thread(more, part)
             else:
                 more(part)
@@ -97,7 +97,7 @@ class QueryProcesses:
         async def ask() -> Any:
             process = self._of(source.data)
             await process.started()  # the time limit is for the statement, not for the start of a process
-            async with asyncio.timeout(seconds + GRACE):
+            async with asyncio.timeout(seconds + GRACE_SECONDS):
                 return await process.ask(*request, receive=receive)
 
         try:

@@ -124,14 +124,14 @@ class Queries:
                 if is_kept:
                     self._sessions[session] = reader
             if not is_kept:
-                self._give_back(reader)
+                self._release(reader)
 
     def end(self, request: Request | None, session: str) -> None:
         """End an open transaction."""
         with self._lock:
             reader = self._sessions.pop(session, None)
         if reader is not None:
-            self._give_back(reader)
+            self._release(reader)
 
     def forget(self, request: Request | None, data: str) -> None:
         """Close the idle connections of a project."""
@@ -141,7 +141,7 @@ class Queries:
         for reader in closing:
             reader.close()
 
-    def _give_back(self, reader: Reader) -> None:
+    def _release(self, reader: Reader) -> None:
         if reader.statements.connection.in_transaction:
             reader.statements.connection.execute("ROLLBACK")
         with self._lock:

@@ -11,7 +11,7 @@ from ..sync.project_log import commits
 #: removal is missed. A false match only shortens the readable history.
 REMOVED = (b'["d",', b'"kind":"schema"')
 #: How much of the log is searched. Older commits are assumed to have removed something.
-MOST_COMMITS, MOST_BYTES = 1000, 4 << 20
+MAX_COMMITS, MAX_BYTES = 1000, 4 << 20
 
 
 def removes(commit: EncodedCommit) -> bool:
@@ -25,6 +25,6 @@ def newest_removal(log: apsw.Connection, version: int) -> int:
     for removed in range(version, 1, -1):
         commit = commits(log, removed - 1, 1, 1)[0]
         size += len(commit.json)
-        if removes(commit) or size > MOST_BYTES or version - removed == MOST_COMMITS:
+        if removes(commit) or size > MAX_BYTES or version - removed == MAX_COMMITS:
             return removed
     return 0

@@ -20,7 +20,7 @@ class RollbackPlan(NamedTuple):
     left: tuple[ValidationError, ...] = ()
 
     def changes(self) -> list[Change]:
-        back = self.since.back()
+        back = self.since.reverse_changes()
         return joined(back, self.before) if self.before else back
 
 

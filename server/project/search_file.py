@@ -54,7 +54,7 @@ class SearchFile:
         self._log: apsw.Connection | None = None
         self._generation = -1
         self.number = 0
-        self._harmed = -1
+        self._damaged_number = -1
         #: Hash of the contract that the following two belong to.
         self._contract = ""
         self._indexes: tuple[SearchIndex, ...] = ()
@@ -62,7 +62,7 @@ class SearchFile:
 
     def open(self) -> None:
         """Open the file. A new one gets the indexes of the current rows. Raises apsw errors."""
-        if self._harmed == self.number:
+        if self._damaged_number == self.number:
             self.forget()
         if self._generation != self._databases.generation:
             self.close()
@@ -95,10 +95,10 @@ class SearchFile:
         reader.execute("ROLLBACK")
         return False
 
-    def doubt(self, number: int) -> bool:
+    def report_damage(self, number: int) -> bool:
         """Report damage found while reading this file. Returns whether to blame and rebuild it: not if the previous
         file was damaged too. Any thread."""
-        again, self._harmed = number == self._harmed + 1, number
+        again, self._damaged_number = number == self._damaged_number + 1, number
         return not again
 
     def forget(self) -> None:
@@ -158,11 +158,11 @@ class SearchFile:
         row: Any = connection.execute(POSITION.format(schema)).fetchone()
         seq, version, digest, contract = row
         if contract != self._contract:
-            self._learn(Contract.parse(document(connection, schema)))
+            self._load_layout(Contract.parse(document(connection, schema)))
             self._contract = contract
         return State(int.from_bytes(seq, "big"), int.from_bytes(version, "big"), digest, self._layout)
 
-    def _learn(self, contract: Contract) -> None:
+    def _load_layout(self, contract: Contract) -> None:
         self._indexes = search_indexes(contract)
         texts = [text for index in self._indexes for text in (*index.create, *map(repr, index.parts("data")))]
         self._layout = hashlib.sha256("\n".join(texts).encode()).hexdigest()

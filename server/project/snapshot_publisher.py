@@ -29,7 +29,7 @@ from ..storage.snapshots.chunk_worker import ChunkMaker, Unfinished
 from ..storage.snapshots.chunking import ChunkTask
 from ..storage.snapshots.manifest import CHUNK, DIGEST_BYTES, FORMAT, Manifest, Snapshot
 from ..storage.snapshots.snapshot_store import Snapshots
-from ..storage.snapshots.snapshot_vfs import shown
+from ..storage.snapshots.snapshot_vfs import open_snapshot
 from ..storage.snapshots.wal_overlay import WalOverlay
 from ..sync.apply_changes import Mismatch
 from ..sync.log_entry import LogEntry, Published
@@ -80,12 +80,12 @@ class PinnedVersion:
         self._reader.execute("BEGIN")
         position: Any = self._reader.execute(POSITION).fetchone()
         self.seq, self.version = (int.from_bytes(number, "big") for number in position)
-        if self.seq != seq or not self.still:
+        if self.seq != seq or not self.is_same_file:
             raise Unavailable("data.db is behind its log", 5.0)
         self.overlay, self.at = self._stack.enter_context(self._databases.overlay(seq)), at
 
     @property
-    def still(self) -> bool:
+    def is_same_file(self) -> bool:
         """Whether data.db is still the file that was opened, not a rebuilt one."""
         return self._databases.generation == self._generation
 
@@ -115,17 +115,17 @@ class Publisher:
         self.past_snapshots = PastSnapshots(databases, snapshots, chunks, pipeline.epoch, self.abandoned)
 
     @contextmanager
-    def shown(self, version: int) -> Iterator[apsw.Connection | None]:
+    def open_snapshot(self, version: int) -> Iterator[apsw.Connection | None]:
         """Open the snapshot of a version, or yield None if it has none. Reader thread. Raises Damaged."""
         snapshot = self.snapshots.of_version(version)
         if snapshot is None:
             yield None
             return
-        with shown(self._databases, self.snapshots, self.chunks, snapshot) as connection:
+        with open_snapshot(self._databases, self.snapshots, self.chunks, snapshot) as connection:
             yield connection
 
     @contextmanager
-    def held(self, snapshot: Snapshot) -> Iterator[tuple[str, str]]:
+    def hold_paths(self, snapshot: Snapshot) -> Iterator[tuple[str, str]]:
         """The paths of a snapshot's manifest and chunk folder. Both are kept until the `with` block ends."""
         with self.snapshots.reading(snapshot):
             try:
@@ -134,11 +134,11 @@ class Publisher:
                 self.snapshots.report_damage(problem)
                 raise
 
-    def keeping(self) -> AbstractContextManager[object]:
+    def protect_chunks(self) -> AbstractContextManager[object]:
         """Prevent the deletion of chunks until the `with` block ends."""
         return self.chunks.batch(everything=True)
 
-    def settle(self) -> None:
+    def recover(self) -> None:
         """Clean up after an interruption: publish staged snapshots that the log confirms, and delete the others. Do not
         call it during a publication."""
         if self.snapshots.staged():
@@ -146,7 +146,7 @@ class Publisher:
             try:
                 known = [(snapshot.seq, snapshot.hash) for snapshot in published(reader)]
                 open_after = max((seq for seq, _ in known), default=0) if self._in_cluster else None
-                self.snapshots.settle(known, open_after)
+                self.snapshots.resolve_staged(known, open_after)
             finally:
                 reader.close()
 
@@ -161,9 +161,10 @@ class Publisher:
             return None
 
     def ready(self) -> PinnedVersion:
-        """Prepare the state that `begin` or `here` pins. Reader thread. The caller closes it. Raises NotPublished."""
+        """Prepare the state that `begin` or `pin_current` pins. Reader thread. The caller closes it. Raises
+        NotPublished."""
         with _read_errors():
-            self.settle()
+            self.recover()
             return PinnedVersion(self._databases)
 
     def begin(self, pinned: PinnedVersion) -> None:
@@ -179,7 +180,7 @@ class Publisher:
         with _read_errors():
             pinned.pin(position.seq, at)
 
-    def here(self, pinned: PinnedVersion) -> None:
+    def pin_current(self, pinned: PinnedVersion) -> None:
         """On a follower: pin the database at its current entry. Requires the pipeline."""
         with _read_errors():
             pinned.pin(self._pipeline.position.seq, time.time_ns() // 1_000_000)
@@ -205,9 +206,9 @@ class Publisher:
 
     def start_over(self, pinned: PinnedVersion) -> None:
         """Track changed pages from this snapshot on, now that it is durable. Requires the pipeline."""
-        if pinned.still:
+        if pinned.is_same_file:
             self._databases.published(pinned.seq, pinned.overlay.mark)
-            self.snapshots.harmed = False
+            self.snapshots.is_damaged = False
 
     def make(self, pinned: PinnedVersion) -> Snapshot:
         """Hash and store the changed chunks, and stage the manifest. Reader thread. Raises NotPublished, and Mismatch
@@ -222,7 +223,7 @@ class Publisher:
             why = "the disk is full" if full else f"{problem.strerror or problem}"
             raise NotPublished(why) from problem
         except Damaged as problem:
-            if pinned.still:
+            if pinned.is_same_file:
                 raise Mismatch(str(problem)) from problem
             raise NotPublished(str(problem)) from problem
         except Unfinished as problem:
@@ -247,11 +248,11 @@ class Publisher:
         snapshot are hashed."""
         mark, before = pinned.overlay.mark, self.newest()
         since = None
-        if before is not None and not self.snapshots.harmed:
+        if before is not None and not self.snapshots.is_damaged:
             since = self._databases.since(before.manifest.seq, before.manifest.size)
         work = ChunkTask(str(self._databases.data_path), mark.salts, mark.frames, pinned.seq, since)
         made = self.chunk_maker.make_chunks(pinned.overlay, work, self.chunks, self.abandoned)
-        if not pinned.still:  # the hashing process may have opened the new file
+        if not pinned.is_same_file:  # the hashing process may have opened the new file
             raise Unfinished("the database was rebuilt in the meantime")
         length = -(-made.size // CHUNK) * DIGEST_BYTES
         known = bytearray(before.manifest.chunks[:length] if before is not None else b"")
@@ -264,7 +265,7 @@ class Publisher:
 class SnapshotAgreement:
     """Builds the snapshots that the cluster's log asks for on this node, and compares them with the published ones.
 
-    `heard`, `made` and `let_go` require the pipeline.
+    `handle_entry`, `made` and `release_all` require the pipeline.
     """
 
     def __init__(self, publisher: Publisher, inbox: Inbox) -> None:
@@ -280,14 +281,14 @@ class SnapshotAgreement:
         """Whether a snapshot is pending."""
         return bool(self._waiting)
 
-    def heard(self, entry: LogEntry) -> None:
+    def handle_entry(self, entry: LogEntry) -> None:
         """Handle a `publish` or `published` entry of another node. Of several pending snapshots, only the newest is
         built."""
         if entry.snapshot is not None:
             self._expected = entry.snapshot
             self._compare()
             return
-        self.let_go()
+        self.release_all()
         self._asked = entry.seq
         try:
             self._waiting.append(self._publisher.follow(entry.seq, entry.at))
@@ -302,7 +303,7 @@ class SnapshotAgreement:
         except IndexError:
             return None
 
-    def let_go(self) -> None:
+    def release_all(self) -> None:
         while (pinned := self.take()) is not None:
             pinned.close()
             self.failed(pinned.seq)
@@ -310,15 +311,15 @@ class SnapshotAgreement:
     def made(self, pinned: PinnedVersion, snapshot: Snapshot) -> None:
         """Stage a finished snapshot. It becomes available once the log says that it is published. Raises
         NotPublished."""
-        if not pinned.still:
+        if not pinned.is_same_file:
             raise NotPublished("data.db was rebuilt in the meantime")
         self._publisher.start_over(pinned)
         self._mine = snapshot
         self._done(snapshot.manifest.seq)
-        self.note(snapshot)
+        self.report_hash(snapshot)
         self._compare()
 
-    def note(self, snapshot: Snapshot) -> None:
+    def report_hash(self, snapshot: Snapshot) -> None:
         """Report the snapshot's hash to the other nodes. Any thread."""
         self._inbox.record_snapshot(snapshot.manifest.seq, self._publisher.build + bytes.fromhex(snapshot.hash))
 
@@ -338,7 +339,9 @@ class SnapshotAgreement:
         self._expected = None
         try:
             if mine is None or mine.manifest.seq != expected.seq:
-                self._publisher.snapshots.settle([(expected.seq, expected.hash)], 0)  # perhaps staged before a restart
+                self._publisher.snapshots.resolve_staged(
+                    [(expected.seq, expected.hash)], 0
+                )  # perhaps staged before a restart
             elif mine.hash == expected.hash or self._publisher.build != expected.build:
                 self._publisher.snapshots.publish(mine)
             else:

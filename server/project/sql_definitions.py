@@ -26,13 +26,13 @@ from ..storage.foreign.file_survey import survey
 from ..storage.foreign.foreign_database import Clock
 
 Document = dict[str, Any]
-SECONDS = 5.0
+TIMEOUT_SECONDS = 5.0
 SCHEMA = "SELECT type, name, tbl_name, sql FROM main.sqlite_schema WHERE name NOT GLOB 'sqlite_*' AND sql IS NOT NULL"
 COLUMNS = "SELECT name, \"notnull\", dflt_value FROM pragma_table_xinfo(?, 'main') ORDER BY cid"
 INDEX = "SELECT cid, name, \"desc\", coll FROM pragma_index_xinfo(?, 'main') WHERE key=1 ORDER BY seqno"
 KINDS = "SELECT \"unique\", partial FROM pragma_index_list(?, 'main') WHERE name=?"
 #: SQL features that a contract cannot express, and the alternative. Unquoted, these keywords are never names.
-CANNOT = {
+UNSUPPORTED = {
     "CHECK": "CHECK; use JSON Schema (minimum, maxLength, enum, pattern ...) in a contract file",
     "COLLATE": "collations; use COLLATE in your queries",
     "AS": "generated columns; compute the value in your queries",
@@ -105,7 +105,7 @@ def _run(scratch: apsw.Connection, sql: str) -> None:
             )
         return True
 
-    clock = Clock(SECONDS)
+    clock = Clock(TIMEOUT_SECONDS)
     scratch.authorizer = _authorize_making if first_word(sql) == "CREATE" else _authorize
     scratch.set_progress_handler(clock.passed, 10_000)
     cursor = scratch.cursor()
@@ -310,7 +310,7 @@ class _Changed:
     def _inferred(self, table: str) -> Document:
         """The contract of a table, as an import of a file with these tables would infer it."""
         try:
-            found = infer(survey(self._scratch, Clock(SECONDS)))
+            found = infer(survey(self._scratch, Clock(TIMEOUT_SECONDS)))
         except FileRejected as rejected:
             raise Rejected("invalid", str(rejected)) from None
         part: Document | None = found.contract.document["properties"].get(table)
@@ -334,7 +334,7 @@ class _Changed:
 def _check_words(sql: str) -> None:
     """Raises Rejected if the statement uses a SQLite feature that a contract cannot express."""
     words = statement_kind.words(sql)
-    for word, feature in CANNOT.items():
+    for word, feature in UNSUPPORTED.items():
         if word in words:
             raise Rejected("invalid", f"contracts do not support {feature}")
 

@@ -19,19 +19,19 @@ from typing import Any, ParamSpec, TypeVar
 from msgspec import Struct
 
 from ..pipeline.steps import Steps, Wait
-from .fairness import LoopShares
+from .fairness import FairScheduler
 from .queries import QueryRunner
 
 P = ParamSpec("P")
 T = TypeVar("T")
 
 #: Threads that run batches of mutations, and their maximum while some of them run slow statements.
-BATCHES = 8
-MOST_BATCHES = 48
+BATCH_THREADS = 8
+MAX_BATCH_THREADS = 48
 #: Cluster only: projects with a running batch at the same time. Their batches share records of the cluster's log.
-ABOARD = 32
+MAX_REPLICATING = 32
 #: Threads that apply entries from the cluster and run checkpoints.
-APPLIERS = 8
+APPLY_THREADS = 8
 #: If no job has started for this many seconds although some wait, one more thread is added.
 STUCK_SECONDS = 0.01
 #: Suspended jobs are resumed after at most this many seconds, so that they can check their timeouts.
@@ -60,21 +60,21 @@ class Slots:
 
     def __init__(self, most: int) -> None:
         self._free = most
-        self._line: dict[Callable[[], None], None] = {}
+        self._waiters: dict[Callable[[], None], None] = {}
 
     def take(self, again: Callable[[], None]) -> bool:
         """Take a slot. If none is free, returns False and calls `again` when one is; `again` must then call `take`."""
         if self._free == 0:
-            self._line[again] = None
+            self._waiters[again] = None
             return False
         self._free -= 1
         return True
 
-    def give_back(self) -> None:
+    def release(self) -> None:
         self._free += 1
-        while self._free and self._line:
-            again = next(iter(self._line))
-            del self._line[again]
+        while self._free and self._waiters:
+            again = next(iter(self._waiters))
+            del self._waiters[again]
             again()
 
 
@@ -249,19 +249,19 @@ class WorkerPool:
 MAX_PAST_SNAPSHOTS = 2
 #: Filtered copies that are compared with their origins at the same time. A slow condition can occupy a reader thread
 #: for minutes; the remaining threads stay free for other projects.
-COMPARISONS = 2
+MAX_COMPARISONS = 2
 
 
 class Workers(Struct, frozen=True):
     """The thread pools and limits of a node, shared by its projects.
 
-    `turns` executes all pipeline work: `batches` of mutations, limited by `slots`, and `appliers`, which apply entries
+    `writes` executes all pipeline work: `batches` of mutations, limited by `slots`, and `appliers`, which apply entries
     from the cluster and run checkpoints. `reads` executes readers. `past_snapshot_limit` limits how many snapshots of
     past versions are built at once, `comparisons` how many filtered copies are compared with their origins. `queries`
     runs SQL reads from clients. `shares` divides the event loop between projects.
     """
 
-    turns: Executor
+    writes: Executor
     reads: Executor
     batches: WorkerPool
     appliers: WorkerPool
@@ -269,29 +269,32 @@ class Workers(Struct, frozen=True):
     past_snapshot_limit: asyncio.Semaphore
     comparisons: asyncio.Semaphore
     queries: QueryRunner
-    shares: LoopShares
+    shares: FairScheduler
 
     @classmethod
     def of(
         cls,
-        turns: Executor,
+        writes: Executor,
         reads: Executor,
         queries: QueryRunner,
-        batches: int = BATCHES,
+        batches: int = BATCH_THREADS,
         *,
         in_cluster: bool = False,
     ) -> Workers:
         """In a cluster, batches do not wait for the disk, and they release their thread while they wait for other
         nodes. So one thread serves them all, and more batches can run than there are threads."""
-        prompt, aboard = (1, ABOARD) if in_cluster else (batches, batches)
-        pools = WorkerPool(turns, MOST_BATCHES, prompt), WorkerPool(turns, APPLIERS, min(prompt, APPLIERS))
-        limits = asyncio.Semaphore(MAX_PAST_SNAPSHOTS), asyncio.Semaphore(COMPARISONS)
-        return cls(turns, reads, *pools, Slots(aboard), *limits, queries, LoopShares())
+        prompt, replicating = (1, MAX_REPLICATING) if in_cluster else (batches, batches)
+        pools = (
+            WorkerPool(writes, MAX_BATCH_THREADS, prompt),
+            WorkerPool(writes, APPLY_THREADS, min(prompt, APPLY_THREADS)),
+        )
+        limits = asyncio.Semaphore(MAX_PAST_SNAPSHOTS), asyncio.Semaphore(MAX_COMPARISONS)
+        return cls(writes, reads, *pools, Slots(replicating), *limits, queries, FairScheduler())
 
     async def run_on_pipeline_thread(self, function: Callable[..., T], *args: object) -> T:
         """Run a function on a pipeline thread. If the caller is cancelled, this raises CancelledError only after the
         function has returned: a pipeline must not be released while a thread uses it."""
-        job = asyncio.get_running_loop().run_in_executor(self.turns, function, *args)
+        job = asyncio.get_running_loop().run_in_executor(self.writes, function, *args)
         try:
             return await asyncio.shield(job)
         finally:

@@ -11,7 +11,7 @@ from ..model import ValidationError
 
 Schema = dict[str, Any]
 #: How many errors can suggest a similar word. Each suggestion takes about 0.1 ms.
-MOST_SUGGESTIONS = 100
+MAX_SUGGESTIONS = 100
 
 
 def join(pointer: str, *steps: str | int) -> str:
@@ -34,7 +34,7 @@ class ContractErrors:
 
     def add_unknown(self, pointer: str, word: str, known: Iterable[str], what: str) -> None:
         """Report a word that is not one of the known ones, and suggest the most similar of them."""
-        similar = get_close_matches(word, known, 1) if len(self._found) < MOST_SUGGESTIONS else []
+        similar = get_close_matches(word, known, 1) if len(self._found) < MAX_SUGGESTIONS else []
         self.add(pointer, f"`{word}` is not {what}" + (f"; did you mean `{similar[0]}`?" if similar else ""))
 
     def __bool__(self) -> bool:

@@ -29,7 +29,7 @@ from .contract_document import MAX_BYTES
 from .contract_errors import Schema
 from .contract_table import ROWID
 from .initial_values import initial
-from .table_options import ACTIONS, DECLARED, MAX_COLUMNS, MOST_NAME
+from .table_options import ACTIONS, DECLARED, MAX_COLUMNS, MAX_NAME
 
 Kind = Literal["string", "integer", "number", "bytes", "key", "scalar", "any"]
 
@@ -103,7 +103,7 @@ class _Table:
         self._indexes = {
             columns: index
             for columns, index in found.names
-            if not index.startswith("_") and len(index) <= MOST_NAME and index.lower() not in taken
+            if not index.startswith("_") and len(index) <= MAX_NAME and index.lower() not in taken
         }
         self.columns = {column.name: column for column in found.columns}
         self.names = _renamed([column.name for column in found.columns], _column_name)
@@ -379,8 +379,8 @@ def _renamed(names: Sequence[str], fit: Any) -> dict[str, str]:
     taken: set[str] = set()
     out: dict[str, str] = {}
     for name in sorted(names, key=lambda name: (fitting[name] != name, names.index(name))):
-        if len(name) > MOST_NAME:
-            raise FileRejected(f"the name {name[:40]!r}... has more than {MOST_NAME} characters")
+        if len(name) > MAX_NAME:
+            raise FileRejected(f"the name {name[:40]!r}... has more than {MAX_NAME} characters")
         chosen, number = fitting[name], 2
         while chosen.lower() in taken:
             chosen, number = f"{fitting[name]}_{number}", number + 1

@@ -14,7 +14,7 @@ from .keywords import MANY, NAMED, ONE
 from .patterns import engine_pattern
 
 _URN = "urn:contract"
-MOST_ERRORS = 20
+MAX_ERRORS = 20
 LONGEST = 300
 
 
@@ -31,8 +31,8 @@ class SchemaValidator:
         self.is_valid = self._validator.is_valid
 
     def errors(self, value: Any, pointer: str) -> Iterator[ValidationError]:
-        """Yield at most MOST_ERRORS validation errors. `pointer` is the location of the value in its row."""
-        for error in islice(self._validator.iter_errors(value), MOST_ERRORS):
+        """Yield at most MAX_ERRORS validation errors. `pointer` is the location of the value in its row."""
+        for error in islice(self._validator.iter_errors(value), MAX_ERRORS):
             where = join(pointer, *error.instance_path)
             if isinstance(error.kind, jsonschema_rs.ValidationErrorKind.Required):
                 where = join(where, error.kind.property)

@@ -22,7 +22,7 @@ ACROSS = frozenset(
 )
 LOOKS_IN = frozenset("allOf anyOf oneOf not if then else enum const".split())
 #: Limit on the properties of all tables together. Only nested references can multiply them beyond this number.
-MOST_PROPERTIES = 12_000
+MAX_PROPERTIES = 12_000
 #: In bytes of UTF-8.
 LONGEST_NAME = 128
 CLOSED = "with `properties`, without additional properties, and not recursive"
@@ -114,7 +114,7 @@ class TableLayout:
     def __init__(self, document: Document, graph: Graph, errors: ContractErrors) -> None:
         self._document, self._graph, self._errors = document, graph, errors
         self.used: set[str] = set()
-        self._left = MOST_PROPERTIES
+        self._left = MAX_PROPERTIES
 
     def parts(self) -> Iterator[Rows]:
         """Yield every table of the contract, parents before children."""
@@ -175,7 +175,7 @@ class TableLayout:
         self._left -= len(schema["properties"])
         if self._left < 0:  # stop immediately, because continuing could take exponential time
             self._errors.add(
-                "", f"its tables have more than {MOST_PROPERTIES:,} properties, because references multiply them"
+                "", f"its tables have more than {MAX_PROPERTIES:,} properties, because references multiply them"
             )
             self._errors.raise_any()
         self._check_names(schema["properties"], join(location, "properties"))

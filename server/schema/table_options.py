@@ -21,7 +21,7 @@ LINK_WORDS = frozenset("columns table target onDelete onUpdate".split())
 ACTIONS = {"cascade": "CASCADE", "set null": "SET NULL", "restrict": "RESTRICT", "no action": "NO ACTION"}
 #: SQLite's limit is 2,000. Change capture needs a few columns.
 MAX_COLUMNS = 1_900
-MOST_NAME = 512
+MAX_NAME = 512
 #: Table options that an export writes after the column list.
 OPTIONS = ("", "STRICT", "WITHOUT ROWID", "STRICT, WITHOUT ROWID")
 #: Accepts only a type name, so that `declared` cannot inject SQL into an export.
@@ -225,8 +225,8 @@ class TableBuilder:
 
     def _origin(self, sql: Schema, where: str) -> None:
         """Check the options that preserve the names and types of an imported file."""
-        if "name" in sql and not (isinstance(sql["name"], str) and len(sql["name"]) <= MOST_NAME):
-            self._errors.add(where, f"`name` must be the original name, at most {MOST_NAME} characters")
+        if "name" in sql and not (isinstance(sql["name"], str) and len(sql["name"]) <= MAX_NAME):
+            self._errors.add(where, f"`name` must be the original name, at most {MAX_NAME} characters")
         if "declared" in sql and not DECLARED.fullmatch(str(sql["declared"])):
             self._errors.add(where, "`declared` must be an SQL type such as VARCHAR(20)")
         if sql.get("any", True) is not True:
@@ -261,7 +261,7 @@ class TableBuilder:
                     continue
                 name = str(entry.get("name", ""))
                 reserved = name.startswith("_") or name.lower().startswith("sqlite_")
-                if reserved or entry.keys() != {"columns", "name"} or not 0 < len(name) <= MOST_NAME:
+                if reserved or entry.keys() != {"columns", "name"} or not 0 < len(name) <= MAX_NAME:
                     where = join(self._at(rows, word), number)
                     self._errors.add(
                         where, "a named index must be {columns, name}, and its name cannot begin with _ or sqlite_"

@@ -123,7 +123,7 @@ def values(statements: StatementRunner, put: None, asked: Sequence[Statement]) -
         return version, tuple([run_one(statements, each, index) for index, each in enumerate(asked)])
 
 
-def described(statements: StatementRunner, put: None, sql: str) -> Description:
+def describe(statements: StatementRunner, put: None, sql: str) -> Description:
     """Describe a statement, based on the current tables. Raises Rejected."""
     with consistent_read(statements):
         return statements.describe(sql)

@@ -15,8 +15,8 @@ from typing import IO
 from ..errors import Rejected, ShareliteError, Unavailable
 from ..platforms import system
 
-MEMORY = 8 << 20
-MOST_BYTES = 4 << 30
+MEMORY_BYTES = 8 << 20
+MAX_BYTES = 4 << 30
 
 
 class ReaderGone(ShareliteError):
@@ -40,9 +40,9 @@ class Spool:
             if self._abandoned:
                 raise ReaderGone
             self._size += len(data)
-            if self._size > MOST_BYTES:
-                raise Rejected("over_budget", f"the rows exceed the limit of {MOST_BYTES >> 30} GiB for a read")
-            if self._held < MEMORY:
+            if self._size > MAX_BYTES:
+                raise Rejected("over_budget", f"the rows exceed the limit of {MAX_BYTES >> 30} GiB for a read")
+            if self._held < MEMORY_BYTES:
                 self._parts.append(data)
                 self._held += len(data)
             else:

@@ -16,7 +16,7 @@ from ..errors import Rejected
 from ..model import Value
 
 #: Maximum bytes of a returned value. `storage/files.py` sets the same limit.
-LONGEST = 64 << 20
+MAX_VALUE_BYTES = 64 << 20
 #: Functions whose run time grows with the product of the lengths of their first two arguments, and the maximum product,
 #: which takes about a second. `replace` and `instr` compare many bytes at a time, so their limit is higher.
 FUNCTIONS = {
@@ -25,7 +25,7 @@ FUNCTIONS = {
 }  # fmt: skip
 #: Maximum length of the arguments of one call together. Python copies them while it holds the interpreter lock, which
 #: stops all projects: 16 MiB take 0.05 s, 60 MiB 0.3 s.
-MOST_COPIED = 16 << 20
+MAX_COPIED = 16 << 20
 #: Means "no rowid", because 0 is a valid one.
 NO_ROWID = -(1 << 63)
 #: Per thread, a connection with SQLite's original functions.
@@ -44,7 +44,7 @@ def _bounded(name: str, count: int, most: int) -> Callable[..., Value]:
 
     def function(*values: Value) -> Value:
         lengths = [*map(_length, values)]
-        if lengths[0] * lengths[1] > most or sum(lengths) > MOST_COPIED:
+        if lengths[0] * lengths[1] > most or sum(lengths) > MAX_COPIED:
             raise apsw.TooBigError(
                 f"{name}() takes too long with values of this length in a statement that writes; "
                 "compute the result in your program and pass it as a parameter"
@@ -52,7 +52,7 @@ def _bounded(name: str, count: int, most: int) -> Callable[..., Value]:
         connection: apsw.Connection | None = getattr(_own, "connection", None)
         if connection is None:
             connection = _own.connection = apsw.Connection(":memory:")
-            connection.limit(apsw.SQLITE_LIMIT_LENGTH, LONGEST)
+            connection.limit(apsw.SQLITE_LIMIT_LENGTH, MAX_VALUE_BYTES)
         found: Value = connection.execute(call, values).get  # releases the interpreter lock
         return found
 
@@ -75,7 +75,7 @@ class LastInserted:
         self.forget()
         # "Deterministic", so that it has one value for the whole statement, like SQLite's own function.
         flags = apsw.SQLITE_INNOCUOUS
-        connection.create_scalar_function("last_insert_rowid", self._told, 0, deterministic=True, flags=flags)
+        connection.create_scalar_function("last_insert_rowid", self._sql_function, 0, deterministic=True, flags=flags)
 
     def forget(self) -> None:
         """Start a mutation."""
@@ -88,15 +88,15 @@ class LastInserted:
         self._connection.set_last_insert_rowid(NO_ROWID)
 
     @property
-    def here(self) -> int | None:
+    def current(self) -> int | None:
         """The last rowid inserted by the current statement, or None."""
         found = self._connection.last_insert_rowid()
         return None if found == NO_ROWID else found
 
     def _latest(self) -> int:
-        return self._before if self.here is None else self.here
+        return self._before if self.current is None else self.current
 
-    def _told(self, *_: object) -> int:
+    def _sql_function(self, *_: object) -> int:
         if (found := self._latest()) == NO_ROWID:
             raise Rejected(
                 "failed",

@@ -22,9 +22,9 @@ WRITE_SECONDS = 5.0
 #: SQLite only reports the memory of the whole process. So each increase is divided equally between the running
 #: statements, and the one with the largest total above this limit is interrupted. Statements below it are never
 #: interrupted, but of two that started together, the wrong one may be first.
-MEMORY = 256 << 20
+MAX_MEMORY_BYTES = 256 << 20
 #: Seconds between two checks of the running statements.
-INTERVAL = 0.05
+CHECK_SECONDS = 0.05
 #: Checks without a new statement after which the watchdog's thread ends.
 IDLE_CHECKS = 40
 
@@ -41,7 +41,7 @@ ALLOWED = frozenset(
 )
 WRITES = frozenset({apsw.SQLITE_INSERT, apsw.SQLITE_UPDATE, apsw.SQLITE_DELETE})
 #: Pragmas that describe tables or indexes. Their argument is a name.
-ABOUT = frozenset(
+SCHEMA_PRAGMAS = frozenset(
     "table_info table_xinfo table_list index_list index_info index_xinfo foreign_key_list foreign_key_check "
     "integrity_check quick_check collation_list function_list pragma_list compile_options".split()
 )
@@ -55,7 +55,7 @@ HIDDEN_TABLES = frozenset(
 )
 #: Schema of the search indexes. Their virtual tables prepare writes even for reads; the read-only connection prevents
 #: them from running.
-BESIDE = "search"
+SEARCH_SCHEMA = "search"
 #: What the change-capture triggers do besides reading the row. Only they are allowed to: a client's WITH clause could
 #: use the same names.
 CAPTURING = frozenset(
@@ -133,7 +133,7 @@ class SqlGuard(AbstractContextManager["SqlGuard"]):
         self._ended = why
         self.stop(why)
 
-    def look(self, now: float, more: float) -> None:
+    def check_limits(self, now: float, more: float) -> None:
         """Interrupt the statement if its time is over. `more`: its share of the memory taken since the last check. The
         watchdog calls this while it holds its lock."""
         self.taken = max(0.0, self.taken + more)
@@ -161,11 +161,12 @@ def _denied(action: int, one: str | None, two: str | None, database: str | None)
     """What is forbidden about an action, or None."""
     if action == apsw.SQLITE_PRAGMA:
         name = (one or "").lower()
-        if name in ABOUT or (name in SETTINGS and two is None):
+        if name in SCHEMA_PRAGMAS or (name in SETTINGS and two is None):
             return None
         if name in SETTINGS:
             return f"setting PRAGMA {name}, which can only be read here,"
-        return f"PRAGMA {name}; there are {', '.join(sorted(ABOUT))} and, to read, {', '.join(sorted(SETTINGS))}; it"
+        available = f"{', '.join(sorted(SCHEMA_PRAGMAS))}; read-only: {', '.join(sorted(SETTINGS))}"
+        return f"PRAGMA {name} (available: {available})"
     if action not in ALLOWED:
         return NAMES.get(action, "this kind of statement")
     if action == apsw.SQLITE_FUNCTION:
@@ -173,9 +174,9 @@ def _denied(action: int, one: str | None, two: str | None, database: str | None)
     if action in (apsw.SQLITE_SELECT, apsw.SQLITE_RECURSIVE):
         return None
     table = (one or "").lower()
-    if table in HIDDEN_TABLES or (database in ("temp", BESIDE) and table.startswith("_")):
+    if table in HIDDEN_TABLES or (database in ("temp", SEARCH_SCHEMA) and table.startswith("_")):
         return f"the internal table {one}"
-    if action in WRITES and database == BESIDE:
+    if action in WRITES and database == SEARCH_SCHEMA:
         return None
     if action in WRITES and (database != "main" or table.startswith("sqlite_")):
         return f"writing to {one}"
@@ -219,23 +220,23 @@ class Watchdog:
                 guard.over = why
                 guard.connection.interrupt()
 
-    def look(self, now: float, used: int) -> None:
+    def check_limits(self, now: float, used: int) -> None:
         """Check once. Requires the lock. `used`: bytes that SQLite has allocated in the whole process."""
         if not self._running:
             return
         more, self._used = (used - self._used) / len(self._running), used
         for guard in self._running:
-            guard.look(now, more)
-        hungriest = max(self._running, key=lambda guard: guard.taken)
-        if hungriest.taken > MEMORY:
-            hungriest.over = f"the statement exceeded its memory limit of {MEMORY >> 20} MiB"
-            hungriest.connection.interrupt()
+            guard.check_limits(now, more)
+        largest = max(self._running, key=lambda guard: guard.taken)
+        if largest.taken > MAX_MEMORY_BYTES:
+            largest.over = f"the statement exceeded its memory limit of {MAX_MEMORY_BYTES >> 20} MiB"
+            largest.connection.interrupt()
 
     def _watch(self) -> None:
         while True:
-            time.sleep(INTERVAL)
+            time.sleep(CHECK_SECONDS)
             with self._lock:
-                self.look(time.monotonic(), apsw.memory_used())
+                self.check_limits(time.monotonic(), apsw.memory_used())
                 self._idle_checks += 1
                 if self._idle_checks > IDLE_CHECKS and not self._running:
                     self._thread = None

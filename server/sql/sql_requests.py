@@ -20,10 +20,10 @@ Level = Literal["any", "session", "linearizable"]
 Mode = Literal["deferred", "immediate", "read_only"]
 
 #: Maximum statements of a request, and parameter sets in all of them.
-MOST_STATEMENTS = 10_000
-MOST_SETS = 200_000
+MAX_STATEMENTS = 10_000
+MAX_SETS = 200_000
 #: Maximum characters of all statements of a request, each time that a prepared one is used.
-MOST_TEXT = 32 << 20
+MAX_TEXT = 32 << 20
 _READS: frozenset[Kind] = frozenset({"read", "empty"})
 _WRITES: frozenset[Kind] = frozenset({"write", "schema"})
 _PLAIN = frozenset({str, int, float, bool, type(None)})
@@ -122,13 +122,13 @@ def decode(raw: bytes | str, prepared: Mapping[int, str] | None = None) -> SqlRe
         listed = _decode_statements(body.statements)
     except (msgspec.DecodeError, UnicodeError, RecursionError) as problem:
         raise BadRequest(f"the body: {problem}") from None
-    if len(listed) > MOST_STATEMENTS:
-        raise BadRequest(f"statements: at most {MOST_STATEMENTS:,} in one request")
-    if sum(len(each.many) for each in listed if isinstance(each, _Statement) and each.many) > MOST_SETS:
-        raise BadRequest(f"many: at most {MOST_SETS:,} sets of parameters in one request")
+    if len(listed) > MAX_STATEMENTS:
+        raise BadRequest(f"statements: at most {MAX_STATEMENTS:,} in one request")
+    if sum(len(each.many) for each in listed if isinstance(each, _Statement) and each.many) > MAX_SETS:
+        raise BadRequest(f"many: at most {MAX_SETS:,} sets of parameters in one request")
     statements = tuple([_statement(each, index, prepared or {}) for index, each in enumerate(listed)])
-    if sum(len(each.sql) for each in statements) > MOST_TEXT:
-        raise BadRequest(f"statements: at most {MOST_TEXT >> 20} MiB of SQL text in one request")
+    if sum(len(each.sql) for each in statements) > MAX_TEXT:
+        raise BadRequest(f"statements: at most {MAX_TEXT >> 20} MiB of SQL text in one request")
     name = mutation_id(body.id)
     if name is not None and not body.transaction:
         raise BadRequest("id: requires `transaction: true`, because separate statements have separate outcomes")

@@ -18,7 +18,7 @@ _encode = msgspec.json.Encoder().encode
 _encode_lines = msgspec.json.Encoder().encode_lines
 Rows = Sequence[tuple[Value, ...]]
 #: Bytes of rows that are collected before they are sent.
-PIECE = 256 << 10
+PIECE_BYTES = 256 << 10
 _HARMLESS = frozenset({str, int, type(None)})
 
 
@@ -49,7 +49,7 @@ class ResponsePieces:
 
     def take(self, chunk: Rows, size: int) -> None:
         encoded = rows(chunk)
-        if self._size + len(encoded) > PIECE and self._gathered:
+        if self._size + len(encoded) > PIECE_BYTES and self._gathered:
             self._put(b'"statement":%d,"rows":[%b]' % (self._index, b",".join(self._gathered)))
             self._gathered, self._size = [], 0
         self._gathered.append(encoded)

@@ -30,18 +30,18 @@ _SCHEMA = frozenset({"CREATE", "ALTER", "DROP"})
 _TRANSACTION = frozenset({"BEGIN", "COMMIT", "END", "ROLLBACK", "SAVEPOINT", "RELEASE"})
 _VERBS = frozenset({"SELECT", "VALUES", "INSERT", "UPDATE", "DELETE", "REPLACE"})
 #: Characters that are searched for the verb after a WITH clause. If it comes later, the statement counts as a write.
-LONGEST_WITH = 64 << 10
+MAX_WITH_LENGTH = 64 << 10
 #: Maximum characters of a statement.
-LONGEST = 1 << 20
+MAX_LENGTH = 1 << 20
 #: Only shorter texts are remembered.
-SHORT = 1000
+MAX_CACHED_LENGTH = 1000
 
 
 def kind(sql: str) -> Kind:
     """Classify a statement. Raises Rejected if it is too long."""
-    if len(sql) > LONGEST:
-        raise Rejected("over_budget", f"the text of the statement exceeds {LONGEST >> 20} MiB")
-    return _kind_of_short(sql) if len(sql) < SHORT else _kind(sql)
+    if len(sql) > MAX_LENGTH:
+        raise Rejected("over_budget", f"the text of the statement exceeds {MAX_LENGTH >> 20} MiB")
+    return _kind_of_short(sql) if len(sql) < MAX_CACHED_LENGTH else _kind(sql)
 
 
 def _kind(sql: str) -> Kind:
@@ -91,7 +91,7 @@ def savepoint(sql: str) -> tuple[str, str] | None:
 def _verb(sql: str) -> str | None:
     """The verb of a statement that starts with WITH: the first one outside of all parentheses."""
     depth = 0
-    for found in _TOKEN.finditer(sql, 0, LONGEST_WITH):
+    for found in _TOKEN.finditer(sql, 0, MAX_WITH_LENGTH):
         if found["mark"]:
             depth += 1 if found["mark"] == "(" else -1
         elif found["word"] and depth == 0 and found["word"].upper() in _VERBS:

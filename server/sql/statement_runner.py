@@ -27,15 +27,15 @@ Take = Callable[[Rows, int], None]
 Head = Callable[[tuple[str, ...], tuple[str | None, ...]], None]
 
 #: Maximum bytes of rows in one response. Larger results must be read as JSON lines.
-MOST_BYTES = 16 << 20
+MAX_BYTES = 16 << 20
 #: Limits of a chunk: bytes (approximate) and rows. The first chunk has only a few rows, to learn their size.
-CHUNK = 128 << 10
-MOST_ROWS = 1000
-FEW = 8
+CHUNK_BYTES = 128 << 10
+MAX_ROWS = 1000
+FIRST_CHUNK_ROWS = 8
 #: Functions whose run time grows with the square of the value's length, and the maximum bytes of a value or row in
 #: statements that write and use them. It takes about a second.
 PATCHES = re.compile("jsonb?_patch", re.IGNORECASE)
-SHORT = 128 << 10
+MAX_PATCH_BYTES = 128 << 10
 #: Additional seconds for each parameter set of a statement.
 BULK_SECONDS = 0.0005
 #: Changes whenever a table changes.
@@ -45,7 +45,7 @@ _LIMIT = re.compile(r"too (?:large|many|complex|big)|at most \d+|stack overflow|
 _BINDINGS = re.compile(r"uses (\d+) and there are (?:only )?(\d+)")
 #: Matches the error of INSERT without column names into a table that has a hidden key column.
 _UNNAMED = re.compile(r"has \d+ columns but \d+ values were supplied")
-BROKEN = (apsw.IOError, apsw.FullError, apsw.CorruptError)
+FILE_ERRORS = (apsw.IOError, apsw.FullError, apsw.CorruptError)
 
 
 #: The keyword REPLACE, not the function `replace()`.
@@ -123,7 +123,7 @@ class StatementRunner:
         self._began, self._reads = False, True
         self._columns = self._types = ()
         self._inserted.next()
-        kept = _Kept()
+        kept = _RowCollector()
         with self._recursion.around(statement.sql), self._limited(statement.sql):
             self.guard.strict = True
             try:
@@ -136,7 +136,7 @@ class StatementRunner:
                 self.guard.strict = False
         seconds = time.perf_counter() - start
         affected = -1 if self._reads else affected
-        return Result(self._columns, self._types, kept.rows, affected, self._inserted.here, seconds)
+        return Result(self._columns, self._types, kept.rows, affected, self._inserted.current, seconds)
 
     @contextmanager
     def _limited(self, sql: str) -> Iterator[None]:
@@ -144,7 +144,7 @@ class StatementRunner:
         if self._killable or PATCHES.search(sql) is None:
             yield
             return
-        before = self.connection.limit(apsw.SQLITE_LIMIT_LENGTH, SHORT)
+        before = self.connection.limit(apsw.SQLITE_LIMIT_LENGTH, MAX_PATCH_BYTES)
         try:
             yield
         finally:
@@ -216,17 +216,17 @@ class StatementRunner:
             cursor.execute(self._text, params or None)
             if head is not None:
                 head(self._columns, self._types)
-            count = FEW
+            count = FIRST_CHUNK_ROWS
             while chunk := list(islice(cursor, count)):
                 size = _approximate_size(chunk)
-                if size <= MOST_BYTES:
+                if size <= MAX_BYTES:
                     take(chunk, size)
                 else:  # together they may be too long for a message between processes
                     for row in chunk:
                         take([row], _approximate_size([row]))
-                count = max(1, min(MOST_ROWS, 8 * count, CHUNK * len(chunk) // size))
+                count = max(1, min(MAX_ROWS, 8 * count, CHUNK_BYTES * len(chunk) // size))
         except apsw.Error as problem:
-            if isinstance(problem, BROKEN):
+            if isinstance(problem, FILE_ERRORS):
                 raise
             raise self._rejected(problem) from None
         except KeyError as problem:
@@ -263,7 +263,7 @@ class StatementRunner:
         if isinstance(problem, apsw.InterruptError):
             return Rejected("over_budget", f"{self.guard.over or 'the statement was interrupted'}: {self._shown}")
         if isinstance(problem, apsw.TooBigError | apsw.NoMemError):
-            is_short = self.connection.limit(apsw.SQLITE_LIMIT_LENGTH) == SHORT
+            is_short = self.connection.limit(apsw.SQLITE_LIMIT_LENGTH) == MAX_PATCH_BYTES
             most = "128 KiB where json_patch() writes" if is_short else "64 MiB"
             return Rejected("over_budget", f"{problem}, the limit for one value or row is {most}: {self._shown}")
         if isinstance(problem, apsw.SQLError) and _LIMIT.search(str(problem)):
@@ -277,7 +277,7 @@ class StatementRunner:
         return Rejected("failed", f"{problem}{advice}: {self._shown}")
 
 
-class _Kept:
+class _RowCollector:
     """Collects the rows of one response. Raises Rejected if they are too large."""
 
     def __init__(self) -> None:
@@ -286,10 +286,10 @@ class _Kept:
 
     def take(self, chunk: Rows, size: int) -> None:
         self._size += size
-        if self._size > MOST_BYTES:
+        if self._size > MAX_BYTES:
             raise Rejected(
                 "over_budget",
-                f"the rows exceed {MOST_BYTES >> 20} MiB, the limit for one response; "
+                f"the rows exceed {MAX_BYTES >> 20} MiB, the limit for one response; "
                 "request application/x-ndjson, or fewer rows with LIMIT",
             )
         self.rows += chunk

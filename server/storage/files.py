@@ -26,13 +26,13 @@ from .snapshots.manifest import SnapshotHash
 #: constraints; `read` is read-only.
 ConnectionKind = Literal["dry_run", "apply", "read"]
 
-SYNCS_AT_ONCE = 8
+SYNC_CONCURRENCY = 8
 #: The page that SQLite never writes, because it uses those bytes for file locks.
 LOCK_PAGE = (1 << 30) // PAGE_SIZE + 1
 #: Bytes copied per step.
-PIECE = 1 << 20
+COPY_BYTES = 1 << 20
 #: Bytes of a large file to write between requests to start writing them to disk.
-STRIDE = 2 << 20
+WRITEBACK_BYTES = 2 << 20
 #: SQLite limits. The commonly recommended 100 columns and trigger depth of 10 would break ordinary contracts and
 #: cascades.
 LIMITS = {
@@ -264,7 +264,7 @@ class Files:
 
         All syncs have finished when this returns or raises.
         """
-        with ThreadPoolExecutor(min(SYNCS_AT_ONCE, len(paths)) or 1) as pool:
+        with ThreadPoolExecutor(min(SYNC_CONCURRENCY, len(paths)) or 1) as pool:
             for done in [pool.submit(self.sync, path) for path in paths]:
                 done.result()
 
@@ -287,12 +287,12 @@ class Files:
         with suppress(PermissionError):
             self.unlink(path)
 
-    def write_again(self, path: Path) -> None:
+    def rewrite(self, path: Path) -> None:
         """Rewrite a file's bytes in place and sync them. Does nothing if the file is missing or empty."""
         if not path.exists() or not path.stat().st_size:
             return
         with open(path, "r+b", buffering=0) as file:
-            while piece := file.read(PIECE):
+            while piece := file.read(COPY_BYTES):
                 file.seek(-len(piece), os.SEEK_CUR)
                 file.write(piece)
             system.sync(file.fileno())
@@ -312,7 +312,7 @@ class Files:
         if not source.exists():
             raise Damaged(str(source), "is missing, and the log starts from it; restore the project from its backup")
         with open(source, "rb") as read, open(beside, "wb") as written:
-            while piece := read.read(STRIDE):
+            while piece := read.read(WRITEBACK_BYTES):
                 found.update(piece)
                 written.write(piece)
                 system.start_writing(written.fileno(), wait=True)

@@ -40,7 +40,7 @@ class FolderStore:
         except (FileNotFoundError, NotADirectoryError):
             raise ObjectNotFound(name) from None
         except OSError as problem:
-            raise self._trouble(problem) from problem
+            raise self._error(problem) from problem
 
     def put(self, name: str, content: bytes) -> None:
         path, beside = self._path(name), self._folder / UNFINISHED / secrets.token_hex(16)
@@ -55,39 +55,39 @@ class FolderStore:
                 beside.unlink(missing_ok=True)
                 raise
         except OSError as problem:
-            raise self._trouble(problem) from problem
+            raise self._error(problem) from problem
 
-    def look(self, name: str) -> StoredObject | None:
+    def stat(self, name: str) -> StoredObject | None:
         try:
             state = self._path(name).stat()
         except (FileNotFoundError, NotADirectoryError):
             return None
         except OSError as problem:
-            raise self._trouble(problem) from problem
+            raise self._error(problem) from problem
         return StoredObject(name, state.st_size, state.st_mtime)
 
     def names(self, prefix: str) -> Iterator[StoredObject]:
-        self._tidy()
+        self._remove_incomplete()
         start = self._folder / prefix.rpartition("/")[0]
         for folder, folders, files in os.walk(start, onerror=self._unread):
             folders[:] = sorted(each for each in folders if each != UNFINISHED)
             for file in sorted(files):
                 name = (Path(folder) / file).relative_to(self._folder).as_posix()
-                if name.startswith(prefix) and (found := self.look(name)) is not None:
+                if name.startswith(prefix) and (found := self.stat(name)) is not None:
                     yield found
 
     def delete(self, name: str) -> None:
         try:
             self._path(name).unlink(missing_ok=True)
         except OSError as problem:
-            raise self._trouble(problem) from problem
+            raise self._error(problem) from problem
 
     def _path(self, name: str) -> Path:
         if not NAME.match(name):
             raise ObjectStoreError(self.address, f"{name!r} is not a valid object name")
         return self._folder / name
 
-    def _tidy(self) -> None:
+    def _remove_incomplete(self) -> None:
         """Remove incomplete writes of killed processes."""
         for path in (self._folder / UNFINISHED).glob("*"):
             try:
@@ -98,9 +98,9 @@ class FolderStore:
 
     def _unread(self, problem: OSError) -> None:
         if not isinstance(problem, FileNotFoundError):
-            raise self._trouble(problem)
+            raise self._error(problem)
 
-    def _trouble(self, problem: OSError) -> ObjectStoreError:
+    def _error(self, problem: OSError) -> ObjectStoreError:
         return ObjectStoreError(
             self.address, f"{problem.strerror or problem}", "check the disk and the permissions of the folder"
         )

@@ -38,14 +38,14 @@ def in_cluster(data: Path) -> bool:
     return any((data / JOURNAL).glob("*"))
 
 
-def clear_left(files: Files, data: Path) -> None:
+def finish_leaving(files: Files, data: Path) -> None:
     """Finish removing the cluster files of a node that has left its cluster.
 
     Call it first at startup: the removal may have been interrupted, and stale files would describe another journal.
     """
     left = data / LEFT_JOURNAL
     if left.exists():
-        for name in ("level", "member"):
+        for name in ("synced-index", "member"):
             files.remove(data / name)
         files.remove_folder(left)
 

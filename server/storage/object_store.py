@@ -15,7 +15,7 @@ from msgspec import Struct
 from ..errors import NotFound, ShareliteError
 
 #: Parallel reads or writes.
-AT_ONCE = 16
+CONCURRENCY = 16
 OPTIONS = {"endpoint", "region", "path-style"}
 
 T = TypeVar("T")
@@ -91,7 +91,7 @@ class ObjectStore(Protocol):
     def put(self, name: str, content: bytes) -> None:
         """Create or replace an object, durably."""
 
-    def look(self, name: str) -> StoredObject | None:
+    def stat(self, name: str) -> StoredObject | None:
         """Return size and time of an object without its content. None if it does not exist."""
 
     def names(self, prefix: str) -> Iterator[StoredObject]:
@@ -101,7 +101,7 @@ class ObjectStore(Protocol):
         """Delete an object, if it exists."""
 
 
-def in_parallel(work: Callable[[S], T], items: Iterable[S], at_once: int = AT_ONCE) -> Iterator[T]:
+def in_parallel(work: Callable[[S], T], items: Iterable[S], at_once: int = CONCURRENCY) -> Iterator[T]:
     """Apply `work` to items in parallel, yielding results in order. The first exception cancels the rest."""
     with ThreadPoolExecutor(at_once) as pool:
         waiting = []

@@ -20,12 +20,12 @@ from .snapshots.chunking import Since
 from .snapshots.dirty_pages import DirtyPages
 from .snapshots.manifest import decode
 from .snapshots.snapshot_store import BASE_SNAPSHOT, FOLDER
-from .snapshots.wal_overlay import NOWHERE, WalMark, WalOverlay, WalPages, WalScan, check_synced
+from .snapshots.wal_overlay import NO_MARK, WalMark, WalOverlay, WalPages, WalScan, check_synced
 from .wal_preallocation import WalPreallocator
 
 logger = logging.getLogger(__name__)
 
-SETTLE_MS = 200
+TRUNCATE_MS = 200
 #: The WHERE clause lets SQLite find the newest version through the index instead of scanning the log.
 NEWEST = "SELECT coalesce(max(version), 0) FROM entries WHERE version IS NOT NULL"
 
@@ -58,8 +58,8 @@ class ProjectDatabases:
         #: Pages changed since the newest snapshot that have already left the write-ahead log.
         self.kept = DirtyPages(files, folder / FOLDER / "changed")
         #: Position in the write-ahead log at which the newest snapshot was taken.
-        self._published_at = NOWHERE
-        self._kept_up_to = NOWHERE
+        self._published_at = NO_MARK
+        self._kept_up_to = NO_MARK
         #: Index of the write-ahead log, used only while a snapshot is being made, one at a time.
         self._walked = WalScan()
         #: Number of times that data.db was replaced. Readers of an earlier file must be reopened.
@@ -178,7 +178,7 @@ class ProjectDatabases:
         if not self._files.in_cluster:
             check_synced(self.log_path.with_name(self.log_path.name + "-wal"))
         for path in (self.log_path, self.data_path):
-            self._files.write_again(path.with_name(path.name + "-wal"))
+            self._files.rewrite(path.with_name(path.name + "-wal"))
 
     def checkpoint(self) -> None:
         """Checkpoint both files. Pages that cannot be moved yet count again after the next commit. Raises Damaged and
@@ -203,7 +203,7 @@ class ProjectDatabases:
         project, and `writer` moves the file when the project is opened again.
         """
         self._close_writer()
-        self._published_at = NOWHERE
+        self._published_at = NO_MARK
         self.kept.forget()
         aside = self.data_path.with_name(f"data.db.damaged-{seq}")
         for ending in ("", "-wal", "-shm"):
@@ -227,7 +227,7 @@ class ProjectDatabases:
         """Path of the manifest of that database, if it is stored as chunks."""
         return self.data_path.with_name(f"base-{base}{BASE_SNAPSHOT}")
 
-    def lay(self, base: Base) -> None:
+    def reset_to_base(self, base: Base) -> None:
         """Replace data.db with a copy of the base. Raises Damaged if the base does not match its hash, and OSError."""
         self._close_writer()
         for ending in ("-wal", "-shm", ""):
@@ -241,7 +241,7 @@ class ProjectDatabases:
         else:
             self._chunks.assemble(decode(named, str(self.base_snapshot(base.hash))), self.data_path)
 
-    def settle(self) -> bool:
+    def truncate_wal(self) -> bool:
         """Empty the write-ahead logs before closing, so that the next start is faster. Returns whether both files are
         synced.
 
@@ -255,7 +255,7 @@ class ProjectDatabases:
                 return False
         settled = self._writer is not None
         for connection in [*self._open, *([self._writer] if self._writer else [])]:
-            connection.set_busy_timeout(SETTLE_MS)
+            connection.set_busy_timeout(TRUNCATE_MS)
             try:
                 connection.wal_checkpoint(mode=apsw.SQLITE_CHECKPOINT_TRUNCATE)
             except apsw.BusyError:

@@ -25,14 +25,14 @@ from botocore.exceptions import (
     ResponseStreamingError,
 )
 
-from .object_store import AT_ONCE, ObjectNotFound, ObjectStoreError, StoreAddress, StoredObject
+from .object_store import CONCURRENCY, ObjectNotFound, ObjectStoreError, StoreAddress, StoredObject
 
 T = TypeVar("T")
 
 #: boto3 retries until it has the response headers. A body that breaks off must be retried here.
 ATTEMPTS, BODY_ATTEMPTS, PAUSE = 3, 4, 0.2
 CONNECT_SECONDS, READ_SECONDS = 10, 30
-BROKEN_OFF = (IncompleteReadError, ResponseStreamingError, ReadTimeoutError, HTTPClientError)
+INTERRUPTED_ERRORS = (IncompleteReadError, ResponseStreamingError, ReadTimeoutError, HTTPClientError)
 GONE = {"NoSuchKey", "404", "NotFound"}
 #: Advice by S3 error code.
 ADVICE = {
@@ -67,7 +67,7 @@ class S3Store:
             retries={"mode": "standard", "total_max_attempts": ATTEMPTS},
             connect_timeout=CONNECT_SECONDS,
             read_timeout=READ_SECONDS,
-            max_pool_connections=2 * AT_ONCE,
+            max_pool_connections=2 * CONCURRENCY,
             s3={"addressing_style": "path" if location.by_path else "auto"},
         )
         try:
@@ -87,7 +87,7 @@ class S3Store:
             try:
                 content: bytes = self._client.get_object(Bucket=self._bucket, Key=self._key(name))["Body"].read()
                 return content
-            except BROKEN_OFF as problem:
+            except INTERRUPTED_ERRORS as problem:
                 if attempt == BODY_ATTEMPTS or isinstance(problem, ConnectTimeoutError):
                     raise
                 time.sleep(PAUSE * attempt)
@@ -96,7 +96,7 @@ class S3Store:
     def put(self, name: str, content: bytes) -> None:
         self._request(lambda: self._client.put_object(Bucket=self._bucket, Key=self._key(name), Body=content), name)
 
-    def look(self, name: str) -> StoredObject | None:
+    def stat(self, name: str) -> StoredObject | None:
         try:
             found = self._request(lambda: self._client.head_object(Bucket=self._bucket, Key=self._key(name)), name)
         except ObjectNotFound:

@@ -21,11 +21,11 @@ logger = logging.getLogger(__name__)
 
 #: Minimum log size for preallocation, which is a few commits (most open projects stay below it), and maximum
 #: preallocation, in bytes.
-BUSY = 128 << 10
-AHEAD = 1 << 20
+MIN_LOG_BYTES = 128 << 10
+AHEAD_BYTES = 1 << 20
 #: Frames written before the disk is asked to start. Measured: the initial sync of a checkpoint of 16 MB takes 0.5 ms
 #: instead of 7 ms, and concurrent commits are not slowed down.
-BEGIN = 256
+WRITEBACK_FRAMES = 256
 
 
 class WalPreallocator:
@@ -49,10 +49,10 @@ class WalPreallocator:
         try:
             used = WAL_HEADER + frames * FRAME
             if self._synced:
-                if used >= BUSY and used + BUSY > self._written:
-                    self._written = used + BUSY + min(used, AHEAD)
+                if used >= MIN_LOG_BYTES and used + MIN_LOG_BYTES > self._written:
+                    self._written = used + MIN_LOG_BYTES + min(used, AHEAD_BYTES)
                     self._files.lengthen(self._path, self._written)
-            elif not 0 <= frames - self._begun < BEGIN:
+            elif not 0 <= frames - self._begun < WRITEBACK_FRAMES:
                 self._begun = frames
                 self._files.start_writing(self._path)
         except OSError as problem:  # the commit is complete; the next sync reports disk errors

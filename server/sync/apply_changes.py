@@ -28,7 +28,7 @@ TABLE = """CREATE TABLE "_sharelite"(
 FIRST = 'INSERT INTO "_sharelite" VALUES(1,?,?,?,?,?,?,NULL,NULL),(2,NULL,NULL,NULL,NULL,NULL,NULL,NULL,NULL)'
 POSITION = 'SELECT seq, version, log_digest, row_digest FROM "_sharelite" WHERE id=1'
 ADOPT = 'UPDATE "_sharelite" SET project=?, epoch=? WHERE id=1 AND project IS NULL'
-DISOWN = 'UPDATE "_sharelite" SET project=NULL, epoch=NULL, seq=?, version=?, log_digest=? WHERE id=1'
+DETACH = 'UPDATE "_sharelite" SET project=NULL, epoch=NULL, seq=?, version=?, log_digest=? WHERE id=1'
 MOVE = 'UPDATE "_sharelite" SET seq=?, version=?, log_digest=?, row_digest=? WHERE id=1'
 SET_CONTRACT = 'UPDATE "_sharelite" SET contract_hash=?, contract=? WHERE id=2'
 CONTRACT_HASH = 'SELECT contract_hash FROM "_sharelite" WHERE id=2'
@@ -36,7 +36,7 @@ HAS_TABLE = "SELECT 1 FROM main.sqlite_schema WHERE name='_sharelite'"
 
 
 #: Errors of the disk or the machine. Any other error during apply is blamed on the data.
-BROKEN = (
+SYSTEM_ERRORS = (
     OSError, MemoryError, apsw.IOError, apsw.FullError, apsw.CantOpenError, apsw.ReadOnlyError, apsw.NoMemError,
     apsw.BusyError, apsw.LockedError, apsw.ProtocolError, apsw.PermissionsError, apsw.InterruptError,
 )  # fmt: skip
@@ -59,12 +59,12 @@ def describe_file_error(problem: BaseException) -> str:
 
 
 @contextmanager
-def blame_data(what: str) -> Iterator[None]:
+def errors_as_mismatch(what: str) -> Iterator[None]:
     """Convert errors caused by the data into Mismatch, so that they affect one project instead of the whole node."""
     try:
         yield
     except Exception as problem:
-        if isinstance(problem, (Mismatch, NotProcessed, *BROKEN)) and not is_damage(problem):
+        if isinstance(problem, (Mismatch, NotProcessed, *SYSTEM_ERRORS)) and not is_damage(problem):
             raise
         raise Mismatch(f"{what}: {describe_file_error(problem)}") from problem
 
@@ -88,7 +88,7 @@ def finish_base(connection: apsw.Connection, contract: dict[str, Any], contract_
 def detach_base(connection: apsw.Connection) -> int:
     """Detach a database from its project, so that it can be the base of another one. Returns its row digest."""
     with transaction(connection):
-        connection.execute(DISOWN, (_u64(0), _u64(0), digests.START))
+        connection.execute(DETACH, (_u64(0), _u64(0), digests.START))
     row: Any = connection.execute(POSITION).fetchone()
     return int.from_bytes(row[3], "big")
 
@@ -115,11 +115,11 @@ class DatabaseWriter:
         return bool(self._connection.pragma("data_version") == self._data_version)
 
     @contextmanager
-    def together(self) -> Iterator[None]:
+    def batch(self) -> Iterator[None]:
         """Apply several entries in one transaction. The resulting file is the same as with one transaction each."""
         reached, rows = self.position, self.row_digest
         try:
-            with blame_data("entries cannot be applied"), transaction(self._connection):
+            with errors_as_mismatch("entries cannot be applied"), transaction(self._connection):
                 self._together = True
                 yield
                 if self.position != reached:
@@ -165,7 +165,7 @@ class DatabaseWriter:
                     total = self._commit(commit, total)
                 total %= digests.MODULUS
                 self._move(to, total)
-        except (Mismatch, NotProcessed, *BROKEN):
+        except (Mismatch, NotProcessed, *SYSTEM_ERRORS):
             self._writer.forget()
             raise
         except Exception as problem:
@@ -179,7 +179,7 @@ class DatabaseWriter:
         The log cannot be continued from this state.
         """
         total, version = self.row_digest, self.position.version
-        with blame_data("commits cannot be applied"), self._transaction():
+        with errors_as_mismatch("commits cannot be applied"), self._transaction():
             for commit in commits:
                 total, version = self._commit(commit, total), commit.version
             self._move(self.position._replace(version=version), total % digests.MODULUS)

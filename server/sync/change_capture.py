@@ -18,7 +18,7 @@ from .stored_tables import StoredTable
 
 ON = "(SELECT v FROM temp._cap WHERE k=1)"
 #: Skip the NULL cells of inserted and deleted rows.
-SAID = "AND (op NOT IN ('i', 'd') OR new IS NOT NULL OR old IS NOT NULL)"
+SKIP_NULLS = "AND (op NOT IN ('i', 'd') OR new IS NOT NULL OR old IS NOT NULL)"
 
 
 class ChangeCapture:
@@ -41,7 +41,9 @@ class ChangeCapture:
             "CREATE TEMP TABLE _cap(k INTEGER PRIMARY KEY, v); INSERT INTO _cap VALUES(1,1);"
             "CREATE TEMP TABLE _num(v NUMERIC); INSERT INTO _num VALUES(NULL)"
         )
-        self._select = f"SELECT seq, tbl, op, col, old, new, {columns} FROM temp._chg WHERE seq>? {SAID} ORDER BY seq"
+        self._select = (
+            f"SELECT seq, tbl, op, col, old, new, {columns} FROM temp._chg WHERE seq>? {SKIP_NULLS} ORDER BY seq"
+        )
 
     def watch(self, shape: StoredTable) -> None:
         """Create the triggers of a table once. Call this outside the dry run's transaction, or they are rolled back."""

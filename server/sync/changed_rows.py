@@ -16,7 +16,7 @@ from .schema_steps import rewrites_rows
 
 PAGE, PAGE_BYTES = 1000, 4 << 20
 #: Maximum number of commits or rows. Beyond this, everything counts as changed.
-MOST = 100_000
+MAX_TRACKED = 100_000
 
 Touched = dict[str, set[Key]]
 
@@ -39,7 +39,7 @@ def changed_keys(log: apsw.Connection, after: int, version: int, tables: Collect
     early.
     """
     found: Touched = {table: set() for table in tables}
-    if version - after > MOST:
+    if version - after > MAX_TRACKED:
         return None
     while after < version:
         page = commits(log, after, min(PAGE, version - after), PAGE_BYTES)
@@ -52,6 +52,6 @@ def changed_keys(log: apsw.Connection, after: int, version: int, tables: Collect
             for _, table, key, *_ in commit.changes:
                 if table in found:
                     found[table].add(tuple(map(decode_value, key)))
-        if sum(map(len, found.values())) > MOST:
+        if sum(map(len, found.values())) > MAX_TRACKED:
             return None
     return found

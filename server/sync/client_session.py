@@ -29,8 +29,8 @@ from .session_actions import (
     NotTextFrame,
     OtherUser,
     ReadLog,
-    SendNews,
     State,
+    WakeSessions,
     WrongProtocol,
     close_code,
 )
@@ -143,7 +143,7 @@ class ClientSession:
                     raise TooLarge("the signal", len(data), self._limits.signal)
                 assert self._audience is not None
                 self._audience.signal(self, message.topic, data, now)
-                return SendNews()
+                return WakeSessions()
             case session_messages.Auth():
                 return Authenticate(message.token, after_hello=False)
         self._outbox.append(session_messages.PONG)
@@ -154,7 +154,7 @@ class ClientSession:
         if not self._audience.show(self, self._pending_presence, now):
             return None
         self._pending_presence = None
-        return SendNews()
+        return WakeSessions()
 
     # Events from the server.
 

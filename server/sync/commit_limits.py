@@ -12,10 +12,10 @@ from .wire_format import encode_key
 
 #: Maximum size of one commit as JSON, including old values (browsers reject a longer one), and the estimated overhead
 #: per row and per value.
-MOST_BYTES = 64 << 20
-OVERHEAD = 24
+MAX_BYTES = 64 << 20
+OVERHEAD_BYTES = 24
 #: Texts of this length and more are encoded to measure them: a control character takes six characters in JSON.
-LONG = 1_000
+LONG_TEXT = 1_000
 
 
 def check_commit_limits(changes: Sequence[Change]) -> None:
@@ -26,9 +26,9 @@ def check_commit_limits(changes: Sequence[Change]) -> None:
     """
     size = 0
     for change in changes:
-        size += OVERHEAD
+        size += OVERHEAD_BYTES
         for column, value in (*(change.new or {}).items(), *(change.old or {}).items()):
-            size += OVERHEAD + len(column)
+            size += OVERHEAD_BYTES + len(column)
             if type(value) is not float:
                 size += _json_length(value) if type(value) is str or type(value) is bytes else 0
             elif value == 0.0:
@@ -40,10 +40,10 @@ def check_commit_limits(changes: Sequence[Change]) -> None:
                     "is not a finite number", change.table, encode_key(change.key), "/" + column.replace(".", "/")
                 )
                 raise Rejected("invalid", f"{change.table}: {column}: is not a finite number", (error,))
-    if size > MOST_BYTES:
+    if size > MAX_BYTES:
         raise Rejected(
             "too_large",
-            f"the mutation changes about {size >> 20} MiB, including old values; the limit is {MOST_BYTES >> 20} MiB. "
+            f"the mutation changes about {size >> 20} MiB, including old values; the limit is {MAX_BYTES >> 20} MiB. "
             "Split it into several mutations",
         )
 
@@ -51,4 +51,4 @@ def check_commit_limits(changes: Sequence[Change]) -> None:
 def _json_length(value: str | bytes) -> int:
     if type(value) is bytes:
         return len(value) * 4 // 3
-    return len(value) if len(value) < LONG else len(msgspec.json.encode(value))
+    return len(value) if len(value) < LONG_TEXT else len(msgspec.json.encode(value))

@@ -18,7 +18,7 @@ from .stored_tables import StoredTable, read_tables
 from .version_diff import cells_of, row_change
 
 #: Time limit in seconds, and the number of rows between two checks of the clock.
-SECONDS, LOOK = 30.0, 1000
+SECONDS, CHECK_INTERVAL = 30.0, 1000
 
 
 def changes_back_to(
@@ -34,12 +34,12 @@ def changes_back_to(
         present, old = _stored(shape), before.get(name)
         if old is None:
             if name not in before:
-                yield from (_gone(name, row) for row in _rows(now, present, until))
+                yield from (_deletion(name, row) for row in _rows(now, present, until))
             continue
         for key, row in _rows(now, present, until):
             was = _row(then, old, key)
             if was is None:
-                yield _gone(name, (key, row))
+                yield _deletion(name, (key, row))
             elif change := row_change(name, key, row, was):
                 yield change
         for key, row in _rows(then, old, until):
@@ -60,7 +60,7 @@ def _stored(shape: StoredTable) -> EarlierTable:
 def _rows(connection: apsw.Connection, source: EarlierTable, until: float) -> Iterator[tuple[Key, Row]]:
     width = len(source.key)
     for number, cells in enumerate(connection.execute(_select(source))):
-        if not number % LOOK and time.monotonic() > until:
+        if not number % CHECK_INTERVAL and time.monotonic() > until:
             why = "there are too many rows to compare within the time limit"
             raise Rejected("over_budget", f"a schema change rewrote tables since then, and {why}")
         yield cells[:width], dict(zip(source.values, cells[width:], strict=True))
@@ -76,5 +76,5 @@ def _select(source: EarlierTable) -> str:
     return f"SELECT {', '.join([*map(quoted, source.key), *source.values.values()])} FROM main.{quoted(source.name)}"
 
 
-def _gone(table: str, row: tuple[Key, Row]) -> Change:
+def _deletion(table: str, row: tuple[Key, Row]) -> Change:
     return Change("d", table, row[0], None, cells_of(row[1]))

@@ -47,7 +47,7 @@ from .touched_rows import TouchedRows, changes_between
 from .wire_format import encode_key
 
 #: Maximum number of rows that a rollback may leave out.
-MOST_LEFT = 1000
+MAX_LEFT = 1000
 
 
 TRIGGERS = "SELECT 1 FROM main.sqlite_schema WHERE type='trigger' LIMIT 1"
@@ -181,7 +181,7 @@ class DryRun:
         except (Rejected, UnicodeDecodeError) as problem:
             return ExecutionResult(rejection=_as_rejected(problem).rejection())
 
-    def look(self) -> Callable[[str, Key], Row | None]:
+    def row_reader(self) -> Callable[[str, Key], Row | None]:
         """Return a function that reads current rows of the interactive transaction by table and key."""
         return row_reader(self._connection)
 
@@ -205,7 +205,7 @@ class DryRun:
                 self.rollback_to("restored", mark)
                 out = {(error.table, repr(error.key)) for error in rejected.errors}
                 fits = [change for change in changes if (change.table, repr(encode_key(change.key))) not in out]
-                if not fitting or len(fits) == len(changes) or len(left) > MOST_LEFT:
+                if not fitting or len(fits) == len(changes) or len(left) > MAX_LEFT:
                     raise
                 left += rejected.errors
                 changes = fits
@@ -286,7 +286,7 @@ class DryRun:
             touched = TouchedRows(changes)
             if not self._checks.agree(touched):
                 # SQLite reports some changes out of order, for example if a cascade changes a key in its own table.
-                changes = self._restate([(table, key) for table, key, _ in touched], start)
+                changes = self._derive_changes([(table, key) for table, key, _ in touched], start)
         check_commit_limits(changes)
         self._checks.rows(changes)
         return changes
@@ -322,7 +322,7 @@ class DryRun:
         changes, self._seq = self._capture.since(self._seq)
         self._changes += changes
 
-    def _restate(self, names: list[tuple[str, Key]], start: int) -> list[Change]:
+    def _derive_changes(self, names: list[tuple[str, Key]], start: int) -> list[Change]:
         """Derive the changes from the touched rows, before and after."""
         after = {name: self._row(*name) for name in names}
         self._connection.execute("ROLLBACK TO mutation")

@@ -25,7 +25,7 @@ FORBIDDEN = Rejection("forbidden", "this requires the role editor; your token gr
 UNTRIGGERED = Rejection(
     "forbidden", "only owners can write without stored triggers; to import with them, use --triggers"
 )
-Look = Callable[[str, Key], Row | None]
+ReadRow = Callable[[str, Key], Row | None]
 
 
 def authorize_mutation(mutation: Mutation, role: str, edits: tuple[str, ...]) -> Mutation:
@@ -57,7 +57,7 @@ def unknown_edit_rights(edits: Sequence[str], tables: Mapping[str, Table]) -> It
 
 
 def check_edit_rights(
-    edits: Sequence[str], user: str, changes: Iterable[Change], tables: Mapping[str, Table], look: Look
+    edits: Sequence[str], user: str, changes: Iterable[Change], tables: Mapping[str, Table], look: ReadRow
 ) -> None:
     """Check all changes of a mutation, including those made by foreign keys and stored triggers.
 
@@ -100,7 +100,7 @@ def _table_of(path: str, tables: Collection[str]) -> str | None:
 class _Owners:
     """Finds the owners of rows before and after the mutation."""
 
-    def __init__(self, net: Iterable[Change], tables: Mapping[str, Table], look: Look) -> None:
+    def __init__(self, net: Iterable[Change], tables: Mapping[str, Table], look: ReadRow) -> None:
         self._tables, self._look = tables, look
         self._changes = {(change.table, change.key): change for change in net}
         self._known: dict[tuple[str, Key, str], set[Value]] = {}

@@ -71,7 +71,7 @@ def write_back(connection: apsw.Connection, contract: Contract, changes: Sequenc
         _write(writer, wanted)
     except RowDoesNotFit:
         connection.execute("ROLLBACK TO back")
-        apart = [part for change in wanted for part in _apart(connection, contract, writer.tables(), change)]
+        apart = [part for change in wanted for part in _split_update(connection, contract, writer.tables(), change)]
         wanted = sorted(apart, key=lambda change: ORDER[change.op])
         _write(writer, wanted)
     connection.execute("RELEASE back")
@@ -95,7 +95,7 @@ def _kept(change: Change, contract: Contract) -> Change | None:
     return change
 
 
-def _apart(
+def _split_update(
     connection: apsw.Connection, contract: Contract, shapes: dict[str, StoredTable], change: Change
 ) -> list[Change]:
     """Replace an update of a unique value by a delete and an insert."""

@@ -10,7 +10,7 @@ import apsw
 
 from ..model import Base
 from . import wire_format
-from .apply_changes import DatabaseWriter, Mismatch, blame_data, create, has_wrong_content
+from .apply_changes import DatabaseWriter, Mismatch, create, errors_as_mismatch, has_wrong_content
 from .log_entry import decode
 from .project_log import ProjectLog
 
@@ -23,7 +23,7 @@ class Writable(Protocol):
     @property
     def project(self) -> str: ...
     def writer(self) -> apsw.Connection: ...
-    def lay(self, base: Base) -> None: ...
+    def reset_to_base(self, base: Base) -> None: ...
     def set_aside(self, seq: int) -> Path: ...
 
 
@@ -53,7 +53,7 @@ def rebuild(databases: Writable, log: ProjectLog, why: str) -> DatabaseWriter:
 
     Raises Mismatch if that fails. If the log cannot be read, data.db stays in place.
     """
-    with blame_data("data.db cannot be rebuilt, because the log cannot be read"):
+    with errors_as_mismatch("data.db cannot be rebuilt, because the log cannot be read"):
         for _ in log.entries(0):
             pass
     aside = databases.set_aside(log.position.seq)
@@ -68,7 +68,7 @@ def rebuild(databases: Writable, log: ProjectLog, why: str) -> DatabaseWriter:
 def _open(databases: Writable, log: ProjectLog) -> DatabaseWriter:
     apply = _open_file(databases, log)
     if apply.position.seq == 0 and (base := log.base()) is not None:
-        databases.lay(base)
+        databases.reset_to_base(base)
         apply = _open_file(databases, log)
     return apply
 
@@ -81,7 +81,7 @@ def _open_file(databases: Writable, log: ProjectLog) -> DatabaseWriter:
 
 def replay(apply: DatabaseWriter, log: ProjectLog) -> None:
     """Apply all log entries that the database lacks. Raises Mismatch."""
-    with blame_data("the log cannot be read"):
+    with errors_as_mismatch("the log cannot be read"):
         for to, entry in log.entries(apply.position.seq):
             if entry is None:
                 apply.move(to)

@@ -9,7 +9,7 @@ from ..model import Mutation, MutationId, Outcome
 from .project_log import ProjectLog
 
 #: Clients whose counters are cached. Larger than a batch, so that no entry is evicted while its batch runs.
-MOST_CLIENTS = 10_000
+MAX_CLIENTS = 10_000
 
 
 class MutationIds:
@@ -77,5 +77,5 @@ class MutationIds:
     def _remember(self, client: str, state: tuple[str, int]) -> None:
         self._clients[client] = state
         self._clients.move_to_end(client)
-        if len(self._clients) > MOST_CLIENTS:
+        if len(self._clients) > MAX_CLIENTS:
             self._clients.popitem(last=False)

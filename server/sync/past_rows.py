@@ -18,7 +18,7 @@ from .wire_format import decode_commit
 #: The first entry that reached or passed a version.
 FIRST = "SELECT seq, version FROM entries WHERE version>=? ORDER BY version, seq LIMIT 1"
 #: Entries per transaction. This does not affect the resulting file.
-TOGETHER = 200
+ENTRIES_PER_TRANSACTION = 200
 
 
 class PastState(NamedTuple):
@@ -47,8 +47,8 @@ def apply_until(apply: DatabaseWriter, log: apsw.Connection, target: PastState) 
     at, waiting = 0, entries_after(log, apply.position.seq, log.filename)
     while (left := target.seq - apply.position.seq) > 0:
         before = apply.position.seq
-        with apply.together():
-            for to, entry in islice(waiting, min(left, TOGETHER)):
+        with apply.batch():
+            for to, entry in islice(waiting, min(left, ENTRIES_PER_TRANSACTION)):
                 if to.seq != apply.position.seq + 1:
                     gap = f"between {apply.position.seq} and {to.seq}"
                     raise Rejected("version_gone", f"the log lacks the entries {gap}")

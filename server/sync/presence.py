@@ -50,7 +50,7 @@ class PresenceUpdate(Struct, frozen=True, gc=False):
         return self.state is not None and not self.by.can_edit
 
 
-class Outward(Protocol):
+class PresenceForwarder(Protocol):
     """Forwards presence and signals to the other nodes of a cluster."""
 
     def presence(self, client: str, by: Sender, state: bytes | None) -> None: ...
@@ -63,8 +63,8 @@ class PresenceFeed:
     Clients without edit rights share one limit, because anyone can open many connections to a public project.
     """
 
-    def __init__(self, limits: Limits, outward: Outward | None = None) -> None:
-        self._outward = outward
+    def __init__(self, limits: Limits, forwarder: PresenceForwarder | None = None) -> None:
+        self._forwarder = forwarder
         self._readers, self._most_readers = 0, limits.readers_shown
         self._from_readers = TokenBucket(limits.readers_bytes, limits.readers_bytes * READERS_BURST, 0.0)
         self._listeners: dict[str, Listener] = {}
@@ -133,8 +133,8 @@ class PresenceFeed:
         for other in self._listeners.values():
             if other is not listener:
                 other.relay(text)
-        if self._outward is not None:
-            self._outward.signal(listener.client, by, topic, data)
+        if self._forwarder is not None:
+            self._forwarder.signal(listener.client, by, topic, data)
 
     # Exchange with other nodes.
 
@@ -184,8 +184,8 @@ class PresenceFeed:
 
     def _show(self, listener: Listener, state: bytes | None) -> None:
         self._put(listener.client, listener.sender, state, "")
-        if self._outward is not None:
-            self._outward.presence(listener.client, listener.sender, state)
+        if self._forwarder is not None:
+            self._forwarder.presence(listener.client, listener.sender, state)
 
     def _put(self, client: str, by: Sender, state: bytes | None, node: str) -> None:
         self._stamp += 1

@@ -141,12 +141,12 @@ class ProjectLog:
         Returns the entry that it completes, or None if more parts follow. Raises the errors of `append`, and ValueError
         if this release cannot read the entry.
         """
-        entry = None if record.version is None else decode(self._whole(record))
+        entry = None if record.version is None else decode(self._join_parts(record))
         self.append((record,), entry)
         return entry
 
     @contextmanager
-    def together(self) -> Iterator[None]:
+    def batch(self) -> Iterator[None]:
         """Append several entries in one transaction."""
         position, updated = self.position, self.updated
         self._together = True
@@ -162,13 +162,13 @@ class ProjectLog:
     def receive_all(self, records: Sequence[LogRecord]) -> None:
         """Append consecutive records in one transaction; see `receive`."""
         parts: list[bytes] = []
-        with self.together():
+        with self.batch():
             for record in records:
-                entry = None if record.version is None else decode(self._whole(record, parts))
+                entry = None if record.version is None else decode(self._join_parts(record, parts))
                 parts = [*parts, record.body] if record.kind == "part" and record.version is None else []
                 self.append((record,), entry)
 
-    def _whole(self, record: LogRecord, parts: Sequence[bytes] = ()) -> bytes:
+    def _join_parts(self, record: LogRecord, parts: Sequence[bytes] = ()) -> bytes:
         """Join the parts of an entry. `parts` are the most recent ones, which are not in the database yet."""
         if record.kind != "part":
             return record.body

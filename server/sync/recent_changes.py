@@ -8,10 +8,10 @@ from ..model import EncodedCommit, Key
 from .wire_format import decode_commit
 
 #: How far to look back, in versions and in bytes of commits. Older rows count as changed.
-MOST_VERSIONS = 10_000
-MOST_BYTES = 64 << 20
+MAX_VERSIONS = 10_000
+MAX_BYTES = 64 << 20
 #: Number of rows remembered between batches.
-KEPT = 100_000
+MAX_ROWS = 100_000
 
 
 class RecentChanges:
@@ -28,7 +28,7 @@ class RecentChanges:
 
     def touched(self, table: str, key: Key, since: int, version: int) -> bool:
         """Whether a commit after version `since` changed the row, or may have. `version` is the current version."""
-        if since < max(version - MOST_VERSIONS, self._too_far):
+        if since < max(version - MAX_VERSIONS, self._too_far):
             return True
         if not self._last or since < self._from:
             self._last, self._from, self._to = {}, since, since
@@ -36,7 +36,7 @@ class RecentChanges:
 
     def trim(self) -> None:
         """Limit the cache. Call this between batches."""
-        if len(self._last) > KEPT:
+        if len(self._last) > MAX_ROWS:
             self._last = {}
 
     def _follow(self, version: int) -> bool:
@@ -48,7 +48,7 @@ class RecentChanges:
                     self._last[change.table, change.key] = commit.version
             self._to = found[-1].version
             size += sum(len(commit.json) for commit in found)
-            if size > MOST_BYTES:
+            if size > MAX_BYTES:
                 self._last, self._too_far = {}, self._to
                 return False
         return True

@@ -18,11 +18,11 @@ from .touched_rows import TouchedRow, TouchedRows
 from .wire_format import encode_key
 
 #: Rows read by one query.
-BLOCK = 100
+ROWS_PER_QUERY = 100
 
 
 #: Maximum depth. Deeper rows are rejected.
-DEEPEST = 10_000
+MAX_DEPTH = 10_000
 
 
 class TreeCheck:
@@ -52,8 +52,8 @@ class TreeCheck:
         depth = self._depths[at]
         for row_key in reversed(path):
             depth += 1
-            if depth > DEEPEST:
-                raise self._rejected(row_key, f"the row would be more than {DEEPEST:,} rows away from its root")
+            if depth > MAX_DEPTH:
+                raise self._rejected(row_key, f"the row would be more than {MAX_DEPTH:,} rows away from its root")
             self._depths[row_key] = depth
 
     def _rejected(self, key: Value, why: str) -> Rejected:
@@ -108,7 +108,9 @@ class RowChecks:
         for name, key, touch in touched:
             if touch.columns is None and len(key) == 1:
                 keys.setdefault(name, []).append(key[0])
-        whole = {name: self._rows(self._shapes[name], found) for name, found in keys.items() if len(found) >= BLOCK}
+        whole = {
+            name: self._rows(self._shapes[name], found) for name, found in keys.items() if len(found) >= ROWS_PER_QUERY
+        }
         self._checked = [
             (name, key, touch, whole[name].get(key))
             if touch.columns is None and name in whole
@@ -157,10 +159,10 @@ class RowChecks:
 
     def _rows(self, shape: StoredTable, keys: list[Value]) -> dict[Key, Row]:
         found: dict[Key, Row] = {}
-        sql = row_sql.select_several(shape.table, shape.key[0], shape.all, BLOCK)
-        for start in range(0, len(keys), BLOCK):
-            block = keys[start : start + BLOCK]
-            block += block[-1:] * (BLOCK - len(block))
+        sql = row_sql.select_several(shape.table, shape.key[0], shape.all, ROWS_PER_QUERY)
+        for start in range(0, len(keys), ROWS_PER_QUERY):
+            block = keys[start : start + ROWS_PER_QUERY]
+            block += block[-1:] * (ROWS_PER_QUERY - len(block))
             rows: Any = self._connection.execute(sql, block)
             for cells in rows:
                 found[cells[:1]] = dict(zip(shape.all, cells, strict=True))
@@ -185,7 +187,7 @@ class RowChecks:
             for name, reference in self._referring:
                 if change.op != "d" and name == change.table:
                     own = " AND ".join(f"a.{quoted(column)}=?" for column in self._shapes[name].key)
-                    sql = f"SELECT 1 FROM main.{quoted(name)} a WHERE {own} AND {unmet(reference)}"
+                    sql = f"SELECT 1 FROM main.{quoted(name)} a WHERE {own} AND {dangling_condition(reference)}"
                     if self._connection.execute(sql, change.key).fetchone() is not None:
                         columns = ", ".join(reference.columns)
                         message = f"{name}: {columns} refers to a row of {reference.table} that does not exist"
@@ -206,7 +208,8 @@ class RowChecks:
         held = " AND ".join(f"a.{quoted(column)}=?" for column in reference.columns)
         listed = ", ".join(f"a.{quoted(column)}" for column in self._shapes[name].key)
         rows = self._connection.execute(
-            f"SELECT {listed} FROM main.{quoted(name)} a WHERE {held} AND {unmet(reference)} LIMIT 5", values
+            f"SELECT {listed} FROM main.{quoted(name)} a WHERE {held} AND {dangling_condition(reference)} LIMIT 5",
+            values,
         ).fetchall()
         message = f"{change.table} is still referred to by {name} ({', '.join(reference.columns)})"
         return [
@@ -270,7 +273,7 @@ def check_lengths(connection: apsw.Connection, table: Table) -> None:
             _within(count, limit.minimum, limit.maximum, limit.table, tuple(key))
 
 
-def unmet(reference: Reference) -> str:
+def dangling_condition(reference: Reference) -> str:
     """SQL condition for rows `a` whose reference has no target."""
     some = " AND ".join(f"a.{quoted(column)} IS NOT NULL" for column in reference.columns)
     pairs = zip(reference.target, reference.columns, strict=True)

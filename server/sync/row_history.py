@@ -73,7 +73,7 @@ def commit_page(log: apsw.Connection, before: int, limit: int, after: int = 0) -
     return _backwards(log, before, limit, after, describe)
 
 
-def row_lives(
+def row_commits(
     log: apsw.Connection, table: str, key: Key, before: int, limit: int, column: str | None = None, after: int = 0
 ) -> Page:
     """Return up to `limit` commits between two versions that changed a row, with the changes of that row only.

@@ -14,7 +14,7 @@ from .version_diff import row_change
 #: Which side wins a conflict.
 Prefer = Literal["here", "there"]
 #: Returns the current row, or None if there is none.
-Look = Callable[[str, Key], Row | None]
+ReadRow = Callable[[str, Key], Row | None]
 
 
 class MergeConflict(Struct, frozen=True):
@@ -51,7 +51,7 @@ class MergeResult(NamedTuple):
     conflicts: list[MergeConflict]
 
 
-def merged(theirs: Iterable[Change], here: Look, there: Look, prefer: Prefer | None) -> MergeResult:
+def merged(theirs: Iterable[Change], here: ReadRow, there: ReadRow, prefer: Prefer | None) -> MergeResult:
     """Merge the changes `theirs`, which start from the common ancestor of both projects.
 
     `there` reads rows of the other project; it is used for rows that were deleted here and come back. Without `prefer`,

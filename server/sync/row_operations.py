@@ -151,7 +151,7 @@ class RowOperations:
             holds = found is not None and all(map(same, found, expected.values()))
         if not holds:
             error = ValidationError(f"the expectation {expectation.kind!r} is not met", table.name, encode_key(key))
-            raise Rejected("conflict", f"{table.name} {_shown(key)}: another client has changed the row", (error,))
+            raise Rejected("conflict", f"{table.name} {_abbreviate(key)}: another client has changed the row", (error,))
 
     def read(self, table: Table, key: Key, columns: tuple[str, ...]) -> tuple[Value, ...] | None:
         sql = row_sql.select(table.name, table.key, columns)
@@ -171,9 +171,9 @@ def _constraint(problem: apsw.ConstraintError, operation: Operation) -> Rejected
 
 def _fail(code: str, operation: Operation, why: str) -> Rejected:
     error = ValidationError(why, operation.table, encode_key(operation.key))
-    return Rejected(code, f"{operation.table} {_shown(operation.key)}: {why}", (error,))
+    return Rejected(code, f"{operation.table} {_abbreviate(operation.key)}: {why}", (error,))
 
 
-def _shown(key: Key) -> str:
+def _abbreviate(key: Key) -> str:
     text = ", ".join(map(repr, key))
     return text if len(text) <= 80 else text[:77] + "..."

@@ -29,11 +29,11 @@ SECONDS = 5.0
 #: Number of attempts to stop a function after its time limit, and seconds between them. It may catch the exception.
 STOPS, STOP_SECONDS = 10, 0.05
 #: Errors of the project's files, not of the function.
-OF_FILES = (apsw.IOError, apsw.FullError, apsw.CorruptError)
+FILE_ERRORS = (apsw.IOError, apsw.FullError, apsw.CorruptError)
 ADVICE = "use a plain `def`; to await something, do it before the call and pass the result as an argument"
 
 
-class TimeOver(SystemExit):
+class FunctionTimeout(SystemExit):
     """Raised inside a function that exceeds its time limit. Threads end silently on SystemExit."""
 
 
@@ -86,7 +86,7 @@ class ServerFunction(Struct, frozen=True):
     def _rejected(self, problem: BaseException) -> BaseException:
         if isinstance(problem, Rejected):
             return Rejected(str(problem.code), str(problem.message), problem.errors)
-        if isinstance(problem, (*OF_FILES, apsw.InterruptError)):
+        if isinstance(problem, (*FILE_ERRORS, apsw.InterruptError)):
             return problem
         # format_exception_only works even if str() of the exception fails.
         return Rejected("failed", f"{self.name}: {traceback.format_exception_only(problem)[-1].strip()}")
@@ -109,11 +109,14 @@ class _Running(threading.Thread):
             self.problem = problem
 
     def stop(self) -> None:
-        """Raise TimeOver in the function's thread. This works between two bytecodes, but not inside a blocking call."""
+        """Raise FunctionTimeout in the function's thread. This works between two bytecodes, but not inside a blocking
+        call."""
         for _ in range(STOPS):
             if not self.is_alive():  # its id may already belong to another thread
                 return
-            ctypes.pythonapi.PyThreadState_SetAsyncExc(ctypes.c_ulong(self.ident or 0), ctypes.py_object(TimeOver))
+            ctypes.pythonapi.PyThreadState_SetAsyncExc(
+                ctypes.c_ulong(self.ident or 0), ctypes.py_object(FunctionTimeout)
+            )
             self.join(STOP_SECONDS)
         if self.is_alive():
             logger.error(

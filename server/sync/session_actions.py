@@ -57,7 +57,7 @@ class AdmitMutation(Struct, frozen=True, gc=False):
     seen: int
 
 
-class SendNews(Struct, frozen=True):
+class WakeSessions(Struct, frozen=True):
     """Wake the other sessions of the project."""
 
 
@@ -74,7 +74,7 @@ class CloseSession(Struct, frozen=True):
     reason: str
 
 
-Action = Authenticate | AdmitMutation | SendNews
+Action = Authenticate | AdmitMutation | WakeSessions
 State = Literal["greeting", "live", "reset", "closing", "closed"]
 
 

@@ -21,7 +21,7 @@ from .wire_format import decode_commit
 #: Commits read at once, and their size in bytes.
 PAGE, PAGE_BYTES = 1000, 4 << 20
 #: Maximum size of the rows kept in memory, and the estimated overhead per cell.
-MOST_BYTES = 128 << 20
+MAX_BYTES = 128 << 20
 OVERHEAD = 64
 #: Time limit for one answer in seconds.
 SECONDS = 30.0
@@ -89,7 +89,7 @@ class VersionDiff:
         for each in encoded:
             assert each.version == self.end + 1, "versions have no gaps"
             self._take(decode_commit(each.json))
-            if self._size > MOST_BYTES:
+            if self._size > MAX_BYTES:
                 raise Rejected("too_large", f"too much has changed since version {self.start} to compare")
 
     def _take(self, commit: Commit) -> None:
@@ -120,7 +120,7 @@ class VersionDiff:
             if change is not None:
                 yield change, trace
 
-    def back(self) -> list[Change]:
+    def reverse_changes(self) -> list[Change]:
         """Return the changes that lead from `end` back to `start`."""
         return [inverse(change) for change, _ in self]
 

@@ -39,7 +39,7 @@ from ..model import (
 from ..names import mutation_id
 
 #: Maximum number of operations in one mutation. Split larger ones into several mutations.
-MOST_OPERATIONS = 200_000
+MAX_OPERATIONS = 200_000
 
 Types = Mapping[str, Mapping[str, str]]
 T = TypeVar("T")
@@ -160,8 +160,8 @@ def _items(raw: Raw, name: str, read: Callable[[Any, int], T]) -> tuple[T, ...]:
     found: list[T] = []
 
     def add(_: type, value: Any) -> _Item:
-        if len(found) == MOST_OPERATIONS:
-            raise Rejected("too_large", f"{name}: more than {MOST_OPERATIONS:,} in one mutation")
+        if len(found) == MAX_OPERATIONS:
+            raise Rejected("too_large", f"{name}: more than {MAX_OPERATIONS:,} in one mutation")
         found.append(read(value, len(found)))
         return ITEM
 

@@ -24,7 +24,7 @@ FLAGS = apsw.SQLITE_OPEN_READWRITE | apsw.SQLITE_OPEN_CREATE | apsw.SQLITE_OPEN_
 PRAGMAS = ("journal_mode=OFF", "synchronous=OFF", "locking_mode=EXCLUSIVE", "cache_size=-32000")
 TABLE_OF = "SELECT tbl_name FROM main.sqlite_schema WHERE type='trigger' AND name=?"
 #: Run before inserting rows, so that AUTOINCREMENT continues after the last key that the project assigned.
-GO_ON = "INSERT INTO main.sqlite_sequence(name, seq) SELECT ?, seq FROM project.sqlite_sequence WHERE name=?"
+SET_SEQUENCE = "INSERT INTO main.sqlite_sequence(name, seq) SELECT ?, seq FROM project.sqlite_sequence WHERE name=?"
 COLUMNS = "SELECT name FROM pragma_table_info(?, 'main') ORDER BY cid"
 
 
@@ -36,7 +36,7 @@ def cleaned(source: Path, target: Path, contract: Contract) -> Left:
     return _finish(connection, contract, tables)
 
 
-def shown(source: Path, target: Path, contract: Contract) -> tuple[apsw.Connection, Left]:
+def open_with_views(source: Path, target: Path, contract: Contract) -> tuple[apsw.Connection, Left]:
     """Open a connection that shows each table's rows under its original name, in order. Also returns the triggers left
     out.
 
@@ -76,7 +76,7 @@ def _create_tables(source: Path, target: Path, contract: Contract) -> tuple[apsw
             altered = [column.name for column, changes in zip(doubtful, row, strict=True) if changes]
         connection.execute(create_plain(contract, contract.tables[table.source], altered))
         if table.counts:
-            connection.execute(GO_ON, (table.name, table.source))
+            connection.execute(SET_SEQUENCE, (table.name, table.source))
     return connection, tables
 
 

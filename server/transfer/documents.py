@@ -11,7 +11,7 @@ from msgspec import Struct
 
 from ..errors import ShareliteError
 
-MOST_ERRORS = 20
+MAX_ERRORS = 20
 #: Rows of a document as JSON objects, each with its location.
 Trees = Iterator[tuple[str, Any]]
 
@@ -33,10 +33,8 @@ class InvalidDocument(ShareliteError):
 
     def __init__(self, errors: Sequence[DocumentError]) -> None:
         self.locations = tuple(errors)
-        more = [f"... and {len(errors) - MOST_ERRORS:,} more"] if len(errors) > MOST_ERRORS else []
-        self.message = "\n  ".join(
-            ["the document does not match the contract:", *map(str, errors[:MOST_ERRORS]), *more]
-        )
+        more = [f"... and {len(errors) - MAX_ERRORS:,} more"] if len(errors) > MAX_ERRORS else []
+        self.message = "\n  ".join(["the document does not match the contract:", *map(str, errors[:MAX_ERRORS]), *more])
 
 
 def as_utf8(content: bytes, encoding: str | None) -> bytes:

@@ -19,35 +19,35 @@ from ..schema.contract import Contract
 from ..schema.contract_table import Table
 from ..schema.plain_tables import plain_name, plain_tables, shown_columns
 from . import csv_format, json_tree, sql_text
-from .clean_database import Left, cleaned, shown
+from .clean_database import Left, cleaned, open_with_views
 
 PIECE = 1 << 20
 CONTRACT = 'SELECT contract FROM "_sharelite" WHERE id=2'
 
 
-def write(source: Path, form: str, out: IO[bytes], tell: Callable[[Left], None]) -> None:
+def write(source: Path, form: str, out: IO[bytes], report_progress: Callable[[Left], None]) -> None:
     """Write a copy of data.db as `db`, `sql`, `json`, `csv` (its only table) or `zip` (one CSV file per table).
 
-    Before the first byte, `tell` receives what is left out. Uses the folder of the copy for temporary files.
+    Before the first byte, `report_progress` receives what is left out. Uses the folder of the copy for temporary files.
     """
     copy = apsw.Connection(str(source), flags=apsw.SQLITE_OPEN_READONLY)
     row: Any = copy.execute(CONTRACT).fetchone()
     contract, clean = Contract.parse(json.loads(row[0])), source.with_name("clean.db")
     if form == "json":
-        tell({})
+        report_progress({})
         json_tree.written(copy, contract, out)
     elif form == "db":
-        tell(cleaned(source, clean, contract))
+        report_progress(cleaned(source, clean, contract))
         with open(clean, "rb") as file:
             while piece := file.read(PIECE):
                 out.write(piece)
     elif form == "sql":
-        connection, left = shown(source, clean, contract)
-        tell(left)
+        connection, left = open_with_views(source, clean, contract)
+        report_progress(left)
         sql_text.written(connection, plain_tables(contract), left, out)
     else:
-        tell({})
-        connection, tables = shown(source, clean, contract)[0], list(contract.tables.values())
+        report_progress({})
+        connection, tables = open_with_views(source, clean, contract)[0], list(contract.tables.values())
         if form == "zip":
             _zip(connection, tables, out)
         else:

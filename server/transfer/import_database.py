@@ -25,17 +25,17 @@ from ..storage.checksums import PAGE_SIZE, RESERVED, VFS
 from ..storage.files import LIMITS
 from ..storage.foreign.file_survey import survey
 from ..storage.foreign.foreign_database import Clock, check, foreign_database
-from ..storage.foreign.row_copy import copy, go_on
+from ..storage.foreign.row_copy import continue_sequence, copy
 from ..sync import digests
 from ..sync.apply_changes import finish_base
 from ..sync.stored_tables import StoredTable, read_tables
 from .clean_database import HEADER
 
 #: Progress callback: phase, steps done, and total steps.
-Tell = Callable[[str, int, int], None]
+ReportProgress = Callable[[str, int, int], None]
 
 #: Rows per piece of work, small enough to keep all workers busy until the end.
-ROWS_OF_A_PIECE = 50_000
+ROWS_PER_TASK = 50_000
 WORKERS = 2
 
 
@@ -48,7 +48,7 @@ class ImportedDatabase(Struct, frozen=True):
     left: tuple[LeftOut, ...]
 
 
-def look(path: Path, seconds: float) -> Inferred:
+def infer_file_contract(path: Path, seconds: float) -> Inferred:
     """Infer the contract of a foreign file without importing it. Raises FileRejected and OSError."""
     clock = Clock(seconds)
     with foreign_database(path, clock) as source:
@@ -56,17 +56,17 @@ def look(path: Path, seconds: float) -> Inferred:
         return infer(survey(source, clock))
 
 
-def build(path: Path, target: Path, seconds: float, tell: Tell) -> ImportedDatabase:
+def build(path: Path, target: Path, seconds: float, report_progress: ReportProgress) -> ImportedDatabase:
     """Copy a foreign file to a new, synced database at `target`. Raises FileRejected and OSError."""
     clock = Clock(seconds)
-    tell("checking", 0, 0)
+    report_progress("checking", 0, 0)
     with foreign_database(path, clock) as source:
         check(source)
-        tell("looking", 0, 0)
+        report_progress("looking", 0, 0)
         inferred = infer(survey(source, clock))
-        left = _copied(source, target, inferred, tell)
+        left = _copied(source, target, inferred, report_progress)
     contract = inferred.contract
-    total = _summed(target, tell)
+    total = _summed(target, report_progress)
     connection = _open_target(target)
     finish_base(connection, contract.document, contract.hash, total)
     connection.close()
@@ -89,7 +89,7 @@ def _open_target(path: Path) -> apsw.Connection:
     return connection
 
 
-def _copied(source: apsw.Connection, path: Path, inferred: Inferred, tell: Tell) -> list[LeftOut]:
+def _copied(source: apsw.Connection, path: Path, inferred: Inferred, report_progress: ReportProgress) -> list[LeftOut]:
     """Create tables, copy rows, then create indexes and views, in the order of the contract."""
     target = _open_target(path)
     try:
@@ -99,8 +99,8 @@ def _copied(source: apsw.Connection, path: Path, inferred: Inferred, tell: Tell)
         tables = inferred.contract.tables
         for table in tables.values():
             target.execute(create_table(table))
-        left = [each for plan in inferred.plans for each in _rows(source, target, plan, inferred, tell)]
-        tell("indexing", 0, 0)
+        left = [each for plan in inferred.plans for each in _rows(source, target, plan, inferred, report_progress)]
+        report_progress("indexing", 0, 0)
         for table in tables.values():
             for index in table.indexes:
                 try:
@@ -117,7 +117,11 @@ def _copied(source: apsw.Connection, path: Path, inferred: Inferred, tell: Tell)
 
 
 def _rows(
-    source: apsw.Connection, target: apsw.Connection, plan: TablePlan, inferred: Inferred, tell: Tell
+    source: apsw.Connection,
+    target: apsw.Connection,
+    plan: TablePlan,
+    inferred: Inferred,
+    report_progress: ReportProgress,
 ) -> list[LeftOut]:
     whole = sum(each.rows for each in inferred.plans)
     before = sum(each.rows for each in inferred.plans[: inferred.plans.index(plan)])
@@ -126,18 +130,18 @@ def _rows(
     def progress(rows: int) -> None:
         nonlocal done
         done = min(done + rows, plan.rows)
-        tell("copying", before + done, whole)
+        report_progress("copying", before + done, whole)
 
-    tell("copying", before, whole)
+    report_progress("copying", before, whole)
     if inferred.contract.tables[plan.name].autoincrement:
-        go_on(source, target, plan)
+        continue_sequence(source, target, plan)
     names = [*([ROWID] if plan.hidden else []), *(column.name for column in plan.columns)]
     places = ",".join("?" * len(names))
     insert = f"INSERT INTO main.{quoted(plan.name)}({', '.join(map(quoted, names))}) VALUES({places})"
     return copy(source, target, plan, insert, progress)
 
 
-def _summed(path: Path, tell: Tell) -> int:
+def _summed(path: Path, report_progress: ReportProgress) -> int:
     """Compute the row digest in several processes, because hashing is most of the work."""
     connection = _open_target(path)
     pieces = list(_pieces(connection, path))
@@ -147,7 +151,7 @@ def _summed(path: Path, tell: Tell) -> int:
     total = 0
     with multiprocessing.get_context(system.START_METHOD).Pool(WORKERS) as pool:
         for number, part in enumerate(pool.imap_unordered(_sum, pieces)):
-            tell("summing", number, len(pieces))
+            report_progress("summing", number, len(pieces))
             total += part
     return total % digests.MODULUS
 
@@ -168,7 +172,7 @@ def _pieces(connection: apsw.Connection, path: Path) -> Iterator[_Piece]:
         first, last, count = row
         if not count:
             continue
-        width = max(1, (last - first + 1) * ROWS_OF_A_PIECE // count)
+        width = max(1, (last - first + 1) * ROWS_PER_TASK // count)
         for start in range(first, last + 1, width):
             yield _Piece(path, shape, start, min(start + width - 1, last))
 

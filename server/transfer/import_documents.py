@@ -35,9 +35,9 @@ FORMS: dict[str, Form] = {
     ".zip": "zip",
 }
 #: Rows between progress reports.
-TOLD = 1000
+PROGRESS_ROWS = 1000
 #: Limit on the uncompressed size of an archive in bytes.
-MOST_UNPACKED = 4 << 30
+MAX_UNPACKED = 4 << 30
 
 
 class DocumentRow(Struct, frozen=True):
@@ -90,7 +90,7 @@ def items(
                 why = f"the key {text.decode()} of {name} already occurs at {known[name, text]}"
                 errors.append(DocumentError(item.location, why))
             known[name, text] = item.location
-        if len(found) % TOLD == 0:
+        if len(found) % PROGRESS_ROWS == 0:
             progress(len(found))
     if errors:
         raise InvalidDocument(errors)
@@ -144,8 +144,8 @@ class _Reader:
         members = {info.filename: info for info in archive.infolist()}
         for name in members.keys() - set(files.values()):
             self._error(name, "the contract has no such table")
-        if sum(info.file_size for info in members.values()) > MOST_UNPACKED:
-            self._error("the archive", f"has more than {MOST_UNPACKED >> 20:,} MiB when unpacked")
+        if sum(info.file_size for info in members.values()) > MAX_UNPACKED:
+            self._error("the archive", f"has more than {MAX_UNPACKED >> 20:,} MiB when unpacked")
             return
         nested = [table for table in tables.values() if table.parent is not None]
         for table in [*_parents_first(self._contract), *nested]:
@@ -157,7 +157,7 @@ class _Reader:
         """Convert and validate rows. A singleton is always updated, because its row exists."""
         op, tables = "s" if table.singleton else self._op, self._contract.tables
         for location, tree in rows:
-            start = _taken(table, tree)
+            start = _pop_hidden(table, tree)
             try:
                 found = flatten(tables, table.name, tree, self._new.text, self._new.number, start, op == "s")
             except Rejected as rejected:
@@ -196,7 +196,7 @@ def _row_errors(table: Table, row: Row, changes: bool) -> Iterator[ValidationErr
     yield from (error for error in errors if error.pointer not in initial)
 
 
-def _taken(table: Table, tree: Any) -> Row:
+def _pop_hidden(table: Table, tree: Any) -> Row:
     """Remove and return the hidden columns that only CSV contains: parent key and position of a list item, and the key
     of a singleton that holds only lists."""
     if isinstance(tree, dict) and table.singleton and tree.get("_id") == 1:

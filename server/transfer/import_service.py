@@ -52,9 +52,9 @@ State = Literal["receiving", "working", "ready", "failed"]
 KEPT_SECONDS = 24 * 3600
 #: Required disk space as a multiple of the file size: the file, the imported database, its copy as data.db, and a
 #: reserve.
-ROOM = 4
+SPACE_FACTOR = 4
 #: Files converted in parallel.
-AT_ONCE = 2
+CONCURRENCY = 2
 PIECE = 1 << 20
 
 
@@ -99,7 +99,7 @@ class ImportService:
         self._known: dict[str, Import] = {}
         self._locks: dict[str, asyncio.Lock] = {}
         self._tasks: dict[str, asyncio.Task[None]] = {}
-        self._room = asyncio.Semaphore(AT_ONCE)
+        self._room = asyncio.Semaphore(CONCURRENCY)
 
     def start(self) -> None:
         """Resume imports after a restart, and remove old ones."""
@@ -122,7 +122,7 @@ class ImportService:
             task.cancel()
         await asyncio.gather(*tasks, return_exceptions=True)
 
-    def look(self, name: str, user: str) -> Import:
+    def find(self, name: str, user: str) -> Import:
         """Find an import. Raises NotFound, also if it belongs to another user."""
         found = self._known.get(name)
         if found is None or found.user != user:
@@ -156,7 +156,7 @@ class ImportService:
 
     async def take(self, name: str, user: str, offset: int, piece: bytes) -> Import:
         """Append a piece of the file. Raises Conflict if `offset` is wrong; continue at `received`."""
-        found = self.look(name, user)
+        found = self.find(name, user)
         async with self._locks.setdefault(name, asyncio.Lock()):
             self._expect(found, "receiving")
             if offset != found.received:
@@ -169,7 +169,7 @@ class ImportService:
 
     async def finish(self, name: str, user: str, digest: str | None) -> Import:
         """Convert the file after all data has arrived. Idempotent. Poll the import for its result. Raises Conflict."""
-        found = self.look(name, user)
+        found = self.find(name, user)
         async with self._locks.setdefault(name, asyncio.Lock()):
             if found.state in ("working", "ready"):
                 return found
@@ -185,7 +185,7 @@ class ImportService:
 
     async def abandon(self, name: str, user: str) -> None:
         """Cancel an import and delete its data. A project that was already created remains."""
-        found = self.look(name, user)
+        found = self.find(name, user)
         task = self._tasks.pop(name, None)
         if task is not None:
             task.cancel()
@@ -197,7 +197,7 @@ class ImportService:
     async def _work(self, found: Import, digest: str | None) -> None:
         try:
             async with self._room:
-                await self._made_of(found, digest)
+                await self._create_project(found, digest)
             found.state, found.progress = "ready", None
         except asyncio.CancelledError:
             found.state, found.progress = "receiving", None
@@ -212,22 +212,22 @@ class ImportService:
         finally:
             self._tasks.pop(found.id, None)
         logger.info("import %s", found.state, extra={"import": found.id, "project": found.project, "user": found.user})
-        await self._on(self._settle, found)
+        await self._on(self._save_result, found)
 
-    async def _made_of(self, found: Import, digest: str | None) -> None:
+    async def _create_project(self, found: Import, digest: str | None) -> None:
         folder = self._folder / found.id
         base = folder / "base.db"
         if digest is not None and await self._on(_hash, self._path(found)) != digest:
             raise FileRejected("its SHA-256 does not match, so it was damaged during the upload; send it again")
         await self._on(lambda: base.unlink(missing_ok=True))
 
-        def tell(phase: str, done: int, of: int) -> None:
+        def report_progress(phase: str, done: int, of: int) -> None:
             found.progress = (phase, done, of)
 
-        built = await transfer_worker.build(self._path(found), base, tell)
+        built = await transfer_worker.build(self._path(found), base, report_progress)
         contract = await self._on(Contract.parse, built.contract)
         found.report = ImportReport(built.rows, built.left)
-        tell("making", 0, 0)
+        report_progress("making", 0, 0)
         assert found.project is not None
         await self._catalog.create_from_import(
             found.project, found.name, contract, built.base, base, found.user, found.public
@@ -243,9 +243,9 @@ class ImportService:
     def _prepare(self, item: Import) -> None:
         self._files.make_folder(self._folder)
         free = shutil.disk_usage(self._folder).free
-        if free < item.size * ROOM:
+        if free < item.size * SPACE_FACTOR:
             raise Unavailable(
-                f"the disk has {free:,} free bytes; an import needs {ROOM} times the size of its file", 60.0
+                f"the disk has {free:,} free bytes; an import needs {SPACE_FACTOR} times the size of its file", 60.0
             )
         self._files.make_folder(self._folder / item.id)
         self._path(item).touch()
@@ -254,7 +254,7 @@ class ImportService:
     def _write(self, found: Import) -> None:
         self._files.write(self._folder / found.id / "import.json", msgspec.json.encode(found))
 
-    def _settle(self, found: Import) -> None:
+    def _save_result(self, found: Import) -> None:
         """Save the result. Keep the file only if the import can be retried, for example after a name conflict or a full
         disk."""
         for name in ("base.db",) if found.unfinished else ("base.db", "file"):

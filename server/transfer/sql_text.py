@@ -15,12 +15,12 @@ from .clean_database import HEADER, Left
 from .sql_lines import joined
 
 #: Rows per INSERT statement.
-ROWS = 50
+ROWS_PER_INSERT = 50
 STATEMENTS = (
     "SELECT sql FROM main.sqlite_schema WHERE type=? AND sql IS NOT NULL AND name<>'sqlite_sequence' ORDER BY rowid"
 )
 #: Written before the rows, which then only raise the value if they have larger keys.
-GO_ON = (
+SET_SEQUENCE = (
     "SELECT 'INSERT INTO sqlite_sequence(name, seq) VALUES(' || quote(name) || ',' || seq || ')' "
     "FROM main.sqlite_sequence WHERE name=?"
 )
@@ -35,7 +35,7 @@ def written(connection: apsw.Connection, tables: Iterable[PlainTable], left: Lef
     for table, statement in zip(tables, _statements(connection, "table"), strict=True):
         out.write(f"{statement};\n".encode())
         if table.counts:
-            out.writelines(f"{count};\n".encode() for (count,) in connection.execute(GO_ON, (table.name,)))
+            out.writelines(f"{count};\n".encode() for (count,) in connection.execute(SET_SEQUENCE, (table.name,)))
         head = f"INSERT INTO {quoted(table.name)} VALUES".encode()
         values = f"'(' || {joined([_literal(column) for column in table.columns])} || ')'"
         for rows in _several(connection.execute(f"SELECT {values} FROM {quoted(table.name)}")):
@@ -63,5 +63,5 @@ def _literal(column: PlainColumn) -> str:
 
 
 def _several(rows: Iterator[Any]) -> Iterator[list[Any]]:
-    while some := list(islice(rows, ROWS)):
+    while some := list(islice(rows, ROWS_PER_INSERT)):
         yield some

@@ -26,11 +26,11 @@ if TYPE_CHECKING:
 
     from .import_database import ImportedDatabase
 
-MEMORY = 512 << 20
-FILES = 64
+MAX_MEMORY_BYTES = 512 << 20
+MAX_FILES = 64
 #: The new database may be larger than the file, because of types, keys and indexes.
 GROWTH = 4
-ROOM = 64 << 20
+SPARE_BYTES = 64 << 20
 #: Bytes of an export that are sent at once.
 PIECE = 256 << 10
 
@@ -57,7 +57,7 @@ class Transfer:
         from . import import_database
 
         with _limited(Path(source), seconds):
-            found = import_database.look(Path(source), seconds)
+            found = import_database.infer_file_contract(Path(source), seconds)
         rows = {plan.name: plan.rows for plan in found.plans}
         return InferredContract(found.contract.document, rows, tuple(found.left))
 
@@ -98,8 +98,8 @@ def _limited(source: Path, seconds: float) -> Iterator[None]:
 
 def limit(source: Path, seconds: float) -> None:
     """Set hard resource limits. The time limit inside SQLite is shorter and gives a better error message."""
-    file_size = source.stat().st_size * GROWTH + ROOM
-    system.limit_resources(int(seconds) + 5, memory=MEMORY, file_size=file_size, files=FILES)
+    file_size = source.stat().st_size * GROWTH + SPARE_BYTES
+    system.limit_resources(int(seconds) + 5, memory=MAX_MEMORY_BYTES, file_size=file_size, files=MAX_FILES)
 
 
 def main() -> None:

@@ -19,14 +19,14 @@ if TYPE_CHECKING:
     from .transfer_process import InferredContract
 
 #: CPU time limit in seconds: base value, and addition per MiB. The wall clock limit is larger by the last factor.
-SECONDS, SECONDS_OF_MIB, PATIENCE = 10.0, 0.5, 6.0
+SECONDS, SECONDS_PER_MIB, WALL_TIME_FACTOR = 10.0, 0.5, 6.0
 #: Maximum bytes of a message from the process. Contracts, reports and pieces of exports are much smaller.
-LONGEST_ANSWER = 16 << 20
+MAX_ANSWER_BYTES = 16 << 20
 TOO_LONG = "reading it took longer than the limit for a file of this size"
 #: Environment variables passed to the process. Others may contain secrets.
 ENVIRONMENT = ("PATH", "PYTHONPATH", "LD_LIBRARY_PATH", "DYLD_LIBRARY_PATH", "LANG", "SYSTEMROOT")
 
-Tell = Callable[[str, int, int], None]
+ReportProgress = Callable[[str, int, int], None]
 
 
 def transfer_process(scratch: Path) -> WorkerProcess:
@@ -34,10 +34,10 @@ def transfer_process(scratch: Path) -> WorkerProcess:
     known = {name: os.environ[name] for name in ENVIRONMENT if name in os.environ}
     # glibc otherwise reserves 64 MiB of address space for each thread, which counts towards the memory limit.
     env = {**known, "SQLITE_TMPDIR": str(scratch), "TMP": str(scratch), "MALLOC_ARENA_MAX": "1"}
-    return WorkerProcess(f"{__package__}.transfer_process", env=env, longest=LONGEST_ANSWER)
+    return WorkerProcess(f"{__package__}.transfer_process", env=env, longest=MAX_ANSWER_BYTES)
 
 
-async def build(source: Path, target: Path, tell: Tell) -> ImportedDatabase:
+async def build(source: Path, target: Path, report_progress: ReportProgress) -> ImportedDatabase:
     """Convert a foreign file to a database at `target`.
 
     Cancelling the call ends the process. Raises FileRejected, and Unavailable if there is no disk space.
@@ -45,10 +45,10 @@ async def build(source: Path, target: Path, tell: Tell) -> ImportedDatabase:
     seconds, process = _cpu_seconds(source), transfer_process(target.parent)
 
     async def receive(progress: tuple[str, int, int]) -> None:
-        tell(*progress)
+        report_progress(*progress)
 
     try:
-        async with asyncio.timeout(seconds * PATIENCE):
+        async with asyncio.timeout(seconds * WALL_TIME_FACTOR):
             built: ImportedDatabase = await process.ask("build", str(source), str(target), seconds, receive=receive)
             return built
     except TimeoutError:
@@ -68,7 +68,7 @@ def infer(source: Path) -> InferredContract:
         with closing(transfer_process(Path(scratch))) as process:
             try:
                 found: InferredContract = process.run(
-                    "infer", str(source), seconds, cancelled=threading.Event(), silence=seconds * PATIENCE
+                    "infer", str(source), seconds, cancelled=threading.Event(), silence=seconds * WALL_TIME_FACTOR
                 )
                 return found
             except NoProgress:
@@ -78,7 +78,7 @@ def infer(source: Path) -> InferredContract:
 
 
 def _cpu_seconds(source: Path) -> float:
-    return SECONDS + SECONDS_OF_MIB * source.stat().st_size / (1 << 20)
+    return SECONDS + SECONDS_PER_MIB * source.stat().st_size / (1 << 20)
 
 
 def _ended(problem: ProcessEnded) -> FileRejected:

@@ -159,11 +159,11 @@ def test_a_client_that_switches_nodes_is_not_reset(cluster: InProcessCluster) ->
         seen, apply_queue.peek = apply_queue.peek, lambda: None  # type: ignore[method-assign]
         version = write(cluster, "a", project, "new")
 
-        def go_on() -> None:
+        def proceed() -> None:
             apply_queue.peek = seen  # type: ignore[method-assign]
             apply_queue.wake_project()
 
-        threading.Timer(0.3, go_on).start()
+        threading.Timer(0.3, proceed).start()
         with cluster["b"].open(project, cursor=version) as cleo:
             assert cleo.welcome["version"] == version
         assert ben.hear()["commits"][0]["v"] == version

@@ -59,7 +59,7 @@ def test_the_journal_is_trimmed_only_up_to_synced_entries(cluster: InProcessClus
     project = cluster.project()
     write(cluster, "a", project, "one")
     (upto,) = trim(cluster, "a")
-    assert upto == cluster.node("a").cluster.delivered == int((cluster.folder / "a" / "level").read_text())
+    assert upto == cluster.node("a").cluster.delivered == int((cluster.folder / "a" / "synced-index").read_text())
     assert cluster.memory.log.trimmed is not None and cluster.memory.log.trimmed[0] == upto
     assert [apply_queue.unsynced for apply_queue in cluster.node("a").cluster.apply_queues()] == [None, None]
 
@@ -68,14 +68,14 @@ def test_the_journal_is_trimmed_only_up_to_synced_entries(cluster: InProcessClus
 def test_a_large_or_old_journal_is_trimmed(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, limit: dict[str, float]
 ) -> None:  # K61
-    monkeypatch.setattr(catch_up, "LOOK_SECONDS", 0.05)
+    monkeypatch.setattr(catch_up, "TRIM_CHECK_SECONDS", 0.05)
     for name, value in limit.items():
         monkeypatch.setattr(catch_up, name, value)
     with in_process_cluster(tmp_path) as cluster:
         project = cluster.project()
         write(cluster, "a", project, "one")
         reached = cluster.node("a").cluster.delivered
-        eventually(lambda: min(cluster.node(node).cluster.level for node in "abc") >= reached)
+        eventually(lambda: min(cluster.node(node).cluster.synced_index for node in "abc") >= reached)
         assert cluster.memory.log.trimmed is not None and cluster.memory.log.trimmed[0] >= reached
 
 
@@ -94,8 +94,8 @@ def test_a_lagging_project_prevents_trimming(cluster: InProcessCluster) -> None:
     trim(cluster, "b")
     apply_queue.peek, first = lambda: None, apply_queue.peek  # type: ignore[method-assign]
     version = write(cluster, "a", project, "one")
-    cluster.node("b").cluster.level -= 1
-    level = cluster.node("b").cluster.level
+    cluster.node("b").cluster.synced_index -= 1
+    level = cluster.node("b").cluster.synced_index
     waits, apply_queue.is_pending = apply_queue.is_pending, lambda index: False  # type: ignore[method-assign]
     trim(cluster, "b")
     assert apply_queue.unsynced is not None
@@ -148,7 +148,9 @@ def test_a_node_fetches_entries_that_were_trimmed_during_its_absence(cluster: In
     (upto, _) = trim(cluster, "a", "b")
     cluster.start("c")
     assert texts(cluster, "c", project, "?level=strict") == ["one", *map(str, range(20))]
-    assert int((cluster.folder / "c" / "level").read_text()) >= upto, "it does not need the others for that once more"
+    assert int((cluster.folder / "c" / "synced-index").read_text()) >= upto, (
+        "it does not need the others for that once more"
+    )
     assert cluster["c"].http.get(f"/v1/projects/{later}?level=strict").status_code == 200
     gone(cluster, "c", dropped)
 
@@ -346,8 +348,10 @@ def test_a_node_far_behind_replays_the_log_if_no_files_can_be_copied(
 
 
 def test_file_copies_start_at_a_minimum_lag() -> None:  # K62
-    assert [file_copies.sooner_copied(commits, 4 << 20) for commits in (0, 4_000, 4_999, 5_000)] == [False] * 3 + [True]
-    assert not file_copies.sooner_copied(100_000, 200 << 20) and file_copies.sooner_copied(1_000_000, 900 << 20)
+    assert [file_copies.is_copy_faster(commits, 4 << 20) for commits in (0, 4_000, 4_999, 5_000)] == [False] * 3 + [
+        True
+    ]
+    assert not file_copies.is_copy_faster(100_000, 200 << 20) and file_copies.is_copy_faster(1_000_000, 900 << 20)
 
 
 def test_entries_after_the_copied_rows_are_applied(cluster: InProcessCluster, copied: list[str]) -> None:  # K62
@@ -445,9 +449,9 @@ def test_a_node_applies_no_entry_twice_after_a_clean_stop(cluster: InProcessClus
     write(cluster, "a", project, "one")
     texts(cluster, "c", project, "?level=strict")
     away(cluster, "c")
-    level = int((cluster.folder / "c" / "level").read_text())
+    level = int((cluster.folder / "c" / "synced-index").read_text())
     cluster.start("c")
-    assert cluster.node("c").cluster.level == level
+    assert cluster.node("c").cluster.synced_index == level
     assert texts(cluster, "c", project, "?level=strict") == ["one"]
 
 
@@ -495,7 +499,7 @@ def test_a_broken_replica_is_fetched_again_while_its_node_keeps_running(cluster:
     texts(cluster, "c", project, "?level=strict")
     opened = cluster.node("c").catalog._open_projects.get(project)
     assert opened is not None
-    PipelineInternals(opened).files.bring = _mismatch
+    PipelineInternals(opened).files.apply_or_rebuild = _mismatch
     write(cluster, "a", project, "two", counter=2)
     version = write(cluster, "a", other, "three")
     assert texts(cluster, "c", other, f"?at_least={version}") == ["three"]
@@ -553,9 +557,9 @@ def test_a_crash_while_setting_files_aside_loses_no_commit(
         with monkeypatch.context() as patched, suppress(OSError):
             patched.setattr(Path, "replace", crashing)
             folders.close_and_rename(project, ".aside")
-        assert folders.is_here(project) == (renames == 0)
+        assert folders.has_files(project) == (renames == 0)
         folders.close_and_rename(project, ".aside")
-    assert not folders.is_here(project)
+    assert not folders.has_files(project)
     aside = files.log(folder / "log.db.aside")
     assert aside.execute("SELECT n FROM kept").get == 1
     aside.close()

@@ -96,7 +96,7 @@ def test_transactions_at_different_nodes_do_not_see_each_other_and_conflict(
     ben.rollback()
     with ben:
         ben.execute(INSERT, ("b", "ben"))
-    cluster.run("b", cluster.node("b").fresh(project))
+    cluster.run("b", cluster.node("b").wait_until_current(project))
     assert ann.execute(ALL).fetchall() == [("a", "ann"), ("b", "ben")]
 
 

@@ -260,8 +260,8 @@ def test_a_snapshot_staged_before_a_restart_can_be_published(tmp_path: Path) -> 
     pinned.close()
     told = Published(pinned.seq, pinned.version, staged.hash, made.build)
     again = publisher(pipeline, files, tmp_path, in_cluster=True)
-    again.settle()
-    SnapshotAgreement(again, apply_queue()).heard(
+    again.recover()
+    SnapshotAgreement(again, apply_queue()).handle_entry(
         LogEntry(pinned.seq + 1, pinned.version, 0, kind="published", snapshot=told)
     )
     assert [name.hash for name in publisher(pipeline, files, tmp_path).snapshots.names()] == [staged.hash]
@@ -278,6 +278,6 @@ def test_a_new_snapshot_request_keeps_the_pending_one(tmp_path: Path) -> None:  
         alike.made(pinned, (snapshot := node.make(pinned)))
     node.ready().close()
     told = Published(pinned.seq, pinned.version, snapshot.hash, node.build)
-    alike.heard(LogEntry(pinned.seq + 1, pinned.version, 0, kind="published", snapshot=told))
+    alike.handle_entry(LogEntry(pinned.seq + 1, pinned.version, 0, kind="published", snapshot=told))
     assert [name.hash for name in node.snapshots.names()] == [snapshot.hash]
     pipeline.close()

@@ -22,10 +22,10 @@ def test_a_new_leader_is_ready_after_loading_its_contracts(
 ) -> None:  # K78
     (tmp_path / "contracts").mkdir()
     (tmp_path / "contracts" / "notes.schema.json").write_text(json.dumps({"$id": "notes", **NOTES}))
-    go_on, put = threading.Event(), ContractRegistry.put
+    proceed, put = threading.Event(), ContractRegistry.put
 
     async def late(self: ContractRegistry, *args: Any) -> Any:
-        while not go_on.is_set():
+        while not proceed.is_set():
             await asyncio.sleep(0.01)
         return await put(self, *args)
 
@@ -34,7 +34,7 @@ def test_a_new_leader_is_ready_after_loading_its_contracts(
         (leader,) = [node for node in "abc" if made.node(node).cluster.leading]
         answer = made[leader].http.get("/readyz")
         assert answer.status_code == 503 and "contracts" in answer.text
-        go_on.set()
+        proceed.set()
         eventually(lambda: made[leader].http.get("/readyz").status_code == 200)
         assert made[leader].http.get("/v1/contracts/notes").status_code == 200
 
@@ -43,11 +43,11 @@ def test_a_node_reads_its_own_writes_even_with_slow_threads(tmp_path: Path) -> N
     with in_process_cluster(tmp_path) as made:
         project, first, other = made.project(), leader(made), followers(made)[0]
         put, take = made.node(first).cluster.put, made.node(other).cluster.on_record
-        go_on, arrives = threading.Event(), threading.Event()
+        proceed, arrives = threading.Event(), threading.Event()
 
         def put_and_stand_still(*args: Any, **named: Any) -> None:
             put(*args, **named)
-            go_on.wait(60)
+            proceed.wait(60)
 
         def take_late(*args: Any) -> None:
             arrives.wait(60)
@@ -66,5 +66,5 @@ def test_a_node_reads_its_own_writes_even_with_slow_threads(tmp_path: Path) -> N
         asking.join(1.0)  # A response that comes too early would be here by now.
         arrives.set()
         asking.join(60)
-        go_on.set()
+        proceed.set()
         assert seen == ["new"]

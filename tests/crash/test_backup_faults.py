@@ -57,8 +57,8 @@ class Dying:
     def get(self, name: str) -> bytes:
         return self._backup.get(name)
 
-    def look(self, name: str) -> StoredObject | None:
-        return self._backup.look(name)
+    def stat(self, name: str) -> StoredObject | None:
+        return self._backup.stat(name)
 
     def names(self, prefix: str) -> Iterator[StoredObject]:
         return self._backup.names(prefix)

@@ -14,7 +14,7 @@ from sharelite.config import SnapshotPolicy
 from sharelite.errors import Damaged, NotProcessed
 from sharelite.storage.files import Files
 from sharelite.storage.snapshots.manifest import CHUNK, Snapshot, SnapshotName
-from sharelite.storage.snapshots.snapshot_retention import LATELY, SnapshotAge, retired
+from sharelite.storage.snapshots.snapshot_retention import IN_USE_SECONDS, SnapshotAge, retired
 from sharelite.storage.snapshots.snapshot_store import ManifestCache, Snapshots
 from tests.support.faulty_disk import FaultyFiles, Steps
 from tests.support.recording_disk import DiskFiles
@@ -161,7 +161,7 @@ def test_a_snapshot_without_a_log_entry_survives_a_power_loss(tmp_path: Path) ->
     with story(tmp_path / "lived", seam=files) as here:
         here.write(0, 60)
         with closing(here.publisher.ready()) as pinned:
-            here.publisher.here(pinned)
+            here.publisher.pin_current(pinned)
             snapshot = here.publisher.make(pinned)
             here.publisher.show(snapshot, logged=False)
             here.publisher.start_over(pinned)
@@ -274,7 +274,7 @@ def test_a_snapshot_is_deleted_some_time_after_its_successor_or_last_reader() ->
 
 
 def test_the_oldest_unread_snapshots_above_the_limit_are_deleted() -> None:  # I11
-    snapshots = shown((60, LATELY / 2), (50, None), (40, None), (30, None), (20, None), (10, None))
+    snapshots = shown((60, IN_USE_SECONDS / 2), (50, None), (40, None), (30, None), (20, None), (10, None))
     assert gone(snapshots) == [1, 2]
 
 

@@ -569,7 +569,7 @@ def test_access_lost_during_the_handshake_ends_the_connection(tmp_path: Path) ->
 
         async def withdrawn_meanwhile(opened: Any) -> None:
             await upgrade(opened)
-            backend.sockets.review(await backend.catalog.publish(project, False, "root"))
+            backend.sockets.update_rights(await backend.catalog.publish(project, False, "root"))
 
         backend.catalog.upgrade_contract = withdrawn_meanwhile
         with connect(server.address(project), compression=None) as socket:

@@ -18,7 +18,7 @@ from sharelite.cluster.single_node import SingleNode
 from sharelite.errors import Unavailable
 from sharelite.platforms import system
 from sharelite.schema.contract_inference import empty_contract
-from sharelite.sql.row_spool import MEMORY, Spool
+from sharelite.sql.row_spool import MEMORY_BYTES, Spool
 from sharelite.sql.transaction_lease import LeaseTerms
 from tests.http.test_sql import CLIENT
 from tests.support.http_project import Sql
@@ -173,7 +173,7 @@ def test_a_result_that_does_not_fit_on_the_disk_is_an_error(monkeypatch: pytest.
 
     monkeypatch.setattr(system, "write_at", full)
     spool = Spool(lambda: None)
-    spool.put(b"x" * MEMORY)
+    spool.put(b"x" * MEMORY_BYTES)
     with pytest.raises(Unavailable, match="no space"):
         spool.put(b"x")
     spool.abandon()

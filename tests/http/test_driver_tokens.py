@@ -22,7 +22,7 @@ from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.x509.oid import NameOID
 
 import sharelite
-from sharelite.auth import LEEWAY
+from sharelite.auth import LEEWAY_SECONDS
 from sharelite.sql.transaction_lease import LeaseTerms
 from sharelite.tokens import issue, load_keys
 from tests.http.test_app import key_file
@@ -192,7 +192,7 @@ def test_an_invalid_or_insufficient_token_is_reported_at_once(tmp_path: Path) ->
         made = {"name": "plan", "contract": SCENE}
         headers = {"authorization": f"Bearer {owner}"}
         assert guarded.http.post("/v1/projects", json=made, headers=headers).status_code == 201
-        late = issue(key, "main", "ann", {"plan": "editor"}, -LEEWAY - 5)
+        late = issue(key, "main", "ann", {"plan": "editor"}, -LEEWAY_SECONDS - 5)
         began = time.monotonic()
         for token in (f"{late}@", f"{owner[:-3]}abc@", ""):
             with pytest.raises(sharelite.OperationalError) as found:
@@ -241,7 +241,7 @@ def test_an_expired_token_is_renewed_by_the_callback(tmp_path: Path, monkeypatch
         bob = sharelite.connect(url, timeout=PATIENCE, token=present[-1])
         ann.execute(INSERT, ("a", "lost"))
         for module in ("api.websocket.sql_connection", "api.http.commit_routes"):  # 300 s left now means expired
-            monkeypatch.setattr(f"sharelite.{module}.LEEWAY", -400)
+            monkeypatch.setattr(f"sharelite.{module}.LEEWAY_SECONDS", -400)
         present.append(made(600))
         with pytest.raises(sharelite.OperationalError) as over:
             ann.execute(INSERT, ("b", "lost"))

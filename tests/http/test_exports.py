@@ -21,7 +21,7 @@ import pytest
 from sharelite.schema.contract import Contract
 from sharelite.schema.plain_tables import create_plain
 from sharelite.transfer.export_service import MAX_WORKING
-from sharelite.transfer.transfer_worker import LONGEST_ANSWER
+from sharelite.transfer.transfer_worker import MAX_ANSWER_BYTES
 from tests.support.foreign_databases import SAMPLE, made, rows
 from tests.support.import_export import content, exported, imported
 from tests.support.server_thread import NOTES, Serving
@@ -228,7 +228,7 @@ def test_stalled_downloads_do_not_delay_other_exports(server: Serving, scene: st
 
 
 def test_values_that_exceed_the_limit_of_a_message_are_exported(server: Serving) -> None:  # Q303
-    text = "x" * (LONGEST_ANSWER + 1)
+    text = "x" * (MAX_ANSWER_BYTES + 1)
     project = server.project()
     change = {"changes": [["i", "note", ["a"], {"text": text}]]}
     server.http.post(f"/v1/projects/{project}/mutations", json=change).raise_for_status()

@@ -36,12 +36,12 @@ async def _send_two_requests() -> None:
             second_waits.set()
             asyncio.get_running_loop().call_later(0.1, step)
 
-    async def farewell() -> None:
+    async def disconnect_clients() -> None:
         pass
 
     config = configured(app, schedule, lifespan="off")
     config.timeout_keep_alive = 0.5  # type: ignore[assignment]
-    server = HttpServer(config, ready.set, farewell)
+    server = HttpServer(config, ready.set, disconnect_clients)
     with closing(bound("127.0.0.1", 0)) as listener:
         serving = asyncio.create_task(server.serve([listener]))
         await ready.wait()

@@ -250,7 +250,7 @@ def test_replace_shortens_many_lists_in_several_mutations(
         tasks = [{"id": str(number), "title": "t", "tags": tags} for number in range(8)]
         (tmp_path / "rows.json").write_text(json.dumps(tasks))
         assert done(server, *fill) == f"8 rows, version {4 if not tags else 2}\n"
-        monkeypatch.setattr(wire_format, "MOST_OPERATIONS", 40)
+        monkeypatch.setattr(wire_format, "MAX_OPERATIONS", 40)
 
 
 def test_empty_csv_fields_become_null_after_replace(server: Serving, tmp_path: Path) -> None:  # J25

@@ -16,7 +16,7 @@ from hypothesis import strategies as st
 from sharelite.__main__ import sharelite
 from sharelite.model import Change, Row
 from sharelite.sync.apply_changes import same
-from sharelite.sync.row_merge import Look, merged
+from sharelite.sync.row_merge import ReadRow, merged
 from sharelite.sync.version_diff import cells_of
 from tests.support.http_project import Plan, error
 from tests.support.server_thread import Serving
@@ -214,7 +214,7 @@ CLUSTERS = st.fixed_dictionaries({column: st.sampled_from((None, 1, 1.0, "x")) f
 STATE = st.dictionaries(st.sampled_from("abc"), CLUSTERS)
 
 
-def looking(state: dict[str, Row]) -> Look:
+def looking(state: dict[str, Row]) -> ReadRow:
     return lambda table, key: state.get(str(key[0]))
 
 

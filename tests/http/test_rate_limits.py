@@ -7,12 +7,12 @@ from functools import partial
 from pathlib import Path
 
 from sharelite.config import Limits
-from sharelite.project.fairness import LoopShares
+from sharelite.project.fairness import FairScheduler
 from sharelite.sync.rate_limit import Rates
 from tests.support.server_thread import Serving
 
 
-async def turn(shares: LoopShares, project: str) -> None:
+async def turn(shares: FairScheduler, project: str) -> None:
     """Wait for the next step of a project."""
     done = asyncio.Event()
     shares.run(project, done.set)
@@ -22,7 +22,7 @@ async def turn(shares: LoopShares, project: str) -> None:
 def test_a_quiet_project_does_not_wait_for_all_steps_of_a_busy_one() -> None:  # W280
     async def story() -> list[str]:
         done: list[str] = []
-        shares = LoopShares()
+        shares = FairScheduler()
         for number in range(300):
             shares.run("busy", partial(done.append, f"busy {number}"))
         await asyncio.sleep(0)
@@ -35,7 +35,7 @@ def test_a_quiet_project_does_not_wait_for_all_steps_of_a_busy_one() -> None:  #
 def test_waiting_projects_take_turns_and_keep_their_order() -> None:  # W280
     async def story() -> list[str]:
         done: list[str] = []
-        shares = LoopShares()
+        shares = FairScheduler()
         for step in ("a1", "a2", "a3", "b1", "b2", "c1"):
             shares.run(step[0], partial(done.append, step))
         await turn(shares, "a")
@@ -47,7 +47,7 @@ def test_waiting_projects_take_turns_and_keep_their_order() -> None:  # W280
 def test_other_work_of_the_loop_runs_after_a_few_steps() -> None:  # W280
     async def story() -> int:
         done: list[int] = []
-        shares = LoopShares()
+        shares = FairScheduler()
         for number in range(300):
             shares.run("busy", partial(done.append, number))
         await asyncio.sleep(0)

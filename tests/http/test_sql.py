@@ -19,9 +19,9 @@ from starlette.requests import HTTPConnection
 
 from sharelite.app import create_app
 from sharelite.auth import Identity
-from sharelite.child_process import LONGEST
+from sharelite.child_process import MAX_MESSAGE_BYTES
 from sharelite.sql import statement_kind
-from sharelite.sql.sql_guard import MEMORY, SqlGuard, Watchdog
+from sharelite.sql.sql_guard import MAX_MEMORY_BYTES, SqlGuard, Watchdog
 from tests.support.http_project import Sql, error
 from tests.support.server_thread import Serving
 from tests.support.sql_websocket import sql_socket
@@ -213,12 +213,12 @@ def test_a_version_that_has_a_snapshot_is_read_as_it_was(sql: Sql) -> None:  # Q
 
 
 def test_a_read_at_a_future_version_waits_for_it(sql: Sql, monkeypatch: pytest.MonkeyPatch) -> None:  # Q5
-    monkeypatch.setattr("sharelite.project.project_sql.PATIENCE", 60.0)
+    monkeypatch.setattr("sharelite.project.project_sql.VERSION_WAIT_SECONDS", 60.0)
     version = sql.version()
     later = threading.Timer(0.1, lambda: sql.run("INSERT INTO note(id) VALUES ('a')"))
     later.start()
     assert sql.post("SELECT count(*) FROM note", at=version + 1).json()["results"][0]["rows"] == [[1]]
-    monkeypatch.setattr("sharelite.project.project_sql.PATIENCE", 0.05)
+    monkeypatch.setattr("sharelite.project.project_sql.VERSION_WAIT_SECONDS", 0.05)
     status, code, message = sql.rejected("SELECT 1", at=version + 99)
     assert (status, code) == (503, "unavailable") and f"at version {version + 1}" in message
 
@@ -259,8 +259,8 @@ def test_rows_can_be_streamed_as_ndjson(sql: Sql) -> None:  # Q5
 
 
 def test_rows_that_exceed_the_limit_of_a_message_together_are_streamed(sql: Sql) -> None:  # Q5
-    _, *rows, tail = sql.lines(COUNT + f"SELECT hex(zeroblob({LONGEST // 12})) FROM c LIMIT 8")
-    assert [len(row[0]) for row in rows] == [LONGEST // 12 * 2] * 8 and tail["rows"] == 8
+    _, *rows, tail = sql.lines(COUNT + f"SELECT hex(zeroblob({MAX_MESSAGE_BYTES // 12})) FROM c LIMIT 8")
+    assert [len(row[0]) for row in rows] == [MAX_MESSAGE_BYTES // 12 * 2] * 8 and tail["rows"] == 8
 
 
 def test_an_error_behind_the_first_line_is_the_last_line(sql: Sql) -> None:  # Q5
@@ -396,15 +396,15 @@ def test_concurrent_heavy_statements_share_a_memory_budget() -> None:  # Q8
     first, second, third = [SqlGuard(apsw.Connection(":memory:"), watch=watch) for _ in range(3)]
     used, now = apsw.memory_used(), time.monotonic()
     with first.within(60), second.within(60):
-        watch.look(now, used + MEMORY * 3 // 2)
+        watch.check_limits(now, used + MAX_MEMORY_BYTES * 3 // 2)
         assert (first.over, second.over) == (None, None)
     with first.within(60):
         used = watch._used
-        watch.look(now, used + MEMORY // 2)
+        watch.check_limits(now, used + MAX_MEMORY_BYTES // 2)
         with third.within(60):
-            watch.look(now, used + MEMORY // 2 + MEMORY)
+            watch.check_limits(now, used + MAX_MEMORY_BYTES // 2 + MAX_MEMORY_BYTES)
             assert (first.over, third.over) == (None, None)
-            watch.look(now, used + MEMORY // 2 + MEMORY + 2)
+            watch.check_limits(now, used + MAX_MEMORY_BYTES // 2 + MAX_MEMORY_BYTES + 2)
             assert first.over and "256 MiB" in first.over and third.over is None
 
 

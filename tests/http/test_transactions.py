@@ -460,7 +460,7 @@ def test_a_rollback_over_http_ends_the_statement_that_runs(server: Serving, proj
 def test_transactions_over_http_are_limited_in_number(
     server: Serving, project: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:  # Q15
-    monkeypatch.setattr("sharelite.project.interactive_transactions.MOST_OF_CLIENT", 2)
+    monkeypatch.setattr("sharelite.project.interactive_transactions.MAX_PER_CLIENT", 2)
     opened = [server.http.post(f"/v1/projects/{project}/transactions", json={}) for _ in range(3)]
     assert [answer.status_code for answer in opened] == [201, 201, 429]
     for answer in opened[:2]:

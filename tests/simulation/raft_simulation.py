@@ -455,7 +455,7 @@ class World:
         for role in running.roles.take():
             if not role.leader:
                 running.pending.clear()
-        running.barriers.look()
+        running.barriers.poll()
 
     def _deliver(self, running: Running, told: Records) -> None:
         owner = running.owner

@@ -97,7 +97,7 @@ class CutsWhatMatches(MessageGuard):
 
 class TakesEverySnapshot(MessageGuard):
     def take_snapshot(self, peer: str, message: Message) -> None:
-        self._node.receive(peer, self.shown_snapshot(message))
+        self._node.receive(peer, self.snapshot_message(message))
 
 
 class LeaseWithoutSilence(MessageGuard):
@@ -174,7 +174,7 @@ class Bare(MessageGuard):
     def incoming(self, peer: str, message: object) -> None:
         assert isinstance(message, dict)
         shown = (
-            {**self.shown_snapshot(message), "commit_index": message["commit_index"]}
+            {**self.snapshot_message(message), "commit_index": message["commit_index"]}
             if "snapshot" in message
             else message
         )

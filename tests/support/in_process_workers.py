@@ -9,16 +9,16 @@ from functools import partial
 from typing import Any
 
 from sharelite.project.query_process import Function, Queries, Source
-from sharelite.project.worker_pool import BATCHES, Workers
+from sharelite.project.worker_pool import BATCH_THREADS, Workers
 from sharelite.sql.reads import Put
 from sharelite.storage.snapshots.chunk_store import ChunkStore
 from sharelite.storage.snapshots.chunk_worker import Unfinished
-from sharelite.storage.snapshots.chunking import ChunkTask, Made, make_chunks
+from sharelite.storage.snapshots.chunking import ChunkResult, ChunkTask, make_chunks
 from sharelite.storage.snapshots.wal_overlay import WalOverlay
 from sharelite.worker_process import CANCEL, CONTINUE, Request
 
 
-def workers_on(pool: Executor, batches: int = BATCHES) -> Workers:
+def workers_on(pool: Executor, batches: int = BATCH_THREADS) -> Workers:
     """Workers that use one pool for everything."""
     return Workers.of(pool, pool, QueryThreads(pool), batches)
 
@@ -26,13 +26,15 @@ def workers_on(pool: Executor, batches: int = BATCHES) -> Workers:
 class InProcessChunkMaker:
     """Builds chunks in the calling process."""
 
-    def make_chunks(self, overlay: WalOverlay, work: ChunkTask, chunks: ChunkStore, stop: threading.Event) -> Made:
-        def go_on() -> None:
+    def make_chunks(
+        self, overlay: WalOverlay, work: ChunkTask, chunks: ChunkStore, stop: threading.Event
+    ) -> ChunkResult:
+        def proceed() -> None:
             if stop.is_set():
                 raise Unfinished("the project is being closed")
 
         with chunks.batch() as batch:
-            return make_chunks(overlay, work.since, batch, go_on)
+            return make_chunks(overlay, work.since, batch, proceed)
 
 
 class QueryThreads:

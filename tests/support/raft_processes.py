@@ -72,8 +72,8 @@ class Told:
 class RealCluster:
     """Nodes 0, 1, 2 ... of one cluster, in one folder."""
 
-    def __init__(self, folder: Path, nodes: int = 3, sizes: Sizes = SMALL, pace: RaftTiming = STEADY) -> None:
-        self.folder, self._sizes, self._pace = folder, sizes, pace
+    def __init__(self, folder: Path, nodes: int = 3, sizes: Sizes = SMALL, timing: RaftTiming = STEADY) -> None:
+        self.folder, self._sizes, self._timing = folder, sizes, timing
         ports = free_ports(nodes)
         self.founders = tuple(Member(f"n{place}", 1, f"127.0.0.1:{port}") for place, port in enumerate(ports))
         self.members = dict(enumerate(self.founders))
@@ -92,7 +92,7 @@ class RealCluster:
     def setup(self, place: int, **more: Any) -> Setup:
         member = self.members[place]
         founders = self.founders if member in self.founders else ()
-        given: dict[str, Any] = {"key": KEY, "pace": self._pace, "sizes": self._sizes, "founders": founders} | more
+        given: dict[str, Any] = {"key": KEY, "timing": self._timing, "sizes": self._sizes, "founders": founders} | more
         return Setup(self.folder / f"{member.id}", "cluster", member, **given)
 
     def start(self, place: int, **more: Any) -> Told:

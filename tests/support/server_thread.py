@@ -113,7 +113,7 @@ class Serving:
         async with self.app.running():
             schedule = getattr(self.app, "schedule", run_now)  # an application around Sharelite has none
             config = configured(self.app, schedule, lifespan="off")
-            self._server = HttpServer(config, self._ready.set, self.app.farewell)
+            self._server = HttpServer(config, self._ready.set, self.app.disconnect_clients)
             await self._server.serve(sockets=[self._listener])
 
 

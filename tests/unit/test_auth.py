@@ -132,7 +132,7 @@ def test_a_withdrawn_key_is_trusted_for_minutes_and_without_the_key_set_for_an_h
     ring = keyring(tmp_path, {"alg": "RS256", "jwks": "login.json"})
     assert identify(ring, token).user == "ada"
     keys.unlink()
-    now += tokens.LONGEST_SECONDS - 1
+    now += tokens.MAX_KEY_AGE_SECONDS - 1
     assert identify(ring, token).user == "ada", "the key set cannot be had"
     now += tokens.REFRESH_SECONDS
     with pytest.raises(Unauthenticated):

@@ -15,7 +15,7 @@ from typing import Any, TypeVar
 
 import pytest
 
-from sharelite.child_process import LONGEST, ChildProcess, framed, messages
+from sharelite.child_process import MAX_MESSAGE_BYTES, ChildProcess, framed, messages
 from sharelite.errors import Damaged, ShareliteError, TooLarge
 from sharelite.platforms import system
 from sharelite.worker_process import Cancelled, NoProgress, ProcessEnded, WorkerProcess
@@ -167,9 +167,9 @@ def test_the_length_of_a_message_is_checked_before_its_content_arrives() -> None
 
 def test_a_request_fails_if_it_or_its_answer_is_too_long(worker: WorkerProcess) -> None:  # Q303
     with pytest.raises(TooLarge):
-        run(worker, "echo", bytes(LONGEST))
+        run(worker, "echo", bytes(MAX_MESSAGE_BYTES))
     with pytest.raises(TooLarge):
-        run(worker, "zeros", LONGEST)
+        run(worker, "zeros", MAX_MESSAGE_BYTES)
     assert run(worker, "echo", "alive") == "alive"
 
 

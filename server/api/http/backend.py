@@ -15,7 +15,7 @@ from ...config import Settings
 from ...errors import BadRequest, NotFound, ProjectStopped, RateLimited, ShareliteError, Unauthenticated, Unavailable
 from ...metrics import Metrics
 from ...project.interactive_transactions import InteractiveTransactions
-from ...project.project_sql import seen
+from ...project.project_sql import wait_for_version
 from ...storage.snapshots.signed_urls import Signer
 from ...sync.rate_limit import Rates
 from ..websocket.sql_connection import SqlSockets
@@ -91,13 +91,13 @@ class Backend:
     async def listening(self, project: Project) -> AsyncIterator[asyncio.Event]:
         """An event that is set after every commit, when the project is closed or deleted, and on shutdown."""
         news = asyncio.Event()
-        subscription, guest = project.feed.subscribe(news.set), _Guest(news)
+        subscription, guest = project.feed.subscribe(news.set), _FeedHolder(news)
         self.waiting.add(news)
-        project.guests.add(guest)
+        project.holders.add(guest)
         try:
             yield news
         finally:
-            project.guests.discard(guest)
+            project.holders.discard(guest)
             self.waiting.discard(news)
             subscription.close()
 
@@ -105,12 +105,12 @@ class Backend:
         """Called when an open project stops accepting requests: it is reopened, or gone."""
         if isinstance(problem, ProjectStopped):
             self.metrics.stopped.inc()
-        self.dismiss(project, problem)
+        self.disconnect(project, problem)
 
-    def dismiss(self, project: str, problem: ShareliteError) -> None:
+    def disconnect(self, project: str, problem: ShareliteError) -> None:
         """Disconnect all clients of a project that cannot be served any more."""
-        self.sockets.dismiss(project, problem)
-        self.sql_sockets.dismiss(project, problem)
+        self.sockets.disconnect(project, problem)
+        self.sql_sockets.disconnect(project, problem)
         self.wake()
 
     async def identity(self, request: Request) -> Identity:
@@ -137,7 +137,7 @@ class Backend:
             raise BadRequest(f"level: must be one of {', '.join(LEVELS)}")
         index = None
         if self.node is not None and level in ("linearizable", "strict"):
-            index = await self.node.proven(level == "strict")  # the catalog is current, too
+            index = await self.node.wait_for_catalog(level == "strict")  # the catalog is current, too
         name = project.removeprefix("name:")
         try:
             record = await (self.catalog.find(project) if name == project else self.catalog.find_named(name))
@@ -153,7 +153,7 @@ class Backend:
             if not (least.isascii() and least.isdecimal() and len(least) <= 16):
                 raise BadRequest("at_least: must be a version, an integer from 0")
             async with self.catalog.hold(record.id) as opened:
-                await seen(opened, int(least))
+                await wait_for_version(opened, int(least))
         return record, identity, role
 
     def enter_again(self, identity: Identity, project: str, needed: Role) -> Role:
@@ -187,7 +187,7 @@ class Backend:
             raise RateLimited("requests", 1.0)
 
 
-class _Guest:
+class _FeedHolder:
     """Wakes a follower when its project is closed, so that it releases the project."""
 
     def __init__(self, news: asyncio.Event) -> None:

@@ -65,7 +65,7 @@ class Replicas(Struct):
 
 async def get_cluster(call: RouteCall) -> ClusterStatus:
     """Get the state of the cluster."""
-    return convert(await _node(call.server).described(), ClusterStatus)
+    return convert(await _node(call.server).status(), ClusterStatus)
 
 
 async def get_replicas(call: RouteCall) -> Replicas:
@@ -74,7 +74,7 @@ async def get_replicas(call: RouteCall) -> Replicas:
     This also works if no node can serve the project.
     """
     project = call.request.path_params["project"]
-    return Replicas(project, await _node(call.server).divergence.choosing.replicas(project))
+    return Replicas(project, await _node(call.server).divergence.replica_choice.replicas(project))
 
 
 async def change_cluster(call: RouteCall, body: ClusterChange) -> ClusterStatus:

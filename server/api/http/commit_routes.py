@@ -13,7 +13,7 @@ from msgspec import Meta, Struct
 from starlette.requests import Request
 from starlette.responses import Response
 
-from ...auth import LEEWAY
+from ...auth import LEEWAY_SECONDS
 from ...errors import BadRequest, CursorBeforeRemoval, CursorGone, Restoring, ShareliteError
 from .backend import Backend, backend
 from .request_body import Whole, query
@@ -88,11 +88,11 @@ async def lines(project: Project, after: int, until: int) -> AsyncGenerator[byte
 async def _events(server: Backend, project: Project, cursor: int, identity: Identity) -> AsyncGenerator[bytes]:
     """Every commit as an event whose id is the cursor, and comments that keep the connection open in proxies."""
     epoch = project.epoch.encode()
-    expires = None if identity.expires is None else identity.expires + LEEWAY
+    expires = None if identity.expires is None else identity.expires + LEEWAY_SECONDS
     try:
         async with server.listening(project) as news:
             while not server.stopping and (expires is None or time.time() < expires):
-                server.authorizer.require_content_role(identity, server.catalog.present(project), "reader")
+                server.authorizer.require_content_role(identity, server.catalog.require_available(project), "reader")
                 news.clear()
                 page = await project.commits(cursor, server.settings.limits.commits)
                 if page:

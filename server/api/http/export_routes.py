@@ -19,7 +19,7 @@ from .request_body import Version, query
 from .responses import GENERATED, Stream, started
 
 #: Limits for the header that lists what is not exported: number of triggers, and characters of each name and reason.
-MOST, LONGEST = 20, 100
+MAX_LISTED, MAX_NAME_LENGTH = 20, 100
 #: File extension and media type of each format. `csv` becomes `zip` for several tables.
 FORMS = {
     "db": (".db", "application/vnd.sqlite3"),
@@ -77,5 +77,5 @@ async def export(request: Request) -> Response:
 
 def _left_out_header(left: Mapping[str, str]) -> dict[str, str]:
     """The triggers that are not exported, as an ASCII header of limited size."""
-    some = [{"trigger": name[:LONGEST], "reason": reason[:LONGEST]} for name, reason in left.items()]
-    return {"sharelite-left-out": json.dumps(some[:MOST]).replace("\x7f", "\\u007f")} if some else {}
+    some = [{"trigger": name[:MAX_NAME_LENGTH], "reason": reason[:MAX_NAME_LENGTH]} for name, reason in left.items()]
+    return {"sharelite-left-out": json.dumps(some[:MAX_LISTED]).replace("\x7f", "\\u007f")} if some else {}

@@ -18,7 +18,7 @@ if TYPE_CHECKING:
 #: A gzip header without name and time (RFC 1952 section 2.3), and an empty last block.
 HEADER, END = b"\x1f\x8b\x08\x00\x00\x00\x00\x00\x00\xff", b"\x03\x00"
 #: Chunks to keep in memory, at 64 KiB at most. They belong to all projects of the server.
-CHUNKS = 1024
+CACHED_CHUNKS = 1024
 
 
 def accepts_gzip(headers: Headers) -> bool:
@@ -44,7 +44,7 @@ class ChunkCompressor:
         if blocks is None:
             blocks = self._blocks[digest] = await asyncio.to_thread(_deflate, chunk)
         self._blocks.move_to_end(digest)
-        if len(self._blocks) > CHUNKS:
+        if len(self._blocks) > CACHED_CHUNKS:
             self._blocks.popitem(last=False)
         return blocks
 

@@ -20,7 +20,7 @@ from ...project.project import Project
 from ...project.project_history import RollbackResult
 from ...project.project_merge import MergeOutcome
 from ...sql.sql_requests import mutation_id, short_tag
-from ...sync.row_history import CommitSummary, Page, commit_page, commit_summaries, row_lives
+from ...sync.row_history import CommitSummary, Page, commit_page, commit_summaries, row_commits
 from ...sync.row_merge import MergeConflict, Prefer
 from ...sync.version_diff import inverse
 from ...sync.wire_format import SAFE, decode_key, encode_change, encode_key, encode_value
@@ -29,7 +29,7 @@ from .request_body import Whole
 
 logger = logging.getLogger(__name__)
 #: Changes and conflicts that a response lists in full.
-SHOWN = 100
+MAX_LISTED = 100
 
 
 class NamedVersions(Struct):
@@ -217,7 +217,7 @@ async def merge(call: ProjectCall, body: MergeRequest) -> MergeInfo:
     if done.outcome.kind == "committed":
         extra = {"project": call.record.id, "user": call.user, "version": done.outcome.version}
         logger.info("merged version %d of project %s", done.source.version, done.source.project, extra=extra)
-    conflicts = [_conflict(each, types) for each in done.conflicts[:SHOWN]]
+    conflicts = [_conflict(each, types) for each in done.conflicts[:MAX_LISTED]]
     result = _commit_result(done, types)
     return MergeInfo(**result, source=done.source, conflicts=conflicts, conflicting=len(done.conflicts))
 
@@ -236,7 +236,7 @@ def _commit_result(done: RollbackResult | MergeOutcome, types: Mapping[str, Mapp
         "version": done.outcome.version,
         "changed": done.outcome.kind == "committed",
         "rows": rows,
-        "changes": [encode_change(change, types) for change in done.changes[:SHOWN]],
+        "changes": [encode_change(change, types) for change in done.changes[:MAX_LISTED]],
     }
 
 
@@ -291,7 +291,7 @@ async def list_history(call: ProjectCall, query: HistoryQuery) -> Page:
         except (msgspec.DecodeError, Rejected, UnicodeError, RecursionError) as problem:
             raise BadRequest(f'key: expected the key of a row as JSON, like ["a1"]: {problem}') from None
         return await project.readers.log(
-            lambda log: row_lives(log, query.table, key, before, limit, query.property, oldest)
+            lambda log: row_commits(log, query.table, key, before, limit, query.property, oldest)
         )
 
 

@@ -9,7 +9,7 @@ from msgspec import UNSET, Meta, Struct, UnsetType
 
 from ...transfer.import_service import Import, ImportReport, State
 from .api_route import RouteCall
-from .request_body import Whole, octets
+from .request_body import Whole, read_bytes
 
 logger = logging.getLogger(__name__)
 
@@ -81,7 +81,7 @@ async def list_imports(call: RouteCall) -> ImportList:
 
 async def get_import(call: RouteCall) -> ImportStatus:
     """Get the progress of an import."""
-    return _status(call, call.server.imports.look(call.request.path_params["import_id"], call.user))
+    return _status(call, call.server.imports.find(call.request.path_params["import_id"], call.user))
 
 
 async def upload_piece(call: RouteCall, query: PieceQuery) -> ImportStatus:
@@ -90,8 +90,8 @@ async def upload_piece(call: RouteCall, query: PieceQuery) -> ImportStatus:
     A piece at the wrong offset is a conflict; get the import to find the offset at which to continue.
     """
     name, imports, limits = call.request.path_params["import_id"], call.server.imports, call.server.settings.limits
-    imports.look(name, call.user)
-    piece = await octets(call.request, limits.piece, limits.body_seconds)
+    imports.find(name, call.user)
+    piece = await read_bytes(call.request, limits.piece, limits.body_seconds)
     return _status(call, await imports.take(name, call.user, query.offset, piece))
 
 
@@ -101,7 +101,7 @@ async def finish_import(call: RouteCall, body: FinishImport) -> ImportStatus:
     The status is 202: get the import to follow the progress.
     """
     name, imports = call.request.path_params["import_id"], call.server.imports
-    call.server.authorizer.require_role(call.identity, "owner", imports.look(name, call.user).name)
+    call.server.authorizer.require_role(call.identity, "owner", imports.find(name, call.user).name)
     call.status = 202
     return _status(call, await imports.finish(name, call.user, None if body.hash is UNSET else body.hash))
 

@@ -19,7 +19,7 @@ from starlette.responses import RedirectResponse, Response
 from starlette.types import ASGIApp, Message, Receive, Scope, Send
 
 from ...auth import Identity
-from ...cluster.forwarding import ProjectNotHere
+from ...cluster.forwarding import WrongNode
 from ...cluster.replication.forwarded_requests import forward_to_leader
 from ...errors import ShareliteError, TooLarge
 from . import error_responses, request_body
@@ -36,7 +36,7 @@ FORWARDED_BY_ROUTE = re.compile(r"/v1/projects/[^/]+/(mutations|sql)|/v1/cluster
 #: Routes whose writes prove leadership by themselves, and routes about the cluster.
 PROVEN_BY_ROUTE = re.compile(r"/v1/projects/[^/]+/(mutations|sql|transactions.*)|/v1/cluster.*")
 #: For larger bodies, clients are redirected to the leader.
-MOST_BODY = 32 << 20
+MAX_BODY = 32 << 20
 
 
 class LeaderProxy:
@@ -58,13 +58,13 @@ class LeaderProxy:
             return
         leading = server.node.cluster.leading
         if IDENTITY in scope and not leading:
-            raise ProjectNotHere
+            raise WrongNode
         response: ASGIApp = self._app
         try:
             if leading and not PROVEN_BY_ROUTE.fullmatch(path):
                 # This node may have been deposed without knowing it, and a rejection writes no log entry that would
                 # show this. So it first proves that it still leads (SPEC K200).
-                await server.node.proven(strict=False)
+                await server.node.wait_for_catalog(strict=False)
             elif not leading and not FORWARDED_BY_ROUTE.fullmatch(path):
                 response = await _forward(Request(scope, receive), path, server, server.node)
         except ShareliteError as problem:
@@ -77,9 +77,9 @@ async def _forward(request: Request, path: str, server: Backend, node: ClusterNo
     15.4.8). Raises HttpError if the body arrives too slowly."""
     identity = await server.identity(request)
     body = None
-    if int(request.headers.get("content-length", "0") or 0) <= MOST_BODY:
+    if int(request.headers.get("content-length", "0") or 0) <= MAX_BODY:
         with suppress(TooLarge):
-            body = await request_body.collect(request, MOST_BODY, server.settings.limits.body_seconds)
+            body = await request_body.collect(request, MAX_BODY, server.settings.limits.body_seconds)
     if body is None:
         query = f"?{request.url.query}" if request.url.query else ""
         return RedirectResponse(f"{node.leader_url()}{request.url.path}{query}", 307)
@@ -88,7 +88,7 @@ async def _forward(request: Request, path: str, server: Backend, node: ClusterNo
         node, identity, request.method, path, body, request.scope["query_string"], headers
     )
     if status < 400:
-        await node.seen(path.split("/")[3] if path.startswith("/v1/projects/") else "", index)
+        await node.wait_until_visible(path.split("/")[3] if path.startswith("/v1/projects/") else "", index)
     response = Response(content, status)
     response.raw_headers = response_headers
     return response
@@ -128,7 +128,7 @@ def forwarded_request_handler(
 
         try:
             await app(scope, receive, send)
-        except ProjectNotHere:
+        except WrongNode:
             raise
         except (ShareliteError, HTTPException) as problem:
             sent.clear()

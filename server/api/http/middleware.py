@@ -62,10 +62,10 @@ class RequestGuard:
         if scope["type"] not in ("http", "websocket") or IDENTITY in scope:  # checked by another node
             await self._app(scope, receive, send)
             return
-        passage = _Passage(self, scope, send)
+        passage = _GuardedRequest(self, scope, send)
         token = request_id.set(passage.id)
         try:
-            await passage.go(self._app, receive)
+            await passage.run(self._app, receive)
         finally:
             request_id.reset(token)
 
@@ -77,7 +77,7 @@ class RequestGuard:
         host, hosts = headers.get(b"host", b"").decode("latin-1"), self._settings.hosts
         if not _is_valid(host):
             return BadRequest("the Host header is invalid")
-        if hosts is not None and name_of(host) not in hosts:
+        if hosts is not None and host_name(host) not in hosts:
             return HttpError("misdirected", "this server does not have that name; see --name")
         unsafe = scope["type"] == "websocket" or scope["method"] not in SAFE_METHODS
         if unsafe and b"origin" in headers and not self._is_allowed(headers):
@@ -121,13 +121,13 @@ def _is_valid(host: str) -> bool:
     return True
 
 
-def name_of(host: str) -> str:
+def host_name(host: str) -> str:
     """The host name in a Host header, without the port."""
     name, _, port = host.lower().rpartition(":")
     return name if port.isdecimal() else host.lower()
 
 
-class _Passage:
+class _GuardedRequest:
     """A request or websocket that passes through the middleware."""
 
     def __init__(self, guard: RequestGuard, scope: Scope, send: Send) -> None:
@@ -140,7 +140,7 @@ class _Passage:
         self._origin = guard.origin(scope, headers)
         self._start = time.perf_counter()
 
-    async def go(self, app: ASGIApp, receive: Receive) -> None:
+    async def run(self, app: ASGIApp, receive: Receive) -> None:
         scope, headers = self._scope, self._headers
         asks = b"access-control-request-method" in headers and b"origin" in headers
         try:
@@ -150,7 +150,7 @@ class _Passage:
             elif asks and scope["type"] == "http" and scope["method"] == "OPTIONS":
                 await self._respond(204, b"", [] if self._origin is None else PREFLIGHT_HEADERS)
             else:
-                await app(scope, receive, self._sent)
+                await app(scope, receive, self._send_with_headers)
         except Exception as problem:
             is_expected = isinstance(problem, ShareliteError | HTTPException)
             if not is_expected or self._status:
@@ -164,10 +164,10 @@ class _Passage:
             if scope["type"] == "http":
                 self._guard.count(scope, self._status, time.perf_counter() - self._start)
 
-    async def _sent(self, message: Message) -> None:
+    async def _send_with_headers(self, message: Message) -> None:
         if message["type"] == "http.response.start":
             self._status = message["status"]
-            headers = [*message.get("headers", ()), *self._common()]
+            headers = [*message.get("headers", ()), *self._common_headers()]
             for index, (name, value) in enumerate(headers):
                 if name == b"location":
                     headers[index] = name, self._relative(value.decode("latin-1")).encode("latin-1")
@@ -194,7 +194,7 @@ class _Passage:
         path = posixpath.join(posixpath.relpath(folder or "/", here or "/"), name)
         return address._replace(scheme="", netloc="", path=path).geturl()
 
-    def _common(self) -> list[tuple[bytes, bytes]]:
+    def _common_headers(self) -> list[tuple[bytes, bytes]]:
         """Headers of every response."""
         common = [(b"x-request-id", self.id.encode()), *COMMON_HEADERS]
         if self._origin is not None:
@@ -214,7 +214,9 @@ class _Passage:
                 return
             kind = "websocket.http"
         self._status = status
-        await self._send({"type": f"{kind}.response.start", "status": status, "headers": headers + self._common()})
+        await self._send(
+            {"type": f"{kind}.response.start", "status": status, "headers": headers + self._common_headers()}
+        )
         await self._send({"type": f"{kind}.response.body", "body": body})
 
 

@@ -28,9 +28,9 @@ from .wire_types import MutationId
 
 logger = logging.getLogger(__name__)
 #: Projects whose details are read concurrently for a list.
-AT_ONCE = 16
+CONCURRENCY = 16
 #: A list of this many projects counts as one more request for the rate limit.
-LISTED = 20
+PROJECTS_PER_REQUEST = 20
 
 
 class ProjectInfo(Struct):
@@ -151,10 +151,10 @@ async def list_projects(call: RouteCall, query: ProjectQuery) -> ProjectList:
     ]
     if not visible and identity.anonymous:
         raise Unauthenticated
-    server.charge(call.request, identity, len(visible) / LISTED)
+    server.charge(call.request, identity, len(visible) / PROJECTS_PER_REQUEST)
     projects: list[ProjectInfo] = []
-    for start in range(0, len(visible), AT_ONCE):
-        page = visible[start : start + AT_ONCE]
+    for start in range(0, len(visible), CONCURRENCY):
+        page = visible[start : start + CONCURRENCY]
         projects += await asyncio.gather(*[_info(server, record, identity) for record in page])
     return ProjectList(projects)
 
@@ -222,10 +222,10 @@ async def update_project(call: ProjectCall, body: ProjectUpdate) -> ProjectInfo:
     if body.name is not UNSET:
         server.authorizer.require_role(call.identity, "owner", body.name, record.id)
         record = await server.catalog.rename(record.id, body.name, call.user)
-        server.sockets.review(record)  # now, because `publish` can fail
+        server.sockets.update_rights(record)  # now, because `publish` can fail
     if body.public is not UNSET:
         record = await server.catalog.publish(record.id, body.public, call.user)
-        server.sockets.review(record)
+        server.sockets.update_rights(record)
     logger.info("project updated", extra={"project": record.id, "user": call.user})
     return await _info(server, record, call.identity)
 
@@ -273,7 +273,7 @@ async def push_mutation(request: Request) -> Response:
     raw = await request_body.read(request, limits.mutation, limits.body_seconds)
     # The user may have lost access while sending a large body.
     role, edits = _editor(server, identity, server.catalog.projects.get(record.id))
-    if len(raw) > request_body.LARGE:
+    if len(raw) > request_body.LARGE_BYTES:
         mutation = await asyncio.to_thread(decode_push, raw, identity.user)
     else:
         mutation = decode_push(raw, identity.user)

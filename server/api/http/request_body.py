@@ -19,9 +19,9 @@ T = TypeVar("T")
 Whole = Annotated[int, Meta(ge=0, lt=SAFE)]
 Version = Annotated[int, Meta(ge=1, lt=SAFE)]
 #: Minimum transfer rate in bytes per second, after an initial grace period.
-SLOWEST = 100 * 1024
+MIN_BYTES_PER_SECOND = 100 * 1024
 #: Larger bodies are decoded in a thread, because they would block the event loop.
-LARGE = 256 * 1024
+LARGE_BYTES = 256 * 1024
 DRAIN_BYTES = 64 * 1024 * 1024
 DRAIN_SECONDS = 10.0
 
@@ -65,7 +65,7 @@ async def read(request: Request, limit: int, seconds: float) -> bytes:
     return await collect(request, limit, seconds)
 
 
-async def octets(request: Request, limit: int, seconds: float) -> bytes:
+async def read_bytes(request: Request, limit: int, seconds: float) -> bytes:
     """Read a binary body. Raises TooLarge, HttpError."""
     kind = request.headers.get("content-type", "").partition(";")[0].strip().lower()
     if kind != "application/octet-stream":
@@ -86,7 +86,7 @@ async def collect(request: Request, limit: int, seconds: float) -> bytes:
                 size += len(chunks[-1])
                 if not message.get("more_body", False):
                     break
-                timeout.reschedule(start + seconds + size / SLOWEST)
+                timeout.reschedule(start + seconds + size / MIN_BYTES_PER_SECOND)
     except TimeoutError:
         raise HttpError("timeout", f"the request body arrived too slowly; got {size:,} bytes") from None
     if size > limit:
@@ -97,12 +97,12 @@ async def collect(request: Request, limit: int, seconds: float) -> bytes:
 
 async def _drain(request: Request) -> None:
     """Discard the rest of the body, up to a limit: clients that are cut off while sending do not read the response."""
-    thrown = 0
+    discarded = 0
     try:
         async with asyncio.timeout(DRAIN_SECONDS):
-            while thrown < DRAIN_BYTES:
+            while discarded < DRAIN_BYTES:
                 message = await request.receive()
-                thrown += len(message.get("body", b""))
+                discarded += len(message.get("body", b""))
                 if not message.get("more_body", False):
                     return
     except TimeoutError:
@@ -112,7 +112,7 @@ async def _drain(request: Request) -> None:
 async def decode(raw: bytes, kind: type[T]) -> T:
     """Decode JSON into a struct. Raises BadRequest with the location and the cause."""
     try:
-        if len(raw) > LARGE:
+        if len(raw) > LARGE_BYTES:
             return await asyncio.to_thread(msgspec.json.decode, raw, type=kind)
         return msgspec.json.decode(raw, type=kind)
     except (msgspec.DecodeError, UnicodeError, RecursionError) as problem:

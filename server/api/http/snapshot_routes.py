@@ -24,7 +24,7 @@ from starlette.types import Receive, Scope, Send
 
 from ...auth import VISITOR
 from ...errors import BadRequest, Damaged, NotFound, ShareliteError, Unavailable
-from ...storage.snapshots.byte_ranges import COMPRESSED, RangeResponse, asked, evaluate
+from ...storage.snapshots.byte_ranges import COMPRESSED, RangeResponse, evaluate, range_headers
 from ...storage.snapshots.chunk_store import ChunkStore
 from ...storage.snapshots.manifest import CHUNK, Manifest, Snapshot
 from ...storage.snapshots.page_diff import differing
@@ -46,14 +46,14 @@ SNAPSHOT = re.compile(r"([0-9]{1,19})-([0-9a-f]{64})", re.ASCII)
 SIGNATURE = re.compile(rb"(?:^|&)s=([^&]+)")
 MEDIA_TYPE = b"application/vnd.sqlite3"
 #: Proxies that compress everything (nginx with `gzip_types *`) skip responses with an explicit encoding.
-AS_IT_IS = (b"content-encoding", b"identity")
-FOREVER = 31_536_000
+IDENTITY_ENCODING = (b"content-encoding", b"identity")
+MAX_AGE = 31_536_000
 #: Cache lifetime for snapshots of filtered copies, whose rows may be removed at any time.
-BRIEFLY = 300
+FILTERED_COPY_MAX_AGE = 300
 #: Chunks that are read together if they are not cached.
-AHEAD = 8
+READ_AHEAD_CHUNKS = 8
 #: Pieces that are sent before other connections get a turn. A fast client never makes us wait.
-PIECES = 4
+PIECES_PER_YIELD = 4
 #: Clients that take longer than this to read a piece are disconnected.
 PIECE_SECONDS = 60.0
 
@@ -115,7 +115,7 @@ class SnapshotFile:
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
         server = backend(Request(scope))
         project, file = scope["path_params"]["project"], scope["path_params"]["file"]
-        record, caching = await admitted(server, scope, project)
+        record, caching = await _authorize(server, scope, project)
         match = FILE.match(file)
         if match is None:
             raise NotFound("snapshot", file[:100])
@@ -126,7 +126,7 @@ class SnapshotFile:
         snapshots = server.snapshot_stores.of(record.id)
         snapshot = snapshots.cached(version, hash) or await asyncio.to_thread(snapshots.find, version, hash)
         if snapshot is None:
-            snapshot = await _borrowed(server, record, version, hash, scope)
+            snapshot = await _fetch_from_peer(server, record, version, hash, scope)
         if snapshot is None:
             await (await _gone(server, record, version, hash, scope))(scope, receive, send)
             return
@@ -134,19 +134,25 @@ class SnapshotFile:
         await send_snapshot(server, snapshots, snapshot, headers, scope, receive, send)
 
 
-async def _borrowed(server: Backend, record: ProjectRecord, version: int, hash: str, scope: Scope) -> Snapshot | None:
+async def _fetch_from_peer(
+    server: Backend, record: ProjectRecord, version: int, hash: str, scope: Scope
+) -> Snapshot | None:
     """A snapshot from another cluster node, with the requested chunks. None if no node has it. Raises Unavailable."""
     if server.node is None:
         return None
-    snapshot = await server.node.peer_snapshots.borrow(record.id, version, hash)
+    snapshot = await server.node.peer_snapshots.fetch_manifest(record.id, version, hash)
     if snapshot is not None and scope["method"] != "HEAD":
-        response = evaluate(scope["method"], asked(scope["headers"]), snapshot.hash, snapshot.manifest.size)
+        response = evaluate(scope["method"], range_headers(scope["headers"]), snapshot.hash, snapshot.manifest.size)
         if response.status in (200, 206):
-            return snapshot if await server.node.peer_snapshots.have(snapshot, response.start, response.end) else None
+            return (
+                snapshot
+                if await server.node.peer_snapshots.fetch_range(snapshot, response.start, response.end)
+                else None
+            )
     return snapshot
 
 
-async def admitted(server: Backend, scope: Scope, project: str) -> tuple[ProjectRecord, str]:
+async def _authorize(server: Backend, scope: Scope, project: str) -> tuple[ProjectRecord, str]:
     """The project, if the caller can read its snapshots, and the Cache-Control value for them.
 
     A signature in the URL is sufficient. An invalid one is rejected before the project is looked up, so that the
@@ -159,8 +165,8 @@ async def admitted(server: Backend, scope: Scope, project: str) -> tuple[Project
         record = await server.catalog.find(project)
     else:
         record, _, _ = await server.enter(Request(scope), "reader")
-        visibility, seconds = "private" if server.authorizer.role(VISITOR, record) is None else "public", FOREVER
-    return record, f"{visibility}, max-age={min(seconds, BRIEFLY if record.follows else FOREVER)}"
+        visibility, seconds = "private" if server.authorizer.role(VISITOR, record) is None else "public", MAX_AGE
+    return record, f"{visibility}, max-age={min(seconds, FILTERED_COPY_MAX_AGE if record.follows else MAX_AGE)}"
 
 
 async def _oldest(server: Backend, record: ProjectRecord) -> int:
@@ -190,7 +196,7 @@ async def send_snapshot(
     """Respond to a GET or HEAD request for a snapshot, with preconditions and ranges. `more`: additional headers;
     `compressor`: compress the whole snapshot for clients that accept it."""
     size = snapshot.manifest.size
-    response = evaluate(scope["method"], asked(scope["headers"]), snapshot.hash, size)
+    response = evaluate(scope["method"], range_headers(scope["headers"]), snapshot.hash, size)
     headers = [(b"etag", f'"{snapshot.hash}"'.encode()), (b"accept-ranges", b"bytes"), *more]
     if response.status in (412, 416):
         await _rejected(response, size, snapshot)(scope, receive, send)
@@ -201,7 +207,7 @@ async def send_snapshot(
         headers += [(b"content-type", MEDIA_TYPE), (b"content-encoding", b"gzip"), (b"vary", b"Accept-Encoding")]
     elif response.status != 304:
         headers += [(b"content-type", MEDIA_TYPE), (b"content-length", str(response.end - response.start).encode())]
-        headers.append(AS_IT_IS)
+        headers.append(IDENTITY_ENCODING)
     if response.status == 206:
         headers.append((b"content-range", f"bytes {response.start}-{response.end - 1}/{size}".encode()))
     bodiless = response.status == 304 or scope["method"] == "HEAD"
@@ -218,13 +224,13 @@ async def send_snapshot(
     except Damaged as problem:
         snapshots.report_damage(problem)
         logger.error("%s", problem)
-        await asyncio.to_thread(snapshots.give_up, snapshot, problem)
+        await asyncio.to_thread(snapshots.retire_damaged, snapshot, problem)
         raise
 
 
 async def _send_all(pieces: SnapshotBody | CompressedBody, piece: bytes, receive: Receive, send: Send) -> None:
     """Send all pieces at the client's pace. Raises TimeoutError if the client does not read."""
-    disconnected = asyncio.ensure_future(receive_end(receive))
+    disconnected = asyncio.ensure_future(wait_for_disconnect(receive))
     try:
         number = 0
         while not disconnected.done():
@@ -233,14 +239,14 @@ async def _send_all(pieces: SnapshotBody | CompressedBody, piece: bytes, receive
                 await send({"type": "http.response.body", "body": piece, "more_body": pieces.more})
             if not pieces.more:
                 return
-            if number % PIECES == 0:
+            if number % PIECES_PER_YIELD == 0:
                 await asyncio.sleep(0)
             piece = await pieces.next()
     finally:
         disconnected.cancel()
 
 
-async def receive_end(receive: Receive) -> None:
+async def wait_for_disconnect(receive: Receive) -> None:
     """Returns when the client has disconnected."""
     while (await receive())["type"] != "http.disconnect":
         pass
@@ -268,7 +274,9 @@ class SnapshotBody:
         piece = self._ahead.pop(0) if self._ahead else self._chunks.read_cached(*next(self._spans()))
         if piece is None:
             read = self._chunks.read_part
-            self._ahead = await asyncio.to_thread(lambda: [read(*span) for span in islice(self._spans(), AHEAD)])
+            self._ahead = await asyncio.to_thread(
+                lambda: [read(*span) for span in islice(self._spans(), READ_AHEAD_CHUNKS)]
+            )
             piece = self._ahead.pop(0)
         self._position += len(piece)
         return piece
@@ -314,16 +322,16 @@ async def _gone(server: Backend, record: ProjectRecord, version: int, hash: str,
     came_by = SIGNATURE.search(scope["query_string"])
     signature = came_by and came_by[1].decode("latin-1")
     return error_responses.response(
-        SnapshotGone(version), snapshot=newest and shown(server, record, newest, scope, signature)
+        SnapshotGone(version), snapshot=newest and describe_snapshot(server, record, newest, scope, signature)
     )
 
 
-def shown(
+def describe_snapshot(
     server: Backend, record: ProjectRecord, snapshot: Snapshot, scope: Scope, signature: str | None = None
 ) -> dict[str, Any]:
     """A snapshot with a URL that this caller can use."""
     public = server.authorizer.role(VISITOR, record) is not None
-    return server.signer.described(snapshot, public, time.time(), scope.get("root_path", ""), signature)
+    return server.signer.describe(snapshot, public, time.time(), scope.get("root_path", ""), signature)
 
 
 class Database:
@@ -361,7 +369,7 @@ class Database:
         """The snapshot of a version; None for the current one. If none can be published (disk full), the newest
         existing one is used, and the changefeed delivers the rest."""
         if version is not None:
-            return await _former(server, record, version)
+            return await _past_snapshot(server, record, version)
         try:
             async with server.catalog.hold(record.id) as project:
                 return await project.snapshot()
@@ -379,13 +387,13 @@ async def get_snapshot(call: ProjectCall, query: VersionQuery) -> SnapshotInfo:
     A missing snapshot is created.
     """
     if query.version is not None:
-        snapshot: Snapshot | None = await _former(call.server, call.record, query.version)
+        snapshot: Snapshot | None = await _past_snapshot(call.server, call.record, query.version)
     else:
         snapshot = await newest_snapshot(call.server, call.record)
     if snapshot is None:
         async with call.project() as project:
             snapshot = await project.snapshot()
-    return convert(shown(call.server, call.record, snapshot, call.request.scope), SnapshotInfo)
+    return convert(describe_snapshot(call.server, call.record, snapshot, call.request.scope), SnapshotInfo)
 
 
 async def list_snapshots(call: ProjectCall) -> SnapshotList:
@@ -395,7 +403,7 @@ async def list_snapshots(call: ProjectCall) -> SnapshotList:
     return SnapshotList([ListedSnapshot(name.version, name.hash) for name in reversed(names) if name.version >= oldest])
 
 
-async def _former(server: Backend, record: ProjectRecord, version: int) -> Snapshot:
+async def _past_snapshot(server: Backend, record: ProjectRecord, version: int) -> Snapshot:
     async with server.catalog.hold(record.id) as project:
         await project.catch_up_to(version)
         return await project.history.snapshot(version)

@@ -11,7 +11,7 @@ from starlette.requests import Request
 from starlette.responses import Response
 
 from ...auth import counted_as
-from ...cluster.replication.forwarded_requests import OF_SOCKET, forward_to_leader
+from ...cluster.replication.forwarded_requests import FROM_WEBSOCKET, forward_to_leader
 from ...errors import BadRequest, ShareliteError
 from ...model import MutationId, Outcome
 from ...project import project_sql
@@ -55,7 +55,7 @@ async def _define_on_leader(node: ClusterNode, record: ProjectRecord, identity: 
     """Let the leader change tables. Responds when this node has applied the change (SPEC K56)."""
     index, status, _, body = await forward_to_leader(node, identity, "POST", f"/v1/projects/{record.id}/sql", raw)
     if status < 400:
-        await node.seen(record.id, index)
+        await node.wait_until_visible(record.id, index)
     return json_bytes(body, status)
 
 
@@ -65,7 +65,7 @@ async def begin(request: Request) -> Response:
     options = await request_body.decode(await _read_body(request, server), sql_requests.BeginTransaction)
     role = server.enter_again(identity, record.id, "editor" if options.mode == "immediate" else "reader")
     async with server.catalog.hold(record.id) as project:  # the transaction keeps the project open afterwards
-        of_socket = IDENTITY in request.scope and request.headers.get(OF_SOCKET) is not None
+        of_socket = IDENTITY in request.scope and request.headers.get(FROM_WEBSOCKET) is not None
         client = None if of_socket else counted_as(identity, request)
         begun = await server.transactions.begin(project, identity.user, allowed(options.mode, role), client)
     response = json_response(begun_as(begun), 201)
@@ -149,8 +149,8 @@ async def _lines(project: Project, sql: sql_requests.SqlRequest, held: AsyncExit
     project_sql.check(sql)
     if not sql.reads:
         raise BadRequest(f"{NDJSON} is only available for statements that only read; accept JSON instead")
-    await project_sql.reached(project, sql)
-    lines = project_sql.lines(project, sql)
+    await project_sql.wait_for_consistency(project, sql)
+    lines = project_sql.stream_lines(project, sql)
     first = await anext(lines, b"")
 
     async def all_lines() -> AsyncGenerator[bytes]:
@@ -168,7 +168,7 @@ async def _read_statements(request: Request, server: Backend) -> bytes:
 
 async def _decode(raw: bytes) -> sql_requests.SqlRequest:
     """Decode the request. Raises BadRequest."""
-    if len(raw) > request_body.LARGE:
+    if len(raw) > request_body.LARGE_BYTES:
         return await asyncio.to_thread(sql_requests.decode, raw)
     return sql_requests.decode(raw)
 

@@ -16,12 +16,12 @@ from typing import TYPE_CHECKING
 from msgspec import Raw
 from starlette.websockets import WebSocket, WebSocketDisconnect
 
-from ...auth import LEEWAY, Identity, counted_as
+from ...auth import LEEWAY_SECONDS, Identity, counted_as
 from ...errors import CursorGone, MutationOutcomeUnknown, NotFound, ShareliteError, Unauthenticated
 from ...model import Outcome
 from ...sync.client_session import ClientSession
 from ...sync.edit_rights import unknown_edit_rights
-from ...sync.session_actions import AdmitMutation, Authenticate, CloseSession, Greeting, ReadLog, SendNews
+from ...sync.session_actions import AdmitMutation, Authenticate, CloseSession, Greeting, ReadLog, WakeSessions
 from ...sync.session_messages import Sender
 
 if TYPE_CHECKING:
@@ -80,8 +80,8 @@ class LiveConnection:
             self._waiter.set_result(None)
 
     def tick(self, now: float) -> None:
-        if type(self.session.tick(now)) is SendNews:
-            self._stir()
+        if type(self.session.tick(now)) is WakeSessions:
+            self._wake_all()
         if self.session.state == "closing":
             self.wake()
         if self._sending_since and now - self._sending_since > self._sockets.settings.limits.slow_seconds:
@@ -94,7 +94,7 @@ class LiveConnection:
             self._dropped = True
             self.task.cancel()
 
-    def review(self, record: ProjectRecord) -> None:
+    def update_rights(self, record: ProjectRecord) -> None:
         """Update the user's rights after the project was renamed or its visibility changed."""
         assert self._identity is not None
         try:
@@ -102,14 +102,14 @@ class LiveConnection:
         except ShareliteError as problem:
             self.session.goodbye(problem)
         self._reserve()
-        self._stir()
+        self._wake_all()
 
     def _reserve(self) -> None:
         """Apply the session's current rights to the reservation of its client id."""
         if self._room is not None:
             self._room.reserve(self.session, self.session.sender)
 
-    def _stir(self) -> None:
+    def _wake_all(self) -> None:
         """Wake this client's sender, and those of the other clients."""
         self.wake()
         if self._room is not None:
@@ -131,9 +131,9 @@ class LiveConnection:
                 self._admit(action)
             elif type(action) is Authenticate:
                 await self._authenticate(action)
-                self._stir()
-            elif type(action) is SendNews:
-                self._stir()
+                self._wake_all()
+            elif type(action) is WakeSessions:
+                self._wake_all()
             else:
                 self.wake()
             if session.full:
@@ -146,7 +146,7 @@ class LiveConnection:
         try:
             future = self._project.submit(admit.mutation)
         except ShareliteError as problem:
-            self._tell(admit, problem)
+            self._queue_answer(admit, problem)
         else:
             future.add_done_callback(partial(self._answered, admit))
 
@@ -155,9 +155,9 @@ class LiveConnection:
         if future.cancelled() or (problem is not None and not isinstance(problem, ShareliteError)):
             logger.error("mutation ended without an outcome", exc_info=problem, extra={"mutation": admit.id})
             problem = MutationOutcomeUnknown()
-        self._tell(admit, future.result() if problem is None else problem)
+        self._queue_answer(admit, future.result() if problem is None else problem)
 
-    def _tell(self, admit: AdmitMutation, answer: Outcome | ShareliteError) -> None:
+    def _queue_answer(self, admit: AdmitMutation, answer: Outcome | ShareliteError) -> None:
         self._sockets.count(admit, answer)
         if self.session.answer(admit.id, admit.seen, answer):
             self.wake()
@@ -180,7 +180,7 @@ class LiveConnection:
             role, edits = self._rights(identity, record)
             self._identity, expires = identity, None
             if identity.expires is not None:
-                expires = self._loop.time() + identity.expires + LEEWAY - time.time()
+                expires = self._loop.time() + identity.expires + LEEWAY_SECONDS - time.time()
             if action.after_hello:
                 await self._greet(identity, expires)
             else:
@@ -212,7 +212,7 @@ class LiveConnection:
         root = self._websocket.scope.get("root_path", "")
         snapshot = await self._sockets.snapshot(self._sockets.catalog.projects.get(self._id), root, project.oldest)
         # Changes of the rights are sent only to clients in the room. From here on this client is one of them.
-        role, edits = self._rights(identity, self._sockets.catalog.present(project))
+        role, edits = self._rights(identity, self._sockets.catalog.require_available(project))
         if self._room is None:
             sender = Sender(identity.user, role, edits)
             self._room = self._sockets.enter(self, project, sender, counted_as(identity, self._websocket))

@@ -8,7 +8,7 @@ from typing import Any
 from msgspec.structs import astuple
 
 from ...cluster.node_links import NodeLinks
-from ...sync.presence import Outward
+from ...sync.presence import PresenceForwarder
 from ...sync.session_messages import Sender
 from .project_room import ProjectRoom
 
@@ -20,45 +20,45 @@ class PresenceRelay:
     def __init__(self, links: NodeLinks, rooms: Mapping[str, ProjectRoom]) -> None:
         """`rooms`: the projects that clients of this node are connected to."""
         self._links, self._rooms = links, rooms
-        links.handle("presence", self._heard_presence)
-        links.handle("signal", self._heard_signal)
-        links.handle("who", self._heard_who)
-        links.on_disconnect.append(self._gone)
-        links.on_connect.append(self._back)
+        links.handle("presence", self._handle_presence)
+        links.handle("signal", self._handle_signal)
+        links.handle("who", self._handle_who)
+        links.on_disconnect.append(self._on_disconnect)
+        links.on_connect.append(self._on_connect)
 
-    def outward(self, project: str) -> Outward:
+    def forwarder(self, project: str) -> PresenceForwarder:
         self._links.notify_all("who", project)
-        return _Outward(self._links, project)
+        return _NodeForwarder(self._links, project)
 
-    async def _heard_presence(self, node: str, content: Any) -> None:
+    async def _handle_presence(self, node: str, content: Any) -> None:
         project, peers = content
         if (room := self._rooms.get(project)) is not None:
             # A list instead of a generator: every state must be processed.
             if any([room.presence.show_remote(node, client, _sender(by), state) for client, by, state in peers]):
                 room.wake()
 
-    async def _heard_signal(self, node: str, content: Any) -> None:
+    async def _handle_signal(self, node: str, content: Any) -> None:
         project, client, by, topic, data = content
         if (room := self._rooms.get(project)) is not None:
             room.presence.signal_remote(client, _sender(by), topic, data)
             room.wake()
 
-    async def _heard_who(self, node: str, project: Any) -> None:
+    async def _handle_who(self, node: str, project: Any) -> None:
         if (room := self._rooms.get(project)) is not None:
-            self._tell_presence(node, room)
+            self._send_presence(node, room)
 
-    def _gone(self, node: str) -> None:
+    def _on_disconnect(self, node: str) -> None:
         for room in list(self._rooms.values()):
             if room.presence.lose(node):
                 room.wake()
 
-    def _back(self, node: str) -> None:
+    def _on_connect(self, node: str) -> None:
         """After a link was interrupted, both nodes exchange their presence again."""
         for room in list(self._rooms.values()):
             self._links.notify(node, "who", room.project.id)
-            self._tell_presence(node, room)
+            self._send_presence(node, room)
 
-    def _tell_presence(self, node: str, room: ProjectRoom) -> None:
+    def _send_presence(self, node: str, room: ProjectRoom) -> None:
         if present := room.presence.present():
             peers = [[client, astuple(by), state] for client, by, state in present]
             self._links.notify(node, "presence", [room.project.id, peers])
@@ -69,7 +69,7 @@ def _sender(by: Any) -> Sender:
     return Sender(user, role, tuple(edits))
 
 
-class _Outward:
+class _NodeForwarder:
     def __init__(self, links: NodeLinks, project: str) -> None:
         self._links, self._project = links, project
 

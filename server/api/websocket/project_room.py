@@ -14,7 +14,7 @@ from ...config import Limits
 from ...errors import ShareliteError
 from ...metrics import Metrics
 from ...sync.client_session import ClientSession
-from ...sync.presence import Outward, Pacing, PresenceFeed
+from ...sync.presence import Pacing, PresenceFeed, PresenceForwarder
 from ...sync.session_messages import Sender
 
 if TYPE_CHECKING:
@@ -24,7 +24,7 @@ if TYPE_CHECKING:
 #: Shorter pauses are skipped, because the timers of the event loop are not precise enough.
 NO_PAUSE = 0.001
 #: Clients that are served in one iteration of the event loop.
-TOGETHER = 4
+CLIENTS_PER_ITERATION = 4
 
 
 class ConnectionReplaced(ShareliteError):
@@ -42,9 +42,11 @@ class ForeignClient(ShareliteError):
 class ProjectRoom:
     """The clients connected to one project, and the schedule on which they are served."""
 
-    def __init__(self, project: Project, metrics: Metrics, limits: Limits, outward: Outward | None = None) -> None:
+    def __init__(
+        self, project: Project, metrics: Metrics, limits: Limits, forwarder: PresenceForwarder | None = None
+    ) -> None:
         self.project = project
-        self.presence = PresenceFeed(limits, outward)
+        self.presence = PresenceFeed(limits, forwarder)
         self.connections: set[LiveConnection] = set()
         self._metrics = metrics
         self._loop = asyncio.get_running_loop()
@@ -118,12 +120,12 @@ class ProjectRoom:
         self._started = self._loop.time()
         shares, project = self.project.shares, self.project.id
         connections = list(self.connections)
-        _wake(connections[:TOGETHER])
-        if len(connections) <= TOGETHER:
+        _wake(connections[:CLIENTS_PER_ITERATION])
+        if len(connections) <= CLIENTS_PER_ITERATION:
             self._loop.call_soon(self._passed)
             return
-        for start in range(TOGETHER, len(connections), TOGETHER):
-            shares.run(project, partial(_wake, connections[start : start + TOGETHER]))
+        for start in range(CLIENTS_PER_ITERATION, len(connections), CLIENTS_PER_ITERATION):
+            shares.run(project, partial(_wake, connections[start : start + CLIENTS_PER_ITERATION]))
         shares.run(project, partial(self._loop.call_soon, self._passed))
 
     def _passed(self) -> None:

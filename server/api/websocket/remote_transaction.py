@@ -9,7 +9,7 @@ from urllib.parse import quote
 
 import msgspec
 
-from ...cluster.replication.forwarded_requests import JSON, OF_SOCKET, forward_to_leader
+from ...cluster.replication.forwarded_requests import FROM_WEBSOCKET, JSON, forward_to_leader
 from ...errors import MutationOutcomeUnknown, NotProcessed, ShareliteError, Unavailable
 from ...sql.sql_requests import Mode
 from ...sql.transaction_lease import LeaseExpired
@@ -20,8 +20,8 @@ if TYPE_CHECKING:
 
 #: Time limit for a rollback on the leader. Afterwards the transaction times out there.
 ROLLBACK_SECONDS = 5.0
-HEAD = (JSON, (OF_SOCKET.encode(), b"1"))
-AWAY = "the cluster lost its leader, which rolled the transaction back"
+HEAD = (JSON, (FROM_WEBSOCKET.encode(), b"1"))
+LEADER_LOST = "the cluster lost its leader, which rolled the transaction back"
 
 
 class RemoteRejection(ShareliteError):
@@ -47,7 +47,7 @@ class Leader:
         if status >= 400:
             raise RemoteRejection(response)
         if seen:
-            await self._node.seen(self._project, index)
+            await self._node.wait_until_visible(self._project, index)
         return response
 
     async def define(self, identity: Identity, body: bytes) -> bytes:
@@ -97,11 +97,11 @@ class RemoteTransaction:
             return await self._leader.ask(identity, "POST", f"/transactions/{self.id}/sql", body)
         except RemoteRejection as rejection:
             if rejection.response.get("transaction") == "gone" or rejection.code == LeaseExpired.code:
-                self.ended = LeaseExpired(AWAY)
+                self.ended = LeaseExpired(LEADER_LOST)
                 rejection.response["transaction"] = "gone"
             raise
         except NotProcessed:
-            self.ended = LeaseExpired(AWAY)
+            self.ended = LeaseExpired(LEADER_LOST)
             raise self.ended from None
 
     async def commit(self, identity: Identity, id: Any, tag: str | None) -> bytes:

@@ -17,7 +17,7 @@ import msgspec
 from msgspec import Struct
 from starlette.websockets import WebSocket, WebSocketDisconnect
 
-from ...auth import LEEWAY, RANK, Authorizer, Identity, counted_as
+from ...auth import LEEWAY_SECONDS, RANK, Authorizer, Identity, counted_as
 from ...config import Settings
 from ...errors import BadRequest, Forbidden, NotFound, RateLimited, ShareliteError, Unauthenticated
 from ...metrics import Metrics
@@ -35,12 +35,12 @@ if TYPE_CHECKING:
 
 logger = logging.getLogger(__name__)
 #: Requests that are received while another one is processed.
-AHEAD = 16
+MAX_QUEUED_REQUESTS = 16
 #: Longer requests (in characters) are decoded in a thread, because they would block the event loop.
-LARGE = 64 << 10
+LARGE_CHARACTERS = 64 << 10
 #: Limits of the prepared statements of a connection: their number, and the characters of all texts together.
-MOST_PREPARED, MOST_PREPARED_TEXT = 1000, 4 << 20
-GOING_DOWN = "the server is shutting down"
+MAX_PREPARED, MAX_PREPARED_TEXT = 1000, 4 << 20
+SHUTTING_DOWN = "the server is shutting down"
 
 
 class _Message(Struct):
@@ -91,10 +91,10 @@ class SqlSockets:
         finally:
             self._open.discard(sql_socket)
 
-    def dismiss(self, project: str, problem: ShareliteError) -> None:
+    def disconnect(self, project: str, problem: ShareliteError) -> None:
         """Disconnect all clients of a project that was deleted or cannot be served."""
         for sql_socket in self._open:
-            sql_socket.dismiss(project, problem)
+            sql_socket.disconnect(project, problem)
 
     def enter(self, client: str) -> None:
         """Count a connection. Raises RateLimited if the client has too many."""
@@ -117,7 +117,7 @@ class SqlConnection:
 
     def __init__(self, sql_sockets: SqlSockets, websocket: WebSocket, project: str) -> None:
         self._sql_sockets, self._websocket, self._id = sql_sockets, websocket, project
-        self._messages: asyncio.Queue[str | None] = asyncio.Queue(AHEAD)
+        self._messages: asyncio.Queue[str | None] = asyncio.Queue(MAX_QUEUED_REQUESTS)
         self._identity: Identity | None = None
         self._transaction: InteractiveTransaction | RemoteTransaction | None = None
         self._prepared: dict[int, str] = {}
@@ -142,10 +142,10 @@ class SqlConnection:
 
     async def leave(self) -> None:
         """Close the connection because the server shuts down."""
-        await self._abandon(GOING_DOWN)
+        await self._abandon(SHUTTING_DOWN)
         await self._close(1012, "restart")
 
-    def dismiss(self, project: str, problem: ShareliteError) -> None:
+    def disconnect(self, project: str, problem: ShareliteError) -> None:
         """Send a goodbye message after the current response."""
         if self._opened is not None and self._opened.id == project:
             self._dismissed = problem
@@ -162,12 +162,12 @@ class SqlConnection:
 
     async def _work(self) -> None:
         try:
-            await self._greet()
+            await self._handshake()
             while True:
                 await self._answer(await self._next())
         except ShareliteError as problem:
             with suppress(WebSocketDisconnect, RuntimeError, TimeoutError):
-                await self._say("goodbye", code=problem.code, message=str(problem))
+                await self._send_message("goodbye", code=problem.code, message=str(problem))
                 await self._websocket.close(close_code(problem.code), problem.code)
         except (WebSocketDisconnect, RuntimeError, TimeoutError):
             return  # disconnected, or the client does not read
@@ -183,7 +183,7 @@ class SqlConnection:
             raise BadRequest("send messages as text, not as bytes")
         return text
 
-    async def _greet(self) -> None:
+    async def _handshake(self) -> None:
         seconds = self._sql_sockets.settings.limits.hello_seconds
         try:
             async with asyncio.timeout(seconds):
@@ -200,7 +200,7 @@ class SqlConnection:
         role = self._role("reader")
         project = await self._project()
         limits = {"idle": WRITING.idle, "total": WRITING.total, "message": self._sql_sockets.settings.limits.frame}
-        await self._say(
+        await self._send_message(
             "welcome", protocol=1, project=self._id, name=self._sql_sockets.catalog.projects.get(self._id).name,
             version=project.version, epoch=project.epoch, user=identity.user, role=role, limits=limits,
         )  # fmt: skip
@@ -209,7 +209,7 @@ class SqlConnection:
         """The current role. It is checked for every request, because tokens expire and projects are renamed or deleted.
         Raises an error if access is denied."""
         assert self._identity is not None
-        if self._identity.expires is not None and time.time() > self._identity.expires + LEEWAY:
+        if self._identity.expires is not None and time.time() > self._identity.expires + LEEWAY_SECONDS:
             raise Unauthenticated
         try:
             record = self._sql_sockets.catalog.projects.get(self._id)
@@ -238,23 +238,23 @@ class SqlConnection:
                     await self._prepare(message)
                 case "forget":
                     self._prepared.pop(message.prepared, None)
-                    await self._say("answer", n=message.n)
+                    await self._send_message("answer", n=message.n)
                 case "begin":
                     await self._begin(message)
                 case "commit":
                     await self._commit(message)
                 case "rollback":
                     await self._rollback()
-                    await self._say("answer", n=message.n)
+                    await self._send_message("answer", n=message.n)
                 case "auth":
                     await self._renew(message.token)
-                    await self._say("answer", n=message.n)
+                    await self._send_message("answer", n=message.n)
                 case "ping":
-                    await self._say("pong", n=message.n)
+                    await self._send_message("pong", n=message.n)
                 case other:
                     raise BadRequest(f"unknown message type {other[:40]!r}")
         except RemoteRejection as rejection:
-            await self._say("error", n=message.n, **rejection.response)
+            await self._send_message("error", n=message.n, **rejection.response)
         except ShareliteError as problem:
             more: dict[str, Any] = {}
             if isinstance(problem, project_sql.StatementRejected):
@@ -262,10 +262,10 @@ class SqlConnection:
             if self._transaction is not None:
                 more["transaction"] = "open" if self._transaction.ended is None else "gone"
             error = {"code": problem.code, "message": str(problem), "errors": problem.errors}
-            await self._say("error", n=message.n, error=error, **more)
+            await self._send_message("error", n=message.n, error=error, **more)
 
     async def _sql(self, message: _Message, text: str) -> None:
-        if len(text) > LARGE:
+        if len(text) > LARGE_CHARACTERS:
             request = await asyncio.to_thread(sql_requests.decode, text, self._prepared)
         else:
             request = sql_requests.decode(text, self._prepared)
@@ -280,13 +280,13 @@ class SqlConnection:
             return
         if transaction is not None:
             request.check_inside()
-            await self._flow(message.n, project_sql.flow(lambda spool: transaction.run(request, spool.put)))
+            await self._send_stream(message.n, project_sql.stream(lambda spool: transaction.run(request, spool.put)))
             return
         project = await self._project()
         if request.reads and request.id is None:
             project_sql.check(request)
-            await project_sql.reached(project, request)
-            await self._flow(message.n, project_sql.pieces(project, request))
+            await project_sql.wait_for_consistency(project, request)
+            await self._send_stream(message.n, project_sql.stream_results(project, request))
             return
         if request.defines and leader is not None:
             body = await leader.define(self._identity, sql_requests.unprepared(text, self._prepared))
@@ -300,28 +300,28 @@ class SqlConnection:
         return None if node is None or node.cluster.leading else Leader(node, self._id)
 
     async def _send_answer(self, n: int, body: bytes) -> None:
-        await self._text(b'{"type":"answer","n":%d,%b' % (n, body[1:]))
+        await self._send_text(b'{"type":"answer","n":%d,%b' % (n, body[1:]))
 
-    async def _flow(self, n: int, flowing: AsyncIterator[bytes]) -> None:
+    async def _send_stream(self, n: int, flowing: AsyncIterator[bytes]) -> None:
         """Send rows as they arrive, then the final response."""
         async for piece in flowing:
             if piece.startswith(b"{"):
                 await self._send_answer(n, piece)
             else:
-                await self._text(b'{"type":"rows","n":%d,%b}' % (n, piece))
+                await self._send_text(b'{"type":"rows","n":%d,%b}' % (n, piece))
 
     async def _prepare(self, message: _Message) -> None:
         size = sum(map(len, self._prepared.values())) + len(message.sql)
-        if len(self._prepared) >= MOST_PREPARED or size > MOST_PREPARED_TEXT:
+        if len(self._prepared) >= MAX_PREPARED or size > MAX_PREPARED_TEXT:
             raise RateLimited("prepared statements", 1.0, "release some with `forget`")
         more: dict[str, Any] = {"columns": [], "types": [], "parameters": 0, "names": None, "reads": False}
         if statement_kind.kind(message.sql) in ("read", "write"):
             project = await self._project()
-            await project_sql.seen(project, message.version)
+            await project_sql.wait_for_version(project, message.version)
             more = (await project_sql.describe(project, message.sql))._asdict()
         self._number += 1
         self._prepared[self._number] = message.sql
-        await self._say("answer", n=message.n, prepared=self._number, **more)
+        await self._send_message("answer", n=message.n, prepared=self._number, **more)
 
     async def _begin(self, message: _Message) -> None:
         if self._transaction is not None:
@@ -333,11 +333,11 @@ class SqlConnection:
             await self._send_answer(message.n, body)
             return
         project = await self._project()
-        await project_sql.seen(project, message.version)
+        await project_sql.wait_for_version(project, message.version)
         begun = await InteractiveTransaction.begin(project, self._identity.user, mode)
         self._transaction = begun
         limits = {"idle": WRITING.idle, "total": WRITING.total}
-        await self._say("answer", n=message.n, transaction=begun.id, version=begun.version, **limits)
+        await self._send_message("answer", n=message.n, transaction=begun.id, version=begun.version, **limits)
 
     async def _commit(self, message: _Message) -> None:
         """Commit the open transaction, or return the outcome of a lost one by its id."""
@@ -367,7 +367,7 @@ class SqlConnection:
                 return
             why = () if transaction is None else (over.why,)
             outcome = await repeat(await self._project(), self._identity.user, id, name, *why)
-        await self._say("answer", n=message.n, version=outcome.version, changed=outcome.kind == "committed")
+        await self._send_message("answer", n=message.n, version=outcome.version, changed=outcome.kind == "committed")
 
     async def _rollback(self) -> None:
         transaction, self._transaction = self._transaction, None
@@ -391,10 +391,10 @@ class SqlConnection:
             raise BadRequest("the new token belongs to another user; open a new connection for it")
         self._identity = identity
 
-    async def _say(self, type: str, **members: Any) -> None:
-        await self._text(msgspec.json.encode({"type": type, **members}))
+    async def _send_message(self, type: str, **members: Any) -> None:
+        await self._send_text(msgspec.json.encode({"type": type, **members}))
 
-    async def _text(self, text: bytes) -> None:
+    async def _send_text(self, text: bytes) -> None:
         """Raises TimeoutError if the client does not read."""
         async with asyncio.timeout(self._sql_sockets.settings.limits.slow_seconds):
             await self._websocket.send({"type": "websocket.send", "text": text.decode()})

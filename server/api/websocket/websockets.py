@@ -30,7 +30,7 @@ if TYPE_CHECKING:
     from ...project.project import Project
 
 logger = logging.getLogger(__name__)
-FAREWELL_SECONDS = 3.0
+CLOSE_SECONDS = 3.0
 
 
 class WebSockets:
@@ -81,7 +81,7 @@ class WebSockets:
         if snapshot is not None and snapshot.manifest.version < oldest:
             snapshot = None
         public = self.authorizer.role(VISITOR, record) is not None
-        return msgspec.json.encode(snapshot and self._signer.described(snapshot, public, time.time(), root))
+        return msgspec.json.encode(snapshot and self._signer.describe(snapshot, public, time.time(), root))
 
     def oldest_cursor(self, project: Project, loaded: str | None) -> int:
         """The oldest version from which this client may continue the changefeed.
@@ -106,8 +106,8 @@ class WebSockets:
             self._forget(room)  # its clients were disconnected when the project stopped, but have not left yet
             room = None
         if room is None:
-            outward = None if self._relay is None else self._relay.outward(project.id)
-            room = self._rooms[project.id] = ProjectRoom(project, self.metrics, limits, outward)
+            forwarder = None if self._relay is None else self._relay.forwarder(project.id)
+            room = self._rooms[project.id] = ProjectRoom(project, self.metrics, limits, forwarder)
             self.metrics.watched.inc()
         if self._clients.get(client, 0) >= limits.sockets_of_user or len(room.connections) >= limits.sockets:
             self._close_if_empty(room)
@@ -129,13 +129,13 @@ class WebSockets:
             del self._clients[client]
         self._close_if_empty(room)
 
-    def review(self, record: ProjectRecord) -> None:
+    def update_rights(self, record: ProjectRecord) -> None:
         """Update the rights of connected clients after a project was renamed or its visibility changed."""
         room = self._rooms.get(record.id)
         for connection in list(room.connections) if room else ():
-            connection.review(record)
+            connection.update_rights(record)
 
-    def dismiss(self, project: str, problem: ShareliteError) -> None:
+    def disconnect(self, project: str, problem: ShareliteError) -> None:
         """Disconnect all clients of a project that was deleted or cannot be served."""
         room = self._rooms.get(project)
         for connection in list(room.connections) if room else ():
@@ -152,7 +152,7 @@ class WebSockets:
             # Spread out the reconnects.
             connection.session.shut_down(round(self.settings.retry_after * random.uniform(0.5, 1.5), 2))
             connection.wake()
-        deadline = asyncio.get_running_loop().time() + FAREWELL_SECONDS
+        deadline = asyncio.get_running_loop().time() + CLOSE_SECONDS
         while running := [each.task for each in self._connections if each.task is not None]:
             left = deadline - asyncio.get_running_loop().time()
             if left <= 0:

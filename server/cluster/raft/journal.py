@@ -142,9 +142,9 @@ class Journal:
             found.append(self.entry(index))
         return found
 
-    def span(self, after: int, following: int) -> int:
+    def span(self, after: int, next_index: int) -> int:
         """Size of the entries between two indexes, both exclusive."""
-        first, end = max(after, self.base) - self.base, following - self.base - 1
+        first, end = max(after, self.base) - self.base, next_index - self.base - 1
         if end <= first:
             return 0
         stop = self._positions[end] if end < len(self._terms) else self._segments.position + self._waiting
@@ -225,7 +225,7 @@ class Journal:
         if offset < 1 or first > self.last:
             return
         self._put(FrameKind.CUT, first, self.term_at(first - 1) or 0)
-        self._cut(first)
+        self._truncate(first)
 
     def setRaftCommitIndex(self, index: int) -> None:
         """Written with the next sync. Losing it only costs time."""
@@ -252,7 +252,7 @@ class Journal:
         if payload.startswith(self._config):
             self._configs.append((index, payload[len(self._config) :]))
 
-    def _cut(self, first: int) -> None:
+    def _truncate(self, first: int) -> None:
         keep = first - self.base - 1
         gone = len(self._terms) - keep
         del self._positions[keep:], self._lengths[keep:], self._terms[keep:]
@@ -268,7 +268,7 @@ class Journal:
             self._recent_bytes -= len(self._recent.popleft())
 
     def _forget_all(self, index: int, term: int) -> None:
-        self._cut(self.base + 1)
+        self._truncate(self.base + 1)
         self._configs.clear()
         self.base, self.base_term = index, term
 
@@ -278,8 +278,8 @@ class Journal:
         kept_from = self._segments.position - self._sizes.keep
         count = 0
         while count + 1 < len(segments):
-            following = segments[count + 1]
-            if following.opening > self.snapshot.index or following.base > kept_from:
+            successor = segments[count + 1]
+            if successor.opening > self.snapshot.index or successor.base > kept_from:
                 break
             count += 1
         if not count:
@@ -325,7 +325,7 @@ class Journal:
         elif frame.kind == FrameKind.VOTE:
             self.term, self.vote = frame.term, frame.payload.decode() or None
         elif frame.kind == FrameKind.CUT and frame.index > self.base:
-            self._cut(frame.index)
+            self._truncate(frame.index)
         elif frame.kind == FrameKind.CUT:
             self._forget_all(frame.index - 1, frame.term)
         elif frame.kind == FrameKind.COMMIT:

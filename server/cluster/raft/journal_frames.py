@@ -79,7 +79,7 @@ def parse(data: bytes | memoryview, at: int) -> JournalFrame | None:
     return JournalFrame(kind, index, term, bytes(data[at + HEAD : end]), chain, durable, crc, end)
 
 
-def vouched(data: bytes, after: int, base: int) -> bool:
+def was_synced(data: bytes, after: int, base: int) -> bool:
     """Whether a later valid record shows that the data at offset `after` had been synced. `base` is the position of
     `data[0]`."""
     at = data.find(MAGIC, after + 1)

@@ -236,7 +236,7 @@ class JournalSegments:
         rest = data[at:].rstrip(b"\0")
         if not rest:
             return
-        if not last or journal_frames.vouched(data, at, segment.base):
+        if not last or journal_frames.was_synced(data, at, segment.base):
             raise Damaged(
                 str(segment.path),
                 f"the record at {at} was synced and is damaged now; {REJOIN}",

@@ -66,9 +66,9 @@ class MessageGuard:
         journal: Journal,
         send: Callable[[str, Message], None],
         now: Callable[[], float],
-        pace: RaftTiming,
+        timing: RaftTiming,
     ) -> None:
-        self._node, self._journal, self._send, self._now, self._pace = node, journal, send, now, pace
+        self._node, self._journal, self._send, self._now, self._timing = node, journal, send, now, timing
         #: Also set at the start, because a lease may rely on a promise made before a restart.
         self.heard = now()
         self.dropped = 0
@@ -83,7 +83,7 @@ class MessageGuard:
         self._pre_votes: tuple[int, float, set[str]] = (0, 0.0, set())
         self._rewound: dict[str, float] = {}
         self._handed_until = -math.inf
-        self._ceded = -1
+        self._transferred_term = -1
 
     # Outgoing messages
 
@@ -99,7 +99,7 @@ class MessageGuard:
         elif kind == "append_entries":
             message = {**message, "round": self._now(), "acked": self._node.match_index(peer)}
         elif kind == "timeout_now":
-            self._ceded = self._node.term
+            self._transferred_term = self._node.term
         else:
             return
         self._send(peer, message)
@@ -143,7 +143,7 @@ class MessageGuard:
         if self.handed_over:
             return True
         term, at, granted = self._pre_votes
-        fresh = self._now() - at < self._pace.election
+        fresh = self._now() - at < self._timing.election
         majority = len(granted) + 1 > (len(self._node.others()) + 1) // 2
         return fresh and term == self._node.term + 1 and majority
 
@@ -152,16 +152,16 @@ class MessageGuard:
         it."""
         if self._node.leads():
             return self.lease_holds()
-        return self._now() - self.heard < self._pace.election
+        return self._now() - self.heard < self._timing.election
 
     # Leases and confirmation of leadership
 
     def lease_holds(self) -> bool:
         """Whether no other node can have been elected yet. Assumes that no clock runs more than 1 / `lease` times as
         fast as this one."""
-        if self._node.term == self._ceded:
+        if self._node.term == self._transferred_term:
             return False
-        return self._now() < self.proved_at() + self._pace.lease * self._pace.election
+        return self._now() < self.proved_at() + self._timing.lease * self._timing.election
 
     def proved_at(self) -> float:
         """Send time of the newest message that a majority has answered."""
@@ -223,7 +223,7 @@ class MessageGuard:
 
     def _on_timeout_now(self, peer: str, message: Message) -> None:
         if message["term"] == self._node.term and peer == self._node.leader():
-            self._handed_until = self._now() + 2 * self._pace.election
+            self._handed_until = self._now() + 2 * self._timing.election
             self._node.receive(peer, message)
 
     def _on_next_node_idx(self, peer: str, message: Message) -> None:
@@ -307,9 +307,9 @@ class MessageGuard:
         if index <= self._node.commit or self._journal.term_at(index) == term:
             self._idle(peer, message, index)
         else:
-            self._node.receive(peer, self.shown_snapshot(message))
+            self._node.receive(peer, self.snapshot_message(message))
 
-    def shown_snapshot(self, message: Message) -> Message:
+    def snapshot_message(self, message: Message) -> Message:
         shown = {key: message[key] for key in ("type", "term")}
         return {**shown, "commit_index": self._node.commit, "serialized": message["snapshot"]}
 

@@ -125,7 +125,7 @@ class Barriers:
             self._waiting.append(Barrier(pysyncobj_engine.now(), node.term, node.commit, settle))
             node.confirm_leadership()
 
-    def look(self) -> None:
+    def poll(self) -> None:
         """Settle barriers that are confirmed or can no longer be. A barrier needs a majority's answer to a message sent
         after it was requested."""
         node = self._node

@@ -67,7 +67,7 @@ class Setup(Struct, frozen=True):
     me: Member
     founders: tuple[Member, ...]
     key: bytes
-    pace: RaftTiming = RaftTiming()
+    timing: RaftTiming = RaftTiming()
     sizes: Sizes = Sizes()
 
     def __repr__(self) -> str:
@@ -86,6 +86,6 @@ def packed(*message: Any) -> bytes:
     return framed(msgpack.packb(message))
 
 
-def taken(buffer: bytearray) -> Iterator[list[Any]]:
+def take_messages(buffer: bytearray) -> Iterator[list[Any]]:
     """Remove and yield the complete messages at the start of a buffer. Raises TooLarge."""
     return map(msgpack.unpackb, messages(buffer))

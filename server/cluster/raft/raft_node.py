@@ -89,21 +89,21 @@ class RaftNode(SyncObj):  # type: ignore[misc]
         me: Member,
         journal: Journal,
         links: PeerLinks,
-        pace: RaftTiming,
-        chance: random.Random,
+        timing: RaftTiming,
+        rng: random.Random,
         on_lost: Callable[[], None],
     ) -> None:
-        self.me, self.journal, self.links, self._pace, self._chance = me, journal, links, pace, chance
+        self.me, self.journal, self.links, self._timing, self._rng = me, journal, links, timing, rng
         self.on_lost = on_lost
         #: Called when a tick has updated the commit index, before it waits for messages.
         self.on_commit: list[Callable[[], None]] = []
         self._joined = False
         self._known = b""
-        self._told = (0, 0)
+        self._last_sent = (0, 0)
         self._snapshot_sent: dict[str, float] = {}
         self._moving: float | None = None
         bridge = Bridge(lambda peer, message: self.guard.outgoing(peer, message))
-        super().__init__(Peer(me.id), [], _configuration(pace), transport=bridge)
+        super().__init__(Peer(me.id), [], _configuration(timing), transport=bridge)
         self._SyncObj__serializer = JournalSnapshots()
         self._SyncObj__raftLog = journal
         self._SyncObj__raftCurrentTerm, self._SyncObj__votedForNodeId = (
@@ -111,9 +111,9 @@ class RaftNode(SyncObj):  # type: ignore[misc]
             journal.vote,
         )
         self._SyncObj__raftCommitIndex = self._SyncObj__raftLastApplied = journal.commit
-        self.guard: MessageGuard = self.guard_class(self, journal, links.send, pysyncobj_engine.now, pace)
+        self.guard: MessageGuard = self.guard_class(self, journal, links.send, pysyncobj_engine.now, timing)
         links.attach(self.guard.incoming, self._up, self._down)
-        self.settle_members()
+        self.update_members()
 
     # State and commands
 
@@ -135,7 +135,7 @@ class RaftNode(SyncObj):  # type: ignore[misc]
 
     def follows(self) -> str | None:
         """The leader; None after two election timeouts without a message from it."""
-        silent = not self.leads() and pysyncobj_engine.now() - self.guard.heard > 2 * self._pace.election
+        silent = not self.leads() and pysyncobj_engine.now() - self.guard.heard > 2 * self._timing.election
         return None if silent else self.leader()
 
     def established(self) -> bool:
@@ -187,12 +187,12 @@ class RaftNode(SyncObj):  # type: ignore[misc]
             raise MembershipRejected("another change of members is in progress; try again when it is finished")
         index = self.journal.last + 1
         self.journal.add(members.CONFIG + members.pack(changed), index, self.term)
-        self.settle_members()
+        self.update_members()
         return index
 
     def confirm_leadership(self) -> None:
         """Confirm leadership with all members on the next tick."""
-        self._told = (0, 0)
+        self._last_sent = (0, 0)
 
     def transfer_leadership(self, target: str | None) -> None:
         """Transfer leadership to a member, or to the most up-to-date one. Call it repeatedly until it succeeds.
@@ -204,7 +204,7 @@ class RaftNode(SyncObj):  # type: ignore[misc]
             peers = [peer for peer in peers if peer.id == target]
         if not self.established() or not peers:
             raise MembershipRejected("no other node is connected that could become the leader; try again when one is")
-        self._moving = self._moving or pysyncobj_engine.now() + 2 * self._pace.election
+        self._moving = self._moving or pysyncobj_engine.now() + 2 * self._timing.election
         best = max(peers, key=lambda peer: (self._SyncObj__raftMatchIndex[peer], peer.id))
         self.transferLeadership(best, None)
 
@@ -217,7 +217,7 @@ class RaftNode(SyncObj):  # type: ignore[misc]
     # Overridden parts of PySyncObj
 
     def _onTick(self, timeToWait: float = 0.0) -> None:
-        self._send_news()  # send first, so that the followers sync while this node does
+        self._send_updates()  # send first, so that the followers sync while this node does
         self.guard.flush()  # only synced entries count towards the majority
         self._hold_elections()
         super()._onTick(timeToWait)
@@ -226,7 +226,7 @@ class RaftNode(SyncObj):  # type: ignore[misc]
         """Runs between the decisions of a tick and its wait for messages. PySyncObj's own command queue is not used."""
         for listener in self.on_commit:
             listener()
-        self._send_news()
+        self._send_updates()
         self.guard.flush()
 
     def _SyncObj__applyLogEntries(self) -> bool:
@@ -237,7 +237,7 @@ class RaftNode(SyncObj):  # type: ignore[misc]
         return None
 
     def _SyncObj__generateRaftTimeout(self) -> float:
-        return self._pace.election * (1 + self._chance.random())
+        return self._timing.election * (1 + self._rng.random())
 
     def _SyncObj__setState(self, newState: int) -> None:
         led = self.leads()
@@ -251,34 +251,34 @@ class RaftNode(SyncObj):  # type: ignore[misc]
         assert arrived is not None
         self.journal.install(arrived)
         self._SyncObj__raftLastApplied = self._SyncObj__raftCommitIndex = arrived.index
-        self.settle_members()
+        self.update_members()
 
     def _SyncObj__sendAppendEntries(self) -> None:
         self._send_to_all(quiet=False)
 
     def _send_to_all(self, quiet: bool) -> None:
         """`quiet`: messages without entries need no answer."""
-        self._SyncObj__newAppendEntriesTime = pysyncobj_engine.now() + self._pace.heartbeat
-        self._told = (self.journal.last, self.commit)
+        self._SyncObj__newAppendEntriesTime = pysyncobj_engine.now() + self._timing.heartbeat
+        self._last_sent = (self.journal.last, self.commit)
         for peer in sorted(self._SyncObj__otherNodes, key=lambda one: str(one.id)):
             if peer in self._SyncObj__connectedNodes:
                 self._replicate(peer, quiet)
 
-    def _send_news(self) -> None:
+    def _send_updates(self) -> None:
         """Send new entries and commit indexes to all followers, and older entries to those that are behind."""
         if not self.leads():
             return
-        if (self.journal.last, self.commit) != self._told:
-            self._send_to_all(quiet=self.journal.last == self._told[0])
+        if (self.journal.last, self.commit) != self._last_sent:
+            self._send_to_all(quiet=self.journal.last == self._last_sent[0])
             return
-        for peer, following in list(self._SyncObj__raftNextIndex.items()):
-            behind = self.journal.base < following <= self.journal.last
+        for peer, next_index in list(self._SyncObj__raftNextIndex.items()):
+            behind = self.journal.base < next_index <= self.journal.last
             if behind and peer in self._SyncObj__connectedNodes and self._may_send(peer):
                 self._replicate(peer)
 
     def _may_send(self, peer: Peer) -> bool:
         sent = self.journal.span(self._SyncObj__raftMatchIndex[peer], self._SyncObj__raftNextIndex[peer])
-        return sent < self._pace.window and not self.links.congested(peer.id)
+        return sent < self._timing.window and not self.links.congested(peer.id)
 
     def _replicate(self, peer: Peer, quiet: bool = False) -> None:
         """Send at least one message as a heartbeat, and more if the follower is behind."""
@@ -286,9 +286,9 @@ class RaftNode(SyncObj):  # type: ignore[misc]
             self._send_snapshot(peer)
             return
         while True:
-            following = self._SyncObj__raftNextIndex[peer]
-            entries = self.journal.batch(following, self._pace.batch) if self._may_send(peer) else []
-            self._send_entries(peer, following - 1, entries, quiet and not entries)
+            next_index = self._SyncObj__raftNextIndex[peer]
+            entries = self.journal.batch(next_index, self._timing.batch) if self._may_send(peer) else []
+            self._send_entries(peer, next_index - 1, entries, quiet and not entries)
             if not entries:
                 return
             self._SyncObj__raftNextIndex[peer] = entries[-1][1] + 1
@@ -335,7 +335,7 @@ class RaftNode(SyncObj):  # type: ignore[misc]
 
     # Members and connections
 
-    def settle_members(self) -> None:
+    def update_members(self) -> None:
         """Update PySyncObj's members from the log, immediately after any change to it."""
         if self.journal.members == self._known:
             return
@@ -357,7 +357,7 @@ class RaftNode(SyncObj):  # type: ignore[misc]
     def receive(self, peer: str, message: Message) -> None:
         """Pass a checked message to PySyncObj."""
         self._SyncObj__onMessageReceived(Peer(peer), message)
-        self.settle_members()
+        self.update_members()
 
     def _up(self, peer: str) -> None:
         """Resend what was not acknowledged, because messages may have been lost with the former connection."""
@@ -370,21 +370,21 @@ class RaftNode(SyncObj):  # type: ignore[misc]
         """If the leader disconnects, hold a pre-vote as soon as the other nodes are allowed to answer it."""
         self._SyncObj__connectedNodes.discard(Peer(peer))
         if peer == self.leader() and not self.leads():
-            silent = max(pysyncobj_engine.now(), self.guard.heard + self._pace.election)
-            soon = silent + self._pace.election / 4 * self._chance.random()
+            silent = max(pysyncobj_engine.now(), self.guard.heard + self._timing.election)
+            soon = silent + self._timing.election / 4 * self._rng.random()
             self._SyncObj__raftElectionDeadline = min(self._SyncObj__raftElectionDeadline, soon)
 
 
-def _configuration(pace: RaftTiming) -> SyncObjConf:
+def _configuration(timing: RaftTiming) -> SyncObjConf:
     """PySyncObj's settings, with its own decisions turned off."""
     never = 10**9
     return SyncObjConf(
         autoTick=False,
-        raftMinTimeout=pace.election,
-        raftMaxTimeout=2 * pace.election,
-        appendEntriesPeriod=pace.heartbeat,
-        leaderFallbackTimeout=2 * pace.election,
-        connectionTimeout=4 * pace.election,
+        raftMinTimeout=timing.election,
+        raftMaxTimeout=2 * timing.election,
+        appendEntriesPeriod=timing.heartbeat,
+        leaderFallbackTimeout=2 * timing.election,
+        connectionTimeout=4 * timing.election,
         appendEntriesUseBatch=True,
         commandsWaitLeader=False,
         dynamicMembershipChange=False,

@@ -31,23 +31,23 @@ from .journal_disk import SystemDisk
 from .journal_segments import JournalIdentity
 from .owner_events import Barriers, Delivery, JournalManifest, Roles
 from .poller import READ, WRITE, Poller
-from .process_pipe import PipeMessage, Setup, packed, taken
+from .process_pipe import PipeMessage, Setup, packed, take_messages
 from .raft_node import RaftNode
 from .transport import Transport
 
 logger = logging.getLogger("sharelite.cluster.raft.raft_process")
 
 #: Maximum seconds a tick waits for events.
-TICK = 0.05
+TICK_SECONDS = 0.05
 #: Maximum bytes sent to the owner and not yet processed by it, and bytes in one message.
-MOST_IN_TRANSIT = 8 << 20
-PORTION = 256 << 10
+MAX_IN_TRANSIT = 8 << 20
+IO_BYTES = 256 << 10
 #: Seconds between a leader's pings to its serving process, and seconds without an answer until it hands over
 #: leadership.
-PING = 0.5
+PING_SECONDS = 0.5
 UNRESPONSIVE_SECONDS = 2.0
 #: Exit status after a reported failure.
-FAILED = 70
+EXIT_FAILURE = 70
 
 
 class PipeClosed(Exception):
@@ -70,12 +70,12 @@ class RaftProcess:
         secrets = Secrets(setup.key, setup.cluster, setup.me)
         self._transport = Transport(secrets, self._poller, pysyncobj_engine.now)
         self.node = RaftNode(
-            setup.me, journal, self._transport, setup.pace, random.Random(), lambda: self._roles.lost()
+            setup.me, journal, self._transport, setup.timing, random.Random(), lambda: self._roles.lost()
         )
         self.node._poller = self._poller
         self._delivery = Delivery(self.node)
         self._roles = Roles(self.node, self._delivery)
-        self._barriers = Barriers(self.node, 2 * setup.pace.election)
+        self._barriers = Barriers(self.node, 2 * setup.timing.election)
         self._proved: deque[tuple[int, int]] = deque()
         self._changes: deque[tuple[int, int, int]] = deque()
         self._transfers: dict[int, tuple[str | None, float]] = {}
@@ -84,7 +84,7 @@ class RaftProcess:
         self._deferred = b""
         self._pinged: float | None = None
         self._next_ping = 0.0
-        self._patience = 2 * setup.pace.election
+        self._patience = 2 * setup.timing.election
         self._watching = 0
         sock.setblocking(False)
         self._watch()
@@ -100,7 +100,7 @@ class RaftProcess:
         self._process_messages()
         # The pipe alone is not enough: a child of the parent may keep its other end open.
         while os.getppid() == self._parent:
-            self.node.doTick(TICK)
+            self.node.doTick(TICK_SECONDS)
             self._transport.tick()
             self._deliver()
             self._finish_changes()
@@ -115,7 +115,7 @@ class RaftProcess:
 
     def _deliver(self) -> None:
         """Send everything due, in order, as far as the owner keeps up."""
-        while self._in_transit < MOST_IN_TRANSIT and (event := self._delivery.take(PORTION)) is not None:
+        while self._in_transit < MAX_IN_TRANSIT and (event := self._delivery.take(IO_BYTES)) is not None:
             if isinstance(event, JournalManifest):
                 self._in_transit += len(event.manifest)
                 self._send(PipeMessage.MANIFEST, event.index, event.term, event.manifest)
@@ -125,7 +125,7 @@ class RaftProcess:
                 self._send(PipeMessage.RECORDS, event.records, event.upto, size)
         for role in self._roles.take():
             self._send(PipeMessage.ROLE, role.leader, role.term, role.leader_node)
-        self._barriers.look()
+        self._barriers.poll()
         while self._proved and self._proved[0][0] <= self._delivery.cursor:
             index, call = self._proved.popleft()
             self._send(PipeMessage.ANSWER, call, index)
@@ -172,7 +172,7 @@ class RaftProcess:
     def _process_messages(self) -> None:
         """Append consecutive proposals together and answer them together."""
         proposed: list[tuple[int, list[bytes]]] = []
-        for message in taken(self._received):
+        for message in take_messages(self._received):
             if message[0] == PipeMessage.PROPOSE:
                 proposed.append((message[1], message[2]))
                 continue
@@ -201,9 +201,9 @@ class RaftProcess:
             case [PipeMessage.TAKEN, size]:
                 self._in_transit -= size
             case [PipeMessage.AWAKE]:
-                self._pinged, self._next_ping = None, pysyncobj_engine.now() + PING
+                self._pinged, self._next_ping = None, pysyncobj_engine.now() + PING_SECONDS
             case [PipeMessage.BARRIER, call, strict]:
-                self._barriers.ask(strict, lambda index: self._settle(call, index))
+                self._barriers.ask(strict, lambda index: self._answer_barrier(call, index))
             case [PipeMessage.TRIM, upto, manifest]:
                 if upto <= self._delivery.cursor:
                     node.journal.trim(upto, manifest)
@@ -228,7 +228,7 @@ class RaftProcess:
                 node.transfer_leadership(ids.get(name))
                 self._transfers[call] = (ids.get(name), pysyncobj_engine.now() + self._patience)
 
-    def _settle(self, call: int, index: int | None) -> None:
+    def _answer_barrier(self, call: int, index: int | None) -> None:
         """Answer a read barrier once everything up to its index was delivered."""
         if index is None:
             self._reject(call, RaftNotLeader(None))
@@ -304,7 +304,7 @@ def main(parent: str) -> None:
         pysyncobj_engine.disable_pickle()
         pysyncobj_engine.count_sleep()
         received = bytearray()
-        while (setup := next(taken(received), None)) is None:
+        while (setup := next(take_messages(received), None)) is None:
             if not (data := sock.recv(1 << 16)):
                 raise PipeClosed
             received += data
@@ -314,7 +314,7 @@ def main(parent: str) -> None:
     except PipeClosed:
         pass
     except Exception as problem:  # report every error to the serving process
-        status, why = FAILED, str(problem)
+        status, why = EXIT_FAILURE, str(problem)
         if not isinstance(problem, (ShareliteError, OSError)):
             traceback.print_exc()
             why = f"{type(problem).__name__}: {problem}"

@@ -15,7 +15,7 @@ from .poller import READ, WRITE, Poller
 #: Bytes per read before and after authentication, and per event.
 HANDSHAKE_CHUNK = 2 << 10
 CHUNK = 256 << 10
-MOST_READ = 1 << 20
+MAX_READ = 1 << 20
 
 
 class TcpConnection:
@@ -91,7 +91,7 @@ class TcpConnection:
 
     def _read(self) -> None:
         received = 0
-        while received < MOST_READ and not self.closed:
+        while received < MAX_READ and not self.closed:
             try:
                 data = self._sock.recv(self.chunk)
             except (BlockingIOError, InterruptedError):

@@ -16,7 +16,7 @@ from dataclasses import dataclass
 
 import msgpack
 
-from ..peer_encryption import Answerer, ConnectionRejected, Dialer, Secrets
+from ..peer_encryption import ConnectionRejected, Initiator, Responder, Secrets
 from ..raft_port import Member
 from .message_guard import Message
 from .poller import READ, Poller
@@ -26,16 +26,16 @@ logger = logging.getLogger(__name__)
 
 #: Seconds for the handshake, between connection attempts, and without progress until a connection counts as dead.
 HANDSHAKE_SECONDS = 1.0
-RETRY = 0.2
-DEAD = 2.0
+RETRY_SECONDS = 0.2
+DEAD_SECONDS = 2.0
 #: Bytes waiting for one peer above which no more entries are sent, and above which the connection is closed.
-CONGESTED = 1 << 20
-OVERFULL = 16 << 20
+CONGESTED_BYTES = 1 << 20
+MAX_QUEUED_BYTES = 16 << 20
 #: Maximum unauthenticated connections, above which the oldest is closed. Maximum authenticated nodes that are not known
 #: as members, and seconds of silence after which they get no more answers.
-UNAUTHENTICATED = 32
-GUESTS = 16
-GUEST_SECONDS = 5.0
+MAX_UNAUTHENTICATED = 32
+MAX_NON_MEMBERS = 16
+NON_MEMBER_SECONDS = 5.0
 
 
 @dataclass(slots=True, eq=False)
@@ -44,7 +44,7 @@ class Outgoing:
 
     member: Member
     connection: TcpConnection
-    dialer: Dialer
+    initiator: Initiator
     since: float
     moved: float
     up: bool = False
@@ -56,10 +56,10 @@ class IncomingConnection:
     """A connection that another node opened. `peer` is set when it is authenticated."""
 
     connection: TcpConnection
-    answerer: Answerer
+    responder: Responder
     since: float
     peer: Member | None = None
-    spoke: float = 0.0
+    last_received: float = 0.0
 
 
 class Transport:
@@ -93,14 +93,14 @@ class Transport:
         out = self._out.get(peer)
         if out is None or not out.up:
             return
-        assert out.dialer.session is not None
-        out.connection.send(out.dialer.session.seal(msgpack.packb(message)))
-        if out.connection.waiting > OVERFULL:
+        assert out.initiator.session is not None
+        out.connection.send(out.initiator.session.seal(msgpack.packb(message)))
+        if out.connection.waiting > MAX_QUEUED_BYTES:
             out.connection.close(ConnectionRejected(f"{out.connection.waiting:,} bytes are waiting for {peer}"))
 
     def congested(self, peer: str) -> bool:
         out = self._out.get(peer)
-        return out is not None and out.connection.waiting > CONGESTED
+        return out is not None and out.connection.waiting > CONGESTED_BYTES
 
     def follow(self, members: tuple[Member, ...]) -> None:
         self._members = {member.id: member for member in members}
@@ -112,12 +112,12 @@ class Transport:
         self._close_unwanted()
         for peer, member in self._wanted().items():
             if peer not in self._out and self._next.get(peer, 0.0) <= now:
-                self._next[peer] = now + RETRY
+                self._next[peer] = now + RETRY_SECONDS
                 self._connect(member)
         for out in list(self._out.values()):
             if not out.connection.waiting or out.connection.waiting != out.seen:
                 out.seen, out.moved = out.connection.waiting, now
-            if (not out.up and now - out.since > HANDSHAKE_SECONDS) or now - out.moved > DEAD:
+            if (not out.up and now - out.since > HANDSHAKE_SECONDS) or now - out.moved > DEAD_SECONDS:
                 out.connection.close(ConnectionRejected("no progress"))
         for incoming in list(self._in):
             if incoming.peer is None and now - incoming.since > HANDSHAKE_SECONDS:
@@ -132,12 +132,14 @@ class Transport:
         self._resolver.shutdown(wait=False, cancel_futures=True)
 
     def _wanted(self) -> dict[str, Member]:
-        return {**self._guests(), **self._members}
+        return {**self._non_members(), **self._members}
 
-    def _guests(self) -> dict[str, Member]:
+    def _non_members(self) -> dict[str, Member]:
         """Authenticated nodes that are not known as members, such as a new leader that needs this node's answers."""
-        lately = self._now() - GUEST_SECONDS
-        found = [incoming.peer for incoming in self._in if incoming.peer is not None and incoming.spoke > lately]
+        lately = self._now() - NON_MEMBER_SECONDS
+        found = [
+            incoming.peer for incoming in self._in if incoming.peer is not None and incoming.last_received > lately
+        ]
         return {guest.id: guest for guest in found if guest.id not in self._members}
 
     def _close_unwanted(self) -> None:
@@ -162,19 +164,19 @@ class Transport:
         except OSError as problem:
             logger.debug("cannot connect to node %s: %s", member.id, problem)
             return
-        dialer = Dialer(self._known, member.id)
+        initiator = Initiator(self._known, member.id)
         connection = TcpConnection(
             self._poller, sock, lambda buffer: self._answered(out, buffer), lambda why: self._disconnected(out, why)
         )
-        out = self._out[member.id] = Outgoing(member, connection, dialer, self._now(), self._now())
-        connection.send(dialer.hello)
+        out = self._out[member.id] = Outgoing(member, connection, initiator, self._now(), self._now())
+        connection.send(initiator.hello)
 
     def _answered(self, out: Outgoing, buffer: bytearray) -> None:
         if out.up:
             raise ConnectionRejected("the other end sends data on a connection in the wrong direction")
-        if answer := out.dialer.feed(buffer):
+        if answer := out.initiator.feed(buffer):
             out.connection.send(answer)
-        if out.dialer.session is not None:
+        if out.initiator.session is not None:
             out.up = True
             self._on_up(out.member.id)
 
@@ -209,32 +211,32 @@ class Transport:
         except OSError:
             return
         unauthenticated = [incoming for incoming in self._in if incoming.peer is None]
-        if len(unauthenticated) >= UNAUTHENTICATED:
+        if len(unauthenticated) >= MAX_UNAUTHENTICATED:
             unauthenticated[0].connection.close(ConnectionRejected("too many unauthenticated connections"))
         connection = TcpConnection(
             self._poller, sock, lambda buffer: self._received(incoming, buffer), lambda why: self._closed(incoming, why)
         )
         connection.connected = True
-        incoming = IncomingConnection(connection, Answerer(self._known), self._now())
+        incoming = IncomingConnection(connection, Responder(self._known), self._now())
         self._in.append(incoming)
 
     def _received(self, incoming: IncomingConnection, buffer: bytearray) -> None:
         if incoming.peer is None:
-            if answer := incoming.answerer.feed(buffer):
+            if answer := incoming.responder.feed(buffer):
                 incoming.connection.send(answer)
-            if (peer := incoming.answerer.peer) is None:
+            if (peer := incoming.responder.peer) is None:
                 return
             for former in [former for former in self._in if former.peer and former.peer.id == peer.id]:
                 former.connection.close()  # a node has one connection
             incoming.connection.chunk = CHUNK
-            incoming.peer, incoming.spoke = peer, self._now()
+            incoming.peer, incoming.last_received = peer, self._now()
             self.heard[peer.node] = max(peer.incarnation, self.heard.get(peer.node, 0))
-            if len(self._guests()) > GUESTS:
+            if len(self._non_members()) > MAX_NON_MEMBERS:
                 raise ConnectionRejected("too many nodes that are not members")
-        session = incoming.answerer.session
+        session = incoming.responder.session
         assert session is not None
         while not incoming.connection.closed and (plain := session.take(buffer)) is not None:
-            incoming.spoke = self._now()
+            incoming.last_received = self._now()
             self._on_message(incoming.peer.id, msgpack.unpackb(plain))
 
     def _closed(self, incoming: IncomingConnection, why: Exception | None) -> None:

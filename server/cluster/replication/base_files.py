@@ -23,17 +23,17 @@ from ..node_links import NodeLinks, RemoteError, Unreachable
 
 logger = logging.getLogger(__name__)
 
-PIECE = 4 << 20
-ASK_SECONDS = 30.0
+PIECE_BYTES = 4 << 20
+REQUEST_SECONDS = 30.0
 #: Seconds for the other nodes to fetch a new base file, and seconds to search for a missing one.
-SPREAD_SECONDS = 1800.0
+REPLICATE_SECONDS = 1800.0
 FETCH_SECONDS = 60.0
-PAUSE = 0.2
+RETRY_SECONDS = 0.2
 ID, HASH = re.compile(r"[0-9a-f]{32}\Z"), re.compile(r"[0-9a-f]{64}\Z")
 
 
 class BaseFiles:
-    """`fetch` and `spread` block and are called on workers; everything else runs on the event loop's thread."""
+    """`fetch` and `replicate_base` block and are called on workers; everything else runs on the event loop's thread."""
 
     def __init__(
         self,
@@ -59,14 +59,14 @@ class BaseFiles:
         """Fetch and sync a base file. Worker thread. Raises Unavailable if no reachable node has it."""
         asyncio.run_coroutine_threadsafe(self._fetch(project, base, FETCH_SECONDS), self._loop).result()
 
-    def spread(self, project: str, base: str) -> None:
+    def replicate_base(self, project: str, base: str) -> None:
         """Have a majority of the nodes fetch and sync a local base file. Worker thread. Raises Unavailable."""
-        asyncio.run_coroutine_threadsafe(self._spread(project, base), self._loop).result()
+        asyncio.run_coroutine_threadsafe(self._replicate(project, base), self._loop).result()
 
-    async def _spread(self, project: str, base: str) -> None:
+    async def _replicate(self, project: str, base: str) -> None:
         others = await self._others()
         needed = (len(others) + 1) // 2
-        waiting = {asyncio.create_task(self._spread_to(node, project, base)) for node in others}
+        waiting = {asyncio.create_task(self._replicate_to(node, project, base)) for node in others}
         have = 0
         while waiting and have < needed:
             done, waiting = await asyncio.wait(waiting, return_when=asyncio.FIRST_COMPLETED)
@@ -77,9 +77,9 @@ class BaseFiles:
         if have < needed:
             raise Unavailable("a majority of the nodes could not copy the imported file", 5.0)
 
-    async def _spread_to(self, node: str, project: str, base: str) -> bool:
+    async def _replicate_to(self, node: str, project: str, base: str) -> bool:
         try:
-            await self._links.request(node, "have base", [project, base], SPREAD_SECONDS)
+            await self._links.request(node, "have base", [project, base], REPLICATE_SECONDS)
         except (Unreachable, RemoteError) as problem:
             logger.warning("node %s did not copy an imported file: %s", node, problem)
             return False
@@ -100,13 +100,13 @@ class BaseFiles:
                         return
                     except (Unreachable, RemoteError) as problem:
                         logger.info("node %s did not send an imported file: %s", node, problem)
-                await asyncio.sleep(PAUSE)
+                await asyncio.sleep(RETRY_SECONDS)
         raise Unavailable(f"project {project}: no reachable node has the imported file that it starts from")
 
     async def _fetch_snapshot(self, node: str, project: str, base: str, path: Path) -> bool:
         """If the node has the base as a snapshot, fetch that, since most of its chunks are already here. The manifest
         is written last, so its presence means the snapshot is complete. Returns False if the node has a plain file."""
-        encoded = await self._links.request(node, "base snapshot", [project, base], ASK_SECONDS)
+        encoded = await self._links.request(node, "base snapshot", [project, base], REQUEST_SECONDS)
         if encoded is None:
             return False
         manifest = decode(encoded, "another node's manifest")
@@ -121,7 +121,7 @@ class BaseFiles:
         beside = path.with_name(path.name + ".part")
         while True:
             offset = beside.stat().st_size if beside.exists() else 0
-            size, piece = await self._links.request(node, "base", [project, base, offset], ASK_SECONDS)
+            size, piece = await self._links.request(node, "base", [project, base, offset], REQUEST_SECONDS)
             await asyncio.to_thread(_append, beside, piece)
             if offset + len(piece) >= size:
                 break
@@ -144,7 +144,7 @@ class BaseFiles:
 
     async def _handle_have(self, node: str, content: Any) -> bool:
         project, base = content
-        await self._fetch(project, base, SPREAD_SECONDS)
+        await self._fetch(project, base, REPLICATE_SECONDS)
         return True
 
     def _path(self, project: str, base: str) -> Path:
@@ -161,14 +161,14 @@ def _append(path: Path, piece: bytes) -> None:
 def _read(path: Path, offset: int) -> tuple[int, bytes]:
     with path.open("rb") as file:
         file.seek(offset)
-        return path.stat().st_size, file.read(PIECE)
+        return path.stat().st_size, file.read(PIECE_BYTES)
 
 
 def _hashes(path: Path) -> tuple[str, str]:
     """The hash of a file as an import and as a snapshot. The base of a restored fork is identified by the latter."""
     file_hash, snapshot_hash = hashlib.sha256(), SnapshotHash()
     with path.open("rb") as file:
-        while piece := file.read(PIECE):
+        while piece := file.read(PIECE_BYTES):
             file_hash.update(piece)
             snapshot_hash.update(piece)
     return file_hash.hexdigest(), snapshot_hash.hexdigest()

@@ -35,14 +35,14 @@ logger = logging.getLogger(__name__)
 #: The journal is trimmed at this size, or after this many seconds.
 JOURNAL_BYTES = 512 << 20
 JOURNAL_SECONDS = 600.0
-LOOK_SECONDS = 5.0
+TRIM_CHECK_SECONDS = 5.0
 #: Bytes in one answer with log records, and the queue size above which fetching pauses.
 PAGE_BYTES = 4 << 20
-ASK_SECONDS = 60.0
-PAUSE = 0.2
+REQUEST_SECONDS = 60.0
+POLL_SECONDS = 0.2
 COPYING = "it is being copied from other nodes"
 START = bytes(32)
-NOTHING = LogPosition(0, 0, START)
+EMPTY_POSITION = LogPosition(0, 0, START)
 
 
 class CatchUp:
@@ -54,13 +54,18 @@ class CatchUp:
         cluster: ClusterReplicator,
         links: NodeLinks,
         catalog: Catalog,
-        following: ReplicatedCatalog,
+        replicated_catalog: ReplicatedCatalog,
         files: Files,
         data: Path,
         differs: Callable[[str, str], None],
     ) -> None:
-        self._cluster, self._links, self._catalog, self._following = cluster, links, catalog, following
-        self._files, self._path = files, data / "level"
+        self._cluster, self._links, self._catalog, self._replicated_catalog = (
+            cluster,
+            links,
+            catalog,
+            replicated_catalog,
+        )
+        self._files, self._path = files, data / "synced-index"
         self._trimmed_at = asyncio.get_running_loop().time()
         self._copies = FileCopies(
             links, files, data, self._as_of, self._ask, cluster.host.fetch_base, catalog.replicas.close_and_rename
@@ -73,16 +78,18 @@ class CatchUp:
         links.handle("log", self._handle_log)
         known = files.read(self._path)
         if known is not None:
-            cluster.level = cluster.delivered = int(known)
+            cluster.synced_index = cluster.delivered = int(known)
 
     async def run(self) -> None:
         """Trim the journal periodically."""
         while True:
-            await asyncio.sleep(LOOK_SECONDS)
+            await asyncio.sleep(TRIM_CHECK_SECONDS)
             try:
                 status = await asyncio.wrap_future(self._cluster.port.status())
                 late = asyncio.get_running_loop().time() - self._trimmed_at > JOURNAL_SECONDS
-                if status.journal_bytes > JOURNAL_BYTES or (late and self._cluster.delivered > self._cluster.level):
+                if status.journal_bytes > JOURNAL_BYTES or (
+                    late and self._cluster.delivered > self._cluster.synced_index
+                ):
                     await self.trim()
             except (ShareliteError, OSError) as problem:
                 logger.warning("the journal was not trimmed, retrying later: %s", problem)
@@ -102,23 +109,23 @@ class CatchUp:
             except (NotFound, NotProcessed) as problem:
                 logger.warning("project %s was not synced, so the journal is kept: %s", apply_queue.project, problem)
                 upto = min(upto, first - 1)
-        if upto > self._cluster.level:
-            self.note(upto)
+        if upto > self._cluster.synced_index:
+            self.record_synced(upto)
             self._cluster.port.trim(upto, msgpack.packb({"node": self._links.me}))
         self._trimmed_at = asyncio.get_running_loop().time()
         return upto
 
-    def note(self, upto: int) -> None:
+    def record_synced(self, upto: int) -> None:
         """Record that all files contain everything up to this index, durably."""
         self._files.write(self._path, str(upto).encode())
-        self._cluster.level = max(self._cluster.level, upto)
+        self._cluster.synced_index = max(self._cluster.synced_index, upto)
 
-    def note_all(self) -> None:
+    def record_all_synced(self) -> None:
         """Record what is synced, after all projects were closed."""
         first = [queue.unsynced for queue in self._cluster.apply_queues() if queue.unsynced is not None]
         upto = min([self._cluster.delivered + 1, *first]) - 1
-        if upto > self._cluster.level:
-            self.note(upto)
+        if upto > self._cluster.synced_index:
+            self.record_synced(upto)
 
     async def install(self, index: int) -> None:
         """Fetch everything up to an index whose records no journal has any more."""
@@ -131,19 +138,19 @@ class CatchUp:
 
     async def _install(self, index: int) -> None:
         await self.fetch(CATALOG_ID, index)
-        await self._following.wait_for_index(CATALOG_ID, index)
-        while not self._following.ready:
-            await asyncio.sleep(PAUSE)
+        await self._replicated_catalog.wait_for_index(CATALOG_ID, index)
+        while not self._replicated_catalog.ready:
+            await asyncio.sleep(POLL_SECONDS)
         for record in list(self._catalog.projects.all()):
             if record.state != "deleting":
-                await self._have(record.id, index)
+                await self._fetch_with_retries(record.id, index)
         for apply_queue in self._cluster.apply_queues():
             while apply_queue.first() is not None and not self._is_stuck(apply_queue.project):
-                await asyncio.sleep(PAUSE)
+                await asyncio.sleep(POLL_SECONDS)
         self._cluster.delivered = max(self._cluster.delivered, index)  # recorded, so that a restart needs no other node
         await self.trim()
 
-    async def _have(self, id: str, index: int) -> None:
+    async def _fetch_with_retries(self, id: str, index: int) -> None:
         """Retry `fetch` until it succeeds. Replicas that differ from the cluster's are left to the repair."""
         while True:
             try:
@@ -160,7 +167,7 @@ class CatchUp:
 
     async def sync(self, apply_queue: ApplyQueue, upto: int) -> None:
         """Apply a project's entries up to an index, and sync its files."""
-        async with self.held(apply_queue.project) as project:
+        async with self.hold(apply_queue.project) as project:
             if project is None:
                 apply_queue.close()
                 return
@@ -168,7 +175,7 @@ class CatchUp:
             await project.sync(apply_queue.synced)
 
     @asynccontextmanager
-    async def held(self, id: str) -> AsyncIterator[Project | None]:
+    async def hold(self, id: str) -> AsyncIterator[Project | None]:
         """A project, open inside the `with` block; None if it does not exist. Raises Unavailable while it is being
         created, because a second connection to its files would spoil them."""
         if id == CATALOG_ID:
@@ -181,21 +188,21 @@ class CatchUp:
             async with self._catalog.hold_any(id) as project:
                 yield project
 
-    async def fetch(self, id: str, index: int, right: frozenset[str] | None = None, rows: bool = False) -> None:
+    async def fetch(self, id: str, index: int, sources: frozenset[str] | None = None, rows: bool = False) -> None:
         """Fetch the missing part of a project's log page by page, check it and add it to the apply queue. Lost requests
         are repeated.
 
-        `right` limits the nodes to fetch from. `rows` also copies the rows instead of deriving them from the log.
+        `sources` limits the nodes to fetch from. `rows` also copies the rows instead of deriving them from the log.
         """
         apply_queue = self._cluster.apply_queue(id)
         while id != CATALOG_ID and apply_queue.first() is not None and not self._is_stuck(id):
-            await asyncio.sleep(PAUSE / 10)  # the position is known only once the queue is empty
+            await asyncio.sleep(POLL_SECONDS / 10)  # the position is known only once the queue is empty
         seq, version, digest = await self._position(id)
         if id != CATALOG_ID and apply_queue.first() is None:
-            await self._copies.fetch(id, (index, rows, version), self._others(right), right)
+            await self._copies.fetch(id, (index, rows, version), self._others(sources), sources)
             seq, version, digest = await self._position(id)
         while True:
-            answer = await self._ask([id, seq, index], right)
+            answer = await self._ask([id, seq, index], sources)
             if answer is None:
                 return  # the project was deleted
             epoch, base, page = answer
@@ -210,7 +217,7 @@ class CatchUp:
             if sum([len(body) for _, _, _, body, _ in page]) < PAGE_BYTES or self._is_stuck(id):
                 return  # last page; while others write, an empty page may never come
             while apply_queue.first() is not None and apply_queue.bytes > PAGE_BYTES and not self._is_stuck(id):
-                await asyncio.sleep(PAUSE / 10)
+                await asyncio.sleep(POLL_SECONDS / 10)
 
     def _is_stuck(self, id: str) -> bool:
         """Whether a replica waits for its repair to begin, so that its apply queue does not advance."""
@@ -218,29 +225,29 @@ class CatchUp:
 
     async def _position(self, id: str) -> LogPosition:
         try:
-            async with self.held(id) as project:
-                return NOTHING if project is None else project.position
+            async with self.hold(id) as project:
+                return EMPTY_POSITION if project is None else project.position
         except (FilesNotHere, NotFound):  # NotFound: the project is being deleted, which `_ask` detects
-            return NOTHING
+            return EMPTY_POSITION
 
-    async def _ask(self, question: list[Any], right: frozenset[str] | None) -> Any:
+    async def _ask(self, question: list[Any], sources: frozenset[str] | None) -> Any:
         """Ask the other nodes until one answers. None: the project does not exist there."""
         while True:
-            for node in self._others(right):
+            for node in self._others(sources):
                 try:
-                    return await self._links.request(node, "log", question, ASK_SECONDS)
+                    return await self._links.request(node, "log", question, REQUEST_SECONDS)
                 except RemoteError as error:
                     if error.code == NotFound.code:
                         return None
                     logger.info("node %s did not send its log: %s", node, error)
                 except Unreachable as problem:
                     logger.info("%s", problem)
-            await asyncio.sleep(PAUSE)
+            await asyncio.sleep(POLL_SECONDS)
 
-    def _others(self, right: frozenset[str] | None) -> list[str]:
-        """The other nodes, restricted to `right`. The leader comes last, because all commits depend on it."""
+    def _others(self, sources: frozenset[str] | None) -> list[str]:
+        """The other nodes, restricted to `sources`. The leader comes last, because all commits depend on it."""
         leader, reachable = self._cluster.role.leader_node, self._links.reachable()
-        nodes = [node for node in self._links.nodes() if right is None or node in right]
+        nodes = [node for node in self._links.nodes() if sources is None or node in sources]
         return sorted(nodes, key=lambda node: (node not in reachable, node == leader))
 
     async def _handle_log(self, node: str, content: Any) -> Any:
@@ -256,8 +263,8 @@ class CatchUp:
         """A local project that includes everything up to an index. Raises Behind, NotFound."""
         if self._cluster.delivered < index or self.failing.get(id) == COPYING:
             raise Behind
-        await self._following.wait_for_index(CATALOG_ID, index)
-        async with self.held(id) as project:
+        await self._replicated_catalog.wait_for_index(CATALOG_ID, index)
+        async with self.hold(id) as project:
             if project is None:
                 raise NotFound("project", id)
             apply_queue = self._cluster.apply_queue(id)

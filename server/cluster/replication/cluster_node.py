@@ -22,13 +22,13 @@ from ...project.worker_pool import WorkerPool
 from ...storage.files import Files
 from ..cluster_config import ClusterConfig
 from ..cluster_replicator import ClusterReplicator
-from ..forwarding import ForwardedMutation, Forwarding, ProjectNotHere
+from ..forwarding import ForwardedMutation, Forwarding, WrongNode
 from ..node_links import NOT_AUTHENTICATED, NodeLinks, RemoteError, Unreachable
 from ..raft_port import RaftNotLeader, RaftPort, RaftRole
 from .base_files import BaseFiles
 from .catch_up import CatchUp
 from .divergence import RETRY_SECONDS, Divergence
-from .membership import LEFT, Membership
+from .membership import REMOVED_MESSAGE, Membership
 from .peer_snapshots import PeerSnapshots
 from .replicated_catalog import ReplicatedCatalog
 
@@ -36,9 +36,9 @@ logger = logging.getLogger(__name__)
 
 #: Seconds to wait for a leader, and for this node to catch up with an answer.
 LEADER_SECONDS = 8.0
-LEVEL_SECONDS = 8.0
+CATCH_UP_SECONDS = 8.0
 STATUS_SECONDS = 1.0
-PAUSE = 0.005
+POLL_SECONDS = 0.005
 #: Seconds for which the disk counts as full after a failed write.
 FULL_SECONDS = 5.0
 HAND_OVER_SECONDS = 5.0
@@ -69,7 +69,7 @@ class ClusterNode:
         self._files, self._data = files, data
         self.config, self.cluster, self.links = config, cluster, links
         self._forwarding = Forwarding(cluster, links, lambda id: self.catalog.hold(id))
-        self.submit, self.again = self._forwarding.submit, self._forwarding.again
+        self.submit, self.resubmit = self._forwarding.submit, self._forwarding.resubmit
         self._ended, self._after_election = ended, after_election
         self._loop = asyncio.get_running_loop()
         self._tasks: set[asyncio.Task[None]] = set()
@@ -78,12 +78,12 @@ class ClusterNode:
         #: The latest term in which this node finished its work as a new leader.
         self._led = 0
         self._bases = BaseFiles(
-            links, cluster.others, files, data, lambda snapshot: self.peer_snapshots.have_all(snapshot)
+            links, cluster.others, files, data, lambda snapshot: self.peer_snapshots.fetch_all(snapshot)
         )
-        self.spread = self._bases.spread
+        self.replicate_base = self._bases.replicate_base
         links.handle("barrier", self._handle_barrier)
         links.handle("upgrade", self._handle_upgrade)
-        links.handle("status", self._status)
+        links.handle("status", self._handle_status)
         links.handle("transfer", self._handle_transfer)
 
     async def start(self, catalog: Catalog, joins: NodeRecord | None = None) -> None:
@@ -91,27 +91,29 @@ class ClusterNode:
         self.catalog = catalog
         await catalog.replicas.finish_reset()
         withdrawn = await catalog.replicas.withdrawn()
-        self.following = ReplicatedCatalog(catalog, self.cluster, self.broken)
-        self.catchup = CatchUp(self.cluster, self.links, catalog, self.following, self._files, self._data, self.differs)
+        self.replicated_catalog = ReplicatedCatalog(catalog, self.cluster, self.report_io_error)
+        self.catchup = CatchUp(
+            self.cluster, self.links, catalog, self.replicated_catalog, self._files, self._data, self.report_divergence
+        )
         self.peer_snapshots = PeerSnapshots(self.links, catalog.snapshot_stores, lambda: catalog.nodes)
         self.divergence = Divergence(
             self.cluster, self.links, catalog, self.catchup, self.transfer_leadership, self._ended
         )
         self.membership = Membership(
-            self.cluster, self.links, catalog, self.following, self._files, self._data,
+            self.cluster, self.links, catalog, self.replicated_catalog, self._files, self._data,
             partial(self.catchup.install, 0), self.catchup.trim, self.ask_leader,
         )  # fmt: skip
         self.divergence.withdraw(withdrawn)
-        self.agreed = self.divergence.agreed
+        self.confirm_snapshot = self.divergence.confirm_snapshot
         self.cluster.start()
         new = joins is not None and not self.membership.joined(joins)
         joining = self.run(self.membership.join(joins)) if joins is not None and new else None
-        await self.following.start()
+        await self.replicated_catalog.start()
         self.run(self._compare_withdrawn())
         if joining is not None:
             await joining
-        self.following.on_nodes_change.append(self._know)
-        self._know()
+        self.replicated_catalog.on_nodes_change.append(self._connect_nodes)
+        self._connect_nodes()
         self.run(self.catchup.run())
         if self.cluster.leading:
             self.run(self._lead())
@@ -127,7 +129,7 @@ class ClusterNode:
         await self._forwarding.close()
         await self.links.close()
         await asyncio.to_thread(self.cluster.stop)
-        self.catchup.note_all()
+        self.catchup.record_all_synced()
 
     async def transfer_leadership(self) -> None:
         """Transfer leadership before this node stops, if another node can take over."""
@@ -138,7 +140,7 @@ class ClusterNode:
             except (NotProcessed, TimeoutError) as problem:
                 logger.warning("leadership was not handed over: %s", problem)
 
-    async def write_all(self) -> None:
+    async def flush_journal(self) -> None:
         """Before the only member of a cluster stops, write everything from its journal to the files, so that it can
         leave the cluster."""
         if not self.cluster.leading:
@@ -151,25 +153,25 @@ class ClusterNode:
         except (ShareliteError, OSError, TimeoutError) as problem:
             logger.warning("some commits are only in the journal, not in the files: %s", problem or "it took too long")
 
-    def _know(self) -> None:
+    def _connect_nodes(self) -> None:
         """Connect to every node named in the configuration or the catalog."""
         configured = {name: address.peer for name, address in self.config.nodes.items()}
         self.links.connect(configured | {id: node.peer for id, node in self.catalog.nodes.items()})
 
-    def differs(self, project: str, why: str) -> None:
+    def report_divergence(self, project: str, why: str) -> None:
         """A local replica cannot apply the cluster's entries. A comparison with the other nodes decides which is
         wrong."""
         logger.critical("project %s cannot apply the entries of the cluster: %s", project, why)
         self.divergence.compare(project, None, stuck=why or "its files cannot be read")
 
-    def missing(self, project: str) -> None:
+    def report_missing_files(self, project: str) -> None:
         """A project has no files here. Fetch them, unless its entries are about to arrive."""
         if not self.catchup.installing and project not in self.catalog.withdrawn:
             self.run(self._fetch_missing(project))
 
     async def _fetch_missing(self, project: str) -> None:
         with suppress(NotLeading):  # the next request for the project tries again
-            await self.proven(False)
+            await self.wait_for_catalog(False)
             if self.cluster.apply_queue(project).first() is None and not await self.catalog.replicas.has_files(project):
                 logger.critical("project %s has no files on this node", project)
                 self.divergence.compare(project, None)
@@ -179,21 +181,21 @@ class ClusterNode:
         them have been deleted."""
         while self.catalog.withdrawn:
             try:
-                await self.proven(False)
+                await self.wait_for_catalog(False)
             except Unavailable:
                 await asyncio.sleep(RETRY_SECONDS)
             else:
                 self.divergence.compare_withdrawn()
                 return
 
-    def full(self) -> None:
+    def report_disk_full(self) -> None:
         """The disk is full. A leader without disk space blocks the whole cluster, so it hands over leadership."""
         self._full_until = self._loop.time() + FULL_SECONDS
         if self.cluster.leading and (self._yielding is None or self._yielding.done()):
             logger.error("the disk is full; handing over leadership")
             self._yielding = self.run(self.transfer_leadership())
 
-    def broken(self, problem: BaseException) -> None:
+    def report_io_error(self, problem: BaseException) -> None:
         """Stop the server after an error that makes its files unreliable."""
         self._ended(f"{type(problem).__name__}: {problem}")
 
@@ -209,12 +211,12 @@ class ClusterNode:
             except Unreachable as problem:
                 if problem.asked:
                     raise MutationOutcomeUnknown from None
-            except ProjectNotHere:
+            except WrongNode:
                 pass
             except RemoteError as error:
-                if error.code != ProjectNotHere.code:
+                if error.code != WrongNode.code:
                     raise
-            await asyncio.sleep(PAUSE)
+            await asyncio.sleep(POLL_SECONDS)
         raise NotLeading
 
     async def barrier(self, strict: bool) -> int:
@@ -224,11 +226,11 @@ class ClusterNode:
         except (MutationOutcomeUnknown, RemoteError):
             raise NotLeading from None
 
-    async def fresh(self, project: str) -> None:
+    async def wait_until_current(self, project: str) -> None:
         """Wait until a project includes everything acknowledged before this call. Raises NotFound, NotLeading."""
         await self.wait_for_index(project, await self.barrier(strict=False))
 
-    async def proven(self, strict: bool) -> int:
+    async def wait_for_catalog(self, strict: bool) -> int:
         """`barrier`, and wait until the catalog has reached it. Raises NotLeading."""
         index = await self.barrier(strict)
         await self.wait_for_index(CATALOG_ID, index)
@@ -238,16 +240,16 @@ class ClusterNode:
         """Wait until the catalog and a project include everything up to an index. Raises NotFound, or NotLeading on
         timeout."""
         try:
-            async with asyncio.timeout(LEVEL_SECONDS):
+            async with asyncio.timeout(CATCH_UP_SECONDS):
                 while self.cluster.delivered < index:
-                    await asyncio.sleep(PAUSE)
-                await self.following.wait_for_index(CATALOG_ID, index)
+                    await asyncio.sleep(POLL_SECONDS)
+                await self.replicated_catalog.wait_for_index(CATALOG_ID, index)
                 if project != CATALOG_ID:
-                    await self.following.wait_for_index(project, index)
+                    await self.replicated_catalog.wait_for_index(project, index)
         except TimeoutError:
             raise NotLeading from None
 
-    async def seen(self, project: str, index: int) -> None:
+    async def wait_until_visible(self, project: str, index: int) -> None:
         """Wait until this node shows a change that was made through it. A project deleted meanwhile is not an error."""
         try:
             await self.wait_for_index(CATALOG_ID, index)
@@ -263,18 +265,18 @@ class ClusterNode:
             raise NotLeading
         return url.rstrip("/")
 
-    async def described(self) -> dict[str, Any]:
+    async def status(self) -> dict[str, Any]:
         """Status of the cluster from the leader, or from this node if there is none."""
         try:
             found: dict[str, Any] = await self.ask_leader("status", None, STATUS_SECONDS)
         except (NotLeading, MutationOutcomeUnknown, RemoteError):
-            found = await self._status("", None)
+            found = await self._handle_status("", None)
         leads = found["leads"] or self.cluster.role.leader_node
         for node in found["nodes"]:
             node["role"] = "leader" if node["node"] == leads else "follower"
         return {**found, "leads": leads, "node": self.links.me, "trouble": self.trouble()}
 
-    async def _status(self, node: str, content: Any) -> dict[str, Any]:
+    async def _handle_status(self, node: str, content: Any) -> dict[str, Any]:
         status = await asyncio.wrap_future(self.cluster.port.status())
         reached = status.matched | {status.node: status.delivered}
         nodes = [
@@ -298,7 +300,7 @@ class ClusterNode:
         role = self.cluster.role
         found: list[str] = []
         if role.leader_node is None:
-            found.append(LEFT if self.membership.left else "the cluster has no leader")
+            found.append(REMOVED_MESSAGE if self.membership.left else "the cluster has no leader")
         found += [NOT_AUTHENTICATED % node for node in self.links.rejected()]
         if role.leader and self._led != role.term:
             found.append("the new leader is still completing interrupted operations and loading its contracts")
@@ -311,47 +313,47 @@ class ClusterNode:
         ForwardedMutation."""
         former = self.cluster.role.leader_node
         with suppress(MutationOutcomeUnknown):  # a former leader may not answer; the loop below checks the result
-            await self._leader_does("transfer", target)
+            await self._run_on_leader("transfer", target)
         deadline = self._loop.time() + LEADER_SECONDS
         while self.cluster.role.leader_node in (None, former):
             if self._loop.time() > deadline:
                 raise NotLeading
-            await asyncio.sleep(PAUSE)
+            await asyncio.sleep(POLL_SECONDS)
 
     async def remove(self, node: str) -> None:
         """Remove a node from the cluster. Works on every node. Raises MembershipRejected, NotLeading,
         MutationOutcomeUnknown, ForwardedMutation."""
-        await self._leader_does("remove", node)
+        await self._run_on_leader("remove", node)
 
     async def choose(self, project: str, node: str, by: str) -> None:
         """Choose the correct replica of a project if no majority agrees. Works on every node. Raises
         ReplicaChoiceRejected, ForwardedMutation, Unreachable."""
         try:
-            await self.divergence.choosing.choose(project, node, by)
+            await self.divergence.replica_choice.choose(project, node, by)
         except RemoteError as error:
             raise ForwardedMutation(error) from None
 
-    async def _leader_does(self, name: str, content: Any) -> None:
+    async def _run_on_leader(self, name: str, content: Any) -> None:
         try:
             await self.ask_leader(name, content)
         except RemoteError as error:
             raise ForwardedMutation(error) from None
 
     async def _handle_transfer(self, node: str, target: Any) -> None:
-        """Raises ProjectNotHere if this node does not lead, so that the caller tries another one."""
+        """Raises WrongNode if this node does not lead, so that the caller tries another one."""
         try:
             await asyncio.wrap_future(self.cluster.port.transfer(target))
         except RaftNotLeader:
-            raise ProjectNotHere from None
+            raise WrongNode from None
 
     def _role_changed(self, role: RaftRole) -> None:
         self._forwarding.role_changed()
-        self.following.wake()
-        if not self.following.ready:
+        self.replicated_catalog.wake()
+        if not self.replicated_catalog.ready:
             return
-        self.run(self._lead() if role.leader else self._step_back())
+        self.run(self._lead() if role.leader else self._step_down())
         if role.leader_node is None:
-            self.run(self.membership.look_for_others())
+            self.run(self.membership.check_if_removed())
 
     async def _lead(self) -> None:
         """Complete interrupted operations as the new leader. A node with a differing replica first tries to hand over
@@ -369,11 +371,11 @@ class ClusterNode:
         finally:
             self._led = term
 
-    async def _step_back(self) -> None:
+    async def _step_down(self) -> None:
         """End open transactions: after a change of leader, entries from other nodes come first."""
         for project in self.catalog.opened():
-            for guest in list(project.guests):
-                await guest.leave("this node is no longer the leader of the cluster")
+            for holder in list(project.holders):
+                await holder.leave("this node is no longer the leader of the cluster")
 
     async def _handle_barrier(self, node: str, strict: Any) -> int:
         try:
@@ -381,7 +383,7 @@ class ClusterNode:
             # Internal entries of Raft, such as those after an election, are never delivered.
             return min(index, self.cluster.answered)
         except NotProcessed:
-            raise ProjectNotHere from None
+            raise WrongNode from None
 
     async def request_upgrade(self, project: str) -> None:
         if self.cluster.role.leader_node is None:
@@ -393,7 +395,7 @@ class ClusterNode:
 
     async def _handle_upgrade(self, node: str, project: Any) -> int:
         if not self.cluster.leading:
-            raise ProjectNotHere
+            raise WrongNode
         async with self.catalog.hold(project) as opened:
             await self.catalog.upgrade_contract(opened)
         return self.cluster.answered
@@ -408,7 +410,7 @@ class ClusterNode:
     # ReplicatorHost: called on other threads
 
     def open_project(self, project: str) -> None:
-        self._call_on_loop(self.following.open_project, project)
+        self._call_on_loop(self.replicated_catalog.open_project, project)
 
     def install(self, index: int) -> None:
         asyncio.run_coroutine_threadsafe(self.catchup.install(index), self._loop).result()

@@ -25,10 +25,10 @@ from .replica_choice import ReplicaChoice
 
 logger = logging.getLogger(__name__)
 
-ASK_SECONDS = 15.0
+REQUEST_SECONDS = 15.0
 #: Seconds a node may take to catch up with the node that asks for its digests.
 CATCH_UP_SECONDS = 5.0
-PAUSE = 0.05
+POLL_SECONDS = 0.05
 #: Seconds a node may take to make a snapshot that another node has made.
 SNAPSHOT_SECONDS = 30.0
 #: Seconds a node may take to rebuild a file from its log.
@@ -69,7 +69,7 @@ class Divergence:
         #: of their logs after all nodes had done so.
         self._rebuilds: dict[str, asyncio.Task[None]] = {}
         self._rebuilt: dict[str, int] = {}
-        self.choosing = ReplicaChoice(cluster, links, catalog, self._is_doubted, self._failing)
+        self.replica_choice = ReplicaChoice(cluster, links, catalog, self._is_suspect, self._failing)
         links.handle("digests", self._handle_digests)
         links.handle("compare", self._handle_compare)
         links.handle("snapshot_taken", self._handle_snapshot_taken)
@@ -104,7 +104,7 @@ class Divergence:
         for project in self._catalog.withdrawn:
             self.compare(project, None)
 
-    def _is_doubted(self, project: str) -> bool:
+    def _is_suspect(self, project: str) -> bool:
         """Whether this replica may be wrong. After a restart, a project is out of service before it is compared."""
         return project in self._comparisons or project in self._catalog.withdrawn
 
@@ -118,9 +118,9 @@ class Divergence:
 
     def _comparison_ended(self, project: str) -> None:
         self._comparisons.pop(project, None)
-        self.choosing.chosen.pop(project, None)
+        self.replica_choice.chosen.pop(project, None)
 
-    async def agreed(self, project: str, seq: int) -> None:
+    async def confirm_snapshot(self, project: str, seq: int) -> None:
         """Called on the leader: wait until a majority has made the same snapshot of an entry. Nodes without one, or
         with another SQLite build, are ignored. Raises NotPublished if the others differ."""
         others, mine = await self._cluster.others(), self._cluster.apply_queue(project).snapshot_of(seq) or b""
@@ -157,7 +157,7 @@ class Divergence:
                 while (
                     snapshot := self._cluster.apply_queue(project).snapshot_of(seq)
                 ) is None and project not in self._failing:
-                    await asyncio.sleep(PAUSE)
+                    await asyncio.sleep(POLL_SECONDS)
                 return snapshot or b""
         except TimeoutError:
             return b""
@@ -189,7 +189,7 @@ class Divergence:
                     logger.warning("project %s agrees with the majority again", project)
                     return
                 if compared.result == "differs":
-                    rows, rebuilt = rebuilt or project in self.choosing.chosen, True
+                    rows, rebuilt = rebuilt or project in self.replica_choice.chosen, True
                     await self._repair(project, compared.majority, rows)
                     repaired = True
                 elif compared.result == "no_majority" and seq is not None and seq < 0:
@@ -215,7 +215,7 @@ class Divergence:
         known: dict[str, Digests | None] = {self._links.me: mine}
         known |= {node: answer for node, answer in zip(others, answers, strict=True) if answer is not False}
         compared = vote(self._links.me, known, len(others) + 1, seq)
-        chosen = self.choosing.chosen.get(project)
+        chosen = self.replica_choice.chosen.get(project)
         if compared.result != "no_majority" or chosen is None:
             return compared
         return ReplicaVote("agrees" if chosen == self._links.me else "differs", frozenset([chosen]))
@@ -223,7 +223,7 @@ class Divergence:
     async def _digests_of(self, node: str, project: str, index: int) -> Any:
         """The digests of another node; False if it does not answer."""
         try:
-            answer = await self._links.request(node, "digests", [project, index], ASK_SECONDS)
+            answer = await self._links.request(node, "digests", [project, index], REQUEST_SECONDS)
             return None if answer is None else {seq: digests for seq, digests in answer}
         except (Unreachable, RemoteError) as problem:
             logger.warning("node %s did not send its digests of project %s: %s", node, project, problem)
@@ -235,7 +235,7 @@ class Divergence:
             return None
         apply_queue = self._cluster.apply_queue(project)
         try:
-            async with self._catchup.held(project) as opened:
+            async with self._catchup.hold(project) as opened:
                 if opened is None:
                     raise NotFound("project", project)
                 await opened.apply_delivered(lambda: apply_queue.is_pending(index))
@@ -249,7 +249,7 @@ class Divergence:
         try:
             async with asyncio.timeout(CATCH_UP_SECONDS):
                 while self._cluster.delivered < index:
-                    await asyncio.sleep(PAUSE)
+                    await asyncio.sleep(POLL_SECONDS)
         except TimeoutError:
             raise Behind from None
         digests = await self._own_digests(project, index)
@@ -283,27 +283,27 @@ class Divergence:
             await self._catalog.replicas.restore_to_service(project)
             del self._catalog.withdrawn[project]
 
-    async def _repair(self, project: str, right: frozenset[str], rows: bool) -> None:
+    async def _repair(self, project: str, sources: frozenset[str], rows: bool) -> None:
         """Set the local files aside and fetch the log from correct nodes. `rows`: copy their rows too, because the log
         alone did not repair the replica or does not produce them."""
         await self._take_out_of_service(project, COPYING)
         self._failing[project] = COPYING  # without data, this replica cannot take part in comparisons
         await self._transfer_leadership()
         apply_queue = self._cluster.apply_queue(project)
-        apply_queue.pause(self._cluster.level)
+        apply_queue.pause(self._cluster.synced_index)
         try:
             await self._catalog.replicas.set_aside_files(project, Quarantined(project, COPYING))
             self._failing[project] = COPYING  # the former files may have reported another reason until now
-            await self._catchup.fetch(project, self._cluster.delivered, right, rows)
+            await self._catchup.fetch(project, self._cluster.delivered, sources, rows)
         finally:
             apply_queue.resume()
-        async with self._catchup.held(project) as opened:
+        async with self._catchup.hold(project) as opened:
             if opened is not None:
                 await opened.apply_delivered(lambda: apply_queue.first() is not None)
         if self._failing[project] != COPYING:
             raise Quarantined(project, self._failing[project])
         del self._failing[project]
-        logger.warning("project %s was copied from nodes %s", project, ", ".join(sorted(right)))
+        logger.warning("project %s was copied from nodes %s", project, ", ".join(sorted(sources)))
 
     async def _rebuild_everywhere(self, project: str) -> None:
         """Rebuild the project's file from the log on every node, once. If all snapshots differ although the row digests
@@ -313,7 +313,7 @@ class Divergence:
                 self._links.request(node, "rebuild", project, REBUILD_SECONDS) for node in await self._cluster.others()
             ]
             await asyncio.gather(self._handle_rebuild(self._links.me, project), *asked)
-            async with self._catchup.held(project) as opened:
+            async with self._catchup.hold(project) as opened:
                 self._rebuilt[project] = 0 if opened is None else opened.position.seq
 
     async def _handle_rebuild(self, node: str, project: Any) -> None:
@@ -323,6 +323,6 @@ class Divergence:
         await asyncio.shield(task)
 
     async def _rebuild(self, project: str) -> None:
-        async with self._catchup.held(project) as opened:
+        async with self._catchup.hold(project) as opened:
             if opened is not None:
                 await opened.rebuild("its snapshots differ on all nodes")

@@ -29,7 +29,7 @@ from ...sync.log_recovery import based_on
 from ...sync.project_log import ProjectLog
 from ...sync.stored_tables import read_tables
 from ..node_links import NodeLinks, RemoteError, Unreachable
-from .peer_snapshots import CHUNKS
+from .peer_snapshots import CHUNKS_PER_ANSWER
 
 logger = logging.getLogger(__name__)
 
@@ -41,10 +41,10 @@ COMMIT_BYTES = 1 << 10
 RECENT_ENTRIES = 2_000
 #: Seconds for a node to make a snapshot of a large project.
 SNAPSHOT_SECONDS = 600.0
-ASK_SECONDS = 30.0
+REQUEST_SECONDS = 30.0
 #: Number of times all nodes are asked before the log is replayed, and seconds between them.
 ATTEMPTS = 5
-PAUSE = 1.0
+RETRY_SECONDS = 1.0
 ENDING = ".part"
 
 #: The index that the copy must include, whether to copy rows even if the log is short, and the local version.
@@ -70,16 +70,16 @@ class FileCopies:
         self._as_of, self._pages, self._bases, self._close_and_rename = as_of, pages, bases, close_and_rename
         links.handle("copy", self._handle_copy)
 
-    async def fetch(self, project: str, lacks: Lacks, nodes: Sequence[str], right: frozenset[str] | None) -> None:
+    async def fetch(self, project: str, lacks: Lacks, nodes: Sequence[str], sources: frozenset[str] | None) -> None:
         """Copy the rows and log of a project that is missing or far behind, reusing local data. If no node has a usable
         copy, the local log is unchanged or longer and can be replayed.
 
-        `nodes`: where to fetch rows; `right`: where to fetch the log, None for any node.
+        `nodes`: where to fetch rows; `sources`: where to fetch the log, None for any node.
         """
         folder = self._data / "projects" / project
         try:
             manifest = await self._copy_rows(project, lacks, nodes, folder)
-            if manifest is not None and await self._copy_log(manifest, lacks[0], right, folder / f"log.db{ENDING}"):
+            if manifest is not None and await self._copy_log(manifest, lacks[0], sources, folder / f"log.db{ENDING}"):
                 await asyncio.to_thread(self._place, folder)
                 logger.info("project %s: %d bytes of rows were copied", project, manifest.size)
         except (ShareliteError, apsw.Error, OSError, ValueError) as problem:
@@ -90,7 +90,7 @@ class FileCopies:
         """Copy and check the rows. None if the log is short or no node can provide them."""
         for attempt in range(ATTEMPTS):
             if attempt:
-                await asyncio.sleep(PAUSE)
+                await asyncio.sleep(RETRY_SECONDS)
             for node in nodes:
                 try:
                     offer = await self._links.request(node, "copy", [project, *lacks], SNAPSHOT_SECONDS)
@@ -117,10 +117,10 @@ class FileCopies:
         await asyncio.to_thread(self._files.make_folder, folder)
         path = folder / f"data.db{ENDING}"
         missing = await asyncio.to_thread(_missing_chunks, path, manifest)
-        for position in range(0, len(missing), CHUNKS):
-            indexes = missing[position : position + CHUNKS]
+        for position in range(0, len(missing), CHUNKS_PER_ANSWER):
+            indexes = missing[position : position + CHUNKS_PER_ANSWER]
             hashes = [manifest.chunk(index) for index in indexes]
-            chunks = await self._links.request(node, "chunks", hashes, ASK_SECONDS)
+            chunks = await self._links.request(node, "chunks", hashes, REQUEST_SECONDS)
             began = time.monotonic()
             await asyncio.to_thread(_write, path, indexes, hashes, chunks)
             await asyncio.to_thread(self._files.sync_file, path)
@@ -139,14 +139,14 @@ class FileCopies:
                 raise Damaged(path.name, str(found))
             connection.wal_checkpoint(mode=apsw.SQLITE_CHECKPOINT_TRUNCATE)
 
-    async def _copy_log(self, manifest: Manifest, index: int, right: frozenset[str] | None, path: Path) -> bool:
+    async def _copy_log(self, manifest: Manifest, index: int, sources: frozenset[str] | None, path: Path) -> bool:
         """Fetch the log up to the entry of the rows at least. Returns False if the project was deleted."""
         with closing(self._files.log(path)) as connection:
             log = await asyncio.to_thread(ProjectLog, connection, manifest.project, manifest.epoch, str(path))
             if log.epoch != manifest.epoch:
                 raise Damaged(path.name, "belongs to an earlier log")
             while log.position.seq < manifest.seq:
-                answer = await self._pages([manifest.project, log.position.seq, index], right)
+                answer = await self._pages([manifest.project, log.position.seq, index], sources)
                 if answer is None:
                     return False
                 await asyncio.to_thread(self._append, log, path, answer)
@@ -195,12 +195,12 @@ class FileCopies:
         async with self._as_of(project, index) as opened:
             if rows:
                 return encode((await opened.snapshot()).manifest)
-            if not sooner_copied(opened.version - version, opened.summary.size):
+            if not is_copy_faster(opened.version - version, opened.summary.size):
                 return None
             return encode((await opened.snapshots.near(RECENT_ENTRIES)).manifest)
 
 
-def sooner_copied(commits: int, size: int) -> bool:
+def is_copy_faster(commits: int, size: int) -> bool:
     """Whether copying a project of this size is faster than replaying this many commits."""
     return commits >= LONG_COMMITS and size <= commits * COMMIT_BYTES
 

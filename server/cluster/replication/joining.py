@@ -18,12 +18,12 @@ from ..node_links import NodeLinks, RemoteError, Unreachable
 
 logger = logging.getLogger(__name__)
 
-ASK_SECONDS = 2.0
-PAUSE = 0.1
+REQUEST_SECONDS = 2.0
+RETRY_SECONDS = 0.1
 REPORT_SECONDS = 10.0
 
 
-async def introduced(
+async def resolve_identity(
     config: ClusterConfig, known: NodeIdentity, files: Files, data: Path, links: NodeLinks
 ) -> tuple[NodeIdentity, bool]:
     """Return the identity to use, and whether the node joins an existing cluster. Waits for the other nodes."""
@@ -38,7 +38,7 @@ async def introduced(
         for name in others:
             if name not in answers:
                 try:
-                    answers[name] = await links.request(name, "incarnations", None, ASK_SECONDS)
+                    answers[name] = await links.request(name, "incarnations", None, REQUEST_SECONDS)
                 except (Unreachable, RemoteError) as problem:
                     logger.debug("%s", problem)
         before = max((incarnations.get(config.node, 0) for incarnations in answers.values()), default=0)
@@ -52,7 +52,7 @@ async def introduced(
                 waiting = ", ".join(sorted(set(others) - set(answers)))
                 logger.warning("this node has no journal and cannot start before these nodes answer: %s", waiting)
                 reported_at = now
-            await asyncio.sleep(PAUSE)
+            await asyncio.sleep(RETRY_SECONDS)
     return known, config.joins
 
 

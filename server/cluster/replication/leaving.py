@@ -9,7 +9,7 @@ from pathlib import Path
 from ...catalog.project_folders import WITHDRAWN
 from ...errors import ShareliteError
 from ...storage.files import Files
-from ...storage.node_identity import JOURNAL, LEFT_JOURNAL, NodeIdentity, clear_left, identity, in_cluster
+from ...storage.node_identity import JOURNAL, LEFT_JOURNAL, NodeIdentity, finish_leaving, identity, in_cluster
 from ..raft import members
 from ..raft.journal import Journal, JournalIdentity, Sizes
 from ..raft.journal_disk import SystemDisk
@@ -31,7 +31,7 @@ def leave(files: Files, data: Path) -> None:
     """Leave the cluster, if the files have everything that is in the journal. Moving the journal is the commit point:
     after an interruption, the node is either still a member or has left. Raises CannotLeave."""
     if in_cluster(data):
-        clear_left(files, data)
+        finish_leaving(files, data)
         if names := ", ".join(others(files, data)):
             raise CannotLeave(
                 data,
@@ -39,8 +39,8 @@ def leave(files: Files, data: Path) -> None:
                 "--without-others if they are lost for good",
             )
         with _open_journal(files, data) as (_, journal):
-            level = _level(files, data, journal)
-            behind = range(max(level, journal.base) + 1, journal.last + 1)
+            synced_index = _synced_index(files, data, journal)
+            behind = range(max(synced_index, journal.base) + 1, journal.last + 1)
             if any(journal.entry(index)[0].startswith(members.RECORD) for index in behind):
                 raise CannotLeave(
                     data,
@@ -53,7 +53,7 @@ def leave(files: Files, data: Path) -> None:
         files.move(data / JOURNAL, data / LEFT_JOURNAL)
     elif not (data / LEFT_JOURNAL).exists():
         raise CannotLeave(data, "it does not belong to one; start it with `sharelite serve`")
-    clear_left(files, data)
+    finish_leaving(files, data)
 
 
 def others(files: Files, data: Path) -> list[str]:
@@ -68,7 +68,7 @@ def forget_others(files: Files, data: Path) -> None:
     """Make this node the only member of its cluster. Uncommitted entries in its journal become committed, because the
     other nodes may have acknowledged them. Raises CannotLeave."""
     with _open_journal(files, data) as (known, journal):
-        _level(files, data, journal)
+        _synced_index(files, data, journal)
         me = [member for member in members.unpack(journal.members) if member.node == known.node]
         if not me:
             raise CannotLeave(
@@ -78,13 +78,13 @@ def forget_others(files: Files, data: Path) -> None:
         journal.sync()
 
 
-def _level(files: Files, data: Path, journal: Journal) -> int:
+def _synced_index(files: Files, data: Path, journal: Journal) -> int:
     """The index up to which the files are complete. Raises CannotLeave if they lack entries that the journal no longer
     has."""
-    level = int(files.read(data / "level") or 1)
-    if level < journal.snapshot.index:
+    synced_index = int(files.read(data / "synced-index") or 1)
+    if synced_index < journal.snapshot.index:
         raise CannotLeave(data, "it was still copying data from other nodes; start it with --cluster while they run")
-    return level
+    return synced_index
 
 
 @contextmanager

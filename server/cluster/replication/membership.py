@@ -16,14 +16,14 @@ from ...catalog.catalog_records import NodeRecord
 from ...errors import NotProcessed, ShareliteError
 from ...storage.files import Files
 from ..cluster_replicator import ClusterReplicator
-from ..forwarding import ProjectNotHere
+from ..forwarding import WrongNode
 from ..node_links import NodeLinks, NotReady, RemoteError, Unreachable
 from ..raft_port import Member, RaftNotLeader
 from .replicated_catalog import ReplicatedCatalog
 
 logger = logging.getLogger(__name__)
 
-PAUSE = 0.005
+POLL_SECONDS = 0.005
 REGISTER_SECONDS = 1.0
 #: Joining can take long, because the leader first syncs its files and trims its journal.
 JOIN_SECONDS = 120.0
@@ -31,7 +31,7 @@ JOIN_SECONDS = 120.0
 LEFT_SECONDS = 2.0
 #: File with the incarnation in which this node became a member.
 MEMBER = "member"
-LEFT = (
+REMOVED_MESSAGE = (
     "this node was removed from its cluster. Stop it. To bring it back, add it under a new name (`sharelite cluster "
     "add`), or start it with an empty data directory and the configuration that it joined with"
 )
@@ -46,14 +46,19 @@ class Membership:
         cluster: ClusterReplicator,
         links: NodeLinks,
         catalog: Catalog,
-        following: ReplicatedCatalog,
+        replicated_catalog: ReplicatedCatalog,
         files: Files,
         data: Path,
         fetch: Callable[[], Awaitable[None]],
         trim: Callable[[], Awaitable[int]],
         ask_leader: Callable[[str, Any], Awaitable[Any]],
     ) -> None:
-        self._cluster, self._links, self._catalog, self._following = cluster, links, catalog, following
+        self._cluster, self._links, self._catalog, self._replicated_catalog = (
+            cluster,
+            links,
+            catalog,
+            replicated_catalog,
+        )
         self._files, self._path = files, data / MEMBER
         self._fetch, self._trim, self._ask_leader = fetch, trim, ask_leader
         #: Whether another node reported that this one was removed.
@@ -90,13 +95,13 @@ class Membership:
         while self._catalog.nodes.get(me.id) != me:
             try:
                 await self._ask_leader("register", msgspec.structs.astuple(me))
-                await asyncio.sleep(PAUSE)
+                await asyncio.sleep(POLL_SECONDS)
             except (NotProcessed, RemoteError) as problem:
                 logger.info("registering this node failed, retrying: %s", problem)
                 await asyncio.sleep(REGISTER_SECONDS)
         self._became_member(me)
 
-    async def look_for_others(self) -> None:
+    async def check_if_removed(self) -> None:
         """Ask the other nodes whether this one was removed, while there is no leader. A removed node receives no more
         entries, so its own catalog may not show the removal."""
         self.left = False
@@ -110,19 +115,19 @@ class Membership:
                     self.left = self.left or (members is not None and self._links.me not in members)
             await asyncio.sleep(LEFT_SECONDS)
         if self.left:
-            logger.critical(LEFT)
+            logger.critical(REMOVED_MESSAGE)
 
     def _became_member(self, me: NodeRecord) -> None:
         if not self.joined(me):
             self._files.write(self._path, str(me.incarnation).encode())
 
     async def _handle_members(self, node: str, content: Any) -> list[str] | None:
-        return list(self._catalog.nodes) if self._following.ready else None
+        return list(self._catalog.nodes) if self._replicated_catalog.ready else None
 
     async def _handle_incarnations(self, node: str, content: Any) -> dict[str, int]:
         """The highest known incarnation of each node. Includes nodes that have only contacted this Raft process, since
         a node votes and acknowledges before it is registered."""
-        if not self._following.ready and self._files.read(self._path) is not None:
+        if not self._replicated_catalog.ready and self._files.read(self._path) is not None:
             raise NotReady
         known = {id: record.incarnation for id, record in self._catalog.nodes.items()}
         for id, incarnation in (await asyncio.wrap_future(self._cluster.port.status())).heard.items():
@@ -131,7 +136,7 @@ class Membership:
 
     async def _handle_register(self, node: str, content: Any) -> int:
         if not self._cluster.leading:
-            raise ProjectNotHere
+            raise WrongNode
         await self._catalog.put_node(NodeRecord(*content))
         return self._cluster.answered
 
@@ -139,7 +144,7 @@ class Membership:
         """Add a member; a retry completes an interrupted change. The journal is trimmed first, because Raft sends the
         new member all of it, including what it has already fetched."""
         if not self._cluster.leading:
-            raise ProjectNotHere
+            raise WrongNode
         me, port = NodeRecord(*content), self._cluster.port
         member = Member(me.id, me.incarnation, me.raft)
         status = await asyncio.wrap_future(port.status())
@@ -154,11 +159,11 @@ class Membership:
     async def _handle_remove(self, node: str, gone: Any) -> None:
         """Remove a member; a retry completes an interrupted change."""
         if not self._cluster.leading:
-            raise ProjectNotHere
+            raise WrongNode
         status = await asyncio.wrap_future(self._cluster.port.status())
         if gone not in self._catalog.nodes or any(member.node == gone for member in status.members):
             try:
                 await asyncio.wrap_future(self._cluster.port.remove(gone))
             except RaftNotLeader:  # the caller tries another node
-                raise ProjectNotHere from None
+                raise WrongNode from None
         await self._catalog.drop_node(gone)

@@ -20,9 +20,9 @@ from ..node_links import NodeLinks, RemoteError, Unreachable
 logger = logging.getLogger(__name__)
 
 #: Cached manifests of other nodes, and chunks in one answer.
-KEPT = 64
-CHUNKS = 16
-ASK_SECONDS = 10.0
+CACHED_MANIFESTS = 64
+CHUNKS_PER_ANSWER = 16
+REQUEST_SECONDS = 10.0
 #: Seconds to wait for a snapshot on an unreachable node. After that, clients are sent to a newer one.
 WAIT_SECONDS = 60.0
 
@@ -39,7 +39,7 @@ class PeerSnapshots:
         links.handle("snapshot", self._handle_snapshot)
         links.handle("chunks", self._handle_chunks)
 
-    async def borrow(self, project: str, version: int, hash: str) -> Snapshot | None:
+    async def fetch_manifest(self, project: str, version: int, hash: str) -> Snapshot | None:
         """The manifest of another node's snapshot; None if no reachable node has it."""
         address = (project, version, hash)
         known = self._borrowed.get(address)
@@ -48,7 +48,7 @@ class PeerSnapshots:
             return known
         for node in self._links.reachable():
             try:
-                content = await self._links.request(node, "snapshot", list(address), ASK_SECONDS)
+                content = await self._links.request(node, "snapshot", list(address), REQUEST_SECONDS)
                 manifest = decode(content, "another node's manifest")
                 if (manifest.project, manifest.version, manifest.hash) != address or len(manifest.chunks) % 32:
                     raise Damaged("another node's manifest", "belongs to another snapshot")
@@ -56,7 +56,7 @@ class PeerSnapshots:
                 logger.info("node %s did not send a snapshot: %s", node, problem)
                 continue
             snapshot = self._borrowed[address] = Snapshot(manifest, manifest.hash)
-            if len(self._borrowed) > KEPT:
+            if len(self._borrowed) > CACHED_MANIFESTS:
                 self._borrowed.popitem(last=False)
             return snapshot
         return None
@@ -70,33 +70,33 @@ class PeerSnapshots:
         """Whether any node is unreachable, so that its snapshots are unknown."""
         return self._links.disconnected_for(self._members()) is not None
 
-    async def have(self, snapshot: Snapshot, start: int, end: int) -> bool:
+    async def fetch_range(self, snapshot: Snapshot, start: int, end: int) -> bool:
         """Store the chunks for a byte range of a snapshot on this node. Returns False if they seem to be permanently
         lost. Raises Unavailable if a retry may succeed."""
         manifest = snapshot.manifest
         wanted = [manifest.chunk(index) for index in range(start // CHUNK, (end + CHUNK - 1) // CHUNK)]
         missing = await asyncio.to_thread(lambda: [hash for hash in dict.fromkeys(wanted) if self._read(hash) is None])
-        for position in range(0, len(missing), CHUNKS):
+        for position in range(0, len(missing), CHUNKS_PER_ANSWER):
             try:
-                await self._fetch(missing[position : position + CHUNKS])
+                await self._fetch(missing[position : position + CHUNKS_PER_ANSWER])
             except Unavailable:
                 if self.may_return() or not self.unknown():
                     raise
                 return False
         return True
 
-    async def have_all(self, manifest: Manifest) -> None:
+    async def fetch_all(self, manifest: Manifest) -> None:
         """Store all chunks of a snapshot on this node and protect them from garbage collection. Raises Unavailable."""
         wanted = [manifest.chunk(index) for index in range(manifest.count())]
         with self._snapshot_stores.chunks.batch(everything=True):
-            missing = await asyncio.to_thread(self._snapshot_stores.chunks.lacking, wanted)
-            for position in range(0, len(missing), CHUNKS):
-                await self._fetch(missing[position : position + CHUNKS])
+            missing = await asyncio.to_thread(self._snapshot_stores.chunks.missing, wanted)
+            for position in range(0, len(missing), CHUNKS_PER_ANSWER):
+                await self._fetch(missing[position : position + CHUNKS_PER_ANSWER])
 
     async def _fetch(self, missing: list[bytes]) -> None:
         for node in self._links.reachable():
             try:
-                answer = await self._links.request(node, "chunks", missing, ASK_SECONDS)
+                answer = await self._links.request(node, "chunks", missing, REQUEST_SECONDS)
             except (RemoteError, Unreachable) as problem:
                 logger.info("node %s did not send snapshot chunks: %s", node, problem)
                 continue
@@ -121,7 +121,7 @@ class PeerSnapshots:
         return encode(snapshot.manifest)
 
     async def _handle_chunks(self, node: str, content: Any) -> list[bytes | None]:
-        return await asyncio.to_thread(lambda: [self._read(digest) for digest in content[:CHUNKS]])
+        return await asyncio.to_thread(lambda: [self._read(digest) for digest in content[:CHUNKS_PER_ANSWER]])
 
     def _read(self, digest: bytes) -> bytes | None:
         try:

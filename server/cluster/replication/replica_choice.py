@@ -22,7 +22,7 @@ from ..node_links import NodeLinks, RemoteError, Unreachable
 
 logger = logging.getLogger(__name__)
 
-ASK_SECONDS = 10.0
+REQUEST_SECONDS = 10.0
 #: Seconds for reading all rows of a large project.
 ACCEPT_SECONDS = 600.0
 
@@ -42,7 +42,7 @@ class ReplicaState(Struct, frozen=True):
 
 
 class ReplicaChoice:
-    """`doubted` tells whether a project is under comparison here; `stuck` has the reasons why replicas reject new
+    """`is_suspect` tells whether a project is under comparison here; `stuck` has the reasons why replicas reject new
     entries."""
 
     def __init__(
@@ -50,11 +50,11 @@ class ReplicaChoice:
         cluster: ClusterReplicator,
         links: NodeLinks,
         catalog: Catalog,
-        doubted: Callable[[str], bool],
+        is_suspect: Callable[[str], bool],
         stuck: Mapping[str, str],
     ) -> None:
         self._cluster, self._links, self._catalog = cluster, links, catalog
-        self._doubted, self._stuck = doubted, stuck
+        self._is_suspect, self._stuck = is_suspect, stuck
         #: The chosen node by project.
         self.chosen: dict[str, str] = {}
         links.handle("replica", self._handle_replica)
@@ -69,7 +69,7 @@ class ReplicaChoice:
     async def choose(self, project: str, node: str, by: str) -> None:
         """Make one node's replica the correct one. Raises ReplicaChoiceRejected, Unreachable, RemoteError."""
         others = await self._cluster.others()
-        if not self._doubted(project):
+        if not self._is_suspect(project):
             raise ReplicaChoiceRejected(f"the replicas of project {project} agree, so there is nothing to choose")
         if node not in (self._links.me, *others):
             raise ReplicaChoiceRejected(
@@ -87,7 +87,7 @@ class ReplicaChoice:
 
     async def _replica(self, node: str, project: str) -> ReplicaState:
         try:
-            return msgspec.convert(await self._links.request(node, "replica", project, ASK_SECONDS), ReplicaState)
+            return msgspec.convert(await self._links.request(node, "replica", project, REQUEST_SECONDS), ReplicaState)
         except (Unreachable, RemoteError) as problem:
             return ReplicaState(node, None, str(problem))
 
@@ -111,6 +111,6 @@ class ReplicaChoice:
 
     async def _handle_chosen(self, node: str, content: Any) -> None:
         project, chosen, by = content
-        if self._doubted(project) and chosen != self._links.me:
+        if self._is_suspect(project) and chosen != self._links.me:
             logger.warning("project %s: copying the replica of node %s, chosen by %s", project, chosen, by)
             self.chosen[project] = chosen

@@ -26,7 +26,7 @@ from ..cluster_replicator import ClusterReplicator
 
 logger = logging.getLogger(__name__)
 #: First and longest pause between attempts, in seconds; it doubles each time.
-PAUSE, LONGEST_PAUSE = 0.2, 5.0
+PAUSE, MAX_PAUSE = 0.2, 5.0
 
 
 class ReplicatedCatalog:
@@ -38,22 +38,22 @@ class ReplicatedCatalog:
         self.on_project_change: list[Callable[[ProjectRecord], None]] = []
         self.on_nodes_change: list[Callable[[], None]] = []
         self._own: Project | None = None
-        self._learnt = 0
-        self._news = asyncio.Event()
-        self._learning: asyncio.Task[None] | None = None
+        self._applied_version = 0
+        self._changed = asyncio.Event()
+        self._follow_task: asyncio.Task[None] | None = None
         self._opening: dict[str, asyncio.Task[None]] = {}
 
     async def start(self) -> None:
         """Wait for a catalog: the local one, one from the cluster, or a new one if this node leads a new cluster."""
-        own = await self._found()
-        self._learnt = own.version
+        own = await self._open_or_create()
+        self._applied_version = own.version
         await self._catalog.load(own)
-        await self._clear_away(own)
+        await self._remove_deleted(own)
         self._own = own  # only now can this node tell whether a project exists
-        self._learning = asyncio.create_task(self._learn_all(own))
-        self._tell()
+        self._follow_task = asyncio.create_task(self._follow(own))
+        self._notify()
 
-    async def _clear_away(self, own: Project) -> None:
+    async def _remove_deleted(self, own: Project) -> None:
         """Delete the files of projects that the catalog's log marks as deleted. The node may have missed a deletion
         or been stopped during one. Files that the log does not mention stay, because their project may be about to
         arrive."""
@@ -69,10 +69,10 @@ class ReplicatedCatalog:
     @property
     def ready(self) -> bool:
         """Whether the catalog is available."""
-        return self._learning is not None
+        return self._follow_task is not None
 
     async def close(self) -> None:
-        tasks = [*self._opening.values(), *([self._learning] if self._learning else [])]
+        tasks = [*self._opening.values(), *([self._follow_task] if self._follow_task else [])]
         for task in tasks:
             task.cancel()
         if tasks:
@@ -80,12 +80,12 @@ class ReplicatedCatalog:
 
     def wake(self) -> None:
         """Called when the role changes."""
-        self._tell()
+        self._notify()
 
     def open_project(self, project: str) -> None:
         """Called when an entry arrives for a project that is not open."""
         if project == CATALOG_ID:
-            self._tell()
+            self._notify()
         elif project not in self._opening:
             task = self._opening[project] = asyncio.create_task(self._apply_entries(project))
             task.add_done_callback(lambda _: self._opening.pop(project, None))
@@ -98,28 +98,28 @@ class ReplicatedCatalog:
                 await opened.apply_delivered(lambda: apply_queue.is_pending(index))
             return
         while self._own is None:
-            await self._next_news()
+            await self._wait_for_change()
         await self._own.apply_delivered(lambda: apply_queue.is_pending(index))
-        while self._learnt < self._own.version:
-            await self._next_news()
+        while self._applied_version < self._own.version:
+            await self._wait_for_change()
 
-    def _tell(self) -> None:
+    def _notify(self) -> None:
         """Wake all waiting tasks. Each notification has its own event, so none of them can miss it."""
-        news, self._news = self._news, asyncio.Event()
-        news.set()
+        changed, self._changed = self._changed, asyncio.Event()
+        changed.set()
 
-    async def _next_news(self) -> None:
-        await self._news.wait()
+    async def _wait_for_change(self) -> None:
+        await self._changed.wait()
 
-    async def _found(self) -> Project:
+    async def _open_or_create(self) -> Project:
         apply_queue = self._cluster.apply_queue(CATALOG_ID)
         while True:
-            news = self._news  # taken first, so that no change during the attempt is missed
+            changed = self._changed  # taken first, so that no change during the attempt is missed
             try:
                 return await self._catalog.replicas.open_catalog(apply_queue)
             except (FilesNotHere, Damaged):
                 if not self._cluster.leading:
-                    await news.wait()
+                    await changed.wait()
                     continue
             try:
                 await self._catalog.replicas.begin_catalog(apply_queue)
@@ -148,30 +148,30 @@ class ReplicatedCatalog:
                 if reported != (reported := str(problem)):  # log each problem once: repeats would fill a full disk
                     logger.error("project %s cannot apply the entries of the cluster, retrying: %s", project, problem)
                 await asyncio.sleep(pause)
-                pause = min(2 * pause, LONGEST_PAUSE)
+                pause = min(2 * pause, MAX_PAUSE)
 
-    async def _learn_all(self, own: Project) -> None:
+    async def _follow(self, own: Project) -> None:
         """Follow the catalog's own feed."""
-        subscription = own.feed.subscribe(self._tell)
+        subscription = own.feed.subscribe(self._notify)
         try:
             while True:
-                while self._learnt < own.version:
-                    for commit in await own.commits(self._learnt):
+                while self._applied_version < own.version:
+                    for commit in await own.commits(self._applied_version):
                         for change in decode_commit(commit.json).changes:
-                            await self._learn(change)
-                        self._learnt = commit.version
-                    self._tell()
-                await self._next_news()
+                            await self._apply_change(change)
+                        self._applied_version = commit.version
+                    self._notify()
+                await self._wait_for_change()
         finally:
             subscription.close()
 
-    async def _learn(self, change: Change) -> None:
+    async def _apply_change(self, change: Change) -> None:
         new: dict[str, Any] = dict(change.new or {})
         if change.table == "contract" and change.op == "i":
             known_here = {name: value for name, value in new.items() if name in ContractRecord.__struct_fields__}
             values = known_here | {"document": json.loads(new["document"])}
             name, version = change.key
-            self._catalog.contracts.learn(ContractRecord(name=str(name), version=int(str(version)), **values))
+            self._catalog.contracts.add(ContractRecord(name=str(name), version=int(str(version)), **values))
         elif change.table == "node":
             id = str(change.key[0])
             known = {} if id not in self._catalog.nodes else msgspec.structs.asdict(self._catalog.nodes[id])
@@ -182,9 +182,9 @@ class ReplicatedCatalog:
             for listener in self.on_nodes_change:
                 listener()
         elif change.table == "project":
-            await self._learn_project(str(change.key[0]), change.op, fields(new))
+            await self._apply_project_change(str(change.key[0]), change.op, fields(new))
 
-    async def _learn_project(self, id: str, op: str, values: dict[str, Any]) -> None:
+    async def _apply_project_change(self, id: str, op: str, values: dict[str, Any]) -> None:
         known = self._catalog.projects.known(id)
         if op == "d":
             self._cluster.apply_queue(id).close()

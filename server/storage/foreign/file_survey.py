@@ -15,7 +15,7 @@ import apsw
 
 from ...imported_schema import LeftOut, Storage, Survey, SurveyedColumn, SurveyedReference, SurveyedTable, affinity
 from ...sql_syntax import quoted
-from .foreign_database import STEPS, Clock
+from .foreign_database import STEPS_PER_CHECK, Clock
 
 SCHEMA = "SELECT type, name, tbl_name, sql FROM main.sqlite_schema ORDER BY rowid"
 COLUMNS = "SELECT name, type, \"notnull\", dflt_value, pk, hidden FROM pragma_table_xinfo(?, 'main') ORDER BY cid"
@@ -47,11 +47,11 @@ EXACT = 2**53
 LARGEST = "1.7976931348623157e308"
 #: CPU time in seconds for checking one reference. With an index it takes far less.
 REFERENCE_SECONDS = 10.0
-ASKED_AT_ONCE = 150
+EXPRESSIONS_PER_SELECT = 150
 
 
 #: Constraints on values that a contract cannot express, or expresses differently.
-UNSAID = {
+UNSUPPORTED = {
     "CHECK": "its conditions do not come along; a contract has those of JSON Schema",
     "COLLATE": "texts are compared letter by letter, also where they are unique",
 }
@@ -85,7 +85,7 @@ def _listed(connection: apsw.Connection) -> tuple[dict[str, set[str]], list[Left
             left.append(LeftOut("shadow table", name, "it belongs to a virtual table"))
         elif kind == "table" and not name.lower().startswith("sqlite_") and name != "_sharelite":
             words[name] = set(re.findall(r"\w+", QUOTED.sub(" ", sql or "").upper()))
-            left += [LeftOut(word.lower(), name, why) for word, why in UNSAID.items() if word in words[name]]
+            left += [LeftOut(word.lower(), name, why) for word, why in UNSUPPORTED.items() if word in words[name]]
     return words, left
 
 
@@ -115,7 +115,7 @@ def _table(
         left.append(LeftOut("table", name, "SQLite cannot tell its columns"))
         return None
     columns = [column for column in columns if _readable(connection, clock, name, column, left)]
-    count, held = _held(connection, name, columns)
+    count, held = _value_types(connection, name, columns)
     key = tuple(
         column.name for column in sorted(columns, key=lambda column: column.key_position) if column.key_position
     )
@@ -145,21 +145,21 @@ def _readable(connection: apsw.Connection, clock: Clock, name: str, column: _Dec
     return True
 
 
-def _held(
+def _value_types(
     connection: apsw.Connection, name: str, columns: Sequence[_Declared]
 ) -> tuple[int, tuple[SurveyedColumn, ...]]:
     """Find the types of values in each column. The first pass uses few questions per column; the second examines only
     columns with mixed types."""
     row: Any = connection.execute(f"SELECT count(*) FROM main.{quoted(name)}").fetchone()
-    held = _asked(connection, name, [column for column in columns if _has_one_kind(column)], _few, _of_one_kind)
-    held |= _asked(connection, name, [column for column in columns if column.name not in held], _all, _of_any_kind)
+    held = _evaluate(connection, name, [column for column in columns if _has_one_kind(column)], _few, _of_one_kind)
+    held |= _evaluate(connection, name, [column for column in columns if column.name not in held], _all, _of_any_kind)
     return int(row[0]), tuple(held[column.name] for column in columns)
 
 
 _Found = dict[str, SurveyedColumn]
 
 
-def _asked(
+def _evaluate(
     connection: apsw.Connection,
     table: str,
     columns: Sequence[_Declared],
@@ -168,8 +168,8 @@ def _asked(
 ) -> _Found:
     """Run the questions of all columns, with as many columns per SELECT as allowed."""
     found: _Found = {}
-    for start in range(0, len(columns), ASKED_AT_ONCE):
-        some = columns[start : start + ASKED_AT_ONCE]
+    for start in range(0, len(columns), EXPRESSIONS_PER_SELECT):
+        some = columns[start : start + EXPRESSIONS_PER_SELECT]
         asked = [question for column in some for question in questions(column)]
         answers: Any = connection.execute(f"SELECT {', '.join(asked)} FROM main.{quoted(table)}").fetchone()
         each = len(asked) // len(some)
@@ -277,7 +277,9 @@ def _references(connection: apsw.Connection, clock: Clock, table: str) -> Iterat
         target = (
             _key(connection, parent) if columns_there[0] is None else _real_columns(connection, parent, columns_there)
         )
-        broken = _broken(connection, clock, table, columns, parent, target) if len(target) == len(columns) else None
+        broken = (
+            _count_dangling(connection, clock, table, columns, parent, target) if len(target) == len(columns) else None
+        )
         yield SurveyedReference(columns, parent, target, mine[0][5], mine[0][4], broken)
 
 
@@ -301,7 +303,7 @@ def _key(connection: apsw.Connection, table: str) -> tuple[str, ...]:
     return tuple(row[0] for row in sorted(rows, key=lambda row: row[4]) if row[4])
 
 
-def _broken(
+def _count_dangling(
     connection: apsw.Connection, clock: Clock, table: str, columns: Sequence[str], parent: str, target: Sequence[str]
 ) -> int | None:
     """Count the rows whose target is missing. Compares as Sharelite does: by type, and byte by byte."""
@@ -311,7 +313,7 @@ def _broken(
         for here, there in zip(columns, target, strict=True)
     )
     part = Clock(min(REFERENCE_SECONDS, max(0.1, clock.deadline - Clock(0).deadline)))
-    connection.set_progress_handler(part.passed, STEPS)
+    connection.set_progress_handler(part.passed, STEPS_PER_CHECK)
     try:
         row: Any = connection.execute(
             f"SELECT count(*) FROM main.{quoted(table)} c WHERE {given} "
@@ -320,5 +322,5 @@ def _broken(
     except (apsw.SQLError, apsw.InterruptError):
         return None
     finally:
-        connection.set_progress_handler(clock.passed, STEPS)
+        connection.set_progress_handler(clock.passed, STEPS_PER_CHECK)
     return int(row[0])

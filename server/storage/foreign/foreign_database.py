@@ -42,11 +42,11 @@ SWITCHES = (
 )
 #: Virtual machine steps between time checks. A few steps on a hostile table can take milliseconds: with 20,000 steps, a
 #: limit of 0.3 s took 4 s. At this value, checking costs 4 % of a scan.
-STEPS = 2_000
+STEPS_PER_CHECK = 2_000
 #: Messages of quick_check about constraints that Sharelite does not enforce. The values are still readable.
 HARMLESS = re.compile(r"(?:NULL|NUMERIC|TEXT|REAL|INT|BLOB) value in |non-[A-Z]+ value in |CHECK constraint failed in ")
-MOST_PROBLEMS = 5
-MOST_TABLES = 10_000
+MAX_PROBLEMS = 5
+MAX_TABLES = 10_000
 TABLES = "SELECT count(*) FROM main.sqlite_schema WHERE type='table'"
 
 
@@ -84,7 +84,7 @@ def opened(path: Path, clock: Clock) -> apsw.Connection:
         if connection.pragma(name) not in (asked, None):
             raise FileRejected(f"this build of SQLite does not support pragma {name}")
     connection.collation_needed(_as_bytes)
-    connection.set_progress_handler(clock.passed, STEPS)
+    connection.set_progress_handler(clock.passed, STEPS_PER_CHECK)
     return connection
 
 
@@ -113,12 +113,12 @@ def foreign_database(path: Path, clock: Clock) -> Iterator[apsw.Connection]:
 def check(connection: apsw.Connection) -> None:
     """Run a quick check of the whole file. Raises FileRejected with the first problems found, and apsw errors."""
     tables: Any = connection.execute(TABLES).get  # first, because the check needs memory for each table
-    if tables > MOST_TABLES:
-        raise FileRejected(f"it has {tables:,} tables, more than {MOST_TABLES:,}")
-    found = [str(row[0]) for row in connection.execute(f"PRAGMA quick_check({MOST_PROBLEMS * 20})")]
+    if tables > MAX_TABLES:
+        raise FileRejected(f"it has {tables:,} tables, more than {MAX_TABLES:,}")
+    found = [str(row[0]) for row in connection.execute(f"PRAGMA quick_check({MAX_PROBLEMS * 20})")]
     wrong = [line for line in found if line != "ok" and not HARMLESS.match(line)]
     if wrong:
-        raise FileRejected(f"it is damaged: {'; '.join(wrong[:MOST_PROBLEMS])}")
+        raise FileRejected(f"it is damaged: {'; '.join(wrong[:MAX_PROBLEMS])}")
 
 
 def _as_bytes(connection: apsw.Connection, name: str) -> None:

@@ -18,9 +18,9 @@ COUNTS = (
     "SELECT 1 FROM main.sqlite_schema WHERE name='sqlite_sequence' AND sql='CREATE TABLE sqlite_sequence(name,seq)'"
 )
 LAST = "SELECT max(seq) FROM main.sqlite_sequence WHERE name=? AND typeof(seq)='integer'"
-GO_ON = "INSERT INTO main.sqlite_sequence(name, seq) VALUES(?, ?)"
+SET_SEQUENCE = "INSERT INTO main.sqlite_sequence(name, seq) VALUES(?, ?)"
 #: Rows between progress reports.
-ROWS_AT_ONCE = 20_000
+PROGRESS_ROWS = 20_000
 
 Progress = Callable[[int], None]
 _Row = Sequence[Value]
@@ -41,19 +41,19 @@ def copy(
         return _copied(source, target, plan, insert, progress, _Tolerant(plan))
 
 
-def go_on(source: apsw.Connection, target: apsw.Connection, plan: TablePlan) -> None:
+def continue_sequence(source: apsw.Connection, target: apsw.Connection, plan: TablePlan) -> None:
     """Continue the file's AUTOINCREMENT sequence. Call before inserting rows."""
     if source.execute(COUNTS).fetchone() is None:
         return
     last: Any = source.execute(LAST, (plan.source,)).fetchone()
     if last[0] is not None:
-        target.execute(GO_ON, (plan.name, last[0]))
+        target.execute(SET_SEQUENCE, (plan.name, last[0]))
 
 
 def _copied(
     source: apsw.Connection, target: apsw.Connection, plan: TablePlan, insert: str, progress: Progress, reader: _Plain
 ) -> list[LeftOut]:
-    rows = _told(source.execute(reader.select()), progress)
+    rows = _with_progress(source.execute(reader.select()), progress)
     numbered: Iterator[_Row] = reader.read(rows)
     if plan.hidden and plan.rowid is None:
         numbered = ((number, *row) for number, row in enumerate(numbered, 1))
@@ -64,11 +64,11 @@ def _copied(
     return reader.left()
 
 
-def _told(rows: Any, progress: Progress) -> Iterator[_Row]:
+def _with_progress(rows: Any, progress: Progress) -> Iterator[_Row]:
     for number, row in enumerate(rows, 1):
         yield row
-        if number % ROWS_AT_ONCE == 0:
-            progress(ROWS_AT_ONCE)
+        if number % PROGRESS_ROWS == 0:
+            progress(PROGRESS_ROWS)
 
 
 class _Plain:

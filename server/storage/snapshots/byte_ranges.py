@@ -11,7 +11,7 @@ from collections.abc import Iterable
 from typing import NamedTuple
 
 #: Longer Range headers are rejected without parsing.
-LONGEST = 4096
+MAX_HEADER_LENGTH = 4096
 RANGE = re.compile(r"([0-9]*)-([0-9]*)\Z")
 #: entity-tag (RFC 9110 section 8.8.3). A single `*` matches any tag.
 TAG = re.compile(r'(W/)?"([\x21\x23-\x7e\x80-\xff]*)"[ \t]*(?:,|\Z)[ \t,]*')
@@ -20,7 +20,7 @@ BLANK = " \t"
 COMPRESSED = "-gzip"
 
 
-class Asked(NamedTuple):
+class RangeHeaders(NamedTuple):
     """Request headers that affect the response; None if absent."""
 
     range: str | None = None
@@ -40,7 +40,7 @@ class RangeResponse(NamedTuple):
 NAMES = {b"range": 0, b"if-range": 1, b"if-match": 2, b"if-none-match": 3}
 
 
-def asked(headers: Iterable[tuple[bytes, bytes]]) -> Asked:
+def range_headers(headers: Iterable[tuple[bytes, bytes]]) -> RangeHeaders:
     """Read the headers of a request. Repeated headers are joined into one list (RFC 9110 section 5.3)."""
     found: list[str | None] = [None, None, None, None]
     for name, value in headers:
@@ -48,10 +48,10 @@ def asked(headers: Iterable[tuple[bytes, bytes]]) -> Asked:
         if position is not None:
             text, before = value.decode("latin-1"), found[position]
             found[position] = text if before is None else f"{before}, {text}"
-    return Asked(*found)
+    return RangeHeaders(*found)
 
 
-def evaluate(method: str, request: Asked, tag: str, size: int) -> RangeResponse:
+def evaluate(method: str, request: RangeHeaders, tag: str, size: int) -> RangeResponse:
     """Evaluate a GET or HEAD request. `tag` is the ETag without quotes."""
     if request.if_match is not None and not matches(request.if_match, tag, weak=False):
         return RangeResponse(412, 0, 0)
@@ -83,12 +83,12 @@ def matches(header: str, tag: str, weak: bool) -> bool:
 def _ranged(header: str, size: int, whole: RangeResponse) -> RangeResponse:
     """Evaluate a Range header. Only a single byte range is supported: several ranges or a malformed one give 416, other
     units are ignored."""
-    unit, equals, text = header[:LONGEST].partition("=")
+    unit, equals, text = header[:MAX_HEADER_LENGTH].partition("=")
     if equals and unit.strip(BLANK).lower() != "bytes":
         return whole
     unsatisfiable = RangeResponse(416, 0, 0)
     specs = [spec for part in text.split(",") if (spec := part.strip(BLANK))]
-    if not equals or len(header) > LONGEST or len(specs) != 1:
+    if not equals or len(header) > MAX_HEADER_LENGTH or len(specs) != 1:
         return unsatisfiable
     match = RANGE.match(specs[0])
     if match is None or len(match[1]) > 19 or len(match[2]) > 19 or not (match[1] or match[2]):

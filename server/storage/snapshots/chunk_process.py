@@ -11,11 +11,11 @@ from ...platforms import system
 from ...worker_process import Request, serve
 from ..files import Files
 from .chunk_store import ChunkStore
-from .chunking import ChunkTask, Made, make_chunks
+from .chunking import ChunkResult, ChunkTask, make_chunks
 from .wal_overlay import WalOverlay, WalScan
 
 #: Snapshots that are built in parallel.
-AT_ONCE = 4
+CONCURRENCY = 4
 #: Seconds between progress messages.
 PROGRESS_SECONDS = 1.0
 #: Number of projects whose write-ahead log scans are cached.
@@ -28,7 +28,7 @@ class ChunkBuilder:
         self._lock = threading.Lock()
         self._scans: dict[str, tuple[threading.Lock, WalScan]] = {}
 
-    def make_chunks(self, request: Request, work: ChunkTask) -> Made:
+    def make_chunks(self, request: Request, work: ChunkTask) -> ChunkResult:
         """Write the changed chunks of a snapshot. Raises Damaged, OSError, Cancelled."""
         last = time.monotonic()
 
@@ -58,4 +58,4 @@ class ChunkBuilder:
 def main(folder: str, files: Files | None = None) -> None:
     # CPU priority only: slow I/O would hold up project logs, which share the file system's journal
     system.lower_priority()
-    serve(ChunkBuilder(files or Files(), Path(folder)), AT_ONCE)
+    serve(ChunkBuilder(files or Files(), Path(folder)), CONCURRENCY)

@@ -18,15 +18,15 @@ from typing import NamedTuple
 
 from ...errors import Damaged
 from ...platforms import system
-from ..files import STRIDE, Files
+from ..files import WRITEBACK_BYTES, Files
 from .manifest import CHUNK, Manifest
 
 #: Chunks written before they are synced together.
-TOGETHER = 256
+CHUNKS_PER_SYNC = 256
 #: Younger chunks are kept, because they may belong to a snapshot in progress.
 YOUNG_SECONDS = 3600.0
 #: Number of chunks whose verification is remembered.
-CHECKED = 65_536
+MAX_VERIFIED = 65_536
 NEW = ".new"
 
 
@@ -97,7 +97,7 @@ class ChunkStore:
         finally:
             os.close(handle)
 
-    def lacking(self, digests: Iterable[bytes]) -> list[bytes]:
+    def missing(self, digests: Iterable[bytes]) -> list[bytes]:
         """Return the chunks that are missing. The others are protected from `sweep` for an hour."""
         missing: list[bytes] = []
         for digest in dict.fromkeys(digests):
@@ -121,7 +121,7 @@ class ChunkStore:
                     system.append(handle, written.fileno())
                 finally:
                     os.close(handle)
-                if (index + 1) % (STRIDE // CHUNK) == 0:
+                if (index + 1) % (WRITEBACK_BYTES // CHUNK) == 0:
                     system.start_writing(written.fileno(), wait=True)
             system.sync(written.fileno())
         self._files.rename(beside, target)
@@ -173,7 +173,7 @@ class ChunkStore:
             raise Damaged(path, "a chunk of a snapshot is damaged; `sharelite verify` lists the snapshots")
         with self._lock:
             self._checked[digest] = stamp
-            if len(self._checked) > CHECKED:
+            if len(self._checked) > MAX_VERIFIED:
                 self._checked.popitem(last=False)
 
 
@@ -206,16 +206,16 @@ class ChunkBatch:
             self._waiting[digest] = beside
             self._files.make(beside, content)
             self._files.start_writing(beside)
-            if len(self._waiting) >= TOGETHER:
-                self._settle()
+            if len(self._waiting) >= CHUNKS_PER_SYNC:
+                self._flush()
         return digest
 
     def finish(self) -> None:
         """Make all added chunks durable."""
-        self._settle()
+        self._flush()
         self._files.sync_folder(self._chunks.folder)
 
-    def _settle(self) -> None:
+    def _flush(self) -> None:
         self._files.sync_all(self._waiting.values())
         for digest, path in self._waiting.items():
             self._files.rename(path, self._chunks.path(digest))

@@ -17,7 +17,7 @@ from typing import Protocol
 from ...errors import Damaged
 from ...worker_process import Cancelled, NoProgress, ProcessEnded, WorkerProcess
 from .chunk_store import ChunkStore
-from .chunking import ChunkTask, Made
+from .chunking import ChunkResult, ChunkTask
 from .wal_overlay import WalOverlay
 
 MODULE = "sharelite.storage.snapshots.chunk_process"
@@ -32,7 +32,9 @@ class Unfinished(Exception):
 
 
 class ChunkMaker(Protocol):
-    def make_chunks(self, overlay: WalOverlay, work: ChunkTask, chunks: ChunkStore, stop: threading.Event) -> Made:
+    def make_chunks(
+        self, overlay: WalOverlay, work: ChunkTask, chunks: ChunkStore, stop: threading.Event
+    ) -> ChunkResult:
         """Write the chunks durably, blocking until done. `overlay` must match `work` and stay open until then.
 
         Raises Unfinished, Damaged and OSError.
@@ -58,10 +60,12 @@ class ChunkWorker:
     def pid(self) -> int | None:
         return self._process.pid
 
-    def make_chunks(self, overlay: WalOverlay, work: ChunkTask, chunks: ChunkStore, stop: threading.Event) -> Made:
+    def make_chunks(
+        self, overlay: WalOverlay, work: ChunkTask, chunks: ChunkStore, stop: threading.Event
+    ) -> ChunkResult:
         ask = partial(self._process.run, "make_chunks", work, cancelled=stop, silence=self.silence)
         was_running = self.pid is not None
-        made: Made
+        made: ChunkResult
         with chunks.batch(everything=True):
             try:
                 try:

@@ -33,22 +33,24 @@ class ChunkTask(Struct, frozen=True, array_like=True):
     since: Since | None
 
 
-class Made(Struct, frozen=True, array_like=True):
+class ChunkResult(Struct, frozen=True, array_like=True):
     """Size of the snapshot in bytes, and index and SHA-256 of each chunk that may differ from the previous snapshot."""
 
     size: int
     chunks: list[tuple[int, bytes]]
 
 
-def make_chunks(overlay: WalOverlay, since: Since | None, batch: ChunkBatch, go_on: Callable[[], None]) -> Made:
-    """Write the changed chunks durably. Calls `go_on` before each chunk; it may raise to cancel. Raises Damaged and
+def make_chunks(
+    overlay: WalOverlay, since: Since | None, batch: ChunkBatch, proceed: Callable[[], None]
+) -> ChunkResult:
+    """Write the changed chunks durably. Calls `proceed` before each chunk; it may raise to cancel. Raises Damaged and
     OSError."""
     made: list[tuple[int, bytes]] = []
     for index in _wanted(overlay, since):
-        go_on()
+        proceed()
         made.append((index, batch.put(overlay.chunk(index))))
     batch.finish()
-    return Made(overlay.size, made)
+    return ChunkResult(overlay.size, made)
 
 
 def _wanted(overlay: WalOverlay, since: Since | None) -> list[int]:

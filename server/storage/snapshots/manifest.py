@@ -120,7 +120,7 @@ def decode(content: bytes, path: str) -> Manifest:
     return manifest
 
 
-def described(snapshot: Snapshot, url: str) -> dict[str, Any]:
+def describe(snapshot: Snapshot, url: str) -> dict[str, Any]:
     """Describe a snapshot for `/snapshot` and the `welcome` message (SPEC I)."""
     manifest = snapshot.manifest
     return {

@@ -9,7 +9,7 @@ from .manifest import CHUNK, Manifest
 from .wal_overlay import PAGES_IN_CHUNK
 
 #: Number of chunks compared page by page. Beyond it, all pages of a differing chunk are reported.
-COMPARED = 512
+MAX_COMPARED_CHUNKS = 512
 
 
 def differing(chunks: ChunkStore, one: Manifest, other: Manifest) -> list[int]:
@@ -32,7 +32,7 @@ def differing(chunks: ChunkStore, one: Manifest, other: Manifest) -> list[int]:
 
 
 def _content(chunks: ChunkStore, manifest: Manifest, index: int, compared: int) -> bytes | None:
-    if compared > COMPARED or index >= manifest.count():
+    if compared > MAX_COMPARED_CHUNKS or index >= manifest.count():
         return None
     try:
         return chunks.read(manifest.chunk(index))

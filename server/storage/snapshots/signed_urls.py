@@ -17,14 +17,14 @@ from typing import Any
 
 from ...errors import Damaged, ShareliteError
 from ..files import Files
-from .manifest import Snapshot, described
+from .manifest import Snapshot, describe
 
 KEY_BYTES = 32
 #: A URL is valid for at least this long, rounded up to a full hour. All clients within an hour get the same URL, which
 #: improves cache hit rates.
 LIFE_SECONDS = 12 * 3600
 STEP_SECONDS = 3600
-LONGEST = 80
+MAX_LENGTH = 80
 
 
 class SignatureInvalid(ShareliteError):
@@ -57,11 +57,11 @@ class Signer:
 
     def check(self, project: str, signature: str, now: float) -> int:
         """Return the expiry time in seconds since 1970. Raises SignatureInvalid."""
-        expiry, _, mac = signature[:LONGEST].partition(".")
+        expiry, _, mac = signature[:MAX_LENGTH].partition(".")
         known = expiry.isascii() and expiry.isdecimal() and len(expiry) <= 12
         # Always compare, in constant time, so that timing does not reveal what is wrong.
         right = hmac.compare_digest(self._mac(project, int(expiry) if known else 0).encode(), mac.encode())
-        if not (right and known and len(signature) <= LONGEST):
+        if not (right and known and len(signature) <= MAX_LENGTH):
             raise SignatureInvalid("the signature of this URL is invalid")
         if int(expiry) <= now:
             raise SignatureInvalid("this URL has expired")
@@ -73,21 +73,21 @@ class Signer:
 
     def loaded(self, project: str, epoch: str, proof: str) -> int | None:
         """Return the version from a proof made by `sign_loaded`, or None if the proof is invalid."""
-        version, _, mac = proof[:LONGEST].partition(".")
+        version, _, mac = proof[:MAX_LENGTH].partition(".")
         known = version.isascii() and version.isdecimal() and len(version) <= 16
         right = hmac.compare_digest(
             self._mac(f"{project} {epoch}", int(version) if known else 0).encode(), mac.encode()
         )
         return int(version) if known and right else None
 
-    def described(
+    def describe(
         self, snapshot: Snapshot, public: bool, now: float, root: str = "", signature: str | None = None
     ) -> dict[str, Any]:
         """Describe a snapshot with its URL, which is unsigned for public projects. `signature` reuses an existing
         signature."""
         project = snapshot.manifest.project
         query = "" if public else f"?s={signature or self.sign(project, now)}"
-        return described(snapshot, f"{root}/v1/snapshots/{project}/{snapshot.file}{query}")
+        return describe(snapshot, f"{root}/v1/snapshots/{project}/{snapshot.file}{query}")
 
     def _mac(self, project: str, number: int) -> str:
         return _mac(self._key, project, number)

@@ -10,7 +10,7 @@ from ...config import SnapshotPolicy
 from .manifest import SnapshotName
 
 #: A snapshot read within this many seconds counts as in use, because viewers request pages only occasionally.
-LATELY = 600.0
+IN_USE_SECONDS = 600.0
 
 
 class SnapshotAge(Struct, frozen=True):
@@ -42,7 +42,11 @@ def retired(
     for snapshot in snapshots[:-1]:
         if snapshot.name.version in named:
             continue
-        if surplus > 0 and snapshot.name not in gone and (snapshot.read is None or snapshot.read < now - LATELY):
+        if (
+            surplus > 0
+            and snapshot.name not in gone
+            and (snapshot.read is None or snapshot.read < now - IN_USE_SECONDS)
+        ):
             gone.append(snapshot.name)
             surplus -= 1
     return sorted(gone)

@@ -42,17 +42,17 @@ class Snapshots:
         self._names: list[SnapshotName] | None = None
         self._staged: set[SnapshotName] = set()
         #: A chunk of the newest snapshot may be missing or damaged, so the next snapshot must be built from scratch.
-        self.harmed = False
-        self._harms: set[str] = set()
+        self.is_damaged = False
+        self._damaged_paths: set[str] = set()
 
     def report_damage(self, problem: Damaged) -> None:
         """Record that a snapshot could not be read. Each chunk counts once, because a chunk that no new snapshot
         contains is never repaired."""
         with self._lock:
-            self.harmed = self.harmed or problem.path not in self._harms
-            self._harms.add(problem.path)
+            self.is_damaged = self.is_damaged or problem.path not in self._damaged_paths
+            self._damaged_paths.add(problem.path)
 
-    def give_up(self, snapshot: Snapshot, problem: Damaged) -> None:
+    def retire_damaged(self, snapshot: Snapshot, problem: Damaged) -> None:
         """Retire a snapshot if its damaged chunk is not part of the newest snapshot, since publishing would never
         repair it. Readers are then directed to a newer snapshot. Raises Damaged."""
         newest = self.newest()
@@ -127,19 +127,19 @@ class Snapshots:
         snapshot = Snapshot(manifest, manifest.hash)
         self._files.make_folder(self._folder)
         self._files.write(self.path(snapshot), encode(manifest))
-        self._note(name_of(snapshot))
+        self._add_name(name_of(snapshot))
         self._cache.put(self._key(name_of(snapshot)), snapshot)
         return snapshot
 
     def publish(self, snapshot: Snapshot, logged: bool = True) -> None:
         """Publish a staged snapshot after its `published` entry was written to the log.
 
-        Raises OSError. If the rename fails or is lost in a power failure, `settle` repeats it later. With
+        Raises OSError. If the rename fails or is lost in a power failure, `resolve_staged` repeats it later. With
         `logged=False` there is no log entry to recover from, so the rename is made durable here.
         """
         name = name_of(snapshot)
         self._files.rename(self._staged_path(name), self._folder / str(name))
-        self._note(name)
+        self._add_name(name)
         self._cache.put(self._key(name), snapshot)
         if not logged:
             self._files.sync_folder(self._folder)
@@ -154,7 +154,7 @@ class Snapshots:
             self._listed()
             return sorted(self._staged)
 
-    def settle(self, published: Collection[tuple[int, str]], open_after: int | None = None) -> None:
+    def resolve_staged(self, published: Collection[tuple[int, str]], open_after: int | None = None) -> None:
         """Publish or discard staged snapshots according to the log.
 
         `published` holds the sequence number and hash of each snapshot published in the log. Snapshots after entry
@@ -163,7 +163,7 @@ class Snapshots:
         for name in self.staged():
             if (name.seq, name.hash) in published:
                 self._files.rename(self._staged_path(name), self._folder / str(name))
-                self._note(name)
+                self._add_name(name)
             elif open_after is None or name.seq <= open_after:
                 self._unstage(name)
             self._files.sync_folder(self._folder)
@@ -229,7 +229,7 @@ class Snapshots:
         with self._lock:
             self._staged.discard(name)
 
-    def _note(self, name: SnapshotName) -> None:
+    def _add_name(self, name: SnapshotName) -> None:
         """Add a snapshot to the published list."""
         with self._lock:
             names = list(self._listed())  # copy: other threads may be reading the current list

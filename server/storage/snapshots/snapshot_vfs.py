@@ -19,12 +19,12 @@ from .manifest import CHUNK, Manifest, Snapshot
 from .snapshot_store import Snapshots
 
 #: Chunks cached per reader.
-KEPT = 64
+CACHED_CHUNKS = 64
 NAME = "snapshot.db"
 
 
 @contextmanager
-def shown(
+def open_snapshot(
     databases: ProjectDatabases, snapshots: Snapshots, chunks: ChunkStore, snapshot: Snapshot
 ) -> Iterator[apsw.Connection]:
     """Open a read-only connection to a snapshot and protect the snapshot from retirement. Raises Damaged, also during
@@ -65,7 +65,7 @@ class SnapshotVfsFile:
 
     def __init__(self, manifest: Manifest, chunks: ChunkStore) -> None:
         self._size = manifest.size
-        self._chunk = lru_cache(KEPT)(lambda index: chunks.read(manifest.chunk(index)))
+        self._chunk = lru_cache(CACHED_CHUNKS)(lambda index: chunks.read(manifest.chunk(index)))
 
     def xRead(self, amount: int, offset: int) -> bytes:
         """Returns fewer bytes at the end of the file."""

@@ -27,9 +27,9 @@ HEAD = struct.Struct(">II8s")
 FRAME = FRAME_HEAD + PAGE_SIZE
 PAGES_IN_CHUNK = CHUNK // PAGE_SIZE
 #: Frames per read. One system call per frame would release the GIL each time.
-TOGETHER = 64
+FRAMES_PER_READ = 64
 #: Constant for the SQLite version that wrote last (bytes 96-99), so that equal content gives equal bytes.
-WRITER = 3_054_001
+WRITER_VERSION = 3_054_001
 
 
 class WalMark(NamedTuple):
@@ -39,14 +39,14 @@ class WalMark(NamedTuple):
     frames: int
 
 
-NOWHERE = WalMark(b"", 0)
+NO_MARK = WalMark(b"", 0)
 
 
 class WalScan:
     """Index of the frames of a write-ahead log. Reused between snapshots, so that each frame is read once."""
 
     def __init__(self) -> None:
-        self.upto = NOWHERE
+        self.upto = NO_MARK
         #: Last frame of each page, counted from 1.
         self.last: dict[int, int] = {}
         #: Database size in pages after the last frame; 0 if there are no frames.
@@ -64,7 +64,7 @@ class WalPages:
         """`walked` is an existing index of the same file, which is extended. It must not be shared between threads."""
         self._path = path
         self._handle = system.open_file(path) if frames else -1
-        self.mark = WalMark(system.read_at(self._handle, 8, 16), frames) if frames else NOWHERE
+        self.mark = WalMark(system.read_at(self._handle, 8, 16), frames) if frames else NO_MARK
         self._known = walked or WalScan()
 
     @property
@@ -124,8 +124,8 @@ class WalPages:
 
     def _heads(self, behind: int) -> Iterator[tuple[int, int, int]]:
         """Yield frame number, page number and database size for each frame after the first `behind`."""
-        for first in range(behind, self.mark.frames, TOGETHER):
-            count = min(TOGETHER, self.mark.frames - first)
+        for first in range(behind, self.mark.frames, FRAMES_PER_READ):
+            count = min(FRAMES_PER_READ, self.mark.frames - first)
             piece = system.read_at(self._handle, count * FRAME, WAL_HEADER + first * FRAME)
             for index in range(count):
                 whole = len(piece) >= index * FRAME + FRAME_HEAD
@@ -216,7 +216,7 @@ def normalise(content: bytearray, seq: int) -> None:
     version."""
     content[18:20] = b"\x01\x01"
     content[24:28] = content[92:96] = (seq % 2**32).to_bytes(4, "big")
-    content[96:100] = WRITER.to_bytes(4, "big")
+    content[96:100] = WRITER_VERSION.to_bytes(4, "big")
     stamp(content)
 
 

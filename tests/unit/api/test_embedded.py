@@ -82,7 +82,7 @@ def test_a_feed_reports_why_it_ended(tmp_path: Path) -> None:  # Q20
         await catalog.create("Plan B", SCENE, "ann")
         waiting = asyncio.ensure_future(anext(app.feed("Plan B")))
         await asyncio.sleep(0.1)
-        await app.farewell()
+        await app.disconnect_clients()
         with pytest.raises(Unavailable):
             await waiting
 

@@ -21,9 +21,9 @@ from sharelite.backup.backup_layout import (
     of_project,
 )
 from sharelite.backup.backup_layout import encode as document
-from sharelite.backup.backup_retention import DAY, HOUR, leaving
+from sharelite.backup.backup_retention import DAY, HOUR, expired_snapshots
 from sharelite.backup.garbage_collection import sweep, sweep_in_time
-from sharelite.backup.log_segments import LogRow, pack, taken_in, unpack
+from sharelite.backup.log_segments import LogRow, pack, segments_to_merge, unpack
 from sharelite.backup.restore_point import Point, up_to
 from sharelite.config import BackupPolicy, SnapshotPolicy
 from sharelite.errors import Damaged
@@ -92,7 +92,7 @@ def test_a_long_log_has_few_segments() -> None:  # A2
     log: list[LogSegment] = []
     written = 0
     for number in range(10_000):
-        taken = taken_in(log, 1000)
+        taken = segments_to_merge(log, 1000)
         size = 1000 + sum(each.size for each in log[len(log) - taken :])
         log[len(log) - taken :] = [LogSegment("s", number, number, 0, "", size)]
         written += size
@@ -101,13 +101,13 @@ def test_a_long_log_has_few_segments() -> None:  # A2
 
 def test_older_snapshots_are_thinned_out() -> None:  # A9
     snapshots = [StoredSnapshot(f"i{age}", 0, 0, NOW - age * HOUR // 4, 0, "") for age in reversed(range(4 * 24 * 40))]
-    gone = {snapshot.name for snapshot in leaving(snapshots, BackupPolicy(), NOW)}
+    gone = {snapshot.name for snapshot in expired_snapshots(snapshots, BackupPolicy(), NOW)}
     left = [snapshot for snapshot in snapshots if snapshot.name not in gone]
     ages = [(NOW - snapshot.at) / DAY for snapshot in left]
     assert (len([a for a in ages if a > 1]), max(ages) <= 30) == (29, True) and 24 <= len(left) - 29 <= 30
     assert left[-1] == snapshots[-1]
-    assert len(snapshots) - len(leaving(snapshots, BackupPolicy(snapshots=5), NOW)) == 5
-    assert leaving(snapshots[:1], BackupPolicy(snapshots=0), NOW) == []
+    assert len(snapshots) - len(expired_snapshots(snapshots, BackupPolicy(snapshots=5), NOW)) == 5
+    assert expired_snapshots(snapshots[:1], BackupPolicy(snapshots=0), NOW) == []
 
 
 @pytest.fixture(scope="module")
@@ -195,6 +195,6 @@ def test_a_chunk_reused_during_garbage_collection_is_kept(tmp_path: Path) -> Non
     backup.put(name, b"of a snapshot that went long ago, and of the one that goes up now")
     for _ in range(2):
         os.utime(tmp_path / name, (0, 0))
-        assert sweep(backup, BackupPolicy()) == 0 and backup.look(name) is not None
+        assert sweep(backup, BackupPolicy()) == 0 and backup.stat(name) is not None
         if (tmp_path / GARBAGE).exists():
             os.utime(tmp_path / GARBAGE, (0, 0))

@@ -189,7 +189,8 @@ def test_updating_filtered_copies_leaves_reader_threads_free(tmp_path: Path) -> 
         done = threading.Event()
         async with catalog.hold(made[0].id) as origin, catalog.hold(made[1].id) as copy:
             slow = [
-                asyncio.create_task(origin.readers.beside(copy.readers, lambda *_: done.wait(30))) for _ in range(20)
+                asyncio.create_task(origin.readers.with_attached(copy.readers, lambda *_: done.wait(30)))
+                for _ in range(20)
             ]
             await asyncio.sleep(0.1)
             try:

@@ -327,7 +327,7 @@ def test_the_time_of_the_last_change_survives_a_restart(tmp_path: Path) -> None:
     told = run(tmp_path, first, STAYING)
     files = _Noting()
     assert run(tmp_path, second, STAYING, files) == told and files.opened == []
-    (tmp_path / "seen.db").unlink()
+    (tmp_path / "summaries.db").unlink()
     assert run(tmp_path, second, STAYING, files) == told and len(set(files.opened)) == 3
 
 
@@ -340,7 +340,7 @@ def test_lost_summaries_of_closed_projects_are_rebuilt(tmp_path: Path, content: 
         assert [(await catalog.summary(record.id)).version for record in catalog.projects.ready()] == [1, 1]
 
     run(tmp_path, first, STAYING)
-    (tmp_path / "seen.db").write_bytes(content)
+    (tmp_path / "summaries.db").write_bytes(content)
     run(tmp_path, second, STAYING)
 
 
@@ -366,8 +366,8 @@ class _Seamed(Files):
         super().__init__(disk.name)
         self._disk = disk
 
-    def write_again(self, path: Path) -> None:
-        super().write_again(path)
+    def rewrite(self, path: Path) -> None:
+        super().rewrite(path)
         if path.exists():
             self._disk.note(Step("write", str(path), 0, path.read_bytes()))
             self._disk.note(Step("sync", str(path)))

@@ -9,8 +9,8 @@ from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, invariant, precondition, rule, run_state_machine_as_test
 
 from sharelite.catalog.project_lifecycle import (
-    CLOSED_AT_ONCE,
     GRACE_SECONDS,
+    MAX_CLOSING,
     CloseProject,
     EnterProject,
     OpenProject,
@@ -71,7 +71,7 @@ class World(RuleBasedStateMachine):
     def give_up(self, data: st.DataObject) -> None:
         name = data.draw(st.sampled_from([name for name, number in self.waiting.items() if number]))
         self.waiting[name] -= 1
-        self.lives.give_up(name)
+        self.lives.cancel_wait(name)
         self.act()
 
     @precondition(lambda self: self.holders or self.left_behind)
@@ -307,9 +307,9 @@ def test_idle_projects_are_closed_a_few_at_a_time() -> None:  # L19
     machine = lives(most=10)
     opened(machine, *"abcde")
     machine.tick(IDLE)
-    assert machine.take() == [CloseProject(name) for name in "abcde"[:CLOSED_AT_ONCE]]
+    assert machine.take() == [CloseProject(name) for name in "abcde"[:MAX_CLOSING]]
     machine.closed("a", IDLE)
-    assert machine.take() == [CloseProject("abcde"[CLOSED_AT_ONCE])]
+    assert machine.take() == [CloseProject("abcde"[MAX_CLOSING])]
 
 
 def test_a_deleted_project_disappears_after_its_last_use() -> None:  # L23

@@ -19,7 +19,7 @@ from click.testing import CliRunner, Result
 
 from sharelite.__main__ import COMMANDS, sharelite
 from sharelite.cli.command_failed import CommandFailed
-from sharelite.cli.serve import bound, listening, open_many_files
+from sharelite.cli.serve import bound, listening, raise_file_limit
 from sharelite.errors import ShareliteError
 from tests.support.foreign_databases import made
 from tests.support.free_ports import free_port
@@ -260,7 +260,7 @@ def test_a_server_raises_its_open_file_limit() -> None:  # W40
     soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
     resource.setrlimit(resource.RLIMIT_NOFILE, (256, hard))
     try:
-        open_many_files()
+        raise_file_limit()
         assert resource.getrlimit(resource.RLIMIT_NOFILE)[0] >= min(hard % 2**63, 4096)
     finally:
         resource.setrlimit(resource.RLIMIT_NOFILE, (soft, hard))

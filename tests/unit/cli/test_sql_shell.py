@@ -17,7 +17,7 @@ from prompt_toolkit.output import DummyOutput
 from sharelite.__main__ import sharelite
 from sharelite.cli.remote_server import RemoteServer
 from sharelite.cli.shell import Shell, completions
-from sharelite.cli.sql import _talk, pieces
+from sharelite.cli.sql import _run_interactive, pieces
 from tests.support.server_thread import Serving
 from tests.support.terminal import at_terminal
 from tests.support.write_pipelines import SCENE
@@ -141,7 +141,7 @@ def test_the_prompt_continues_after_an_error(
             "SELEC;\rBEGIN;\rINSERT INTO note(id)\rVALUES ('a');\rSELECT count(*) AS n FROM note;\rROLLBACK;\r.quit\r"
         )
         with create_app_session(input=keys, output=DummyOutput()):
-            _talk(shell)
+            _run_interactive(shell)
         assert said == ["1 row", "n\n1"] and shell.prompt == f"{plan}> " and "note" in shell.words()
         shell.close()
 

@@ -185,7 +185,7 @@ def test_a_project_is_published_from_a_server_below_a_path(tmp_path: Path, knows
         await inner({**scope, "path": scope["path"].removeprefix("/sharelite"), "root_path": ""}, receive, send)
 
     outer: Any = Starlette(routes=[Mount("/sharelite", inner if knows else bare)])
-    outer.running, outer.farewell = inner.running, inner.farewell
+    outer.running, outer.disconnect_clients = inner.running, inner.disconnect_clients
     with Serving(tmp_path / "data", outer) as server:
         server.http.post("/sharelite/v1/projects", json={"name": "plan"}).raise_for_status()
         answer = run("publish", "plan", tmp_path / "out", "--url", f"{server.url}/sharelite")

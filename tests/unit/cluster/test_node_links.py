@@ -15,7 +15,7 @@ from websockets.asyncio.client import connect
 from websockets.exceptions import ConnectionClosed
 
 from sharelite.cluster import mutation_codec, node_links
-from sharelite.cluster.node_links import MOST_FRAME, NodeLinks, RemoteError, Unreachable
+from sharelite.cluster.node_links import MAX_FRAME, NodeLinks, RemoteError, Unreachable
 from sharelite.errors import BadRequest, TooLarge, Unavailable
 from sharelite.model import Edit, Mutation, MutationId, Operation, Outcome, Rejection, Sql, Statement, ValidationError
 from tests.support.free_ports import free_port
@@ -177,7 +177,7 @@ def test_other_types_cannot_be_sent() -> None:  # K57
 def test_the_largest_mutation_fits_into_a_frame() -> None:  # K57
     numbers = [0.5] * ((32 << 20) // len("0.5,"))  # what grows most
     mutation = Mutation("ann", Edit((Operation("s", "note", ("n",), {"shape": numbers}),)))
-    assert len(mutation_codec.encode(mutation)) < MOST_FRAME
+    assert len(mutation_codec.encode(mutation)) < MAX_FRAME
 
 
 def test_a_message_that_is_too_large_does_not_affect_other_requests() -> None:  # K57
@@ -187,14 +187,14 @@ def test_a_message_that_is_too_large_does_not_affect_other_requests() -> None:  
             return content
 
         async def much(node: str, content: Any) -> bytes:
-            return bytes(MOST_FRAME)
+            return bytes(MAX_FRAME)
 
         arrived = asyncio.Event()
         b.handle("late", late)
         b.handle("much", much)
         other = asyncio.create_task(a.request("b", "late", "of another client"))
         with pytest.raises(TooLarge, match="message to another node"):
-            await a.request("b", "late", bytes(MOST_FRAME))
+            await a.request("b", "late", bytes(MAX_FRAME))
         with pytest.raises(RemoteError, match="message to another node"):
             await a.request("b", "much", None)
         arrived.set()

@@ -6,7 +6,13 @@ from concurrent.futures import Future
 
 import pytest
 
-from sharelite.cluster.proposal_batch import AIM, MOST_IN_FLIGHT, MOST_PARTS_IN_FLIGHT, PendingProposal, ProposalBatcher
+from sharelite.cluster.proposal_batch import (
+    MAX_IN_FLIGHT,
+    MAX_PARTS_IN_FLIGHT,
+    TARGET_BYTES,
+    PendingProposal,
+    ProposalBatcher,
+)
 from sharelite.cluster.raft_port import RECORD_LIMIT, Proposal
 from sharelite.cluster.record_payload import ProposedEntry, pack, unpack
 from sharelite.errors import Unavailable
@@ -60,16 +66,16 @@ def test_entries_that_are_about_to_come_travel_along() -> None:  # K50
 def test_full_records_do_not_wait_for_each_other() -> None:  # K50
     port = Port()
     outbox = ProposalBatcher(port)
-    for _ in range(MOST_IN_FLIGHT + 2):
-        outbox.add([ticket(bytes(AIM))])
-    assert len(port.proposed) == MOST_IN_FLIGHT
+    for _ in range(MAX_IN_FLIGHT + 2):
+        outbox.add([ticket(bytes(TARGET_BYTES))])
+    assert len(port.proposed) == MAX_IN_FLIGHT
 
 
 def test_a_large_entry_does_not_delay_other_projects() -> None:  # K340
     port = Port()
     outbox = ProposalBatcher(port)
     outbox.add(parts("large", 20))
-    assert len(port.proposed) == MOST_PARTS_IN_FLIGHT
+    assert len(port.proposed) == MAX_PARTS_IN_FLIGHT
     outbox.add([ticket(b"small", "small")])
     assert unpack(port.proposed[-1][0])[0].project == "small"
 
@@ -93,7 +99,7 @@ def test_a_record_of_many_entries_stays_small() -> None:  # K50
     for _ in range(8):
         outbox.add([ticket(bytes(100_000))])
     port.proposed[0][1].set_result("committed")
-    assert len(unpack(port.proposed[-1][0])) == 2 and len(port.proposed[-1][0]) <= AIM
+    assert len(unpack(port.proposed[-1][0])) == 2 and len(port.proposed[-1][0]) <= TARGET_BYTES
 
 
 def test_the_largest_part_fits_into_a_record() -> None:  # K52

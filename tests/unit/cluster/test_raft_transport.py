@@ -18,12 +18,12 @@ import msgpack
 import pytest
 
 from sharelite.cluster.peer_encryption import (
-    FRAME,
     HELLO,
     MAGIC,
-    Answerer,
+    MAX_RAFT_FRAME,
     ConnectionRejected,
-    Dialer,
+    Initiator,
+    Responder,
     Secrets,
     Session,
 )
@@ -37,27 +37,27 @@ PATIENCE = 60.0
 ANN, BOB = Member("ann", 1, "127.0.0.1:1"), Member("bob", 1, "127.0.0.1:2")
 
 
-def greet(dialer: Dialer, answerer: Answerer) -> list[bytes]:
+def greet(initiator: Initiator, responder: Responder) -> list[bytes]:
     """Run both ends of a handshake. Returns the dialer's messages. Raises ConnectionRejected of either end."""
-    said, came, back = [dialer.hello], bytearray(dialer.hello), bytearray()
-    while dialer.session is None:
-        back += answerer.feed(came)
-        answer = dialer.feed(back)
+    said, came, back = [initiator.hello], bytearray(initiator.hello), bytearray()
+    while initiator.session is None:
+        back += responder.feed(came)
+        answer = initiator.feed(back)
         said.append(answer)
         came += answer
     return said
 
 
-def pair(**changed: Any) -> tuple[Dialer, Answerer]:
+def pair(**changed: Any) -> tuple[Initiator, Responder]:
     known: dict[str, Any] = {"key": KEY, "cluster": "c", "me": ANN} | changed
-    return Dialer(Secrets(**known), BOB.id), Answerer(Secrets(KEY, "c", BOB))
+    return Initiator(Secrets(**known), BOB.id), Responder(Secrets(KEY, "c", BOB))
 
 
 def session() -> tuple[Session, Session, list[bytes]]:
-    dialer, answerer = pair()
-    said = greet(dialer, answerer)
-    assert dialer.session is not None and answerer.session is not None and answerer.peer == ANN
-    return dialer.session, answerer.session, said
+    initiator, responder = pair()
+    said = greet(initiator, responder)
+    assert initiator.session is not None and responder.session is not None and responder.peer == ANN
+    return initiator.session, responder.session, said
 
 
 @pytest.mark.parametrize(
@@ -66,15 +66,15 @@ def session() -> tuple[Session, Session, list[bytes]]:
     ids=str,
 )
 def test_a_wrong_key_cluster_or_name_is_rejected(changed: dict[str, Any]) -> None:  # K14
-    dialer, answerer = pair(**changed)
+    initiator, responder = pair(**changed)
     with pytest.raises(ConnectionRejected):
-        greet(dialer, answerer)
+        greet(initiator, responder)
 
 
 def test_a_connection_to_the_wrong_node_is_rejected() -> None:  # K14
-    dialer = Dialer(Secrets(KEY, "c", ANN), "bob.2")
+    initiator = Initiator(Secrets(KEY, "c", ANN), "bob.2")
     with pytest.raises(ConnectionRejected):
-        greet(dialer, Answerer(Secrets(KEY, "c", BOB)))
+        greet(initiator, Responder(Secrets(KEY, "c", BOB)))
 
 
 def test_a_recorded_raft_session_cannot_be_replayed() -> None:  # K15
@@ -82,10 +82,10 @@ def test_a_recorded_raft_session_cannot_be_replayed() -> None:  # K15
     recorded = b"".join([*said, sealing.seal(b"x")])
     for target in (BOB, Member("cid", 1, "127.0.0.1:3")):
         came = bytearray(recorded)
-        answerer = Answerer(Secrets(KEY, "c", target))
+        responder = Responder(Secrets(KEY, "c", target))
         with pytest.raises(ConnectionRejected):
-            answerer.feed(came)
-        assert answerer.peer is None
+            responder.feed(came)
+        assert responder.peer is None
 
 
 @pytest.mark.parametrize("change", ["repeat", "leave out", "turn round", "flip", "shorten"])
@@ -114,7 +114,7 @@ def test_both_ends_can_send() -> None:  # K57
 def test_frames_are_limited_in_size() -> None:  # K16
     _, opening, _ = session()
     with pytest.raises(ConnectionRejected):
-        opening.take(bytearray((FRAME + 1).to_bytes(4, "big")))
+        opening.take(bytearray((MAX_RAFT_FRAME + 1).to_bytes(4, "big")))
 
 
 class Post:
@@ -182,7 +182,7 @@ def exhausted_socket(*_: Any, **__: Any) -> socket.socket:
 def test_an_unknown_node_gets_responses_while_connected(
     posts: Callable[..., Post], monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(transports, "GUEST_SECONDS", 0.2)
+    monkeypatch.setattr(transports, "NON_MEMBER_SECONDS", 0.2)
     ann, bob = posts("ann"), posts("bob")
     ann.transport.follow((bob.member,))
     turn([ann, bob], lambda: ann.up and bob.up)
@@ -205,7 +205,7 @@ def test_a_removed_member_gets_responses_while_connected(posts: Callable[..., Po
 def test_the_buffer_of_a_slow_peer_is_bounded(
     posts: Callable[..., Post], monkeypatch: pytest.MonkeyPatch
 ) -> None:  # K16
-    monkeypatch.setattr(transports, "OVERFULL", 2 << 20)
+    monkeypatch.setattr(transports, "MAX_QUEUED_BYTES", 2 << 20)
     ann, bob = posts("ann"), posts("bob")
     ann.transport.follow((bob.member,))
     turn([ann, bob], lambda: ann.up)
@@ -222,8 +222,8 @@ def test_a_member_that_sends_garbage_is_disconnected_and_can_reconnect(posts: Ca
     ann.transport.follow((bob.member,))
     turn([ann, bob], lambda: ann.up)
     out = ann.transport._out[bob.member.id]
-    assert out.dialer.session is not None
-    out.connection.send(out.dialer.session.seal(b"\xc1 is no msgpack"))
+    assert out.initiator.session is not None
+    out.connection.send(out.initiator.session.seal(b"\xc1 is no msgpack"))
     turn([ann, bob], lambda: bob.member.id not in ann.up)
     turn([ann, bob], lambda: ann.up)
     ann.transport.send(bob.member.id, {"n": 1})

@@ -336,12 +336,12 @@ def behind(cluster: Body, entries: int) -> tuple[Client, WritePipeline]:
     return ann, pipeline
 
 
-@pytest.mark.parametrize("most", [1, 3, taking.MOST])
+@pytest.mark.parametrize("most", [1, 3, taking.MAX_RECORDS])
 def test_applying_waiting_entries_together_gives_the_same_rows(
     cluster: Body, most: int, monkeypatch: pytest.MonkeyPatch
 ) -> None:  # K90
     ann, pipeline = behind(cluster, 20)
-    monkeypatch.setattr(taking, "MOST", most)
+    monkeypatch.setattr(taking, "MAX_RECORDS", most)
     arrival = pipeline.catch_up()
     assert [commit.version for commit in arrival.commits] == list(range(3, 23))
     assert (pipeline.position, pipeline.row_digest) == (ann.pipeline.position, ann.pipeline.row_digest)

@@ -99,13 +99,13 @@ class _Pauses(SingleNode):
     """A replicator that pauses after writing the second entry: it is durable, but not applied or published yet."""
 
     def __init__(self) -> None:
-        self.written, self.go_on = threading.Event(), threading.Event()
+        self.written, self.proceed = threading.Event(), threading.Event()
 
     def replicate(self, log: Any, records: Any, entry: Any) -> Any:
         log.append(records, entry)
         if entry.seq == 2:
             self.written.set()
-            assert self.go_on.wait(60)
+            assert self.proceed.wait(60)
         return "committed"
 
 
@@ -116,7 +116,7 @@ def test_a_commit_is_not_read_from_the_log_before_it_is_announced(tmp_path: Path
         answer = project.submit(ann.mutation(insert("note", "a")))
         await asyncio.to_thread(paused.written.wait)
         assert await project.commits(1) == [] and await project.commits(0, 1) != []
-        paused.go_on.set()
+        paused.proceed.set()
         await answer
         assert [commit.version for commit in await project.commits(1)] == [2]
 

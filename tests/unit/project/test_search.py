@@ -223,7 +223,7 @@ def test_a_long_statement_does_not_block_other_clients(tmp_path: Path) -> None: 
     async def story() -> None:
         async with opened(tmp_path, trees()) as (project, _):
             statement = Statement("SELECT * FROM tree_fulltext " + "a " * 500_000)
-            searching = asyncio.create_task(project_sql.searched(project, [statement]))
+            searching = asyncio.create_task(project_sql.uses_search_index(project, [statement]))
             await asyncio.sleep(0)
             assert not searching.done()
             assert await searching

@@ -36,7 +36,7 @@ from sharelite.storage.files import Files
 from sharelite.storage.project_databases import ProjectDatabases
 from sharelite.storage.snapshots.chunk_store import ChunkStore
 from sharelite.storage.snapshots.chunk_worker import ChunkMaker
-from sharelite.storage.snapshots.chunking import ChunkTask, Made
+from sharelite.storage.snapshots.chunking import ChunkResult, ChunkTask
 from sharelite.storage.snapshots.wal_overlay import WalOverlay
 from sharelite.sync.wire_format import decode_push
 from tests.support.in_process_workers import InProcessChunkMaker, workers_on
@@ -48,13 +48,13 @@ class _Paused(SingleNode):
 
     def __init__(self, *entries: int) -> None:
         self.entries = entries or (2,)
-        self.written, self.go_on = threading.Event(), threading.Event()
+        self.written, self.proceed = threading.Event(), threading.Event()
 
     def replicate(self, log: Any, records: Any, entry: Any) -> Any:
         log.append(records, entry)
         if entry.seq in self.entries:
             self.written.set()
-            assert self.go_on.wait(60)
+            assert self.proceed.wait(60)
         return "committed"
 
 
@@ -84,11 +84,13 @@ class _Slow(InProcessChunkMaker):
     """Creates the chunks of a snapshot only when a test allows it."""
 
     def __init__(self) -> None:
-        self.begun, self.go_on = threading.Event(), threading.Event()
+        self.begun, self.proceed = threading.Event(), threading.Event()
 
-    def make_chunks(self, overlay: WalOverlay, work: ChunkTask, chunks: ChunkStore, stop: threading.Event) -> Made:
+    def make_chunks(
+        self, overlay: WalOverlay, work: ChunkTask, chunks: ChunkStore, stop: threading.Event
+    ) -> ChunkResult:
         self.begun.set()
-        assert self.go_on.wait(60)
+        assert self.proceed.wait(60)
         return super().make_chunks(overlay, work, chunks, stop)
 
 
@@ -119,7 +121,7 @@ def run(
                 await asyncio.wait_for(story(project, Client(pipeline), files), 30)
             finally:
                 if replicator is not None:
-                    replicator.go_on.set()
+                    replicator.proceed.set()
                 await project.close()
 
     asyncio.run(told())
@@ -154,7 +156,7 @@ def test_cancelling_the_caller_does_not_cancel_an_upgrade(tmp_path: Path) -> Non
         asking.cancel()
         await asyncio.wait([asking])
         answer = project.submit(ann.mutation(insert("note", "a", colour="red")))
-        paused.go_on.set()
+        paused.proceed.set()
         assert await answer == Outcome("committed", 3)
         assert asking.cancelled() and (await project.snapshot()).manifest.version == 3
 
@@ -169,7 +171,7 @@ def test_a_cancelled_waiter_delays_no_other() -> None:  # C54
         queue._begin()
         upgrade = asyncio.create_task(queue.exclusive().__aenter__())
         await asyncio.sleep(0)
-        queue.give_back()
+        queue.release()
         upgrade.cancel()
         await asyncio.gather(upgrade, return_exceptions=True)
         assert batches == [True, False]
@@ -225,7 +227,7 @@ def test_a_checkpoint_waits_for_a_running_snapshot(tmp_path: Path, monkeypatch: 
         for _ in range(100):
             await asyncio.sleep(0)
         assert files.checkpoints == 0
-        slow.go_on.set()
+        slow.proceed.set()
         await snapshot
         assert await asyncio.to_thread(files.tidied.wait, 30)
 
@@ -240,7 +242,7 @@ def test_a_closing_project_starts_no_checkpoint(tmp_path: Path) -> None:  # L15
         await asyncio.to_thread(paused.written.wait)
         files.said = OVERDUE_PAGES + 1
         closing = asyncio.create_task(project.close())
-        asyncio.get_running_loop().call_soon(paused.go_on.set)
+        asyncio.get_running_loop().call_soon(paused.proceed.set)
         await closing
         assert (await answer, files.checkpoints, files.closed) == (Outcome("committed", 2), 0, True)
 
@@ -358,7 +360,7 @@ def test_a_reused_id_in_the_same_batch_is_rejected(tmp_path: Path) -> None:  # M
 def test_the_counter_of_a_client_survives_many_other_clients(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:  # M20
-    monkeypatch.setattr("sharelite.sync.mutation_ids.MOST_CLIENTS", 2)
+    monkeypatch.setattr("sharelite.sync.mutation_ids.MAX_CLIENTS", 2)
     pipeline = new_pipeline(tmp_path)
     ann, bob, eve = (Client(pipeline, name * 32) for name in "abe")
     for client in (ann, bob):
@@ -369,7 +371,7 @@ def test_the_counter_of_a_client_survives_many_other_clients(
 
 
 def test_large_mutations_are_split_over_several_batches(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:  # M34
-    monkeypatch.setattr("sharelite.project.write_queue.MOST_WAITING_BYTES", 25 << 20)
+    monkeypatch.setattr("sharelite.project.write_queue.MAX_WAITING_BYTES", 25 << 20)
 
     async def story(project: Project, ann: Client, files: _Watched) -> None:
         large = [msgspec.structs.replace(ann.mutation(put("note", f"n{i}")), size=6 << 20) for i in range(7)]
@@ -430,7 +432,7 @@ def test_a_project_that_waits_for_a_slot_collects_a_larger_batch(
             waiting = [other.submit(clients[1].mutation(put("note", f"row{number}"))) for number in range(5)]
             await asyncio.sleep(0)
             assert not any(future.done() for future in waiting) and clients[1].pipeline.position.seq == 1
-            paused.go_on.set()
+            paused.proceed.set()
             assert [(await future).version for future in waiting] == [2, 3, 4, 5, 6]
             assert clients[1].pipeline.position.seq == 2 and (await first).version == 2
             await busy.close()
@@ -450,12 +452,12 @@ def test_a_project_takes_only_one_slot_for_consecutive_batches(
             first = busy.submit(clients[0].mutation(put("note", "x")))
             await asyncio.to_thread(paused.written.wait, 30)
             second = busy.submit(clients[0].mutation(put("note", "y")))  # arrives while a batch is running
-            paused.go_on.set()
+            paused.proceed.set()
             await asyncio.gather(first, second)
-            paused.go_on.clear()
+            paused.proceed.clear()
             third = busy.submit(clients[0].mutation(put("note", "z")))
             assert (await other.submit(clients[1].mutation(put("note", "y")))).version == 2
-            paused.go_on.set()
+            paused.proceed.set()
             await third
             await busy.close()
             await other.close()
@@ -471,7 +473,7 @@ def test_a_slow_batch_does_not_stop_other_projects(tmp_path: Path) -> None:  # M
             await asyncio.to_thread(paused.written.wait, 30)
             assert (await other.submit(clients[1].mutation(put("note", "y")))).version == 2
             assert not first.done()
-            paused.go_on.set()
+            paused.proceed.set()
             await first
             await busy.close()
             await other.close()
@@ -500,7 +502,7 @@ def test_a_batch_is_answered_before_other_projects_take_its_slot(
             waiting = other.submit(clients[1].mutation(put("note", "y")))
             await asyncio.sleep(0)  # now it waits for the slot
             monkeypatch.setattr(_Watched, "wal_pages", wal_pages)
-            paused.go_on.set()
+            paused.proceed.set()
             await waiting
             await busy.close()
             await other.close()
@@ -529,7 +531,7 @@ def test_slots_are_limited_and_never_idle(most: int, steps: list[tuple[bool, int
             jobs[number].go()
         elif number in has:
             has.discard(number)
-            slots.give_back()
+            slots.release()
         elif not asks:
             wants.discard(number)  # It was closed in the meantime and does not take the offered slot.
         assert len(has) <= most
@@ -582,12 +584,12 @@ class _News:
     def __init__(self, when: str, pool: ThreadPoolExecutor) -> None:
         self._when, self._pool = when, pool
 
-    def then(self, go_on: Callable[[], None]) -> None:
+    def then(self, proceed: Callable[[], None]) -> None:
         if self._when == "now":
-            go_on()
+            proceed()
         elif self._when == "soon":
-            self._pool.submit(go_on)
-            self._pool.submit(go_on)  # A second notification has no effect.
+            self._pool.submit(proceed)
+            self._pool.submit(proceed)  # A second notification has no effect.
 
 
 def _sums(pool: ThreadPoolExecutor, waits: list[str], is_busy: list[int], place: int) -> Steps[int]:

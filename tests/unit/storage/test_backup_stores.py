@@ -31,12 +31,12 @@ def test_stored_objects_keep_their_bytes(backup: ObjectStore) -> None:  # A1
     backup.put("chunks/ab/abcd", b"one")
     backup.put("chunks/ab/abcd", bytes(range(256)) * 300)
     assert backup.get("chunks/ab/abcd") == bytes(range(256)) * 300
-    found = backup.look("chunks/ab/abcd")
+    found = backup.stat("chunks/ab/abcd")
     assert found is not None and found.size == 76_800
 
 
 def test_a_missing_object_is_reported(backup: ObjectStore) -> None:  # A1
-    assert backup.look("projects/none") is None
+    assert backup.stat("projects/none") is None
     backup.delete("projects/none")
     with pytest.raises(ObjectNotFound, match="projects/none"):
         backup.get("projects/none")

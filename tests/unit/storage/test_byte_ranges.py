@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from sharelite.storage.snapshots.byte_ranges import Asked, RangeResponse, asked, evaluate
+from sharelite.storage.snapshots.byte_ranges import RangeHeaders, RangeResponse, evaluate, range_headers
 
 SIZE = 10_000
 TAG = "ab" * 32
@@ -13,7 +13,7 @@ REJECTED = RangeResponse(416, 0, 0)
 
 
 def ranged(text: str, **more: str) -> RangeResponse:
-    return evaluate("GET", Asked(range=text, **more), TAG, SIZE)
+    return evaluate("GET", RangeHeaders(range=text, **more), TAG, SIZE)
 
 
 @pytest.mark.parametrize(
@@ -97,7 +97,7 @@ def test_a_range_in_another_unit_is_ignored() -> None:  # R3
 
 
 def test_head_has_no_ranges() -> None:  # R3
-    assert evaluate("HEAD", Asked(range="bytes=0-5"), TAG, SIZE) == WHOLE
+    assert evaluate("HEAD", RangeHeaders(range="bytes=0-5"), TAG, SIZE) == WHOLE
 
 
 @pytest.mark.parametrize(
@@ -127,6 +127,6 @@ def test_if_range_returns_the_range_or_the_whole_file() -> None:  # R6
 
 
 def test_repeated_headers_are_joined() -> None:  # R2
-    twice = asked([(b"range", b"bytes=0-1"), (b"host", b"x"), (b"range", b"bytes=2-3")])
+    twice = range_headers([(b"range", b"bytes=0-1"), (b"host", b"x"), (b"range", b"bytes=2-3")])
     assert evaluate("GET", twice, TAG, SIZE) == REJECTED
-    assert asked([(b"if-match", b'"a"'), (b"if-match", b'"b"')]).if_match == '"a", "b"'
+    assert range_headers([(b"if-match", b'"a"'), (b"if-match", b'"b"')]).if_match == '"a", "b"'

@@ -22,7 +22,7 @@ from sharelite.platforms import system
 from sharelite.project.open_pipeline import translations
 from sharelite.project.snapshot_publisher import NotPublished, PinnedVersion, Publisher
 from sharelite.schema.contract import Contract
-from sharelite.storage.files import STRIDE, Files
+from sharelite.storage.files import WRITEBACK_BYTES, Files
 from sharelite.storage.project_databases import ProjectDatabases
 from sharelite.storage.snapshots.chunk_store import YOUNG_SECONDS, ChunkStore
 from sharelite.storage.snapshots.chunk_worker import ChunkMaker
@@ -64,7 +64,7 @@ class Story:
             self.pipeline = WritePipeline(self.files, SingleNode(), {}, "", translations)
             self.pipeline.follow(Contract.parse(SCENE))
         self.publisher = publisher(self.pipeline, self.files, folder, chunk_maker)
-        self.publisher.settle()
+        self.publisher.recover()
         self.ann = Client(self.pipeline)
 
     def publish(self) -> Snapshot:
@@ -154,7 +154,7 @@ def test_a_chunk_that_is_protected_again_is_not_hashed_again(tmp_path: Path) -> 
         digest = batch.put(b"chunk")
         batch.finish()
     os.utime(chunks.path(digest), (0, 0))
-    assert chunks.lacking([digest, bytes(32)]) == [bytes(32)]
+    assert chunks.missing([digest, bytes(32)]) == [bytes(32)]
     assert chunks.path(digest).stat().st_mtime == 0
     assert (chunks.sweep([]), chunks.sweep([], time.time() + 2 * YOUNG_SECONDS)) == (0, 1)
 
@@ -258,7 +258,7 @@ def test_a_large_copy_is_written_back_gradually(tmp_path: Path, monkeypatch: pyt
         there, sizes[:] = sizes[:], [0]
         Files().copy(tmp_path / "fork.db", tmp_path / "copy.db", snapshot.hash, snapshot=True)
     for told in (there, sizes):
-        assert max(after - before for before, after in pairwise([*told, snapshot.manifest.size])) <= STRIDE
+        assert max(after - before for before, after in pairwise([*told, snapshot.manifest.size])) <= WRITEBACK_BYTES
 
 
 class Watched(Files):
@@ -354,7 +354,7 @@ class Replica:
 
     def run(self) -> None:
         while self.apply.position.seq < self.log.position.seq:
-            with self.apply.together() if self.chance.randrange(2) else nullcontext():
+            with self.apply.batch() if self.chance.randrange(2) else nullcontext():
                 kind = self._some(self.chance.choice((1, 2, 5, 20)))
             if kind == "publish":
                 self.hashes[self.apply.position.seq] = hash_of(self.files, self.apply.position.seq)
@@ -362,7 +362,7 @@ class Replica:
                 case 0:
                     self.files.checkpoint()
                 case 1:
-                    self.files.settle()
+                    self.files.truncate_wal()
                     self._again({})
                 case 2:
                     self._again(power_cut(self.disk.steps, self.chance))

@@ -14,7 +14,7 @@ from sharelite.model import EncodedCommit, MutationId, Outcome, Rejection
 from sharelite.sync.changefeed import Changefeed
 from sharelite.sync.client_session import ClientSession
 from sharelite.sync.presence import GONE_KEPT, PresenceFeed
-from sharelite.sync.session_actions import AdmitMutation, Authenticate, CloseSession, Greeting, ReadLog, SendNews
+from sharelite.sync.session_actions import AdmitMutation, Authenticate, CloseSession, Greeting, ReadLog, WakeSessions
 
 ADA, BOB = "a" * 32, "b" * 32
 EPOCH = "e" * 32
@@ -335,7 +335,7 @@ def test_other_clients_receive_only_the_newest_presence() -> None:  # W8
     ada, bob = room.join(ADA), room.join(BOB)
     received(ada), received(bob)
     for x in range(5):
-        assert isinstance(say(ada, "presence", state={"x": x}), SendNews)
+        assert isinstance(say(ada, "presence", state={"x": x}), WakeSessions)
     assert received(ada) == []
     assert received(bob) == [{"type": "presence", "peers": {ADA: {"x": 4}}, "users": {ADA: ADA_EDITS}}]
     assert received(bob) == []
@@ -400,7 +400,7 @@ def test_a_signal_is_delivered_but_not_stored() -> None:  # W8
     room = Room()
     ada, bob = room.join(ADA), room.join(BOB)
     received(ada), received(bob)
-    assert isinstance(say(ada, "signal", topic="look", data={"at": [1, 2]}), SendNews)
+    assert isinstance(say(ada, "signal", topic="look", data={"at": [1, 2]}), WakeSessions)
     assert received(bob) == [{"type": "signal", "from": ADA, "by": ADA_EDITS, "topic": "look", "data": {"at": [1, 2]}}]
     assert received(ada) == []
     assert kinds(received(room.join("c" * 32))) == ["welcome"]
@@ -441,11 +441,11 @@ def test_a_limited_number_of_readers_is_shown() -> None:  # W231
     bob = room.join(BOB)
     received(bob)
     readers = [room.join(f"{number:032x}", role="reader") for number in range(3)]
-    shown = [isinstance(say(reader, "presence", state=1), SendNews) for reader in readers]
+    shown = [isinstance(say(reader, "presence", state=1), WakeSessions) for reader in readers]
     assert (shown, len(received(bob)[0]["peers"])) == ([True, True, False], 2)
     assert readers[2].tick(2.0) is None
     room.audience.leave(readers[0])
-    assert isinstance(readers[2].tick(3.0), SendNews)
+    assert isinstance(readers[2].tick(3.0), WakeSessions)
     assert received(bob)[0]["peers"] == {readers[0].client: None, readers[2].client: 1}
 
 

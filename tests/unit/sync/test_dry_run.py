@@ -521,7 +521,7 @@ def test_operations_on_one_row_keep_their_order_when_one_of_them_waits(ann: Clie
 def test_since_covers_a_limited_number_of_versions(
     ann: Client, pipeline: WritePipeline, monkeypatch: pytest.MonkeyPatch
 ) -> None:  # M32
-    monkeypatch.setattr("sharelite.sync.recent_changes.MOST_VERSIONS", 5)
+    monkeypatch.setattr("sharelite.sync.recent_changes.MAX_VERSIONS", 5)
     start = pipeline.position.version
     for size in range(5):
         ann.do(update("note", "n1", size=size))

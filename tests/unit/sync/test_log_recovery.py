@@ -19,7 +19,7 @@ from sharelite.model import Outcome
 from sharelite.pipeline.write_pipeline import WritePipeline
 from sharelite.storage.files import Files
 from sharelite.storage.project_databases import NEWEST, ProjectDatabases
-from sharelite.storage.wal_preallocation import BUSY
+from sharelite.storage.wal_preallocation import MIN_LOG_BYTES
 from sharelite.sync import digests
 from sharelite.sync.log_entry import PART, LogRecord, decode, encode, join
 from sharelite.sync.project_log import (
@@ -441,7 +441,7 @@ def test_rejections_do_not_slow_down_reading_commits(pipeline: WritePipeline, tm
 def test_the_log_of_a_busy_project_is_preallocated(pipeline: WritePipeline, tmp_path: Path) -> None:  # L28
     ann, wal = Client(pipeline), tmp_path / "log.db-wal"
     ann.do(insert("note", "a"))
-    assert wal.stat().st_size < BUSY
+    assert wal.stat().st_size < MIN_LOG_BYTES
     moved = (tmp_path / "log.db").stat().st_mtime_ns
     assert len({ann.do(put("note", "a", text=f"{n}")) and wal.stat().st_size for n in range(200)}) < 15
     assert moved == (tmp_path / "log.db").stat().st_mtime_ns, "a commit waited for a checkpoint"

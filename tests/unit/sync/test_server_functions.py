@@ -137,10 +137,10 @@ def test_threads_end_with_their_event_loop(tmp_path: Path) -> None:  # M222
 
 def test_stopping_a_function_that_has_just_ended_stops_no_other_thread() -> None:  # M222
     """The system gives the id of an ended thread to a new one."""
-    go_on, over = threading.Event(), threading.Event()
+    proceed, over = threading.Event(), threading.Event()
 
     def late(transaction: Transaction, args: Any) -> None:
-        go_on.wait(30)
+        proceed.wait(30)
 
     others: list[threading.Thread] = []
     unharmed: list[int] = []
@@ -155,7 +155,7 @@ def test_stopping_a_function_that_has_just_ended_stops_no_other_thread() -> None
 
         def close(self) -> None:
             (function,) = [each for each in threading.enumerate() if each.name == "function late"]
-            go_on.set()
+            proceed.set()
             function.join()
             while function.ident not in [each.ident for each in others]:
                 others.append(threading.Thread(target=other))

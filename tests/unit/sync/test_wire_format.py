@@ -19,7 +19,7 @@ from sharelite.model import Change, Commit, Edit, MutationId
 from sharelite.sync.change_capture import ChangeCapture
 from sharelite.sync.stored_tables import read_tables
 from sharelite.sync.wire_format import (
-    MOST_OPERATIONS,
+    MAX_OPERATIONS,
     decode_commit,
     decode_push,
     decode_value,
@@ -131,12 +131,12 @@ def test_a_push_with_an_invalid_body_is_rejected_under_its_id(changes: str) -> N
 
 
 def test_a_push_with_too_many_operations_is_rejected() -> None:  # M28
-    mutation = push("[" + ",".join(['["d","t",["a"]]'] * (MOST_OPERATIONS + 1)) + "]")
+    mutation = push("[" + ",".join(['["d","t",["a"]]'] * (MAX_OPERATIONS + 1)) + "]")
     assert mutation.rejection is not None and mutation.rejection.code == "too_large"
 
 
 def test_other_threads_run_while_a_large_push_is_decoded() -> None:  # M28
-    changes = "[" + ",".join(['["d","t",["a"]]'] * (MOST_OPERATIONS + 1)) + "]"
+    changes = "[" + ",".join(['["d","t",["a"]]'] * (MAX_OPERATIONS + 1)) + "]"
     decoding, ticks = threading.Thread(target=push, args=[changes]), 0
     decoding.start()
     while decoding.is_alive():

@@ -14,7 +14,7 @@ import pytest
 from sharelite.errors import FileRejected
 from sharelite.schema.contract import Contract
 from sharelite.sync import digests, stored_tables
-from sharelite.transfer.import_database import ImportedDatabase, build, look
+from sharelite.transfer.import_database import ImportedDatabase, build, infer_file_contract
 from tests.support.foreign_databases import CHAINS, SAMPLE, SHAPES, made, rows
 from tests.support.server_process import ROOT
 
@@ -301,7 +301,7 @@ def test_an_expression_that_never_ends_runs_out_of_time(tmp_path: Path) -> None:
         WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i+1 FROM n WHERE i<1000) INSERT INTO t SELECT i FROM n"""
     path = made(tmp_path / "slow.db", sql)
     with pytest.raises(FileRejected, match="longer"):
-        look(path, 0.3)
+        infer_file_contract(path, 0.3)
 
 
 def read_mutants(folder: Path, count: int, seed: int, **options: Any) -> dict[str, int]:

@@ -32,9 +32,9 @@ def test_an_import_can_be_finished_once_the_disk_has_space_again(tmp_path: Path)
             steps.mend()
             assert (await imports.finish(plan, "ann", None)).state == "working"
             async with asyncio.timeout(60):
-                while imports.look(plan, "ann").state == "working":
+                while imports.find(plan, "ann").state == "working":
                     await asyncio.sleep(0.01)
-            assert imports.look(plan, "ann").state == "ready" and catalog.projects.named("plan") is not None
+            assert imports.find(plan, "ann").state == "ready" and catalog.projects.named("plan") is not None
             await imports.close()
 
     run(tmp_path, story)
