@@ -97,7 +97,7 @@ def test_omitted_parts_are_listed_by_reason(server: Serving, tmp_path: Path) -> 
     views = "".join(f"CREATE VIEW v{n} AS SELECT 1;" for n in range(7))
     result = run(server, "import", str(made(tmp_path / "views.db", f"CREATE TABLE t(a INTEGER PRIMARY KEY);{views}")))
     assert "Not imported exactly: 7 views\n" in result.stderr
-    assert "  view v0, v1, v2, v3, v4 and 2 more: a project has" in result.stderr
+    assert "  view v0, v1, v2, v3, v4 and 2 more: views are not" in result.stderr
 
 
 def test_the_export_format_follows_the_file_name(server: Serving, sample: Path, tmp_path: Path) -> None:  # J18

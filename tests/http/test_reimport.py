@@ -270,7 +270,7 @@ def test_exports_have_triggers_after_the_rows(server: Serving, tmp_path: Path) -
 
 def test_omitted_triggers_are_listed(server: Serving, tmp_path: Path) -> None:  # J22
     result = run(server, "import", str(made(tmp_path / "parts.db", TRIGGERS)), "--name", "no triggers")
-    assert "nothing of a file runs unasked" in result.stderr and "view names" in result.stderr
+    assert "triggers are imported only with" in result.stderr and "view names" in result.stderr
     body = {"statements": ["UPDATE part SET name = 'two' WHERE id = 1", "SELECT name, changed FROM part"]}
     answer = server.http.post(f"/v1/projects/{result.stdout.strip()}/sql", json=body).json()
     assert answer["results"][1]["rows"] == [["two", 0]]

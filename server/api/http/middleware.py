@@ -78,7 +78,7 @@ class RequestGuard:
         if not _is_valid(host):
             return BadRequest("the Host header is invalid")
         if hosts is not None and host_name(host) not in hosts:
-            return HttpError("misdirected", "this server does not have that name; see --name")
+            return HttpError("misdirected", "this host name is not allowed; add it with --name")
         unsafe = scope["type"] == "websocket" or scope["method"] not in SAFE_METHODS
         if unsafe and b"origin" in headers and not self._is_allowed(headers):
             return HttpError("forbidden", "pages of this origin cannot send requests to this server; see --origin")

@@ -293,10 +293,10 @@ class SnapshotBody:
 
 def _rejected(response: RangeResponse, size: int, snapshot: Snapshot) -> Response:
     if response.status == 412:
-        rejection = error_responses.plain("precondition_failed", f"this snapshot has the tag {snapshot.hash}")
+        rejection = error_responses.plain("precondition_failed", f"this snapshot has the ETag {snapshot.hash}")
     else:
         rejection = error_responses.plain(
-            "range_not_satisfiable", f"one range of bytes within {size:,}, as bytes=0-4095"
+            "range_not_satisfiable", f"the file has {size:,} bytes; request one range within it, such as bytes=0-4095"
         )
         rejection.headers["content-range"] = f"bytes */{size}"
     rejection.headers["etag"] = f'"{snapshot.hash}"'

@@ -39,8 +39,8 @@ SHADOWS = {
 KINDS: tuple[Storage, ...] = ("integer", "real", "text", "blob")
 AFFINE: dict[str, Storage] = {"TEXT": "text", "INTEGER": "integer", "REAL": "real", "BLOB": "blob", "NUMERIC": "real"}
 REASONS = {
-    "view": "a project has the views of its contract and no others; what a view did, a query does",
-    "trigger": "nothing of a file runs unasked; `sharelite import --triggers` takes those that a project can have",
+    "view": "views are not imported; run the query of the view instead",
+    "trigger": "triggers are imported only with `sharelite import --triggers`",
 }
 LOWER = str.maketrans(ascii_uppercase, ascii_lowercase)
 EXACT = 2**53
@@ -52,8 +52,8 @@ EXPRESSIONS_PER_SELECT = 150
 
 #: Constraints on values that a contract cannot express, or expresses differently.
 UNSUPPORTED = {
-    "CHECK": "its conditions do not come along; a contract has those of JSON Schema",
-    "COLLATE": "texts are compared letter by letter, also where they are unique",
+    "CHECK": "it is not imported; add the condition to the contract as JSON Schema",
+    "COLLATE": "it is not imported; text is compared byte by byte, also in unique columns",
 }
 #: Quoted names, strings and comments.
 QUOTED = re.compile(r"""'(?:[^']|'')*'|"(?:[^"]|"")*"|`(?:[^`]|``)*`|\[[^\]]*\]|--[^\n]*|/\*.*?\*/""", re.DOTALL)
@@ -64,7 +64,7 @@ def survey(connection: apsw.Connection, clock: Clock) -> Survey:
     words, left = _listed(connection)
     encoding = connection.pragma("encoding")
     if encoding != "UTF-8":
-        left.append(LeftOut("encoding", "the file", f"its texts are {encoding}; a project and its exports have UTF-8"))
+        left.append(LeftOut("encoding", "the file", f"its text is converted from {encoding} to UTF-8"))
     found = [_table(connection, clock, name, unquoted, left) for name, unquoted in words.items()]
     return Survey(tuple(table for table in found if table is not None), tuple(left))
 
@@ -112,7 +112,7 @@ def _table(
         if hidden != 1
     ]
     if not columns:
-        left.append(LeftOut("table", name, "SQLite cannot tell its columns"))
+        left.append(LeftOut("table", name, "SQLite cannot read its columns"))
         return None
     columns = [column for column in columns if _readable(connection, clock, name, column, left)]
     count, held = _value_types(connection, name, columns)
@@ -141,7 +141,7 @@ def _readable(connection: apsw.Connection, clock: Clock, name: str, column: _Dec
             LeftOut("generated column", f"{name}.{column.name}", f"its expression cannot be run here: {problem}")
         )
         return False
-    left.append(LeftOut("generated column", f"{name}.{column.name}", "its values come along, its expression does not"))
+    left.append(LeftOut("generated column", f"{name}.{column.name}", "its values are imported, but not its expression"))
     return True
 
 
@@ -253,17 +253,15 @@ def _indexes(
     for name, is_unique, origin, partial in rows:
         indexed: list[Any] = connection.execute(INDEXED, (name,)).fetchall()
         if partial or any(cid < 0 for cid, _, _ in indexed):
-            reason = "it is partial" if partial else "it is over an expression"
-            left.append(LeftOut("index", name, f"{reason}; a contract has indexes over whole columns"))
+            reason = "it is partial" if partial else "it uses an expression"
+            left.append(LeftOut("index", name, f"{reason}; only indexes on whole columns are supported"))
         elif origin != "pk":
             columns = tuple(column for _, column, _ in indexed)
             (unique if is_unique else plain).append(columns)
             if origin == "c":
                 names.setdefault(columns, name)
                 if any(ordered for _, _, ordered in indexed):
-                    left.append(
-                        LeftOut("index", name, "it is ascending and compares byte by byte, as all of a project")
-                    )
+                    left.append(LeftOut("index", name, "it is imported in ascending order, without its collation"))
     return tuple(dict.fromkeys(unique)), tuple(dict.fromkeys(plain)), tuple(names.items())
 
 

@@ -123,7 +123,11 @@ class _Tolerant(_Plain):
 
     def left(self) -> list[LeftOut]:
         return [
-            LeftOut("text", f"{self._plan.source}.{column.source}", f"{bad:,} texts are no UTF-8; shown with U+FFFD")
+            LeftOut(
+                "text",
+                f"{self._plan.source}.{column.source}",
+                f"{bad:,} values are not valid UTF-8; invalid bytes become U+FFFD",
+            )
             for column, bad in zip(self._plan.columns, self._bad, strict=True)
             if bad
         ]
