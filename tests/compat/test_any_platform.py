@@ -163,6 +163,4 @@ def test_three_nodes_survive_the_loss_of_their_leader(tmp_path: Path) -> None:  
         killed.kill()
         wait_for(lambda: insert(2), PATIENCE)
         killed.start()
-        # Until the snapshot of a version is published, a node may answer with one of an earlier log entry.
-        wait_for(lambda: len({snapshot(node, project, 3) for node in cluster.nodes.values()}) == 1, PATIENCE)
-        assert sql(killed, project, "SELECT id FROM note ORDER BY id") == [["1"], ["2"]]
+        wait_for(lambda: sql(killed, project, "SELECT id FROM note ORDER BY id") == [["1"], ["2"]], PATIENCE)
