@@ -44,6 +44,7 @@ def _rebuilt(databases: ProjectDatabases) -> bool:
         identity: Any = old.execute("SELECT epoch FROM identity").fetchone()
         with databases.new_log() as connection:
             _copy(old, ProjectLog(connection, databases.project, identity[0], str(databases.log_path)))
+            old.close()  # Windows cannot replace an open file
     finally:
         old.close()
     return True

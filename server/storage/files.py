@@ -298,9 +298,10 @@ class Files:
             system.sync(file.fileno())
 
     def read(self, path: Path) -> bytes | None:
-        """Read a small file. Returns None if it does not exist."""
+        """Read a small file, which others may delete meanwhile. Returns None if it does not exist."""
         try:
-            return path.read_bytes()
+            with open(path, "rb", opener=lambda name, _: system.open_file(name)) as file:
+                return file.read()
         except FileNotFoundError:
             return None
 
