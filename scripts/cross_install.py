@@ -7,6 +7,7 @@ import sys
 from pathlib import Path
 
 from scripts.install import BIN, CONSTRAINTS, ROOT, digest, run, step, uv_index
+from scripts.release import pack_server
 
 #: What the portable tests need in addition to the server's dependencies.
 TEST_PACKAGES = ("pytest", "pytest-xdist", "hypothesis", "moto[server]", "sqlalchemy")
@@ -33,8 +34,4 @@ def install_dependencies(target: Path, platform: str, python_version: str) -> No
 def build_wheel(folder: Path) -> Path:
     """Build the wheel from a copy of the sources in `folder`, so that earlier builds have no effect."""
     shutil.rmtree(folder, ignore_errors=True)
-    shutil.copytree(ROOT / "server", folder / "server", ignore=shutil.ignore_patterns("__pycache__"))
-    for name in ("pyproject.toml", "README.md", "LICENSE"):
-        shutil.copy(ROOT / name, folder)
-    run([BIN / "uv", "build", "--wheel", *uv_index()], "building the wheel", folder)
-    return next(folder.glob("dist/*.whl"))
+    return pack_server(folder)[0]

@@ -31,8 +31,20 @@ VITEST = Check("vitest", CLIENT, ("npm", "run", "--silent", "test"))
 #: One test often starts several servers or a browser, so more workers than cores only slow each other down.
 WORKERS = str(min(max(os.cpu_count() or 2, 2), 6))
 PYTEST_OPTIONS = ("--dist", "loadgroup", "--max-worker-restart", "2", "-q", "--durations", "25")
-#: The tests for Windows and macOS. Most others need /proc, Unix signals, network namespaces or Debian's programs.
-PORTABLE = ("tests/unit/test_platforms.py", "tests/compat/test_any_platform.py")
+#: The tests for Windows and macOS. Many others need /proc, Unix signals, network namespaces or Debian's programs.
+PORTABLE = (
+    "tests/unit/test_platforms.py",
+    "tests/unit/catalog/test_catalog.py",
+    "tests/unit/cluster/test_poller.py",
+    "tests/unit/storage/test_backup_stores.py",
+    "tests/compat/test_any_platform.py",
+    "tests/http/test_backup_restore.py",
+    "tests/http/test_driver.py",
+    "tests/http/test_forks.py",
+    "tests/http/test_imports.py",
+    "tests/cluster/test_divergence.py",
+    "tests/crash/test_damaged_files.py",
+)
 SELECTION = () if sys.platform == "linux" else PORTABLE
 PYTEST = Check("pytest", ROOT, (str(BIN / "pytest"), "-n", WORKERS, *PYTEST_OPTIONS, *SELECTION))
 PYTEST_LONG = PYTEST._replace(command=(*PYTEST.command, "-m", "long", "-o", "faulthandler_timeout=7200"))

@@ -32,7 +32,7 @@ jobs:
         with:
           persist-credentials: false
       - run: git config --global --add safe.directory "$PWD"
-      - run: apt-get update && apt-get install --yes --no-install-recommends libpython3-testsuite
+      - run: apt-get update && apt-get install --yes --no-install-recommends "lib$(py3versions -d)-testsuite"
       - run: .ci/run
 
   windows-and-macos:
