@@ -19,8 +19,20 @@ export interface Output {
 }
 
 /** TypeScript's DOM library declares these only for workers. */
-type SyncFile = FileSystemFileHandle & { createSyncAccessHandle(): Promise<{ write(bytes: Uint8Array, options: { at: number }): number; truncate(size: number): void; flush(): void; close(): void }> };
+interface SyncHandle {
+  read(into: Uint8Array, options: { at: number }): number;
+  write(bytes: Uint8Array, options: { at: number }): number;
+  getSize(): number;
+  truncate(size: number): void;
+  flush(): void;
+  close(): void;
+}
+type SyncFile = FileSystemFileHandle & { createSyncAccessHandle(options: typeof SHARED): Promise<SyncHandle> };
 type Folder = FileSystemDirectoryHandle & { keys(): AsyncIterable<string> };
+
+/** Lets other windows open the file too. Only Chromium has this mode; other browsers ignore it. */
+const SHARED = { mode: 'readwrite-unsafe' };
+const READ_TRIES = 50;
 
 /** Only workers may write here. Rejects in private windows of some browsers, and on pages without HTTPS. */
 export async function privateFiles(path: readonly string[]): Promise<Files> {
@@ -32,11 +44,9 @@ export async function privateFiles(path: readonly string[]): Promise<Files> {
       for await (const name of folder.keys()) names.push(name);
       return names;
     },
-    async read(name) {
-      return new Uint8Array(await (await (await folder.getFileHandle(name)).getFile()).arrayBuffer());
-    },
+    read: async (name) => readFile((await folder.getFileHandle(name)) as SyncFile),
     async create(name) {
-      const file = await ((await folder.getFileHandle(name, { create: true })) as SyncFile).createSyncAccessHandle();
+      const file = await ((await folder.getFileHandle(name, { create: true })) as SyncFile).createSyncAccessHandle(SHARED);
       let at = 0;
       return {
         write: (bytes) => {
@@ -53,6 +63,25 @@ export async function privateFiles(path: readonly string[]): Promise<Files> {
     },
     remove: (name) => folder.removeEntry(name, { recursive: true }).catch(() => undefined),
   };
+}
+
+/** A `File` becomes unreadable as soon as another window writes to it, which it does all the time while users edit. */
+async function readFile(file: SyncFile): Promise<Uint8Array<ArrayBuffer>> {
+  for (let tries = 1; ; tries++) {
+    try {
+      return new Uint8Array(await (await file.getFile()).arrayBuffer());
+    } catch (error) {
+      if (tries === READ_TRIES) throw error;
+    }
+    const handle = await file.createSyncAccessHandle(SHARED).catch(() => undefined);
+    if (handle === undefined) continue;
+    try {
+      const bytes = new Uint8Array(handle.getSize());
+      return bytes.subarray(0, handle.read(bytes, { at: 0 }));
+    } finally {
+      handle.close();
+    }
+  }
 }
 
 const PARTS = 'parts';
