@@ -3,7 +3,7 @@ import type { OpenOptions, Store } from '../api.js';
 import { StoreError } from '../errors.js';
 import { Http } from '../sync/http.js';
 import { within } from '../sync/timeouts.js';
-import { platform as world, type Fetch, type Platform } from '../sync/platform.js';
+import { platform as world, type Platform } from '../sync/platform.js';
 import { Servers } from '../sync/servers.js';
 import { tokenOf } from '../sync/token.js';
 import type { JoinOptions, Viewer, ViewerOptions } from './viewer-api.js';
@@ -82,24 +82,19 @@ function lookAround(viewer: LazyViewer, seconds: number, { timers }: Platform, s
  * rights.
  */
 async function join(file: () => Promise<Uint8Array>, { project }: Snapshot, options: ViewerOptions & JoinOptions, platform: Platform): Promise<Store> {
-  const { engine, token, wasmUrl } = options;
+  const { device, engine, token, wasmUrl } = options;
   const url = new Servers(options.url).base;
   const rights = await new ServerSource(url, project, platform.fetch, tokenOf(token, platform.timers)).rights();
-  const here = new Response((await file()) as BodyInit, { headers: { 'Sharelite-Rights': rights } });
+  let here: Response | undefined = new Response((await file()) as BodyInit, { headers: { 'Sharelite-Rights': rights } });
   const { openStoreOn } = await import('../store/open-store.js');
   const given: OpenOptions = {
-    url, project,
+    // The copy on the device is found by the name or id with which the application opens the project.
+    url, ...(device ? { device, project: options.project ?? project } : { project }),
     ...(engine === undefined ? {} : { engine }), ...(token === undefined ? {} : { token }), ...(wasmUrl === undefined ? {} : { wasmUrl }),
   };
-  return openStoreOn(given, { ...platform, fetch: onceFrom(here, `${url}/v1/projects/${encodeURIComponent(project)}/db`, platform.fetch) });
-}
-
-function onceFrom(here: Response, address: string, fetch: Fetch): Fetch {
-  let left: Response | undefined = here;
-  return (url, init) => {
-    if (left === undefined || url !== address) return fetch(url, init);
-    const response = left;
-    left = undefined;
-    return Promise.resolve(response);
-  };
+  const address = `${url}/v1/projects/${encodeURIComponent(project)}/db`;
+  const store = await openStoreOn(given, { ...platform, fetch: (asked, init) => (asked === address && here ? Promise.resolve(here) : platform.fetch(asked, init)) });
+  // Later downloads must get the current file.
+  here = undefined;
+  return store;
 }

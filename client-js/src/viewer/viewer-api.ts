@@ -37,7 +37,7 @@ export interface QueryOptions {
 }
 
 /** Options for turning a viewer into a live store. */
-export interface JoinOptions extends Pick<OpenOptions, 'engine' | 'wasmUrl'> {
+export interface JoinOptions extends Pick<OpenOptions, 'device' | 'engine' | 'wasmUrl'> {
   /** The server, if it is not the viewer's. */
   url?: string;
   /** The token for the server, if it is not the viewer's. */
