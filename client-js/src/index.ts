@@ -5,6 +5,7 @@ import { openStoreOn } from './store/open-store.js';
 export type * from './api.js';
 export { StoreError } from './errors.js';
 export { deviceCopy } from './device/copy.js';
+export { createSharedValue, type SharedValue } from './device/shared-value.js';
 export { shareDraft, showDrafts } from './drafts/share.js';
 export { storeLite, StoreLite, type Info } from './lists/storelite.js';
 export { from, From, Where, type FieldName } from './lists/where.js';

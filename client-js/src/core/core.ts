@@ -226,8 +226,8 @@ export class Core {
     this.db.close();
   }
 
-  /** Capture triggers are created at the first write, so read-only users do not pay for them. */
-  private prepareCapture(): void {
+  /** Capture triggers are created on demand, so read-only users do not pay for them. */
+  prepareCapture(): void {
     if (!this.stack.edits.capture.ready) this.stack.untold = this.stack.rebase(() => this.stack.edits.capture.install());
   }
 

@@ -67,7 +67,7 @@ class WindowDrafts {
   ) {
     this.sending = new Pace(timers, FRAME, () => takeAll(this.unsent, (draft) => this.tell(draft)));
     this.storing = new Pace(timers, STORE_EVERY, () => takeAll(this.unstored, (draft) => isKept(draft) && record(this.newsOf(draft))));
-    this.showing = new Pace(timers, FRAME, () => this.showAll());
+    this.showing = new Pace(timers, 0, () => this.showAll());
     drafts.changed.add(() => this.findNew());
     drafts.edited.add((draft) => {
       this.count(draft);

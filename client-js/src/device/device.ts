@@ -25,7 +25,7 @@ const MOVED = { code: 'not_found', message: 'this edit belongs to another projec
  * Opens the copy that belongs to this user. Returns undefined if the user is not known, or if the browser offers no
  * worker.
  */
-export async function openDevice({ device, project }: OpenOptions, server: string, token: Token, platform: Platform): Promise<Device | undefined> {
+export async function openDevice({ device, project }: OpenOptions, server: string, token: Token, client: string, platform: Platform): Promise<Device | undefined> {
   let copy: Device | undefined;
   try {
     const user = await folderOfUser(device, server, token);
@@ -33,9 +33,10 @@ export async function openDevice({ device, project }: OpenOptions, server: strin
     const folder = [user, project];
     const port = (platform.deviceWorker ?? ownWorker)();
     // Connected before the files are read, so that nothing is missed in between.
-    copy = new Device(port, new Windows(channelOf(folder, platform), platform.timers));
+    const windows = new Windows(channelOf(folder, platform), platform);
+    copy = new Device(port, windows);
     port.send({ type: 'open', folder });
-    copy.stored = await within(WITHIN, platform.timers, 'the worker for the device', copy.opened);
+    [copy.stored] = await within(WITHIN, platform.timers, 'the worker for the device', Promise.all([copy.opened, windows.locks.hold(client)]));
     return copy;
   } catch {
     copy?.close();
@@ -90,6 +91,11 @@ export class Device implements Journal {
       this.port.send({ type: 'drop rows' });
       return undefined;
     }
+  }
+
+  /** Returns the function with which the store opens its sockets. Call it before `follow`. */
+  connect(store: LiveStore): Platform['socket'] {
+    return this.windows.connect(store);
   }
 
   /** Shows the user's stored edits, and stores those that follow. `refresh` downloads and stores a newer file. */

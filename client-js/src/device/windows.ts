@@ -6,10 +6,12 @@ import type { MutationId } from '../api.js';
 import { Callbacks } from '../store/callbacks.js';
 import type { LiveStore } from '../store/store.js';
 import type { StoredPush } from '../sync/outbox.js';
-import type { Timers } from '../sync/platform.js';
+import type { Platform } from '../sync/platform.js';
 import type { LogRecord } from './contents.js';
 import { ASK, DRAFTS, followDrafts, type DraftNews } from './device-drafts.js';
 import { recorded, type Stored, type ToDeviceWorker } from './device-messages.js';
+import { SharedConnection, type ConnectionMessage } from './shared-connection.js';
+import { WindowLocks } from './window-locks.js';
 
 type Listed = Extract<LogRecord, { type: 'rejected' | 'dropped' }>;
 
@@ -21,6 +23,8 @@ export type News = { project?: string; client?: string } & (
   | Listed
   /** The user has deleted the copy on the device. */
   | { type: 'forget' }
+  | { type: 'connection'; message: ConnectionMessage }
+  | { type: 'closed' }
   /** A message of another part of the client. */
   | { type: 'topic'; topic: string; data: unknown }
 );
@@ -32,6 +36,8 @@ export type Channel = Pick<BroadcastChannel, 'postMessage' | 'onmessage' | 'clos
 const PATIENCE = 5_000;
 
 export class Windows {
+  readonly locks: WindowLocks;
+  private connection!: SharedConnection;
   private early: News[] = [];
   private hear = (news: News): void => void this.early.push(news);
   private waiting = false;
@@ -40,8 +46,9 @@ export class Windows {
 
   constructor(
     private readonly channel: Channel,
-    private readonly timers: Timers,
+    private readonly platform: Platform,
   ) {
+    this.locks = new WindowLocks(platform.locks ?? globalThis.navigator?.locks);
     channel.onmessage = ({ data }) => this.hear(data as News);
     // The answers arrive while the project is read.
     this.tell({ type: 'topic', topic: DRAFTS, data: ASK });
@@ -49,6 +56,11 @@ export class Windows {
 
   tell(news: News): void {
     this.channel.postMessage({ ...news, ...this.sender });
+  }
+
+  connect(store: LiveStore): Platform['socket'] {
+    this.connection = new SharedConnection(store, this.platform, (message) => this.tell({ type: 'connection', message }));
+    return (url) => this.connection.open(url);
   }
 
   /** `keep` sends a message to the worker that stores the project. */
@@ -69,8 +81,14 @@ export class Windows {
     this.hear = (news) => {
       // Another project may have got the name by which this one was opened.
       if ((news.project ?? project) !== project) return;
-      if (news.client !== undefined) outbox.know(news.client);
+      const { client } = news;
+      if (client !== undefined) {
+        outbox.know(client);
+        this.locks.watch(client, () => this.connection.windowClosed(client));
+      }
       switch (news.type) {
+        case 'connection': return this.connection.handle(news.message, client!);
+        case 'closed': return this.connection.windowClosed(client!);
         case 'pushes':
           // Stored here too, because the other window may have them only in memory.
           for (const push of store.restore(news.pushes, true)) record({ type: 'push', push });
@@ -80,6 +98,7 @@ export class Windows {
         case 'topic':
           this.topics.emit(news.topic, news.data);
           if (news.data !== ASK) break;
+          this.connection.windowOpened();
           this.tell({ type: 'pushes', pushes: outbox.stored });
           for (const edit of store.rejected.list) this.tell({ type: 'rejected', edit });
           break;
@@ -96,7 +115,9 @@ export class Windows {
   }
 
   close(): void {
+    if (this.sender.client !== undefined) this.tell({ type: 'closed' });
     this.channel.close();
+    this.locks.close();
   }
 
   /** The window that made a mutation may be gone or frozen. */
@@ -104,7 +125,7 @@ export class Windows {
     const due = store.outbox.elsewhere;
     if (this.waiting || due.length === 0 || store.status.connection !== 'online') return;
     this.waiting = true;
-    this.timers.after(PATIENCE, () => {
+    this.platform.timers.after(PATIENCE, () => {
       this.waiting = false;
       if (store.status.connection === 'online') store.takeOver(due);
       this.takeOverLater(store);

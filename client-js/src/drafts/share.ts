@@ -27,7 +27,7 @@ const GONE = 10_000;
  * Without `changes`, the draft is closed. Clients hide it when they have reached `version`, so the saved values appear
  * first. Empty `changes`: the draft is empty or too large for a signal.
  */
-interface Message { draft: number; changes?: WireChange[]; version?: number }
+interface Message { draft: number | string; changes?: WireChange[]; version?: number }
 
 /**
  * Shares an open draft until it is closed or you call the returned function. If it is being saved then, it is shared
@@ -36,7 +36,8 @@ interface Message { draft: number; changes?: WireChange[]; version?: number }
 export function shareDraft(store: Store, draft: Draft): Unsubscribe {
   if (!(draft instanceof LocalDraft)) throw invalid('only a draft of this store can be shared');
   const internals = internalsOf(store);
-  const number = draft.core;
+  // All windows of a user send under one client id, but number their drafts independently.
+  const id = draft.shared?.id ?? draft.core;
   let last = -Infinity;
   let waiting: (() => void) | undefined;
   const say = (): void => {
@@ -44,7 +45,7 @@ export function shareDraft(store: Store, draft: Draft): Unsubscribe {
     if (store.status.connection === 'closed') return;
     last = internals.timers.elapsed();
     waiting = internals.timers.after(AGAIN, say);
-    tell(store, { draft: number, changes: (draft.open ? internals.drafts.state(draft) : draft.lastState).changes });
+    tell(store, { draft: id, changes: (draft.open ? internals.drafts.state(draft) : draft.lastState).changes });
   };
   const soon = (): void => {
     if (!draft.open) return void (draft.state === 'sending' ? undefined : stop());
@@ -55,7 +56,7 @@ export function shareDraft(store: Store, draft: Draft): Unsubscribe {
   const stop = (): void => {
     leave();
     waiting?.();
-    if (store.status.connection !== 'closed') tell(store, { draft: number, version: store.status.version });
+    if (store.status.connection !== 'closed') tell(store, { draft: id, version: store.status.version });
   };
   soon();
   return () => (draft.state === 'sending' ? undefined : stop());

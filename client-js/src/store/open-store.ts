@@ -36,11 +36,13 @@ export async function openStoreOn(options: OpenOptions, given: Partial<Platform>
   // Prevents an unhandled rejection while the file is being fetched. The error surfaces when `starting` is awaited.
   starting.catch(() => undefined);
   const engine = (): Promise<Engine> => within(ENGINE_WITHIN, platform.timers, 'the address of the database engine', starting);
-  const device = options.device ? await (await import('../device/device.js')).openDevice(options, servers.base, token, platform) : undefined;
+  const client = platform.randomHex(32);
+  const device = options.device ? await (await import('../device/device.js')).openDevice(options, servers.base, token, client, platform) : undefined;
   try {
     const download = async (id: string): Promise<OpenedProject> => {
       const { bytes, who, loaded: continuation } = await http.file(id);
       const loaded = Loaded.load(await engine(), bytes, id);
+      device?.storeRights(who);
       device?.storeFile(loaded, bytes, continuation);
       return { loaded, who, continuation };
     };
@@ -48,11 +50,12 @@ export async function openStoreOn(options: OpenOptions, given: Partial<Platform>
     const { loaded, who, continuation } = stored ?? (await download(await http.project(options)));
     const { project } = loaded;
     http.loaded = continuation;
-    const outbox = new Outbox(platform.randomHex(32), project, device);
+    const outbox = new Outbox(client, project, device);
     const store = new LiveStore(loaded, (await engine()).name, outbox, platform, who);
     const reload = new Reload(store, http, () => download(project), platform);
     const place = { servers, project, renewable: typeof options.token !== 'string' };
-    store.link = new Link(platform, place, token, http, outbox, hooks(store, reload, device));
+    const socket = device?.connect(store) ?? platform.socket;
+    store.link = new Link({ ...platform, socket }, place, token, http, outbox, hooks(store, reload, device));
     device?.follow(store, async () => (await download(project)).loaded.core.close());
     store.link.start();
     if (stored) void mustStillBe(project, options, http, store);

@@ -16,6 +16,12 @@ export class Pace {
     this.stop ??= this.timers.after(Math.max(0, this.last + this.interval - this.timers.elapsed()), () => this.now());
   }
 
+  /** Avoids the timer if it can, because timers are slow in hidden windows. */
+  nowOrSoon(): void {
+    if (this.timers.elapsed() >= this.last + this.interval) this.now();
+    else this.soon();
+  }
+
   now(): void {
     this.stop?.();
     this.stop = undefined;

@@ -1,5 +1,6 @@
 /** Presence: the latest state of each client. Our own state is sent at a limited rate. */
 import type { Presence, Sender, Tree, Unsubscribe } from '../api.js';
+import type { Clients } from '../core/core-types.js';
 import type { Timers } from '../sync/platform.js';
 import { mustFit } from '../sync/text.js';
 import { Callbacks } from './callbacks.js';
@@ -19,7 +20,8 @@ export class PresenceBoard implements Presence {
 
   constructor(
     private readonly timers: Timers,
-    private readonly client: () => string,
+    /** The ids of this client and of the user's other windows. */
+    private readonly own: Clients,
     /** Sends a message if the store is connected. */
     private readonly say: (message: Record<string, unknown>) => boolean,
     private readonly limit: () => number,
@@ -47,8 +49,7 @@ export class PresenceBoard implements Presence {
   received(states: Record<string, Tree>, users: Record<string, Sender>): void {
     const peers = new Map(this.peers);
     for (const [client, state] of Object.entries(states)) {
-      if (client === this.client()) continue;
-      if (state === null) peers.delete(client);
+      if (state === null || this.own.has(client)) peers.delete(client);
       else peers.set(client, { ...(users[client] ?? VISITOR), state });
     }
     this.replace(peers);

@@ -30,6 +30,7 @@ import { aboutBatch, hitsOf, isOf } from './change-origin.js';
 import { Rejected, idOf, mutationOf, operationOf, type RejectedHost } from './rejected.js';
 import { Rights } from './rights.js';
 import { asStoreError } from './transaction.js';
+import { warmUp } from './warm-up.js';
 import { WritePath, type WritingHost } from './writing.js';
 
 type RejectedOutcome = Extract<Outcome, { kind: 'rejected' }>;
@@ -68,7 +69,8 @@ export class LiveStore implements Store {
     this.rejected = new Rejected(this.rejectedHost());
     this.localDrafts = new Drafts(this.draftHost());
     const say = (message: Record<string, unknown>): boolean => this.link.say(message);
-    this.presence = new PresenceBoard(platform.timers, () => outbox.client, say, () => this.link.limits.presence);
+    this.presence = new PresenceBoard(platform.timers, outbox.own, say, () => this.link.limits.presence);
+    platform.idle(() => void (this.canWrite() && warmUp(this.loaded, this.writing)));
   }
 
   // The public API.

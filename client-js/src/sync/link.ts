@@ -108,6 +108,12 @@ export class Link {
     this.drop();
   }
 
+  /** Replaces the open connection without a delay. */
+  reconnect(): void {
+    this.drop();
+    void this.connect();
+  }
+
   /** Sends a message if connected. Returns whether it was. */
   say(message: Record<string, unknown>): boolean {
     return this.welcomed && this.send(JSON.stringify(message));

@@ -161,6 +161,10 @@ export class Outbox {
     return push;
   }
 
+  isSent(id: MutationId): boolean {
+    return this.find(id)?.sent === true;
+  }
+
   isElsewhere(id: MutationId): boolean {
     return this.find(id)?.elsewhere === true;
   }

@@ -44,6 +44,8 @@ export interface Platform {
   timers: Timers;
   /** Calls back before the next animation frame. */
   frame(fn: () => void): void;
+  /** Calls back when the page has nothing else to do. */
+  idle(fn: () => void): void;
   /** Calls back when the network may be available again. */
   awake(fn: () => void): () => void;
   /** Calls back when the device has gone offline. */
@@ -54,6 +56,8 @@ export interface Platform {
   deviceWorker?: () => DeviceWorkerPort;
   /** Connects the windows of the browser. Default: a BroadcastChannel. */
   channel?: (name: string) => Channel;
+  /** Tells when another window has ended. Default: `navigator.locks`. */
+  locks?: Pick<LockManager, 'request'>;
 }
 
 export const timers: Timers = { now: () => Date.now(), elapsed: () => performance.now(), random: Math.random, after };
@@ -65,6 +69,7 @@ export function platform(given: Partial<Platform> = {}): Platform {
     timers: own,
     // Without a display, uses a timer at a similar rate.
     frame: (fn) => void (typeof requestAnimationFrame === 'function' ? requestAnimationFrame(fn) : own.after(16, fn)),
+    idle: (fn) => void (typeof requestIdleCallback === 'function' ? requestIdleCallback(fn) : own.after(200, fn)),
     awake: on('online'),
     offline: on('offline'),
     randomHex,

@@ -114,7 +114,7 @@ function rejectionOf({ code, message, errors }: StoreError): Rejection {
 }
 
 /** Compares the length in UTF-8, but encodes the text only if necessary. */
-function isLonger(text: string, bytes: number): boolean {
+export function isLonger(text: string, bytes: number): boolean {
   if (text.length * 3 <= bytes) return false;
   return text.length > bytes || new TextEncoder().encode(text).length > bytes;
 }

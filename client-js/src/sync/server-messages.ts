@@ -114,7 +114,7 @@ function senders(json: unknown): Record<string, Sender> {
 }
 
 /** Without a valid role, the sender counts as a reader. */
-function sender(json: unknown): Sender {
+export function sender(json: unknown): Sender {
   const who = { role: 'reader' as const, ...(isObject(json) ? identity(json) : {}) };
   return { ...who, canEdit: who.role !== 'reader' || (who.edits ?? []).length > 0 };
 }

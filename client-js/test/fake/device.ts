@@ -3,7 +3,7 @@ import type { Files, Output } from '../../src/device/device-files.js';
 import { DeviceStore, type DeviceStoreWorld } from '../../src/device/device-store.js';
 import type { DeviceWorkerPort } from '../../src/device/device-messages.js';
 import type { Channel } from '../../src/device/windows.js';
-import type { Timers } from '../../src/sync/platform.js';
+import type { Platform, Socket, Timers } from '../../src/sync/platform.js';
 
 type Lock = { held: boolean; waiting: (() => void)[] };
 
@@ -18,7 +18,7 @@ export class FakeDevice {
   /** Files that a living window has open. As in a browser, they cannot be removed. */
   private readonly writing = new Map<string, () => boolean>();
   private readonly locks = new Map<string, Lock>();
-  private readonly channels = new Set<{ name: string; onmessage: BroadcastChannel['onmessage'] }>();
+  private readonly channels = new Set<{ name: string; run(task: () => void): void; onmessage: BroadcastChannel['onmessage'] }>();
   private windows = 0;
 
   constructor(private readonly timers: Timers) {}
@@ -36,27 +36,58 @@ export class FakeDevice {
     return { locks: [...this.locks.values()].filter(({ held }) => held).length, channels: this.channels.size };
   }
 
-  /** A new window. `kill` ends it as if its process had died, `freeze` as if the browser had suspended it. */
-  window(): { deviceWorker: () => DeviceWorkerPort; channel: (name: string) => Channel; kill: () => void; freeze: () => void } {
-    const held = new Set<Lock>();
+  /**
+   * A new window. `kill` ends it as if its process had died. `freeze` suspends its timers, messages and sockets until
+   * `resume`.
+   */
+  window(connect?: Platform['socket']): Partial<Platform> & Required<Pick<Platform, 'deviceWorker' | 'channel'>> & Record<'kill' | 'freeze' | 'resume', () => void> {
+    const held = new Set<Lock>(), sockets: Socket[] = [], suspended: (() => void)[] = [];
     let alive = true, running = true;
+    const run = (task: () => void): void => void (alive && (running ? task() : suspended.push(task)));
+    const request = (name: string, ...rest: unknown[]): Promise<unknown> => this.request(name, rest, held, () => alive, run);
+    const locks = { request } as unknown as Pick<LockManager, 'request'>;
+    const after: Timers['after'] = (ms, fn) => {
+      let isCancelled = false;
+      const cancel = this.timers.after(ms, () => run(() => isCancelled || fn()));
+      return () => {
+        isCancelled = true;
+        cancel();
+      };
+    };
+    const socket = (url: string): Socket => {
+      const inner = connect!(url);
+      const outer: Socket = { onopen: null, onmessage: null, onclose: null, onerror: null, send: (text) => inner.send(text), close: () => inner.close() };
+      inner.onopen = () => run(() => outer.onopen?.());
+      inner.onmessage = (event) => run(() => outer.onmessage?.(event));
+      inner.onclose = (event) => run(() => outer.onclose?.(event));
+      sockets.push(inner);
+      return outer;
+    };
+    const timers = { ...this.timers, after };
     const world: DeviceStoreWorld = {
       places: [{ kept: 'device', open: async (path) => this.files(path.join('/'), () => alive) }],
-      locks: { request: (name: string, ...rest: unknown[]) => this.request(name, rest, held) } as unknown as Pick<LockManager, 'request'>,
-      timers: this.timers,
+      locks,
+      timers,
       randomHex: (digits) => (++this.windows).toString(16).padStart(digits, '0'),
     };
     const port: DeviceWorkerPort = {
-      send: (message) => void setImmediate(() => alive && running && deviceStore.hear(structuredClone(message))),
+      send: (message) => void setImmediate(() => run(() => deviceStore.hear(structuredClone(message)))),
       heard: () => undefined,
       broken: () => undefined,
     };
-    const deviceStore = new DeviceStore(world, (message) => void setImmediate(() => alive && port.heard(structuredClone(message))));
+    const deviceStore = new DeviceStore(world, (message) => void setImmediate(() => run(() => port.heard(structuredClone(message)))));
     const kill = (): void => {
       alive = false;
       for (const lock of held) this.free(lock);
+      held.clear();
+      for (const one of sockets) one.close();
     };
-    return { deviceWorker: () => port, channel: (name) => this.channel(name, () => alive), kill, freeze: () => void (running = false) };
+    const resume = (): void => {
+      running = true;
+      suspended.splice(0).forEach(run);
+    };
+    const channel = (name: string): Channel => this.channel(name, () => alive, run);
+    return { deviceWorker: () => port, channel, locks, ...(connect && { socket, timers }), kill, resume, freeze: () => void (running = false) };
   }
 
   private files(path: string, isAlive: () => boolean): Files {
@@ -94,12 +125,17 @@ export class FakeDevice {
     };
   }
 
-  private async request(name: string, rest: unknown[], held: Set<Lock>): Promise<unknown> {
+  private async request(name: string, rest: unknown[], held: Set<Lock>, isAlive: () => boolean, schedule: (task: () => void) => void): Promise<unknown> {
     const run = rest.at(-1) as (lock: object | null) => unknown;
     const lock = this.locks.get(name) ?? { held: false, waiting: [] };
     this.locks.set(name, lock);
-    if (lock.held && rest.length > 1) return run(null);
+    const { ifAvailable, mode } = rest[0] as LockOptions;
+    if (lock.held && ifAvailable) return run(null);
     if (lock.held) await new Promise<void>((granted) => lock.waiting.push(granted));
+    if (mode === 'shared' || !isAlive()) {
+      this.free(lock);
+      return schedule(() => run({}));
+    }
     lock.held = true;
     held.add(lock);
     const result = await run({});
@@ -112,13 +148,14 @@ export class FakeDevice {
     lock.waiting.shift()?.();
   }
 
-  private channel(name: string, isAlive: () => boolean): Channel {
+  private channel(name: string, isAlive: () => boolean, run: (task: () => void) => void): Channel {
     const own = {
       name,
+      run,
       onmessage: null as BroadcastChannel['onmessage'],
       postMessage: (data: unknown) => {
         const sent = structuredClone(data);
-        for (const other of this.channels) if (isAlive() && other !== own && other.name === name) this.deliver(() => this.channels.has(other) && other.onmessage?.call(own as never, { data: sent } as MessageEvent));
+        for (const other of this.channels) if (isAlive() && other !== own && other.name === name) this.deliver(() => other.run(() => this.channels.has(other) && other.onmessage?.call(own as never, { data: sent } as MessageEvent)));
       },
       close: () => void this.channels.delete(own),
     };

@@ -27,7 +27,7 @@ export class FakeServer {
   readonly requests: string[] = [];
   epoch = 'e'.repeat(32);
   /** The log digest at every version. Clients take another digest for that of a different log. */
-  digest = 'd'.repeat(16);
+  digest = '0'.repeat(16);
   /** The validation errors that rejections contain. */
   errors: object[] = [];
   /** The error code with which to reject a push; undefined: run it. */
@@ -54,6 +54,11 @@ export class FakeServer {
 
   get version(): number {
     return this.core.version;
+  }
+
+  /** The client id of each open connection. */
+  get connected(): string[] {
+    return [...this.peers].map(({ client }) => client);
   }
 
   /** The response header of `/db` with the user's rights. */
@@ -119,7 +124,7 @@ export class FakeServer {
     const socket: FakeSocket = new FakeSocket((text) => this.receive(peer, JSON.parse(text) as Message), () => void this.peers.delete(peer));
     const peer: Peer = { socket, cursor: 0, client: '', live: false };
     setImmediate(() => {
-      if (!this.reachable) return this.hangUp(peer);
+      if (!this.reachable || !socket.open) return this.hangUp(peer);
       this.peers.add(peer);
       socket.onopen?.();
     });
@@ -145,6 +150,10 @@ export class FakeServer {
   }
 
   private greet(peer: Peer, hello: Message): void {
+    for (const older of [...this.peers].filter(({ client }) => client === hello.client)) {
+      this.tell(older, { type: 'goodbye', code: 'replaced' });
+      setImmediate(() => this.hangUp(older));
+    }
     peer.client = hello.client as string;
     peer.cursor = hello.cursor as number;
     peer.live = true;

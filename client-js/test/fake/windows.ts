@@ -10,8 +10,8 @@ import { settled } from './store.js';
 
 const FILE = `GET /v1/projects/${PROJECT}/db`;
 
-/** `freeze` stops the window without closing its files. */
-export interface Window { store: Store; kill(): Promise<void>; freeze(): void }
+/** `kill` closes the store first, `crash` does not. `freeze` stops the window without closing its files and sockets. */
+export interface Window { store: Store; kill(): Promise<void>; crash(): void; freeze(): void; resume(): void }
 
 /** A server, and a user's device with any number of windows. */
 export class Setting {
@@ -23,12 +23,14 @@ export class Setting {
   }
 
   async open(options: Partial<OpenOptions> = {}): Promise<Window> {
-    const { kill, freeze, ...window } = this.device.window();
+    const { kill, freeze, resume, ...window } = this.device.window(this.server.platform.socket);
     const store = await openStoreOn({ url: 'http://fake', project: PROJECT, device: true, ...options }, { ...this.server.platform, ...window });
     await this.rest();
     return {
       store,
       freeze,
+      resume,
+      crash: kill,
       kill: async () => {
         store.close();
         kill();

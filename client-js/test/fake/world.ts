@@ -50,8 +50,8 @@ export class FakeSocket implements Socket {
   constructor(private readonly received: (text: string) => void, private readonly left: () => void) {}
 
   send(text: string): void {
-    if (!this.open) throw new Error('the socket is closed');
-    this.received(text);
+    // Like a WebSocket, it discards messages after it is closed.
+    if (this.open) this.received(text);
   }
 
   close(): void {
@@ -63,5 +63,5 @@ export class FakeSocket implements Socket {
 let counter = 0;
 
 export function fakePlatform(clock: Clock, rest: Pick<Platform, 'fetch' | 'socket'>): Partial<Platform> {
-  return { ...rest, timers: clock.timers, awake: () => () => undefined, randomHex: (digits) => (++counter).toString(16).padStart(digits, '0') };
+  return { ...rest, timers: clock.timers, idle: () => undefined, awake: () => () => undefined, randomHex: (digits) => (++counter).toString(16).padStart(digits, '0') };
 }

@@ -13,6 +13,7 @@ const STEPS = 40;
 class User {
   readonly here = new Setting();
   readonly windows: Window[] = [];
+  private readonly frozen: Window[] = [];
   /** The edits of the user, in order. */
   readonly made: number[] = [];
   private offline = false;
@@ -26,14 +27,17 @@ class User {
     const at = random.below(windows.length);
     // Edits that are only in the memory of the last window end with it.
     if (action < 22 && windows.length === 1 && windows[0]!.store.status.kept === 'memory') return;
-    if (action < 18) await windows.splice(at, 1)[0]!.kill();
-    else if (action < 22) windows.splice(at, 1)[0]!.freeze();
+    if (action < 14) await windows.splice(at, 1)[0]!.kill();
+    else if (action < 18) windows.splice(at, 1)[0]!.crash();
+    else if (action < 22) this.move(windows, at, this.frozen).freeze();
     else if (action < 28) await this.switchNetwork();
     else if (action < 32) here.server.commit([['u', 'annotation', ['a1'], { note: 'long'.repeat(150_000) + this.made.length }]]);
     else if (action < 36) here.server.rejectionOf = () => (random.chance(0.3) ? random.pick(['unavailable', 'invalid']) : undefined);
     else if (action < 46) await here.server.clock.advance(random.below(8_000));
     else if (action < 52) here.device.space = here.device.space === Infinity ? here.device.used : Infinity;
     else if (action < 54) await here.delete(await here.copy());
+    else if (action < 58 && this.frozen.length > 0) this.move(this.frozen, 0, windows).resume();
+    else if (action < 64 && windows.length < 4) await this.open();
     else this.edit(windows[at]!.store);
     // A user needs longer than a message for the way to another window.
     await here.rest();
@@ -55,6 +59,19 @@ class User {
     if (window !== undefined) this.windows.push(window);
   }
 
+  private move(from: Window[], at: number, to: Window[]): Window {
+    to.push(...from.splice(at, 1));
+    return to.at(-1)!;
+  }
+
+  /** Returns the number of connections that remain. */
+  async resumeAll(): Promise<number> {
+    while (this.frozen.length > 0) this.move(this.frozen, 0, this.windows).resume();
+    await this.here.rest();
+    await this.here.goOnline();
+    return this.here.server.connected.length;
+  }
+
   private edit(store: Store): void {
     const x = this.made.length + 1;
     this.made.push(x);
@@ -71,7 +88,7 @@ class User {
   }
 }
 
-it.each(Array.from({ length: ROUNDS }, (_, round) => SEED + round))('loses, repeats and reorders no edit with seed %i (S371, S380, S382)', async (seed) => {
+it.each(Array.from({ length: ROUNDS }, (_, round) => SEED + round))('loses, repeats and reorders no edit with seed %i (S371, S380, S382, S411)', async (seed) => {
   const user = new User(new Random(seed));
   for (let i = 0; i < STEPS; i++) await user.act();
   const store = await user.calm();
@@ -80,5 +97,6 @@ it.each(Array.from({ length: ROUNDS }, (_, round) => SEED + round))('loses, repe
   const rejected = store.rejected.list.map(({ changes }) => changes.find(({ change }) => change === 'updated')!.values['x'] as number);
   expect([...accepted, ...rejected].sort((a, b) => a - b)).toEqual(user.made);
   expect(accepted).toEqual(accepted.toSorted((a, b) => a - b));
+  expect(await user.resumeAll()).toBe(1);
   for (const one of [store, ...user.windows.map((window) => window.store)]) expect([one.get('annotation/a1/x'), one.status.pending]).toEqual([accepted.at(-1) ?? 0, 0]);
 });

@@ -464,7 +464,10 @@ describe('several windows', () => {
 
   it.each([[0, 1], [1, 0]])('do not show an edit whose commit arrived first (S380)', async (from, to) => {
     const here = new Setting();
-    const windows = [await here.open(), await here.open()];
+    const windows = [await here.open()];
+    // With other rights, the second window keeps its own connection.
+    here.server.welcomeMore = { role: 'owner' };
+    windows.push(await here.open());
     const [one, two] = [windows[from]!, windows[to]!];
     const late: (() => void)[] = [];
     here.device.deliver = (message) => void late.push(message);

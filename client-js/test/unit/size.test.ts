@@ -4,6 +4,7 @@ import { build, type Rolldown } from 'vite';
 import { expect, it } from 'vitest';
 
 const LIMIT = 48 * 1024;
+const DEVICE = 7 * 1024;
 const BINDING = 4 * 1024;
 
 async function chunksOf(entry: string, external: (string | RegExp)[]): Promise<Rolldown.OutputChunk[]> {
@@ -24,13 +25,16 @@ function zipped(chunks: Rolldown.OutputChunk[]): number {
   return chunks.reduce((sum, chunk) => sum + gzipSync(chunk.code).length, 0);
 }
 
-it(`the compressed store has at most ${LIMIT / 1024} KiB without its engine (S15)`, async () => {
+it(`the compressed store has at most ${LIMIT / 1024} KiB without its engine, and the device adds at most ${DEVICE / 1024} KiB (S15)`, async () => {
   const chunks = await chunksOf('../size/open.ts', [/sqlite-wasm$/, 'sql.js']);
   // A page loads the adapter of one engine; the default one is the larger.
   const loaded = chunks.filter((chunk) => !chunk.fileName.includes('sqljs'));
   expect(loaded.length).toBe(chunks.length - 1);
-  const size = zipped(loaded);
-  console.info(`client without engine: ${size} bytes gzipped`);
+  const device = zipped(loaded.filter((chunk) => chunk.isDynamicEntry && chunk.name === 'device'));
+  const size = zipped(loaded) - device;
+  console.info(`client without engine: ${size} bytes gzipped, and ${device} more with \`device\``);
+  expect(device).toBeGreaterThan(1000);
+  expect(device).toBeLessThanOrEqual(DEVICE);
   expect(size).toBeGreaterThan(10_000);
   expect(size).toBeLessThanOrEqual(LIMIT);
 });
