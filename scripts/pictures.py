@@ -11,6 +11,7 @@ import shutil
 import subprocess
 import sys
 import tempfile
+from base64 import b64encode
 from collections.abc import Callable
 from pathlib import Path
 
@@ -121,8 +122,12 @@ def day(stage: Stage) -> Page:
 def panel(stage: Stage) -> Page:
     ada = stage.enter("Ada", LOW)
     city(ada, "Istanbul")
-    with ada.page.expect_popup() as opened:
-        ada.find("own-window").click()
+    return panel_of(ada)
+
+
+def panel_of(scene: Scene) -> Page:
+    with scene.page.expect_popup() as opened:
+        scene.find("own-window").click()
     opened.value.set_viewport_size({"width": 380, "height": 640})
     opened.value.get_by_test_id("form").wait_for()
     return opened.value
@@ -154,6 +159,26 @@ def console_history(stage: Stage) -> Page:
     return page
 
 
+def windows(stage: Stage) -> Page:
+    """Three windows of Ada, who has changed an icon in a draft, above two windows of Mira."""
+    ada, mira = stage.enter("Ada", LOW), stage.enter("Mira", LOW, theme="light", lang="zh")
+    for scene in (ada, mira):
+        istanbul = city(scene, "Istanbul")
+    pages = [ada.page, panel_of(ada), ada.page.context.new_page(), mira.page, panel_of(mira)]
+    pages[2].goto(ada.page.url)
+    second = Scene(pages[2])
+    pages[1].get_by_test_id("edit").click()
+    pages[1].get_by_test_id("slider:icon.size").fill("48")
+    for scene in (ada, second):
+        scene.shows(istanbul, "size", 48)
+    mira.find("field:icon.size").get_by_test_id("here").wait_for()
+    images = [f'<img height=400 src="data:image/png;base64,{b64encode(page.screenshot()).decode()}">' for page in pages]
+    sheet = stage.browser.new_page(viewport={"width": 1648, "height": 824})
+    style = "display: flex; flex-wrap: wrap; gap: 8px; justify-content: center; background: #888"
+    sheet.set_content(f'<!doctype html><body style="{style}">{"".join(images)}')
+    return sheet
+
+
 MADE: dict[str, Callable[[Stage], Page]] = {
     "globe": globe,
     "session": session,
@@ -163,6 +188,7 @@ MADE: dict[str, Callable[[Stage], Page]] = {
     "panel": panel,
     "console": console,
     "console-history": console_history,
+    "windows": windows,
 }
 
 

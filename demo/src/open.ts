@@ -2,7 +2,8 @@
 import { openStoreOn, type OpenOptions, type Store } from 'sharelite';
 import type { Viewer } from 'sharelite/viewer';
 import type { Project } from '../types/project';
-import { access } from './signIn';
+import { deviceAccess } from './signIn';
+import { BROWSER } from './storage';
 
 declare module 'sharelite' {
   interface Register { project: Project }
@@ -21,7 +22,7 @@ export async function openFromAddress(address: URLSearchParams, asked: () => voi
     return (await import('./viewing/open')).openView(project);
   }
   const engine = address.get('engine');
-  const options: OpenOptions = { ...access(project), device: true };
+  const options: OpenOptions = { ...deviceAccess(), project };
   if (engine === 'sqljs' || engine === 'sqlite-wasm') options.engine = engine;
   const store = await openStoreOn(options, {
     fetch: (url, init) => {
@@ -31,7 +32,7 @@ export async function openFromAddress(address: URLSearchParams, asked: () => voi
     },
   });
   mustBeScene(store);
-  return { store, project: project.replace(/^name:/, ''), user: address.get('user') || nameFor(store.status.client) };
+  return { store, project: project.replace(/^name:/, ''), user: userName() };
 }
 
 /** The parts of the contract that the page needs. */
@@ -52,6 +53,7 @@ export function projectIn(address: URLSearchParams): string {
   return address.get('project') || 'name:World';
 }
 
-export function nameFor(client: string): string {
-  return NAMES[parseInt(client.slice(0, 4), 16) % NAMES.length] ?? 'Guest';
+/** The same in all windows of a browser, unless the URL names the user. */
+export function userName(): string {
+  return new URLSearchParams(location.search).get('user') || (NAMES[Number(BROWSER) % NAMES.length] ?? 'Guest');
 }

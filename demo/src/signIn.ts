@@ -12,6 +12,12 @@ export function access(project: string): { url: string; project: string; token?:
   return { url: SERVER, project, ...(token === undefined ? {} : { token }) };
 }
 
+/** The options that name the user's copy on this device. Without a login, each `?user=` counts as another user. */
+export function deviceAccess(): { url: string; token?: string; device: true | { user: string } } {
+  const user = new URLSearchParams(location.search).get('user');
+  return token === undefined ? { url: SERVER, device: user ? { user } : true } : { url: SERVER, token, device: true };
+}
+
 /** Headers for the page's own requests. */
 export function authorization(): Record<string, string> {
   return token === undefined ? {} : { Authorization: `Bearer ${token}` };
@@ -23,6 +29,12 @@ export const signedIn = (): boolean => token !== undefined;
 export function signIn(given: string): void {
   sessionStorage.setItem(KEPT, given.trim());
   location.reload();
+}
+
+/** Forgets the token and leaves the project. */
+export function signOut(): void {
+  if (signedIn()) sessionStorage.removeItem(KEPT);
+  location.replace(SERVER);
 }
 
 function read(): string | undefined {

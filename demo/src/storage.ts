@@ -13,13 +13,7 @@ export function remember(name: string, text: string, place: Place = 'localStorag
   try { window[place].setItem(name, text); } catch { return; }
 }
 
-/** A channel between the windows of a browser. If the browser forbids it, no messages arrive. */
-export function channelOf<T>(name: string): { post(message: T): void; hear(callback: (message: T) => void): void; close(): void } {
-  let channel: BroadcastChannel | undefined;
-  try { channel = new BroadcastChannel(name); } catch { channel = undefined; }
-  return {
-    post: (message) => channel?.postMessage(message),
-    hear: (callback) => { if (channel) channel.onmessage = ({ data }: MessageEvent<T>) => callback(data); },
-    close: () => channel?.close(),
-  };
-}
+const BROWSER_KEY = 'sharelite demo browser';
+/** A random number that all windows of this browser have in common. */
+export const BROWSER = remembered(BROWSER_KEY) ?? String(Math.floor(Math.random() * 1e12));
+remember(BROWSER_KEY, BROWSER);

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import subprocess
 import sys
 from collections.abc import Iterator
@@ -151,3 +152,42 @@ def test_fields_accept_typing_and_input_methods(server: RunningServer, open_wind
     assert name.input_value() == ""
     name.press("Tab")
     assert (name.input_value(), row()) == ("上海", ["上海", None])
+
+
+def test_logging_out_offers_the_unsent_edits_and_deletes_the_copy(
+    server: RunningServer, open_window: Open
+) -> None:  # S416
+    project = server.create("Logout", "annotation")
+    push(server, project, ROWS)
+    address = f"{server.url}/demo/?project={project}&lang=en"
+    scene = Scene(open_window(address))
+    scene.select("city:a")
+    scene.find("edit").click()
+    scene.slide("icon.size", 33)
+    scene.page.keyboard.press("Control+k")
+    scene.find("find").locator("input").fill("Log out")
+    scene.page.keyboard.press("Enter")
+    assert unsent_changes(scene.page) == [["u", "annotation", ["a"], {"icon.size": 33}]]
+    scene.page.on("dialog", lambda dialog: dialog.accept())
+    scene.find("delete-copy").click()
+    scene.page.wait_for_url(lambda url: "/demo/" not in url)
+    scene.page.goto(address)
+    assert Scene(scene.page).drawn("a")["size"] != 33
+
+
+def test_a_user_who_loses_access_can_save_the_unsent_edits(server: RunningServer, open_window: Open) -> None:  # S416
+    project = server.create("Lost", "annotation")
+    push(server, project, ROWS)
+    scene = Scene(open_window(f"{server.url}/demo/?project={project}&lang=zh"))
+    scene.select("city:a")
+    scene.find("edit").click()
+    scene.slide("icon.size", 33)
+    server.ask("DELETE", f"/v1/projects/{project}")
+    assert unsent_changes(scene.page) == [["u", "annotation", ["a"], {"icon.size": 33}]]
+
+
+def unsent_changes(page: Page) -> list[object]:
+    with page.expect_download() as download:
+        page.get_by_test_id("save-unsent").click()
+    edits = json.loads(download.value.path().read_text())
+    return [change[:4] for edit in edits for change in edit["mutation"]["changes"]]

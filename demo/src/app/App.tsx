@@ -3,7 +3,7 @@ import { useEffect, useRef, useState, type ReactElement } from 'react';
 import { useCell } from '../cell';
 import { showDrafts, createUndoManager, type Store } from 'sharelite';
 import { takeDrops } from '../drop/drop';
-import { nameFor, type Opened } from '../open';
+import { userName, type Opened } from '../open';
 import { Panel } from '../panel/Panel';
 import { Rejected } from '../panel/Rejected';
 import { Editing } from '../scene/editing';
@@ -112,10 +112,10 @@ async function start(host: HTMLElement, opening: Opening, toasts: ToastList, end
   await world.open();
   const joined = (live: Store): void => {
     history.replaceState(null, '', editAddress());
-    again({ store: live, project, user: nameFor(live.status.client) });
+    again({ store: live, project, user: userName() });
     viewer?.close();
   };
-  const selection = selectTogether(world.selection, opening.address);
+  const selection = selectTogether(world.selection, store, user);
   ends.push(() => selection.stop());
   return { store, editing, people, world, selection, theme: themeCell, project, address: opening.address, ...(viewer && { viewer }), ...(undo && { history: undo }), joined, say: toasts.say };
 }

@@ -1,10 +1,11 @@
-/** Dialogs over the page: search and keyboard shortcuts. */
+/** Dialogs over the page: search, keyboard shortcuts and logout. */
 import { useEffect, useRef, useState, type KeyboardEvent, type ReactElement, type ReactNode } from 'react';
 import { useQuery } from 'sharelite/react';
 import { useCell } from '../cell';
 import { pathTo } from '../scene/paths';
 import { commandsOf, dialogCell, keysShown } from './commands';
 import { useApp } from './context';
+import { LogOut } from './DeviceCopy';
 import { useIdsByWords } from './searching';
 import { countryName, like } from './Sidebar';
 import { useWords } from './words';
@@ -15,16 +16,16 @@ const FOUND = `SELECT 'annotation' AS kind, id, title, country FROM (SELECT id, 
 
 export function Dialogs(): ReactElement | null {
   const open = useCell(dialogCell);
+  const words = useWords();
+  useEffect(() => () => dialogCell.set(undefined), []);
+  if (open === 'log-out') return <Dialog label={words.device.logOut} kind="log-out"><LogOut /></Dialog>;
   return open === 'find' ? <Find /> : open === 'keys' ? <KeysHelp /> : null;
 }
 
 /** Closed by Escape, by a click outside and by a selected entry. */
 function Dialog({ label, kind, children }: { label: string; kind: string; children: ReactNode }): ReactElement {
   const host = useRef<HTMLDialogElement>(null);
-  useEffect(() => {
-    host.current!.showModal();
-    return () => dialogCell.set(undefined);
-  }, []);
+  useEffect(() => host.current!.showModal(), []);
   return (
     <dialog ref={host} className={`dialog ${kind}`} aria-label={label} onClose={() => dialogCell.set(undefined)}
       onPointerDown={(event) => { if (event.target === host.current) host.current.close(); }} data-testid={kind}>

@@ -41,12 +41,11 @@ export function PanelWindow({ opening, address }: { opening: Promise<Opened>; ad
 
 function internalsOf({ store, viewer, user }: Opened, address: string, toasts: ToastList): PanelServices {
   const editing = new Editing(store, (error) => toasts.say(error instanceof Error ? error.message : String(error), 'problem'), !viewer);
-  const selection = followedSelection(address);
+  const selection = followedSelection(store, user);
   editing.spread = (path) => selection.group.spread(path);
   store.on('rejected', ({ rejection }) => toasts.say(wordsCell.get().rejected(rejection), 'problem'));
   if (!viewer) showDrafts(store);
-  const of = new URLSearchParams(location.search).get('panel') || undefined;
-  const people = new People(store, user, of);
+  const people = new People(store, user);
   selection.selected.watch((selected) => people.say({ selected }));
   return { store, editing, selection, people, address, ...(viewer ? { viewer } : { history: createUndoManager(store) }), say: toasts.say };
 }

@@ -1,6 +1,7 @@
 /** The project, the users who are online and the state of the connection. */
 import type { ReactElement } from 'react';
 import { useCell } from '../cell';
+import { signedIn } from '../signIn';
 import { Share } from '../viewing/Share';
 import { ViewBar } from '../viewing/ViewBar';
 import { DARK, LIGHT } from '../scene/theme';
@@ -34,6 +35,7 @@ export function TopBar(): ReactElement {
       <Share />
       <LanguageSwitch />
       <ThemeSwitch />
+      {signedIn() && <IconButton label={words.device.logOut} icon={ICONS.logOut} onClick={() => dialogCell.set('log-out')} data-testid="show-log-out" />}
       <IconButton label={words.keyboard} icon={ICONS.help} keys="?" onClick={() => dialogCell.set('keys')} data-testid="help" />
     </header>
   );

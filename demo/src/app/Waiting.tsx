@@ -4,6 +4,7 @@ import { useStatus } from 'sharelite/react';
 import { NotAScene } from '../open';
 import { signedIn, signIn } from '../signIn';
 import { NoWebGL } from '../view/stage';
+import { SaveUnsent } from './DeviceCopy';
 import { useWords, type Words } from './words';
 
 export function Waiting({ failure }: { failure: unknown }): ReactElement {
@@ -19,7 +20,7 @@ function Failed({ failure }: { failure: unknown }): ReactElement {
     <div className="opening failed" role="alert" data-testid="failed">
       <p>{words.cannotOpen}</p>
       <small>{reason}</small>
-      {SIGN_IN.has(codeOf(failure)) && <SignIn />}
+      {SIGN_IN.has(codeOf(failure)) && <><SaveUnsent /><SignIn /></>}
       <span>
         <button type="button" className="bar-button primary" onClick={() => location.reload()} data-testid="again">{words.again}</button>
         <a className="bar-button" href="../" data-testid="all-projects">{words.allProjects}</a>

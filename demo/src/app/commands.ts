@@ -1,5 +1,6 @@
 /** All commands with their names and shortcuts, used by the keyboard, the search and the help. */
 import { Cell } from '../cell';
+import { saveFile } from '../saveFile';
 import { DARK, LIGHT } from '../scene/theme';
 import { authorization, signedIn } from '../signIn';
 import type { AppServices } from './context';
@@ -17,7 +18,7 @@ export interface Command {
 }
 
 /** The open dialog. */
-export const dialogCell = new Cell<'find' | 'keys' | undefined>(undefined);
+export const dialogCell = new Cell<'find' | 'keys' | 'log-out' | undefined>(undefined);
 
 /** Whether the sidebar shows the history instead of the scene's objects. */
 export const versionsCell = new Cell(false);
@@ -57,6 +58,7 @@ function views(app: AppServices, words: Words): Command[] {
     { name: words.other, run: otherLanguage },
     { name: words.download, run: () => download(app, words) },
     { name: words.allProjects, run: () => location.assign('../') },
+    { name: words.device.logOut, run: () => dialogCell.set('log-out') },
   ];
 }
 
@@ -70,9 +72,7 @@ export function download({ store, project, say }: AppServices, words: Words): vo
   const save = async (): Promise<void> => {
     const answer = await fetch(address, { headers: authorization() });
     if (!answer.ok) throw new Error(words.files.status(answer.status));
-    const link = Object.assign(document.createElement('a'), { href: URL.createObjectURL(await answer.blob()), download: `${project}.db` });
-    link.click();
-    URL.revokeObjectURL(link.href);
+    saveFile(await answer.blob(), `${project}.db`);
   };
   save().catch((error: unknown) => say(reasonOf(error, words), 'problem'));
 }

@@ -1,8 +1,8 @@
 /** The selection, shared by the panels and by all windows of a user. */
+import { createSharedValue, type SharedValue, type Store } from 'sharelite';
 import { Cell } from '../cell';
-import { channelOf, remember, remembered } from '../storage';
+import { remember, remembered } from '../storage';
 import { Group } from '../scene/group';
-import type { People } from '../scene/people';
 
 export interface Selection {
   readonly selected: Cell<string | undefined>;
@@ -18,66 +18,52 @@ export interface SharedSelection extends Selection {
   stop(): void;
 }
 
-interface News { selected?: string | undefined; rows: readonly string[] }
-/** `to`: an answer to the window that asked. */
-type Message = { asks: string } | { news: News; to?: string } | { goTo: string; closer?: number };
+interface Selected { selected?: string | undefined; rows: readonly string[] }
 
-/**
- * Windows of a browser that show the same project share their selection. A new or reloaded window takes over that of
- * the others, or its own last one.
- */
-export function selectTogether({ selected, group, goTo }: Selection, project: string): SharedSelection {
-  const channel = channelOf<Message>(`sharelite demo: ${project}`);
-  const me = Math.random().toString(36);
-  let hearing = false;
-  const post = (message: Message): void => channel.post(message);
-  const news = (): News => ({ selected: selected.get(), rows: group.rows.get() });
-  const tell = (): void => {
-    if (hearing) return;
-    keep(project, news());
-    post({ news: news() });
+/** The object to which a window without a map has last sent the maps, and when. */
+const destinationOf = (store: Store, user: string): SharedValue<{ path: string; closer?: number | undefined; at: number }> =>
+  createSharedValue(store, `destination of ${user}`, { path: '', at: 0 });
+
+/** A new or reloaded window takes over the selection of the others, or its own last one. */
+function share({ selected, group, goTo }: Selection, store: Store, user: string): SharedSelection {
+  const name = `sharelite demo selection: ${store.project} ${user}`;
+  const shared = createSharedValue<Selected>(store, name, restored(name));
+  let isUpdating = false;
+  const update = (value: Selected, act: () => void): void => {
+    if (isUpdating) return;
+    isUpdating = true;
+    try { act(); } finally { isUpdating = false; }
+    remember(name, JSON.stringify(value), 'sessionStorage');
   };
-  const hear = (heard: News): void => {
-    hearing = true;
-    selected.set(heard.selected);
-    group.rows.set(heard.rows);
-    hearing = false;
-    keep(project, heard);
+  const show = (value: Selected): void => update(value, () => { selected.set(value.selected); group.rows.set(value.rows); });
+  const publish = (): void => {
+    const value = { selected: selected.get(), rows: group.rows.get() };
+    update(value, () => shared.set(value));
   };
-  channel.hear((data) => {
-    if ('asks' in data) { if (selected.get()) post({ news: news(), to: data.asks }); }
-    else if ('goTo' in data) goTo(data.goTo, data.closer);
-    else if ((data.to ?? me) === me) hear(data.news);
-  });
-  hear(kept(project));
-  const stops = [selected.watch(tell), group.rows.watch(tell)];
-  post({ asks: me });
-  const stop = (): void => { stops.forEach((end) => end()); channel.close(); };
-  return { selected, group, goTo, forget: () => hear({ rows: [] }), stop };
+  show(shared.get());
+  const stops = [shared.subscribe(show), selected.watch(publish), group.rows.watch(publish), shared.close];
+  return { selected, group, goTo, forget: () => show({ rows: [] }), stop: () => stops.forEach((stop) => stop()) };
+}
+
+/** The selection of a window with a map. */
+export function selectTogether(own: Selection, store: Store, user: string): SharedSelection {
+  const selection = share(own, store, user), destination = destinationOf(store, user), opened = Date.now();
+  destination.subscribe(({ path, closer, at }) => { if (at >= opened) own.goTo(path, closer); });
+  return { ...selection, stop: () => { selection.stop(); destination.close(); } };
 }
 
 /** The selection of a window without a map. The other windows move their maps for it. */
-export function followedSelection(project: string): SharedSelection {
-  const selected = new Cell<string | undefined>(undefined);
-  const channel = channelOf<Message>(`sharelite demo: ${project}`);
-  const goTo = (path: string, closer?: number): void => channel.post({ goTo: path, ...(closer === undefined ? {} : { closer }) });
-  return selectTogether({ selected, group: new Group(selected), goTo }, project);
+export function followedSelection(store: Store, user: string): SharedSelection {
+  const selected = new Cell<string | undefined>(undefined), destination = destinationOf(store, user);
+  return share({ selected, group: new Group(selected), goTo: (path, closer) => destination.set({ path, closer, at: Date.now() }) }, store, user);
 }
 
-const nameOf = (project: string): string => `sharelite demo selection: ${project}`;
-
-function keep(project: string, { selected, rows }: News): void {
-  remember(nameOf(project), JSON.stringify({ selected, rows }), 'sessionStorage');
+function restored(name: string): Selected {
+  try { return { rows: [], ...JSON.parse(remembered(name, 'sessionStorage') ?? '{}') as Partial<Selected> }; } catch { return { rows: [] }; }
 }
 
-function kept(project: string): News {
-  try { return { rows: [], ...JSON.parse(remembered(nameOf(project), 'sessionStorage') ?? '{}') as Partial<News> }; } catch { return { rows: [] }; }
-}
-
-/** The URL contains the main window's client id, so that the panel does not appear as another user. */
-export function openPanelWindow({ address: project, people: { me } }: { address: string; people: People }): void {
+export function openPanelWindow({ address: project }: { address: string }): void {
   const address = new URL(location.href);
-  address.searchParams.set('panel', me.client);
-  address.searchParams.set('user', me.name);
+  address.searchParams.set('panel', '');
   window.open(address, `panel ${project}`, 'popup,width=380,height=760');
 }

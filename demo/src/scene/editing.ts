@@ -52,7 +52,13 @@ export class Editing {
   /** Starts an interaction. Edits until `release` belong together. */
   hold(): void {
     this.held = true;
+    this.cancelOtherDrags();
     this.attempt(() => { if (!this.session.get() && !this.live.get()) this.stroke ??= this.store.draft(); });
+  }
+
+  /** A window that was killed during a drag leaves its draft behind, which would hide later edits. */
+  private cancelOtherDrags(): void {
+    for (const draft of [...this.store.drafts]) if (draft.name === undefined && draft !== this.stroke) draft.cancel();
   }
 
   /** Writes a property of all selected objects, for bound fields. */
@@ -64,6 +70,7 @@ export class Editing {
     const write = (t: Transaction): void => { for (const [path, value] of writes) t.set(path, value); };
     let sent: Sent | undefined;
     this.attempt(() => {
+      this.cancelOtherDrags();
       const draft = this.session.get() ?? this.stroke;
       if (draft) draft.transact(write);
       else if (this.held && this.live.get()) for (const [path, value] of writes) this.soon(path, value);

@@ -2,6 +2,7 @@
 import { useEffect, useState, type ReactElement } from 'react';
 import type { Traffic, Viewer } from 'sharelite/viewer';
 import { useStatus } from 'sharelite/react';
+import { deviceAccess } from '../signIn';
 import { useApp } from '../app/context';
 import { useWords } from '../app/words';
 
@@ -61,7 +62,7 @@ function Edit({ viewer }: { viewer: Viewer }): ReactElement {
   const [share, setShare] = useState<number>();
   const join = (): void => {
     setShare(0);
-    viewer.join({ progress: (here, of) => setShare(Math.floor((here / of) * 100)) })
+    viewer.join({ ...deviceAccess(), progress: (here, of) => setShare(Math.floor((here / of) * 100)) })
       .then(joined, (error: Error) => { say(words.cannotEdit(error.message), 'problem'); setShare(undefined); });
   };
   return (
