@@ -8,14 +8,16 @@ from typing import Any
 from playwright.sync_api import Browser, BrowserContext, sync_playwright
 
 from scripts.browser import FLAGS, find
+from tests.support.counting_proxy import CountingProxy
 from tests.support.server_process import RunningServer
 
-from .counting_proxy import CountingProxy
 from .figure import Bench, Figure
 
 PLACES = 25_000
 #: Number of runs: the results on two cores with software WebGL vary a lot.
 RUNS = 7
+#: Megabits per second of a mobile network, as in the preset "Fast 4G" of Chrome's DevTools.
+MBITS = 9
 #: Injected before the page's own scripts; checks every frame.
 WATCH = """
 (places) => {
@@ -50,6 +52,8 @@ def measure(bench: Bench) -> list[Figure]:
     ):
         browser = playwright.chromium.launch(executable_path=path, args=list(FLAGS))
         runs = [opened_twice(browser, server, proxy) for _ in range(max(bench.runs, RUNS))]
+        proxy.rate = MBITS * 1e6 / 8
+        slow = [opened_twice(browser, server, proxy) for _ in range(bench.runs)]
         browser.close()
     painted, engine = (tuple(first[name] for first, _ in runs) for name in ("painted", "engine"))
     whole = tuple(max(first["drawn"], first["online"]) for first, _ in runs)
@@ -59,6 +63,10 @@ def measure(bench: Bench) -> list[Figure]:
         Figure("demo: the engine has come", "ms", engine),
         Figure("demo: points drawn, second visit", "ms", tuple(second["drawn"] for _, second in runs)),
         Figure("demo: second visit / first visit", "", tuple(again["drawn"] / first["drawn"] for first, again in runs)),
+        Figure(
+            f"demo: second visit / first visit at {MBITS} Mbit/s", "",
+            tuple(again["drawn"] / first["drawn"] for first, again in slow), at_most=0.25,
+        ),
         Figure(
             f"demo: bytes of the second visit, after {EDITS} edits by others", "%",
             tuple(100 * second["bytes"] / first["bytes"] for first, second in runs), at_most=1,
