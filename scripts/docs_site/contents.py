@@ -23,6 +23,7 @@ NAVIGATION = {
     ("Guides", "指南"): {
         "client-js/GUIDE.md": ("Build an editor", "构建编辑器"),
         "client-js/README.md": ("Browser client", "浏览器客户端"),
+        "docs/devtools.md": ("Inspector", "调试面板"),
         "docs/shared-text.md": ("Shared text", "协同文本"),
         "docs/changing-the-contract.md": ("Changing the contract", "修改数据契约"),
         "docs/login.md": ("Your own login", "接入登录系统"),

@@ -55,10 +55,12 @@ def server_for(origin: str, folder: Path) -> RunningServer:
     return RunningServer(folder / "data", "--contracts", str(ROOT / "contracts"), "--origin", origin)
 
 
-def assert_every_file_loads(page: Page, server: RunningServer, name: str) -> None:
+def assert_every_file_loads(page: Page, server: RunningServer, mode: str) -> None:
+    """Also checks that there was an inspector only in development."""
     page.wait_for_function("() => 'useEveryFile' in window")
-    results = page.evaluate("([url, project]) => useEveryFile(url, project)", [server.url, f"name:{name}"])
+    results = page.evaluate("([url, project]) => useEveryFile(url, project)", [server.url, f"name:{mode}"])
     assert results == [["sqlite-wasm", "committed", True], ["sqljs", "committed", False], [{"name": "todo"}]]
+    assert page.locator("sharelite-inspector").count() == mode.startswith("dev")
 
 
 class InstalledServer(RunningServer):
@@ -96,24 +98,26 @@ def test_the_tarball_has_every_entry_point_and_its_command(project: Path) -> Non
 
 def test_a_script_tag_loads_the_client(project: Path, tmp_path: Path, open_window: Open) -> None:  # S500
     shutil.copytree(project / "node_modules/sharelite/dist/browser", project / "lib")
-    names = json.dumps({"imports": {"sharelite": "./lib/sharelite.js", "sharelite/viewer": "./lib/viewer.js"}})
+    names = json.dumps({"imports": {"sharelite/devtools": "./lib/sharelite.js", "sharelite/viewer": "./lib/viewer.js"}})
     scripts = f'<script type="importmap">{names}</script><script type="module" src="use_every_file.js"></script>'
     (project / "index.html").write_text(scripts)
     with files(site=project) as host, server_for(host.url, tmp_path) as server:
         assert_every_file_loads(open_window(f"{host.url}/site/index.html"), server, "script")
 
 
-def test_webpack_needs_no_configuration(project: Path, tmp_path: Path, open_window: Open) -> None:  # S500
+@pytest.mark.parametrize("mode", ["development", "production"])
+def test_webpack_needs_no_configuration(mode: str, project: Path, tmp_path: Path, open_window: Open) -> None:  # S500
     run("npm install webpack@5 webpack-cli@7", project)
-    run("npx webpack --mode production --no-performance --fail-on-warnings ./use_every_file.js", project)
+    run(f"npx webpack --mode {mode} --no-performance --fail-on-warnings ./use_every_file.js", project)
     (project / "dist/index.html").write_text('<meta charset="utf-8"><script src="main.js"></script>')
     with files(site=project / "dist") as host, server_for(host.url, tmp_path) as server:
-        assert_every_file_loads(open_window(f"{host.url}/site/index.html"), server, "webpack")
+        assert_every_file_loads(open_window(f"{host.url}/site/index.html"), server, mode)
 
 
 def test_vite_needs_no_configuration(project: Path, tmp_path: Path, chromium: Browser) -> None:  # S500
     (project / "index.html").write_text('<script type="module" src="/use_every_file.js"></script>')
     run("npm install vite@8; npx vite build", project)
+    assert {"sharelite-inspector" in script.read_text() for script in project.glob("dist/assets/*.js")} == {False}
     for mode in ("dev", "preview"):
         with (
             serving(f"npx vite {mode} --port {free_port()}", project) as url,
@@ -121,6 +125,30 @@ def test_vite_needs_no_configuration(project: Path, tmp_path: Path, chromium: Br
             opening(chromium) as open_window,
         ):
             assert_every_file_loads(open_window(url), server, mode)
+
+
+def test_the_inspector_takes_all_windows_offline(project: Path, tmp_path: Path, chromium: Browser) -> None:  # S504
+    (project / "index.html").write_text('<script type="module" src="/use_every_file.js"></script>')
+    run("npm install vite@8", project)
+    with serving("npx vite", project) as url, server_for(url, tmp_path) as server, opening(chromium) as open_window:
+        first = open_window(url)
+        second = first.context.new_page()
+        second.goto(url)
+        options = {"url": server.url, "project": "name:Todos", "contract": "todo", "device": True}
+        for page in (first, second):
+            page.evaluate("async (options) => { window.store = await openStore(options) }", options)
+            page.get_by_role("button", name="Online").click()
+
+        second.get_by_label("Simulate offline").check()
+        expect(first.get_by_label("Simulate offline")).to_be_checked()
+        second.evaluate("void store.transact((t) => t.insert('todo', { id: 'milk', title: 'Milk' }))")
+        for page in (first, second):
+            expect(page.get_by_role("button", name="Offline · v1 · 1 pending")).to_be_visible()
+
+        first.get_by_label("Simulate offline").uncheck()
+        expect(second.get_by_role("cell", name="+ todo/milk")).to_be_visible()
+        second.evaluate("store.close()")
+        expect(second.get_by_label("Sharelite inspector")).to_have_count(0)
 
 
 @pytest.mark.parametrize("command", ["npx next dev", "npx next build && npx next start"], ids=["dev", "build"])
@@ -143,7 +171,7 @@ def test_next_renders_on_the_server_and_edits_in_the_browser(
             ada.get_by_role("button", name="Add").click()
             expect(bob.get_by_role("listitem")).to_have_text("Milk")
             assert "<li>Milk</li>" in bob.request.get(url).text()
-            assert_every_file_loads(ada, server, "next")
+            assert_every_file_loads(ada, server, command.split()[-1])
 
 
 def edit_together(open_window: Open, url: str) -> None:

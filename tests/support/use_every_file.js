@@ -1,7 +1,8 @@
 /** Uses each part of the client that loads a file of its own: both engines and both workers. */
-import { openStore } from 'sharelite';
+import { openStore } from 'sharelite/devtools';
 import { openViewer } from 'sharelite/viewer';
 
+globalThis.openStore = openStore;
 globalThis.useEveryFile = async (url, project) => {
   const results = [];
   for (const engine of ['sqlite-wasm', 'sqljs']) {

@@ -17,10 +17,12 @@ export type About = (hits: readonly TouchedRow[] | undefined) => Omit<ChangeInfo
 
 interface Subscription { callback: Callback; open: boolean }
 interface Observed { watch: Watch; subscriptions: Set<Subscription> }
-interface News { subscriptions: Subscription[]; value: unknown; info: ChangeInfo }
+interface News { observed: Observed; subscriptions: Subscription[]; value: unknown; info: ChangeInfo }
 
 export class Reactive {
-  private readonly observed = new Map<string, Observed>();
+  /** Reads a value again or calls a subscriber. The inspector replaces it to measure both. */
+  run = <T>(_observed: Observed, _step: 'read' | 'call', work: () => T): T => work();
+  readonly observed = new Map<string, Observed>();
   private readonly byWatch = new Map<Watch, Observed>();
   private readonly scopes = new Scopes();
   private readonly waiting: News[] = [];
@@ -94,26 +96,27 @@ export class Reactive {
   }
 
   private look(watch: Watch, db: RowSource, hits: readonly TouchedRow[] | undefined, about: About): void {
-    const seen = guarded(() => watch.look(db, hits));
+    const observed = this.byWatch.get(watch)!;
+    const seen = guarded(() => this.run(observed, 'read', () => watch.look(db, hits)));
     if (seen === undefined) return;
-    const subscriptions = [...this.byWatch.get(watch)!.subscriptions];
-    this.waiting.push({ subscriptions, value: seen.value, info: { ...about(hits), paths: seen.paths } });
+    const subscriptions = [...observed.subscriptions];
+    this.waiting.push({ observed, subscriptions, value: seen.value, info: { ...about(hits), paths: seen.paths } });
   }
 
   private tell(): void {
     if (this.telling) return;
     this.telling = true;
     try {
-      for (let news = this.waiting.shift(); news !== undefined; news = this.waiting.shift()) deliver(news);
+      for (let news = this.waiting.shift(); news !== undefined; news = this.waiting.shift()) this.deliver(news);
     } finally {
       this.telling = false;
     }
   }
-}
 
-function deliver({ subscriptions, value, info }: News): void {
-  for (const subscription of subscriptions)
-    if (subscription.open) guarded(() => subscription.callback(value as never, info));
+  private deliver({ observed, subscriptions, value, info }: News): void {
+    for (const subscription of subscriptions)
+      if (subscription.open) guarded(() => this.run(observed, 'call', () => subscription.callback(value as never, info)));
+  }
 }
 
 export function guarded<T>(fn: () => T): T | undefined {

@@ -26,7 +26,7 @@ export type RowsCallback = (value: undefined, info: ChangeInfo) => void;
 export type PathCallback = (value: Tree | undefined, info: ChangeInfo) => void;
 
 export class Subscriptions {
-  private readonly reactive = new Reactive();
+  readonly reactive = new Reactive();
   /** How to create the watch of each id again. */
   private readonly makers = new Map<string, () => Watch>();
 

@@ -3,6 +3,8 @@ import type { MutationId, Sent, Store, Unsubscribe, WriteOptions } from '../api.
 import type { Leaf } from '../contract/model.js';
 import type { Change, Clients, ServerCommit, Writer } from '../core/core-types.js';
 import { StoreError } from '../errors.js';
+import type { Reactive } from '../reactive/reactive.js';
+import type { StoredPush } from '../sync/outbox.js';
 import type { Timers } from '../sync/platform.js';
 import type { Drafts } from './drafts.js';
 import type { Loaded } from './loaded.js';
@@ -32,6 +34,11 @@ export interface StoreInternals {
   readonly loaded: Loaded;
   readonly timers: Timers;
   readonly drafts: Drafts;
+  readonly reactive: Reactive;
+  /** The unanswered mutations, oldest first. */
+  pending(): readonly StoredPush[];
+  /** Called with the commits of all clients. */
+  onCommits(callback: (commits: ServerCommit[]) => void): Unsubscribe;
   /**
    * Writes a mutation with origin `undo` below all drafts. `edit` may still fill `options.expect`. Returns undefined if
    * nothing changed, in which case nothing is sent.

@@ -42,6 +42,7 @@ export class LiveStore implements Store {
   private readonly onStatus = new Callbacks<[Status]>();
   private readonly onRejected = new Callbacks<[RejectedOutcome]>();
   private readonly onContract = new Callbacks<[string]>();
+  private readonly onCommits = new Callbacks<[ServerCommit[]]>();
   private readonly onOwn = new Callbacks<[ServerCommit]>();
   private readonly onRestored = new Callbacks<[ServerCommit]>();
   private readonly writing: WritePath;
@@ -180,7 +181,7 @@ export class LiveStore implements Store {
     this.topics.clear();
     this.rejected.clear();
     this.state('closed', undefined);
-    for (const callbacks of [this.onStatus, this.onRejected, this.onContract, this.writing.onWritten, this.onOwn, this.onRestored]) callbacks.clear();
+    for (const callbacks of [this.onStatus, this.onRejected, this.onContract, this.writing.onWritten, this.onCommits, this.onOwn, this.onRestored]) callbacks.clear();
     this.loaded.core.close();
   }
 
@@ -251,6 +252,9 @@ export class LiveStore implements Store {
       get loaded() { return store.loaded; },
       timers: this.platform.timers,
       drafts: this.localDrafts,
+      reactive: this.subscriptions.reactive,
+      pending: () => this.outbox.stored,
+      onCommits: (callback) => this.onCommits.add(callback),
       mutate: (options, edit) => this.writing.write('undo', options, (check) => this.loaded.core.edit((writer: Writer) => edit(writer), check)),
       onWritten: (callback) => this.writing.onWritten.add(callback),
       onOwn: (callback) => this.onOwn.add(callback),
@@ -321,6 +325,7 @@ export class LiveStore implements Store {
     const { own } = this.outbox;
     const rebased = this.loaded.core.receive(commits, [], own);
     this.loaded.core.position.digest = digest;
+    this.onCommits.emit(commits);
     for (const commit of commits) {
       if (isOf(commit, own)) this.own(commit, commit.id!);
       else if (commit.kind === 'rollback' || commit.kind === 'merge') this.onRestored.emit(commit);

@@ -1,4 +1,5 @@
-import { openStore } from 'sharelite';
+// The same as `openStore` of 'sharelite', with an inspector that production builds leave out.
+import { openStore } from 'sharelite/devtools';
 import type { Project } from './contracts/board';
 import { texts } from './texts';
 

@@ -1,0 +1,93 @@
+/** Collects what the inspector shows. It is the only part of the inspector that uses the store's internals. */
+import type { Store } from '../api.js';
+import type { Operation, Row } from '../core/core-types.js';
+import { Real } from '../engine/types.js';
+import { names, rowPath } from '../paths/build-paths.js';
+import { internalsOf, type StoreInternals } from '../store/internals.js';
+import { mutationOf, operationOf } from '../store/rejected.js';
+
+/** The most rows of a table, and the most lines of a cell. */
+export const MOST_ROWS = 100;
+const MOST_LINES = 12;
+const LONGEST_VALUE = 80;
+
+interface RecordedCommit { version: number; at: number; by: string; label: string; changes: string }
+/** Times are in milliseconds. */
+interface Cost { reads: number; readTime: number; calls: number; callTime: number }
+
+const NO_COST: Cost = { reads: 0, readTime: 0, calls: 0, callTime: 0 };
+
+export class Recorder {
+  /** Newest first. */
+  commits: RecordedCommit[] = [];
+  private costs = new WeakMap<object, Cost>();
+  private readonly internals: StoreInternals;
+
+  constructor(store: Store) {
+    const { onCommits, reactive, timers } = (this.internals = internalsOf(store));
+    onCommits((commits) => {
+      const fresh = commits.slice(-MOST_ROWS).map(({ v, by = '', tag, kind, changes }) => (
+        { version: v, at: timers.now(), by, label: tag ?? kind, changes: summary(changes, (change) => this.describe(change)) }
+      ));
+      this.commits = [...fresh.reverse(), ...this.commits].slice(0, MOST_ROWS);
+    });
+    reactive.run = (observed, step, work) => {
+      const cost = this.costs.get(observed) ?? { ...NO_COST };
+      this.costs.set(observed, cost);
+      const start = timers.elapsed();
+      try {
+        return work();
+      } finally {
+        cost[`${step}s` as const]++;
+        cost[`${step}Time` as const] += timers.elapsed() - start;
+      }
+    };
+  }
+
+  /** The oldest unanswered mutations. */
+  get pending(): { counter: number; tag: string; changes: string }[] {
+    return this.internals.pending().slice(0, MOST_ROWS).map(({ id, body }) => {
+      const { changes = [], tag = '', call, args } = mutationOf(body);
+      return { counter: id[1], tag, changes: call ? `${call}(${preview(args)})` : summary(changes, (change) => this.describe(operationOf(change))) };
+    });
+  }
+
+  /** The most expensive first. */
+  get subscriptions(): (Cost & { target: string; subscribers: number })[] {
+    return [...this.internals.reactive.observed]
+      .map(([target, observed]) => ({ target, subscribers: observed.subscriptions.size, ...(this.costs.get(observed) ?? NO_COST) }))
+      .sort((a, b) => b.readTime + b.callTime - a.readTime - a.callTime);
+  }
+
+  clear(): void {
+    this.commits = [];
+    this.costs = new WeakMap();
+  }
+
+  private describe(operation: Operation): string {
+    const [kind, name, key, values] = operation;
+    const old = operation.at(4) as Row | undefined;
+    const table = this.internals.loaded.contract.tables.get(name);
+    const path = table ? rowPath(table, key) : `${name}/${key.join()}`;
+    if (kind === 'd') return `− ${path}`;
+    if (kind !== 'u') return `+ ${path} ${preview(values)}`;
+    return Object.entries(values ?? {})
+      .map(([column, value]) => `${[path, ...names(column)].join('/')}: ${old && column in old ? `${preview(old[column])} → ` : ''}${preview(value)}`)
+      .join('\n');
+  }
+}
+
+/** One line for each of the first items, and the number of the others. */
+export function summary<T>(items: readonly T[], describe: (item: T) => string): string {
+  return [...items.slice(0, MOST_LINES).map(describe), ...(items.length > MOST_LINES ? [`… +${items.length - MOST_LINES}`] : [])].join('\n');
+}
+
+/** The beginning of a value as JSON. */
+export function preview(value: unknown): string {
+  const text = JSON.stringify(value ?? null, (_, part: unknown) => {
+    if (part instanceof Uint8Array) return `<${part.length} B>`;
+    if (part instanceof Real) return part.value;
+    return typeof part === 'bigint' ? String(part) : part;
+  });
+  return text.length > LONGEST_VALUE ? `${text.slice(0, LONGEST_VALUE)}…` : text;
+}

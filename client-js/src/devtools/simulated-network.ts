@@ -1,0 +1,116 @@
+/** Delays or cuts the requests and websockets of one store. */
+import type { Unsubscribe } from '../api.js';
+import { Callbacks } from '../store/callbacks.js';
+import { platform, type Platform, type Socket } from '../sync/platform.js';
+
+export interface NetworkConditions {
+  isOffline: boolean;
+  /** Milliseconds added to each round trip. */
+  latency: number;
+}
+
+/** RFC 6455 section 7.4.1: closed without a close frame. */
+const LOST = { code: 1006, reason: '' };
+
+export class SimulatedNetwork {
+  conditions: NetworkConditions = { isOffline: false, latency: 0 };
+  /** For `openStoreOn`. */
+  readonly platform: Partial<Platform>;
+  private readonly real: Platform;
+  private readonly onOffline = new Callbacks<[]>();
+  private readonly onOnline = new Callbacks<[]>();
+  private readonly onSet = new Callbacks<[]>();
+
+  constructor(given: Partial<Platform> = {}) {
+    this.real = platform(given);
+    this.platform = {
+      ...given,
+      socket: (url) => this.socket(url),
+      fetch: async (url, init) => {
+        const { latency } = this.conditions;
+        if (latency > 0) await new Promise<void>((resolve) => this.real.timers.after(latency, resolve));
+        if (this.conditions.isOffline) throw new TypeError('the inspector simulates being offline');
+        // Not `real.fetch`: the store adds the time limits itself.
+        return (given.fetch ?? fetch)(url, init);
+      },
+      awake: (callback) => {
+        const stops = [this.real.awake(callback), this.onOnline.add(callback)];
+        return () => stops.forEach((stop) => stop());
+      },
+    };
+  }
+
+  set(changes: Partial<NetworkConditions>): void {
+    this.apply({ ...this.conditions, ...changes });
+    this.onSet.emit();
+  }
+
+  /** Keeps the conditions the same in all windows that use this name. */
+  share(name: string): Unsubscribe {
+    const channel = new BroadcastChannel(name);
+    const publish = (): void => channel.postMessage(this.conditions);
+    const stop = this.onSet.add(publish);
+    channel.onmessage = ({ data }: MessageEvent<NetworkConditions | 'joined'>) => {
+      if (data !== 'joined') this.apply(data);
+      else if (this.conditions.isOffline || this.conditions.latency > 0) publish();
+    };
+    channel.postMessage('joined');
+    return () => {
+      stop();
+      channel.close();
+    };
+  }
+
+  private apply(conditions: NetworkConditions): void {
+    this.conditions = conditions;
+    (conditions.isOffline ? this.onOffline : this.onOnline).emit();
+  }
+
+  private socket(url: string): Socket {
+    const inner = this.conditions.isOffline ? undefined : this.real.socket(url);
+    let isClosed = false;
+    const outgoing = this.delayed(() => isClosed), incoming = this.delayed(() => isClosed);
+    const close = (code?: number, reason?: string): void => {
+      isClosed = true;
+      stop();
+      inner?.close(code, reason);
+    };
+    const lose = (event = LOST): void => {
+      close();
+      outer.onclose?.(event);
+    };
+    const stop = this.onOffline.add(lose);
+    const outer: Socket = {
+      send: (text) => outgoing(() => inner?.send(text)),
+      get bufferedAmount() { return inner?.bufferedAmount ?? 0; },
+      close,
+      onopen: null,
+      onmessage: null,
+      onclose: null,
+      onerror: null,
+    };
+    if (inner === undefined) {
+      queueMicrotask(lose);
+    } else {
+      inner.onopen = () => incoming(() => outer.onopen?.());
+      inner.onmessage = (event) => incoming(() => outer.onmessage?.(event));
+      inner.onerror = (event) => incoming(() => outer.onerror?.(event));
+      inner.onclose = (event) => incoming(() => lose(event));
+    }
+    return outer;
+  }
+
+  /** One direction of a socket. Each timer delivers the oldest event, so the order survives a change of latency. */
+  private delayed(isClosed: () => boolean): (deliver: () => void) => void {
+    const queue: (() => void)[] = [];
+    const next = (): void => {
+      const deliver = queue.shift()!;
+      if (!isClosed()) deliver();
+    };
+    return (deliver) => {
+      queue.push(deliver);
+      if (this.conditions.latency === 0) next();
+      else this.real.timers.after(this.conditions.latency / 2, next);
+    };
+  }
+}
