@@ -13,7 +13,7 @@ const ARROWS: Record<string, [number, number]> = { ArrowLeft: [-24, 0], ArrowRig
 const position = (x: number, y: number) => ({ x: Math.max(0, Math.round(x)), y: Math.max(64, Math.round(y)) });
 
 export function addNote() {
-  const place = position(scrollX + Math.random() * (innerWidth - 240), scrollY + 80 + Math.random() * (innerHeight - 320));
+  const place = position(scrollX + Math.random() * (innerWidth - 240), scrollY + 80 + Math.random() * (innerHeight - 360));
   store.transact((t) => t.insert('note', { id: newId(), ...place }));
 }
 
@@ -52,6 +52,9 @@ export function nudgeNote(note: Note, event: KeyboardEvent) {
 showDrafts(store);
 const name = `${texts.guest} ${Math.ceil(Math.random() * 99)}`;
 addEventListener('pointermove', ({ pageX, pageY }) => store.presence.set({ name, x: pageX, y: pageY } satisfies Pointer));
+
+// A hot update of this file would add the listeners above a second time.
+import.meta.hot?.accept(() => location.reload());
 
 // A new project is at version 1.
 if (store.status.version === 1) {
