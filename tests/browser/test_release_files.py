@@ -77,7 +77,7 @@ def test_the_installed_server_serves_its_pages(ending: str, downloads: Path) -> 
     commands = documented("python3").replace("python3", sys.executable).replace("-py3-none-any.whl", ending)
     assert f"version {release.version()}" in run(commands, downloads)
     with InstalledServer(downloads / "data", command="demo") as server:
-        for path in ("/console/", "/demo/", "/docs/", "/client/sharelite.js", "/client/sqlite3.wasm"):
+        for path in ("/", "/demo/", "/docs/", "/client/sharelite.js", "/client/sqlite3.wasm"):
             assert server.ask("GET", path)[0] == 200, path
 
 

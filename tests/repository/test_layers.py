@@ -202,6 +202,11 @@ def test_comments_refer_to_no_document_outside_the_repository() -> None:
     assert found(r"\((see the )?design\b|\battack [A-Z]\d") == []
 
 
+def test_nothing_installs_sharelite_by_name() -> None:
+    """The name is not ours on PyPI or npm."""
+    assert found(r"\b(pipx?|npm|uv|tool) (install|add) ['\"]?sharelite(?![\w/-])") == []
+
+
 def test_nothing_is_left_to_do() -> None:
     assert found(r"\b(TODO|FIXME|XXX|HACK)\b") == []
 
