@@ -13,7 +13,7 @@ cluster: install ## three nodes of one cluster on this machine, each with the de
 	@.venv/bin/python scripts/cluster.py
 
 release: install ## wheel, sdist, npm tarballs, checksums and release notes in dist/
-	@.venv/bin/python scripts/release.py
+	@.venv/bin/python -m scripts.release
 
 docs: install ## the documentation, which the server has at /docs; prints its folder, for a static host
 	@echo server/static/docs

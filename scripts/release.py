@@ -17,7 +17,8 @@ import tomllib
 from collections.abc import Callable
 from pathlib import Path
 
-ROOT = Path(__file__).resolve().parent.parent
+from scripts.install import ROOT, uv_index
+
 #: Without these, the wheel would install but lack a part of the product.
 BUILT = (
     "client-js/dist/index.js",
@@ -87,7 +88,7 @@ def pack_server(copy: Path) -> tuple[Path, Path]:
     shutil.copytree(ROOT / "server", copy / "server", ignore=shutil.ignore_patterns("__pycache__"))
     for name in ("pyproject.toml", "README.md", "LICENSE"):
         shutil.copy(ROOT / name, copy)
-    run(copy, sys.executable, "-m", "uv", "build", "--python", sys.executable)
+    run(copy, sys.executable, "-m", "uv", "build", "--python", sys.executable, *uv_index())
     return next(copy.glob("dist/*.whl")), next(copy.glob("dist/*.tar.gz"))
 
 

@@ -28,7 +28,7 @@ jobs:
           node-version: 22
           package-manager-cache: false
       - run: python scripts/install.py
-      - run: .venv/bin/python scripts/release.py dist
+      - run: .venv/bin/python -m scripts.release dist
       - name: Check that the tag names the version of the packages
         run: ls "dist/sharelite-${GITHUB_REF_NAME#v}-py3-none-any.whl"
       - name: Add the Helm chart, under another name than the npm package

@@ -8,7 +8,8 @@ from pathlib import Path
 
 import pytest
 
-from scripts.release import ROOT, release_notes, version
+from scripts.install import ROOT
+from scripts.release import release_notes, version
 
 CHANGELOG = "# Changelog\n\n## 0.1.10\n\nLater.\n\n## 0.1.1 (2027-01-05)\n\n### Fixed\n\n- A.\n\n## 0.1.0\n\nFirst.\n"
 
