@@ -236,7 +236,8 @@ class DryRun:
 
     def _watch(self, mutation: Mutation) -> None:
         """Create the capture triggers of all tables that the mutation may write to, before the transaction begins."""
-        if isinstance(mutation.body, Edit) and not self._triggers:
+        # An edit for another contract may name tables that were renamed.
+        if isinstance(mutation.body, Edit) and not self._triggers and mutation.contract in (None, self._contract.hash):
             for operation in mutation.body.operations:
                 for table in self._affected.get(operation.table, ()):
                     self._capture.watch(self._shapes[table])
