@@ -36,6 +36,7 @@ from .catalog.catalog import Catalog
 from .catalog.catalog_records import NodeRecord
 from .catalog.filtered_copies import FilteredCopies
 from .catalog.snapshot_maintenance import SnapshotMaintenance
+from .catalog.text_compaction import TextCompaction
 from .cluster.cluster_config import ClusterConfig
 from .cluster.node_links import NodeLinks
 from .cluster.raft_port import RaftPort
@@ -295,7 +296,8 @@ class Sharelite(Starlette):
             await asyncio.get_running_loop().run_in_executor(workers.reads, start)
         stack.push_async_callback(exports.close)
         stack.push_async_callback(imports.close)
-        for service in (maintenance, filtered_copies, *(() if backup is None else (backup.scheduler,))):
+        texts = TextCompaction(catalog)
+        for service in (maintenance, filtered_copies, texts, *(() if backup is None else (backup.scheduler,))):
             service.start()
             stack.push_async_callback(service.close)
         return backend

@@ -12,7 +12,8 @@ from dataclasses import dataclass
 from functools import cached_property
 from typing import Any
 
-from .contract_document import Document
+from .contract_column import Column
+from .contract_document import ANNOTATIONS, Document
 from .contract_errors import ContractErrors, Schema, join
 from .contract_table import Table
 from .keywords import check_keywords, schemas
@@ -20,7 +21,7 @@ from .reference_graph import Graph
 from .renames import check_former_names
 from .row_conditions import check_conditions
 from .stored_triggers import check_definitions
-from .table_layout import TableLayout
+from .table_layout import TableLayout, updates_table
 from .table_options import TableBuilder
 
 _TOP = frozenset(
@@ -50,6 +51,12 @@ class Contract:
         """Names of the full-text and spatial indexes, in lower case."""
         names = [name for table in self.tables.values() for name in (table.text_index, table.space_index)]
         return frozenset(name.lower() for name in names if name is not None)
+
+    @cached_property
+    def shared_texts(self) -> Mapping[str, tuple[Table, Column]]:
+        """The properties that are shared texts, by the name of the table with their updates."""
+        columns = ((table, column) for table in self.tables.values() for column in table.properties)
+        return {updates_table(table.name, each.name): (table, each) for table, each in columns if each.shared_text}
 
     @property
     def triggers(self) -> Mapping[str, str]:
@@ -86,6 +93,7 @@ class Contract:
         check_former_names(tables, errors)
         for table in tables.values():
             _check_rows(table, errors)
+            _check_shared_texts(table, errors)
         errors.raise_any()
         digest = hashlib.sha256(admitted.text.encode()).hexdigest()
         return cls(name, admitted.value, digest, tables)
@@ -106,6 +114,26 @@ def _check_top(document: Schema, errors: ContractErrors) -> None:
     for name in document.get("required", []):
         if name not in document.get("properties", {}):
             errors.add("/required", f"`{name}` is required, but not defined in `properties`")
+
+
+def _check_shared_texts(table: Table, errors: ContractErrors) -> None:
+    """Merged edits cannot be rejected, so every text must be a valid value."""
+    used = {*table.key, table.order}.union(*table.unique, *(link.columns for link in table.links))
+    for column in table.properties:
+        if column.shared_text is None:
+            continue
+        where = join(column.location, "x-sql", "sharedText")
+        if column.shared_text not in ("plain", "rich"):
+            errors.add(where, '`sharedText` must be "plain" or "rich"')
+        if column.kinds != {"string"}:
+            errors.add(where, "a shared text must have the type string")
+        if column.name in used:
+            errors.add(where, "a shared text cannot be a key, an order, a reference or unique")
+        for word in sorted(column.schema.keys() - ANNOTATIONS - {"type"}):
+            if not word.startswith("x-"):
+                errors.add(
+                    join(column.location, word), f"remove `{word}`: merged edits of a shared text may violate it"
+                )
 
 
 def _check_rows(table: Table, errors: ContractErrors) -> None:

@@ -71,6 +71,12 @@ class Column:
         return former_names(self.schema.get("x-sql", {}))
 
     @property
+    def shared_text(self) -> str | None:
+        """`plain` or `rich` if the property is a shared text."""
+        kind: str | None = self.schema.get("x-sql", {}).get("sharedText")
+        return kind
+
+    @property
     def is_timed(self) -> bool:
         """Whether SQL stores the current time if an INSERT omits the column."""
         return isinstance(self.initial, dict)

@@ -66,6 +66,8 @@ def _check(schema: Schema, pointer: str, document: Document, errors: ContractErr
             errors.add(where, f"`{name}` {UNSUPPORTED_KEYWORDS[name]}")
         elif name not in known and not name.startswith("x-"):
             errors.add_unknown(where, name, known, "a known keyword")
+        elif name == "x-sql" and pointer and not isinstance(value, dict):
+            errors.add(where, "`x-sql` must be an object with options")
         elif name in ("pattern", "$ref", "multipleOf"):
             _check_value(name, value, where, document, errors)
         elif name == "patternProperties" and isinstance(value, dict):

@@ -9,7 +9,7 @@ from ..sql_syntax import quoted
 from .contract_column import Column
 from .contract_errors import ContractErrors, join
 from .contract_table import Table
-from .table_layout import Group, Nested
+from .table_layout import Group, Nested, updates_table
 
 Tables = Mapping[str, Table]
 #: The former names of tables, or of the members of an object, by their name.
@@ -55,6 +55,10 @@ class Renames:
         self.tables[old.name], self.columns[old.name] = new.name, names
         for one, other in list(self._match_members(old.root, new.root, names)):  # they need all names of this table
             self._match(self._old[one.table], self._new[other.table])
+        for column in old.properties:
+            if column.shared_text and column.name in names and new.columns[names[column.name]].shared_text:
+                updates = self._old[updates_table(old.name, column.name)]
+                self._match(updates, self._new[updates_table(new.name, names[column.name])])
 
     def _match_members(self, old: Group, new: Group, names: dict[str, str]) -> Iterator[tuple[Nested, Nested]]:
         """Add the columns and objects of a row to `names`, and yield its nested lists."""

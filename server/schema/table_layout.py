@@ -26,6 +26,24 @@ MAX_PROPERTIES = 12_000
 #: In bytes of UTF-8.
 LONGEST_NAME = 128
 CLOSED = "with `properties`, without additional properties, and not recursive"
+#: The Yjs updates of a shared text are stored like a nested list. `compacted`: the property includes this update.
+TEXT_UPDATES: Schema = {
+    "x-sql": {"order": "id"},
+    "items": {
+        "type": "object",
+        "required": ["id", "data"],
+        "properties": {
+            "id": {"type": "string"},
+            "data": {"type": "string", "contentEncoding": "base64"},
+            "compacted": {"type": "boolean"},
+        },
+    },
+}
+
+
+def updates_table(table: str, column: str) -> str:
+    """The name of the table with the updates of a shared text. Edit rights for the property include it."""
+    return f"{table}.{column}._updates"
 
 
 @dataclass(frozen=True, slots=True)
@@ -201,7 +219,10 @@ class TableLayout:
             name = f"{table}.{'.'.join(path)}"
             children.extend(self._table(name, schema, location, table, path))
             return Nested(path, name, schema.get("minItems", 0), schema.get("maxItems"))
-        return self._column(path, schema, location, required)
+        column = self._column(path, schema, location, required)
+        if column.shared_text:
+            children.extend(self._table(updates_table(table, column.name), TEXT_UPDATES, location, table, path))
+        return column
 
     def _is_table(self, schema: Schema, location: str) -> bool:
         if "prefixItems" in schema or not isinstance(schema.get("items"), dict) or location in self._graph.recursive:

@@ -199,6 +199,10 @@ PROPERTY_OPTIONS: Words = {
     "fulltext": Word('"name": {"type": "string", "x-sql": {"fulltext": true}}', "As in a table."),
     "spatial": Word('"area": {"type": "object", "x-sql": {"spatial": true}}', "As in a table."),
     "renamedFrom": Word('"name": {"type": "string", "x-sql": {"renamedFrom": "title"}}', "As in a table."),
+    "sharedText": Word(
+        '"notes": {"type": "string", "x-sql": {"sharedText": "plain"}}',
+        "Several users can type into this [text](shared-text.md) at once. `rich` is for ProseMirror and Tiptap.",
+    ),
     "initial": Word(
         '"made": {"type": "string", "x-sql": {"initial": {"now": "timestamp"}}}',
         "The value that a new row gets if it has none: a constant, or the current `date`, `time` or `timestamp`.",

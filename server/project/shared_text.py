@@ -1,0 +1,112 @@
+"""The rows of a shared text: its property, and one row for each Yjs update (SPEC X).
+
+Clients only add updates. The server compacts them and writes the resulting text to the property in the same commit. So
+if the property differs from the text of the compacted updates, it was written directly.
+"""
+
+from __future__ import annotations
+
+import secrets
+from collections.abc import Iterable, Iterator
+from typing import Any, NamedTuple
+
+import apsw
+
+from ..errors import Rejected
+from ..model import Edit, EncodedCommit, Expectation, Key, Operation, Value
+from ..schema.contract import Contract
+from ..sql.reads import consistent_read
+from ..sql.statement_runner import StatementRunner
+from ..sql_syntax import quoted
+from ..sync import row_sql
+from ..sync.wire_format import decode_commit
+
+#: Limit for all updates of one text, and what each of them counts in addition to its size.
+MOST_BYTES, ROW_BYTES = 16 << 20, 100
+
+
+class TextId(NamedTuple):
+    """The table of a text's updates, and the key of the row that has the text."""
+
+    table: str
+    key: Key
+
+
+class TextUpdate(NamedTuple):
+    id: str
+    data: bytes
+    compacted: bool
+
+
+class StoredText(NamedTuple):
+    """`cell`: the property as it is stored; `value`: the same with its default."""
+
+    cell: Value
+    value: str
+    is_rich: bool
+    updates: tuple[TextUpdate, ...]
+
+
+class Compaction(NamedTuple):
+    """The new value, the ids of the updates to delete, and the update that replaces them. Without that, they are
+    invalid."""
+
+    value: str
+    deleted: tuple[str, ...] = ()
+    update: bytes | None = None
+
+
+def all_texts(contract: Contract, connection: apsw.Connection) -> list[TextId]:
+    """The texts that have updates. In each table, those with new updates come first."""
+    found = []
+    for name in contract.shared_texts:
+        key = row_sql.listed(contract.tables[name].key[:-1])
+        sql = f"SELECT {key} FROM {quoted(name)} GROUP BY {key} ORDER BY min(compacted IS 1)"
+        found += [TextId(name, tuple(row)) for row in connection.execute(sql)]
+    return found
+
+
+def changed_texts(contract: Contract, commits: Iterable[EncodedCommit]) -> Iterator[TextId]:
+    """The texts whose property or updates these commits have changed."""
+    for commit in commits:
+        for change in decode_commit(commit.json).changes:
+            for name, (table, column) in contract.shared_texts.items():
+                if change.table == name:
+                    yield TextId(name, change.key[:-1])
+                elif change.op == "u" and change.table == table.name and column.name in (change.new or ()):
+                    yield TextId(name, change.key)
+
+
+def read_text(contract: Contract, text: TextId, statements: StatementRunner) -> StoredText | None:
+    """Returns None if the text has no updates. Raises Rejected `too_large`."""
+    table, column = contract.shared_texts[text.table]
+    rows = f"FROM {quoted(text.table)} WHERE {row_sql.where(contract.tables[text.table].key[:-1])}"
+
+    def select(sql: str) -> list[Any]:
+        return statements.connection.execute(sql, text.key).fetchall()
+
+    with consistent_read(statements):
+        size = select(f"SELECT sum(length(data) + length(id) + {ROW_BYTES}) {rows}")[0][0]
+        if size is None:
+            return None
+        if size > MOST_BYTES:
+            raise Rejected(
+                "too_large", f"its updates exceed {MOST_BYTES >> 20} MiB; delete them to start from its value"
+            )
+        updates = tuple(map(TextUpdate._make, select(f"SELECT id, data, compacted IS 1 {rows}")))
+        cell = select(row_sql.select(table.name, table.key, (column.name,)))[0][0]
+    value = (column.default or "") if cell is None else cell
+    return StoredText(cell, str(value), column.shared_text == "rich", updates)
+
+
+def compaction_edit(contract: Contract, text: TextId, stored: StoredText, compaction: Compaction) -> Edit:
+    """The edit that stores a compaction. It conflicts with a rollback or a write of the property, not with typing."""
+    table, column = contract.shared_texts[text.table]
+    operations = [Operation("d", text.table, (*text.key, id), {}) for id in compaction.deleted]
+    if compaction.update is not None:
+        row = {"data": compaction.update, "compacted": True}
+        operations.append(Operation("i", text.table, (*text.key, secrets.token_hex(8)), row))
+    if compaction.value != stored.value:
+        operations.append(Operation("u", table.name, text.key, {column.name: compaction.value}))
+    expect = [Expectation("=", text.table, (*text.key, row.id), {}) for row in stored.updates]
+    return Edit(tuple(operations), (Expectation("=", table.name, text.key, {column.name: stored.cell}), *expect))
