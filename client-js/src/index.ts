@@ -4,6 +4,7 @@ import { openStoreOn } from './store/open-store.js';
 
 export type * from './api.js';
 export { StoreError } from './errors.js';
+export { pinContract } from './contract/pin-contract.js';
 export { deviceCopy } from './device/copy.js';
 export { createSharedValue, type SharedValue } from './device/shared-value.js';
 export { shareDraft, showDrafts } from './drafts/share.js';

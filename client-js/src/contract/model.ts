@@ -31,6 +31,10 @@ export interface Leaf {
   nullable: boolean;
   /** Whether its type has changed since the page was loaded, so that values of the former type must be converted. */
   retyped: boolean;
+  /** Converts a value to the type that the page was written for (`pinContract`). */
+  pinned?: ((value: Tree) => Tree | undefined) | undefined;
+  /** If it is a shared text, the table with its Yjs updates. */
+  updates?: Table;
 }
 
 /** An object whose properties are stored as columns (and child tables) of the row. */
@@ -85,6 +89,8 @@ export interface Table {
   minimum: number;
   maximum: number | undefined;
   formerNames: readonly string[];
+  /** The shared text whose updates this table holds. Paths and trees do not show such tables. */
+  text?: Leaf;
 }
 
 export interface Contract {

@@ -4,6 +4,14 @@ import type { Branch, Contract, List, Node, Table } from './model.js';
 import { Document, join, leafOf, propertiesOf, sqlOf, type ResolvedSchema, type Schema } from './contract-schema.js';
 import { blankOf } from './rows-to-trees.js';
 
+const TEXT_UPDATES: ResolvedSchema = {
+  pointer: '',
+  schema: {
+    'x-sql': { order: 'id' },
+    items: { properties: { id: { type: 'string' }, data: { type: 'string', contentEncoding: 'base64' }, compacted: { type: 'boolean' } } },
+  },
+};
+
 export function readContract(document: Schema, hash: string): Contract {
   const reader = new Reader(new Document(document));
   const former = new Map([...reader.tables.values()].flatMap((table) => (table.parent ? [] : table.formerNames.map((name) => [name, table] as const))));
@@ -96,6 +104,10 @@ class Reader {
     }
     const leaf = leafOf(name, column, place.schema, required);
     table.types.set(column, leaf.type);
+    if (sqlOf(place.schema).sharedText) {
+      leaf.updates = this.rows(`${table.name}.${column}._updates`, TEXT_UPDATES, table);
+      leaf.updates.text = leaf;
+    }
     return leaf;
   }
 }

@@ -7,12 +7,13 @@ import { row } from '../capture/wire.js';
 import type { Operation, Row } from '../core/core-types.js';
 import { Real, type Cell } from '../engine/types.js';
 import { propertyOf, type Branch, type Contract, type Leaf, type Node, type Table } from './model.js';
-import { showLeaf } from './rows-to-trees.js';
+import { blankOf, storedValue } from './rows-to-trees.js';
 import { fitted, storeLeaf } from './trees-to-rows.js';
 
 export function tableOf({ tables, former }: Contract, name: string): Table | undefined {
   const [top, ...path] = name.split('.');
   const table = tables.get(top!) ?? former.get(top!);
+  if (table && path.at(-1) === '_updates') return (within(table.root, path.slice(0, -1)) as Leaf | undefined)?.updates;
   const node = table && within(table.root, path);
   return node?.kind === 'list' ? node.table : path.length === 0 ? table : undefined;
 }
@@ -34,8 +35,12 @@ function acceptFormerIn(now: Branch, before: Branch): void {
   for (const [name, node] of before.properties) {
     const inner = propertyOf(now, name);
     if (inner?.kind === 'branch' && node.kind === 'branch') acceptFormerIn(inner, node);
-    if (inner?.kind === 'leaf' && node.kind === 'leaf') inner.retyped = node.retyped || !isSameType(inner, node);
+    if (inner?.kind === 'leaf' && node.kind === 'leaf') {
+      inner.retyped ||= node.retyped || !isSameType(inner, node);
+      inner.pinned ??= node.pinned;
+    }
   }
+  now.blank = blankOf(now);
 }
 
 function back<T extends { name: string }>(now: Map<string, T>, former: Map<string, T>, before: Map<string, T>, earlier: Map<string, T>): void {
@@ -71,7 +76,7 @@ function renamedRow(table: Table, cells: Row, former: Table | undefined): Row {
   return same ? cells : row(entries);
 }
 
-function within(branch: Branch, path: readonly string[]): Node | undefined {
+export function within(branch: Branch, path: readonly string[]): Node | undefined {
   let node: Node | undefined = branch;
   for (const name of path) {
     const inner: Branch | undefined = node?.kind === 'list' ? node.table.root : node?.kind === 'branch' ? node : undefined;
@@ -88,7 +93,7 @@ function isSameType(one: Leaf, other: Leaf): boolean {
 function converted(leaf: Leaf, was: Leaf | undefined, cell: Cell): Cell {
   const same = was ? isSameType(was, leaf) : leaf.form !== 'plain' || leaf.type === 'ANY' || (leaf.type === 'TEXT') === (typeof cell === 'string');
   if (cell === null || same || leaf.form === 'base64' || was?.form === 'base64') return cell;
-  const value = was ? showLeaf(was, cell instanceof Real ? cell.value : cell)! : (cell as Value);
+  const value = was ? storedValue(was, cell instanceof Real ? cell.value : cell)! : (cell as Value);
   const now = fitted(leaf, value);
   return now === undefined ? cell : storeLeaf(leaf, now, '');
 }

@@ -12,8 +12,14 @@ export type Fields = { [property: string]: Tree };
 /** Returns the items of a nested list; undefined leaves the list out. */
 export type ListsOf = (list: List) => Tree[] | undefined;
 
-/** undefined: the property is missing. */
+/** The value as the page reads it. undefined: the property is missing. */
 export function showLeaf(leaf: Leaf, cell: Value | undefined): Tree | undefined {
+  const value = storedValue(leaf, cell);
+  return leaf.retyped && leaf.pinned && value !== undefined && value !== null ? leaf.pinned(value) : value;
+}
+
+/** The value in the type of the project's contract. */
+export function storedValue(leaf: Leaf, cell: Value | undefined): Tree | undefined {
   if (cell === null || cell === undefined) {
     if (leaf.default !== undefined) return leaf.default;
     return leaf.required && leaf.nullable ? null : undefined;

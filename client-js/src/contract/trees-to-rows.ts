@@ -58,15 +58,17 @@ export function isObject(value: Tree | undefined): value is { [property: string]
 
 export function storeLeaf(leaf: Leaf, value: Tree, pointer: string): Value {
   if (value === null) return null;
-  const cell = FORMS[leaf.form](leaf, (leaf.retyped ? fitted(leaf, value) : undefined) ?? value, pointer);
+  const cell = cellOf(leaf, value, pointer);
   return isDefault(leaf, cell) ? null : cell;
 }
+
+const BITS = new Map<Tree, Tree>([[true, 1], [false, 0], [1, true], [0, false], ['1', true], ['0', false]]);
 
 /** Converts a value of another type like an upgrade of the contract does. undefined: it does not fit. */
 export function fitted(leaf: Leaf, value: Tree): Tree | undefined {
   if (leaf.form === 'json') return leaf.schema.type === 'array' && !Array.isArray(value) ? [value] : value;
   const single = Array.isArray(value) && value.length === 1 ? value[0]! : value;
-  for (const convert of [() => single, () => JSON.parse(String(single)) as Tree, () => String(single)]) {
+  for (const convert of [() => single, () => JSON.parse(String(single)) as Tree, () => String(single), () => BITS.get(single)!]) {
     if (typeof single === 'object') break;
     try {
       const now = convert();
@@ -81,7 +83,7 @@ export function fitted(leaf: Leaf, value: Tree): Tree | undefined {
 
 /** The stored form of a value, also if it is the default. */
 export function cellOf(leaf: Leaf, value: Tree, pointer: string): Value {
-  return value === null ? null : FORMS[leaf.form](leaf, value, pointer);
+  return value === null ? null : FORMS[leaf.form](leaf, (leaf.retyped ? fitted(leaf, value) : undefined) ?? value, pointer);
 }
 
 const DEFAULTS = new WeakMap<Leaf, Value>();

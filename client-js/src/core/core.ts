@@ -18,7 +18,8 @@ import type { Change, Check, Clients, ServerCommit, DraftId, Edited, Key, Mutati
 
 export class Core {
   private readonly confirmed: Confirmed;
-  private readonly stack: Stack;
+  /** Only the core may change it. */
+  readonly stack: Stack;
   private nextDraft = 1;
 
   /**

@@ -28,6 +28,8 @@ export interface FieldNode {
   /** The table that this property refers to. */
   references?: string;
   format?: string;
+  /** Set for a shared text. Connect its input with `sharelite/text`. */
+  sharedText?: 'plain' | 'rich';
   /** The `x-` keywords of the contract, except `x-sql`. */
   extra: Record<string, unknown>;
   /** For an object, its properties. For a list, the properties of an item. */
@@ -91,6 +93,7 @@ function leafNode(leaf: Leaf): FieldNode {
       references: text(sqlOf(schema).references),
       choices: (schema.enum ?? ('const' in schema ? [schema.const] : undefined)) as Tree[] | undefined,
       format: text(schema.format),
+      sharedText: sqlOf(schema).sharedText as FieldNode['sharedText'],
     }),
     required: leaf.required,
     fields: [],

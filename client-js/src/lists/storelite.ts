@@ -4,6 +4,7 @@
  * `storeLite<Project, 'panel' | 'scene'>(store)`.
  */
 import type { ChangeInfo, InputAt, Sent, Store, SubscribeOptions, Tag, Tree, Transaction, Unsubscribe, Value, WriteOptions } from '../api.js';
+import { tableOf } from '../contract/renames.js';
 import { StoreError } from '../errors.js';
 import { keySegment } from '../paths/key.js';
 import { internalsOf } from '../store/internals.js';
@@ -129,7 +130,7 @@ export class StoreLite<P extends object = Record<string, Tree>, TAG extends stri
   }
 
   private key(name: string): readonly string[] {
-    const table = internalsOf(this.store).loaded.contract.tables.get(name);
+    const table = tableOf(internalsOf(this.store).loaded.contract, name);
     if (table === undefined || table.singleton) throw new StoreError('not_found', `the contract has no list ${name}`);
     return table.own;
   }

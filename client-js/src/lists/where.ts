@@ -6,7 +6,8 @@
 import type { ChangeInfo, Registered, Store, SubscribeOptions, Tree, Unsubscribe, Value } from '../api.js';
 import { quoted } from '../capture/quote-sql.js';
 import { sameCell } from '../capture/capture.js';
-import type { Branch, Leaf, Table } from '../contract/model.js';
+import { propertyOf, type Branch, type Leaf, type Table } from '../contract/model.js';
+import { tableOf, within } from '../contract/renames.js';
 import { put, showBranch, showLeaf, type Fields } from '../contract/rows-to-trees.js';
 import { cellOf } from '../contract/trees-to-rows.js';
 import { StoreError, invalid } from '../errors.js';
@@ -124,14 +125,14 @@ export class From<T = Fields> {
   }
 
   private table(): Table {
-    const table = internalsOf(this.store).loaded.contract.tables.get(this.name);
+    const table = tableOf(internalsOf(this.store).loaded.contract, this.name);
     if (table === undefined) throw new StoreError('not_found', `the contract has no table ${this.name}`);
     return table;
   }
 
   private leaf(field: string): Property {
-    const leaf = this.table().root.leaves.find((one) => one.column === field);
-    if (leaf === undefined) throw new StoreError('not_found', `${this.name} has no property ${field} with a single value`);
+    const leaf = within(this.table().root, field.split('.'));
+    if (leaf?.kind !== 'leaf' || !this.table().root.leaves.includes(leaf)) throw new StoreError('not_found', `${this.name} has no property ${field} with a single value`);
     return { ...leaf, around: sparseOf(this.table().root, field) };
   }
 }
@@ -155,7 +156,7 @@ function sparseOf(root: Branch, column: string): Branch | undefined {
   let branch: Branch = root;
   let sparse: Branch | undefined;
   for (const name of column.split('.').slice(0, -1)) {
-    const inner = branch.properties.get(name);
+    const inner = propertyOf(branch, name);
     if (inner?.kind !== 'branch') break;
     branch = inner;
     if (branch.sparse) sparse = branch;

@@ -6,6 +6,7 @@ import { keySegment } from './key.js';
 import { nameText } from './place.js';
 
 export function rowPath(table: Table, key: Key): string {
+  if (table.text) return [rowPath(table.parent!, key.slice(0, -1)), ...names(table.text.column)].join('/');
   const own = keySegment(key.slice(key.length - table.own.length));
   if (table.singleton) return table.name;
   return `${listPath(table, key.slice(0, key.length - table.own.length))}/${own}`;

@@ -57,7 +57,8 @@ export class Loaded {
     if (typeof hash !== 'string' || typeof text !== 'string') throw new StoreError('bad_file', 'the database has no contract');
     this.contract = readContract(JSON.parse(text) as Record<string, unknown>, hash);
     this.paths = new Paths(this.contract);
-    this.rules = new EditRules(this.contract);
+    // Validation needs a model that `pinContract` does not change.
+    this.rules = new EditRules(readContract(this.contract.document, hash));
   }
 
   /** Applies commits from messages of the server, which may overlap. */

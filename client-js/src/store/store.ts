@@ -379,6 +379,8 @@ export class LiveStore implements Store {
    */
   replace(fresh: Loaded): void {
     const before = this.loaded;
+    // `adopt` reads the contract again, and translates from this one.
+    fresh.contract = before.contract;
     fresh.core.adopt(before.core);
     this.loaded = fresh;
     before.core.close();

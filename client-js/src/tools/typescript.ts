@@ -37,7 +37,7 @@ class Writer {
     const { document, hash, tables } = this.contract;
     const name = canonical(this.name || (document.title ?? 'a contract'));
     yield `// Made by sharelite from ${name} (${hash.slice(0, 12)}). Do not edit.`;
-    for (const table of tables.values()) yield* this.part(table);
+    for (const table of tables.values()) if (!table.text) yield* this.part(table);
     const top = [...tables.values()].filter((table) => table.parent === undefined);
     yield '';
     yield '/** The whole project. */';

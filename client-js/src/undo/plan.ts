@@ -2,15 +2,18 @@
  * Decides which parts of a step can be undone now: only what is still as the step left it. The rest is returned with
  * the reason.
  */
-import type { Expectation, Value } from '../api.js';
+import type { Expectation, Store, Value } from '../api.js';
 import { sameCell } from '../capture/capture.js';
 import { quoted } from '../capture/quote-sql.js';
-import { row } from '../capture/wire.js';
+import { keyText, row } from '../capture/wire.js';
+import type { Contract } from '../contract/model.js';
 import { idOf } from '../core/net-changes.js';
 import { properties } from '../core/write-statements.js';
 import type { Change, Key, Operation, Row, TableInfo } from '../core/core-types.js';
 import type { References } from '../core/references.js';
-import type { Db } from '../engine/types.js';
+import { Real, type Db } from '../engine/types.js';
+import { memo } from '../memo.js';
+import { RowRules } from '../validate/row-validator.js';
 
 /**
  * `changed`: it was written again since. `gone`: its row was deleted. `there`: a row with the same key exists again.
@@ -19,7 +22,7 @@ import type { Db } from '../engine/types.js';
  */
 export type Reason = 'changed' | 'gone' | 'there' | 'used' | 'unknown' | 'rejected';
 
-export interface Stays { change: Change; reason: Reason }
+export interface Stays { change: Change; reason: Reason; message?: string }
 
 export interface UndoPlan {
   operations: Operation[];
@@ -39,6 +42,33 @@ export interface ConfirmedRows {
   pending: readonly unknown[];
 }
 
+/** `sharelite/text` registers here, so that undo itself does not need Yjs. */
+export const textUndos = new WeakMap<Store, { adapt(changes: readonly Change[]): Change[] }>();
+
+/** The updates of a shared text are deleted only with their row, because later updates build on them. */
+function isTextUpdate(table: string): boolean {
+  return table.endsWith('._updates');
+}
+
+const RULES = new WeakMap<Contract, RowRules>();
+
+/** Moves the values that a later contract does not allow to `stays`, so that the rest of the row can be restored. */
+export function withoutUnfit(contract: Contract, change: Change, stays: Stays[]): Change {
+  const [op, name, key, back] = change;
+  const table = contract.tables.get(name);
+  if (op === 'd' || table === undefined) return change;
+  const rules = memo(RULES, contract, () => new RowRules(contract));
+  const fitting = Object.entries(back).filter(([column, cell]) => {
+    const leaf = table.root.leaves.find((one) => one.column === column);
+    const [error] = leaf ? rules.cell(leaf, cell instanceof Real ? cell.value : cell) : [];
+    const part: Change = ['u', name, key, pick(back, [column]), row()];
+    if (!table.types.has(column)) stays.push({ change: part, reason: 'unknown' });
+    else if (error) stays.push({ change: part, reason: 'rejected', message: `${String(cell instanceof Real ? cell.value : cell)}: ${error.message}` });
+    return table.types.has(column) && !error;
+  });
+  return op === 'i' ? [op, name, key, row(fitting)] : [op, name, key, row(fitting), change[4]];
+}
+
 /** `except`: rows (by `idOf`) to leave unchanged. */
 export function plan(changes: readonly Change[], rows: ConfirmedRows, except: ReadonlySet<string>): UndoPlan {
   const made: UndoPlan = { operations: [], expect: [], stays: [] };
@@ -48,24 +78,26 @@ export function plan(changes: readonly Change[], rows: ConfirmedRows, except: Re
     else if (rows.tables.get(change[1])?.key.length !== change[2].length) made.stays.push({ change, reason: 'unknown' });
     else if (change[0] === 'u') planUpdate(made, rows, change);
     else if (change[0] === 'i') planInsert(made, rows, change);
-    else planDelete(made, rows, change, deleted);
+    else if (!isTextUpdate(change[1])) planDelete(made, rows, change, deleted);
+    else if (!changes.some((other) => deletesText(other, change))) made.stays.push({ change, reason: 'changed' });
   }
   return made;
 }
 
+function deletesText([op, table, key]: Change, update: Change): boolean {
+  return op === 'd' && update[1].startsWith(`${table}.`) && keyText(key) === keyText(update[2].slice(0, -1));
+}
+
 function planUpdate(made: UndoPlan, rows: ConfirmedRows, change: Extract<Change, ['u', ...unknown[]]>): void {
   const [, table, key, back, left] = change;
-  const { types } = rows.tables.get(table)!;
   const present = rows.row(table, key);
   const because = (columns: string[], reason: Reason): void => {
     if (columns.length > 0) made.stays.push({ change: ['u', table, key, pick(back, columns), pick(left, columns)], reason });
   };
   const columns = Object.keys(back);
-  const known = columns.filter((column) => types.has(column));
-  because(columns.filter((column) => !types.has(column)), 'unknown');
-  if (present === undefined) return because(known, 'gone');
-  const mine = known.filter((column) => sameCell(present[column] ?? null, left[column] ?? null));
-  because(known.filter((column) => !mine.includes(column)), 'changed');
+  if (present === undefined) return because(columns, 'gone');
+  const mine = columns.filter((column) => sameCell(present[column] ?? null, left[column] ?? null));
+  because(columns.filter((column) => !mine.includes(column)), 'changed');
   if (mine.length === 0) return;
   made.operations.push(['u', table, key, pick(back, mine)]);
   made.expect.push(holds(table, key, pick(left, mine)));
@@ -74,8 +106,7 @@ function planUpdate(made: UndoPlan, rows: ConfirmedRows, change: Extract<Change,
 function planInsert(made: UndoPlan, rows: ConfirmedRows, change: Extract<Change, ['i', ...unknown[]]>): void {
   const [, table, key, back] = change;
   if (rows.row(table, key) !== undefined) return void made.stays.push({ change, reason: 'there' });
-  const { types } = rows.tables.get(table)!;
-  made.operations.push(['i', table, key, pick(back, Object.keys(back).filter((column) => types.has(column)))]);
+  made.operations.push(['i', table, key, back]);
 }
 
 /** An inserted row is deleted only if it has not changed since and no rows of other users refer to it. */
@@ -86,7 +117,7 @@ function planDelete(made: UndoPlan, rows: ConfirmedRows, change: Extract<Change,
   const { types } = rows.tables.get(table)!;
   const columns = [...new Set([...Object.keys(present), ...Object.keys(left)])].filter((column) => types.has(column));
   const mine = columns.every((column) => sameCell(present[column] ?? null, left[column] ?? null));
-  const used = (): boolean => referrers(rows, table, key, present).some((user) => !deleted.has(idOf(['d', ...user, null, {}])));
+  const used = (): boolean => referrers(rows, table, key, present).some((user) => !isTextUpdate(user[0]) && !deleted.has(idOf(['d', ...user, null, {}])));
   if (!mine || used()) {
     deleted.delete(idOf(change));
     return void made.stays.push({ change, reason: mine ? 'used' : 'changed' });

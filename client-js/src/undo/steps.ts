@@ -6,14 +6,18 @@
  */
 import { sameCell } from '../capture/capture.js';
 import { isSameId, keyText } from '../capture/wire.js';
+import type { Contract } from '../contract/model.js';
+import { renamed } from '../contract/renames.js';
 import { idOf, Net, net, reversed } from '../core/net-changes.js';
-import type { Change, MutationId, Rename } from '../core/core-types.js';
+import type { Change, MutationId } from '../core/core-types.js';
 
 /** One mutation of a step. */
 export interface StepMutation {
   /** undefined if it was answered before the step was stored or sent to this window. */
   id: MutationId | undefined;
   changes: readonly Change[];
+  /** The contract that the changes were made for, if it is known. */
+  contract: Contract | undefined;
 }
 
 export interface Step {
@@ -25,10 +29,14 @@ export interface Step {
   of?: Step;
 }
 
-/** The net changes of a step, at most one for each row, under the present names. */
-export function changesOf(step: Step, rename: Rename): Change[] {
+export function translated(write: StepMutation, contract: Contract): Change[] {
+  return write.changes.map((change) => renamed(contract, change, write.contract));
+}
+
+/** The net changes of a step, at most one for each row, for this contract. */
+export function changesOf(step: Step, contract: Contract): Change[] {
   const all = new Net();
-  for (const change of step.writes.flatMap((write) => write.changes).map(rename)) {
+  for (const change of step.writes.flatMap((write) => translated(write, contract))) {
     meet(all, change);
     all.add(change);
   }
@@ -47,18 +55,20 @@ function meet({ entries }: Net, change: Change): void {
 }
 
 /** The changes that reverse a step, in an order in which they can be applied. */
-export function reverse(step: Step, rename: Rename): Change[] {
-  return changesOf(step, rename).reverse().map(reversed);
+export function reverse(step: Step, contract: Contract): Change[] {
+  return changesOf(step, contract).reverse().map(reversed);
 }
 
 /**
  * Replaces the changes of a write with those that the server applied. Their old values differ if another client's
  * commit came first.
  */
-export function confirm(steps: readonly Step[], id: MutationId, changes: readonly Change[]): void {
+export function confirm(steps: readonly Step[], id: MutationId, changes: readonly Change[], contract: Contract): void {
   for (const { writes } of steps.toReversed()) {
     const write = writes.findLast((one) => isSameId(one.id, id));
-    if (write !== undefined) return void (write.changes = net(changes));
+    // If the contract has changed meanwhile, the commit may have been made for either one.
+    if (write?.contract?.hash === contract.hash) write.changes = net(changes);
+    if (write !== undefined) return;
   }
 }
 

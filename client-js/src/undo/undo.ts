@@ -12,7 +12,7 @@ import { Callbacks } from '../store/callbacks.js';
 import { internalsOf, type StoreInternals, type AddedMutation } from '../store/internals.js';
 import { Pace } from '../store/pace.js';
 import { onLeaving } from '../store/page.js';
-import { plan, type UndoPlan, type Stays } from './plan.js';
+import { plan, textUndos, withoutUnfit, type UndoPlan, type Stays } from './plan.js';
 import { decode, encode } from './storage.js';
 import { confirm, forget, reverse, type Step } from './steps.js';
 
@@ -58,7 +58,7 @@ class History implements UndoManager {
   private isStored = true;
 
   constructor(
-    store: Store,
+    private readonly store: Store,
     private readonly internals: StoreInternals,
     private readonly options: UndoOptions,
   ) {
@@ -70,6 +70,7 @@ class History implements UndoManager {
       internals.onOwn((commit) => this.confirmed(commit)),
       internals.onRestored((commit) => void (this.restored = commit)),
       store.on('rejected', (outcome) => this.rejected(outcome)),
+      store.on('contract', () => this.keepSoon()),
       ...(nearby ? [nearby.hear(TOPIC, (news) => this.heard(news as News)), onLeaving(() => this.storing.now())] : []),
     ];
     this.tell({ type: 'ask' });
@@ -162,7 +163,11 @@ class History implements UndoManager {
    * `at`: where to insert the new step.
    */
   private takeBack(step: Step, to: Side, at = this[to].length): Undone {
-    const changes = reverse(step, this.internals.loaded.present);
+    const { contract } = this.internals.loaded;
+    const isCurrent = step.writes.every((write) => write.contract?.hash === contract.hash);
+    const unfit: Stays[] = [];
+    const reversed = reverse(step, contract).map((change) => (isCurrent ? change : withoutUnfit(contract, change, unfit)));
+    const changes = textUndos.get(this.store)?.adapt(reversed) ?? reversed;
     const except = new Map<string, string>();
     for (;;) {
       let planned: UndoPlan = { operations: [], expect: [], stays: [] };
@@ -176,7 +181,7 @@ class History implements UndoManager {
         });
         if (mutated !== undefined) this[to].splice(at, 0, this.taken(step, mutated.sent.id, mutated.changes));
         return {
-          done: mutated !== undefined, paths: this.paths(mutated?.changes ?? []), left: this.left(planned.stays, except), ...tagged(step),
+          done: mutated !== undefined, paths: this.paths(mutated?.changes ?? []), left: this.left([...unfit, ...planned.stays], except), ...tagged(step),
           ...(mutated === undefined ? {} : { sent: mutated.sent }),
         };
       } catch (error) {
@@ -186,7 +191,7 @@ class History implements UndoManager {
   }
 
   private taken(of: Step, id: MutationId, changes: Change[]): Step {
-    return { ...tagged(of), at: this.internals.timers.elapsed(), writes: [{ id, changes }], of };
+    return { ...tagged(of), at: this.internals.timers.elapsed(), writes: [{ id, changes, contract: this.internals.loaded.contract }], of };
   }
 
   private wrote(written: AddedMutation): void {
@@ -235,7 +240,7 @@ class History implements UndoManager {
   }
 
   private replace(steps: string): void {
-    ({ undos: this.undos, redos: this.redos } = decode(steps));
+    ({ undos: this.undos, redos: this.redos } = decode(steps, this.internals.loaded.contract));
   }
 
   private encode(changes: readonly Change[]): WireChange[] {
@@ -246,7 +251,7 @@ class History implements UndoManager {
   private written({ id, tag, changes }: AddedMutation): void {
     if (changes.length === 0) return;
     const now = this.internals.timers.elapsed();
-    const write = { id, changes };
+    const write = { id, changes, contract: this.internals.loaded.contract };
     const growing = this.grouping === undefined ? this.grown(tag, now) : this.undos.find((step) => step === this.grouping!.step);
     this.redos = [];
     if (growing !== undefined) {
@@ -273,7 +278,7 @@ class History implements UndoManager {
     if (id === undefined) return;
     if (kind === 'call') this.written({ id, origin: 'local', changes: net(changes), ...(tag === undefined ? {} : { tag }) });
     else {
-      confirm([...this.undos, ...this.redos], id, changes);
+      confirm([...this.undos, ...this.redos], id, changes, this.internals.loaded.contract);
       this.keepSoon();
     }
   }
@@ -302,15 +307,14 @@ class History implements UndoManager {
     this.tries.set(of, tries);
     if (code !== 'conflict' || tries > TRIES) {
       this[other] = [...this[other], of];
-      return this.changed(this.left(reverse(of, this.internals.loaded.present).map((change): Stays => ({ change, reason: 'rejected' })), new Map()));
+      return this.changed(this.left(reverse(of, this.internals.loaded.contract).map((change): Stays => ({ change, reason: 'rejected' })), new Map()));
     }
     const { left } = this.takeBack(of, side, at);
     this.changed(left);
   }
 
   private left(stays: readonly Stays[], except: ReadonlyMap<string, string>): Left[] {
-    return stays.flatMap(({ change, reason }) => {
-      const message = except.get(idOf(change));
+    return stays.flatMap(({ change, reason, message = except.get(idOf(change)) }) => {
       const paths = this.paths([change]);
       return (paths.length > 0 ? paths : [change[1]]).map((path): Left => ({ path, reason, ...(message === undefined ? {} : { message }) }));
     });

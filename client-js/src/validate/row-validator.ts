@@ -6,7 +6,7 @@ import type { Tree, Value } from '../api.js';
 import type { Branch, Contract, Leaf, Table } from '../contract/model.js';
 import { memo } from '../memo.js';
 import { Document, sqlOf } from '../contract/contract-schema.js';
-import { isBlank, showBranch, showLeaf } from '../contract/rows-to-trees.js';
+import { isBlank, showBranch, storedValue } from '../contract/rows-to-trees.js';
 import { pointerOf } from '../contract/trees-to-rows.js';
 import { valueAt } from '../paths/list-position.js';
 import { SchemaValidator, type Found } from './validator.js';
@@ -42,10 +42,10 @@ export class RowRules {
     return wrong ? found : [...found, ...this.across(table, row)];
   }
 
-  private cell(leaf: Leaf, cell: Value): Found[] {
+  cell(leaf: Leaf, cell: Value): Found[] {
     if (cell === null) return [];
     if (leaf.form === 'json' && !isJson(cell)) return [{ message: 'the text is not JSON', pointer: pointerOf(leaf.column) }];
-    return this.validator.errors(leaf.schema, showLeaf(leaf, cell) as Tree, pointerOf(leaf.column));
+    return this.validator.errors(leaf.schema, storedValue(leaf, cell) as Tree, pointerOf(leaf.column));
   }
 
   private required(branch: Branch, row: readonly Value[], written: WrittenColumns, present: boolean): Found[] {

@@ -1,54 +1,218 @@
-/** The examples of docs/shared-text.md, on the real server. */
-import { readFileSync } from 'node:fs';
-import { afterAll, beforeAll, expect, it } from 'vitest';
-import WebSocket from 'ws';
+/** Shared text on the real server. The tests run concurrently, because they mostly wait for compaction. */
+import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
 import * as Y from 'yjs';
-import type { Store } from '../../src/api.js';
-import { newId } from '../../src/index.js';
-import { openStoreOn } from '../../src/store/open-store.js';
-import type { Socket } from '../../src/sync/platform.js';
+import { bindField, createUndoManager } from '../../src/index.js';
+import { openText, type SharedText, type TextOptions } from '../../src/text/index.js';
+import { typesOf } from '../../src/tools/typescript.js';
+import { Random } from '../fuzz/random.js';
 import { RunningServer } from '../fuzz/running.js';
+import { User } from './user.js';
 
-interface Samples {
-  connectText(store: Store, text: string, doc: Y.Doc): () => void;
-  mergeUpdates(store: Store, text: string): void;
+const SEEDS = process.env['SHARELITE_LONG'] ? 10 : 1;
+const BODY = 'note/n/body';
+
+function contract(sql: object = { sharedText: 'plain' }, name = 'body'): Record<string, unknown> {
+  const properties = { id: { type: 'string' }, [name]: { type: 'string', 'x-sql': sql } };
+  return { type: 'object', properties: { note: { type: 'array', items: { type: 'object', properties } } } };
 }
 
-const page = readFileSync(new URL('../../../docs/shared-text.md', import.meta.url), 'utf8');
-const blocks = (language: string): string[] => [...page.matchAll(new RegExp(`\`\`\`${language}\\n([^]*?)\`\`\``, 'g'))].map(([, code]) => code!);
-const code = blocks('js').join('\n').replace(/^import .*$/gm, '').replace(/^export /gm, '');
-const samples = new Function('Y', 'newId', `${code}\nreturn { connectText, mergeUpdates };`)(Y, newId) as Samples;
-const contract = { type: 'object', properties: JSON.parse(blocks('json')[0]!) as object };
+class Writer extends User {
+  text!: SharedText;
+  /** All documents that the editor has had. */
+  readonly docs: Y.Doc[] = [];
+
+  edit(options: TextOptions = {}): this {
+    this.text = openText(this.store, BODY, options);
+    this.text.bind((doc) => (this.docs.push(doc), () => undefined));
+    return this;
+  }
+
+  get content(): Y.Text {
+    return this.docs.at(-1)!.getText('text');
+  }
+}
 
 const server = new RunningServer();
+const users: User[] = [];
 beforeAll(() => server.start());
-afterAll(() => server.end());
+afterAll(() => (users.forEach(({ store }) => store.close()), server.end()));
 
-it('two users can type into one text at the same time without losing a character (S270)', async () => {
-  const project = await server.create('Text', contract);
-  const open = (): Promise<Store> => openStoreOn({ url: server.url, project }, { socket: (url) => new WebSocket(url) as unknown as Socket });
-  const [anna, ben] = [await open(), await open()];
-  const docs = [anna, ben].map((store) => {
-    const doc = new Y.Doc();
-    samples.connectText(store, 'note/n1', doc);
-    return doc.getText();
-  });
-  const type = async (text: Y.Text, letter: string): Promise<void> => {
-    for (let typed = 0; typed < 60; typed++) {
-      text.insert(Math.floor(text.length / 2), letter);
-      if (typed % 3 === 0) await new Promise((resolve) => setTimeout(resolve, 5));
+async function join(project: string): Promise<Writer> {
+  const user = await new Writer().open(server.url, project);
+  users.push(user);
+  return user.edit();
+}
+
+let count = 0;
+async function note(body: string, sql?: object): Promise<{ ada: Writer; bob: Writer; project: string; name: string }> {
+  const name = `notes${count++}`;
+  await server.ask('PUT', `/contracts/${name}`, contract(sql));
+  const project = await server.create(name, name);
+  await server.ask('POST', `/projects/${project}/mutations`, { changes: [['i', 'note', ['n'], { body }]] });
+  return { ada: await join(project), bob: await join(project), project, name };
+}
+
+const eventually = (check: () => unknown): Promise<unknown> => vi.waitFor(check, { timeout: 90_000 });
+
+/** Waits until the editors and the property have this text. */
+function agree(value: string, ...writers: Writer[]): Promise<unknown> {
+  return eventually(() => writers.forEach(({ text, store }) => expect([text.value, store.get(BODY), store.status.pending]).toEqual([value, value, 0])));
+}
+
+describe.concurrent('a shared text', { timeout: 300_000 }, () => {
+  it.each(Array.from({ length: SEEDS }, (_, seed) => seed))('keeps every letter through reconnects and compaction, seed %s (X6, X2)', async (seed) => {
+    const random = new Random(seed);
+    const { ada, bob, project } = await note('start');
+    const writers = [ada, bob, await join(project)];
+    const letters = new Set<string>();
+    for (let step = 1; step <= 240; step++) {
+      const writer = random.pick(writers);
+      const shown = [...writer.text.value];
+      const at = random.below(shown.length + 1);
+      const letter = String.fromCodePoint(random.pick([0x4e00, 0x1f400]) + step);
+      if (random.chance(0.3) && letters.delete(shown[at]!)) shown.splice(at, 1);
+      else shown.splice(at, 0, letter), letters.add(letter);
+      writer.text.set(shown.join(''));
+      if (random.chance(0.2)) await (random.chance(0.4) ? writer.disconnect() : writer.connect());
+      if (step % 100 === 0) await ada.connect().then(() => eventually(() => expect(ada.store.get(BODY)).toBe(ada.text.value)));
     }
-  };
-  await Promise.all([type(docs[0]!, 'a'), type(docs[1]!, 'b')]);
-  const settled = (): boolean => docs.every((text) => text.length === 120) && anna.status.pending + ben.status.pending === 0;
-  await expect.poll(settled, { timeout: 20_000 }).toBe(true);
-  expect(docs[0]!.toString()).toBe(docs[1]!.toString());
-  expect([...docs[0]!.toString()].sort().join('')).toBe('a'.repeat(60) + 'b'.repeat(60));
+    for (const writer of [...writers, ada]) await writer.connect(Math.max(...writers.map(({ store }) => store.status.version)));
+    expect([...ada.text.value].sort()).toEqual([...'start', ...letters].sort());
+    await agree(ada.text.value, ...writers, await join(project));
+    expect(writers.map(({ docs, store }) => [docs.length, store.rejected.list])).toEqual(writers.map(() => [1, []]));
+  });
 
-  samples.mergeUpdates(anna, 'note/n1');
-  await expect.poll(() => (ben.get('text_update') as unknown[]).length, { timeout: 20_000 }).toBe(1);
-  const later = new Y.Doc();
-  samples.connectText(ben, 'note/n1', later);
-  expect(later.getText().toString()).toBe(docs[0]!.toString());
-  for (const store of [anna, ben]) store.close();
+  it('merges a written value with offline typing (X3)', async () => {
+    const { ada, bob } = await note('one');
+    await ada.disconnect();
+    ada.content.insert(0, 'zero ');
+    await bob.store.set(BODY, 'one two').confirmed;
+    expect(bob.text.value).toBe('one two');
+    await ada.connect();
+    await agree('zero one two', ada, bob);
+  });
+
+  it.each(['plain', 'rich'])('shows a first value once if both the server and the page import it, %s (X6)', async (sharedText) => {
+    const { ada, bob } = await note('一\n\ntwo', { sharedText });
+    await ada.store.transact((t) => t.sql(`INSERT INTO "note.body._updates" VALUES ('n', 'empty', x'0000', NULL)`)).confirmed;
+    await eventually(async () => expect(await bob.store.query('SELECT compacted FROM "note.body._updates"')).toEqual([{ compacted: 1 }]));
+    const [stored] = await bob.store.query('SELECT data FROM "note.body._updates"');
+    expect(stored!.data).toEqual(Y.encodeStateAsUpdate(bob.docs[0]!));
+  });
+
+  it('stays in a draft until that is saved (X7)', async () => {
+    const { ada, bob } = await note('one');
+    const [outside, draft] = [ada.text, ada.store.draft(BODY)];
+    ada.edit({ draft }).content.insert(3, ' two');
+    bob.content.insert(0, 'zero ');
+    await agree('zero one', bob);
+    await eventually(() => expect([ada.text.value, outside.value]).toEqual(['zero one two', 'zero one']));
+    expect([draft.changes, draft.conflicts]).toEqual([[BODY], []]);
+    expect(bindField(ada.store, BODY, { draft }).get()).toMatchObject({ drafted: true, node: { sharedText: 'plain' } });
+    draft.save();
+    await agree('zero one two', ada, bob);
+  });
+
+  it.each(['cancel', 'revert'] as const)('goes on without the typing of a draft after %s (X7)', async (end) => {
+    const { ada, bob } = await note('one');
+    const draft = ada.store.draft();
+    ada.edit({ draft }).text.set('only');
+    draft[end]();
+    expect([ada.text.value, ada.store.rejected.list]).toEqual(['one', []]);
+    ada.content.insert(3, '!');
+    if (draft.open) draft.save();
+    await agree('one!', ada, bob);
+  });
+
+  it('undoes and redoes only own typing, also after compaction (X8)', async () => {
+    const { ada, bob } = await note('one');
+    const undo = createUndoManager(ada.store, { captureTimeout: Infinity });
+    for (const letter of ' two') ada.content.insert(ada.content.length, letter);
+    undo.stopCapturing();
+    ada.content.delete(1, 4);
+    bob.content.insert(0, '>');
+    await agree('>owo', ada, bob);
+    expect(undo.undo()).toMatchObject({ done: true, paths: [BODY], left: [] });
+    expect([ada.text.value, undo.undo().left, ada.text.value]).toEqual(['>one two', [], '>one']);
+    await agree('>one', ada, bob);
+    expect([undo.redo().left, ada.text.value, undo.redo().left, ada.text.value]).toEqual([[], '>one two', [], '>owo']);
+  });
+
+  it('keeps a paragraph that another user has typed into when its insertion is undone (X8)', async () => {
+    const { ada, bob } = await note('', { sharedText: 'rich' });
+    const undo = createUndoManager(ada.store);
+    ada.text.set('one\ntwo');
+    await agree('one\ntwo', ada, bob);
+    ((bob.docs[0]!.getXmlFragment('default').get(0) as Y.XmlElement).get(0) as Y.XmlText).insert(3, '!');
+    await eventually(() => expect(ada.text.value).toBe('one!\ntwo'));
+    undo.undo();
+    await agree('!', ada, bob);
+  });
+
+  it('lets undo remove and restore its row (X8)', async () => {
+    const { ada, bob } = await note('old');
+    ada.text.set('older');
+    const undo = createUndoManager(ada.store);
+    ada.store.transact((t) => t.delete('note/n'));
+    expect([ada.text.readOnly, ada.store.rejected.list]).toEqual([true, []]);
+    ada.store.set('note/n', {});
+    ada.text.set('new');
+    await agree('new', ada, bob);
+    while (undo.canUndo) expect(undo.undo().left).toEqual([]);
+    await agree('older', ada, bob);
+    while (undo.canRedo) expect(undo.redo().left).toEqual([]);
+    await agree('new', ada, bob);
+  });
+
+  it('follows a rollback, and lists offline typing that has lost its place (X5)', async () => {
+    const { ada, bob, project } = await note('one');
+    const to = ada.store.status.version;
+    bob.text.set('one two');
+    await agree('one two', ada, bob);
+    await ada.disconnect();
+    ada.text.set('one two three');
+    const { version } = (await server.ask('POST', `/projects/${project}/rollback`, { to })) as { version: number };
+    await ada.connect(version);
+    await bob.connect(ada.store.status.version);
+    expect([ada.text.value, bob.text.value]).toEqual(['one', 'one']);
+    expect(ada.store.rejected.list.map(({ changes }) => changes[0]!.values)).toEqual([{ body: 'one two three' }]);
+    ada.text.set('one!');
+    await agree('one!', ada, bob);
+  });
+
+  it('lists the text if its row was deleted meanwhile (X5)', async () => {
+    const { ada, bob } = await note('one');
+    await ada.disconnect();
+    ada.text.set('one two');
+    ada.text.close();
+    await bob.store.transact((t) => t.delete('note/n')).confirmed;
+    await ada.connect();
+    expect(ada.store.rejected.list.map(({ changes }) => changes[0]!.values)).toContainEqual({ body: 'one two' });
+  });
+
+  it('can be declared and renamed while pages are open (X1, C303)', async () => {
+    const { ada, bob, name } = await note('one', {});
+    expect(ada.text.readOnly).toBe(true);
+    await server.ask('PUT', `/contracts/${name}`, contract());
+    await agree('one', ada, bob);
+    const undo = createUndoManager(ada.store);
+    await ada.disconnect();
+    ada.text.set('one two');
+    await server.ask('PUT', `/contracts/${name}`, contract({ sharedText: 'plain', renamedFrom: 'body' }, 'words'));
+    await ada.connect();
+    await agree('one two', ada, bob);
+    expect([undo.undo().paths, ada.text.value]).toEqual([['note/n/words'], 'one']);
+  });
+
+  it('skips an invalid update (X4)', async () => {
+    const { ada, bob } = await note('one');
+    ada.store.transact((t) => t.sql(`INSERT INTO "note.body._updates" VALUES ('n', 'bad', x'ffff', NULL)`));
+    ada.content.insert(3, '!');
+    await agree('one!', ada, bob);
+  });
+
+  it('has the types of a string (X1)', () => {
+    const [shared, plain] = [contract(), contract({})].map((document) => typesOf(document, 'notes').split('\n').slice(1));
+    expect(shared).toEqual(plain);
+  });
 });

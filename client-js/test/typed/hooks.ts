@@ -3,6 +3,7 @@ import { openStore, pathTo, createUndoManager, type Draft, type Store } from 'sh
 import { useField } from 'sharelite/forms/react';
 import { useDraft, useList, useRow, useValue } from 'sharelite/react';
 import { list, value } from 'sharelite/svelte';
+import { openText } from 'sharelite/text';
 import { useList as useVueList, useValue as useVueValue } from 'sharelite/vue';
 import type { Annotation, AnnotationPoints, Project } from './scene.js';
 
@@ -61,6 +62,11 @@ export function useVuePanel(id: { value: string }): void {
 // Without type arguments, stores have the registered type, too.
 export async function panel(store: Store, draft: Draft): Promise<void> {
   value(store, 'annotation/a1/name', draft).set('Oslo');
+  isA<string>(openText(store, 'annotation/a1/name', { draft, tag: 'panel' }).value);
+  // @ts-expect-error There is no such property.
+  openText(store, 'annotation/a1/nme');
+  // @ts-expect-error A boolean is no text.
+  openText(store, 'annotation/a1/locked');
   list(store, 'annotation').subscribe((rows) => isA<readonly Annotation[]>(rows));
   // @ts-expect-error There is no such property.
   value(store, 'annotation/a1/nme');

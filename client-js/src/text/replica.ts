@@ -1,0 +1,136 @@
+/** A Yjs document that follows the rows of a shared text. */
+import * as Y from 'yjs';
+import type { Key } from '../api.js';
+import { quoted } from '../capture/quote-sql.js';
+import { keyText } from '../capture/wire.js';
+import { sqlOf } from '../contract/contract-schema.js';
+import { cellSql, where } from '../contract/read-statements.js';
+import type { Cell, DraftId } from '../core/core-types.js';
+import type { LeafPlace } from '../paths/place.js';
+import type { StoreInternals } from '../store/internals.js';
+import { firstUpdate, readContent } from './content.js';
+
+/** Functions that read updates, by row id. */
+type Updates = Map<string, () => Uint8Array>;
+
+export class Replica {
+  doc: Y.Doc;
+  isRich = false;
+  /** The stored value of the property; undefined if its row does not exist. */
+  cell: Cell | undefined;
+  /** While the text has no compacted updates: makes the one that must be stored before the first edit. */
+  first: (() => Uint8Array) | undefined;
+  /** The ids of the rows that the document contains. */
+  applied = new Set<string>();
+
+  /** `gc`: whether the document discards deleted text. */
+  constructor(private readonly internals: StoreInternals, private readonly path: string, private readonly gc = true) {
+    this.doc = new Y.Doc({ gc });
+  }
+
+  /** undefined if the contract has no shared text at the path. */
+  get place(): LeafPlace | undefined {
+    const place = this.internals.loaded.look(this.path);
+    return place?.kind === 'leaf' && place.node.updates ? place : undefined;
+  }
+
+  get value(): string {
+    return readContent(this.doc, this.isRich);
+  }
+
+  /** Applies new rows. Yjs cannot remove an update, so `doc` is replaced if it has more than the rows do. */
+  refresh(drafts: readonly DraftId[] = []): void {
+    const updates = this.read(drafts);
+    if ([...this.applied].every((id) => updates.has(id))) return applyUpdates(this.doc, updates, this.applied, this);
+    const fresh = new Y.Doc({ gc: this.gc });
+    applyUpdates(fresh, updates, (this.applied = new Set()));
+    if (contains(Y.snapshot(fresh), Y.snapshot(this.doc))) Y.applyUpdate(this.doc, Y.encodeStateAsUpdate(fresh, Y.encodeStateVector(this.doc)), this);
+    else this.doc = fresh;
+  }
+
+  /** Leaves out all other drafts: an edit that builds on one would be lost if it is cancelled. */
+  private read(drafts: readonly DraftId[]): Updates {
+    const { place, internals: { loaded: { db, core } } } = this;
+    const updates: Updates = new Map();
+    this.cell = this.first = undefined;
+    if (place === undefined) return updates;
+    const { key, node } = place;
+    const table = node.updates!;
+    const isHere = (other: Key): boolean => keyText(other.slice(0, key.length)) === keyText(key);
+    this.isRich = sqlOf(node.schema).sharedText === 'rich';
+    this.cell = db.get(cellSql(place.table, node), key)?.[0];
+    const compacted: unknown[] = [];
+    for (const [id, isCompacted] of db.all(`SELECT id, compacted FROM ${quoted(table.name)} WHERE ${where(table, key.length)}`, key)) {
+      updates.set(id as string, () => core.row(table.name, [...key, id!])?.data as Uint8Array);
+      if (isCompacted) compacted.push(id);
+    }
+    const hidden = core.stack.drafts.filter(({ id }) => !drafts.includes(id)).reverse();
+    for (const [op, name, at, , old] of hidden.flatMap((draft) => draft.net.changes())) {
+      if (name === table.name && isHere(at)) {
+        if (op === 'i') updates.delete(at.at(-1) as string);
+        if (op === 'd') updates.set(at.at(-1) as string, () => old.data as Uint8Array);
+        if (op === 'd' && old.compacted) compacted.push(at.at(-1));
+      } else if (name === place.table.name && isHere(at)) {
+        if (op === 'i') this.cell = undefined;
+        else if (op === 'd' || node.column in old) this.cell = old[node.column] ?? null;
+      }
+    }
+    const value = this.cell === undefined ? '' : String(this.cell ?? node.default ?? '');
+    if (value !== '' && !compacted.some((id) => updates.has(id as string)))
+      updates.set(`value ${value}`, (this.first = () => firstUpdate(value, this.isRich)));
+    return updates;
+  }
+}
+
+/** Applies the updates that are not in `applied`, and adds them to it. Those that build on missing ones have to wait. */
+function applyUpdates(doc: Y.Doc, updates: Updates, applied: Set<string>, origin?: unknown): void {
+  const unlessInvalid = (id: string, act: () => void): void => {
+    try {
+      act();
+    } catch (error) {
+      applied.add(id);
+      console.warn(`sharelite: skipped the invalid update ${id} of a shared text: ${String(error)}`);
+    }
+  };
+  const added: (Dependencies & { id: string; data: Uint8Array })[] = [];
+  for (const [id, read] of updates) {
+    if (applied.has(id)) continue;
+    const data = read();
+    unlessInvalid(id, () => added.push({ id, data, ...dependenciesOf(data) }));
+  }
+  if (added.length === 0) return;
+  added.sort((one, other) => one.start - other.start);
+  Y.transact(doc, () => {
+    for (let before = -1; before < applied.size; ) {
+      before = applied.size;
+      for (const { id, data, needs } of added) {
+        // Yjs would apply the deletions of a waiting update without its insertions.
+        if (applied.has(id) || needs.some(([client, clock]) => clock > Y.getState(doc.store, client))) continue;
+        applied.add(id);
+        unlessInvalid(id, () => Y.applyUpdate(doc, data));
+      }
+    }
+  }, origin, false);
+}
+
+/** `needs`: the state that a document must have before an update. `start` sorts the updates of one author. */
+interface Dependencies { needs: (readonly [client: number, clock: number])[]; start: number }
+
+function dependenciesOf(update: Uint8Array): Dependencies {
+  const { from, to } = Y.parseUpdateMeta(update);
+  const { structs, ds } = Y.decodeUpdate(update);
+  const neighbours = structs.flatMap((item) => (item instanceof Y.Item ? [item.origin, item.rightOrigin, item.parent] : []));
+  const used = [
+    ...neighbours.filter((id) => id instanceof Y.ID).map(({ client, clock }) => [client, clock + 1] as const),
+    ...[...ds.clients].flatMap(([client, ranges]) => ranges.map(({ clock, len }) => [client, clock + len] as const)),
+  ];
+  const start = [...from.values()].reduce((sum, clock) => sum + clock, 0);
+  return { needs: [...from, ...used.filter(([client, end]) => end > (to.get(client) ?? 0))], start };
+}
+
+/** Whether `whole` has all insertions and deletions of `part`. */
+function contains(whole: Y.Snapshot, part: Y.Snapshot): boolean {
+  // Merging may change the ranges of its arguments.
+  const both = Y.mergeDeleteSets(structuredClone([whole.ds, part.ds]));
+  return [...part.sv].every(([client, clock]) => clock <= (whole.sv.get(client) ?? 0)) && Y.equalDeleteSets(both, whole.ds);
+}

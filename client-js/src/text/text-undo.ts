@@ -1,0 +1,116 @@
+/** Undoes typing with a new update. Deleting its rows would break the later edits that build on them. */
+import * as Y from 'yjs';
+import type { Store } from '../api.js';
+import { row } from '../capture/wire.js';
+import type { Change } from '../core/core-types.js';
+import { newId } from '../lists/move.js';
+import { memo } from '../memo.js';
+import { rowPath } from '../paths/build-paths.js';
+import { cellPath } from '../store/drafts.js';
+import { internalsOf, type StoreInternals } from '../store/internals.js';
+import { textUndos } from '../undo/plan.js';
+import { plainOf, readContent, richOf } from './content.js';
+import { Replica } from './replica.js';
+
+/** The number of texts whose deleted letters are remembered. */
+const KEPT = 200;
+
+export function textUndoOf(store: Store): TextUndo {
+  return memo(textUndos, store, () => new TextUndo(internalsOf(store))) as TextUndo;
+}
+
+export class TextUndo {
+  private readonly replicas = new Map<string, Replica>();
+
+  constructor(private readonly internals: StoreInternals) {}
+
+  /** The current text with its deleted letters. Call it before each edit, because the server discards them. */
+  replica(path: string): Replica {
+    const present = (each: string): string => this.internals.loaded.find(each)?.path ?? each;
+    const known = [...this.replicas.keys()].findLast((each) => present(each) === present(path)) ?? path;
+    const replica = this.replicas.get(known) ?? new Replica(this.internals, path, false);
+    this.replicas.delete(known);
+    this.replicas.set(known, replica);
+    if (this.replicas.size > KEPT) this.replicas.delete(this.replicas.keys().next().value!);
+    replica.refresh();
+    return replica;
+  }
+
+  /** Adapts the changes that reverse a step. */
+  adapt(changes: readonly Change[]): Change[] {
+    const { contract } = this.internals.loaded;
+    const texts = new Map<string, Change[]>();
+    const others = changes.filter((change) => {
+      const table = contract.tables.get(change[1]);
+      if (table?.text) memo(texts, rowPath(table, change[2]), (): Change[] => []).push(change);
+      return !table?.text;
+    });
+    const adapted = others.map((change): Change => {
+      if (change[0] !== 'd') return change;
+      // An inserted row counts as unchanged if its texts are, even if their properties have not followed yet.
+      const [, table, key, , left] = change;
+      const cells = row(Object.entries(left));
+      for (const leaf of contract.tables.get(table)?.root.leaves.filter(({ updates }) => updates) ?? []) {
+        const path = cellPath(contract, table, key, leaf.column);
+        const { value, cell = null, isRich } = this.replica(path);
+        const typed = texts.get(path);
+        const expected = typed ? readContent(docOf(typed), isRich) : (left[leaf.column] ?? leaf.default ?? '');
+        // The plan compares these cells with the stored ones.
+        cells[leaf.column] = value === expected ? cell : `not ${String(cell)}`;
+        texts.delete(path);
+      }
+      return ['d', table, key, null, cells];
+    });
+    return [...adapted, ...[...texts].flatMap(([path, rows]) => this.reversed(path, rows))];
+  }
+
+  private reversed(path: string, rows: Change[]): Change[] {
+    // The step has deleted the text or rolled it back.
+    if (rows.some(([op]) => op === 'i')) return rows.filter(([op]) => op === 'i');
+    const typed = rows.filter((change) => !change[4]?.compacted);
+    if (typed.length === 0) return [];
+    const replica = this.replica(path);
+    const data = undo(replica.doc, typed.map(dataOf));
+    if (data === undefined) return typed.slice(0, 1);
+    const [, table, key] = typed[0]!;
+    const id = newId();
+    replica.applied.add(id);
+    return [['i', table, [...key.slice(0, -1), id], row([['data', data]])]];
+  }
+}
+
+function dataOf(change: Change): Uint8Array {
+  return change[4]!.data as Uint8Array;
+}
+
+function docOf(rows: Change[]): Y.Doc {
+  const doc = new Y.Doc();
+  Y.applyUpdate(doc, Y.mergeUpdates(rows.map(dataOf)));
+  return doc;
+}
+
+/** Reverses updates, and returns the update that does it; undefined if nothing changes or deleted letters are unknown. */
+function undo(doc: Y.Doc, updates: Uint8Array[]): Uint8Array | undefined {
+  const deletions = Y.mergeDeleteSets(updates.map((update) => Y.decodeUpdate(update).ds));
+  const insertions = Y.mergeDeleteSets(updates.map(Y.parseUpdateMeta).map(({ from, to }) => ({
+    clients: new Map([...from].map(([client, clock]) => [client, [{ clock, len: to.get(client)! - clock }]])),
+  })));
+  const ranges = [...insertions.clients, ...deletions.clients];
+  if (ranges.some(([client, all]) => all.some(({ clock, len }) => clock + len > Y.getState(doc.store, client)))) return undefined;
+  let isKnown = true;
+  doc.transact((transaction) => Y.iterateDeletedStructs(transaction, deletions, (item) => {
+    isKnown &&= Y.isDeleted(insertions, item.id) || (item instanceof Y.Item && !(item.content instanceof Y.ContentDeleted));
+  }));
+  if (!isKnown) return undefined;
+  const made: Uint8Array[] = [];
+  const record = (update: Uint8Array): void => void made.push(update);
+  // A paragraph stays if others have typed into it. Yjs deletes children first.
+  const deleteFilter = ({ content }: Y.Item): boolean => !(content instanceof Y.ContentType) || (content.type as Y.XmlText).length === 0;
+  const manager = new Y.UndoManager([plainOf(doc), richOf(doc)], { deleteFilter });
+  manager.undoStack.push({ insertions, deletions, meta: new Map() });
+  doc.on('update', record);
+  manager.undo();
+  doc.off('update', record);
+  manager.destroy();
+  return made.length === 0 ? undefined : Y.mergeUpdates(made);
+}

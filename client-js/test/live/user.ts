@@ -1,0 +1,34 @@
+/** A store on the real server whose network can be switched off. */
+import WebSocket from 'ws';
+import type { Store } from '../../src/api.js';
+import { openStoreOn } from '../../src/store/open-store.js';
+import type { Socket } from '../../src/sync/platform.js';
+import { until } from './playing.js';
+
+export class User {
+  private connected = true;
+  private socket: WebSocket | undefined;
+  private wake = (): void => undefined;
+  store!: Store;
+
+  async open(url: string, project: string): Promise<this> {
+    const socket = (address: string): Socket => (this.socket = new WebSocket(this.connected ? address : 'ws://127.0.0.1:1')) as unknown as Socket;
+    this.store = await openStoreOn({ url, project }, { socket, awake: (fn) => ((this.wake = fn), () => undefined) });
+    await this.connect();
+    return this;
+  }
+
+  async disconnect(): Promise<void> {
+    this.connected = false;
+    this.socket?.terminate();
+    await until(this.store, () => this.store.status.connection !== 'online');
+  }
+
+  /** Waits until all edits are answered, and this version has arrived. */
+  async connect(version = 0): Promise<void> {
+    const { store } = this;
+    this.connected = true;
+    if (store.status.connection !== 'online') this.wake();
+    await until(store, () => store.status.connection === 'online' && store.status.pending === 0 && store.status.version >= version);
+  }
+}

@@ -1,0 +1,151 @@
+"""Shared text on the server: compaction, direct writes and hostile updates (SPEC X)."""
+
+from __future__ import annotations
+
+import base64
+import secrets
+import time
+from collections.abc import Iterator
+from io import BytesIO
+from pathlib import Path
+from typing import Any
+from zipfile import ZipFile
+
+import pytest
+from pycrdt import Doc, Text
+
+from sharelite.app import create_app
+from sharelite.auth import Identity
+from tests.support.http_project import Plan
+from tests.support.import_export import exported
+from tests.support.in_process_cluster import in_process_cluster
+from tests.support.server_thread import PATIENCE, Serving
+
+UPDATES = "note.body._updates"
+
+
+def contract(name: str = "body", **sql: Any) -> dict[str, Any]:
+    text = {"type": "string", "x-sql": {"sharedText": "plain", "fulltext": True, **sql}}
+    row = {"type": "object", "properties": {"id": {"type": "string"}, name: text}}
+    return {"type": "object", "properties": {"note": {"type": "array", "items": row}}}
+
+
+def update(data: bytes) -> list[Any]:
+    return ["i", UPDATES, ["n", secrets.token_hex(8)], {"data": {"$b": base64.b64encode(data).decode()}}]
+
+
+def typed(*words: str) -> list[list[Any]]:
+    """One change for each word that a user appends."""
+    doc: Doc[Text] = Doc()
+    text, changes = doc.get("text", type=Text), []
+    for word in words:
+        before = doc.get_state()
+        text += word
+        changes.append(update(doc.get_update(before)))
+    return changes
+
+
+def wait_for(plan: Plan, value: str, column: str = "body") -> None:
+    end = time.monotonic() + PATIENCE
+    while (found := plan.rows(f"SELECT {column} FROM note")) != [[value]]:
+        assert time.monotonic() < end, found
+        time.sleep(0.05)
+
+
+async def authenticate(token: str | None, connection: object) -> Identity | None:
+    """Other tokens than `boss` name the edit right of a reader."""
+    if token == "boss":
+        return Identity(token, (("*", "owner"),))
+    return Identity("guest", (), None, (("*", (str(token),)),))
+
+
+@pytest.fixture(scope="module")
+def server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Serving]:
+    data = tmp_path_factory.mktemp("texts") / "data"
+    with Serving(data, create_app(data, authenticate=authenticate), token="boss") as serving:
+        yield serving
+
+
+@pytest.fixture
+def plan(server: Serving) -> Plan:
+    plan = Plan(server, contract())
+    plan.do(["i", "note", ["n"], {}])
+    return plan
+
+
+def test_typed_text_reaches_sql_search_and_exports(plan: Plan) -> None:  # X2
+    plan.do(*typed("北京", " harbour"))
+    wait_for(plan, "北京 harbour")
+    assert plan.rows(f'SELECT compacted FROM "{UPDATES}"') == [[1]]
+    assert plan.rows("SELECT count(*) FROM note_fulltext('harbour')") == [[1]]
+    assert plan.get("export", format="json") == {"note": [{"id": "n", "body": "北京 harbour"}]}
+
+
+def test_updates_are_deleted_with_their_row(plan: Plan) -> None:  # X1
+    plan.do(*typed("one"))
+    plan.do(["d", "note", ["n"]])
+    assert plan.rows(f'SELECT * FROM "{UPDATES}"') == []
+
+
+@pytest.mark.parametrize(("right", "status"), [("note.body", 200), ("note.id", 403)])
+def test_typing_needs_the_edit_right_for_the_property(plan: Plan, right: str, status: int) -> None:  # X1
+    headers = {"authorization": f"Bearer {right}"}
+    assert plan.http.post(f"{plan.at}/mutations", json={"changes": typed("a")}, headers=headers).status_code == status
+
+
+def test_a_renamed_text_keeps_its_updates(plan: Plan) -> None:  # X1, C300
+    plan.do(*typed("one"))
+    plan.follow(contract("words", renamedFrom="body"))
+    wait_for(plan, "one", "words")
+    assert plan.rows('SELECT compacted FROM "note.words._updates"') == [[1]]
+
+
+def test_updates_from_before_a_restart_are_compacted(tmp_path: Path) -> None:  # X2
+    with Serving(tmp_path) as server:
+        plan = Plan(server, contract())
+        plan.do(["i", "note", ["n"], {}], *typed("one"))
+    with Serving(tmp_path) as server:
+        wait_for(Plan.there(server, plan.id), "one")
+
+
+def test_the_leader_compacts_what_was_typed_at_any_node(tmp_path: Path) -> None:  # X2
+    with in_process_cluster(tmp_path) as cluster:
+        project = cluster.project(contract=contract())
+        plans = [Plan.there(cluster[node], project) for node in "abc"]
+        plans[0].do(["i", "note", ["n"], {}])
+        for plan, change in zip(plans, typed("a", "b", "c"), strict=True):
+            plan.do(change)
+        for plan in plans:
+            wait_for(plan, "abc")
+
+
+def test_a_filtered_copy_gets_the_text_without_its_updates(server: Serving, plan: Plan) -> None:  # X1
+    body = {"name": server.new_name(), "from": {"project": plan.id, "only": {"note": {}}}}
+    copy = Plan.there(server, server.http.post("/v1/projects", json=body).json()["id"])
+    plan.do(*typed("one"))
+    wait_for(copy, "one")
+    assert copy.rows("SELECT name FROM sqlite_schema WHERE name LIKE '%updates'") == []
+
+
+def test_a_csv_export_has_the_updates(plan: Plan) -> None:  # X1
+    plan.do(*typed("one"))
+    with ZipFile(BytesIO(exported(plan.http, plan.id, "csv"))) as archive:
+        assert len(archive.read(f"{UPDATES}.csv").splitlines()) == 2
+
+
+def varint(number: int) -> bytes:
+    return bytes([number]) if number < 128 else bytes([number & 127 | 128]) + varint(number >> 7)
+
+
+def deeply_nested(depth: int = 100_000) -> bytes:
+    """An update that nests arrays and deletes the outermost one, which overflows the stack of pycrdt."""
+    inner = b"".join(b"\x07\x00\x01" + varint(parent) + b"\x00" for parent in range(depth - 1))
+    return b"\x01" + varint(depth) + b"\x01\x00\x07\x01\x01a\x00" + inner + b"\x01\x01\x01\x00\x01"
+
+
+def test_hostile_updates_are_deleted_and_the_others_kept(plan: Plan, caplog: pytest.LogCaptureFixture) -> None:  # X4
+    first, second = typed("one", " two")
+    plan.do(first, *map(update, (b"", b"junk", b"\x01\xff\xff\xff\xff\x0f\x01\x00", deeply_nested())), second)
+    wait_for(plan, "one two")
+    assert plan.rows(f'SELECT length(data) < 100 FROM "{UPDATES}"') == [[1]]
+    assert "ProcessEnded" in caplog.text
