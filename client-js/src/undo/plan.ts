@@ -69,6 +69,17 @@ export function withoutUnfit(contract: Contract, change: Change, stays: Stays[])
   return op === 'i' ? [op, name, key, row(fitting)] : [op, name, key, row(fitting), change[4]];
 }
 
+/** A number that became a text and then a list is `["1"]` in the row, but `[1]` if a step is converted at once. */
+export function withStoredLists(contract: Contract, rows: ConfirmedRows, change: Change): Change {
+  if (change[0] !== 'u') return change;
+  const [op, name, key, back, left] = change;
+  const table = contract.tables.get(name);
+  const lists = table?.key.length === key.length ? table.root.leaves.filter(({ retyped, form }) => retyped && form === 'json') : [];
+  const unquoted = (cell: unknown): string => String(cell).replace(/^\["([^",]*)"\]$/, '[$1]');
+  const stored = lists.map(({ column }) => [column, rows.row(name, key)?.[column] ?? null] as const);
+  return [op, name, key, back, row([...Object.entries(left), ...stored.filter(([column, cell]) => unquoted(cell) === unquoted(left[column]))])];
+}
+
 /** `except`: rows (by `idOf`) to leave unchanged. */
 export function plan(changes: readonly Change[], rows: ConfirmedRows, except: ReadonlySet<string>): UndoPlan {
   const made: UndoPlan = { operations: [], expect: [], stays: [] };

@@ -12,7 +12,7 @@ import { Callbacks } from '../store/callbacks.js';
 import { internalsOf, type StoreInternals, type AddedMutation } from '../store/internals.js';
 import { Pace } from '../store/pace.js';
 import { onLeaving } from '../store/page.js';
-import { plan, textUndos, withoutUnfit, type UndoPlan, type Stays } from './plan.js';
+import { plan, textUndos, withStoredLists, withoutUnfit, type UndoPlan, type Stays } from './plan.js';
 import { decode, encode } from './storage.js';
 import { confirm, forget, reverse, type Step } from './steps.js';
 
@@ -163,10 +163,10 @@ class History implements UndoManager {
    * `at`: where to insert the new step.
    */
   private takeBack(step: Step, to: Side, at = this[to].length): Undone {
-    const { contract } = this.internals.loaded;
+    const { contract, core } = this.internals.loaded;
     const isCurrent = step.writes.every((write) => write.contract?.hash === contract.hash);
     const unfit: Stays[] = [];
-    const reversed = reverse(step, contract).map((change) => (isCurrent ? change : withoutUnfit(contract, change, unfit)));
+    const reversed = reverse(step, contract).map((change) => (isCurrent ? change : withoutUnfit(contract, withStoredLists(contract, core, change), unfit)));
     const changes = textUndos.get(this.store)?.adapt(reversed) ?? reversed;
     const except = new Map<string, string>();
     for (;;) {
@@ -174,7 +174,6 @@ class History implements UndoManager {
       try {
         const options = { missing: 'skip' as const, expect: planned.expect, ...tagged(step) };
         const mutated = this.internals.mutate(options, (writer) => {
-          const { core } = this.internals.loaded;
           planned = plan(changes, core, new Set(except.keys()));
           options.expect = planned.expect;
           if (planned.operations.length > 0) writer.applyAll(planned.operations);
