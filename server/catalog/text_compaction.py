@@ -1,4 +1,4 @@
-"""Compacts the shared texts of open projects on the leader (SPEC X2). Event loop's thread.
+"""Compacts the shared texts of open projects on the leader (SPEC Y2). Event loop's thread.
 
 The log shows which texts have changed. When a project is opened, or gets another leader or contract, all its texts are
 checked, so no state has to survive.

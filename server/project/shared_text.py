@@ -1,4 +1,4 @@
-"""The rows of a shared text: its property, and one row for each Yjs update (SPEC X).
+"""The rows of a shared text: its property, and one row for each Yjs update (SPEC Y).
 
 Clients only add updates. The server compacts them and writes the resulting text to the property in the same commit. So
 if the property differs from the text of the compacted updates, it was written directly.

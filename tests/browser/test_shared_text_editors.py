@@ -51,7 +51,7 @@ def wait_for(page: Page, name: str, value: str) -> None:
     page.wait_for_function("([name, value]) => store.get(`note/n/${name}`) === value", arg=[name, value])
 
 
-def test_two_users_type_into_a_textarea_one_with_an_input_method(pages: list[Page]) -> None:  # X9
+def test_two_users_type_into_a_textarea_one_with_an_input_method(pages: list[Page]) -> None:  # Y9
     ada, bob = pages
     mine, theirs = (page.locator("textarea") for page in pages)
     mine.press("Control+End")
@@ -76,7 +76,7 @@ def test_two_users_type_into_a_textarea_one_with_an_input_method(pages: list[Pag
     expect(mine).to_have_value("zero one\ntwo你们!")
 
 
-def test_tiptap_and_prosemirror_share_a_rich_text_and_follow_a_rollback(pages: list[Page], plan: Plan) -> None:  # X6
+def test_tiptap_and_prosemirror_share_a_rich_text_and_follow_a_rollback(pages: list[Page], plan: Plan) -> None:  # Y6
     ada, bob = pages
     tiptap, prosemirror = ada.locator("#tiptap > div"), bob.locator("#prosemirror > div")
     tiptap.evaluate("({ editor }) => { editor.commands.setTextSelection(6); editor.view.focus(); }")

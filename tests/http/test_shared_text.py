@@ -1,4 +1,4 @@
-"""Shared text on the server: compaction, direct writes and hostile updates (SPEC X)."""
+"""Shared text on the server: compaction, direct writes and hostile updates (SPEC Y)."""
 
 from __future__ import annotations
 
@@ -73,7 +73,7 @@ def plan(server: Serving) -> Plan:
     return plan
 
 
-def test_typed_text_reaches_sql_search_and_exports(plan: Plan) -> None:  # X2
+def test_typed_text_reaches_sql_search_and_exports(plan: Plan) -> None:  # Y2
     plan.do(*typed("北京", " harbour"))
     wait_for(plan, "北京 harbour")
     assert plan.rows(f'SELECT compacted FROM "{UPDATES}"') == [[1]]
@@ -81,26 +81,26 @@ def test_typed_text_reaches_sql_search_and_exports(plan: Plan) -> None:  # X2
     assert plan.get("export", format="json") == {"note": [{"id": "n", "body": "北京 harbour"}]}
 
 
-def test_updates_are_deleted_with_their_row(plan: Plan) -> None:  # X1
+def test_updates_are_deleted_with_their_row(plan: Plan) -> None:  # Y1
     plan.do(*typed("one"))
     plan.do(["d", "note", ["n"]])
     assert plan.rows(f'SELECT * FROM "{UPDATES}"') == []
 
 
 @pytest.mark.parametrize(("right", "status"), [("note.body", 200), ("note.id", 403)])
-def test_typing_needs_the_edit_right_for_the_property(plan: Plan, right: str, status: int) -> None:  # X1
+def test_typing_needs_the_edit_right_for_the_property(plan: Plan, right: str, status: int) -> None:  # Y1
     headers = {"authorization": f"Bearer {right}"}
     assert plan.http.post(f"{plan.at}/mutations", json={"changes": typed("a")}, headers=headers).status_code == status
 
 
-def test_a_renamed_text_keeps_its_updates(plan: Plan) -> None:  # X1, C300
+def test_a_renamed_text_keeps_its_updates(plan: Plan) -> None:  # Y1, C300
     plan.do(*typed("one"))
     plan.follow(contract("words", renamedFrom="body"))
     wait_for(plan, "one", "words")
     assert plan.rows('SELECT compacted FROM "note.words._updates"') == [[1]]
 
 
-def test_updates_from_before_a_restart_are_compacted(tmp_path: Path) -> None:  # X2
+def test_updates_from_before_a_restart_are_compacted(tmp_path: Path) -> None:  # Y2
     with Serving(tmp_path) as server:
         plan = Plan(server, contract())
         plan.do(["i", "note", ["n"], {}], *typed("one"))
@@ -108,7 +108,7 @@ def test_updates_from_before_a_restart_are_compacted(tmp_path: Path) -> None:  #
         wait_for(Plan.there(server, plan.id), "one")
 
 
-def test_the_leader_compacts_what_was_typed_at_any_node(tmp_path: Path) -> None:  # X2
+def test_the_leader_compacts_what_was_typed_at_any_node(tmp_path: Path) -> None:  # Y2
     with in_process_cluster(tmp_path) as cluster:
         project = cluster.project(contract=contract())
         plans = [Plan.there(cluster[node], project) for node in "abc"]
@@ -119,7 +119,7 @@ def test_the_leader_compacts_what_was_typed_at_any_node(tmp_path: Path) -> None:
             wait_for(plan, "abc")
 
 
-def test_a_filtered_copy_gets_the_text_without_its_updates(server: Serving, plan: Plan) -> None:  # X1
+def test_a_filtered_copy_gets_the_text_without_its_updates(server: Serving, plan: Plan) -> None:  # Y1
     body = {"name": server.new_name(), "from": {"project": plan.id, "only": {"note": {}}}}
     copy = Plan.there(server, server.http.post("/v1/projects", json=body).json()["id"])
     plan.do(*typed("one"))
@@ -127,7 +127,7 @@ def test_a_filtered_copy_gets_the_text_without_its_updates(server: Serving, plan
     assert copy.rows("SELECT name FROM sqlite_schema WHERE name LIKE '%updates'") == []
 
 
-def test_a_csv_export_has_the_updates(plan: Plan) -> None:  # X1
+def test_a_csv_export_has_the_updates(plan: Plan) -> None:  # Y1
     plan.do(*typed("one"))
     with ZipFile(BytesIO(exported(plan.http, plan.id, "csv"))) as archive:
         assert len(archive.read(f"{UPDATES}.csv").splitlines()) == 2
@@ -143,7 +143,7 @@ def deeply_nested(depth: int = 100_000) -> bytes:
     return b"\x01" + varint(depth) + b"\x01\x00\x07\x01\x01a\x00" + inner + b"\x01\x01\x01\x00\x01"
 
 
-def test_hostile_updates_are_deleted_and_the_others_kept(plan: Plan, caplog: pytest.LogCaptureFixture) -> None:  # X4
+def test_hostile_updates_are_deleted_and_the_others_kept(plan: Plan, caplog: pytest.LogCaptureFixture) -> None:  # Y4
     first, second = typed("one", " two")
     plan.do(first, *map(update, (b"", b"junk", b"\x01\xff\xff\xff\xff\x0f\x01\x00", deeply_nested())), second)
     wait_for(plan, "one two")

@@ -1,4 +1,4 @@
-/** An open shared text: stores each change of its Yjs document as a row (SPEC X). */
+/** An open shared text: stores each change of its Yjs document as a row (SPEC Y). */
 import * as Y from 'yjs';
 import type { Draft, PathOf, Registered, Store, Tag, Transaction, Unsubscribe, ValueAt } from '../api.js';
 import { quoted } from '../capture/quote-sql.js';

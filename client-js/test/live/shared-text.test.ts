@@ -60,7 +60,7 @@ function agree(value: string, ...writers: Writer[]): Promise<unknown> {
 }
 
 describe.concurrent('a shared text', { timeout: 300_000 }, () => {
-  it.each(Array.from({ length: SEEDS }, (_, seed) => seed))('keeps every letter through reconnects and compaction, seed %s (X6, X2)', async (seed) => {
+  it.each(Array.from({ length: SEEDS }, (_, seed) => seed))('keeps every letter through reconnects and compaction, seed %s (Y6, Y2)', async (seed) => {
     const random = new Random(seed);
     const { ada, bob, project } = await note('start');
     const writers = [ada, bob, await join(project)];
@@ -82,7 +82,7 @@ describe.concurrent('a shared text', { timeout: 300_000 }, () => {
     expect(writers.map(({ docs, store }) => [docs.length, store.rejected.list])).toEqual(writers.map(() => [1, []]));
   });
 
-  it('merges a written value with offline typing (X3)', async () => {
+  it('merges a written value with offline typing (Y3)', async () => {
     const { ada, bob } = await note('one');
     await ada.disconnect();
     ada.content.insert(0, 'zero ');
@@ -92,7 +92,7 @@ describe.concurrent('a shared text', { timeout: 300_000 }, () => {
     await agree('zero one two', ada, bob);
   });
 
-  it.each(['plain', 'rich'])('shows a first value once if both the server and the page import it, %s (X6)', async (sharedText) => {
+  it.each(['plain', 'rich'])('shows a first value once if both the server and the page import it, %s (Y6)', async (sharedText) => {
     const { ada, bob } = await note('一\n\ntwo', { sharedText });
     await ada.store.transact((t) => t.sql(`INSERT INTO "note.body._updates" VALUES ('n', 'empty', x'0000', NULL)`)).confirmed;
     await eventually(async () => expect(await bob.store.query('SELECT compacted FROM "note.body._updates"')).toEqual([{ compacted: 1 }]));
@@ -100,7 +100,7 @@ describe.concurrent('a shared text', { timeout: 300_000 }, () => {
     expect(stored!.data).toEqual(Y.encodeStateAsUpdate(bob.docs[0]!));
   });
 
-  it('stays in a draft until that is saved (X7)', async () => {
+  it('stays in a draft until that is saved (Y7)', async () => {
     const { ada, bob } = await note('one');
     const [outside, draft] = [ada.text, ada.store.draft(BODY)];
     ada.edit({ draft }).content.insert(3, ' two');
@@ -113,7 +113,7 @@ describe.concurrent('a shared text', { timeout: 300_000 }, () => {
     await agree('zero one two', ada, bob);
   });
 
-  it.each(['cancel', 'revert'] as const)('goes on without the typing of a draft after %s (X7)', async (end) => {
+  it.each(['cancel', 'revert'] as const)('goes on without the typing of a draft after %s (Y7)', async (end) => {
     const { ada, bob } = await note('one');
     const draft = ada.store.draft();
     ada.edit({ draft }).text.set('only');
@@ -124,7 +124,7 @@ describe.concurrent('a shared text', { timeout: 300_000 }, () => {
     await agree('one!', ada, bob);
   });
 
-  it('undoes and redoes only own typing, also after compaction (X8)', async () => {
+  it('undoes and redoes only own typing, also after compaction (Y8)', async () => {
     const { ada, bob } = await note('one');
     const undo = createUndoManager(ada.store, { captureTimeout: Infinity });
     for (const letter of ' two') ada.content.insert(ada.content.length, letter);
@@ -138,7 +138,7 @@ describe.concurrent('a shared text', { timeout: 300_000 }, () => {
     expect([undo.redo().left, ada.text.value, undo.redo().left, ada.text.value]).toEqual([[], '>one two', [], '>owo']);
   });
 
-  it('keeps a paragraph that another user has typed into when its insertion is undone (X8)', async () => {
+  it('keeps a paragraph that another user has typed into when its insertion is undone (Y8)', async () => {
     const { ada, bob } = await note('', { sharedText: 'rich' });
     const undo = createUndoManager(ada.store);
     ada.text.set('one\ntwo');
@@ -149,7 +149,7 @@ describe.concurrent('a shared text', { timeout: 300_000 }, () => {
     await agree('!', ada, bob);
   });
 
-  it('lets undo remove and restore its row (X8)', async () => {
+  it('lets undo remove and restore its row (Y8)', async () => {
     const { ada, bob } = await note('old');
     ada.text.set('older');
     const undo = createUndoManager(ada.store);
@@ -164,7 +164,7 @@ describe.concurrent('a shared text', { timeout: 300_000 }, () => {
     await agree('new', ada, bob);
   });
 
-  it('follows a rollback, and lists offline typing that has lost its place (X5)', async () => {
+  it('follows a rollback, and lists offline typing that has lost its place (Y5)', async () => {
     const { ada, bob, project } = await note('one');
     const to = ada.store.status.version;
     bob.text.set('one two');
@@ -180,7 +180,7 @@ describe.concurrent('a shared text', { timeout: 300_000 }, () => {
     await agree('one!', ada, bob);
   });
 
-  it('lists the text if its row was deleted meanwhile (X5)', async () => {
+  it('lists the text if its row was deleted meanwhile (Y5)', async () => {
     const { ada, bob } = await note('one');
     await ada.disconnect();
     ada.text.set('one two');
@@ -190,7 +190,7 @@ describe.concurrent('a shared text', { timeout: 300_000 }, () => {
     expect(ada.store.rejected.list.map(({ changes }) => changes[0]!.values)).toContainEqual({ body: 'one two' });
   });
 
-  it('can be declared and renamed while pages are open (X1, C303)', async () => {
+  it('can be declared and renamed while pages are open (Y1, C303)', async () => {
     const { ada, bob, name } = await note('one', {});
     expect(ada.text.readOnly).toBe(true);
     await server.ask('PUT', `/contracts/${name}`, contract());
@@ -204,14 +204,14 @@ describe.concurrent('a shared text', { timeout: 300_000 }, () => {
     expect([undo.undo().paths, ada.text.value]).toEqual([['note/n/words'], 'one']);
   });
 
-  it('skips an invalid update (X4)', async () => {
+  it('skips an invalid update (Y4)', async () => {
     const { ada, bob } = await note('one');
     ada.store.transact((t) => t.sql(`INSERT INTO "note.body._updates" VALUES ('n', 'bad', x'ffff', NULL)`));
     ada.content.insert(3, '!');
     await agree('one!', ada, bob);
   });
 
-  it('has the types of a string (X1)', () => {
+  it('has the types of a string (Y1)', () => {
     const [shared, plain] = [contract(), contract({})].map((document) => typesOf(document, 'notes').split('\n').slice(1));
     expect(shared).toEqual(plain);
   });

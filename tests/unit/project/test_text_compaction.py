@@ -1,4 +1,4 @@
-"""Merging the updates of a shared text, and declaring one (SPEC X)."""
+"""Merging the updates of a shared text, and declaring one (SPEC Y)."""
 
 from __future__ import annotations
 
@@ -40,7 +40,7 @@ def typed(doc: Doc[Any], at: int, letters: str, deleted: int = 0) -> bytes:
 
 
 @pytest.mark.parametrize("seed", range(20))
-def test_rows_in_any_order_give_the_typed_text_and_stay_few(seed: int) -> None:  # X2
+def test_rows_in_any_order_give_the_typed_text_and_stay_few(seed: int) -> None:  # Y2
     chance, stored = random.Random(seed), EMPTY
     users: list[Doc[Any]] = [Doc(client_id=number) for number in (1, 2, 3)]
     for _ in range(30):
@@ -58,7 +58,7 @@ def test_rows_in_any_order_give_the_typed_text_and_stay_few(seed: int) -> None: 
     assert compacted(stored) == stored
 
 
-def test_a_written_value_is_merged_with_typing() -> None:  # X3
+def test_a_written_value_is_merged_with_typing() -> None:  # Y3
     doc: Doc[Any] = Doc()
     stored = compacted(EMPTY, typed(doc, 0, "你好😀世界"))
     stored = compacted(stored._replace(value="你好😁世界"), typed(doc, 0, "Ada: "))
@@ -73,7 +73,7 @@ def test_a_written_value_is_merged_with_typing() -> None:  # X3
         ("", "<paragraph></paragraph>"),
     ],
 )
-def test_a_written_value_keeps_the_unchanged_blocks_of_a_rich_text(value: str, xml: str) -> None:  # X3
+def test_a_written_value_keeps_the_unchanged_blocks_of_a_rich_text(value: str, xml: str) -> None:  # Y3
     items = [XmlElement("li", None, [XmlText(letter)]) for letter in "ab"]
     doc = Doc({"default": XmlFragment([XmlElement("h1", None, [XmlText("标题")]), XmlElement("ul", None, items)])})
     stored = compacted(EMPTY._replace(is_rich=True), doc.get_update())
@@ -82,7 +82,7 @@ def test_a_written_value_keeps_the_unchanged_blocks_of_a_rich_text(value: str, x
     assert (stored.value, str(loaded(stored).get("default", type=XmlFragment))) == (value, xml)
 
 
-def test_attributes_and_formatting_are_kept() -> None:  # X2
+def test_attributes_and_formatting_are_kept() -> None:  # Y2
     doc: Doc[Any] = Doc()
     text = XmlText("bold")
     style: Any = {"level": 2, "sizes": [0.5, 0.1, -300, None, True, "wide", b"x"]}
@@ -93,7 +93,7 @@ def test_attributes_and_formatting_are_kept() -> None:  # X2
     assert (stored.value, loaded(stored).get_state()) == ("bold", doc.get_state())
 
 
-def test_an_update_waits_for_the_one_that_it_builds_on() -> None:  # X5
+def test_an_update_waits_for_the_one_that_it_builds_on() -> None:  # Y5
     doc: Doc[Any] = Doc()
     stored = compacted(EMPTY, typed(doc, 0, "one"))
     first, second = typed(doc, 3, " two"), typed(doc, 0, "O", 1)
@@ -111,7 +111,7 @@ def test_an_update_waits_for_the_one_that_it_builds_on() -> None:  # X5
         ({"x-sql": {"sharedText": "rich", "unique": True}}, "or unique"),
     ],
 )
-def test_a_shared_text_must_accept_every_text(schema: dict[str, Any], message: str) -> None:  # X1
+def test_a_shared_text_must_accept_every_text(schema: dict[str, Any], message: str) -> None:  # Y1
     body = {"type": "string", "x-sql": {"sharedText": "plain"}, **schema}
     with pytest.raises(ContractInvalid, match=message):
         Contract.parse({"properties": {"page": {"type": "object", "properties": {"body": body}}}})
