@@ -185,6 +185,18 @@ def test_a_new_row_gets_the_items_that_its_list_requires(server: Serving, open_w
     expect(column(page, "heading")).to_have_text(["One"])
 
 
+def test_a_shared_text_is_a_string(server: Serving, open_window: Open) -> None:  # N1, N2
+    books = table("id", id=TEXT, body={**TEXT, "x-sql": {"sharedText": "plain"}})
+    project = Project(server, open_window, server.project(contract={"type": "object", "properties": {"book": books}}))
+    project.sql("INSERT INTO book(id) VALUES ('a')")
+    page = project.open()
+    edit(page, "book/a/body", "Once")
+    project.wait_for(3)
+    assert project.sql("SELECT body FROM book") == [["Once"]]
+    follow(page, "Contract")
+    expect(page.locator(".diagram b")).to_have_text(["book"])
+
+
 def test_a_form_shows_conflicts_and_saves_only_its_changes(library: Project) -> None:  # N2, N3
     page = library.open()
     button(row(page, "book/a"), "Open row").click()

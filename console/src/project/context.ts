@@ -36,7 +36,10 @@ export function useSchema(id: string) {
     const known = queries.getQueryData<Schema>(queryKey);
     if (known?.hash === contract) return known;
     const { document, hash } = await json<Store['contract']>('GET', `v1/projects/${id}/contract`);
-    return hash === contract ? { ...readContract(document, hash), info: new Map(tables.map((table) => [table.name, table])) } : queryFn();
+    if (hash !== contract) return queryFn();
+    const model = readContract(document, hash);
+    // A shared text is shown and edited as a string, not as its Yjs updates.
+    return { ...model, tables: new Map([...model.tables].filter(([, table]) => !table.text)), info: new Map(tables.map((table) => [table.name, table])) };
   };
   return useQuery({ queryKey, queryFn, structuralSharing: false });
 }
