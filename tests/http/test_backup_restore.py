@@ -248,6 +248,8 @@ def test_a_whole_data_directory_is_restored_to_a_point_in_time(tmp_path: Path) -
         content = small(tmp_path / "file.db", f"{table} INSERT INTO note VALUES('a', 'one')")
         file = imported(server.http, content, "From a file")["project"]
         fork = server.http.post("/v1/projects", json={"name": "Fork", "from": {"project": file}}).json()["id"]
+        # The last upload at shutdown has a time limit, which may be too short to start the backup process too.
+        wait_for(lambda: backed_up(open_backup(str(kept)), fork), 120)
         written(server, fork)
     again = run("restore", tmp_path / "newest", "--backup", kept)
     assert again.exit_code == 0, again.output
