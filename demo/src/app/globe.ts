@@ -20,7 +20,8 @@ const PLAIN: Record<string, number | boolean> = { 'grid.visible': false, 'light.
 
 export async function loadAssets(): Promise<Assets> {
   const [land, borders] = await Promise.all([
-    fetched(landUrl).then((response) => response.blob()).then((blob) => createImageBitmap(blob, { premultiplyAlpha: 'none', colorSpaceConversion: 'none' })),
+    // In Chromium, `blob()` can fail while a preloaded file is still arriving.
+    fetched(landUrl).then(async (response) => new Blob([await response.arrayBuffer()])).then((blob) => createImageBitmap(blob, { premultiplyAlpha: 'none', colorSpaceConversion: 'none' })),
     fetched(bordersUrl).then((response) => response.arrayBuffer()).then(readBorders),
   ]);
   return { land, borders };
