@@ -24,7 +24,7 @@ POSITION = 'SELECT version FROM main."_sharelite" WHERE id=1'
 
 #: Time limit for all statements of one request.
 SECONDS = 30.0
-#: Limits of `quickly`: steps of SQLite's virtual machine per statement (about a millisecond), and bytes of rows per
+#: Limits of `read_quickly`: steps of SQLite's virtual machine per statement (about a millisecond), and bytes of rows per
 #: request.
 QUICK_STEPS, QUICK_BYTES = 20_000, 256 << 10
 #: Functions whose run time does not depend on their arguments. `IN` is not a function, but looks like one.
@@ -80,7 +80,7 @@ def run_one(statements: StatementRunner, statement: Statement, index: int, **mor
 
 
 def as_json(statements: StatementRunner, statement: Statement, index: int, put: Put | None = None) -> bytes:
-    """Like `one`, but returns JSON. With many rows, parts of them go to `put` first."""
+    """Like `run_one`, but returns JSON. With many rows, parts of them go to `put` first."""
     if put is None:
         return sql_responses.result(run_one(statements, statement, index))
     into = sql_responses.ResponsePieces(index, put)
@@ -167,18 +167,21 @@ def read_quickly(statements: StatementRunner, asked: Sequence[Statement]) -> byt
         return True
 
     found: list[Rows] = [[] for _ in asked]
-    connection.set_progress_handler(slow, QUICK_STEPS)
     try:
         with consistent_read(statements) as version, statements.guard.within(SECONDS):
-            results = [run_one(statements, each, index, take=take(index)) for index, each in enumerate(asked)]
+            # SQLite adds up the steps of all runs of a prepared statement. So the handler would sooner or later also
+            # interrupt the statements that begin and end the transaction.
+            connection.set_progress_handler(slow, QUICK_STEPS)
+            try:
+                results = [run_one(statements, each, index, take=take(index)) for index, each in enumerate(asked)]
+            finally:
+                connection.set_progress_handler(None)
     except _Slow:
         return None
     except Rejected:
         if size > QUICK_BYTES:
             return None
         raise
-    finally:
-        connection.set_progress_handler(None)
     return sql_responses.answer(
         version,
         [sql_responses.result(each, sql_responses.rows(rows)) for each, rows in zip(results, found, strict=True)],
