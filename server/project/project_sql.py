@@ -55,7 +55,7 @@ async def run(project: Project, request: SqlRequest, user: str) -> bytes:
         return await _define(project, request, user)
     if request.reads and request.id is None:
         await wait_for_consistency(project, request)
-        return await read(project, request)
+        return await read_quickly(project, request) or await _read_in_process(project, request, reads.read, None)
     if await uses_search_index(project, request.statements):
         raise Rejected("failed", ONLY_READS)
     if request.at is not None:
@@ -122,25 +122,22 @@ async def wait_for_version(project: Project, version: int) -> None:
             raise Unavailable(f"this node is at version {project.version}, not yet at {version}") from None
 
 
-async def read(project: Project, request: SqlRequest, more: More | None = None) -> bytes:
-    """Run read-only statements, all on the same state of the project. `more` receives the rows of a long result early.
-    Raises Rejected, VersionGone."""
+async def read_quickly(project: Project, request: SqlRequest) -> bytes | None:
+    """Run short read-only statements in this process and return the response body. Returns None if they need a query
+    process. Raises Rejected."""
     statements = request.statements
-    if (
-        request.at is None
-        and all(map(reads.may_be_quick, statements))
-        and not await uses_search_index(project, statements)
-    ):
-        answer = await project.readers.query(partial(reads.read_quickly, asked=statements))
-        if answer is not None:  # the statements were as fast as expected
-            return answer
-    return await _read_in_process(project, request, reads.read, more)
+    if request.at is not None or not all(map(reads.may_be_quick, statements)):
+        return None
+    if await uses_search_index(project, statements):
+        return None
+    return await project.readers.query(partial(reads.read_quickly, asked=statements))
 
 
 async def _read_in_process(
     project: Project, request: SqlRequest, function: Callable[..., bytes], more: More | None
 ) -> bytes:
-    """Read the requested version: from its snapshot, or from data.db if it is the current one."""
+    """Read the requested version: from its snapshot, or from data.db if it is the current one. `more` receives the rows
+    of a long result early. Raises Rejected, VersionGone."""
     statements, searches = request.statements, await uses_search_index(project, request.statements)
     ask = partial(project.readers.ask, function, statements, request.at, seconds=seconds_for(statements), more=more)
     if request.at in (None, project.version):
@@ -182,8 +179,8 @@ async def results_of(project: Project, statements: Sequence[Statement]) -> tuple
 
 
 def stream_results(project: Project, request: SqlRequest) -> AsyncGenerator[bytes]:
-    """Like `read`, but streams the rows of long reads before the response body."""
-    return stream(lambda spool: read(project, request, spool.put))
+    """Stream the rows of long reads, then the response body."""
+    return stream(lambda spool: _read_in_process(project, request, reads.read, spool.put))
 
 
 def stream_lines(project: Project, request: SqlRequest) -> AsyncGenerator[bytes]:

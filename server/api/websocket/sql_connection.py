@@ -286,7 +286,10 @@ class SqlConnection:
         if request.reads and request.id is None:
             project_sql.check(request)
             await project_sql.wait_for_consistency(project, request)
-            await self._send_stream(message.n, project_sql.stream_results(project, request))
+            if answer := await project_sql.read_quickly(project, request):
+                await self._send_answer(message.n, answer)
+            else:
+                await self._send_stream(message.n, project_sql.stream_results(project, request))
             return
         if request.defines and leader is not None:
             body = await leader.define(self._identity, sql_requests.unprepared(text, self._prepared))

@@ -13,9 +13,10 @@ from typing import Any
 import apsw
 
 from sharelite.model import Mutation, MutationId, Statement
+from sharelite.project import project_sql
 from sharelite.project.project import Project
 from sharelite.project.project_history import RollbackResult
-from sharelite.project.project_sql import StatementRejected, read
+from sharelite.project.project_sql import StatementRejected
 from sharelite.schema.contract import Contract
 from sharelite.sql.sql_requests import SqlRequest
 from tests.support.pipeline_internals import PipelineInternals
@@ -128,7 +129,7 @@ def test_the_requested_version_can_be_read_after_a_newer_commit(tmp_path: Path) 
             arrival = await project.run_exclusive(
                 partial(PipelineInternals(project).pipeline.run, [ann.mutation(put("note", "a"))])
             )
-        assert json.loads(await read(project, request))["results"][0]["rows"] == [[0]]
+        assert json.loads(await project_sql.run(project, request, "ann"))["results"][0]["rows"] == [[0]]
         project.announce(arrival)
 
     run(tmp_path, story)
