@@ -30,6 +30,9 @@ from .http_server import HttpServer, configured
 
 logger = logging.getLogger(__name__)
 SWITCH_SECONDS = 0.0005
+#: With Python's default (700, 10, 10), the garbage collector scans the rows of one batch many times. These values scan
+#: young objects less often, and old ones about as often.
+GC_THRESHOLDS = (10_000, 2, 1)
 MAX_FILES = 65_536
 DEFAULT_LIMITS = Limits()
 LEVELS = ("DEBUG", "INFO", "WARNING", "ERROR")
@@ -236,6 +239,7 @@ def tune() -> None:
     raise_file_limit()
     gc.collect()
     gc.freeze()
+    gc.set_threshold(*GC_THRESHOLDS)
 
 
 def raise_file_limit() -> None:

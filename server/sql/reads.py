@@ -24,8 +24,8 @@ POSITION = 'SELECT version FROM main."_sharelite" WHERE id=1'
 
 #: Time limit for all statements of one request.
 SECONDS = 30.0
-#: Limits of `read_quickly`: steps of SQLite's virtual machine per statement (about a millisecond), and bytes of rows per
-#: request.
+#: Limits of `read_quickly`: steps of SQLite's virtual machine per statement (about a millisecond), and bytes of rows
+#: per request.
 QUICK_STEPS, QUICK_BYTES = 20_000, 256 << 10
 #: Functions whose run time does not depend on their arguments. `IN` is not a function, but looks like one.
 _CHEAP = re.compile(r"\b(?:in|count|sum|min|max|avg|total|coalesce|ifnull|nullif)\s*\(", re.IGNORECASE)
