@@ -45,7 +45,7 @@ def measure(bench: Bench) -> list[Figure]:
         return [
             *sequences(bench, cluster, alone),
             *throughputs(bench, cluster, alone),
-            *troubles(cluster),
+            *recovery(cluster),
             *joining(cluster, JOINING_MB_FULL if bench.full else JOINING_MB),
         ]
 
@@ -86,7 +86,7 @@ def throughputs(bench: Bench, cluster: ClusterProcesses, alone: RunningServer) -
     ]
 
 
-def troubles(cluster: ClusterProcesses) -> list[Figure]:
+def recovery(cluster: ClusterProcesses) -> list[Figure]:
     settled(cluster)
     time.sleep(SNAPSHOT_TAKEN_SECONDS)
     idle = idle_share(cluster)

@@ -48,7 +48,7 @@ class Metrics:
         )
         self._figures: dict[str, Gauge] = {}
         self.committed = self.mutations.labels("committed")
-        self.settled = self.mutations.labels("no_op")
+        self.no_ops = self.mutations.labels("no_op")
 
     def cluster(self, leading: bool, term: int, delivered: int, waiting: int, differing: int) -> None:
         """Set the metrics of this cluster node."""

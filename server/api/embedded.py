@@ -40,7 +40,7 @@ async def follow(backend: Backend, project: str, after: int | None) -> AsyncGene
                 raise CursorGone("the project was restored")
             epoch = opened.epoch
             cursor = opened.version if cursor is None else cursor
-            while opened.trouble is None:
+            while opened.failure is None:
                 backend.catalog.projects.get(record.id)
                 if isinstance(backend.catalog.withdrawn.get(record.id), Restoring):
                     raise CursorGone("the project is being restored")

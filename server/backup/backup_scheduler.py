@@ -82,8 +82,8 @@ class BackupScheduler:
         self._next_sweep = self._next_idle = self._paused = 0.0
         self._failures = 0
         #: Why no backup is possible now, and why individual projects cannot be backed up.
-        self.trouble: str | None = None
-        self.troubles: dict[str, str] = {}
+        self.problem: str | None = None
+        self.problems: dict[str, str] = {}
 
     def start(self) -> None:
         self._next_sweep = asyncio.get_running_loop().time() + FIRST_SWEEP_SECONDS
@@ -94,7 +94,7 @@ class BackupScheduler:
         if self._task is not None:
             self._task.cancel()
             await asyncio.wait([self._task])
-        if self.trouble is None and self._leading:
+        if self.problem is None and self._leading:
             now = asyncio.get_running_loop().time()
             with suppress(TimeoutError):
                 async with asyncio.timeout(LAST_SECONDS):
@@ -120,7 +120,7 @@ class BackupScheduler:
     @property
     def failing(self) -> bool:
         """Whether any backup currently fails."""
-        return self.trouble is not None or bool(self.troubles)
+        return self.problem is not None or bool(self.problems)
 
     @property
     def waiting(self) -> int:
@@ -200,7 +200,7 @@ class BackupScheduler:
 
     async def fetch_rows(self, project: str) -> None:
         """Fetch the rows of a project that has only its log on this node. On failure, they are rebuilt from the log."""
-        if self.trouble is None:
+        if self.problem is None:
             try:
                 version = await self._worker.ask("fetch_rows", project)
                 logger.info("rows fetched", extra={"project": project, "version": version})
@@ -283,7 +283,7 @@ class BackupScheduler:
         return newer and now >= self._next_snapshot.get(project, 0.0)
 
     async def _delete(self, project: str) -> None:
-        for known in (self._seen, self._reports, self.troubles, self._next_snapshot):
+        for known in (self._seen, self._reports, self.problems, self._next_snapshot):
             known.pop(project, None)
         try:
             while True:
@@ -305,8 +305,8 @@ class BackupScheduler:
         started = loop.time()
         try:
             self._reports[project] = report = await self._upload_files(project, started)
-            self._failures, self.trouble = 0, None
-            self.troubles.pop(project, None)
+            self._failures, self.problem = 0, None
+            self.problems.pop(project, None)
             if seen.seq in (seq, -1) or report.seq >= seen.seq:
                 self._seen.pop(project, None)
             else:
@@ -322,17 +322,17 @@ class BackupScheduler:
         if problem.code == "backup":  # the storage is unavailable for all projects
             self._failures += 1
             self._paused = now + min(MAX_PAUSE, FIRST_PAUSE * 2 ** min(self._failures - 1, 20))
-            if self.trouble is None:
+            if self.problem is None:
                 logger.error("the backup is unavailable, retrying: %s", problem)
-            self.trouble = str(problem)
+            self.problem = str(problem)
             return
         if project == CATALOG_ID and problem.code == "backup_conflict":
             self._reports.clear()
         seen.failures += 1
         seen.not_before = now + min(MAX_PAUSE, FIRST_PAUSE * 2 ** min(seen.failures - 1, 20))
-        if project not in self.troubles:
+        if project not in self.problems:
             logger.error("backing up project %s failed, retrying: %s", project, problem)
-        self.troubles[project] = str(problem)
+        self.problems[project] = str(problem)
 
     async def _upload_files(self, project: str, now: float) -> UploadReport:
         """Upload a project. Raises ShareliteError."""
@@ -359,10 +359,10 @@ class BackupScheduler:
 
     async def _flush(self) -> None:
         """Upload everything that is pending, unless an upload fails."""
-        while self._seen and self.trouble is None:
+        while self._seen and self.problem is None:
             self._record_deletions()
             for project, seen in list(self._seen.items()):
-                if self._can_upload(project) and project not in self.troubles and len(self._uploads) < CONCURRENCY:
+                if self._can_upload(project) and project not in self.problems and len(self._uploads) < CONCURRENCY:
                     self._uploads[project] = asyncio.create_task(self._upload(project, seen))
             if not self._uploads:
                 return

@@ -115,14 +115,14 @@ def fetch_rows(backup: ObjectStore, files: Files, project: str, folder: Path) ->
         ((epoch,),) = reader.execute(EPOCH).fetchall()
     if index.epoch != epoch or not index.snapshots:
         raise Unrestorable(f"the backup has no snapshot of this log of project {index.name!r}")
-    snapshot, beside = index.snapshots[-1], folder / "data.db.part"
+    snapshot, temporary = index.snapshots[-1], folder / "data.db.part"
     try:
         document = decode(backup.get(snapshot.name), ChunkList, snapshot.name)
-        Restorer(backup, files, index).assemble(document, beside, "rows")
-        files.sync_file(beside)
-        files.move(beside, folder / "data.db")
+        Restorer(backup, files, index).assemble(document, temporary, "rows")
+        files.sync_file(temporary)
+        files.move(temporary, folder / "data.db")
     finally:
-        beside.unlink(missing_ok=True)
+        temporary.unlink(missing_ok=True)
     return snapshot.version
 
 

@@ -59,7 +59,7 @@ class RestoreService:
         self._catalog, self._data, self.make = catalog, data, make
         self._upload_now, self._replaced = upload_now, replaced
         #: Projects currently being replaced.
-        self._under_way: set[str] = set()
+        self._in_progress: set[str] = set()
 
     @uncancelled
     async def as_new(self, project: str, point: Point, name: str | None, by: str) -> tuple[ProjectRecord, Restored]:
@@ -84,9 +84,9 @@ class RestoreService:
         """
         if self._catalog.in_cluster:
             raise Rejected("invalid", "in a cluster, restore the project under a new name, then rename both")
-        if record.id in self._under_way:
+        if record.id in self._in_progress:
             raise Conflict(f"project {record.name!r} is already being restored; wait until it is finished")
-        self._under_way.add(record.id)
+        self._in_progress.add(record.id)
         try:
             await self._upload_now(record.id)
             ready = await self._restore_files(record.id, point, record.id)
@@ -94,7 +94,7 @@ class RestoreService:
             self._replaced(record.id)
             return ready.restored
         finally:
-            self._under_way.discard(record.id)
+            self._in_progress.discard(record.id)
 
     async def _restore_files(self, project: str, point: Point, id: str) -> RestoredFiles:
         return await self.make(RestoreRequest(project, point, str(self._folder(id)), id, secrets.token_hex(16)))

@@ -54,7 +54,7 @@ class ContractRegistry:
         self._projects, self._open_projects, self._hold = projects, openings, hold
         self._mutate, self._leads = mutate, leads
         self._versions: dict[str, list[ContractRecord]] = {}
-        self._putting = asyncio.Lock()
+        self._put_lock = asyncio.Lock()
 
     def read(self, rows: Iterable[Sequence[Any]]) -> None:
         """Replace all contracts by the rows of the query `CONTRACTS`."""
@@ -98,7 +98,7 @@ class ContractRegistry:
 
     async def _store(self, contract: Contract, by: str) -> ContractRecord:
         name = contract.name
-        async with self._putting:
+        async with self._put_lock:
             record = self._next(contract, by)
             if record.version > len(self._versions.get(name, [])):
                 text = json.dumps(record.document, separators=(",", ":"))

@@ -47,7 +47,7 @@ class FilteredCopies:
         self._not_before: dict[str, float] = {}
         self._task: asyncio.Task[None] | None = None
         #: Why some copies cannot be updated, by project id.
-        self.troubles: dict[str, str] = {}
+        self.problems: dict[str, str] = {}
 
     def start(self) -> None:
         self._task = asyncio.create_task(self._run())
@@ -111,12 +111,12 @@ class FilteredCopies:
     async def _follow(self, record: ProjectRecord) -> None:
         try:
             await self.update(record)
-            self.troubles.pop(record.id, None)
+            self.problems.pop(record.id, None)
         except (ShareliteError, apsw.Error) as problem:
             self._not_before[record.id] = asyncio.get_running_loop().time() + PAUSE_SECONDS
-            if self.troubles.get(record.id) != str(problem):
+            if self.problems.get(record.id) != str(problem):
                 logger.warning("cannot update the filtered copy %s: %s", record.name, problem)
-            self.troubles[record.id] = str(problem)
+            self.problems[record.id] = str(problem)
         finally:
             del self._following[record.id]
 

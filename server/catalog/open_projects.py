@@ -57,9 +57,9 @@ class HeldProject(AbstractAsyncContextManager[Project]):
 class OpenProjects:
     """Opens and closes projects with the functions `open` and `close`. Event loop's thread.
 
-    Errors of `open` are raised for the waiting clients; errors of `close` are logged. `tidy` is called after projects
-    were closed, at most once a second. `on_stop` is called before a stopped project closes, so that its users can
-    leave.
+    Errors of `open` are raised for the waiting clients; errors of `close` are logged. `release_memory` is called after
+    projects were closed, at most once a second. `on_stop` is called before a stopped project closes, so that its users
+    can leave.
     """
 
     def __init__(
@@ -68,12 +68,12 @@ class OpenProjects:
         idle_seconds: float,
         open: Callable[[str], Awaitable[Project]],
         close: Callable[[Project], Awaitable[None]],
-        tidy: Callable[[], Awaitable[None]],
+        release_memory: Callable[[], Awaitable[None]],
     ) -> None:
         self._lifecycles = ProjectLifecycles(most, idle_seconds, lambda project: self._projects[project].is_busy)
         self._tick_seconds = min(TICK_SECONDS, idle_seconds / 2)
-        self._opener, self._closer, self._tidy = open, close, tidy
-        self._untidy = False
+        self._opener, self._closer, self._release_memory = open, close, release_memory
+        self._has_freed_memory = False
         self._projects: dict[str, Project] = {}
         #: Waiting clients. Each future resolves to the project and its generation.
         self._waiting: dict[str, list[asyncio.Future[tuple[Project, int]]]] = {}
@@ -93,10 +93,10 @@ class OpenProjects:
             await asyncio.wait([self._clock])
             self._clock = None
         left = self._lifecycles.end(error, self._now())
-        going = [self._closed_future(project) for project in left]
+        closed = [self._closed_future(project) for project in left]
         self._act()
-        if going:
-            await asyncio.wait(going)
+        if closed:
+            await asyncio.wait(closed)
 
     def hold(self, project: str, check: Callable[[str], Awaitable[None]] | None = None) -> HeldProject:
         """Open a project if necessary, and keep it open until the `async with` block ends. `check` runs first.
@@ -121,23 +121,23 @@ class OpenProjects:
         """Why the project stopped, or could not be opened the last time."""
         return self._lifecycles.problem(project)
 
-    def troubles(self) -> dict[str, ShareliteError]:
+    def failed_projects(self) -> dict[str, ShareliteError]:
         """The errors of stopped projects that have not reopened yet."""
-        return self._lifecycles.troubles()
+        return self._lifecycles.failed_projects()
 
     def counts(self) -> dict[State, int]:
         return {state: self._lifecycles.count(state) for state in STATES}
 
     async def retire(self, project: str, error: ShareliteError) -> None:
         """Close a project permanently. Clients are disconnected after at most 5 s."""
-        going = self._closed_future(project)
+        closed = self._closed_future(project)
         self._lifecycles.retire(project, error, self._now())
         self._act()
         if project in self._projects:
             self._projects[project].readers.end_comparisons(error)
             for listener in self.on_stop:
                 listener(project, error)
-        await asyncio.shield(going)
+        await asyncio.shield(closed)
 
     def stop(self, opened: Project, problem: ProjectStopped) -> None:
         """Close a project that has stopped after an error. Its next use reopens it."""
@@ -226,7 +226,7 @@ class OpenProjects:
             await self._closer(opened)
         except Exception:
             logger.exception("cannot close the project cleanly", extra={"project": project})
-        self._untidy = True
+        self._has_freed_memory = True
         self._lifecycles.closed(project, self._now())
         self._act()
 
@@ -235,9 +235,9 @@ class OpenProjects:
             await asyncio.sleep(self._tick_seconds)
             self._lifecycles.tick(self._now())
             self._act()
-            if self._untidy and not self._lifecycles.count("closing"):
-                self._untidy = False
-                await self._tidy()
+            if self._has_freed_memory and not self._lifecycles.count("closing"):
+                self._has_freed_memory = False
+                await self._release_memory()
 
     def _closed_future(self, project: str) -> asyncio.Future[None]:
         return self._gone.setdefault(project, asyncio.get_running_loop().create_future())

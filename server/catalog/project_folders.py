@@ -264,7 +264,7 @@ class ProjectFolders:
 
     def set_aside_files(self, project: str) -> None:
         """Set the log and database of a closed project aside, replacing older ones, and delete its snapshots."""
-        self.close_and_rename(project, ".differed")
+        self.close_and_rename(project, ".diverged")
         databases = self._databases(project)
         self._files.make_folder(databases.data_path.parent)
         self._without_snapshots(databases)

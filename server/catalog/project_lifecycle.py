@@ -73,7 +73,7 @@ Action = OpenProject | CloseProject | EnterProject | RejectUse | ProjectGone
 class _Lifecycle:
     """A project that is not closed, or that has failed."""
 
-    __slots__ = ("failures", "generation", "holders", "not_before", "problem", "retired", "state", "trouble", "waiting")
+    __slots__ = ("failure", "failures", "generation", "holders", "not_before", "problem", "retired", "state", "waiting")
 
     def __init__(self) -> None:
         self.state: State = "failed"
@@ -81,7 +81,7 @@ class _Lifecycle:
         self.not_before = 0.0
         self.problem: Exception | None = None
         #: Why it stopped, or the disk error that prevents opening it. Cleared when it is open again.
-        self.trouble: ShareliteError | None = None
+        self.failure: ShareliteError | None = None
         #: The error for new users, once the project must not be opened again.
         self.retired: ShareliteError | None = None
 
@@ -121,14 +121,14 @@ class ProjectLifecycles:
     def problem(self, project: str) -> Exception | None:
         """Why the project stopped, or could not be opened the last time."""
         lifecycle = self._lifecycles.get(project)
-        return None if lifecycle is None else lifecycle.problem or lifecycle.trouble
+        return None if lifecycle is None else lifecycle.problem or lifecycle.failure
 
-    def troubles(self) -> dict[str, ShareliteError]:
+    def failed_projects(self) -> dict[str, ShareliteError]:
         """The errors of stopped projects that are not open again."""
         return {
-            project: lifecycle.trouble
+            project: lifecycle.failure
             for project, lifecycle in self._lifecycles.items()
-            if lifecycle.trouble is not None
+            if lifecycle.failure is not None
         }
 
     def generation(self, project: str) -> int:
@@ -172,7 +172,7 @@ class ProjectLifecycles:
 
     def opened(self, project: str, now: float) -> None:
         lifecycle = self._lifecycles[project]
-        lifecycle.state, lifecycle.failures, lifecycle.problem, lifecycle.trouble = "open", 0, None, None
+        lifecycle.state, lifecycle.failures, lifecycle.problem, lifecycle.failure = "open", 0, None, None
         lifecycle.holders, lifecycle.waiting = lifecycle.waiting, 0
         if lifecycle.holders:
             self._actions.append(EnterProject(project))
@@ -187,7 +187,7 @@ class ProjectLifecycles:
         self._taken -= 1
         lifecycle.state, lifecycle.problem = "failed", problem
         if isinstance(problem, DiskError):  # reported to operators, and retried automatically
-            lifecycle.trouble = problem
+            lifecycle.failure = problem
         # Unavailable errors have their own retry time.
         pause = 0.0 if isinstance(problem, Unavailable) else FIRST_PAUSE * 2 ** min(lifecycle.failures, 20)
         lifecycle.not_before = now + min(MAX_PAUSE, pause)
@@ -200,7 +200,7 @@ class ProjectLifecycles:
         """The project has stopped after an error. It closes, and its next use reopens it."""
         lifecycle = self._lifecycles.get(project)
         if lifecycle is not None and lifecycle.state == "open":
-            lifecycle.trouble = problem
+            lifecycle.failure = problem
             self._drain(project, lifecycle, now)
 
     def closed(self, project: str, now: float) -> None:
@@ -246,7 +246,7 @@ class ProjectLifecycles:
         for project in [project for project, until in self._draining.items() if until <= now]:
             self._close(project)
         for project, lifecycle in list(self._lifecycles.items()):
-            if lifecycle.trouble is not None and lifecycle.state == "failed" and lifecycle.not_before <= now:
+            if lifecycle.failure is not None and lifecycle.state == "failed" and lifecycle.not_before <= now:
                 try:
                     self._begin(project, lifecycle, now)
                 except TooManyOpen:
@@ -290,7 +290,7 @@ class ProjectLifecycles:
 
     def _forget(self, project: str, lifecycle: _Lifecycle) -> None:
         """Forget a closed project, unless it must be reopened automatically."""
-        if lifecycle.trouble is None:
+        if lifecycle.failure is None:
             del self._lifecycles[project]
         else:
             lifecycle.state, lifecycle.problem, lifecycle.not_before = "failed", None, 0.0

@@ -15,7 +15,7 @@ from ..storage.directory_lock import DirectoryLock
 from ..storage.files import Files
 from ..storage.node_identity import identity, in_cluster, renamed
 from .command_failed import CommandFailed
-from .remote_server import RemoteServer, asks, server_options
+from .remote_server import RemoteServer, pass_server, server_options
 from .text_table import print_table
 
 KEY_FILE = "cluster.key"
@@ -151,7 +151,7 @@ def add(config: Path, node: str, raft_port: int, peer_port: int, http_port: int)
 
 @cluster.command()
 @click.option("--json", "as_json", is_flag=True, help="Print the JSON response of the server.")
-@asks
+@pass_server
 def status(server: RemoteServer, as_json: bool) -> None:
     """Show the nodes, their roles and how far each is behind."""
     found = server.ask("GET", "/v1/cluster")
@@ -163,13 +163,13 @@ def status(server: RemoteServer, as_json: bool) -> None:
         behind = "?" if each["behind"] is None else f"{each['behind']:,}"
         rows.append((each["node"], each["role"], "yes" if each["connected"] else "no", behind, each["url"] or ""))
     print_table(("Node", "Role", "Connected", "Behind", "URL"), rows)
-    for trouble in found["trouble"]:
-        click.echo(trouble)
+    for problem in found["problems"]:
+        click.echo(problem)
 
 
 @cluster.command()
 @click.argument("node")
-@asks
+@pass_server
 def remove(server: RemoteServer, node: str) -> None:
     """Remove a node from the cluster. Stop it before or afterwards; its data directory is kept."""
     server.ask("POST", "/v1/cluster", {"remove": node})
@@ -177,7 +177,7 @@ def remove(server: RemoteServer, node: str) -> None:
 
 @cluster.command()
 @click.argument("node", required=False)
-@asks
+@pass_server
 def transfer(server: RemoteServer, node: str | None) -> None:
     """Transfer leadership to NODE, or to the most up-to-date follower."""
     response: Any = server.ask("POST", "/v1/cluster", {"transfer": node})
@@ -187,7 +187,7 @@ def transfer(server: RemoteServer, node: str | None) -> None:
 @cluster.command()
 @click.argument("project")
 @click.option("--json", "as_json", is_flag=True, help="Print the JSON response of the server.")
-@asks
+@pass_server
 def replicas(server: RemoteServer, project: str, as_json: bool) -> None:
     """Compare the copies of a project on all nodes.
 
@@ -205,13 +205,13 @@ def replicas(server: RemoteServer, project: str, as_json: bool) -> None:
 @click.argument("project")
 @click.argument("node")
 @click.option("--yes", is_flag=True, help="Skip the confirmation.")
-@asks
+@pass_server
 def choose(server: RemoteServer, project: str, node: str, yes: bool) -> None:
     """Choose which copy of a diverged project to keep.
 
     `/readyz` and `cluster status` list projects whose copies differ on all nodes; no node serves them. The other nodes
-    copy PROJECT (id or name) from NODE. Their old files stay in their data directories as `log.db.differed` and
-    `data.db.differed` until `choose` is used again.
+    copy PROJECT (id or name) from NODE. Their old files stay in their data directories as `log.db.diverged` and
+    `data.db.diverged` until `choose` is used again.
     """
     id = server.project(project)["id"]
     if not yes:

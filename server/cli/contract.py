@@ -14,7 +14,7 @@ import click
 from ..errors import ContractInvalid
 from ..schema.contract_files import SUFFIX, read
 from ..sql_syntax import quoted
-from .remote_server import ADDRESS, RemoteServer, asks, server_options
+from .remote_server import ADDRESS, RemoteServer, pass_server, server_options
 
 FILE = click.Path(exists=True, dir_okay=False, path_type=Path)
 
@@ -61,7 +61,7 @@ def check(files: tuple[Path, ...]) -> None:
 @click.option("--dry-run", is_flag=True, help="Only show what would happen.")
 @click.option("--yes", is_flag=True, help="Upgrade every project that can be upgraded, even if values are lost.")
 @click.option("--json", "as_json", is_flag=True, help="Print the JSON response of the server.")
-@asks
+@pass_server
 def push(server: RemoteServer, file: Path, name: str | None, dry_run: bool, yes: bool, as_json: bool) -> None:
     """Upload a contract to the server and upgrade the projects that use it.
 
@@ -120,7 +120,7 @@ def _show(what: str, projects: list[dict[str, Any]], is_lost: bool = False) -> N
 @click.option(
     "--output", "-o", type=click.Path(dir_okay=False, path_type=Path), help=f"The output file. Default: NAME{SUFFIX}."
 )
-@asks
+@pass_server
 def pull(server: RemoteServer, name: str, output: Path | None) -> None:
     """Download a contract from the server to a file, as one document."""
     response = server.ask("GET", f"/v1/contracts/{quote(name, safe='')}")

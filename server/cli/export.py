@@ -56,15 +56,15 @@ def export(project: str, form: str | None, output: Path | None, url: str, token:
                     f"a project with several tables is exported as a ZIP archive: use -o {output.with_suffix('.zip')}"
                 )
             target = output or Path(_named(response.headers.get("content-disposition", ""), f"{found['id']}.{chosen}"))
-            beside = target.with_name(target.name + ".part")
+            temporary = target.with_name(target.name + ".part")
             try:
-                with open(beside, "wb") as file:
+                with open(temporary, "wb") as file:
                     for piece in response.pieces():
                         file.write(piece)
                         progress.advance(bar, len(piece))
-                os.replace(beside, target)
+                os.replace(temporary, target)
             finally:
-                beside.unlink(missing_ok=True)
+                temporary.unlink(missing_ok=True)
             left = json.loads(response.headers.get("sharelite-left-out", "[]"))
     click.echo(str(target))
     for trigger in left:

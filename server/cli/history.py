@@ -9,7 +9,7 @@ from urllib.parse import urlencode
 
 import click
 
-from .remote_server import Remote, RemoteServer, asks, server_options
+from .remote_server import Remote, RemoteServer, pass_server, server_options
 from .text_table import print_table
 
 
@@ -43,7 +43,7 @@ def history(context: click.Context, url: str, token: str | None) -> None:
 @click.option("--property", "column", help="Show only commits that changed this property of the row.")
 @click.option("--limit", default=20, show_default=True, type=click.IntRange(1, 100))
 @click.option("--before", type=click.IntRange(1), help="Show only versions before this one.")
-@asks
+@pass_server
 def log(
     server: RemoteServer,
     project: str,
@@ -81,7 +81,7 @@ def log(
 
 @history.command()
 @click.argument("project")
-@asks
+@pass_server
 def versions(server: RemoteServer, project: str) -> None:
     """List the named versions."""
     found = server.ask("GET", f"{_at(server, project)}/versions")["versions"]
@@ -93,7 +93,7 @@ def versions(server: RemoteServer, project: str) -> None:
 @click.argument("project")
 @click.argument("name")
 @click.option("--version", type=click.IntRange(1), help="The version to name. Default: the current one.")
-@asks
+@pass_server
 def name(server: RemoteServer, project: str, name: str, version: int | None) -> None:
     """Name a version and print its number."""
     body = {"name": name, **({} if version is None else {"version": version})}
@@ -104,7 +104,7 @@ def name(server: RemoteServer, project: str, name: str, version: int | None) -> 
 @click.argument("project")
 @click.argument("name")
 @click.argument("new_name")
-@asks
+@pass_server
 def rename(server: RemoteServer, project: str, name: str, new_name: str) -> None:
     """Rename a named version."""
     server.ask("PATCH", f"{_at(server, project)}/versions/{_named(server, project, name)['id']}", {"name": new_name})
@@ -113,7 +113,7 @@ def rename(server: RemoteServer, project: str, name: str, new_name: str) -> None
 @history.command()
 @click.argument("project")
 @click.argument("name")
-@asks
+@pass_server
 def forget(server: RemoteServer, project: str, name: str) -> None:
     """Remove the name of a version. The version itself is kept."""
     server.ask("DELETE", f"{_at(server, project)}/versions/{_named(server, project, name)['id']}")
@@ -124,7 +124,7 @@ def forget(server: RemoteServer, project: str, name: str) -> None:
 @click.argument("start", metavar="FROM")
 @click.argument("end", metavar="[TO]", required=False)
 @click.option("--json", "as_json", is_flag=True, help="Print JSON, one row per line.")
-@asks
+@pass_server
 def diff(server: RemoteServer, project: str, start: str, end: str | None, as_json: bool) -> None:
     """List the rows that differ between two versions.
 
@@ -150,7 +150,7 @@ def diff(server: RemoteServer, project: str, start: str, end: str | None, as_jso
 @click.argument("version")
 @click.option("--dry-run", is_flag=True, help="Only show what would change.")
 @click.option("--partial", is_flag=True, help="Skip rows that the contract or a reference does not allow.")
-@asks
+@pass_server
 def rollback(server: RemoteServer, project: str, version: str, dry_run: bool, partial: bool) -> None:
     """Restore all rows of an earlier version.
 
@@ -174,7 +174,7 @@ def rollback(server: RemoteServer, project: str, version: str, dry_run: bool, pa
 )
 @click.option("--dry-run", is_flag=True, help="Only show the changes and conflicts.")
 @click.option("--tag", help="A label for the history.")
-@asks
+@pass_server
 def merge(server: RemoteServer, project: str, other: str, prefer: str | None, dry_run: bool, tag: str | None) -> None:
     """Merge the changes of another project.
 

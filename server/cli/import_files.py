@@ -183,8 +183,8 @@ def _make(server: RemoteServer, file: Path, name: str, public: bool, triggers: b
 @contextmanager
 def _consistent_copy(file: Path) -> Iterator[Path]:
     """The file, or a consistent copy if it has a write-ahead log."""
-    beside = file.with_name(file.name + "-wal")
-    if not beside.exists() or not beside.stat().st_size:
+    wal = file.with_name(file.name + "-wal")
+    if not wal.exists() or not wal.stat().st_size:
         yield file
         return
     with tempfile.TemporaryDirectory(prefix="sharelite-") as folder:

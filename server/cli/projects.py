@@ -9,7 +9,7 @@ from typing import Any
 
 import click
 
-from .remote_server import RemoteServer, asks, server_options
+from .remote_server import RemoteServer, pass_server, server_options
 from .text_table import print_table
 
 WHERE = re.compile(r"\swhere\s", re.IGNORECASE)
@@ -36,7 +36,7 @@ def projects(context: click.Context, url: str, token: str | None) -> None:
 
 @projects.command("list")
 @click.option("--json", "as_json", is_flag=True, help="Print the JSON response of the server.")
-@asks
+@pass_server
 def list_(server: RemoteServer, as_json: bool) -> None:
     """List the projects that you can read.
 
@@ -60,7 +60,7 @@ def list_(server: RemoteServer, as_json: bool) -> None:
 @click.argument("name")
 @click.option("--contract", help="A contract on the server or a file. Without one, create tables with SQL.")
 @click.option("--public", is_flag=True, help="Let anyone read the project.")
-@asks
+@pass_server
 def create(server: RemoteServer, name: str, contract: str | None, public: bool) -> None:
     """Create a project and print its id."""
     body: dict[str, Any] = {"name": name, "public": public}
@@ -79,7 +79,7 @@ def create(server: RemoteServer, name: str, contract: str | None, public: bool) 
 @click.argument("name")
 @click.option("--version", help="The version to fork: a number or the name of a version. Default: the current version.")
 @click.option("--public", is_flag=True, help="Let anyone read the project.")
-@asks
+@pass_server
 def fork(server: RemoteServer, project: str, name: str, version: str | None, public: bool) -> None:
     """Copy a project to a new project NAME and print its id. The copies change independently; use `sharelite history
     merge` to merge changes back."""
@@ -94,7 +94,7 @@ def fork(server: RemoteServer, project: str, name: str, version: str | None, pub
 @click.argument("name")
 @click.argument("parts", metavar="TABLE...", nargs=-1, required=True)
 @click.option("--public", is_flag=True, help="Let anyone read the project.")
-@asks
+@pass_server
 def filtered_copy(server: RemoteServer, project: str, name: str, parts: tuple[str, ...], public: bool) -> None:
     """Create a filtered copy NAME of a project and print its id.
 
@@ -122,7 +122,7 @@ def filtered_copy(server: RemoteServer, project: str, name: str, parts: tuple[st
 @projects.command()
 @click.argument("project")
 @click.argument("name")
-@asks
+@pass_server
 def rename(server: RemoteServer, project: str, name: str) -> None:
     """Rename a project (id or name)."""
     server.ask("PATCH", f"/v1/projects/{server.project(project)['id']}", {"name": name})
@@ -131,7 +131,7 @@ def rename(server: RemoteServer, project: str, name: str) -> None:
 @projects.command()
 @click.argument("project")
 @click.option("--yes", is_flag=True, help="Skip the confirmation.")
-@asks
+@pass_server
 def delete(server: RemoteServer, project: str, yes: bool) -> None:
     """Delete a project (id or name) with its whole history."""
     found = server.project(project)

@@ -70,8 +70,8 @@ def _from_server(server: RemoteServer, project: str, folder: Path) -> None:
         server.ask("HEAD", f"/v1/projects/{found['id']}/db")
         snapshot = server.ask("GET", f"/v1/projects/{found['id']}/snapshot")
         # A server mounted under a path includes it in the URL; behind a proxy that strips the path, it does not.
-        with server.stream(snapshot["url"].removeprefix(below)) as coming:
-            write(folder, found["name"], snapshot, coming.pieces())
+        with server.stream(snapshot["url"].removeprefix(below)) as response:
+            write(folder, found["name"], snapshot, response.pieces())
 
     try:
         attempt()
@@ -112,10 +112,10 @@ def write(
     content does not match its hash."""
     files, file = files or Files(), f"{snapshot['version']}-{snapshot['hash']}.db"
     files.make_folder(folder)
-    path, beside = folder / file, folder / f".{file}.new"
+    path, temporary = folder / file, folder / f".{file}.new"
     digests, size = hashlib.sha256(), 0
     try:
-        with progress_bar() as progress, beside.open("wb") as out:
+        with progress_bar() as progress, temporary.open("wb") as out:
             bar = progress.add_task(file[:20], total=snapshot["size"])
             for chunk in _chunks(pieces):
                 digests.update(hashlib.sha256(chunk).digest())
@@ -124,10 +124,10 @@ def write(
                 progress.advance(bar, len(chunk))
         if digests.hexdigest() != snapshot["hash"] or size != snapshot["size"]:
             raise Damaged(file, "the download does not match the hash of the snapshot; try again")
-        files.sync(beside)
-        files.rename(beside, path)
+        files.sync(temporary)
+        files.rename(temporary, path)
     finally:
-        beside.unlink(missing_ok=True)
+        temporary.unlink(missing_ok=True)
     files.sync_folder(folder)
     members = ("project", "epoch", "version", "seq", "size", "page_size", "hash")
     latest = {"format": FORMAT, "name": name, "url": file, **{member: snapshot[member] for member in members}}

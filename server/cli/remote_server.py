@@ -76,7 +76,7 @@ class RemoteServer:
 
     def push(self, project: str, body: dict[str, Any]) -> tuple[int, dict[str, Any]]:
         """Send a mutation with an id, retrying until it is answered. Returns status and body. Raises Remote."""
-        lost = refused = ""
+        lost = rejection = ""
         for attempt in range(TRIES + 1):
             try:
                 response = self._client.post(f"/v1/projects/{project}/mutations", json=body)
@@ -88,11 +88,11 @@ class RemoteServer:
                     content = _decoded(response)
                     if not lost or "version" in content:  # other errors are not about the mutation
                         return response.status_code, content
-                refused = _error_text(response)
+                rejection = _error_text(response)
                 if is_final:
                     break
             time.sleep(WAIT_SECONDS * (attempt + 1) if attempt < TRIES else 0)
-        raise Remote((lost + refused).strip())
+        raise Remote((lost + rejection).strip())
 
     def sql(self, project: str, statement: str) -> tuple[int, dict[str, Any]]:
         """Run one statement. Returns status and body. Raises Remote."""
@@ -166,7 +166,7 @@ def server_options(command: Callable[..., Any]) -> Callable[..., Any]:
     return url(token(command))
 
 
-def asks(command: Callable[..., None]) -> Callable[..., None]:
+def pass_server(command: Callable[..., None]) -> Callable[..., None]:
     """Pass the group's RemoteServer to a subcommand, which accepts `--url` and `--token` as well."""
     url = click.option(
         "--url", "--server", "url", expose_value=False, callback=_another, help="The address of the server."

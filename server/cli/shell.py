@@ -179,8 +179,8 @@ class Shell:
             case ".nodes":
                 cluster = self._server.ask("GET", "/v1/cluster")
                 self._show_members(["node", "role", "connected", "behind", "url"], cluster["nodes"])
-                for trouble in cluster["trouble"]:
-                    self._show(trouble)
+                for problem in cluster["problems"]:
+                    self._show(problem)
             case ".versions":
                 versions = self._server.ask("GET", f"{self._path()}/versions")["versions"]
                 self._show_members(["version", "name", "by"], versions)

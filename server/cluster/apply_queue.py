@@ -163,11 +163,11 @@ class ApplyQueue:
             delivered = self._items.popleft()
         self._cluster.release(len(delivered.item.body))
 
-    def when_delivered(self, proceed: Callable[[], None], worth_waiting: Callable[[], bool]) -> None:
+    def when_delivered(self, proceed: Callable[[], None], keep_waiting: Callable[[], bool]) -> None:
         """Call `proceed` once, when an entry arrives or on `wake_waiter`. Calls it immediately if an entry is queued or
-        `worth_waiting`, evaluated under the lock, returns False."""
+        `keep_waiting`, evaluated under the lock, returns False."""
         with self._lock:
-            if not self._items and worth_waiting():
+            if not self._items and keep_waiting():
                 self._listening = proceed
                 return
         proceed()

@@ -62,14 +62,14 @@ class ReplicatedLog(Protocol[RecordT, EntryT]):
 
 
 class DeliveryWait(NamedTuple):
-    """Wait up to `seconds` for the next entry of an apply queue, unless `worth_waiting` returns False."""
+    """Wait up to `seconds` for the next entry of an apply queue, unless `keep_waiting` returns False."""
 
     apply_queue: ApplyQueue
     seconds: float
-    worth_waiting: Callable[[], bool]
+    keep_waiting: Callable[[], bool]
 
     def then(self, proceed: Callable[[], None]) -> None:
-        self.apply_queue.when_delivered(proceed, self.worth_waiting)
+        self.apply_queue.when_delivered(proceed, self.keep_waiting)
 
 
 class BarrierWait(NamedTuple):
@@ -192,9 +192,9 @@ class ClusterReplicator:
         self.outbox.add(proposals)
         try:
             for index, proposal in enumerate(proposals):
-                verdict = yield from self._wait_until_delivered(apply_queue, log, proposal)
-                if verdict != "committed":
-                    return verdict
+                result = yield from self._wait_until_delivered(apply_queue, log, proposal)
+                if result != "committed":
+                    return result
                 log.append(records[index : index + 1], entry if index == len(records) - 1 else None)
                 apply_queue.pop()
         except apsw.FullError:  # the entry is committed; here it stays queued until there is space

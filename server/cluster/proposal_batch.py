@@ -80,7 +80,7 @@ class ProposalBatcher:
                 except Unavailable:  # it was not appended
                     future = Future()
                     future.set_result("not_leader")
-            future.add_done_callback(partial(self._settled, group))
+            future.add_done_callback(partial(self._on_result, group))
 
     def _next_group(self) -> list[PendingProposal]:
         """Entries that share the next record, or the next part of a large entry. Large entries take turns."""
@@ -100,7 +100,7 @@ class ProposalBatcher:
                 self._large.append(parts)
         return group
 
-    def _settled(self, group: Sequence[PendingProposal], done: Future[Proposal]) -> None:
+    def _on_result(self, group: Sequence[PendingProposal], done: Future[Proposal]) -> None:
         with self._lock:
             if _is_part(group[0]):
                 self._parts_in_flight -= 1

@@ -157,8 +157,8 @@ class Connection:
             if self.in_transaction:
                 raise OperationalError("a transaction is already open; commit it or roll it back", "bad_request")
 
-            def ask(living: SqlSocket) -> tuple[SqlSocket, dict[str, Any]]:
-                return living, living.ask("begin", mode=mode, version=self.version)
+            def ask(live: SqlSocket) -> tuple[SqlSocket, dict[str, Any]]:
+                return live, live.ask("begin", mode=mode, version=self.version)
 
             wire, begun = self._line.repeat(ask)
             self._transaction, self._wrote = (begun["transaction"], wire), False

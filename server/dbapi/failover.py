@@ -71,13 +71,13 @@ class FailoverConnection:
         Raises the errors of `repeat`, and OutcomeUnknown if the connection broke.
         """
 
-        def carefully(wire: SqlSocket) -> T:
+        def attempt_once(wire: SqlSocket) -> T:
             try:
                 return attempt(wire)
             except SocketLost as lost:
                 raise OutcomeUnknown(f"the connection broke: {lost}", "unknown") from lost
 
-        return self.repeat(carefully, passing=NOT_PROCESSED_CODES)
+        return self.repeat(attempt_once, passing=NOT_PROCESSED_CODES)
 
     def repeat(
         self, attempt: Callable[[SqlSocket], T], writes: bool = False, passing: frozenset[str] = TRANSIENT_CODES
@@ -87,7 +87,7 @@ class FailoverConnection:
         Raises ConnectionLost if no node answers in time, OutcomeUnknown if a write may have taken effect, and the
         errors of `rejection`.
         """
-        broke: str | None = None
+        failure: str | None = None
         passed: DatabaseError | None = None
         renewed = self._renew is None
         # The time limit starts with the first failure: it can take longer to notice that a host has lost its power.
@@ -95,10 +95,10 @@ class FailoverConnection:
             try:
                 return attempt(self.connected())
             except SocketLost as lost:
-                broke = f"the connection broke: {lost}"
+                failure = f"the connection broke: {lost}"
                 self._hosts.append(self._hosts.pop(0))
             except ConnectionLost as lost:
-                broke, passed = broke and f"{broke}; {lost}", lost
+                failure, passed = failure and f"{failure}; {lost}", lost
                 break
             except DatabaseError as problem:
                 if problem.code == "unauthenticated" and not renewed:
@@ -106,14 +106,14 @@ class FailoverConnection:
                     self.close()
                     continue
                 if problem.code not in passing:
-                    if writes and broke is not None and problem.version is None:  # not the recorded outcome
-                        raise OutcomeUnknown(f"{broke}; {problem}", "unknown") from problem
+                    if writes and failure is not None and problem.version is None:  # not the recorded outcome
+                        raise OutcomeUnknown(f"{failure}; {problem}", "unknown") from problem
                     raise
-                broke = str(problem) if problem.code == "unknown" else broke
+                failure = str(problem) if problem.code == "unknown" else failure
                 passed = problem
-        if writes and broke is not None:
-            raise OutcomeUnknown(broke, "unknown")
-        raise passed or ConnectionLost(broke or "", "unavailable")
+        if writes and failure is not None:
+            raise OutcomeUnknown(failure, "unknown")
+        raise passed or ConnectionLost(failure or "", "unavailable")
 
     def connected(self) -> SqlSocket:
         """The open websocket; connects if there is none.

@@ -54,8 +54,8 @@ class SqlSocket:
         """
         self.host, self._held = host, ExitStack()
         try:
-            dialled = connect(url, open_timeout=timeout, compression=None, max_size=None, close_timeout=1, ssl=context)
-            self._socket = self._held.enter_context(dialled)
+            opened = connect(url, open_timeout=timeout, compression=None, max_size=None, close_timeout=1, ssl=context)
+            self._socket = self._held.enter_context(opened)
             limit_silence(self._socket.socket, SILENT_SECONDS)
         except (OSError, InvalidHandshake, ConnectionClosed) as problem:
             raise untrusted(host, problem) or SocketLost(str(problem)) from problem

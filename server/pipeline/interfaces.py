@@ -14,13 +14,13 @@ from .steps import Steps
 class Replicator(Protocol):
     """Makes entries durable and ordered. Called on a worker thread; raises the errors of the log.
 
-    The verdict `superseded` means that another entry came first. In a cluster, that entry is in the inbox.
+    The result `superseded` means that another entry came first. In a cluster, that entry is in the inbox.
     """
 
     def replicate(
         self, log: ProjectLog, records: Sequence[LogRecord], entry: LogEntry
     ) -> ReplicationResult | Steps[ReplicationResult]:
-        """Return the verdict, or steps that end with it if replication has to wait."""
+        """Return the result, or steps that end with it if replication has to wait."""
 
     def confirm_leadership(self, log: ProjectLog) -> ReplicationResult | Steps[ReplicationResult]:
         """Return `committed` if this log has every entry that was acknowledged before the call."""

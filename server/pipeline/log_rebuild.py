@@ -39,7 +39,7 @@ def _rebuilt(databases: ProjectDatabases) -> bool:
     """Raises Damaged or apsw errors."""
     old = databases.log_reader()
     try:
-        if _is_sound(old):
+        if _is_intact(old):
             return False
         identity: Any = old.execute("SELECT epoch FROM identity").fetchone()
         with databases.new_log() as connection:
@@ -50,7 +50,7 @@ def _rebuilt(databases: ProjectDatabases) -> bool:
     return True
 
 
-def _is_sound(log: apsw.Connection) -> bool:
+def _is_intact(log: apsw.Connection) -> bool:
     try:
         return log.execute("PRAGMA quick_check(1)").fetchall() == [("ok",)]
     except apsw.Error as problem:

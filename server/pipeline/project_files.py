@@ -45,7 +45,7 @@ class ProjectFiles:
         """The row digest as 16 bytes, as sent to other nodes."""
         return self.database.row_digest.to_bytes(16, "big")
 
-    def check(self) -> None:
+    def update_data(self) -> None:
         """Bring data.db up to date with the log. Rebuild it if another process wrote to it. Raises apsw errors."""
         if not self.database.untouched():
             self.rebuild("another process wrote to it")
@@ -68,7 +68,7 @@ class ProjectFiles:
         try:
             self.apply_or_rebuild(prepared)
         except apsw.FullError:
-            self.lag(any(commit.contract is not None for commit in prepared.commits))
+            self.mark_lagging(any(commit.contract is not None for commit in prepared.commits))
 
     def follow_base(self, ahead: bool = False) -> None:
         """Open data.db again after the log has received a base, as a copy of it.
@@ -91,7 +91,7 @@ class ProjectFiles:
     def checkpoint(self) -> None:
         """Checkpoint both files, as far as readers and a full disk allow."""
         try:
-            self.check()
+            self.update_data()
             self._databases.checkpoint()
         except apsw.FullError as problem:
             logger.warning("project %s: checkpoint failed: %s; it is retried later", self._databases.project, problem)
@@ -109,7 +109,7 @@ class ProjectFiles:
             logger.warning("project %s: closed without a checkpoint: %s", self._databases.project, problem)
         self._databases.close()
 
-    def lag(self, new_tables: bool = False) -> None:
-        """Note that data.db is behind the log because the disk is full. `check` tries again."""
+    def mark_lagging(self, new_tables: bool = False) -> None:
+        """Note that data.db is behind the log because the disk is full. `update_data` tries again."""
         logger.warning("project %s: the disk is full; data.db follows its log later", self._databases.project)
         self.lagging = new_tables or self._inbox is not None

@@ -29,7 +29,7 @@ MAX_RECORDS = 64
 MAX_BYTES = 4 << 20
 
 
-class Received(Struct):
+class Delivered(Struct):
     """What the cluster delivered during one batch: commits, and a new contract if there was one."""
 
     commits: list[EncodedCommit] = []
@@ -59,7 +59,7 @@ class ReplicaApplier:
         #: data.db was rebuilt because its rows differed from the cluster's, and they still differ.
         self._is_suspect = False
 
-    def catch_up(self, received: Received) -> None:
+    def catch_up(self, delivered: Delivered) -> None:
         """Apply all delivered records.
 
         Skip those made for another log position: they are already here or were superseded. Raises apsw.FullError; the
@@ -68,44 +68,44 @@ class ReplicaApplier:
         inbox, files = self._inbox, self._files
         if inbox is None or inbox.peek() is None:
             return
-        files.check()
+        files.update_data()
         while (record := inbox.peek()) is not None:
-            if self._apply_batch(inbox, received):
+            if self._apply_batch(inbox, delivered):
                 continue
             if record.fits(files.log.position):
                 with errors_as_mismatch(f"entry {record.seq} cannot be applied"):
-                    self._apply_one(inbox, record, received)
+                    self._apply_one(inbox, record, delivered)
             elif record.contradicts(files.log.position):
                 files.record_digests()
                 inbox.report_divergence(record.base_seq, files.log.position.seq)
             inbox.pop()
 
-    def _apply_batch(self, inbox: Inbox, received: Received) -> bool:
+    def _apply_batch(self, inbox: Inbox, delivered: Delivered) -> bool:
         """Apply several records in one transaction. Returns False if they must be applied one by one."""
         files = self._files
         records, reached = inbox.peek_many(MAX_RECORDS), files.log.position
         if len(records) < 2 or files.database.position != reached or not records[0].fits(reached):
             return False
-        files.check()
+        files.update_data()
         try:
-            wanted = ready(records)
-            taken = take(files.log, files.database, wanted) if len(wanted) > 1 else []
+            wanted = _decode_leading(records)
+            taken = _apply_together(files.log, files.database, wanted) if len(wanted) > 1 else []
         except (Mismatch, Damaged, apsw.FullError):  # applying them one by one finds it again
             return False
         if taken and files.database.position != files.log.position:
-            files.lag()
+            files.mark_lagging()
         for (position, rows), decoded in zip(taken, wanted, strict=False):
             inbox.record_digests(position.seq, position.digest, rows)
             inbox.pop()
-            received.commits += with_digest(decoded.entry.commits, position.digest)
+            delivered.commits += with_digest(decoded.entry.commits, position.digest)
         self._forget()
         self._is_suspect = False
         return bool(taken)
 
-    def _apply_one(self, inbox: Inbox, record: DeliveredRecord, received: Received) -> None:
+    def _apply_one(self, inbox: Inbox, record: DeliveredRecord, delivered: Delivered) -> None:
         files = self._files
         if files.database.position.seq <= files.log.position.seq:
-            files.check()
+            files.update_data()
             self._compare(inbox, record.rows)
         if record.kind == "base" and (base := based_on(record.body)) is not None:
             inbox.fetch_base(base.hash)  # the file must exist before the log names it
@@ -115,15 +115,15 @@ class ReplicaApplier:
         try:
             self._follow_log(entry, commits)
         except apsw.FullError:
-            files.lag()
+            files.mark_lagging()
         if entry is not None and entry.kind in ("publish", "published"):
             for listener in self.on_snapshot_entry:
                 listener(entry)
-        received.commits += () if entry is None else with_digest(entry.commits, files.log.position.digest)
+        delivered.commits += () if entry is None else with_digest(entry.commits, files.log.position.digest)
         for commit in commits:
             if commit.contract is not None and self._parse is not None:
-                received.contract = self._parse(commit.contract)
-                self._executor.follow(received.contract)
+                delivered.contract = self._parse(commit.contract)
+                self._executor.follow(delivered.contract)
 
     def _follow_log(self, entry: LogEntry | None, commits: tuple[Commit, ...]) -> None:
         """Bring data.db to the position of the log. After a power cut it may already be there, or ahead."""
@@ -168,7 +168,7 @@ class AppliedPosition(NamedTuple):
     rows: bytes
 
 
-def ready(records: Sequence[DeliveredRecord]) -> list[DecodedRecord]:
+def _decode_leading(records: Sequence[DeliveredRecord]) -> list[DecodedRecord]:
     """Decode the leading records that only change rows, up to `MAX_BYTES`."""
     found: list[DecodedRecord] = []
     size = 0
@@ -185,7 +185,7 @@ def ready(records: Sequence[DeliveredRecord]) -> list[DecodedRecord]:
     return found
 
 
-def take(log: ProjectLog, apply: DatabaseWriter, wanted: Sequence[DecodedRecord]) -> list[AppliedPosition]:
+def _apply_together(log: ProjectLog, apply: DatabaseWriter, wanted: Sequence[DecodedRecord]) -> list[AppliedPosition]:
     """Append records to the log and apply them to data.db in one transaction each. The log commits first.
 
     Both files must be at the same position. Stops at the first record that does not fit and returns the positions

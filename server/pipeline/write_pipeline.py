@@ -27,7 +27,7 @@ from ..sync.server_functions import ServerFunction
 from .batch_executor import BatchExecutor, Translations, now
 from .interfaces import Inbox, Replicator
 from .project_files import ProjectFiles
-from .replica_applier import Received, ReplicaApplier
+from .replica_applier import Delivered, ReplicaApplier
 from .schema_change import SchemaChange, try_steps
 from .steps import Steps, run_to_end
 
@@ -116,38 +116,38 @@ class WritePipeline:
 
         Raises apsw errors if a file is broken; the caller must then close the project.
         """
-        received = Received()
+        delivered = Delivered()
         try:
             while True:
-                self._replica.catch_up(received)  # apply entries that the cluster ordered before this batch
+                self._replica.catch_up(delivered)  # apply entries that the cluster ordered before this batch
                 answers, pending = self._admit(batch)  # a retried mutation keeps its first answer
                 if not batch:
                     break
                 if not pending:
-                    verdict = yield from self._prove()  # confirm that the known answers are still valid
+                    result = yield from self._confirm_leadership()  # confirm that the known answers are still valid
                 else:
-                    self._files.check()
+                    self._files.update_data()
                     prepared, outcomes = self._dry_run(list(pending.values()))
-                    verdict = yield from self._replicate(prepared)  # durable and ordered when this returns
-                if verdict == "committed":
+                    result = yield from self._replicate(prepared)  # durable and ordered when this returns
+                if result == "committed":
                     if pending:
                         self._ids.logged()
                         self._files.apply(prepared)  # the same code as on followers and in recovery
                         for index, outcome in zip(pending, outcomes, strict=True):
                             answers[index] = outcome
-                        received.commits += with_digest(prepared.entry.commits, self._log.position.digest)
+                        delivered.commits += with_digest(prepared.entry.commits, self._log.position.digest)
                     break
                 self._ids.forget()
-                if verdict != "superseded":  # known answers are void too: this log may be out of date
-                    answers = [_problem(verdict)] * len(batch)
+                if result != "superseded":  # known answers are void too: this log may be out of date
+                    answers = [_error_for(result)] * len(batch)
                     break
         except (apsw.FullError, Unavailable) as problem:  # nothing of the batch was logged
             self._ids.forget()
             full = problem if isinstance(problem, Unavailable) else DiskFull()
-            if not received.commits:
+            if not delivered.commits:
                 raise full from None
             answers = [full] * len(batch)
-        return BatchResult(tuple(answers), tuple(received.commits), received.contract)  # type: ignore[arg-type]
+        return BatchResult(tuple(answers), tuple(delivered.commits), delivered.contract)  # type: ignore[arg-type]
 
     def catch_up(self) -> BatchResult:
         """Apply the entries that the cluster has delivered. Raises Unavailable if none could be applied."""
@@ -162,7 +162,7 @@ class WritePipeline:
         """
         result = self.catch_up()
         try:
-            self._check()
+            self.update_data()
         except DiskFull as full:
             return full, result
         version = self._log.position.version
@@ -180,13 +180,16 @@ class WritePipeline:
         """Whether data.db is missing logged changes because the disk is full."""
         return self._files.lagging
 
-    def write(self) -> None:
+    def update_data(self) -> None:
         """Apply all logged entries to data.db. Raises DiskFull."""
-        self._check()
+        try:
+            self._files.update_data()
+        except apsw.FullError:
+            raise DiskFull from None
 
     def try_schema(self, change: SchemaChange) -> None:
         """Run the steps of a new contract and roll them back. Raises Rejected if existing rows violate it."""
-        self._check()
+        self.update_data()
         try:
             try_steps(self._databases, change)
         except apsw.FullError:
@@ -244,7 +247,7 @@ class WritePipeline:
 
         Raises Unavailable or Superseded if it was not logged, MutationOutcomeUnknown if that is not known.
         """
-        self._check()
+        self.update_data()
         entry = make(self._log.position, now())
         prepared = PreparedEntry(entry, tuple(encode(entry)), ())
         self._commit(prepared, superseded=Superseded)
@@ -294,38 +297,32 @@ class WritePipeline:
             self._files.rebuild(describe_file_error(problem))
             return self._executor.dry_run(mutations)
 
-    def _check(self) -> None:
-        try:
-            self._files.check()
-        except apsw.FullError:
-            raise DiskFull from None
-
     def _commit(self, prepared: PreparedEntry, superseded: type[NotProcessed] = NotLeading) -> None:
         """Replicate a single entry outside a batch. Raises the reason if it was not committed."""
         try:
-            verdict = run_to_end(self._replicate(prepared))
+            result = run_to_end(self._replicate(prepared))
         except apsw.FullError:
             raise DiskFull from None
-        if verdict == "superseded":
+        if result == "superseded":
             raise superseded()
-        if verdict != "committed":
-            raise _problem(verdict)
+        if result != "committed":
+            raise _error_for(result)
 
     def _replicate(self, prepared: PreparedEntry) -> Steps[ReplicationResult]:
         """Replicate an entry. If it has neither commits nor outcomes, only confirm that the log is current."""
         entry = prepared.entry
         if entry.kind == "commits" and not entry.commits and not entry.outcomes:
-            return (yield from self._prove())
+            return (yield from self._confirm_leadership())
         if self._inbox is not None:
             self._inbox.rows = b"" if self._files.lagging else self._files.rows
             self._files.record_digests()
-        verdict = self._replicator.replicate(self._log, prepared.records, entry)
-        return verdict if isinstance(verdict, str) else (yield from verdict)
+        result = self._replicator.replicate(self._log, prepared.records, entry)
+        return result if isinstance(result, str) else (yield from result)
 
-    def _prove(self) -> Steps[ReplicationResult]:
-        verdict = self._replicator.confirm_leadership(self._log)
-        return verdict if isinstance(verdict, str) else (yield from verdict)
+    def _confirm_leadership(self) -> Steps[ReplicationResult]:
+        result = self._replicator.confirm_leadership(self._log)
+        return result if isinstance(result, str) else (yield from result)
 
 
-def _problem(verdict: ReplicationResult) -> NotProcessed:
-    return MutationOutcomeUnknown() if verdict == "unknown" else NotLeading()
+def _error_for(result: ReplicationResult) -> NotProcessed:
+    return MutationOutcomeUnknown() if result == "unknown" else NotLeading()

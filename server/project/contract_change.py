@@ -70,9 +70,9 @@ async def follow(
             return report
         if report.losses and not lose_data:
             raise Rejected("destructive", f"this upgrade loses data: {'; '.join(report.losses)}", report.lost)
-        arrival = await project.run_exclusive(partial(pipeline.change_schema, change, by, first=upgrade.changes))
+        result = await project.run_exclusive(partial(pipeline.change_schema, change, by, first=upgrade.changes))
         project.contract = contract
-        project.announce(arrival)
+        project.announce(result)
         return structs.replace(report, version=project.version)
 
 

@@ -95,20 +95,20 @@ async def follow(origin: Project, copy: Project, only: Only, by: str, since: int
     found = sources(copy.contract, only)
     while True:
         try:
-            lack = await origin.readers.with_attached(
+            missing = await origin.readers.with_attached(
                 copy.readers, partial(find_missing_changes, found=found, since=since)
             )
         except apsw.Error as problem:  # a condition fails on a row, or a file is damaged
             raise CannotFollowOrigin(str(problem)) from problem
-        pieces = list(_pieces(lack.operations))
+        pieces = list(_pieces(missing.operations))
         for number, piece in enumerate(pieces, 1):
-            whole = number == len(pieces) and not lack.more
-            tag = f"{lack.version}@{origin.epoch}" if whole else None
+            whole = number == len(pieces) and not missing.more
+            tag = f"{missing.version}@{origin.epoch}" if whole else None
             outcome = await copy.mutate(Mutation(by, Edit(piece), tag=tag))
             if outcome.rejection is not None:
                 raise CannotFollowOrigin(outcome.rejection.message)
-        if not lack.more:
-            return lack.version
+        if not missing.more:
+            return missing.version
         since = None
 
 
@@ -120,10 +120,10 @@ def find_missing_changes(
     with consistent_read(reader) as version, reader.guard.within(TIMEOUT_SECONDS):
         tables = [source.table.name for source in found]
         rows = None if since is None else changed_keys(log, since, version, tables)
-        look = _Comparison(reader.connection, found)
+        comparison = _Comparison(reader.connection, found)
         operations: list[Operation] = []
         size = 0
-        for operation in look.everything() if rows is None else look.only(rows):
+        for operation in comparison.everything() if rows is None else comparison.only(rows):
             if len(operations) == MAX_FOUND or size > MAX_FOUND_BYTES:
                 return MissingChanges(version, operations, True)
             operations.append(operation)
@@ -162,7 +162,7 @@ class _Comparison:
         for source in self._found:
             table = source.table
             same = " AND ".join(f"{quoted(name)}=?" for name in table.key)
-            exists = f"SELECT 1 FROM beside.{quoted(table.name)} WHERE {same}"
+            exists = f"SELECT 1 FROM other.{quoted(table.name)} WHERE {same}"
             for key in rows[table.name]:
                 for operation in self._compared(source, f" AND {same}", key):
                     enters = table.parent is None and operation.op == "s"
@@ -180,7 +180,7 @@ class _Comparison:
     def _compared(self, source: FilteredTable, more: str, key: Key) -> Iterator[Operation]:
         """Yield the rows that differ: all of them, or the one selected by the extra condition `more`."""
         table = source.table
-        mine = f"SELECT {_exactly(table)} FROM beside.{quoted(table.name)} WHERE 1{more}"
+        mine = f"SELECT {_exactly(table)} FROM other.{quoted(table.name)} WHERE 1{more}"
         changed = f"SELECT {_exactly(table)} FROM ({source.select}{more}) EXCEPT {mine}"
         for row in self._connection.execute(changed, (*key, *key)):
             cells: dict[str, Value] = dict(zip(table.columns, row, strict=False))
@@ -189,7 +189,7 @@ class _Comparison:
             return
         names = ", ".join(map(quoted, table.key))
         deleted = (
-            f"SELECT {names} FROM beside.{quoted(table.name)} WHERE 1{more} "
+            f"SELECT {names} FROM other.{quoted(table.name)} WHERE 1{more} "
             f"EXCEPT SELECT {names} FROM ({source.select}{more})"
         )
         for row in self._connection.execute(deleted, (*key, *key)):

@@ -111,7 +111,7 @@ class InteractiveTransaction:
         repeat the commit with the same id."""
         async with self._statement():
             try:
-                outcome = await self._concluded(id, tag)
+                outcome = await self._commit_changes(id, tag)
             finally:
                 await self._end(LeaseExpired("it has already been committed or rejected"))
         if outcome.rejection is not None:
@@ -272,7 +272,7 @@ class InteractiveTransaction:
             del self._savepoints[index + (verb == "ROLLBACK") :]
         return Result((), (), [], 0, None, 0.0)
 
-    async def _concluded(self, id: MutationId | None, tag: str | None) -> Outcome:
+    async def _commit_changes(self, id: MutationId | None, tag: str | None) -> Outcome:
         held = self._held
         if held is None:
             if id is None:

@@ -104,9 +104,9 @@ class History:
             named = position.version if version is None else version
             if not 1 <= named <= position.version:
                 raise Rejected("version_gone", f"there is no version {named}; the project is at {position.version}")
-            if (twin := _named(present, name)) is not None:
-                if twin.version == named and version is not None:
-                    raise _Same(twin)
+            if (duplicate := _named(present, name)) is not None:
+                if duplicate.version == named and version is not None:
+                    raise _Same(duplicate)
                 raise _name_exists(name)
             if len(present) >= MAX_NAMED_VERSIONS:
                 raise Rejected("too_large", f"a project has at most {MAX_NAMED_VERSIONS:,} named versions; delete some")
@@ -121,7 +121,7 @@ class History:
             found = _of(present, id)
             if found.name == name:
                 raise _Same(found)
-            if (twin := _named(present, name)) is not None and twin.id != id:
+            if (duplicate := _named(present, name)) is not None and duplicate.id != id:
                 raise _name_exists(name)
             return NamedVersion(id, name, found.version, found.at, found.by)
 

@@ -117,10 +117,10 @@ async def _changes_since_base(here: Project, there: Project, end: int) -> list[C
         )
     mine, theirs = [await each.readers.log(partial(commit_at, 1)) for each in (here, there)]
     start = _fork_point(here, there, mine.source, theirs.source)
-    brought = _latest(await here.readers.log(partial(merges, start[0], here.version)), there)
+    last_merge = _latest(await here.readers.log(partial(merges, start[0], here.version)), there)
     given = _latest(await there.readers.log(partial(merges, start[1], end)), here)
-    if not given[0] or brought[0] > given[1]:  # the last merge from there is the newest common state
-        return await there.readers.log(partial(_done, max(brought[1], start[1]), end, ()))
+    if not given[0] or last_merge[0] > given[1]:  # the last merge from there is the newest common state
+        return await there.readers.log(partial(_done, max(last_merge[1], start[1]), end, ()))
     back = [inverse(change) for change in await here.readers.log(partial(_done, start[0], given[1], ()))]
     return await there.readers.log(partial(_done, start[1], end, back))
 
@@ -140,8 +140,8 @@ async def _deleted_here(here: Project, there: Project, theirs: Sequence[Change])
     changed = [(change.table, change.key) for change in theirs if change.op == "u"]
 
     def rows(names: Sequence[tuple[str, Key]], reader: StatementRunner) -> dict[tuple[str, Key], Row | None]:
-        look = row_reader(reader.connection)
-        return {name: look(*name) for name in names}
+        read_row = row_reader(reader.connection)
+        return {name: read_row(*name) for name in names}
 
     gone = [name for name, row in (await here.readers.query(partial(rows, changed))).items() if row is None]
     return await there.readers.query(partial(rows, gone)) if gone else {}

@@ -98,8 +98,8 @@ def _select_indexes(project: Project, search: SearchQuery) -> list[SearchIndex]:
     if search.table is not None and search.table not in project.contract.tables:
         raise BadRequest(f"table: there is no table {search.table[:64]!r}")
     words = [word for word, asked in (("fulltext", search.text is not None), ("spatial", search.within)) if asked]
-    able = [index for index in search_indexes(project.contract) if all(getattr(index.table, word) for word in words)]
-    found = [index for index in able if search.table in (None, index.table.name)]
+    usable = [index for index in search_indexes(project.contract) if all(getattr(index.table, word) for word in words)]
+    found = [index for index in usable if search.table in (None, index.table.name)]
     if not found:
         which = f"the table {search.table}" if search.table else "no table"
         options = " and ".join(f"x-sql.{word}" for word in words)

@@ -192,23 +192,23 @@ def stream_lines(project: Project, request: SqlRequest) -> AsyncGenerator[bytes]
 async def stream(begin: Callable[[Spool], Awaitable[bytes]]) -> AsyncGenerator[bytes]:
     """Stream what a reader writes to a spool, then its return value. A slow consumer does not slow the reader down."""
     loop = asyncio.get_running_loop()
-    news = asyncio.Event()
+    progressed = asyncio.Event()
 
     def wake() -> None:
-        loop.call_soon_threadsafe(news.set)
+        loop.call_soon_threadsafe(progressed.set)
 
     spool = Spool(wake)
     reading = asyncio.ensure_future(begin(spool))
-    reading.add_done_callback(lambda done: _on_read_done(done, news))
+    reading.add_done_callback(lambda done: _on_read_done(done, progressed))
     try:
         while True:
-            news.clear()
+            progressed.clear()
             if (piece := spool.take()) is not None:
                 yield piece
             elif reading.done():
                 break
             else:
-                await news.wait()
+                await progressed.wait()
         if last := await reading:
             yield last
     finally:
@@ -216,11 +216,11 @@ async def stream(begin: Callable[[Spool], Awaitable[bytes]]) -> AsyncGenerator[b
         reading.cancel()
 
 
-async def _with_error_line(flowing: AsyncGenerator[bytes]) -> AsyncGenerator[bytes]:
+async def _with_error_line(pieces: AsyncGenerator[bytes]) -> AsyncGenerator[bytes]:
     begun = False
     try:
-        async with aclosing(flowing):
-            async for piece in flowing:
+        async with aclosing(pieces):
+            async for piece in pieces:
                 begun = True
                 yield piece
     except ShareliteError as problem:
@@ -229,11 +229,11 @@ async def _with_error_line(flowing: AsyncGenerator[bytes]) -> AsyncGenerator[byt
         yield sql_responses.error(problem) + b"\n"
 
 
-def _on_read_done(done: asyncio.Future[bytes], news: asyncio.Event) -> None:
+def _on_read_done(done: asyncio.Future[bytes], progressed: asyncio.Event) -> None:
     """Retrieve the exception, so that asyncio does not log it if the consumer has gone."""
     if not done.cancelled():
         done.exception()
-    news.set()
+    progressed.set()
 
 
 async def _run_atomically(project: Project, request: SqlRequest, user: str) -> bytes:

@@ -292,9 +292,9 @@ class _Changed:
             raise Rejected("invalid", "indexes must be over whole columns in ascending order, without a WHERE clause")
         columns = [name for _, name, _, _ in rows]
         table = self._contract.tables[item.table]
-        twin = next((index.name for index in table.indexes if list(index.columns) == columns), None)
-        if twin is not None or tuple(columns) == table.key:
-            raise Rejected("invalid", f"these columns already have an index: {twin or 'the primary key'}")
+        duplicate = next((index.name for index in table.indexes if list(index.columns) == columns), None)
+        if duplicate is not None or tuple(columns) == table.key:
+            raise Rejected("invalid", f"these columns already have an index: {duplicate or 'the primary key'}")
         sql = self._part(item.table).setdefault("x-sql", {})
         word = "unique" if unique else "index"
         present = sql.get(word, [])

@@ -80,15 +80,15 @@ class Document:
 
         The references must have been checked already for missing targets and cycles (reference_graph.py).
         """
-        beside: Schema = {}
+        siblings: Schema = {}
         here = pointer
         while isinstance(schema, dict) and "$ref" in schema:
             own = {name: value for name, value in schema.items() if name != "$ref"}
-            beside = _both(own, beside, here, errors)
+            siblings = _both(own, siblings, here, errors)
             here = self.target(schema["$ref"])
             schema = self.at(here)
         base = schema if isinstance(schema, dict) else ({} if schema else {"not": {}})
-        return _both(base, beside, here, errors) if beside else base, here
+        return _both(base, siblings, here, errors) if siblings else base, here
 
 
 def _both(inner: Schema, outer: Schema, pointer: str, errors: ContractErrors) -> Schema:

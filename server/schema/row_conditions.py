@@ -20,7 +20,7 @@ _INNER = frozenset({*MANY, *ONE}) & ACROSS - {"propertyNames"}
 def check_conditions(root: Group, document: Document, errors: ContractErrors) -> None:
     for group in root.groups:
         found = {word: value for word, value in group.schema.items() if word in ACROSS}
-        _Walk(document, errors).look(found, group, group.location)
+        _Walk(document, errors).visit(found, group, group.location)
 
 
 class _Walk:
@@ -28,14 +28,14 @@ class _Walk:
         self._document, self._errors = document, errors
         self._seen: set[tuple[str, tuple[str, ...]]] = set()
 
-    def look(self, schema: Any, group: Group, location: str) -> None:
+    def visit(self, schema: Any, group: Group, location: str) -> None:
         """Check a schema that applies to the object of a group."""
         if not isinstance(schema, dict) or (location, group.path) in self._seen:
             return
         self._seen.add((location, group.path))
         if "$ref" in schema:
             target = self._document.target(schema["$ref"])
-            self.look(self._document.at(target), group, target)
+            self.visit(self._document.at(target), group, target)
         for word in _WHOLE:
             if word in schema and group.lists:
                 self._errors.add(join(location, word), f"`{word}` cannot be used here: list items are separate rows")
@@ -47,16 +47,16 @@ class _Walk:
         for name, inner in schema.get("properties", {}).items():
             member = self._name(name, group, join(location, "properties", name))
             if isinstance(member, Group):
-                self.look(inner, member, join(location, "properties", name))
+                self.visit(inner, member, join(location, "properties", name))
         for name, inner in schema.get("dependentSchemas", {}).items():
             self._name(name, group, join(location, "dependentSchemas", name))
-            self.look(inner, group, join(location, "dependentSchemas", name))
+            self.visit(inner, group, join(location, "dependentSchemas", name))
         for word in _INNER & schema.keys():
             if isinstance(schema[word], list):
                 for number, inner in enumerate(schema[word]):
-                    self.look(inner, group, join(location, word, number))
+                    self.visit(inner, group, join(location, word, number))
             else:
-                self.look(schema[word], group, join(location, word))
+                self.visit(schema[word], group, join(location, word))
 
     def _name(self, name: str, group: Group, location: str) -> object:
         member = group.members.get(name)

@@ -262,9 +262,9 @@ class TableLayout:
             reason = _unfit(name, listed)
             if reason:
                 self._errors.add(where, reason)
-            twin = seen.setdefault(name.lower(), name)
-            if twin != name:
-                self._errors.add(where, f"{name!r} and {twin!r} differ only in case, which SQL ignores")
+            duplicate = seen.setdefault(name.lower(), name)
+            if duplicate != name:
+                self._errors.add(where, f"{name!r} and {duplicate!r} differ only in case, which SQL ignores")
 
 
 def _unfit(name: str, table: bool) -> str | None:

@@ -223,10 +223,10 @@ class Files:
 
     def write(self, path: Path, content: bytes) -> None:
         """Replace a small file atomically: after a crash it has either the old or the new content."""
-        beside = path.with_name(path.name + ".new")
-        self.make(beside, content)
-        self.sync(beside)
-        self.rename(beside, path)
+        temporary = path.with_name(path.name + ".new")
+        self.make(temporary, content)
+        self.sync(temporary)
+        self.rename(temporary, path)
         self.sync_folder(path.parent)
 
     def append(self, path: Path, content: bytes) -> None:
@@ -308,11 +308,11 @@ class Files:
     def copy(self, source: Path, target: Path, digest: str, snapshot: bool = False) -> None:
         """Copy a file atomically and durably, verifying its SHA-256, or with `snapshot` its snapshot hash. Raises
         Damaged."""
-        beside = target.with_name(target.name + ".new")
+        temporary = target.with_name(target.name + ".new")
         found = SnapshotHash() if snapshot else hashlib.sha256()
         if not source.exists():
             raise Damaged(str(source), "is missing, and the log starts from it; restore the project from its backup")
-        with open(source, "rb") as read, open(beside, "wb") as written:
+        with open(source, "rb") as read, open(temporary, "wb") as written:
             while piece := read.read(WRITEBACK_BYTES):
                 found.update(piece)
                 written.write(piece)
@@ -320,9 +320,9 @@ class Files:
             written.flush()
             system.sync(written.fileno())
         if found.hexdigest() != digest:
-            beside.unlink()
+            temporary.unlink()
             raise Damaged(str(source), f"is damaged: its hash is {found.hexdigest()}, not {digest}")
-        os.replace(beside, target)
+        os.replace(temporary, target)
         self.sync_folder(target.parent)
 
     def move(self, source: Path, target: Path) -> None:

@@ -43,16 +43,16 @@ class FolderStore:
             raise self._error(problem) from problem
 
     def put(self, name: str, content: bytes) -> None:
-        path, beside = self._path(name), self._folder / UNFINISHED / secrets.token_hex(16)
+        path, temporary = self._path(name), self._folder / UNFINISHED / secrets.token_hex(16)
         try:
             self._files.make_folder(path.parent)
-            self._files.make_folder(beside.parent)
+            self._files.make_folder(temporary.parent)
             try:
-                self._files.make(beside, content)
-                self._files.sync(beside)
-                self._files.move(beside, path)
+                self._files.make(temporary, content)
+                self._files.sync(temporary)
+                self._files.move(temporary, path)
             except BaseException:
-                beside.unlink(missing_ok=True)
+                temporary.unlink(missing_ok=True)
                 raise
         except OSError as problem:
             raise self._error(problem) from problem

@@ -129,8 +129,8 @@ class ProjectDatabases:
         self._files.attach(reader, str(self.search_path), "search")
 
     def attach(self, reader: apsw.Connection) -> None:
-        """Attach this project's rows to another project's reader, as schema `beside`."""
-        self._files.attach(reader, str(self.data_path), "beside")
+        """Attach this project's rows to another project's reader, as schema `other`."""
+        self._files.attach(reader, str(self.data_path), "other")
 
     @property
     def search_path(self) -> Path:
@@ -158,8 +158,8 @@ class ProjectDatabases:
 
     def size(self) -> int:
         """Size in bytes of data.db and its write-ahead log."""
-        beside = self.data_path.with_name(self.data_path.name + "-wal")
-        return sum(path.stat().st_size for path in (self.data_path, beside) if path.exists())
+        wal = self.data_path.with_name(self.data_path.name + "-wal")
+        return sum(path.stat().st_size for path in (self.data_path, wal) if path.exists())
 
     def version(self) -> int:
         """Newest version in the log; 0 if there is none."""

@@ -125,8 +125,8 @@ class ClientSession:
                 if self.state == "live" or (self.state == "reset" and message.client != self.client):
                     raise BadRequest("`hello` was already sent; send another one only after a `reset`")
                 if message.protocol != session_messages.PROTOCOL:
-                    speaks = f"this server speaks protocol {session_messages.PROTOCOL}"
-                    raise WrongProtocol(f"{speaks}, not {message.protocol}")
+                    supported = f"this server speaks protocol {session_messages.PROTOCOL}"
+                    raise WrongProtocol(f"{supported}, not {message.protocol}")
                 if not CLIENT.match(message.client):
                     raise BadRequest("client: must be 32 hexadecimal digits")
                 self._hello, self.client = message, message.client
@@ -330,8 +330,8 @@ class ClientSession:
             return self._answers.popleft()[1]
         if self.state == "live":
             assert self._audience is not None
-            if news := self._take_commits() or self._audience.presence(self):
-                return news
+            if updates := self._take_commits() or self._audience.presence(self):
+                return updates
         return self._signals.popleft() if self._signals else None
 
     def _take_commits(self) -> str | ReadLog | None:

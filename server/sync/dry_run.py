@@ -259,8 +259,8 @@ class DryRun:
             skipped, results = self._execute(body)
             # Most mutations are one update of one row. Its captured change is then complete.
             plain = type(body) is Edit and len(body.operations) == 1 and not self._triggers
-            sole = plain and len(self._changes) == 1 and self._changes[0].op == "u"
-            changes = self._checked_changes(start, sole)
+            is_single_update = plain and len(self._changes) == 1 and self._changes[0].op == "u"
+            changes = self._checked_changes(start, is_single_update)
             if mutation.edits is not None:
                 check_edit_rights(mutation.edits, mutation.user, changes, self._contract.tables, self._row)
         except (Rejected, UnicodeDecodeError) as problem:
@@ -279,11 +279,11 @@ class DryRun:
         self._fresh |= {(change.table, change.key) for change in changes}
         return ExecutionResult(tuple(changes), tuple(skipped), results=results)
 
-    def _checked_changes(self, start: int, sole: bool = False) -> list[Change]:
+    def _checked_changes(self, start: int, is_single_update: bool = False) -> list[Change]:
         """Check the mutation's result and return its changes. Raises Rejected or UnicodeDecodeError."""
         self._checks.foreign_keys(self._changes)
         changes = self._changes
-        if not (sole and self._checks.take(changes[0])):
+        if not (is_single_update and self._checks.take(changes[0])):
             touched = TouchedRows(changes)
             if not self._checks.agree(touched):
                 # SQLite reports some changes out of order, for example if a cascade changes a key in its own table.
@@ -300,7 +300,7 @@ class DryRun:
         if isinstance(body, Sql):
             results = run_sql(self._runner, body, self._captured)
             return [], results if body.answered else None
-        assert isinstance(body, FunctionCall), "what is done already is not dry_run"
+        assert isinstance(body, FunctionCall), "prepared changes need no dry run"
         function = self._functions.get(body.name)
         if function is None:
             known = ", ".join(sorted(self._functions)) or "none"

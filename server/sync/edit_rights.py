@@ -57,14 +57,14 @@ def unknown_edit_rights(edits: Sequence[str], tables: Mapping[str, Table]) -> It
 
 
 def check_edit_rights(
-    edits: Sequence[str], user: str, changes: Iterable[Change], tables: Mapping[str, Table], look: ReadRow
+    edits: Sequence[str], user: str, changes: Iterable[Change], tables: Mapping[str, Table], read_row: ReadRow
 ) -> None:
     """Check all changes of a mutation, including those made by foreign keys and stored triggers.
 
-    `look` reads a row as it is after the changes. Raises Rejected `forbidden` with every forbidden change.
+    `read_row` reads a row as it is after the changes. Raises Rejected `forbidden` with every forbidden change.
     """
     net = joined(changes)
-    if errors := tuple(islice(_forbidden(edits, user, net, _Owners(net, tables, look)), MAX_ERRORS)):
+    if errors := tuple(islice(_forbidden(edits, user, net, _Owners(net, tables, read_row)), MAX_ERRORS)):
         raise Rejected("forbidden", f"{errors[0].message}; you may edit {', '.join(edits)}", errors)
 
 
@@ -100,8 +100,8 @@ def _table_of(path: str, tables: Collection[str]) -> str | None:
 class _Owners:
     """Finds the owners of rows before and after the mutation."""
 
-    def __init__(self, net: Iterable[Change], tables: Mapping[str, Table], look: ReadRow) -> None:
-        self._tables, self._look = tables, look
+    def __init__(self, net: Iterable[Change], tables: Mapping[str, Table], read_row: ReadRow) -> None:
+        self._tables, self._read_row = tables, read_row
         self._changes = {(change.table, change.key): change for change in net}
         self._known: dict[tuple[str, Key, str], set[Value]] = {}
 
@@ -124,6 +124,6 @@ class _Owners:
             return
         change = self._changes.get((name, key))
         if change is None or (change.op == "u" and column not in (change.new or {})):
-            yield (self._look(name, key) or {}).get(column)
+            yield (self._read_row(name, key) or {}).get(column)
             return
         yield from (cells.get(column) for cells in (change.old, change.new) if cells is not None)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 
 class TokenBucket:
-    """A token bucket. A client that continues beyond its limit goes into debt; disconnect it once it has `sunk`."""
+    """A token bucket. A client that continues beyond its limit goes into debt; disconnect it once `is_overdrawn`."""
 
     __slots__ = ("_burst", "_tokens", "_rate", "_then")
 

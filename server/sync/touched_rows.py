@@ -16,25 +16,25 @@ class TouchedRow:
     the changed columns, None for all.
     """
 
-    __slots__ = ("columns", "existed", "row", "sound", "whole")
+    __slots__ = ("columns", "consistent", "existed", "row", "whole")
 
     def __init__(self, existed: bool) -> None:
         self.row: Row | None = {} if existed else None
         self.existed = existed
         self.whole = False
         self.columns: set[str] | None = set()
-        self.sound = True
+        self.consistent = True
 
     def take(self, change: Change) -> None:
-        """Add a change. `sound` becomes False if it contradicts an earlier one."""
+        """Add a change. `consistent` becomes False if it contradicts an earlier one."""
         if change.op == "i":
-            self.sound = self.sound and self.row is None
+            self.consistent = self.consistent and self.row is None
             self.row, self.whole, self.columns = dict(change.new or {}), True, None
         elif change.op == "d":
-            self.sound = self.sound and self._matches(change.old or {}, exact=True)
+            self.consistent = self.consistent and self._matches(change.old or {}, exact=True)
             self.row, self.whole, self.columns = None, False, None
         else:
-            self.sound = self.sound and self._matches(change.old or {}, exact=False)
+            self.consistent = self.consistent and self._matches(change.old or {}, exact=False)
             if self.row is not None:
                 self.row.update(change.new or {})
                 if self.columns is not None:
@@ -52,7 +52,7 @@ class TouchedRow:
 
     def agrees(self, found: Row | None, columns: Iterable[str]) -> bool:
         """Whether the row, as read from the database, matches the changes. `columns`: all columns except the key."""
-        if not self.sound or (found is None) != (self.row is None):
+        if not self.consistent or (found is None) != (self.row is None):
             return False
         if found is None or self.row is None:
             return True

@@ -137,10 +137,10 @@ def row_change(table: str, key: Key, old: Row | None, new: Row | None) -> Change
     return Change("u", table, key, {name: new.get(name) for name in moved}, {name: old.get(name) for name in moved})
 
 
-def joined(*ways: Iterable[Change]) -> list[Change]:
+def joined(*sequences: Iterable[Change]) -> list[Change]:
     """Combine several lists of changes, each continuing from the one before."""
     rows: dict[tuple[str, Key], Trace] = {}
-    for change in chain.from_iterable(ways):
+    for change in chain.from_iterable(sequences):
         rows.setdefault((change.table, change.key), Trace(change.op != "i")).take(change, 0)
     found = [trace.change(table, key) for (table, key), trace in rows.items()]
     return [change for change in found if change is not None]

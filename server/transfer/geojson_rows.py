@@ -70,10 +70,10 @@ class _FeatureMapper:
             raise ValueError("`properties` must be an object")
         rest: dict[str, Any] = {}
         # Members outside the GeoJSON standard (RFC 7946 section 6.1), and the `id` if there is no key column for it.
-        beside = {name: value for name, value in feature.items() if name not in MEMBERS}
+        foreign_members = {name: value for name, value in feature.items() if name not in MEMBERS}
         if self._id is None and feature.get("id") is not None:
-            beside["id"] = feature["id"]
-        for name, value in {**beside, **properties}.items():
+            foreign_members["id"] = feature["id"]
+        for name, value in {**foreign_members, **properties}.items():
             column = self._names.get(name.lower())
             if column is None or column is self._rest:
                 rest[name] = value

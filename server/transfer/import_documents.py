@@ -108,8 +108,8 @@ class _Reader:
         key."""
         table = self._contract.tables.get(name)
         if table is None or (table.parent is not None and form != "csv"):
-            tops = ", ".join(each.name for each in self._contract.tables.values() if each.parent is None)
-            hint = f"it has {tops}" if tops else "it has none yet; create one with `sharelite sql` or in the contract"
+            names = ", ".join(each.name for each in self._contract.tables.values() if each.parent is None)
+            hint = f"it has {names}" if names else "it has none yet; create one with `sharelite sql` or in the contract"
             raise InvalidDocument([DocumentError("--table", f"the contract has no table {name!r}; {hint}")])
         return self._items(table, READERS[form](content, table, self._errors))
 

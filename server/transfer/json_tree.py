@@ -22,8 +22,8 @@ BUFFER = 1 << 20
 def written(connection: apsw.Connection, contract: Contract, out: IO[bytes]) -> None:
     """Write `{table: [rows] | {singleton}}`. Importing it under the same contract gives the same rows."""
     buffer = bytearray(b"{")
-    tops = [table for table in contract.tables.values() if table.parent is None]
-    for number, table in enumerate(tops):
+    top_level = [table for table in contract.tables.values() if table.parent is None]
+    for number, table in enumerate(top_level):
         buffer += b",\n" * bool(number) + _encode(table.name) + b":"
         if table.singleton:
             for tree in _Reading(connection, contract, table).trees():

@@ -504,7 +504,7 @@ def test_a_broken_replica_is_fetched_again_while_its_node_keeps_running(cluster:
     version = write(cluster, "a", other, "three")
     assert texts(cluster, "c", other, f"?at_least={version}") == ["three"]
     assert texts(cluster, "b", project, "?level=strict") == ["one", "two"]
-    eventually(lambda: opened.trouble is not None)
+    eventually(lambda: opened.failure is not None)
     settled(cluster, "c", project)
     assert texts(cluster, "c", project) == ["one", "two"]
 

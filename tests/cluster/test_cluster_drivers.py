@@ -49,7 +49,7 @@ class Teller(threading.Thread):
         self.chance.shuffle(hosts)
         self.connection = connect(f"sharelite://{','.join(hosts)}/{project}", timeout=PATIENCE)
         self.said: dict[str, str] = {}
-        self.trouble: BaseException | None = None
+        self.failure: BaseException | None = None
 
     def run(self) -> None:
         try:
@@ -57,7 +57,7 @@ class Teller(threading.Thread):
                 mark = f"{self.name}-{len(self.said)}"
                 self.said[mark] = self.done(self.move if self.chance.random() < 0.7 else self.write, mark)
         except BaseException as problem:
-            self.trouble = problem
+            self.failure = problem
         finally:
             self.connection.close()
 
@@ -140,8 +140,8 @@ def story(cluster: ClusterProcesses, rounds: int, seed: int) -> None:
     for teller in tellers:
         teller.join(2 * PATIENCE)
         assert not teller.is_alive()
-        if teller.trouble is not None:
-            raise teller.trouble
+        if teller.failure is not None:
+            raise teller.failure
     check(cluster, project, {mark: said for teller in tellers for mark, said in teller.said.items()})
 
 

@@ -94,7 +94,7 @@ def test_snapshots_are_identical_after_nodes_were_killed(cluster: ClusterProcess
     names = [parse_name(path.name) for path in folder.glob("*/projects/*/snapshots/*")]
     found = {(name.seq, name.hash) for name in names if name is not None}
     assert len(found) > 4 and len({seq for seq, _ in found}) == len(found)
-    assert not list(folder.glob("*/projects/*/*.differed"))
+    assert not list(folder.glob("*/projects/*/*.diverged"))
 
 
 @pytest.mark.long

@@ -81,7 +81,7 @@ def test_a_follower_with_a_wrong_log_fetches_it_again(cluster: InProcessCluster,
     texts(cluster, node, project, "?level=strict")
     spoil(cluster, node, project, log=True)
     write(cluster, "a", project, "two", row="m", counter=2)
-    eventually(lambda: (cluster.folder / node / "projects" / project / "log.db.differed").exists())
+    eventually(lambda: (cluster.folder / node / "projects" / project / "log.db.diverged").exists())
     settled(cluster, node, project)
     assert texts(cluster, node, project) == ["one", "two"]
     assert row_digest(cluster.folder / node / "projects" / project) == row_digest(
@@ -104,7 +104,7 @@ def test_a_repaired_node_searches_the_correct_rows(cluster: InProcessCluster) ->
     spoil(cluster, "c", project, log=True)
     assert found("bad") == 1
     write(cluster, "a", project, "two", row="m", counter=2)
-    eventually(lambda: (cluster.folder / "c" / "projects" / project / "log.db.differed").exists())
+    eventually(lambda: (cluster.folder / "c" / "projects" / project / "log.db.diverged").exists())
     settled(cluster, "c", project)
     assert (found("bad"), found("one"), found("two")) == (0, 1, 1)
 
@@ -117,7 +117,7 @@ def test_a_diverged_leader_steps_down_and_fetches_the_project(cluster: InProcess
         texts(cluster, node, project, "?level=strict")
     spoil(cluster, leader, project, log=True)
     write(cluster, leader, project, "two", row="m", counter=2)
-    eventually(lambda: (cluster.folder / leader / "projects" / project / "log.db.differed").exists())
+    eventually(lambda: (cluster.folder / leader / "projects" / project / "log.db.diverged").exists())
     eventually(lambda: not cluster.node(leader).cluster.leading)
     settled(cluster, leader, project)
     assert texts(cluster, leader, project) == ["one", "two"]
@@ -130,7 +130,7 @@ def test_a_log_without_a_synced_entry_is_detected_and_fetched(cluster: InProcess
     texts(cluster, "c", project, "?level=strict")
     PipelineInternals(cluster.run("c", opened(cluster, "c", project))).forget_version(2)
     write(cluster, "a", project, "two", row="m", counter=2)
-    eventually(lambda: (cluster.folder / "c" / "projects" / project / "log.db.differed").exists())
+    eventually(lambda: (cluster.folder / "c" / "projects" / project / "log.db.diverged").exists())
     settled(cluster, "c", project)
     assert texts(cluster, "c", project) == ["one", "two"]
 
@@ -158,7 +158,7 @@ def test_a_project_without_a_majority_is_unavailable_on_every_node(cluster: InPr
         eventually(lambda node=node: cluster[node].http.get("/readyz").status_code == 200)  # type: ignore[misc]
         assert texts(cluster, node, project, "?level=strict") == ["one", "two"]
     assert write(cluster, "c", project, "three", row="k", counter=3) == 4
-    assert (cluster.folder / "c" / "projects" / project / "log.db.differed").exists()
+    assert (cluster.folder / "c" / "projects" / project / "log.db.diverged").exists()
 
 
 def choose(cluster: InProcessCluster, at: str, project: str, node: str) -> Any:
@@ -195,7 +195,7 @@ def test_a_node_with_a_diverged_catalog_stops_and_fetches_it_at_the_next_start(
     cluster.start("c")
     for each in (project, later):
         assert cluster["c"].http.get(f"/v1/projects/{each}?level=strict").status_code == 200
-    assert (cluster.folder / "c" / "catalog" / "log.db.differed").exists()
+    assert (cluster.folder / "c" / "catalog" / "log.db.diverged").exists()
 
 
 def test_nodes_that_have_left_do_not_count(tmp_path: Path) -> None:  # K70
@@ -214,7 +214,7 @@ def test_nodes_that_have_left_do_not_count(tmp_path: Path) -> None:  # K70
             texts(cluster, wrong, project, "?level=strict")
             spoil(cluster, wrong, project, log=True)
             write(cluster, first, project, "two", row="m", counter=2)
-            eventually(lambda: (cluster.folder / wrong / "projects" / project / "log.db.differed").exists())
+            eventually(lambda: (cluster.folder / wrong / "projects" / project / "log.db.diverged").exists())
             eventually(lambda: cluster.run(wrong, doubts(cluster.node(wrong).divergence)) == 0)
             assert texts(cluster, wrong, project, "?level=strict") == ["one", "two"]
             cluster.serving.pop(next(node for node in cluster.serving if node not in (first, wrong))).stop()

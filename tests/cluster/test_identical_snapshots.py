@@ -137,7 +137,7 @@ def test_a_follower_with_a_different_byte_fetches_the_project_again(cluster: InP
     flip(cluster, node, project)
     write(cluster, "a", project, "one", row="n", counter=2)
     assert publish(cluster, project) == 200
-    eventually(lambda: (cluster.folder / node / "projects" / project / "log.db.differed").exists())
+    eventually(lambda: (cluster.folder / node / "projects" / project / "log.db.diverged").exists())
     settled(cluster, node, project)
     write(cluster, "a", project, "two", row="n", counter=3)
     assert publish(cluster, project) == 200
@@ -153,7 +153,7 @@ def test_a_snapshot_reveals_a_damaged_page_of_a_follower(cluster: InProcessClust
         file.write(b"@")
     write(cluster, "a", project, "one", row="n", counter=2)
     assert publish(cluster, project) == 200
-    eventually(lambda: (cluster.folder / node / "projects" / project / "log.db.differed").exists())
+    eventually(lambda: (cluster.folder / node / "projects" / project / "log.db.diverged").exists())
     settled(cluster, node, project)
     write(cluster, "a", project, "two", row="n", counter=3)
     assert publish(cluster, project) == 200
@@ -165,7 +165,7 @@ def test_a_leader_with_a_different_byte_publishes_no_snapshot(cluster: InProcess
     flip(cluster, node, project)
     write(cluster, "a", project, "one", row="n", counter=2)
     assert publish(cluster, project) == 503
-    eventually(lambda: (cluster.folder / node / "projects" / project / "log.db.differed").exists())
+    eventually(lambda: (cluster.folder / node / "projects" / project / "log.db.diverged").exists())
     settled(cluster, node, project)
     eventually(lambda: publish(cluster, project) == 200)
     shown_everywhere(cluster, project, "one")
@@ -182,7 +182,7 @@ def test_nodes_rebuild_their_files_if_no_two_are_identical(cluster: InProcessClu
     publish(cluster, project)
     eventually(lambda: publish(cluster, project) == 200)
     shown_everywhere(cluster, project, "one")
-    assert not list(cluster.folder.glob(f"*/projects/{project}/*.differed"))
+    assert not list(cluster.folder.glob(f"*/projects/{project}/*.diverged"))
 
 
 def test_snapshots_of_another_sqlite_build_are_not_compared(cluster: InProcessCluster) -> None:  # K77
@@ -196,7 +196,7 @@ def test_snapshots_of_another_sqlite_build_are_not_compared(cluster: InProcessCl
     eventually(lambda: snapshot(cluster, node, project)["version"] == newest["version"])
     assert snapshot(cluster, node, project)["hash"] != newest["hash"]
     assert cluster[node].http.get(newest["url"]).status_code == 200
-    assert not list(cluster.folder.glob(f"*/projects/{project}/*.differed"))
+    assert not list(cluster.folder.glob(f"*/projects/{project}/*.diverged"))
 
 
 def test_snapshots_are_compared_only_between_equal_builds() -> None:  # K77
@@ -239,7 +239,7 @@ def test_a_node_that_cannot_create_snapshots_does_not_delay_others(cluster: InPr
     newest = snapshot(cluster, leader(cluster), project)
     for node in "abc":
         assert cluster[node].http.get(newest["url"]).status_code == 200
-    assert not list(cluster.folder.glob(f"*/projects/{project}/*.differed"))
+    assert not list(cluster.folder.glob(f"*/projects/{project}/*.diverged"))
 
 
 def full_disk(pinned: PinnedVersion) -> Snapshot:

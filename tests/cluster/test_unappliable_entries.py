@@ -149,7 +149,7 @@ def test_an_unappliable_catalog_entry_leaves_projects_available(cluster: InProce
     for node in "abc":
         eventually(lambda node=node: CATALOG_ID in cluster[node].http.get("/readyz").text)  # type: ignore[misc]
         assert cluster[node].http.get(f"/v1/projects/{project}/commits").status_code == 200
-    assert ended == [] and not list(cluster.folder.rglob("*.differed"))
+    assert ended == [] and not list(cluster.folder.rglob("*.diverged"))
 
 
 def test_a_mutation_that_crashes_its_dry_run_stops_no_node(

@@ -119,7 +119,7 @@ def test_forks_and_restores_are_atomic_on_a_full_disk(before: Path, tmp_path: Pa
                 await acting(steps, step)(catalog, snapshot_stores)  # noqa: B023
             except (ShareliteError, OSError):
                 pass
-            steps.mend()  # noqa: B023
+            steps.recover()  # noqa: B023
 
         run(data, story, FaultyFiles(steps))
         run(data, after)

@@ -154,7 +154,7 @@ def test_a_deletion_on_a_full_disk_is_atomic(before: Path, tmp_path: Path, once:
                 await deleting(steps, step)(catalog, snapshot_stores)  # noqa: B023
             except (ShareliteError, OSError):
                 pass
-            steps.mend()  # noqa: B023
+            steps.recover()  # noqa: B023
             await after(catalog, snapshot_stores)
 
         run(data, story, Piecemeal(steps))
@@ -177,7 +177,7 @@ def test_a_creation_on_a_full_disk_does_not_block_the_name(before: Path, tmp_pat
             try:
                 await catalog.create("Oslo", SCENE, "ann")
             except (ShareliteError, OSError):
-                steps.mend()  # noqa: B023
+                steps.recover()  # noqa: B023
                 with suppress(AlreadyExists):  # the creation was complete
                     await made(catalog, "Oslo")
             assert catalog.projects.named("Oslo") is not None

@@ -117,7 +117,7 @@ def test_publishing_a_snapshot_recovers_from_a_full_disk(
             if pinned is not None:
                 pinned.close()
         hit = steps.hit
-        steps.mend()
+        steps.recover()
         right(here, folder)
         here.pipeline.close()
         shutil.rmtree(folder)

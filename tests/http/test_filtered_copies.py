@@ -440,7 +440,7 @@ def test_the_origin_is_hidden_from_users_without_access_to_it(tmp_path: Path) ->
         guest = {"authorization": "Bearer guest"}
         seen = server.http.get(f"/v1/projects/{made['id']}", headers=guest).json()
         assert (seen["follows"], seen["filtered_copy"], seen["role"]) == (True, None, "owner")
-        server.app.state.backend.filtered_copies.troubles[made["id"]] = f"no such column: {HIDDEN}"
+        server.app.state.backend.filtered_copies.problems[made["id"]] = f"no such column: {HIDDEN}"
         told = [server.http.get(f"/v1/projects/{made['id']}", headers=who).json()["problem"] for who in (guest, {})]
         assert [HIDDEN in each for each in told] == [False, True]
         assert error(server.http.post("/v1/projects", json={**body, "name": "part two"}, headers=guest)) == (

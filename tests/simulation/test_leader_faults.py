@@ -89,7 +89,7 @@ class Chaos:
         pipeline, cluster = self.body.pipelines[node], self.body.nodes[node]
         wait_for(lambda: cluster.delivered >= self.memory.log.records[-1].index)
         pipeline.catch_up()
-        pipeline.write()
+        pipeline.update_data()
         for name, answer in self.answered.items():
             kept = PipelineInternals(pipeline).log.outcome(name)
             assert kept is not None and (kept.outcome.kind, kept.outcome.version) == (answer.kind, answer.version)

@@ -260,7 +260,7 @@ def settled(cluster: ClusterProcesses, seconds: float = PATIENCE) -> None:
     deadline, pause = time.monotonic() + seconds, threading.Event()
     while time.monotonic() < deadline:
         told = [look(node) for node in cluster.nodes.values()]
-        if all(each is not None and each["leads"] is not None and not each["trouble"] for each in told):
+        if all(each is not None and each["leads"] is not None and not each["problems"] for each in told):
             return
         pause.wait(0.05)
     raise AssertionError(f"the cluster did not settle: {told}")

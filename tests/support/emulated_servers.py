@@ -48,6 +48,6 @@ def check_mixed_cluster(folder: Path, emulated: type[NodeProcess]) -> None:
             sql(cluster[name], project, f"{numbers} INSERT INTO note(id, text) {rows}")
         for version in (2, 3, 4):
             wait_for(partial(agree, version), PATIENCE)
-        assert list(folder.rglob("*.differed")) == [], "no node had to copy the files of another"
+        assert list(folder.rglob("*.diverged")) == [], "no node had to copy the files of another"
     finally:
         cluster.stop()

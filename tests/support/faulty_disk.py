@@ -18,7 +18,7 @@ Fault = Literal["kill", "full"]
 
 
 class Steps:
-    """Counts steps. At step `at` the process is killed, or the disk is full until `mend`."""
+    """Counts steps. At step `at` the process is killed, or the disk is full until `recover`."""
 
     def __init__(self, at: int = 0, fault: Fault = "kill", once: bool = False) -> None:
         self.count, self.at, self._fault, self._once = 0, at, fault, once
@@ -37,7 +37,7 @@ class Steps:
         """Fail from the next step on."""
         self.at = self.count + 1
 
-    def mend(self) -> None:
+    def recover(self) -> None:
         self.at = 0
 
 

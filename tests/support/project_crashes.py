@@ -48,14 +48,14 @@ VERBS = ("make_folder", "write", "copy", "move", "remove_folder", "sync_folder")
 
 
 class Step:
-    """Counts steps. At step n the process exits, or the disk is full until `mended`."""
+    """Counts steps. At step n the process exits, or the disk is full until `recovered`."""
 
     def __init__(self, last: int, how: str) -> None:
-        self._left, self._how, self.mended = last, how, False
+        self._left, self._how, self.recovered = last, how, False
 
     def take(self) -> None:
         self._left -= 1
-        if self._left > 0 or self.mended:
+        if self._left > 0 or self.recovered:
             return
         if self._how == "die":
             os._exit(DIED)
@@ -159,7 +159,7 @@ def attempt(ground: Ground, verb: str, last: int, how: str, writes: bool) -> int
         except (ShareliteError, OSError, apsw.Error):
             return GAVE_UP
         finally:
-            step.mended = how == "full"
+            step.recovered = how == "full"
         return DONE if step._left > 0 else GAVE_UP
 
     end: int = asyncio.run(with_catalog(ground.data, dying(step), story))

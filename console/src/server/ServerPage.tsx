@@ -4,7 +4,7 @@ import { t } from '../app/text';
 import { ErrorMessage, Loading } from '../ui/messages';
 
 interface Member { node: string; role: 'leader' | 'follower'; connected: boolean; behind: number | null; url: string | null }
-interface ClusterStatus { node: string; leads: string | null; term: number; nodes: Member[]; trouble: string[] }
+interface ClusterStatus { node: string; leads: string | null; term: number; nodes: Member[]; problems: string[] }
 interface BackupStatus {
   address: string;
   behind_seconds: number;
@@ -44,7 +44,7 @@ function Cluster() {
       {data && (
         <>
           <p className="soft">{t('You are connected to node {node}. Raft term {term}.', { node: data.node, term: data.term })}</p>
-          {data.trouble.map((message) => <ErrorMessage key={message} error={{ message }} />)}
+          {data.problems.map((message) => <ErrorMessage key={message} error={{ message }} />)}
           <Nodes nodes={data.nodes} />
         </>
       )}

@@ -90,15 +90,15 @@ class Backend:
     @asynccontextmanager
     async def listening(self, project: Project) -> AsyncIterator[asyncio.Event]:
         """An event that is set after every commit, when the project is closed or deleted, and on shutdown."""
-        news = asyncio.Event()
-        subscription, guest = project.feed.subscribe(news.set), _FeedHolder(news)
-        self.waiting.add(news)
-        project.holders.add(guest)
+        changed = asyncio.Event()
+        subscription, holder = project.feed.subscribe(changed.set), _FeedHolder(changed)
+        self.waiting.add(changed)
+        project.holders.add(holder)
         try:
-            yield news
+            yield changed
         finally:
-            project.holders.discard(guest)
-            self.waiting.discard(news)
+            project.holders.discard(holder)
+            self.waiting.discard(changed)
             subscription.close()
 
     def stopped(self, project: str, problem: ShareliteError) -> None:
@@ -190,11 +190,11 @@ class Backend:
 class _FeedHolder:
     """Wakes a follower when its project is closed, so that it releases the project."""
 
-    def __init__(self, news: asyncio.Event) -> None:
-        self._news = news
+    def __init__(self, changed: asyncio.Event) -> None:
+        self._changed = changed
 
     async def leave(self, why: str) -> None:
-        self._news.set()
+        self._changed.set()
 
 
 def _option(request: Request, name: str) -> str | None:

@@ -68,11 +68,11 @@ async def get_backup(call: RouteCall) -> BackupStatus:
     scheduler = backup.scheduler
     projects = []
     for record in call.server.catalog.projects.ready():
-        position, problem = scheduler.uploaded(record.id), scheduler.troubles.get(record.id)
+        position, problem = scheduler.uploaded(record.id), scheduler.problems.get(record.id)
         version, snapshot = (None, None) if position is None else (position.version, position.snapshot)
         projects.append(BackedUpProject(record.id, record.name, version, snapshot, problem))
     how_far = asdict(progress(backup))
-    return BackupStatus(**how_far, address=scheduler.address, problem=scheduler.trouble, projects=projects)
+    return BackupStatus(**how_far, address=scheduler.address, problem=scheduler.problem, projects=projects)
 
 
 async def restore(call: RouteCall, body: RestoreBody) -> RestoredProject:

@@ -31,14 +31,14 @@ class ClusterMember(Struct):
 
 
 class ClusterStatus(Struct):
-    """`node`: the node that answers; `leads`: the leader; `trouble`: current problems."""
+    """`node`: the node that answers; `leads`: the leader; `problems`: what keeps that node from being ready."""
 
     cluster: str
     node: str
     leads: str | None
     term: int
     nodes: list[ClusterMember]
-    trouble: list[str]
+    problems: list[str]
 
 
 class ReplicaChoiceRequest(Struct, forbid_unknown_fields=True):

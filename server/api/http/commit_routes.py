@@ -90,10 +90,10 @@ async def _events(server: Backend, project: Project, cursor: int, identity: Iden
     epoch = project.epoch.encode()
     expires = None if identity.expires is None else identity.expires + LEEWAY_SECONDS
     try:
-        async with server.listening(project) as news:
+        async with server.listening(project) as changed:
             while not server.stopping and (expires is None or time.time() < expires):
                 server.authorizer.require_content_role(identity, server.catalog.require_available(project), "reader")
-                news.clear()
+                changed.clear()
                 page = await project.commits(cursor, server.settings.limits.commits)
                 if page:
                     yield b"".join(
@@ -103,7 +103,7 @@ async def _events(server: Backend, project: Project, cursor: int, identity: Iden
                     cursor = page[-1].version
                     continue
                 try:
-                    await asyncio.wait_for(news.wait(), KEEP_ALIVE_SECONDS)
+                    await asyncio.wait_for(changed.wait(), KEEP_ALIVE_SECONDS)
                 except TimeoutError:
                     yield b": keep-alive\n\n"
     except ShareliteError as problem:

@@ -62,10 +62,10 @@ class RequestGuard:
         if scope["type"] not in ("http", "websocket") or IDENTITY in scope:  # checked by another node
             await self._app(scope, receive, send)
             return
-        passage = _GuardedRequest(self, scope, send)
-        token = request_id.set(passage.id)
+        request = _GuardedRequest(self, scope, send)
+        token = request_id.set(request.id)
         try:
-            await passage.run(self._app, receive)
+            await request.run(self._app, receive)
         finally:
             request_id.reset(token)
 
@@ -142,12 +142,12 @@ class _GuardedRequest:
 
     async def run(self, app: ASGIApp, receive: Receive) -> None:
         scope, headers = self._scope, self._headers
-        asks = b"access-control-request-method" in headers and b"origin" in headers
+        is_preflight = b"access-control-request-method" in headers and b"origin" in headers
         try:
             rejection = self._guard.rejection(scope, headers)
             if rejection is not None:
                 await self._reject(rejection)
-            elif asks and scope["type"] == "http" and scope["method"] == "OPTIONS":
+            elif is_preflight and scope["type"] == "http" and scope["method"] == "OPTIONS":
                 await self._respond(204, b"", [] if self._origin is None else PREFLIGHT_HEADERS)
             else:
                 await app(scope, receive, self._send_with_headers)

@@ -305,7 +305,7 @@ def _editor(server: Backend, identity: Identity, record: ProjectRecord) -> tuple
 async def _info(server: Backend, record: ProjectRecord, identity: Identity) -> ProjectInfo:
     """A project as the caller sees it. If its files are unreadable, it is listed with the problem."""
     users = server.sockets.connected(record.id)
-    copy, problem = record.filtered_copy, server.filtered_copies.troubles.get(record.id)
+    copy, problem = record.filtered_copy, server.filtered_copies.problems.get(record.id)
     origin = None if copy is None else server.catalog.projects.known(copy.of)
     if origin is None or server.authorizer.role(identity, origin) is None:
         copy = None

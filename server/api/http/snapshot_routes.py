@@ -319,8 +319,8 @@ async def _gone(server: Backend, record: ProjectRecord, version: int, hash: str,
         raise NotFound("snapshot", f"{version}-{hash}.db")
     # Callers with a signed URL are not authenticated, so they get the old signature: a new one would extend their
     # access.
-    came_by = SIGNATURE.search(scope["query_string"])
-    signature = came_by and came_by[1].decode("latin-1")
+    match = SIGNATURE.search(scope["query_string"])
+    signature = match and match[1].decode("latin-1")
     return error_responses.response(
         SnapshotGone(version), snapshot=newest and describe_snapshot(server, record, newest, scope, signature)
     )

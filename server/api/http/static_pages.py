@@ -87,9 +87,9 @@ async def readyz(request: Request) -> Response:
     """Whether the server can handle requests. Raises Unavailable if it cannot, or if a project is stopped. Backup
     problems are reported but do not count."""
     server = backend(request)
-    if server.node is not None and (trouble := server.node.trouble()):
-        raise Unavailable("; ".join(trouble))
-    for project, stopped in server.catalog.troubles().items():
+    if server.node is not None and (problems := server.node.problems()):
+        raise Unavailable("; ".join(problems))
+    for project, stopped in server.catalog.failed_projects().items():
         raise Unavailable(f"project {project}: {stopped}")
     if server.backup is None:
         return json_response({"status": "ready"})

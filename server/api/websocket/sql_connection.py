@@ -305,9 +305,9 @@ class SqlConnection:
     async def _send_answer(self, n: int, body: bytes) -> None:
         await self._send_text(b'{"type":"answer","n":%d,%b' % (n, body[1:]))
 
-    async def _send_stream(self, n: int, flowing: AsyncIterator[bytes]) -> None:
+    async def _send_stream(self, n: int, pieces: AsyncIterator[bytes]) -> None:
         """Send rows as they arrive, then the final response."""
-        async for piece in flowing:
+        async for piece in pieces:
             if piece.startswith(b"{"):
                 await self._send_answer(n, piece)
             else:

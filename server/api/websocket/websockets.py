@@ -165,7 +165,7 @@ class WebSockets:
         """Count the outcome of a mutation. Only rejections are logged, because a log line for every commit is too
         expensive."""
         if isinstance(answer, Outcome) and answer.rejection is None:
-            (self.metrics.committed if answer.kind == "committed" else self.metrics.settled).inc()
+            (self.metrics.committed if answer.kind == "committed" else self.metrics.no_ops).inc()
             return
         rejection = answer.rejection if isinstance(answer, Outcome) else answer
         assert rejection is not None

@@ -75,7 +75,7 @@ class Journal:
         self._buffer: list[bytes] = []
         self._buffered = 0
         self._waiting = 0
-        self._commit_told = 1
+        self._reported_commit = 1
         self._problem: JournalFailed | None = None
         try:
             for frame in self._segments.recover():
@@ -84,7 +84,7 @@ class Journal:
                 self._segments.begin(self._opening(FrameKind.OPENING))
         except OSError as problem:
             raise JournalFailed(folder, problem) from problem
-        self.commit = self._commit_told = max(self.base, self.snapshot.index, min(self.commit, self.last))
+        self.commit = self._reported_commit = max(self.base, self.snapshot.index, min(self.commit, self.last))
 
     @property
     def last(self) -> int:
@@ -156,9 +156,9 @@ class Journal:
             raise self._problem
         if not self._buffer:
             return
-        if self.commit != self._commit_told:
+        if self.commit != self._reported_commit:
             self._put(FrameKind.COMMIT, self.commit, 0)
-            self._commit_told = self.commit
+            self._reported_commit = self.commit
         data = b"".join(self._buffer)
         try:
             self._segments.write(data)
@@ -203,7 +203,7 @@ class Journal:
         except JournalFailed as problem:
             self._problem = problem
             raise
-        self._commit_told = self.commit
+        self._reported_commit = self.commit
 
     def close(self) -> None:
         self._segments.close()

@@ -136,14 +136,14 @@ class JournalSegments:
         base, path = self.position, self._path(number)
         records = [self._header(number), *opening]
         data = b"".join([self.record(*record) for record in records])
-        beside = path.with_name(path.name + ".new")
+        temporary = path.with_name(path.name + ".new")
         try:
-            file = self._disk.open(beside)
+            file = self._disk.open(temporary)
             file.write(0, data)
             segment = JournalSegment(number, base, path, file, len(data), opening[0][1], opening[0][2])
             self._allocate(segment, len(data))
             file.sync()
-            self._disk.rename(beside, path)
+            self._disk.rename(temporary, path)
             self._disk.sync_folder(self._folder)
         except OSError as problem:
             raise JournalFailed(path, problem) from problem

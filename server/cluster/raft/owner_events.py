@@ -111,8 +111,8 @@ class Barrier(Struct, frozen=True):
 class Barriers:
     """Read barriers waiting for confirmation of leadership."""
 
-    def __init__(self, node: RaftNode, patience: float) -> None:
-        self._node, self._patience = node, patience
+    def __init__(self, node: RaftNode, timeout: float) -> None:
+        self._node, self._timeout = node, timeout
         self._waiting: deque[Barrier] = deque()
 
     def ask(self, strict: bool, settle: Callable[[int | None], None]) -> None:
@@ -134,7 +134,7 @@ class Barriers:
         leads, proved, now = node.established(), node.guard.proved_at(), pysyncobj_engine.now()
         while self._waiting:
             oldest = self._waiting[0]
-            if not leads or oldest.term != node.term or now - oldest.asked > self._patience:
+            if not leads or oldest.term != node.term or now - oldest.asked > self._timeout:
                 self._waiting.popleft().settle(None)
             elif proved > oldest.asked:
                 self._waiting.popleft().settle(oldest.index)

@@ -242,9 +242,9 @@ class RaftClient:
             _done(future, "unknown")
 
 
-def _done(future: Future[Proposal], verdict: Proposal) -> Future[Proposal]:
+def _done(future: Future[Proposal], result: Proposal) -> Future[Proposal]:
     with suppress(InvalidStateError):
-        future.set_result(verdict)
+        future.set_result(result)
     return future
 
 

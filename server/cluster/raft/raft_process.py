@@ -84,7 +84,7 @@ class RaftProcess:
         self._deferred = b""
         self._pinged: float | None = None
         self._next_ping = 0.0
-        self._patience = 2 * setup.timing.election
+        self._timeout = 2 * setup.timing.election
         self._watching = 0
         sock.setblocking(False)
         self._watch()
@@ -226,7 +226,7 @@ class RaftProcess:
                 if name is not None and name not in ids:
                     raise MembershipRejected(f"there is no member {name}; the cluster has {', '.join(sorted(ids))}")
                 node.transfer_leadership(ids.get(name))
-                self._transfers[call] = (ids.get(name), pysyncobj_engine.now() + self._patience)
+                self._transfers[call] = (ids.get(name), pysyncobj_engine.now() + self._timeout)
 
     def _answer_barrier(self, call: int, index: int | None) -> None:
         """Answer a read barrier once everything up to its index was delivered."""

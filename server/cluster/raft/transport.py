@@ -136,14 +136,12 @@ class Transport:
 
     def _non_members(self) -> dict[str, Member]:
         """Authenticated nodes that are not known as members, such as a new leader that needs this node's answers."""
-        lately = self._now() - NON_MEMBER_SECONDS
-        found = [
-            incoming.peer for incoming in self._in if incoming.peer is not None and incoming.last_received > lately
-        ]
-        return {guest.id: guest for guest in found if guest.id not in self._members}
+        since = self._now() - NON_MEMBER_SECONDS
+        found = [incoming.peer for incoming in self._in if incoming.peer is not None and incoming.last_received > since]
+        return {peer.id: peer for peer in found if peer.id not in self._members}
 
     def _close_unwanted(self) -> None:
-        """Close connections to nodes that are neither members nor guests."""
+        """Close connections to nodes that are not members and have been silent."""
         wanted = self._wanted()
         for peer in [peer for peer in self._out if peer not in wanted]:
             self._out[peer].connection.close()

@@ -118,18 +118,18 @@ class BaseFiles:
 
     async def _download(self, node: str, project: str, base: str, path: Path) -> None:
         """Download a base file in pieces. An interrupted download resumes."""
-        beside = path.with_name(path.name + ".part")
+        temporary = path.with_name(path.name + ".part")
         while True:
-            offset = beside.stat().st_size if beside.exists() else 0
+            offset = temporary.stat().st_size if temporary.exists() else 0
             size, piece = await self._links.request(node, "base", [project, base, offset], REQUEST_SECONDS)
-            await asyncio.to_thread(_append, beside, piece)
+            await asyncio.to_thread(_append, temporary, piece)
             if offset + len(piece) >= size:
                 break
-        if base not in await asyncio.to_thread(_hashes, beside):
-            beside.unlink()
+        if base not in await asyncio.to_thread(_hashes, temporary):
+            temporary.unlink()
             raise Unreachable(node, True)
-        await asyncio.to_thread(self._files.sync_file, beside)
-        await asyncio.to_thread(self._files.move, beside, path)
+        await asyncio.to_thread(self._files.sync_file, temporary)
+        await asyncio.to_thread(self._files.move, temporary, path)
 
     async def _handle_base(self, node: str, content: Any) -> Any:
         project, base, offset = content

@@ -230,12 +230,12 @@ class CatchUp:
         except (FilesNotHere, NotFound):  # NotFound: the project is being deleted, which `_ask` detects
             return EMPTY_POSITION
 
-    async def _ask(self, question: list[Any], sources: frozenset[str] | None) -> Any:
+    async def _ask(self, request: list[Any], sources: frozenset[str] | None) -> Any:
         """Ask the other nodes until one answers. None: the project does not exist there."""
         while True:
             for node in self._others(sources):
                 try:
-                    return await self._links.request(node, "log", question, REQUEST_SECONDS)
+                    return await self._links.request(node, "log", request, REQUEST_SECONDS)
                 except RemoteError as error:
                     if error.code == NotFound.code:
                         return None

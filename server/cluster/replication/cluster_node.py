@@ -274,7 +274,7 @@ class ClusterNode:
         leads = found["leads"] or self.cluster.role.leader_node
         for node in found["nodes"]:
             node["role"] = "leader" if node["node"] == leads else "follower"
-        return {**found, "leads": leads, "node": self.links.me, "trouble": self.trouble()}
+        return {**found, "leads": leads, "node": self.links.me, "problems": self.problems()}
 
     async def _handle_status(self, node: str, content: Any) -> dict[str, Any]:
         status = await asyncio.wrap_future(self.cluster.port.status())
@@ -295,7 +295,7 @@ class ClusterNode:
         known = self.catalog.nodes.get(node) or self.config.nodes.get(node)
         return None if known is None else known.url
 
-    def trouble(self) -> list[str]:
+    def problems(self) -> list[str]:
         """Reasons not to send requests to this node; empty if it is healthy."""
         role = self.cluster.role
         found: list[str] = []
@@ -306,7 +306,7 @@ class ClusterNode:
             found.append("the new leader is still completing interrupted operations and loading its contracts")
         if self._loop.time() < self._full_until:
             found.append("the disk is full")
-        return found + self.divergence.trouble()
+        return found + self.divergence.problems()
 
     async def transfer(self, target: str | None) -> None:
         """Transfer leadership to `target`, or to any node. Works on every node. Raises MembershipRejected, NotLeading,

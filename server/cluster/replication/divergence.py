@@ -75,7 +75,7 @@ class Divergence:
         links.handle("snapshot_taken", self._handle_snapshot_taken)
         links.handle("rebuild", self._handle_rebuild)
 
-    def trouble(self) -> list[str]:
+    def problems(self) -> list[str]:
         """Problems of this node's replicas, as sentences."""
         found = [str(problem) for problem in self._catalog.withdrawn.values()]
         compared = [project for project in self._comparisons if project not in self._catalog.withdrawn]
@@ -124,19 +124,19 @@ class Divergence:
         """Called on the leader: wait until a majority has made the same snapshot of an entry. Nodes without one, or
         with another SQLite build, are ignored. Raises NotPublished if the others differ."""
         others, mine = await self._cluster.others(), self._cluster.apply_queue(project).snapshot_of(seq) or b""
-        asking = [asyncio.create_task(self._snapshot_at(node, project, seq)) for node in others]
+        requests = [asyncio.create_task(self._snapshot_at(node, project, seq)) for node in others]
         made = Counter([mine])
         try:
-            for answer in asyncio.as_completed(asking):
+            for answer in asyncio.as_completed(requests):
                 made[await answer] += 1
-                if 2 * made[mine] > len(asking) + 1:
+                if 2 * made[mine] > len(requests) + 1:
                     return
         finally:
-            for task in asking:
+            for task in requests:
                 task.cancel()
         other = [snapshot for snapshot in made if snapshot != mine and snapshot[:BUILD_BYTES] == mine[:BUILD_BYTES]]
-        remade = project not in self._comparisons and seq > self._rebuilt.get(project, seq)
-        if other and not (remade and max(made.values()) == 1):
+        was_rebuilt = project not in self._comparisons and seq > self._rebuilt.get(project, seq)
+        if other and not (was_rebuilt and max(made.values()) == 1):
             self.compare(project, -seq)
             raise NotPublished("it differs from the snapshots of other nodes")
         logger.warning("project %s: no majority could compare the snapshot of entry %d", project, seq)

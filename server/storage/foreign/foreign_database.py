@@ -68,8 +68,8 @@ class Clock:
 
 
 def opened(path: Path, clock: Clock) -> apsw.Connection:
-    """Open a file read-only, with verified settings. Queries are interrupted when the clock runs out, which `guarded`
-    reports as OutOfTime. A write-ahead log beside the file is ignored. Raises FileRejected."""
+    """Open a file read-only, with verified settings. Queries are interrupted when the clock runs out, which
+    `foreign_database` reports as OutOfTime. A write-ahead log beside the file is ignored. Raises FileRejected."""
     with open(path, "rb") as file:
         if file.read(16) != MAGIC:
             raise FileRejected("it is not a SQLite database (or it is encrypted)")

@@ -113,8 +113,8 @@ class ChunkStore:
 
         Raises Damaged and OSError.
         """
-        beside = target.with_name(target.name + ".new")
-        with open(beside, "wb", buffering=0) as written:
+        temporary = target.with_name(target.name + ".new")
+        with open(temporary, "wb", buffering=0) as written:
             for index in range(manifest.count()):
                 handle = self.handle(manifest.chunk(index))
                 try:
@@ -124,7 +124,7 @@ class ChunkStore:
                 if (index + 1) % (WRITEBACK_BYTES // CHUNK) == 0:
                     system.start_writing(written.fileno(), wait=True)
             system.sync(written.fileno())
-        self._files.rename(beside, target)
+        self._files.rename(temporary, target)
         self._files.sync_folder(target.parent)
 
     def names(self, prefix: str = "") -> Iterator[bytes]:
@@ -202,10 +202,10 @@ class ChunkBatch:
         digest = hashlib.sha256(content).digest()
         if digest not in self._waiting and not self._chunks._has(digest, content, self):
             path = self._chunks.path(digest)
-            beside = path.with_name(f"{path.name}.{self._token}{NEW}")
-            self._waiting[digest] = beside
-            self._files.make(beside, content)
-            self._files.start_writing(beside)
+            temporary = path.with_name(f"{path.name}.{self._token}{NEW}")
+            self._waiting[digest] = temporary
+            self._files.make(temporary, content)
+            self._files.start_writing(temporary)
             if len(self._waiting) >= CHUNKS_PER_SYNC:
                 self._flush()
         return digest

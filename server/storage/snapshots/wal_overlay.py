@@ -111,10 +111,10 @@ class WalPages:
         known, mark = self._known, self.mark
         if known.upto == mark:
             return known
-        goes_on = known.upto.salts == mark.salts and known.upto.frames < mark.frames
-        last, size = (known.last, known.size) if goes_on else ({}, 0)
+        continues = known.upto.salts == mark.salts and known.upto.frames < mark.frames
+        last, size = (known.last, known.size) if continues else ({}, 0)
         new: dict[int, int] = {}
-        for frame, number, pages in self._heads(known.upto.frames if goes_on else 0):
+        for frame, number, pages in self._heads(known.upto.frames if continues else 0):
             new[number], size = frame, pages
         if mark.frames and not size:
             raise Damaged(str(self._path), f"frame {mark.frames} does not end a transaction")

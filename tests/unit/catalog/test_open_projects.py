@@ -203,9 +203,9 @@ def test_a_project_is_unavailable_while_the_disk_is_full(tmp_path: Path) -> None
         with pytest.raises(DiskFull):
             async with catalog.hold(project):
                 pass
-        assert isinstance(catalog.troubles()[project], DiskFull)
-        steps.mend()
-        while catalog.troubles():
+        assert isinstance(catalog.failed_projects()[project], DiskFull)
+        steps.recover()
+        while catalog.failed_projects():
             await asyncio.sleep(0.01)
 
     run(tmp_path, story, SOON, FaultyFiles(steps))
@@ -386,9 +386,9 @@ def test_a_failed_sync_neither_loses_nor_repeats_a_mutation(tmp_path: Path) -> N
             disk.fails = 2
             with pytest.raises(MutationOutcomeUnknown):
                 await opened.mutate(write("b", 2))
-            assert opened.trouble is not None and list(catalog.troubles()) == [project]
+            assert opened.failure is not None and list(catalog.failed_projects()) == [project]
         async with catalog.hold(project) as opened:
-            assert stopped == [(project, "unavailable")] and catalog.troubles() == {}
+            assert stopped == [(project, "unavailable")] and catalog.failed_projects() == {}
             first = await opened.mutate(write("b", 2))
             assert (first, await opened.mutate(write("b", 2))) == (Outcome("committed", 3), first)
             acknowledged.extend(disk.steps)
@@ -421,9 +421,12 @@ def test_a_stopped_catalog_reopens_for_the_next_change(tmp_path: Path) -> None: 
         disk.fails = 2
         with pytest.raises(MutationOutcomeUnknown):
             await catalog.create("half", SCENE, "ann")
-        assert len(catalog.troubles()) == 1
+        assert len(catalog.failed_projects()) == 1
         await catalog.create("whole", SCENE, "ann")
-        assert catalog.troubles() == {} and [record.name for record in catalog.projects.ready()] == ["p0", "whole"]
+        assert catalog.failed_projects() == {} and [record.name for record in catalog.projects.ready()] == [
+            "p0",
+            "whole",
+        ]
         await catalog.create("half", SCENE, "ann")
 
     run(tmp_path, story, STAYING, _Seamed(disk))

@@ -206,7 +206,7 @@ class World(RuleBasedStateMachine):
             self.lives.tick(self.now)
             self.act()
         assert not any(self.waiting.values()) and not self.opening + self.open + self.closing
-        assert all(self.lives.state(name) in (None, "failed") for name in NAMES) and not self.lives.troubles()
+        assert all(self.lives.state(name) in (None, "failed") for name in NAMES) and not self.lives.failed_projects()
         assert self.retired <= self.gone
 
 
@@ -275,15 +275,15 @@ def test_a_stopped_project_reopens_automatically() -> None:  # L22
     opened(machine, "a")
     machine.use("a", 1.0)
     machine.stopped("a", STOPPED, 1.0)
-    assert machine.take() == [] and machine.troubles() == {"a": STOPPED}
+    assert machine.take() == [] and machine.failed_projects() == {"a": STOPPED}
     machine.leave("a", machine.generation("a"), 2.0)
     assert machine.take() == [CloseProject("a")]
     machine.closed("a", 2.0)
-    assert machine.state("a") == "failed" and machine.troubles() == {"a": STOPPED}
+    assert machine.state("a") == "failed" and machine.failed_projects() == {"a": STOPPED}
     machine.tick(3.0)
     assert machine.take() == [OpenProject("a")]
     machine.opened("a", 3.0)
-    assert machine.troubles() == {}
+    assert machine.failed_projects() == {}
 
 
 def test_a_stuck_user_delays_the_reopening_only_for_seconds() -> None:  # L22

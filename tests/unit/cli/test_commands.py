@@ -31,7 +31,7 @@ def run(*arguments: str, **environment: str) -> Result:
     return CliRunner().invoke(sharelite, arguments, env=environment, catch_exceptions=True)
 
 
-def trouble(*arguments: str) -> str:
+def error_of(*arguments: str) -> str:
     """The one-sentence error message of a command that fails."""
     done = subprocess.run([sys.executable, "-m", "sharelite", *arguments], capture_output=True, text=True, timeout=60)
     assert done.returncode == 1 and "Traceback" not in done.stderr, done.stderr
@@ -64,7 +64,7 @@ def test_a_server_starts_at_its_printed_url_and_stops_cleanly(tmp_path: Path) ->
 
 def test_a_used_port_is_reported(tmp_path: Path) -> None:  # W25
     with socket.create_server(("127.0.0.1", 0)) as taken:
-        said = trouble("serve", str(tmp_path), "--port", str(taken.getsockname()[1]))
+        said = error_of("serve", str(tmp_path), "--port", str(taken.getsockname()[1]))
     assert "Address already in use" in said and "--port" in said
 
 
@@ -77,13 +77,13 @@ def test_one_of_two_servers_on_a_port_reports_that_it_is_used() -> None:  # W25
 
 def test_a_data_directory_in_use_is_reported_with_its_process(tmp_path: Path) -> None:  # W22
     with RunningServer(tmp_path / "data") as server:
-        said = trouble("serve", str(tmp_path / "data"), "--port", "0")
+        said = error_of("serve", str(tmp_path / "data"), "--port", "0")
     assert f"is in use by another server (process {server.pid})" in said
 
 
 def test_an_impossible_data_directory_is_reported(tmp_path: Path) -> None:  # W25
     (tmp_path / "file").write_text("")
-    assert "Not a directory" in trouble("serve", str(tmp_path / "file" / "data"), "--port", "0")
+    assert "Not a directory" in error_of("serve", str(tmp_path / "file" / "data"), "--port", "0")
 
 
 #: Root can write anywhere, unless it has dropped that capability.
@@ -110,21 +110,21 @@ def test_unwritable_files_are_named(tmp_path: Path) -> None:  # L18, W25
 
 
 def test_without_keys_the_server_listens_on_loopback_only(tmp_path: Path) -> None:  # P11
-    assert "requires --keys" in trouble("serve", str(tmp_path), "--host", "0.0.0.0", "--port", "0")
+    assert "requires --keys" in error_of("serve", str(tmp_path), "--host", "0.0.0.0", "--port", "0")
 
 
 def test_an_invalid_key_file_is_reported(tmp_path: Path) -> None:  # W25
     (tmp_path / "keys.json").write_text('{"keys": [{"kid": "k", "alg": "HS256", "secret": "c2hvcnQ"}]}')
-    said = trouble("serve", str(tmp_path / "data"), "--keys", str(tmp_path / "keys.json"), "--port", "0")
+    said = error_of("serve", str(tmp_path / "data"), "--keys", str(tmp_path / "keys.json"), "--port", "0")
     assert "32 bytes" in said and "c2hvcnQ" not in said
     (tmp_path / "keys.json").write_bytes(b"\xff secret")
-    said = trouble("serve", str(tmp_path / "data"), "--keys", str(tmp_path / "keys.json"), "--port", "0")
+    said = error_of("serve", str(tmp_path / "data"), "--keys", str(tmp_path / "keys.json"), "--port", "0")
     assert "keys.json: not valid JSON" in said and "sharelite token --help" in said
 
 
 def test_an_invalid_contract_is_reported_with_file_and_pointer(tmp_path: Path) -> None:  # W21
     (tmp_path / "bad.schema.json").write_text('{"type": "object", "properties": {"_t": {"type": "array"}}}')
-    said = trouble("serve", str(tmp_path / "data"), "--contracts", str(tmp_path), "--port", "0")
+    said = error_of("serve", str(tmp_path / "data"), "--contracts", str(tmp_path), "--port", "0")
     assert "bad.schema.json" in said and "/properties/_t" in said
 
 
@@ -223,7 +223,7 @@ def test_a_project_without_a_contract_accepts_create_table(tmp_path: Path) -> No
 
 def test_an_unwritable_output_file_is_reported(tmp_path: Path) -> None:  # W25
     target = str(tmp_path / "nowhere/found.json")
-    said = trouble("contract", "infer", str(made(tmp_path / "a.db", "CREATE TABLE t(a)")), "-o", target)
+    said = error_of("contract", "infer", str(made(tmp_path / "a.db", "CREATE TABLE t(a)")), "-o", target)
     assert f"{target}: No such file or directory" in said
 
 

@@ -29,7 +29,7 @@ def test_an_import_can_be_finished_once_the_disk_has_space_again(tmp_path: Path)
             steps.fail()
             with pytest.raises(Unavailable, match="No space left"):
                 await imports.finish(plan, "ann", None)
-            steps.mend()
+            steps.recover()
             assert (await imports.finish(plan, "ann", None)).state == "working"
             async with asyncio.timeout(60):
                 while imports.find(plan, "ann").state == "working":
