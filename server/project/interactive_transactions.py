@@ -217,7 +217,7 @@ class InteractiveTransaction:
                 await readers.end_session(before)
 
     async def _write(self, statement: Statement) -> Result:
-        assert self._held is not None, "it has the turn"
+        assert self._held is not None, "it has leased the pipeline"
         dry_run = self._held.dry_run
 
         def run() -> Result:

@@ -242,7 +242,7 @@ class History:
 
     async def _recorded_result(self, outcome: Outcome) -> RollbackResult:
         commit = await self._project.readers.log(partial(commit_at, outcome.version))
-        assert commit.restored is not None, "the hash of its body says that it is a rollback"
+        assert commit.restored is not None, "the body hash identifies a rollback"
         return RollbackResult(outcome, commit.restored, commit.changes, ())
 
     @uncancelled
@@ -274,7 +274,7 @@ class History:
         found = await self.write(changes, lambda done: make(replace(done, restored=version)), fitting, dry_run)
         if found.repeated:
             return await self._recorded_result(found.outcome)
-        assert isinstance(plan, RollbackPlan), "what rejects it was raised"
+        assert isinstance(plan, RollbackPlan), "a rejection has been raised"
         return RollbackResult(found.outcome, version, found.changes, (*plan.left, *found.left))
 
     async def write(

@@ -65,7 +65,7 @@ async def _recorded_outcome(here: Project, there: Project, outcome: Outcome) -> 
     if outcome.kind != "committed":
         return MergeOutcome(outcome, MergeSource(there.id, there.epoch, there.version), ())
     commit = await here.readers.log(partial(commit_at, outcome.version))
-    assert commit.source is not None, "the hash of its body says that it is a merge"
+    assert commit.source is not None, "the body hash identifies a merge"
     return MergeOutcome(outcome, commit.source, commit.changes)
 
 

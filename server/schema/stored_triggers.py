@@ -35,7 +35,7 @@ def check_definitions(sql: Any, tables: Collection[str], errors: ContractErrors)
 def definition(name: str, text: str) -> str:
     """Normalise the text of a trigger, as stored by SQLite, for the contract."""
     found = _HEAD.match(text)
-    assert found is not None, "SQLite keeps a trigger as a statement that makes it"
+    assert found is not None, "SQLite stores a trigger as its CREATE statement"
     return _head(name) + text[found.end() :].strip()
 
 

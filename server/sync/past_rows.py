@@ -61,7 +61,7 @@ def apply_until(apply: DatabaseWriter, log: apsw.Connection, target: PastState) 
             raise Rejected("version_gone", f"the log ends at entry {before}")
     if apply.position.version < target.version:
         to, entry = next(waiting)
-        assert entry is not None, "the entry that has the version"
+        assert entry is not None, "the log has an entry for every version"
         commits = [decode_commit(commit.json) for commit in entry.commits if commit.version <= target.version]
         apply.begin(commits)
         at = entry.at

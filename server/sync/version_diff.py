@@ -50,7 +50,7 @@ class Trace:
             self.was |= first
             self.whole = change.op == "d"
         if change.op == "u":
-            assert self.now is not None, "the log says that it is there"
+            assert self.now is not None, "the row exists according to the log"
             self.now.update(new)
         else:
             self.now = dict(new) if change.op == "i" else None

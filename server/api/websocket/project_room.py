@@ -102,7 +102,7 @@ class ProjectRoom:
         self._subscription.close()
 
     def wake(self) -> None:
-        """There is news: serve all clients now, or after the pause that follows the last pass."""
+        """Send new messages to all clients now, or after the pause that follows the last pass."""
         if self._scheduled:
             return
         self._scheduled = True

@@ -62,7 +62,7 @@ class CopyOnWrite(SnapshotVfsFile):
 
     def xWrite(self, data: bytes, offset: int) -> None:
         """SQLite writes whole pages only."""
-        assert not offset % PAGE_SIZE and not len(data) % PAGE_SIZE, "of the size that the snapshot has"
+        assert not offset % PAGE_SIZE and not len(data) % PAGE_SIZE, "pages have the size of the snapshot's pages"
         for start in range(0, len(data), PAGE_SIZE):
             self._new.xWrite(bytearray(data[start : start + PAGE_SIZE]), offset + start)
         self._written.update(range(offset // PAGE_SIZE, (offset + len(data)) // PAGE_SIZE))
