@@ -23,7 +23,6 @@ from rich.table import Table
 from . import (
     browser,
     calls,
-    carrying,
     cluster,
     demo,
     device,
@@ -35,6 +34,7 @@ from . import (
     history,
     hocuspocus,
     idle,
+    import_export,
     opening,
     projects,
     raft,
@@ -72,7 +72,7 @@ FIGURES = {
     "opening": opening.measure,
     "projects": projects.measure,
     "browser": browser.measure,
-    "carrying": carrying.measure,
+    "import_export": import_export.measure,
     "demo": demo.measure,
     "device": device.measure,
     "editor": editor.measure,
@@ -85,25 +85,37 @@ MARKERS = ("<!-- table -->\n", "<!-- end of table -->")
 
 
 def main() -> int:
-    usual = Bench(Path())
-    options = argparse.ArgumentParser(prog="python -m bench", description="Measures the figures of Sharelite.")
+    defaults = Bench(Path())
+    options = argparse.ArgumentParser(prog="python -m bench", description="Runs Sharelite's benchmarks.")
     options.add_argument("figures", nargs="*", metavar="figure", help=f"only these: {', '.join(FIGURES)}")
-    options.add_argument("--runs", type=int, default=usual.runs)
-    options.add_argument("--seconds", type=float, default=usual.seconds, help="length of a throughput run")
-    options.add_argument("--history", type=int, default=usual.history, help="commits of the project with a past")
-    options.add_argument("--projects", type=int, default=usual.projects, help="projects of a node that has many")
-    options.add_argument("--megabytes", type=int, default=usual.megabytes, help="of the project with snapshots")
-    options.add_argument("--full", action="store_true", help="a node that joins a cluster lacks 1 GB instead of 200 MB")
-    options.add_argument("--write", action="store_true", help="write it down, although it is less than usual")
-    chosen = options.parse_args()
-    asked = (chosen.runs, chosen.seconds, chosen.history, chosen.projects, chosen.megabytes, chosen.full)
+    options.add_argument("--runs", type=int, default=defaults.runs)
+    options.add_argument("--seconds", type=float, default=defaults.seconds, help="length of a throughput run")
+    options.add_argument(
+        "--history", type=int, default=defaults.history, help="commits in the project with a long history"
+    )
+    options.add_argument(
+        "--projects", type=int, default=defaults.projects, help="projects in the many-projects benchmark"
+    )
+    options.add_argument(
+        "--megabytes", type=int, default=defaults.megabytes, help="size of the project in the snapshot benchmark"
+    )
+    options.add_argument("--full", action="store_true", help="a joining node fetches 1 GB instead of 200 MB")
+    options.add_argument("--write", action="store_true", help="update README.md even after a short or slow run")
+    args = options.parse_args()
+    requested = (args.runs, args.seconds, args.history, args.projects, args.megabytes, args.full)
     with tempfile.TemporaryDirectory(prefix="sharelite-bench-") as folder:
-        bench, before = Bench(Path(folder), *asked), pace()
-        figures = [figure for name in chosen.figures or FIGURES for figure in measured(name, bench)]
+        bench, before = Bench(Path(folder), *requested), pace()
+        figures = [figure for name in args.figures or FIGURES for figure in measured(name, bench)]
     speed = min(before, pace())
     show(figures, speed)
-    thorough = asked[:-1] == (usual.runs, usual.seconds, usual.history, usual.projects, usual.megabytes)
-    if chosen.write or (thorough and speed >= USUAL):
+    thorough = requested[:-1] == (
+        defaults.runs,
+        defaults.seconds,
+        defaults.history,
+        defaults.projects,
+        defaults.megabytes,
+    )
+    if args.write or (thorough and speed >= USUAL):
         write(figures, speed)
     return 1 if any(figure.verdict == "no" for figure in figures) else 0
 

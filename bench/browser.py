@@ -46,7 +46,7 @@ CONTRACT: dict[str, Any] = {
 
 def measure(bench: Bench) -> list[Figure]:
     path = find()
-    assert path, "no browser; `make install` finds or installs one with --for-tests"
+    assert path, "no browser found; run `python scripts/install.py --for-tests`"
     with RunningServer(bench.data()) as server, sync_playwright() as playwright:
         project = nodes(server)
         browser = playwright.chromium.launch(executable_path=path, args=list(FLAGS))

@@ -1,4 +1,4 @@
-"""How much of the server's code one mutation passes: a measure of how long the write path is to read and to run."""
+"""The number of calls and files that one mutation passes through: a measure of the write path's length."""
 
 from __future__ import annotations
 
@@ -37,15 +37,15 @@ def one_run(bench: Bench) -> tuple[int, int]:
 
     threading.setprofile(called)  # for the threads that the server starts
     try:
-        with Serving(bench.data()) as server, server.open(server.project()) as talk:
-            talk.push("row")
-            talk.hear()
+        with Serving(bench.data()) as server, server.open(server.project()) as ws:
+            ws.push("row")
+            ws.hear()
             found = []
             for number in range(10):
                 counted.clear()
                 changes = [["u", "note", ["row"], {"text": str(number)}]]
-                talk.say("push", id=[talk.client, number + 2], changes=changes)
-                talk.hear()
+                ws.say("push", id=[ws.client, number + 2], changes=changes)
+                ws.hear()
                 time.sleep(REST_SECONDS)
                 found.append((len(counted), len(set(counted))))
     finally:

@@ -18,24 +18,24 @@ from tests.support.cluster_workload import settled
 from tests.support.server_process import PATIENCE, RunningServer
 from tests.support.server_thread import NOTES
 
-from . import ground
+from . import common
+from .common import cpu_seconds
 from .figure import Bench, Figure, quantile
-from .ground import cpu_seconds
-from .raw import Line, new_client, push
+from .raw import BlockingWebSocket, new_client, push
 from .sequential import latencies, medians
 from .throughput import load, open_writers
 
 PROJECTS, IN_FLIGHT = 20, 3
 WRITES = PROJECTS * IN_FLIGHT
 FAILOVERS = 10
-AWAY_SECONDS, A_SECOND = 20.0, 200
+AWAY_SECONDS, PER_SECOND = 20.0, 200
 JOINING_MB, JOINING_MB_FULL, IN_ONE_PROJECT_MB = 200, 1000, 20
 #: Seconds after a load in which each node publishes its snapshots.
 SNAPSHOT_TAKEN_SECONDS, IDLE_SECONDS = 30.0, 10.0
 JOINING_SECONDS = 900.0
 ALONE_SECONDS = 20.0
 ATTEMPTS = 100
-PAUSE, LOOK = 0.005, 0.05
+PAUSE, POLL_SECONDS = 0.005, 0.05
 
 
 def measure(bench: Bench) -> list[Figure]:
@@ -52,7 +52,7 @@ def measure(bench: Bench) -> list[Figure]:
 
 def sequences(bench: Bench, cluster: ClusterProcesses, alone: RunningServer) -> list[Figure]:
     leader = cluster.leader()
-    project, other = ground.project(leader, "sequence"), ground.project(alone, "sequence")
+    project, other = common.project(leader, "sequence"), common.project(alone, "sequence")
     follower = follower_with(cluster, project)
     here, there, single = [], [], []
     for _ in range(bench.runs):
@@ -69,8 +69,8 @@ def sequences(bench: Bench, cluster: ClusterProcesses, alone: RunningServer) -> 
 
 def throughputs(bench: Bench, cluster: ClusterProcesses, alone: RunningServer) -> list[Figure]:
     leader = cluster.leader()
-    project, other = ground.project(leader, "throughput"), ground.project(alone, "throughput")
-    several = [ground.project(leader, f"throughput {number}") for number in range(PROJECTS)]
+    project, other = common.project(leader, "throughput"), common.project(alone, "throughput")
+    several = [common.project(leader, f"throughput {number}") for number in range(PROJECTS)]
     one, cost, single, many = [], [], [], []
     for _ in range(bench.runs):
         before = busy(cluster)
@@ -90,7 +90,7 @@ def recovery(cluster: ClusterProcesses) -> list[Figure]:
     settled(cluster)
     time.sleep(SNAPSHOT_TAKEN_SECONDS)
     idle = idle_share(cluster)
-    project = ground.project(cluster.leader(), "troubles")
+    project = common.project(cluster.leader(), "troubles")
     lost = [failover(cluster, project) for _ in range(FAILOVERS)]
     settled(cluster)
     away = absence(cluster, project)
@@ -104,20 +104,20 @@ def recovery(cluster: ClusterProcesses) -> list[Figure]:
 def joining(cluster: ClusterProcesses, megabytes: int) -> list[Figure]:
     """An empty node joins while others write."""
     leader = cluster.leader()
-    project = ground.project(leader, "joining")
+    project = common.project(leader, "joining")
     for number in range(megabytes // IN_ONE_PROJECT_MB):
         fill(leader, f"full {number}", IN_ONE_PROJECT_MB)
     settled(cluster)
-    with Steady(leader, project).writing() as alone:
+    with SteadyWriter(leader, project).writing() as alone:
         time.sleep(ALONE_SECONDS)
-    with Steady(leader, project).writing() as steady:
-        began = time.perf_counter()
+    with SteadyWriter(leader, project).writing() as steady:
+        started = time.perf_counter()
         cluster.addresses["d"] = node_address()
         cluster.nodes["d"] = cluster.made("d", joins=True)
         cluster["d"].begin()
         cluster["d"].wait(JOINING_SECONDS)
         level(leader, cluster["d"], project)
-        took = time.perf_counter() - began
+        took = time.perf_counter() - started
     name = f"cluster: a node joins that lacks {megabytes:,} MB"
     return [
         Figure("cluster: (the same commits before it joins, p99)", "ms", (quantile(alone.latencies, 0.99) * 1000,)),
@@ -181,21 +181,21 @@ def failover(cluster: ClusterProcesses, project: str) -> float:
 def absence(cluster: ClusterProcesses, project: str) -> float:
     """Seconds from the start of a node that was away until it has everything acknowledged before its start."""
     leader, follower = cluster.leader(), follower_with(cluster, project)
-    with Steady(leader, project).writing():
+    with SteadyWriter(leader, project).writing():
         follower.kill()
         time.sleep(AWAY_SECONDS)
-        began = time.perf_counter()
+        started = time.perf_counter()
         follower.start()
         level(leader, follower, project)
-        return time.perf_counter() - began
+        return time.perf_counter() - started
 
 
 def level(leader: NodeProcess, node: NodeProcess, project: str) -> None:
     """Wait until a node has the leader's current version."""
-    wanted, deadline = version(leader, project), time.monotonic() + PATIENCE
-    while version(node, project) < wanted:
-        assert time.monotonic() < deadline, f"node {node.name} is not level"
-        time.sleep(LOOK)  # Polling more often would take much of a core.
+    target, deadline = version(leader, project), time.monotonic() + PATIENCE
+    while version(node, project) < target:
+        assert time.monotonic() < deadline, f"node {node.name} did not catch up"
+        time.sleep(POLL_SECONDS)  # Polling more often would take much of a core.
 
 
 def version(node: NodeProcess, project: str) -> int:
@@ -215,45 +215,45 @@ def fill(leader: NodeProcess, name: str, megabytes: int) -> None:
             status, answer = leader.ask("POST", f"/v1/projects/{project}/mutations", body)
             if status == 200:
                 break
-            time.sleep(LOOK)
+            time.sleep(POLL_SECONDS)
         assert status == 200, answer
 
 
-class Steady(threading.Thread):
+class SteadyWriter(threading.Thread):
     """A writer with a steady pace. `latencies`: seconds from sending to the commit."""
 
     def __init__(self, node: NodeProcess, project: str) -> None:
         super().__init__(name="steady")
         self._client = new_client()
-        self._line = Line(node.port, project, self._client)
-        self._over = threading.Event()
+        self._ws = BlockingWebSocket(node.port, project, self._client)
+        self._stopped = threading.Event()
         self._sent: list[float] = []
         self.latencies: list[float] = []
 
     @contextmanager
-    def writing(self) -> Iterator[Steady]:
-        hearing = threading.Thread(target=self._hear, name="hearing")
+    def writing(self) -> Iterator[SteadyWriter]:
+        receiver = threading.Thread(target=self._receive, name="receiver")
         self.start()
-        hearing.start()
+        receiver.start()
         try:
             yield self
         finally:
-            self._over.set()
+            self._stopped.set()
             self.join()
-            hearing.join()
-            self._line.close()
+            receiver.join()
+            self._ws.close()
 
     def run(self) -> None:
-        began = time.perf_counter()
-        while not self._over.is_set():
+        started = time.perf_counter()
+        while not self._stopped.is_set():
             counter = len(self._sent) + 1
-            time.sleep(max(0.0, began + counter / A_SECOND - time.perf_counter()))
+            time.sleep(max(0.0, started + counter / PER_SECOND - time.perf_counter()))
             self._sent.append(time.perf_counter())
-            self._line.send(push(self._client, counter, ground.set_value(counter, 3, time.time_ns() % 2**40)))
+            self._ws.send(push(self._client, counter, common.set_value(counter, 3, time.time_ns() % 2**40)))
 
-    def _hear(self) -> None:
+    def _receive(self) -> None:
         mine = re.compile(rf'"id":\["{self._client}",(\d+)\]'.encode())
-        while not self._over.is_set() or len(self.latencies) < len(self._sent):
-            counters = mine.findall(self._line.receive())
+        while not self._stopped.is_set() or len(self.latencies) < len(self._sent):
+            counters = mine.findall(self._ws.receive())
             now = time.perf_counter()
             self.latencies += [now - self._sent[int(counter) - 1] for counter in counters]

@@ -23,8 +23,8 @@ from rich.table import Table
 
 from tests.support.server_process import ROOT, RunningServer
 
-from . import ground, sql
-from .raw import Line, new_client, push
+from . import common, sql
+from .raw import BlockingWebSocket, new_client, push
 
 #: Runs one round on a project, and returns the number of operations.
 Workload = Callable[[RunningServer, str], int]
@@ -35,11 +35,11 @@ numbers = itertools.count(1)
 def mutations(in_flight: int, batches: int) -> Workload:
     def run(server: RunningServer, project: str) -> int:
         client = new_client()
-        with closing(Line(server.port, project, client)) as line:
+        with closing(BlockingWebSocket(server.port, project, client)) as ws:
             for first in range(1, batches * in_flight + 1, in_flight):
                 counters = range(first, first + in_flight)
-                line.send(b"".join([push(client, n, ground.set_value(n, 3, next(numbers))) for n in counters]))
-                while f'"id":["{client}",{counters[-1]}]'.encode() not in (message := line.receive()):
+                ws.send(b"".join([push(client, n, common.set_value(n, 3, next(numbers))) for n in counters]))
+                while f'"id":["{client}",{counters[-1]}]'.encode() not in (message := ws.receive()):
                     pass
                 assert message.startswith(b'{"type":"commits"'), message
         return batches * in_flight
@@ -47,11 +47,11 @@ def mutations(in_flight: int, batches: int) -> Workload:
     return run
 
 
-def over_websocket(operation: Callable[[Line], object], count: int = OPERATIONS) -> Workload:
+def over_websocket(operation: Callable[[BlockingWebSocket], object], count: int = OPERATIONS) -> Workload:
     def run(server: RunningServer, project: str) -> int:
-        with closing(Line(server.port, project, None)) as line:
+        with closing(BlockingWebSocket(server.port, project, None)) as ws:
             for _ in range(count):
-                operation(line)
+                operation(ws)
         return count
 
     return run
@@ -80,21 +80,21 @@ READ = sql.body("SELECT * FROM item WHERE id = ?", "r7")
 WORKLOADS: dict[str, Workload] = {
     "mutation": mutations(1, OPERATIONS),
     "mutation-64-in-flight": mutations(64, 8),
-    "select": over_websocket(lambda line: sql.ask(line, "sql", READ)),
+    "select": over_websocket(lambda ws: sql.ask(ws, "sql", READ)),
     "select-http": over_http(lambda: READ),
-    "insert": over_websocket(lambda line: sql.ask(line, "sql", sql.inserted("w", next(numbers)))),
+    "insert": over_websocket(lambda ws: sql.ask(ws, "sql", sql.inserted("w", next(numbers)))),
     "insert-http": over_http(lambda: sql.inserted("h", next(numbers))),
-    "insert-1000-rows": over_websocket(lambda line: sql.ask(line, "sql", sql.rows_of(f"{next(numbers)}.", 1000)), 2),
-    "transaction": over_websocket(lambda line: sql.transaction(line, next(numbers)), 40),
+    "insert-1000-rows": over_websocket(lambda ws: sql.ask(ws, "sql", sql.rows_of(f"{next(numbers)}.", 1000)), 2),
+    "transaction": over_websocket(lambda ws: sql.transaction(ws, next(numbers)), 40),
     "range": ranges,
 }
 
 
 def measure(workload: Workload, server: RunningServer, project: str) -> float:
     """Microseconds of processor time for one operation, child processes included."""
-    before = ground.cpu_seconds_with_children(server.pid)
+    before = common.cpu_seconds_with_children(server.pid)
     count = workload(server, project)
-    return 1e6 * (ground.cpu_seconds_with_children(server.pid) - before) / count
+    return 1e6 * (common.cpu_seconds_with_children(server.pid) - before) / count
 
 
 def main() -> None:
@@ -114,7 +114,7 @@ def main() -> None:
         old = stack.enter_context(RunningServer(folder / "old", PYTHONPATH=str(source)))
         new = stack.enter_context(RunningServer(folder / "new"))
         for name in track(options.workloads or WORKLOADS, "measuring", transient=True):
-            targets = [(server, ground.project(server, name)) for server in (old, new)]
+            targets = [(server, common.project(server, name)) for server in (old, new)]
             _warm_up, *rounds = [
                 [measure(WORKLOADS[name], *target) for target in targets] for _ in range(options.rounds + 1)
             ]

@@ -17,7 +17,7 @@ from typing import Any
 import sharelite
 from tests.support.server_process import RunningServer
 
-from . import ground
+from . import common
 from .figure import Bench, Figure, quantile
 from .sql import INSERT, ROWS, WRITERS
 
@@ -32,7 +32,7 @@ PATIENCE = 60.0
 
 def measure(bench: Bench) -> list[Figure]:
     ours = [run(bench) for _ in range(bench.runs)]
-    theirs = [beside(bench) for _ in range(bench.runs)]
+    theirs = [run_sqlite3(bench) for _ in range(bench.runs)]
 
     def pair(name: str, unit: str, which: str, **gate: float) -> list[Figure]:
         return [
@@ -52,19 +52,19 @@ def measure(bench: Bench) -> list[Figure]:
 
 def run(bench: Bench) -> dict[str, float]:
     with RunningServer(bench.data()) as server:
-        url = f"sharelite://127.0.0.1:{server.port}/{ground.project(server, 'driver')}"
-        return through(lambda: sharelite.connect(url, timeout=PATIENCE, autocommit=True))
+        url = f"sharelite://127.0.0.1:{server.port}/{common.project(server, 'driver')}"
+        return measure_with(lambda: sharelite.connect(url, timeout=PATIENCE, autocommit=True))
 
 
-def beside(bench: Bench) -> dict[str, float]:
+def run_sqlite3(bench: Bench) -> dict[str, float]:
     folder = bench.data()
     folder.mkdir()
     path = folder / "beside.db"
-    with closing(plain(path)) as made:
+    with closing(plain(path)) as created:
         columns = ", ".join(f"c{n} INTEGER" for n in range(9))
-        made.execute(f"CREATE TABLE item(id TEXT NOT NULL PRIMARY KEY, {columns}) STRICT")
-        made.executemany(INSERT, [(f"r{n}", 0, 0, 0, 0) for n in range(ground.ROWS)])
-    return through(lambda: plain(path))
+        created.execute(f"CREATE TABLE item(id TEXT NOT NULL PRIMARY KEY, {columns}) STRICT")
+        created.executemany(INSERT, [(f"r{n}", 0, 0, 0, 0) for n in range(common.ROWS)])
+    return measure_with(lambda: plain(path))
 
 
 def plain(path: Path) -> sqlite3.Connection:
@@ -74,18 +74,18 @@ def plain(path: Path) -> sqlite3.Connection:
     return connection
 
 
-def through(connect: Callable[[], Any]) -> dict[str, float]:
+def measure_with(connect: Callable[[], Any]) -> dict[str, float]:
     """Measure every figure once, through connections of one kind."""
     found: dict[str, float] = {}
     numbers = iter(range(10_000_000))
     with closing(connect()) as one:
-        found["read"] = middle(lambda: one.execute(READ, ("r7",)).fetchall())
-        found["write"] = middle(lambda: one.execute(INSERT, row("w", next(numbers))))
-        found["transaction"] = middle(lambda: transaction(one, next(numbers)))
+        found["read"] = median_ms(lambda: one.execute(READ, ("r7",)).fetchall())
+        found["write"] = median_ms(lambda: one.execute(INSERT, row("w", next(numbers))))
+        found["transaction"] = median_ms(lambda: transaction(one, next(numbers)))
         rows = [row("m", number) for number in range(ROWS)]
         found["many"] = ROWS / seconds(lambda: bulk(one, rows))
         found["rows"] = ROWS / seconds(lambda: one.execute(ALL, (ROWS,)).fetchall())
-    found["at once"] = AT_ONCE / at_once(connect)
+    found["at once"] = AT_ONCE / concurrent_inserts(connect)
     return found
 
 
@@ -105,7 +105,7 @@ def bulk(connection: Any, rows: list[tuple[Any, ...]]) -> None:
         connection.execute("COMMIT")
 
 
-def at_once(connect: Callable[[], Any]) -> float:
+def concurrent_inserts(connect: Callable[[], Any]) -> float:
     """Seconds of 32 threads, each with its own connection and one insert in flight."""
     connections = [connect() for _ in range(WRITERS)]
 
@@ -124,7 +124,7 @@ def row(prefix: str, number: int) -> tuple[Any, ...]:
     return f"{prefix}{number}", number, number + 1, number + 2, number + 3
 
 
-def middle(action: Callable[[], object]) -> float:
+def median_ms(action: Callable[[], object]) -> float:
     """The median in milliseconds."""
     return 1000 * quantile([seconds(action) for _ in range(STATEMENTS)], 0.5)
 

@@ -18,7 +18,7 @@ from scripts.browser import FLAGS, find
 from tests.support.server_process import RunningServer
 
 from .figure import Bench, Figure
-from .raw import Wire, connect, new_client, text_frame
+from .raw import AsyncWebSocket, connect, new_client, text_frame
 
 FOLDER = Path(__file__).parent
 EDITOR, CURSORS = ((FOLDER / name).read_text() for name in ("editor.js", "cursors.js"))
@@ -134,7 +134,7 @@ async def move(port: int, project: str, seconds: float) -> None:
         wire.hang_up()
 
 
-async def wander(wire: Wire, end: float, phase: float) -> None:
+async def wander(wire: AsyncWebSocket, end: float, phase: float) -> None:
     await asyncio.sleep(phase / RATE)
     while time.monotonic() < end:
         state = {"at": time.time() * 1000, "x": time.monotonic() % 1}

@@ -168,5 +168,5 @@ def connected(port: int) -> socket.socket:
         try:
             return socket.create_connection(("127.0.0.1", port), timeout=PATIENCE)
         except ConnectionRefusedError:
-            assert time.monotonic() < deadline, "etcd does not listen"
+            assert time.monotonic() < deadline, "etcd is not listening"
             time.sleep(0.05)

@@ -16,9 +16,9 @@ import uvloop
 
 from tests.support.server_process import RunningServer
 
-from . import ground
+from . import common
 from .figure import Bench, Figure
-from .raw import Line, connect, new_client, post, push
+from .raw import BlockingWebSocket, connect, new_client, post, push
 from .throughput import Writer
 
 WRITERS = 300
@@ -40,7 +40,7 @@ def measure(bench: Bench) -> list[Figure]:
 def compared(bench: Bench, load: Callable[..., Coroutine[Any, Any, None]]) -> float:
     """The median latency under load, as a multiple of that without load."""
     with RunningServer(bench.data(), "--log-level", "WARNING") as server:
-        busy, quiet = ground.project(server, "busy"), ground.project(server, "quiet")
+        busy, quiet = common.project(server, "busy"), common.project(server, "quiet")
         alone = median_write(server, quiet, bench.seconds)
         context = multiprocessing.get_context("spawn")
         started, done = context.Event(), context.Event()
@@ -48,29 +48,29 @@ def compared(bench: Bench, load: Callable[..., Coroutine[Any, Any, None]]) -> fl
         writers.start()
         try:
             assert started.wait(60), "the writers did not start"
-            beside = median_write(server, quiet, bench.seconds)
+            under_load = median_write(server, quiet, bench.seconds)
         finally:
             done.set()
             writers.join()
         assert writers.exitcode == 0, "a writer failed"
-    return beside / alone
+    return under_load / alone
 
 
 def median_write(server: RunningServer, project: str, seconds: float) -> float:
     client = new_client()
-    line, mine, taken = Line(server.port, project, client), client.encode(), []
+    ws, mine, latencies = BlockingWebSocket(server.port, project, client), client.encode(), []
     end = time.perf_counter() + seconds
     for counter in itertools.count(1):
         start = time.perf_counter()
         if start > end:
             break
-        line.send(push(client, counter, ground.set_value(counter, 3, time.time_ns())))
-        while mine not in line.receive():
+        ws.send(push(client, counter, common.set_value(counter, 3, time.time_ns())))
+        while mine not in ws.receive():
             pass
-        taken.append(time.perf_counter() - start)
+        latencies.append(time.perf_counter() - start)
         time.sleep(PAUSE)
-    line.close()
-    return statistics.median(taken)
+    ws.close()
+    return statistics.median(latencies)
 
 
 def run(load: Callable[..., Coroutine[Any, Any, None]], port: int, project: str, started: Event, done: Event) -> None:
@@ -98,7 +98,7 @@ async def over_http(port: int, project: str) -> None:
 
     def mutation() -> str:
         value = next(values)
-        return f'{{"changes":{ground.set_value(value, 3, value)}}}'
+        return f'{{"changes":{common.set_value(value, 3, value)}}}'
 
     for _ in range(WRITERS):
         await post(port, f"/v1/projects/{project}/mutations", mutation)

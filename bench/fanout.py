@@ -14,9 +14,9 @@ import uvloop
 
 from tests.support.server_process import RunningServer
 
-from . import ground
+from . import common
 from .figure import Bench, Figure, quantile
-from .raw import Wire, connect, new_client, push
+from .raw import AsyncWebSocket, connect, new_client, push
 
 STAMP = re.compile(rb'\{"c0":(\d+)\},\{')
 RATE = 60
@@ -67,31 +67,31 @@ class Delivered:
 
 def one_run(bench: Bench, subscribers: int) -> Delivered:
     with RunningServer(bench.data()) as server:
-        return uvloop.run(load(server, ground.project(server, "fan-out"), subscribers))
+        return uvloop.run(load(server, common.project(server, "fan-out"), subscribers))
 
 
 async def load(server: RunningServer, project: str, subscribers: int) -> Delivered:
     delivered = Delivered(subscribers * RATE * SECONDS)
-    wires = [await connect(server.port, project, new_client()) for _ in range(subscribers)]
+    sockets = [await connect(server.port, project, new_client()) for _ in range(subscribers)]
     client = new_client()
     writer = await connect(server.port, project, client)
     writer.on_message = lambda message: None
     await steady(writer, client, range(1, RATE + 1))  # Warm-up; not measured.
-    for wire in wires:
-        wire.on_message = delivered.received
-    before = ground.memory_kib(server.pid)
+    for ws in sockets:
+        ws.on_message = delivered.received
+    before = common.memory_kib(server.pid)
     await steady(writer, client, range(RATE + 1, RATE * (SECONDS + 1) + 1))
     await asyncio.wait_for(delivered.complete, 30)
-    delivered.growth = (ground.memory_kib(server.pid) - before) / 1024
-    for wire in [*wires, writer]:
-        wire.hang_up()
+    delivered.growth = (common.memory_kib(server.pid) - before) / 1024
+    for ws in [*sockets, writer]:
+        ws.hang_up()
     return delivered
 
 
-async def steady(writer: Wire, client: str, counters: range) -> None:
+async def steady(writer: AsyncWebSocket, client: str, counters: range) -> None:
     """Send one push each 1/60 s, then wait briefly for the last one to arrive."""
     start = time.perf_counter()
     for number, counter in enumerate(counters):
         await asyncio.sleep(start + number / RATE - time.perf_counter())
-        writer.transport.write(push(client, counter, ground.set_value(0, 0, time.perf_counter_ns())))
+        writer.transport.write(push(client, counter, common.set_value(0, 0, time.perf_counter_ns())))
     await asyncio.sleep(0.5)

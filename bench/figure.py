@@ -47,7 +47,7 @@ HEADINGS = ("figure", "unit", "gate", "measured (median)", "all runs", "")
 
 @dataclass(slots=True)
 class Bench:
-    """Where a benchmark may write, and how thorough it is."""
+    """The folder that a benchmark may write to, and how long and how often it runs."""
 
     folder: Path
     runs: int = 3

@@ -46,14 +46,14 @@ def _versions(server: RunningServer, project: str) -> tuple[float, float]:
     Returns the bytes per version by which chunks with manifests, and the log, grow.
     """
     rows = COUNTED * 250
-    chance, before = random.Random(1), _room(server, project)
+    rng, before = random.Random(1), _disk_usage(server, project)
     for number in range(VERSIONS):
-        first = chance.randrange(rows - rows // 100)
+        first = rng.randrange(rows - rows // 100)
         changed = [["u", "note", [f"n{n}"], {"text": f"{number} {ROW}"}] for n in range(first, first + rows // 100)]
         status, answer = server.ask("POST", f"/v1/projects/{project}/mutations", {"changes": changed})
         assert status == 200, answer
         snapshot(server, project)
-    after = _room(server, project)
+    after = _disk_usage(server, project)
     return (after[0] - before[0]) / VERSIONS, (after[1] - before[1]) / VERSIONS
 
 
@@ -61,14 +61,14 @@ def _fork(server: RunningServer, origin: str, number: int) -> tuple[float, float
     """Seconds and megabytes of disk that the fork took, and its id."""
     chunks = _size(server.data / "chunks")
     start = time.perf_counter()
-    status, made = server.ask("POST", "/v1/projects", {"name": f"fork {number}", "from": {"project": origin}})
+    status, created = server.ask("POST", "/v1/projects", {"name": f"fork {number}", "from": {"project": origin}})
     took = time.perf_counter() - start
-    assert status == 201, made
-    grown = _size(server.data / "chunks") - chunks + _size(server.data / "projects" / made["id"])
-    return took, grown / 1e6, made["id"]
+    assert status == 201, created
+    grown = _size(server.data / "chunks") - chunks + _size(server.data / "projects" / created["id"])
+    return took, grown / 1e6, created["id"]
 
 
-def _room(server: RunningServer, project: str) -> tuple[int, int]:
+def _disk_usage(server: RunningServer, project: str) -> tuple[int, int]:
     """Bytes of chunks and manifests, and of the log."""
     folder = server.data / "projects" / project
     log = sum(path.stat().st_size for path in folder.glob("log.db*"))

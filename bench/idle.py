@@ -6,7 +6,7 @@ import uvloop
 
 from tests.support.server_process import RunningServer
 
-from . import ground
+from . import common
 from .figure import Bench, Figure
 from .raw import connect, new_client
 
@@ -20,15 +20,15 @@ def measure(bench: Bench) -> list[Figure]:
 
 def one_run(bench: Bench) -> float:
     with RunningServer(bench.data()) as server:
-        return uvloop.run(cost(server, ground.project(server, "idle")))
+        return uvloop.run(cost(server, common.project(server, "idle")))
 
 
 async def cost(server: RunningServer, project: str) -> float:
     """KiB of the server's resident memory per connection, after a warm-up with some others."""
-    wires = [await connect(server.port, project, new_client()) for _ in range(100)]
-    before = ground.memory_kib(server.pid)
-    wires += [await connect(server.port, project, new_client()) for _ in range(CONNECTIONS)]
-    after = ground.memory_kib(server.pid)
-    for wire in wires:
-        wire.hang_up()
+    sockets = [await connect(server.port, project, new_client()) for _ in range(100)]
+    before = common.memory_kib(server.pid)
+    sockets += [await connect(server.port, project, new_client()) for _ in range(CONNECTIONS)]
+    after = common.memory_kib(server.pid)
+    for ws in sockets:
+        ws.hang_up()
     return (after - before) / CONNECTIONS

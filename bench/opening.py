@@ -9,9 +9,9 @@ import uvloop
 
 from tests.support.server_process import RunningServer
 
-from . import ground
+from . import common
 from .figure import Bench, Figure
-from .raw import Line, new_client
+from .raw import BlockingWebSocket, new_client
 from .throughput import open_writers
 
 SOCKETS = 8
@@ -20,7 +20,7 @@ IN_FLIGHT = 64
 
 def measure(bench: Bench) -> list[Figure]:
     with RunningServer(bench.data()) as server:
-        short, long = ground.project(server, "short"), ground.project(server, "long")
+        short, long = common.project(server, "short"), common.project(server, "long")
         for project, commits in ((short, 10), (long, bench.history)):
             uvloop.run(write(server, project, commits))
         runs = [after_a_restart(server, short, long) for _ in range(max(bench.runs, 5))]
@@ -44,7 +44,7 @@ async def write(server: RunningServer, project: str, commits: int) -> None:
         writer.more(min(IN_FLIGHT, commits))
     while sum(writer.done for writer in writers) < commits:
         await asyncio.sleep(0.05)
-        assert not any(writer.wire.closed.done() for writer in writers), "a connection was lost on the way"
+        assert not any(writer.wire.closed.done() for writer in writers), "a connection was lost during the run"
     for writer in writers:
         writer.wire.hang_up()
 
@@ -59,5 +59,5 @@ def after_a_restart(server: RunningServer, *projects: str) -> list[float]:
 
 def greeting(server: RunningServer, project: str) -> float:
     start = time.perf_counter()
-    Line(server.port, project, new_client()).close()
+    BlockingWebSocket(server.port, project, new_client()).close()
     return time.perf_counter() - start

@@ -1,4 +1,4 @@
-"""The current speed of this machine: that of shared machines varies by a factor of several from hour to hour."""
+"""The current speed of this machine. Shared machines vary by a factor of several from hour to hour."""
 
 from __future__ import annotations
 

@@ -1,6 +1,6 @@
-"""The yardstick of `sql_http.py`: the least that Starlette and uvicorn do for the same request and the same answer.
+"""The baseline for `sql_http.py`: the least that Starlette and uvicorn do for the same request and response.
 
-No limits, authentication, contract, history or feed: parse the body, run one INSERT with apsw, encode the answer.
+No limits, authentication, contract, history or feed: parse the body, run one INSERT with apsw, encode the response.
 """
 
 from __future__ import annotations

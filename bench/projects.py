@@ -7,7 +7,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 from tests.support.server_process import RunningServer
 
-from . import ground
+from . import common
 from .figure import Bench, Figure
 from .raw import new_client
 
@@ -28,31 +28,31 @@ def many(bench: Bench) -> list[Figure]:
     """The node after a start, a listing, and after some projects were used and closed again."""
     with RunningServer(bench.data()) as server:
         server.ask("GET", "/v1/projects")
-        empty = ground.memory_kib(server.pid)
+        empty = common.memory_kib(server.pid)
     options = ("--idle-seconds", str(IDLE_SECONDS), "--open-projects", "200", "--log-level", "WARNING")
     with RunningServer(bench.data(), *options) as server, ThreadPoolExecutor(AT_ONCE) as pool:
         start = time.perf_counter()
         names = [f"project {n}" for n in range(bench.projects)]
-        made = list(pool.map(lambda name: server.create(name, ground.contract(10)), names))
-        making = time.perf_counter() - start
+        created = list(pool.map(lambda name: server.create(name, common.contract(10)), names))
+        create_seconds = time.perf_counter() - start
         server.stop()
         start = time.perf_counter()
         server.start()
-        starting = time.perf_counter() - start
-        listing = min(asked(server, "/v1/projects") for _ in range(3))
-        after_a_list = ground.memory_kib(server.pid) - empty
-        list(pool.map(lambda project: asked(server, f"/v1/projects/{project}/commits"), made[:USED]))
-        while 'sharelite_projects{state="open"} 0.0' not in ground.download(server, "/metrics").decode():
+        start_seconds = time.perf_counter() - start
+        list_seconds = min(request_seconds(server, "/v1/projects") for _ in range(3))
+        after_a_list = common.memory_kib(server.pid) - empty
+        list(pool.map(lambda project: request_seconds(server, f"/v1/projects/{project}/commits"), created[:USED]))
+        while 'sharelite_projects{state="open"} 0.0' not in common.download(server, "/metrics").decode():
             time.sleep(0.2)
         time.sleep(3 * IDLE_SECONDS)  # Memory is released after the last project is closed.
-        used = ground.memory_kib(server.pid) - empty
+        used = common.memory_kib(server.pid) - empty
     many = f"{bench.projects:,} idle projects"
     return [
         Figure(f"{many}: memory of the node beyond an empty one", "MiB", (after_a_list / 1024,), at_most=100),
         Figure(f"{many}: the same after {USED:,} of them were used", "MiB", (used / 1024,), at_most=100),
-        Figure(f"{many}: start of the server", "s", (starting,)),
-        Figure(f"{many}: the whole list", "ms", (1000 * listing,)),
-        Figure(f"  (making them, {AT_ONCE} at once)", "projects/s", (bench.projects / making,)),
+        Figure(f"{many}: start of the server", "s", (start_seconds,)),
+        Figure(f"{many}: the whole list", "ms", (1000 * list_seconds,)),
+        Figure(f"  (making them, {AT_ONCE} at once)", "projects/s", (bench.projects / create_seconds,)),
     ]
 
 
@@ -86,18 +86,18 @@ def ten_megabytes() -> object:
 def after_a_restart(server: RunningServer, address: str) -> float:
     server.stop()
     server.start()
-    asked(server, "/v1/projects")
-    return asked(server, address)
+    request_seconds(server, "/v1/projects")
+    return request_seconds(server, address)
 
 
 def after_a_close(server: RunningServer, address: str) -> float:
-    while 'sharelite_projects{state="open"} 0.0' not in ground.download(server, "/metrics").decode():
+    while 'sharelite_projects{state="open"} 0.0' not in common.download(server, "/metrics").decode():
         time.sleep(0.05)
-    return asked(server, address)
+    return request_seconds(server, address)
 
 
-def asked(server: RunningServer, address: str) -> float:
+def request_seconds(server: RunningServer, address: str) -> float:
     """Seconds until the whole response has arrived."""
     start = time.perf_counter()
-    ground.download(server, address)
+    common.download(server, address)
     return time.perf_counter() - start

@@ -18,8 +18,8 @@ from sharelite.cluster.raft.raft_client import RaftClient
 from sharelite.cluster.raft_port import Proposal, RaftRole
 from tests.support.raft_processes import PATIENCE, RealCluster
 
+from .common import cpu_seconds
 from .figure import Bench, Figure, quantile
-from .ground import cpu_seconds
 
 RECORD = 200
 IN_SEQUENCE = 2000
@@ -106,7 +106,7 @@ def leading(nodes: list[Serving]) -> Serving:
         for node in nodes:
             if node.call(leads):
                 return node
-    raise TimeoutError("no node leads")
+    raise TimeoutError("no leader was elected")
 
 
 def leads(handle: RaftClient) -> bool:

@@ -85,7 +85,7 @@ class Frames:
         return found
 
 
-class Wire(asyncio.Protocol):
+class AsyncWebSocket(asyncio.Protocol):
     """One connection on the event loop. `on_message` receives each text message as bytes."""
 
     transport: asyncio.Transport
@@ -118,7 +118,7 @@ class Wire(asyncio.Protocol):
 
     def hang_up(self) -> None:
         """Close the connection. Fails if it is already lost: an exception in `on_message` would falsify the figures."""
-        assert not self.closed.done() and not self.transport.is_closing(), "the connection was lost on the way"
+        assert not self.closed.done() and not self.transport.is_closing(), "the connection was lost during the run"
         self.transport.close()
 
     async def greeted(self) -> dict[str, Any]:
@@ -126,14 +126,14 @@ class Wire(asyncio.Protocol):
         return await asyncio.wait_for(self._first, 30)
 
 
-async def connect(port: int, project: str, client: str | None) -> Wire:
+async def connect(port: int, project: str, client: str | None) -> AsyncWebSocket:
     """A connection that has received its welcome; without a client, a SQL connection."""
-    _, wire = await asyncio.get_running_loop().create_connection(Wire, "127.0.0.1", port)
+    _, ws = await asyncio.get_running_loop().create_connection(AsyncWebSocket, "127.0.0.1", port)
     greeting = upgrade(port, project, "sql") + HELLO_SQL if client is None else upgrade(port, project) + hello(client)
-    wire.transport.write(greeting)
-    welcome = await wire.greeted()
+    ws.transport.write(greeting)
+    welcome = await ws.greeted()
     assert welcome["type"] == "welcome", welcome
-    return wire
+    return ws
 
 
 class Poster(asyncio.Protocol):
@@ -182,8 +182,8 @@ async def post(port: int, path: str, body: Callable[[], str], place: int = 0) ->
     return poster
 
 
-class Line:
-    """The same on a blocking socket, for the lowest latency between a push and its response."""
+class BlockingWebSocket:
+    """A websocket on a blocking socket, for the lowest latency between a push and its response."""
 
     def __init__(self, port: int, project: str, client: str | None) -> None:
         """Without a client, a SQL connection."""

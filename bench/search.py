@@ -11,26 +11,26 @@ from typing import Any
 from tests.support.server_process import RunningServer
 
 from .figure import Bench, Figure, quantile
-from .raw import Line, new_client, push
+from .raw import BlockingWebSocket, new_client, push
 
 ROWS, AT_ONCE = 100_000, 5_000
-QUESTIONS, COMMITS = 300, 500
+QUERIES, COMMITS = 300, 500
 INSERT = "INSERT INTO place(id, name, note, x, y) VALUES(?, ?, ?, ?, ?)"
 
 
 def measure(bench: Bench) -> list[Figure]:
-    chance = random.Random(1)
-    words = ["".join(chance.choices("abcdefghijklmnopqrstuvwxyz", k=chance.randint(4, 9))) for _ in range(5_000)]
+    rng = random.Random(1)
+    words = ["".join(rng.choices("abcdefghijklmnopqrstuvwxyz", k=rng.randint(4, 9))) for _ in range(5_000)]
     with RunningServer(bench.data(), "--log-level", "WARNING") as server:
-        searched = filled(server, {"fulltext": ["name", "note"], "spatial": ["x", "y"]}, words, chance)
-        plain = filled(server, {}, words, chance)
-        with closing(server.connection()) as line:
-            first = asked(line, searched, f"text={words[0]}")
-            named = [asked(line, searched, f"text={chance.choice(words)}&limit=20") for _ in range(QUESTIONS)]
-            near = [asked(line, searched, box(chance)) for _ in range(QUESTIONS)]
-            turns = (searched, plain, plain, searched)  # Symmetric order, so that drift affects both alike.
-            runs = [[committed(server, project) for project in turns] for _ in range(bench.runs)]
-            later = asked(line, searched, f"text={words[1]}")
+        searched = filled(server, {"fulltext": ["name", "note"], "spatial": ["x", "y"]}, words, rng)
+        plain = filled(server, {}, words, rng)
+        with closing(server.connection()) as connection:
+            first = search_seconds(connection, searched, f"text={words[0]}")
+            named = [search_seconds(connection, searched, f"text={rng.choice(words)}&limit=20") for _ in range(QUERIES)]
+            near = [search_seconds(connection, searched, box(rng)) for _ in range(QUERIES)]
+            order = (searched, plain, plain, searched)  # Symmetric order, so that drift affects both alike.
+            runs = [[committed(server, project) for project in order] for _ in range(bench.runs)]
+            later = search_seconds(connection, searched, f"text={words[1]}")
     share = tuple((one + other) / (bare + again) for one, bare, again, other in runs)
     return [
         Figure("search by a word in 100,000 rows, best 20, p50", "ms", (1000 * quantile(named, 0.5),), at_most=5),
@@ -41,7 +41,7 @@ def measure(bench: Bench) -> list[Figure]:
     ]
 
 
-def filled(server: RunningServer, sql: dict[str, Any], words: list[str], chance: random.Random) -> str:
+def filled(server: RunningServer, sql: dict[str, Any], words: list[str], rng: random.Random) -> str:
     """A project of places with 15 words each."""
     text, real = {"type": "string"}, {"type": "number"}
     properties = {"id": text, "name": text, "note": text, "x": real, "y": real}
@@ -50,7 +50,7 @@ def filled(server: RunningServer, sql: dict[str, Any], words: list[str], chance:
     project = server.create(f"places {len(sql)}", {"type": "object", "properties": {"place": place}})
     for start in range(0, ROWS, AT_ONCE):
         many = [
-            [f"n{number}", " ".join(chance.choices(words, k=3)), " ".join(chance.choices(words, k=12)), *point(chance)]
+            [f"n{number}", " ".join(rng.choices(words, k=3)), " ".join(rng.choices(words, k=12)), *point(rng)]
             for number in range(start, start + AT_ONCE)
         ]
         body = {"statements": [{"sql": INSERT, "many": many}]}
@@ -58,20 +58,20 @@ def filled(server: RunningServer, sql: dict[str, Any], words: list[str], chance:
     return project
 
 
-def point(chance: random.Random) -> tuple[float, float]:
-    return chance.uniform(-180, 180), chance.uniform(-90, 90)
+def point(rng: random.Random) -> tuple[float, float]:
+    return rng.uniform(-180, 180), rng.uniform(-90, 90)
 
 
-def box(chance: random.Random) -> str:
-    x, y = chance.uniform(-180, 170), chance.uniform(-90, 80)
+def box(rng: random.Random) -> str:
+    x, y = rng.uniform(-180, 170), rng.uniform(-90, 80)
     return f"within={x},{y},{x + 10},{y + 10}&limit=1000"
 
 
-def asked(line: HTTPConnection, project: str, question: str) -> float:
+def search_seconds(connection: HTTPConnection, project: str, query: str) -> float:
     """Seconds of one search."""
     start = time.perf_counter()
-    line.request("GET", f"/v1/projects/{project}/search?{question}")
-    answer = line.getresponse()
+    connection.request("GET", f"/v1/projects/{project}/search?{query}")
+    answer = connection.getresponse()
     body = answer.read()
     assert answer.status == 200, body
     return time.perf_counter() - start
@@ -80,14 +80,14 @@ def asked(line: HTTPConnection, project: str, question: str) -> float:
 def committed(server: RunningServer, project: str) -> float:
     """Seconds per commit in sequence, p50."""
     client, measured = new_client(), []
-    line = Line(server.port, project, client)
+    connection = BlockingWebSocket(server.port, project, client)
     for counter in range(1, COMMITS + 1):
         frame = push(client, counter, f'[["u","place",["n{counter}"],{{"x":{counter / 7}}}]]')
         mine = f'"id":["{client}",{counter}]'.encode()
         start = time.perf_counter()
-        line.send(frame)
-        while mine not in line.receive():
+        connection.send(frame)
+        while mine not in connection.receive():
             pass
         measured.append(time.perf_counter() - start)
-    line.close()
+    connection.close()
     return quantile(measured, 0.5)

@@ -6,16 +6,16 @@ import time
 
 from tests.support.server_process import RunningServer
 
-from . import ground
+from . import common
 from .figure import Bench, Figure, quantile
-from .raw import Line, new_client, push
+from .raw import BlockingWebSocket, new_client, push
 
 COMMITS = 2000
 
 
 def measure(bench: Bench) -> list[Figure]:
     with RunningServer(bench.data()) as server:
-        project = ground.project(server, "sequential")
+        project = common.project(server, "sequential")
         runs = [latencies(server, project) for _ in range(bench.runs)]
     return [
         Figure("one client in sequence, acknowledged commit, p50", "ms", medians(runs, 0.5), at_most=1.2),
@@ -30,15 +30,15 @@ def medians(runs: list[list[float]], share: float) -> tuple[float, ...]:
 def latencies(server: RunningServer, project: str) -> list[float]:
     """Seconds of each commit of one run."""
     client, measured = new_client(), []
-    line = Line(server.port, project, client)
+    ws = BlockingWebSocket(server.port, project, client)
     for counter in range(1, COMMITS + 1):
-        frame = push(client, counter, ground.set_value(counter, 3, counter))
+        frame = push(client, counter, common.set_value(counter, 3, counter))
         mine = f'"id":["{client}",{counter}]'.encode()
         start = time.perf_counter()
-        line.send(frame)
-        while mine not in (message := line.receive()):
+        ws.send(frame)
+        while mine not in (message := ws.receive()):
             pass
         measured.append(time.perf_counter() - start)
         assert message.startswith(b'{"type":"commits"'), message
-    line.close()
+    ws.close()
     return measured

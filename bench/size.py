@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from tests.support.server_process import RunningServer
 
-from . import ground
+from . import common
 from .figure import Bench, Figure
 
 
@@ -12,5 +12,5 @@ def measure(bench: Bench) -> list[Figure]:
     with RunningServer(bench.data(), command="demo") as server:
         status, answer = server.ask("GET", "/v1/projects")
         assert status == 200, answer
-        size = len(ground.download(server, f"/v1/projects/{answer['projects'][0]['id']}/db"))
+        size = len(common.download(server, f"/v1/projects/{answer['projects'][0]['id']}/db"))
     return [Figure("database of the demo, 25,000 annotations", "MB", (size / 1e6,), at_most=6)]

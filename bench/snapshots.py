@@ -61,8 +61,8 @@ def measure(bench: Bench) -> list[Figure]:
         served = snapshot(server, project)
         published = [publish(server, project, number) for number in range(20)]
         ranges, nginx_ranges, whole, nginx_whole = beside_nginx(bench, server, served)
-        now_and_then = [beside(server, project, 4 * bench.seconds, PAUSE, 1) for _ in range(bench.runs)]
-        always = [beside(server, project, 2 * bench.seconds, 0, TOGETHER) for _ in range(bench.runs)]
+        occasional = [latency_ratio(server, project, 4 * bench.seconds, PAUSE, 1) for _ in range(bench.runs)]
+        continuous = [latency_ratio(server, project, 2 * bench.seconds, 0, TOGETHER) for _ in range(bench.runs)]
     size = served["size"] >> 20
     return [
         Figure(f"ranges of 4 KB in {size} MB", "per s", ranges, at_least=4000),
@@ -74,10 +74,12 @@ def measure(bench: Bench) -> list[Figure]:
         Figure(
             "commits beside a snapshot, one made every 0.3 s: p99 of p99 without",
             "times",
-            tuple(now_and_then),
+            tuple(occasional),
             at_most=2,
         ),
-        Figure("commits while snapshots are made without pause: p99 of p99 without", "times", tuple(always), at_most=2),
+        Figure(
+            "commits while snapshots are made without pause: p99 of p99 without", "times", tuple(continuous), at_most=2
+        ),
     ]
 
 
@@ -94,8 +96,8 @@ def large(server: RunningServer, megabytes: int) -> str:
 def snapshot(server: RunningServer, project: str) -> dict[str, Any]:
     """Publish and describe the current snapshot. The first one hashes the whole file."""
     server.ask("HEAD", f"/v1/projects/{project}/db")
-    told: dict[str, Any] = server.ask("GET", f"/v1/projects/{project}/snapshot")[1]
-    return told
+    snapshot: dict[str, Any] = server.ask("GET", f"/v1/projects/{project}/snapshot")[1]
+    return snapshot
 
 
 def publish(server: RunningServer, project: str, number: int) -> float:
@@ -108,8 +110,8 @@ def publish(server: RunningServer, project: str, number: int) -> float:
 
 def change(server: RunningServer, project: str, number: int) -> None:
     """Change ten rows of 4 KB in one commit."""
-    chance = random.Random(number)
-    rows = [["s", "note", [f"n{chance.randrange(10_000)}"], {"text": f"{number} {ROW}"}] for _ in range(10)]
+    rng = random.Random(number)
+    rows = [["s", "note", [f"n{rng.randrange(10_000)}"], {"text": f"{number} {ROW}"}] for _ in range(10)]
     server.ask("POST", f"/v1/projects/{project}/mutations", {"changes": rows})
 
 
@@ -118,10 +120,10 @@ def beside_nginx(bench: Bench, server: RunningServer, served: dict[str, Any]) ->
         file = Path(name) / "snapshot.db"
         with file.open("wb") as out:
             pull(server.port, served["url"], out.write)
-        ours, its = (server.port, served["url"]), (port, "/snapshot.db")
-        turns = (ours, its) * bench.runs
-        ranges = [ranges_per_second(where, served["size"], bench.seconds) for where in turns]
-        whole = [megabytes_per_second(*where) for where in turns]
+        ours, nginx_url = (server.port, served["url"]), (port, "/snapshot.db")
+        order = (ours, nginx_url) * bench.runs
+        ranges = [ranges_per_second(where, served["size"], bench.seconds) for where in order]
+        whole = [megabytes_per_second(*where) for where in order]
     return tuple(ranges[::2]), tuple(ranges[1::2]), tuple(whole[::2]), tuple(whole[1::2])
 
 
@@ -129,7 +131,7 @@ def beside_nginx(bench: Bench, server: RunningServer, served: dict[str, Any]) ->
 def nginx(folder: Path) -> Iterator[int]:
     """Run nginx on a folder. Yields its port."""
     found = find()
-    assert found, "nginx is not installed; python scripts/install.py --for-tests does it"
+    assert found, "nginx is not installed; run `python scripts/install.py --for-tests`"
     port = free_port()
     (folder / "nginx.conf").write_text(NGINX.format(folder=folder, port=port))
     process = subprocess.Popen([found, "-c", str(folder / "nginx.conf"), "-p", str(folder), "-e", str(folder / "log")])
@@ -178,7 +180,7 @@ def pull(port: int, url: str, take: Any) -> None:
             take(buffer[:count])
 
 
-def beside(server: RunningServer, project: str, seconds: float, pause: float, together: int) -> float:
+def latency_ratio(server: RunningServer, project: str, seconds: float, pause: float, together: int) -> float:
     """The p99 latency of sequential commits beside a snapshot, as a multiple of that without one.
 
     Ten rows change before each snapshot, and other commits wait for that, too. Hence the baseline makes the same
@@ -191,13 +193,13 @@ def beside(server: RunningServer, project: str, seconds: float, pause: float, to
         while not ended.is_set():
             change(server, project, 1000 + number)
             without = number // together % 2
-            begun = time.perf_counter()
+            started = time.perf_counter()
             if without:
                 ended.wait(took)
             else:
                 server.ask("HEAD", f"/v1/projects/{project}/db")
-                took = time.perf_counter() - begun
-            windows[without].append((begun, time.perf_counter()))
+                took = time.perf_counter() - started
+            windows[without].append((started, time.perf_counter()))
             number += 1
             ended.wait(pause)
 
@@ -210,10 +212,12 @@ def beside(server: RunningServer, project: str, seconds: float, pause: float, to
     return with_snapshot / without
 
 
-def overlapping(commits: list[tuple[float, float]], made: list[tuple[float, float]]) -> list[float]:
+def overlapping(commits: list[tuple[float, float]], created: list[tuple[float, float]]) -> list[float]:
     """Durations of the commits that overlap with the making of a snapshot."""
     return [
-        took for start, took in commits if any(start < until and begun < start + took / 1000 for begun, until in made)
+        took
+        for start, took in commits
+        if any(start < until and started < start + took / 1000 for started, until in created)
     ]
 
 
@@ -236,11 +240,11 @@ def sequential(server: RunningServer, project: str, seconds: float) -> list[tupl
 
 def client(port: int, url: str, size: int, seconds: float) -> float:
     """Request random ranges over a few connections, each again as soon as it has its response."""
-    chance = random.Random(1)
+    rng = random.Random(1)
     wires = [socket.create_connection(("127.0.0.1", port)) for _ in range(CONNECTIONS)]
 
     def ask(wire: socket.socket) -> None:
-        place = chance.randrange(size // RANGE) * RANGE
+        place = rng.randrange(size // RANGE) * RANGE
         head = f"GET {url} HTTP/1.1\r\nhost: 127.0.0.1:{port}\r\nrange: bytes={place}-{place + RANGE - 1}\r\n\r\n"
         wire.sendall(head.encode())
 

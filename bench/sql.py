@@ -17,9 +17,9 @@ import uvloop
 
 from tests.support.server_process import RunningServer
 
-from . import ground
+from . import common
 from .figure import Bench, Figure, quantile
-from .raw import Line, Wire, connect, new_client, push, text_frame
+from .raw import AsyncWebSocket, BlockingWebSocket, connect, new_client, push, text_frame
 
 STATEMENTS = 1000
 ROWS = 100_000
@@ -56,7 +56,7 @@ def run(bench: Bench) -> dict[str, float]:
     """Measure every figure once, on a new server and project."""
     found: dict[str, float] = {}
     with RunningServer(bench.data()) as server:
-        project = ground.project(server, "sql")
+        project = common.project(server, "sql")
         singles(server, project, found)
         found["bulk"] = PIECE / bulk(server, project, "b", PIECE)
         found["at once"], found["push while writing"] = uvloop.run(writers(server, project))
@@ -66,25 +66,25 @@ def run(bench: Bench) -> dict[str, float]:
 
 
 def singles(server: RunningServer, project: str, found: dict[str, float]) -> None:
-    line = Line(server.port, project, None)
+    ws = BlockingWebSocket(server.port, project, None)
     counted = iter(range(1_000_000))
     read = body("SELECT * FROM item WHERE id = ?", "r7")
-    found["read"] = middle(lambda: ask(line, "sql", read))
+    found["read"] = median_ms(lambda: ask(ws, "sql", read))
     found["sequence"] = STATEMENTS / seconds_of(
-        lambda: [ask(line, "sql", inserted("s", next(counted))) for _ in range(STATEMENTS)]
+        lambda: [ask(ws, "sql", inserted("s", next(counted))) for _ in range(STATEMENTS)]
     )
-    found["write"] = middle(lambda: ask(line, "sql", inserted("w", next(counted))))
-    found["transaction"] = middle(lambda: transaction(line, next(counted)), STATEMENTS // 4)
-    line.close()
+    found["write"] = median_ms(lambda: ask(ws, "sql", inserted("w", next(counted))))
+    found["transaction"] = median_ms(lambda: transaction(ws, next(counted)), STATEMENTS // 4)
+    ws.close()
     with over_http(server, project) as post:
-        found["read http"] = middle(lambda: post(read))
-        found["write http"] = middle(lambda: post(inserted("h", next(counted))))
+        found["read http"] = median_ms(lambda: post(read))
+        found["write http"] = median_ms(lambda: post(inserted("h", next(counted))))
 
 
-def transaction(line: Line, number: int) -> None:
-    ask(line, "begin", "")
-    ask(line, "sql", inserted("t", number))
-    ask(line, "commit", "")
+def transaction(ws: BlockingWebSocket, number: int) -> None:
+    ask(ws, "begin", "")
+    ask(ws, "sql", inserted("t", number))
+    ask(ws, "commit", "")
 
 
 def body(sql: str, *params: Any) -> str:
@@ -101,9 +101,9 @@ def message(type: str, members: str) -> bytes:
     return text_frame(f'{{"type":"{type}","n":1{comma}{members}}}'.encode())
 
 
-def ask(line: Line, type: str, members: str) -> bytes:
-    line.send(message(type, members))
-    answer = line.receive()
+def ask(ws: BlockingWebSocket, type: str, members: str) -> bytes:
+    ws.send(message(type, members))
+    answer = ws.receive()
     assert answer.startswith(b'{"type":"answer"'), answer
     return answer
 
@@ -123,7 +123,7 @@ def over_http(server: RunningServer, project: str) -> Iterator[Callable[[str], N
         yield post
 
 
-def middle(action: Callable[[], object], times: int = STATEMENTS) -> float:
+def median_ms(action: Callable[[], object], times: int = STATEMENTS) -> float:
     """The median in milliseconds."""
     return 1000 * quantile([seconds_of(action) for _ in range(times)], 0.5)
 
@@ -136,9 +136,9 @@ def seconds_of(action: Callable[[], object]) -> float:
 
 def bulk(server: RunningServer, project: str, prefix: str, count: int) -> float:
     """The fastest of ten requests with this many inserts, in seconds."""
-    line = Line(server.port, project, None)
-    times = [seconds_of(lambda n=n: ask(line, "sql", rows_of(f"{prefix}{n}.", count))) for n in range(10)]  # type: ignore[misc]
-    line.close()
+    ws = BlockingWebSocket(server.port, project, None)
+    times = [seconds_of(lambda n=n: ask(ws, "sql", rows_of(f"{prefix}{n}.", count))) for n in range(10)]  # type: ignore[misc]
+    ws.close()
     return quantile(times, 0.5)
 
 
@@ -149,56 +149,56 @@ def rows_of(prefix: str, count: int) -> str:
 
 def whole(server: RunningServer, project: str) -> None:
     """Read 100,000 rows to the last byte of the response."""
-    line = Line(server.port, project, None)
-    line.send(message("sql", body("SELECT id, c0, c1, c2, c3 FROM item WHERE id LIKE 'm%' LIMIT ?", ROWS)))
-    while not line.receive().startswith(b'{"type":"answer"'):
+    ws = BlockingWebSocket(server.port, project, None)
+    ws.send(message("sql", body("SELECT id, c0, c1, c2, c3 FROM item WHERE id LIKE 'm%' LIMIT ?", ROWS)))
+    while not ws.receive().startswith(b'{"type":"answer"'):
         pass
-    line.close()
+    ws.close()
 
 
 async def writers(server: RunningServer, project: str) -> tuple[float, float]:
     """Inserts per second of 32 connections with one insert in flight each, and the p99 of an editor meanwhile."""
     editor = asyncio.create_task(pushes(server, project, stop := asyncio.Event()))
-    wires = [Asking(await connect(server.port, project, None)) for _ in range(WRITERS)]
+    wires = [SqlClient(await connect(server.port, project, None)) for _ in range(WRITERS)]
     start, numbers = time.perf_counter(), iter(range(AT_ONCE))
-    await asyncio.gather(*[insert(wire, numbers) for wire in wires])
+    await asyncio.gather(*[insert(ws, numbers) for ws in wires])
     rate = AT_ONCE / (time.perf_counter() - start)
     stop.set()
     return rate, await editor
 
 
-async def insert(wire: Asking, numbers: Iterator[int]) -> None:
+async def insert(ws: SqlClient, numbers: Iterator[int]) -> None:
     for number in numbers:
-        await wire.ask("sql", inserted("c", number))
+        await ws.ask("sql", inserted("c", number))
 
 
 async def many(server: RunningServer, project: str) -> tuple[float, float]:
     """Insert 100,000 rows, a thousand per message, two messages in flight; and the p99 of an editor meanwhile."""
     editor = asyncio.create_task(pushes(server, project, stop := asyncio.Event()))
     pieces = [message("sql", rows_of(f"m{n}.", PIECE)) for n in range(ROWS // PIECE)]
-    wire = Asking(await connect(server.port, project, None))
+    ws = SqlClient(await connect(server.port, project, None))
     start = time.perf_counter()
-    await wire.ask_all(pieces)
+    await ws.ask_all(pieces)
     rate = ROWS / (time.perf_counter() - start)
     stop.set()
     return rate, await editor
 
 
-class Asking:
+class SqlClient:
     """A SQL connection that receives responses one by one."""
 
-    def __init__(self, wire: Wire) -> None:
-        self._wire = wire
+    def __init__(self, ws: AsyncWebSocket) -> None:
+        self._ws = ws
         self._answers: asyncio.Queue[bytes] = asyncio.Queue()
-        wire.on_message = self._answers.put_nowait
+        ws.on_message = self._answers.put_nowait
 
     async def ask(self, type: str, members: str) -> None:
-        self._wire.transport.write(message(type, members))
+        self._ws.transport.write(message(type, members))
         await self._answered()
 
     async def ask_all(self, messages: list[bytes]) -> None:
         for place, each in enumerate(messages):
-            self._wire.transport.write(each)
+            self._ws.transport.write(each)
             if place:
                 await self._answered()
         await self._answered()
@@ -211,7 +211,7 @@ class Asking:
 async def pushes(server: RunningServer, project: str, stop: asyncio.Event) -> float:
     """The p99 in milliseconds of an editor that moves something twenty times a second."""
     client, times = new_client(), []
-    wire = await connect(server.port, project, client)
+    ws = await connect(server.port, project, client)
     mine: asyncio.Queue[None] = asyncio.Queue()
     counter = 0
 
@@ -219,11 +219,11 @@ async def pushes(server: RunningServer, project: str, stop: asyncio.Event) -> fl
         if f'"id":["{client}",{counter}]'.encode() in text:
             mine.put_nowait(None)
 
-    wire.on_message = received
+    ws.on_message = received
     while not stop.is_set() or counter < 20:
         counter += 1
         start = time.perf_counter()
-        wire.transport.write(push(client, counter, ground.set_value(counter, 3, counter)))
+        ws.transport.write(push(client, counter, common.set_value(counter, 3, counter)))
         await mine.get()
         times.append(time.perf_counter() - start)
         await asyncio.sleep(0.05)

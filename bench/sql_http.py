@@ -1,7 +1,6 @@
 """Single-row inserts by SQL over HTTP, compared with plain Starlette that answers the same requests.
 
-The ratio holds on any machine, because both servers run at the same time of day, one after the other, under the same
-load generator.
+The ratio holds on any machine, because both servers run back to back under the same load generator.
 """
 
 from __future__ import annotations
@@ -22,9 +21,9 @@ import uvloop
 from tests.support.free_ports import free_port
 from tests.support.server_process import RunningServer
 
-from . import ground
+from . import common
+from .common import cpu_seconds
 from .figure import Bench, Figure
-from .ground import cpu_seconds
 from .raw import post
 from .sql import inserted
 
@@ -47,7 +46,7 @@ class Load(NamedTuple):
 
 def measure(bench: Bench) -> list[Figure]:
     with RunningServer(bench.data()) as server, plain(bench.data()) as starlette:
-        sharelite = Address(server.port, f"/v1/projects/{ground.project(server, 'http')}/sql", server.pid)
+        sharelite = Address(server.port, f"/v1/projects/{common.project(server, 'http')}/sql", server.pid)
         runs = [(load(sharelite, bench.seconds), load(starlette, bench.seconds)) for _ in range(bench.runs)]
     name = f"SQL over HTTP: single-row inserts over {CONNECTIONS} connections"
     return [
@@ -96,6 +95,6 @@ async def _load(address: Address, seconds: float) -> Load:
     done, elapsed = sum(each.done for each in posters) - before, time.perf_counter() - start
     busy = cpu_seconds(address.pid) - busy
     for poster in posters:
-        assert not poster.transport.is_closing(), "the connection was lost on the way"
+        assert not poster.transport.is_closing(), "the connection was lost during the run"
         poster.transport.close()
     return Load(done / elapsed, 1e6 * busy / done)

@@ -11,9 +11,9 @@ import uvloop
 
 from tests.support.server_process import RunningServer
 
-from . import ground
+from . import common
 from .figure import Bench, Figure
-from .raw import Wire, connect, new_client, push
+from .raw import AsyncWebSocket, connect, new_client, push
 
 SOCKETS = 8
 IN_FLIGHT = 8
@@ -31,7 +31,7 @@ def measure(bench: Bench) -> list[Figure]:
 
 def runs(bench: Bench, columns: int) -> list[tuple[float, float]]:
     with RunningServer(bench.data()) as server:
-        project = ground.project(server, "throughput", columns)
+        project = common.project(server, "throughput", columns)
         return [uvloop.run(load(server, project, bench.seconds)) for _ in range(bench.runs)]
 
 
@@ -61,7 +61,7 @@ class Writer:
     No value is written twice, because a no-op has no commit.
     """
 
-    def __init__(self, wire: Wire, client: str, values: Iterator[int]) -> None:
+    def __init__(self, wire: AsyncWebSocket, client: str, values: Iterator[int]) -> None:
         self.wire, self.client, self.sent, self.done, self._values = wire, client, 0, 0, values
         self._mine = f'"id":["{client}",'.encode()
         wire.on_message = self.received
@@ -79,4 +79,4 @@ class Writer:
 
     def _next(self) -> bytes:
         self.sent += 1
-        return push(self.client, self.sent, ground.set_value(self.sent, 3, next(self._values)))
+        return push(self.client, self.sent, common.set_value(self.sent, 3, next(self._values)))

@@ -42,5 +42,5 @@ async def rejections(ring: Keyring, token: str) -> list[float]:
             await ring.identify(token)
         except Unauthenticated:
             found.append((time.perf_counter() - begin) * 1000)
-    assert len(found) == TRIES, "a forged token was let in"
+    assert len(found) == TRIES, "a forged token was accepted"
     return found

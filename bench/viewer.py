@@ -42,7 +42,7 @@ def measure(bench: Bench) -> list[Figure]:
     folder = bench.data()
     large_project.publish(folder, nodes=900_000, links=225_000, docs=60_000, pictures=1_500)
     path = find()
-    assert path, "no browser; `make install` finds or installs one with --for-tests"
+    assert path, "no browser found; run `python scripts/install.py --for-tests`"
     with files(client=ROOT / "server/static/client", published=folder) as host, sync_playwright() as playwright:
         browser = playwright.chromium.launch(executable_path=path, args=list(FLAGS))
         runs = [run(browser, host) for _ in range(bench.runs)]

@@ -25,7 +25,7 @@ from .snapshots import CONTRACT
 
 MB = 1e6
 SIZE = 200 * MB
-FORMS = ("db", "sql", "json", "csv")
+FORMATS = ("db", "sql", "json", "csv")
 KINDS = ("box", "line", "label", "sphere")
 
 
@@ -33,15 +33,17 @@ def measure(bench: Bench) -> list[Figure]:
     proj = Path(pyproj.datadir.get_data_dir()) / "proj.db"
     big = large(bench.folder / "large.db")
     with RunningServer(bench.data()) as server, httpx.Client(base_url=server.url, timeout=PATIENCE) as http:
-        smalls = tuple(imported(http, proj.read_bytes(), f"proj {run}")[1] for run in range(bench.runs))
+        small_imports = tuple(imported(http, proj.read_bytes(), f"proj {run}")[1] for run in range(bench.runs))
         project, _ = imported(http, big.read_bytes(), "large")
-        exports = {form: [exported(http, project, form) for _ in range(bench.runs)] for form in FORMS}
+        exports = {
+            format_name: [exported(http, project, format_name) for _ in range(bench.runs)] for format_name in FORMATS
+        }
         log = written(http)
         logs = [exported(http, log, "ndjson") for _ in range(bench.runs)]
     reads = [asyncio.run(read(big, bench.folder / f"base-{run}.db")) for run in range(bench.runs)]
     size = big.stat().st_size / MB
     return [
-        Figure("import of proj.db (9 MB), upload included", "s", smalls, at_most=10),
+        Figure("import of proj.db (9 MB), upload included", "s", small_imports, at_most=10),
         Figure(f"import of a file of {size:,.0f} MB", "MB/s", tuple(size / each[0] for each in reads), at_least=15),
         Figure("memory of an import of 185 MB", "MiB", tuple(each[1] for each in reads), at_most=512),
         Figure("export of it as a database", "MB/s", tuple(exports["db"]), at_least=50),
@@ -69,15 +71,15 @@ def large(path: Path) -> Path:
 
 
 def nodes(count: int) -> Iterator[tuple[Any, ...]]:
-    chance = random.Random(1)
+    rng = random.Random(1)
     for id in range(1, count):
-        at = chance.random() * 1000, chance.random() * 1000, chance.random() * 10
-        color, note = f"#{chance.randrange(1 << 24):06x}", "some longer note about this thing " * chance.randrange(4)
+        at = rng.random() * 1000, rng.random() * 1000, rng.random() * 10
+        color, note = f"#{rng.randrange(1 << 24):06x}", "some longer note about this thing " * rng.randrange(4)
         yield (
             id,
             id // 10 or None,
             f"node {id} of the scene",
-            chance.choice(KINDS),
+            rng.choice(KINDS),
             *at,
             color,
             2.5,
@@ -88,8 +90,8 @@ def nodes(count: int) -> Iterator[tuple[Any, ...]]:
 
 
 def documents(count: int) -> Iterator[tuple[Any, ...]]:
-    chance = random.Random(2)
-    return ((f"document {number}", "the text of a document " * 50, chance.randbytes(2000)) for number in range(count))
+    rng = random.Random(2)
+    return ((f"document {number}", "the text of a document " * 50, rng.randbytes(2000)) for number in range(count))
 
 
 def imported(http: httpx.Client, content: bytes, name: str) -> tuple[str, float]:
@@ -105,24 +107,26 @@ def imported(http: httpx.Client, content: bytes, name: str) -> tuple[str, float]
 
 def written(http: httpx.Client) -> str:
     """Create a project with a history of about 100 MB, in commits of 1,000 rows."""
-    made = http.post("/v1/projects", json={"name": f"log {time.monotonic()}", "contract": CONTRACT}).raise_for_status()
-    project = str(made.json()["id"])
+    created = http.post(
+        "/v1/projects", json={"name": f"log {time.monotonic()}", "contract": CONTRACT}
+    ).raise_for_status()
+    project = str(created.json()["id"])
     for first in range(0, 250_000, 1000):
         rows = [["i", "note", [f"n{n}"], {"text": f"{n} {'x' * 370}"}] for n in range(first, first + 1000)]
         http.post(f"/v1/projects/{project}/mutations", json={"changes": rows}).raise_for_status()
     return project
 
 
-def exported(http: httpx.Client, project: str, form: str) -> float:
+def exported(http: httpx.Client, project: str, format_name: str) -> float:
     """MB/s of an export, from the request to the last byte. For a backup, the size of its content counts."""
     start, pieces = time.perf_counter(), []
-    with http.stream("GET", f"/v1/projects/{project}/export", params={"format": form}) as answer:
+    with http.stream("GET", f"/v1/projects/{project}/export", params={"format": format_name}) as answer:
         for piece in answer.iter_raw():
             pieces.append(piece)
     took = time.perf_counter() - start
     assert answer.status_code == 200
     size = sum(map(len, pieces))
-    if form == "csv":
+    if format_name == "csv":
         size = sum(each.file_size for each in zipfile.ZipFile(io.BytesIO(b"".join(pieces))).infolist())
     return size / MB / took
 
