@@ -21,15 +21,15 @@ from tests.support.server_thread import NOTES, PATIENCE
 
 @pytest.fixture(scope="module")
 def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[InProcessCluster]:
-    with in_process_cluster(tmp_path_factory.mktemp("cluster")) as made:
-        yield made
+    with in_process_cluster(tmp_path_factory.mktemp("cluster")) as created:
+        yield created
 
 
 @pytest.mark.parametrize("node", "abc")
 def test_a_project_created_at_any_node_exists_on_every_node(cluster: InProcessCluster, node: str) -> None:  # K55, K56
     project = cluster[node].project(f"made at {node}")
-    shown = [cluster[other].http.get(f"/v1/projects/{project}?level=strict").json() for other in "abc"]
-    assert [each["name"] for each in shown] == [f"made at {node}"] * 3
+    responses = [cluster[other].http.get(f"/v1/projects/{project}?level=strict").json() for other in "abc"]
+    assert [each["name"] for each in responses] == [f"made at {node}"] * 3
     assert [cluster[other].http.get(f"/v1/projects/{project}").status_code for other in node] == [200]
 
 
@@ -62,7 +62,7 @@ def test_a_project_is_known_at_every_node_at_once(cluster: InProcessCluster, nod
     assert cluster[node].http.get(f"/v1/projects/{'0' * 32}").status_code == 404
 
 
-def test_an_id_has_one_effect_whichever_node_it_is_sent_to(cluster: InProcessCluster) -> None:  # K56
+def test_a_mutation_id_has_one_effect_at_any_node(cluster: InProcessCluster) -> None:  # K56
     project = cluster.project("b")
     assert [write(cluster, node, project, "same") for node in "bacab"] == [2] * 5
     assert texts(cluster, "c", project, "?level=strict") == ["same"]
@@ -170,40 +170,40 @@ def test_a_client_that_switches_nodes_is_not_reset(cluster: InProcessCluster) ->
 
 
 def test_acknowledged_writes_are_readable_right_after_an_election(tmp_path: Path) -> None:  # K59
-    with in_process_cluster(tmp_path) as made:
-        project = made.project()
-        write(made, "a", project, "one")
-        (leader,) = [node for node in "abc" if made.node(node).cluster.leading]
-        made.memory.elect("b" if leader != "b" else "c")
+    with in_process_cluster(tmp_path) as created:
+        project = created.project()
+        write(created, "a", project, "one")
+        (leader,) = [node for node in "abc" if created.node(node).cluster.leading]
+        created.memory.elect("b" if leader != "b" else "c")
         for node in "abc":
             for level in ("linearizable", "strict"):
-                assert texts(made, node, project, f"?level={level}") == ["one"]
+                assert texts(created, node, project, f"?level={level}") == ["one"]
 
 
 def test_the_next_leader_completes_a_creation_and_its_request_gets_the_project(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:  # K286
-    with in_process_cluster(tmp_path) as made:
-        (leader,) = [node for node in "abc" if made.node(node).cluster.leading]
+    with in_process_cluster(tmp_path) as created:
+        (leader,) = [node for node in "abc" if created.node(node).cluster.leading]
         make = ProjectFolders.create
 
         def deposed(*args: Any, **named: Any) -> ProjectSummary:
             summary = make(*args, **named)
-            made.memory.elect("b" if leader != "b" else "c")
+            created.memory.elect("b" if leader != "b" else "c")
             return summary
 
         monkeypatch.setattr(ProjectFolders, "create", deposed)
-        answer = made[leader].http.post("/v1/projects", json={"name": "Rome", "contract": NOTES})
+        answer = created[leader].http.post("/v1/projects", json={"name": "Rome", "contract": NOTES})
         assert answer.status_code == 201, answer.text
-        assert texts(made, leader, answer.json()["id"]) == []
+        assert texts(created, leader, answer.json()["id"]) == []
 
 
 def test_an_isolated_leader_answers_no_linearizable_read(tmp_path: Path) -> None:  # K59
-    with in_process_cluster(tmp_path) as made:
-        project = made["a"].project()
-        made.memory.hold()
+    with in_process_cluster(tmp_path) as created:
+        project = created["a"].project()
+        created.memory.hold()
         for node in "ab":
-            answer = made[node].http.get(f"/v1/projects/{project}?level=linearizable")
+            answer = created[node].http.get(f"/v1/projects/{project}?level=linearizable")
             assert (answer.status_code, answer.json()["error"]["code"]) == (503, "unavailable")
-            assert made[node].http.get(f"/v1/projects/{project}?level=any").status_code == 200
-        made.memory.release()
+            assert created[node].http.get(f"/v1/projects/{project}?level=any").status_code == 200
+        created.memory.release()

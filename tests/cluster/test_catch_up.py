@@ -45,8 +45,8 @@ from tests.support.write_pipelines import row_digest
 
 @pytest.fixture
 def cluster(tmp_path: Path) -> Iterator[InProcessCluster]:
-    with in_process_cluster(tmp_path) as made:
-        yield made
+    with in_process_cluster(tmp_path) as created:
+        yield created
 
 
 async def opened(cluster: InProcessCluster, node: str, project: str) -> Project:
@@ -123,14 +123,14 @@ def test_entries_wait_while_the_disk_is_full(
     tries: list[str] = []
     take = LocalReplicas.apply_delivered
 
-    async def without_room(self: LocalReplicas, project: str) -> None:
+    async def disk_full(self: LocalReplicas, project: str) -> None:
         tries.append(project)
         if len(tries) < 4:
             raise DiskFull
         await take(self, project)
 
     with pytest.MonkeyPatch.context() as patch:
-        patch.setattr(LocalReplicas, "apply_delivered", without_room)
+        patch.setattr(LocalReplicas, "apply_delivered", disk_full)
         cluster.start("c")
         eventually(lambda: len(tries) >= 4)
     assert len([each for each in caplog.messages if str(DiskFull()) in each]) == 1
@@ -148,9 +148,7 @@ def test_a_node_fetches_entries_that_were_trimmed_during_its_absence(cluster: In
     (upto, _) = trim(cluster, "a", "b")
     cluster.start("c")
     assert texts(cluster, "c", project, "?level=strict") == ["one", *map(str, range(20))]
-    assert int((cluster.folder / "c" / "synced-index").read_text()) >= upto, (
-        "it does not need the others for that once more"
-    )
+    assert int((cluster.folder / "c" / "synced-index").read_text()) >= upto, "the node must not fetch the entries again"
     assert cluster["c"].http.get(f"/v1/projects/{later}?level=strict").status_code == 200
     gone(cluster, "c", dropped)
 
@@ -203,21 +201,21 @@ def test_entries_delivered_during_startup_are_applied(
     stays = cluster.project()
     away(cluster, "c")
     write(cluster, "a", stays, "one")
-    load, open_project, asked = Catalog.load, ReplicatedCatalog.open_project, dict[str, ReplicatedCatalog]()
+    load, open_project, requests = Catalog.load, ReplicatedCatalog.open_project, dict[str, ReplicatedCatalog]()
 
-    def noted(self: ReplicatedCatalog, project: str) -> None:
-        asked[project] = self
+    def spy(self: ReplicatedCatalog, project: str) -> None:
+        requests[project] = self
         open_project(self, project)
 
     async def late(self: Catalog, own: Project) -> None:
-        while stays not in asked:
+        while stays not in requests:
             await asyncio.sleep(0.01)
-        asked[stays].wake()  # as after a change of role
+        requests[stays].wake()  # as after a change of role
         for _ in range(20):  # A request that comes too early would have failed by now.
             await asyncio.sleep(0.01)
         await load(self, own)
 
-    monkeypatch.setattr(ReplicatedCatalog, "open_project", noted)
+    monkeypatch.setattr(ReplicatedCatalog, "open_project", spy)
     monkeypatch.setattr(Catalog, "load", late)
     cluster.start("c")
     assert texts(cluster, "c", stays, "?level=strict") == ["one"]
@@ -239,43 +237,43 @@ def test_a_wiped_node_recovers_all_data(cluster: InProcessCluster) -> None:  # K
 
 
 def test_a_project_under_constant_writes_can_be_fetched(cluster: InProcessCluster) -> None:  # K62
-    project, answer, asked = cluster.project(), CatchUp._handle_log, 0
+    project, answer, requests = cluster.project(), CatchUp._handle_log, 0
 
     async def written_before(self: CatchUp, node: str, content: Any) -> Any:
-        nonlocal asked
-        asked += 1
-        assert asked < 10
-        await asyncio.to_thread(write, cluster, "a", project, "meanwhile", counter=asked)
+        nonlocal requests
+        requests += 1
+        assert requests < 10
+        await asyncio.to_thread(write, cluster, "a", project, "meanwhile", counter=requests)
         return await answer(self, node, content)
 
     leader = cluster.node("a")
     leader.links.handle("log", partial(written_before, leader.catchup))
     cluster.run("c", cluster.node("c").catchup.fetch(project, 0, frozenset("a")))
-    assert asked == 1 and texts(cluster, "c", project, "?level=strict") == ["meanwhile"]
+    assert requests == 1 and texts(cluster, "c", project, "?level=strict") == ["meanwhile"]
 
 
 @pytest.fixture
 def copied(monkeypatch: pytest.MonkeyPatch) -> list[str]:
     """Lowers the limit for copies to ten commits. Returns the projects that were copied."""
-    made: list[str] = []
+    created: list[str] = []
     place = FileCopies._place
 
-    def noted(self: FileCopies, folder: Path) -> None:
+    def spy(self: FileCopies, folder: Path) -> None:
         place(self, folder)
-        made.append(folder.name)
+        created.append(folder.name)
 
-    monkeypatch.setattr(FileCopies, "_place", noted)
+    monkeypatch.setattr(FileCopies, "_place", spy)
     monkeypatch.setattr(file_copies, "LONG_COMMITS", 10)
     monkeypatch.setattr(file_copies, "COMMIT_BYTES", 1 << 20)
-    return made
+    return created
 
 
 def long(cluster: InProcessCluster, project: str, entries: int = 30, size: int = 1) -> list[str]:
     """Write this many rows. Returns their texts."""
-    made = [f"{number}" * size for number in range(entries)]
-    for number, text in enumerate(made):
+    created = [f"{number}" * size for number in range(entries)]
+    for number, text in enumerate(created):
         write(cluster, "a", project, text, row=f"n{number}", counter=number + 1)
-    return made
+    return created
 
 
 def wiped(cluster: InProcessCluster, node: str) -> None:
@@ -298,10 +296,10 @@ def same_everywhere(cluster: InProcessCluster, project: str) -> None:
 
 def test_a_wiped_node_copies_a_long_project(cluster: InProcessCluster, copied: list[str]) -> None:  # K62
     project, short = cluster.project(), cluster["a"].project("short")
-    made = long(cluster, project)
+    created = long(cluster, project)
     write(cluster, "a", short, "one")
     wiped(cluster, "b")
-    assert texts(cluster, "b", project, "?level=strict") == made and copied == [project]
+    assert texts(cluster, "b", project, "?level=strict") == created and copied == [project]
     assert texts(cluster, "b", short, "?level=strict") == ["one"]
     assert write(cluster, "b", project, "29", row="n29", counter=30) == 31  # a resend
     assert write(cluster, "b", project, "more", row="m", counter=31) == 32
@@ -312,7 +310,7 @@ def test_a_wiped_node_copies_a_long_project(cluster: InProcessCluster, copied: l
 def test_a_node_far_behind_copies_files(cluster: InProcessCluster, copied: list[str]) -> None:  # K62
     """It keeps its log, and fetches only the chunks of the rows that differ."""
     project, near = cluster.project(), cluster["a"].project("near")
-    made = long(cluster, project, 12, 9_000)
+    created = long(cluster, project, 12, 9_000)
     write(cluster, "a", near, "one")
     texts(cluster, "b", near, "?level=strict")
     before = texts(cluster, "b", project, "?level=strict")
@@ -322,8 +320,8 @@ def test_a_node_far_behind_copies_files(cluster: InProcessCluster, copied: list[
     write(cluster, "a", near, "two", row="m", counter=2)
     trim(cluster, "a", "c")
     cluster.start("b")
-    assert before == made
-    assert texts(cluster, "b", project, "?level=strict") == [*made, *map(str, range(12))] and copied == [project]
+    assert before == created
+    assert texts(cluster, "b", project, "?level=strict") == [*created, *map(str, range(12))] and copied == [project]
     assert texts(cluster, "b", near, "?level=strict") == ["one", "two"]
     assert write(cluster, "b", project, "more", row="more", counter=25) == 26
     same_everywhere(cluster, project)
@@ -336,14 +334,14 @@ def test_a_node_far_behind_replays_the_log_if_no_files_can_be_copied(
     monkeypatch.setattr(PeerSnapshots, "_read", lambda *_: None)
     monkeypatch.setattr(file_copies, "ATTEMPTS", 1)
     project = cluster.project()
-    made = long(cluster, project, 12)
+    created = long(cluster, project, 12)
     texts(cluster, "b", project, "?level=strict")
     away(cluster, "b")
     for number in range(12):
         write(cluster, "a", project, str(number), row=f"m{number}", counter=number + 13)
     trim(cluster, "a", "c")
     cluster.start("b")
-    assert texts(cluster, "b", project, "?level=strict") == [*made, *map(str, range(12))] and copied == []
+    assert texts(cluster, "b", project, "?level=strict") == [*created, *map(str, range(12))] and copied == []
     same_everywhere(cluster, project)
 
 
@@ -356,12 +354,12 @@ def test_file_copies_start_at_a_minimum_lag() -> None:  # K62
 
 def test_entries_after_the_copied_rows_are_applied(cluster: InProcessCluster, copied: list[str]) -> None:  # K62
     project = cluster.project()
-    made = long(cluster, project)
+    created = long(cluster, project)
     for node in "ac":
         assert cluster[node].http.get(f"/v1/projects/{project}/snapshot").status_code == 200
     write(cluster, "a", project, "after", row="m", counter=31)
     wiped(cluster, "b")
-    assert texts(cluster, "b", project, "?level=strict") == [*made, "after"] and copied == [project]
+    assert texts(cluster, "b", project, "?level=strict") == [*created, "after"] and copied == [project]
     same_everywhere(cluster, project)
 
 
@@ -374,14 +372,14 @@ def test_an_interrupted_copy_resumes(
     snapshot = cluster["c"].http.get(f"/v1/projects/{project}/snapshot").json()
     content = bytearray(cluster["c"].http.get(snapshot["url"]).content)
     content[3 * CHUNK + 7] ^= 1
-    asked: list[bytes] = []
+    requests: list[bytes] = []
     read = PeerSnapshots._read
 
-    def noted(self: PeerSnapshots, hash: bytes) -> bytes | None:
-        asked.append(hash)
+    def spy(self: PeerSnapshots, hash: bytes) -> bytes | None:
+        requests.append(hash)
         return read(self, hash)
 
-    monkeypatch.setattr(PeerSnapshots, "_read", noted)
+    monkeypatch.setattr(PeerSnapshots, "_read", spy)
     away(cluster, "b")
     shutil.rmtree(cluster.folder / "b")
     trim(cluster, "a", "c")
@@ -391,17 +389,19 @@ def test_an_interrupted_copy_resumes(
     cluster.start("b")
     same_everywhere(cluster, project)
     assert copied == [project] and len(content) > 10 * CHUNK
-    assert 1 <= len(asked) <= 2  # The damaged one, and the first one, which has the entry, if another node was asked.
+    assert (
+        1 <= len(requests) <= 2
+    )  # The damaged one, and the first one, which has the entry, if another node was asked.
 
 
 def test_copied_rows_with_a_wrong_digest_are_rejected(cluster: InProcessCluster, copied: list[str]) -> None:  # K62
     project = cluster.project()
-    made = ["one", *long(cluster, project)]
+    created = ["one", *long(cluster, project)]
     write(cluster, "a", project, "one", row="first", counter=31)
     texts(cluster, "c", project, "?level=strict")
     spoil(cluster, "c", project, log=False)
     wiped(cluster, "b")
-    assert sorted(texts(cluster, "b", project, "?level=strict")) == sorted(made)
+    assert sorted(texts(cluster, "b", project, "?level=strict")) == sorted(created)
     assert row_digest(cluster.folder / "a/projects" / project) == row_digest(cluster.folder / "b/projects" / project)
 
 
@@ -411,23 +411,23 @@ def test_the_log_is_replayed_if_no_snapshot_is_intact(
     monkeypatch.setattr(PeerSnapshots, "_read", lambda *_: None)
     monkeypatch.setattr(file_copies, "ATTEMPTS", 1)
     project = cluster.project()
-    made = long(cluster, project)
+    created = long(cluster, project)
     wiped(cluster, "b")
-    assert texts(cluster, "b", project, "?level=strict") == made and copied == []
+    assert texts(cluster, "b", project, "?level=strict") == created and copied == []
     same_everywhere(cluster, project)
     assert not list((cluster.folder / "b" / "projects" / project).glob("*.part*"))
 
 
 def test_a_long_diverged_project_is_copied_again(cluster: InProcessCluster, copied: list[str]) -> None:  # K62, K71
     project = cluster.project()
-    made = long(cluster, project)
+    created = long(cluster, project)
     write(cluster, "a", project, "one", row="first", counter=31)
     texts(cluster, "c", project, "?level=strict")
     spoil(cluster, "c", project, log=True)
     write(cluster, "a", project, "two", row="m", counter=32)
     eventually(lambda: copied == [project])
     settled(cluster, "c", project)
-    assert texts(cluster, "c", project) == [*made, "one", "two"]
+    assert texts(cluster, "c", project) == [*created, "one", "two"]
     same_everywhere(cluster, project)
 
 
@@ -479,9 +479,9 @@ def test_a_wiped_node_fetches_the_base_files_of_logs(cluster: InProcessCluster) 
 def test_a_wiped_node_fetches_the_base_chunks_of_forks(cluster: InProcessCluster) -> None:  # H14, H16, K68
     origin = cluster.project()
     write(cluster, "a", origin, "one")
-    made = cluster["a"].http.post("/v1/projects", json={"name": "fork", "from": {"project": origin}})
-    assert made.status_code == 201, made.text
-    project = made.json()["id"]
+    created = cluster["a"].http.post("/v1/projects", json={"name": "fork", "from": {"project": origin}})
+    assert created.status_code == 201, created.text
+    project = created.json()["id"]
     assert cluster["a"].http.delete(f"/v1/projects/{origin}").status_code == 204
     away(cluster, "c")
     shutil.rmtree(cluster.folder / "c")

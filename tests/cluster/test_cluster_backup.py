@@ -14,15 +14,17 @@ from tests.support.backup_stores import reached, wait_for
 from tests.support.in_process_cluster import InProcessCluster, in_process_cluster
 from tests.support.replicas import push, texts, write
 
-SOON = BackupPolicy(quiet=0.05, every=1.0)
+FAST_BACKUP = BackupPolicy(quiet=0.05, every=1.0)
 
 
 @pytest.fixture(scope="module")
 def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[InProcessCluster]:
     folder = tmp_path_factory.mktemp("cluster")
     snapshots = SnapshotPolicy(quiet=0.05, every=0.0)
-    with in_process_cluster(folder, backup=str(folder / "kept"), backup_policy=SOON, snapshots=snapshots) as made:
-        yield made
+    with in_process_cluster(
+        folder, backup=str(folder / "kept"), backup_policy=FAST_BACKUP, snapshots=snapshots
+    ) as created:
+        yield created
 
 
 def test_a_new_leader_continues_the_backup(cluster: InProcessCluster, tmp_path: Path) -> None:  # A14
@@ -46,14 +48,14 @@ def test_a_restored_project_exists_on_every_node(cluster: InProcessCluster) -> N
     reached(backup, project, 4, snapshot=4)
     rejected = cluster["a"].http.post("/v1/backup/restore", json={"project": project, "replace": True})
     assert rejected.status_code == 422 and "under a new name" in rejected.text
-    wanted = {"project": project, "version": 3, "name": "as it was"}
-    made = cluster["a"].http.post("/v1/backup/restore", json=wanted)
-    assert made.status_code == 201, made.text
+    body = {"project": project, "version": 3, "name": "as it was"}
+    created = cluster["a"].http.post("/v1/backup/restore", json=body)
+    assert created.status_code == 201, created.text
     for node in "abc":
-        assert texts(cluster, node, made.json()["id"]) == ["text 1", "text 2"]
-    write(cluster, "c", made.json()["id"], "text 4", client="2" * 32)
-    found = [cluster[node].http.get(f"/v1/projects/{made.json()['id']}/snapshot").json() for node in "abc"]
+        assert texts(cluster, node, created.json()["id"]) == ["text 1", "text 2"]
+    write(cluster, "c", created.json()["id"], "text 4", client="2" * 32)
+    found = [cluster[node].http.get(f"/v1/projects/{created.json()['id']}/snapshot").json() for node in "abc"]
     assert len({each["hash"] for each in found}) == len({each["seq"] for each in found}), found
     assert {cluster.node(node).divergence.differing for node in "abc"} == {0}
-    again = cluster["b"].http.post(f"/v1/projects/{made.json()['id']}/mutations", json=push("text 2", counter=2))
+    again = cluster["b"].http.post(f"/v1/projects/{created.json()['id']}/mutations", json=push("text 2", counter=2))
     assert (again.status_code, again.json()["version"]) == (200, 3)

@@ -29,7 +29,7 @@ from tests.support.server_thread import NOTES
 CLIENT = "c" * 32
 
 
-class Grown:
+class GrowingCluster:
     """A single server, and the configurations of the cluster whose first node it becomes."""
 
     def __init__(self, folder: Path) -> None:
@@ -61,20 +61,20 @@ class Grown:
         return run("cluster", "--url", self.nodes[node].url, "status")
 
 
-def run(*words: object) -> str:
-    command = [sys.executable, "-m", "sharelite", *map(str, words)]
+def run(*args: object) -> str:
+    command = [sys.executable, "-m", "sharelite", *map(str, args)]
     done = subprocess.run(command, capture_output=True, text=True, timeout=120)
     assert not done.returncode, done.stderr
     return done.stdout
 
 
 @pytest.fixture
-def grown(tmp_path: Path) -> Iterator[Grown]:
-    made = Grown(tmp_path)
+def growing(tmp_path: Path) -> Iterator[GrowingCluster]:
+    created = GrowingCluster(tmp_path)
     try:
-        yield made
+        yield created
     finally:
-        for node in made.nodes.values():
+        for node in created.nodes.values():
             node.stop()
 
 
@@ -85,10 +85,10 @@ def content(server: RunningServer) -> list[Any]:
         path = f"/v1/projects/{each['id']}"
         snapshot = server.ask("GET", f"{path}/snapshot")[1]
         commits = server.ask("GET", f"{path}/commits?after=0")[1]["commits"]
-        bytes_there = httpx.get(f"{server.url}{snapshot['url']}").raise_for_status().content
-        shown = {key: each[key] for key in ("id", "name", "contract", "created", "by", "version", "updated")}
+        content = httpx.get(f"{server.url}{snapshot['url']}").raise_for_status().content
+        summary = {key: each[key] for key in ("id", "name", "contract", "created", "by", "version", "updated")}
         snapshot["url"] = snapshot["url"].split("?")[0]  # The query is a signature that expires.
-        found.append((shown, commits, snapshot, bytes_there))
+        found.append((summary, commits, snapshot, content))
     return found
 
 
@@ -97,55 +97,57 @@ def edit(server: RunningServer, project: str, counter: int) -> tuple[int, Any]:
     return server.ask("POST", f"/v1/projects/{project}/mutations", body)
 
 
-def test_a_single_server_becomes_a_cluster_and_keeps_its_data(grown: Grown) -> None:  # K89
-    alone = grown.nodes["a"]
+def test_a_single_server_becomes_a_cluster_and_keeps_its_data(growing: GrowingCluster) -> None:  # K89
+    alone = growing.nodes["a"]
     alone.start()
     project = alone.create("notes", NOTES)
     answers = [edit(alone, project, counter) for counter in range(1, 21)]
     with httpx.Client(base_url=alone.url) as http:
-        imported(http, small(grown.folder / "sample.db", SAMPLE), "sample.db")
+        imported(http, small(growing.folder / "sample.db", SAMPLE), "sample.db")
     before = content(alone)
     alone.stop()
     place = position(alone.data, project)
-    grown.init()
+    growing.init()
     assert content(alone) == before and len(before) == 2
-    assert [edit(alone, project, counter) for counter in range(1, 21)] == answers, "who asks again gets the same answer"
-    grown.add("b")
-    grown.add("c")
-    for node in grown.nodes.values():
+    assert [edit(alone, project, counter) for counter in range(1, 21)] == answers, (
+        "a repeated request must get the same answer"
+    )
+    growing.add("b")
+    growing.add("c")
+    for node in growing.nodes.values():
         assert [each[:2] for each in content(node)] == [each[:2] for each in before]
-        for shown, _, _, bytes_there in before:  # A URL from one node works at all of them.
-            url = alone.ask("GET", f"/v1/projects/{shown['id']}/snapshot")[1]["url"]
-            assert httpx.get(f"{node.url}{url}").raise_for_status().content == bytes_there
-    assert [line.split()[:2] for line in grown.status("b").splitlines()[1:]] == [
+        for summary, _, _, snapshot_bytes in before:  # A URL from one node works at all of them.
+            url = alone.ask("GET", f"/v1/projects/{summary['id']}/snapshot")[1]["url"]
+            assert httpx.get(f"{node.url}{url}").raise_for_status().content == snapshot_bytes
+    assert [line.split()[:2] for line in growing.status("b").splitlines()[1:]] == [
         ["a", "leader"], ["b", "follower"], ["c", "follower"],
     ]  # fmt: skip
     alone.kill()
-    assert edit(grown.nodes["c"], project, 21)[0] == 200
-    for node in grown.nodes.values():
+    assert edit(growing.nodes["c"], project, 21)[0] == 200
+    for node in growing.nodes.values():
         node.stop()
-    assert position(grown.nodes["b"].data, project)[0] == place[0], "the epoch is the same"
+    assert position(growing.nodes["b"].data, project)[0] == place[0], "the epoch is the same"
 
 
-def rejected(*words: object) -> str:
-    command = [sys.executable, "-m", "sharelite", *map(str, words)]
+def rejected(*args: object) -> str:
+    command = [sys.executable, "-m", "sharelite", *map(str, args)]
     done = subprocess.run(command, capture_output=True, text=True, timeout=120)
     assert done.returncode == 1 and "Traceback" not in done.stderr, done.stderr
     return done.stderr
 
 
-def in_a_cluster(grown: Grown) -> tuple[RunningServer, str]:
+def in_a_cluster(growing: GrowingCluster) -> tuple[RunningServer, str]:
     """A former single server, now stopped as the first node of a cluster, and its project."""
-    first = grown.nodes["a"]
+    first = growing.nodes["a"]
     first.start()
     project = first.create("notes", NOTES)
     first.stop()
-    grown.init()
+    growing.init()
     return first, project
 
 
-def test_the_last_node_of_a_cluster_becomes_a_single_server(grown: Grown) -> None:  # K92
-    a, project = in_a_cluster(grown)
+def test_the_last_node_of_a_cluster_becomes_a_single_server(growing: GrowingCluster) -> None:  # K92
+    a, project = in_a_cluster(growing)
     answers = [edit(a, project, counter) for counter in range(1, 21)]
     a.kill()
     for words in (("serve", a.data), ("cluster", "leave", a.data)):
@@ -159,8 +161,8 @@ def test_the_last_node_of_a_cluster_becomes_a_single_server(grown: Grown) -> Non
     assert edit(a, project, 21) == (200, {"version": 22})
 
 
-def test_a_node_with_a_project_out_of_service_cannot_leave(grown: Grown) -> None:  # K92
-    a, project = in_a_cluster(grown)
+def test_a_node_with_a_project_out_of_service_cannot_leave(growing: GrowingCluster) -> None:  # K92
+    a, project = in_a_cluster(growing)
     a.stop()
     marker = a.data / "projects" / project / WITHDRAWN
     marker.write_text("no majority of the nodes has the same data")
@@ -171,15 +173,18 @@ def test_a_node_with_a_project_out_of_service_cannot_leave(grown: Grown) -> None
     run("cluster", "leave", a.data)
 
 
-def test_a_node_can_continue_alone_after_losing_its_cluster(grown: Grown) -> None:  # K93
-    _, project = in_a_cluster(grown)
-    grown.add("b")
-    grown.add("c")
-    b = grown.nodes["b"]
+def test_a_node_can_continue_alone_after_losing_its_cluster(growing: GrowingCluster) -> None:  # K93
+    _, project = in_a_cluster(growing)
+    growing.add("b")
+    growing.add("c")
+    b = growing.nodes["b"]
     answers = [edit(b, project, counter) for counter in range(1, 21)]
-    for node in grown.nodes.values():
+    for node in growing.nodes.values():
         node.kill()
-    assert "a, c may have newer data" in (said := rejected("cluster", "leave", b.data)) and "--without-others" in said
+    assert (
+        "a, c may have newer data" in (message := rejected("cluster", "leave", b.data))
+        and "--without-others" in message
+    )
     assert "start it with --cluster" in rejected("cluster", "leave", b.data, "--without-others", "--yes")
     b.start()
     assert [edit(b, project, counter) for counter in range(1, 21)] == answers
@@ -191,8 +196,8 @@ def test_a_node_can_continue_alone_after_losing_its_cluster(grown: Grown) -> Non
 
 
 @pytest.mark.parametrize("in_cluster", [True, False])
-def test_a_node_killed_while_leaving_has_left(grown: Grown, in_cluster: bool) -> None:  # K92
-    a, project = in_a_cluster(grown)
+def test_a_node_killed_while_leaving_continues_alone(growing: GrowingCluster, in_cluster: bool) -> None:  # K92
+    a, project = in_a_cluster(growing)
     answers = [edit(a, project, counter) for counter in range(1, 21)]
     a.stop()
     (a.data / "raft").rename(a.data / "raft.left")
@@ -205,29 +210,31 @@ def test_a_node_killed_while_leaving_has_left(grown: Grown, in_cluster: bool) ->
         a.stop()
 
 
-def test_a_data_directory_joins_a_cluster_only_once(grown: Grown) -> None:  # K89
-    alone = grown.nodes["a"]
+def test_a_data_directory_joins_a_cluster_only_once(growing: GrowingCluster) -> None:  # K89
+    alone = growing.nodes["a"]
     alone.start()
-    assert "in use" in rejected("cluster", "init", grown.configs, "--data", alone.data, "--node", "a=127.0.0.1")
+    assert "in use" in rejected("cluster", "init", growing.configs, "--data", alone.data, "--node", "a=127.0.0.1")
     alone.stop()
-    grown.configs.mkdir()
-    (grown.configs / "cluster.key").touch()
+    growing.configs.mkdir()
+    (growing.configs / "cluster.key").touch()
     before = (alone.data / "node.json").read_bytes()
-    assert "already exists" in rejected("cluster", "init", grown.configs, "--data", alone.data, "--node", "b=127.0.0.1")
+    assert "already exists" in rejected(
+        "cluster", "init", growing.configs, "--data", alone.data, "--node", "b=127.0.0.1"
+    )
     assert (alone.data / "node.json").read_bytes() == before
-    (grown.configs / "cluster.key").unlink()
-    grown.init()
+    (growing.configs / "cluster.key").unlink()
+    growing.init()
     alone.stop()
-    other = grown.folder / "other"
+    other = growing.folder / "other"
     assert "node a of a cluster" in rejected("cluster", "init", other, "--data", alone.data, "--node", "b=127.0.0.1")
     assert not other.exists()
 
 
 @pytest.mark.parametrize("hosts", ["ab", "abcd", "abcdef", "aab"])
 def test_a_cluster_starts_with_one_three_or_five_nodes(tmp_path: Path, hosts: str) -> None:  # K89
-    nodes = [word for name in hosts for word in ("--node", f"{name}=10.0.0.1")]
-    said = rejected("cluster", "init", tmp_path / "configs", *nodes)
-    assert "same name" in said if hosts == "aab" else "3 or 5" in said
+    nodes = [arg for name in hosts for arg in ("--node", f"{name}=10.0.0.1")]
+    message = rejected("cluster", "init", tmp_path / "configs", *nodes)
+    assert "same name" in message if hosts == "aab" else "3 or 5" in message
     assert not (tmp_path / "configs").exists()
 
 
@@ -236,15 +243,15 @@ def test_a_used_cluster_port_is_reported(tmp_path: Path, which: str) -> None:  #
     with socket.create_server(("127.0.0.1", 0)) as taken:
         port = taken.getsockname()[1]
         ports = {"raft": free_port(), "peer": free_port(), "http": free_port(), which: port}
-        named = [word for name, number in ports.items() for word in (f"--{name}-port", str(number))]
+        named = [arg for name, number in ports.items() for arg in (f"--{name}-port", str(number))]
         run("cluster", "init", tmp_path / "configs", "--node", "a=127.0.0.1", *named)
         config = tmp_path / "configs" / "a.toml"
-        said = rejected("serve", tmp_path / "data", "--port", ports["http"], "--cluster", config)
-    assert f"127.0.0.1:{port}" in said and "in use" in said, said
+        message = rejected("serve", tmp_path / "data", "--port", ports["http"], "--cluster", config)
+    assert f"127.0.0.1:{port}" in message and "in use" in message, message
 
 
 #: A length of 2 GiB; an endless request head; a websocket whose first frame is 2 GiB; nothing.
-STRANGERS = (
+HOSTILE_PAYLOADS = (
     b"\x7f\xff\xff\xff" + bytes(1024),
     b"GET / HTTP/1.1\r\nX-A: " + b"a" * 4_000_000,
     b"GET / HTTP/1.1\r\nHost: a\r\nUpgrade: websocket\r\nConnection: Upgrade\r\nSec-WebSocket-Version: 13\r\n"
@@ -254,37 +261,37 @@ STRANGERS = (
 
 
 @pytest.mark.parametrize("port", ["raft", "peer"])
-def test_unauthenticated_connections_use_no_memory(grown: Grown, port: str) -> None:  # K16, K57
-    grown.nodes["a"].start()
-    grown.nodes["a"].stop()
-    grown.init()
-    host, _, port_there = getattr(read_cluster_config(grown.configs / "a.toml").me, port).rpartition(":")
-    node = grown.nodes["a"]
+def test_unauthenticated_connections_use_no_memory(growing: GrowingCluster, port: str) -> None:  # K16, K57
+    growing.nodes["a"].start()
+    growing.nodes["a"].stop()
+    growing.init()
+    host, _, target_port = getattr(read_cluster_config(growing.configs / "a.toml").me, port).rpartition(":")
+    node = growing.nodes["a"]
     pids = [node.pid, *map(int, Path(f"/proc/{node.pid}/task/{node.pid}/children").read_text().split())]
-    owned = grown.folder / "owned"
-    strangers = [*STRANGERS, f"cos\nsystem\n(S'touch {owned}'\ntR.".encode()]
-    visit(host, int(port_there), strangers, 5)
+    owned = growing.folder / "owned"
+    payloads = [*HOSTILE_PAYLOADS, f"cos\nsystem\n(S'touch {owned}'\ntR.".encode()]
+    send_payloads(host, int(target_port), payloads, 5)
     before, before_files = [resident(pid) for pid in pids], files(pids)
-    visit(host, int(port_there), strangers, 60)
-    grew = [resident(pid) - was for pid, was in zip(pids, before, strict=True)]
-    assert max(grew) < 2 << 20, grew
+    send_payloads(host, int(target_port), payloads, 60)
+    growth = [resident(pid) - was for pid, was in zip(pids, before, strict=True)]
+    assert max(growth) < 2 << 20, growth
     with ExitStack() as silent:  # New connections replace silent ones.
         for number in range(300):
-            stranger = silent.enter_context(socket.create_connection((host, int(port_there)), 60))
-            stranger.sendall(b"GET"[: number % 4])
+            connection = silent.enter_context(socket.create_connection((host, int(target_port)), 60))
+            connection.sendall(b"GET"[: number % 4])
         wait_for(lambda: files(pids) < before_files + 100, node.process)
     assert not owned.exists()
     assert edit(node, node.create("goes on", NOTES), 1)[0] == 200
 
 
-def visit(host: str, port: int, strangers: list[bytes], times: int) -> None:
+def send_payloads(host: str, port: int, payloads: list[bytes], times: int) -> None:
     """Send all of them at once, this many times."""
     for _ in range(times):
-        with ExitStack() as open_ones:
-            for what in strangers:
-                stranger = open_ones.enter_context(socket.create_connection((host, port), 60))
+        with ExitStack() as stack:
+            for what in payloads:
+                connection = stack.enter_context(socket.create_connection((host, port), 60))
                 with suppress(OSError):
-                    stranger.sendall(what)
+                    connection.sendall(what)
 
 
 def resident(pid: int) -> int:
@@ -313,9 +320,9 @@ def test_make_cluster_stops_all_its_nodes(tmp_path: Path) -> None:  # K66
         assert processes(folder) == []
 
 
-def wait_for(true: Callable[[], bool], process: subprocess.Popen[bytes] | None) -> None:
+def wait_for(condition: Callable[[], bool], process: subprocess.Popen[bytes] | None) -> None:
     deadline, pause = time.monotonic() + 180, threading.Event()
-    while not true():
+    while not condition():
         assert time.monotonic() < deadline and process is not None and process.poll() is None
         pause.wait(0.2)
 
@@ -326,6 +333,6 @@ def processes(folder: Path) -> list[int]:
     for path in Path("/proc").glob("[0-9]*/cmdline"):
         with suppress(OSError):
             words = path.read_bytes().split(b"\0")
-            if b"serve" in words and any(word.startswith(f"{folder}/".encode()) for word in words):
+            if b"serve" in words and any(arg.startswith(f"{folder}/".encode()) for arg in words):
                 found.append(int(path.parent.name))
     return found

@@ -16,14 +16,14 @@ from tests.support.cluster_processes import ClusterProcesses, NodeProcess, clust
 from tests.support.cluster_workload import Story, settled
 from tests.support.server_process import PATIENCE
 
-SOON = 20.0
+RECOVERY_SECONDS = 20.0
 
 
 @pytest.fixture
 def small(tmp_path: Path) -> Iterator[ClusterProcesses]:
     """Every node on a disk of 48 MB."""
-    with disks(tmp_path), cluster_processes(tmp_path) as made:
-        yield made
+    with disks(tmp_path), cluster_processes(tmp_path) as created:
+        yield created
 
 
 @contextmanager
@@ -64,28 +64,28 @@ def rejects(node: NodeProcess) -> None:
 
 @pytest.mark.parametrize("who", ["leader", "follower"])
 def test_a_node_with_a_full_disk_stops_no_other_and_recovers(small: ClusterProcesses, who: str) -> None:  # K83
-    story = Story(small, patience=1.0)
-    with story.running():
-        story.until_acked(20)
+    workload = Story(small, patience=1.0)
+    with workload.running():
+        workload.until_acked(20)
         leader = small.leader()
         full = leader if who == "leader" else next(node for node in small.nodes.values() if node is not leader)
         ballast = fill(full)
-        assert story.until_acked(20) < SOON
+        assert workload.until_acked(20) < RECOVERY_SECONDS
         rejects(full)
         ballast.unlink()
         if not full.alive:
             full.start()
         settled(small)
-        story.until_acked(20)
-    story.check()
+        workload.until_acked(20)
+    workload.check()
     small.stop()
-    story.check_files()
+    workload.check_files()
 
 
 @pytest.fixture
 def cluster(tmp_path: Path) -> Iterator[ClusterProcesses]:
-    with cluster_processes(tmp_path) as made:
-        yield made
+    with cluster_processes(tmp_path) as created:
+        yield created
 
 
 def flip(path: Path) -> None:
@@ -102,74 +102,74 @@ def files(node: NodeProcess, project: str, what: str) -> list[Path]:
     return [path for path in (node.data / "projects" / project).glob(f"{what}.db*") if not path.name.endswith("-shm")]
 
 
-def killed_and_flipped(cluster: ClusterProcesses, story: Story, what: str) -> NodeProcess:
+def restart_damaged(cluster: ClusterProcesses, workload: Story, what: str) -> NodeProcess:
     """Restart a follower on damaged files."""
     leader = cluster.leader()
     victim = next(node for node in cluster.nodes.values() if node is not leader)
     victim.kill()
-    for path in files(victim, story.project, what):
+    for path in files(victim, workload.project, what):
         flip(path)
     victim.begin()
-    assert story.until_acked(20) < SOON
+    assert workload.until_acked(20) < RECOVERY_SECONDS
     return victim
 
 
 @pytest.mark.parametrize("what", ["log", "data"])
 def test_a_project_with_flipped_bits_is_rebuilt(cluster: ClusterProcesses, what: str) -> None:  # K84
-    story = Story(cluster, patience=2.0)
-    with story.running():
-        story.until_acked(100)
-        killed_and_flipped(cluster, story, what).wait()
+    workload = Story(cluster, patience=2.0)
+    with workload.running():
+        workload.until_acked(100)
+        restart_damaged(cluster, workload, what).wait()
         settled(cluster)
-        story.until_acked(20)
-    story.check()
+        workload.until_acked(20)
+    workload.check()
     cluster.stop()
-    story.check_files()
+    workload.check_files()
 
 
-def beneath(cluster: ClusterProcesses, story: Story, what: str) -> NodeProcess:
+def damage_while_running(cluster: ClusterProcesses, workload: Story, what: str) -> NodeProcess:
     """Damage the files of a running follower."""
     leader = cluster.leader()
     victim = next(node for node in cluster.nodes.values() if node is not leader)
-    for path in files(victim, story.project, what):
+    for path in files(victim, workload.project, what):
         flip(path)
-    assert story.until_acked(50) < SOON
+    assert workload.until_acked(50) < RECOVERY_SECONDS
     return victim
 
 
 def test_flipped_bits_in_a_follower_log_are_detected_on_read(cluster: ClusterProcesses) -> None:  # K84
-    story = Story(cluster, patience=2.0)
-    with story.running():
-        story.until_acked(100)
-        victim = beneath(cluster, story, "log")
-        victim.comes(f"/v1/projects/{story.project}/commits?after=0&limit=1000")
+    workload = Story(cluster, patience=2.0)
+    with workload.running():
+        workload.until_acked(100)
+        victim = damage_while_running(cluster, workload, "log")
+        victim.comes(f"/v1/projects/{workload.project}/commits?after=0&limit=1000")
         settled(cluster)
-    story.check()
+    workload.check()
     cluster.stop()
-    story.check_files()
+    workload.check_files()
 
 
 def test_flipped_bits_in_a_follower_database_are_repaired_at_its_next_start(cluster: ClusterProcesses) -> None:  # K84
-    story = Story(cluster, patience=2.0)
-    with story.running():
-        story.until_acked(100)
-        victim = beneath(cluster, story, "data")
+    workload = Story(cluster, patience=2.0)
+    with workload.running():
+        workload.until_acked(100)
+        victim = damage_while_running(cluster, workload, "data")
         victim.stop()
         victim.start()
         settled(cluster)
-        story.until_acked(20)
-    story.check()
+        workload.until_acked(20)
+    workload.check()
     cluster.stop()
-    story.check_files()
+    workload.check_files()
 
 
 def test_a_node_with_flipped_bits_in_its_journal_does_not_start(cluster: ClusterProcesses) -> None:  # K84
-    story = Story(cluster, patience=2.0)
-    with story.running():
-        story.until_acked(100)
-        victim = killed_and_flipped(cluster, story, "journal")
+    workload = Story(cluster, patience=2.0)
+    with workload.running():
+        workload.until_acked(100)
+        victim = restart_damaged(cluster, workload, "journal")
         assert victim.process is not None and victim.process.wait(PATIENCE) != 0
         assert re.search(r"raft/\S+\.journal: the record at \d+ (was synced and )?is damaged", victim.log.read_text())
         del cluster.nodes[victim.name]
-        story.until_acked(20)
-    story.check()
+        workload.until_acked(20)
+    workload.check()

@@ -28,34 +28,34 @@ TABLES = (
     "CREATE TABLE seen(id INTEGER PRIMARY KEY AUTOINCREMENT, mark TEXT, chance INTEGER)",
     "CREATE TRIGGER each_mark AFTER INSERT ON mark BEGIN INSERT INTO seen(mark, chance) VALUES (NEW.id, random()); END",
 )
-ACCOUNTS, EACH = 4, 1000
+ACCOUNTS, INITIAL_BALANCE = 4, 1000
 MARK = "INSERT INTO mark(id, account, chance, at) VALUES (?, ?, random() / 1e18, datetime('now'))"
 #: Error codes after which nothing was committed and the transaction can be retried.
-NOTHING = {"conflict", "lease_expired", "unavailable", "rate_limited", "not_leader"}
+RETRYABLE_CODES = {"conflict", "lease_expired", "unavailable", "rate_limited", "not_leader"}
 
 
 @pytest.fixture
 def cluster(tmp_path: Path) -> Iterator[ClusterProcesses]:
-    with cluster_processes(tmp_path) as made:
-        yield made
+    with cluster_processes(tmp_path) as created:
+        yield created
 
 
-class Teller(threading.Thread):
-    """Moves money between accounts and stores a mark with each transfer. `said`: the expected outcome of each mark."""
+class TransferClient(threading.Thread):
+    """Moves money between accounts and stores a mark with each transfer. `outcomes` has the result for each mark."""
 
-    def __init__(self, hosts: list[str], project: str, seed: int, over: threading.Event) -> None:
+    def __init__(self, hosts: list[str], project: str, seed: int, stop: threading.Event) -> None:
         super().__init__(name=f"teller-{seed}")
-        self.chance, self.over = random.Random(seed), over
-        self.chance.shuffle(hosts)
+        self.rng, self.stop = random.Random(seed), stop
+        self.rng.shuffle(hosts)
         self.connection = connect(f"sharelite://{','.join(hosts)}/{project}", timeout=PATIENCE)
-        self.said: dict[str, str] = {}
+        self.outcomes: dict[str, str] = {}
         self.failure: BaseException | None = None
 
     def run(self) -> None:
         try:
-            while not self.over.is_set():
-                mark = f"{self.name}-{len(self.said)}"
-                self.said[mark] = self.done(self.move if self.chance.random() < 0.7 else self.write, mark)
+            while not self.stop.is_set():
+                mark = f"{self.name}-{len(self.outcomes)}"
+                self.outcomes[mark] = self.done(self.move if self.rng.random() < 0.7 else self.write, mark)
         except BaseException as problem:
             self.failure = problem
         finally:
@@ -69,7 +69,7 @@ class Teller(threading.Thread):
         except OutcomeUnknown:
             return "unknown"
         except OperationalError as problem:
-            assert problem.code in NOTHING, (problem.code, str(problem))
+            assert problem.code in RETRYABLE_CODES, (problem.code, str(problem))
             return "nothing"
         finally:
             with suppress(OperationalError):  # The transaction was lost with its leader.
@@ -78,9 +78,9 @@ class Teller(threading.Thread):
 
     def move(self, mark: str) -> None:
         """Transfer money in one transaction."""
-        one, other = self.chance.sample(range(ACCOUNTS), 2)
-        amount = self.chance.randrange(1, 50)
-        self.connection.begin(self.chance.choice(("deferred", "immediate")))
+        one, other = self.rng.sample(range(ACCOUNTS), 2)
+        amount = self.rng.randrange(1, 50)
+        self.connection.begin(self.rng.choice(("deferred", "immediate")))
         ((left,),) = self.connection.execute("SELECT sum FROM account WHERE id=?", (one,)).fetchall()
         self.connection.execute("SAVEPOINT s")
         self.connection.execute("UPDATE account SET sum=sum-? WHERE id=?", (amount, one))
@@ -96,7 +96,7 @@ class Teller(threading.Thread):
         self.connection.execute(
             "UPDATE mark SET chance=random() WHERE id IN (SELECT id FROM mark ORDER BY random() LIMIT 3)"
         )
-        self.connection.execute(MARK, (mark, self.chance.randrange(ACCOUNTS)))
+        self.connection.execute(MARK, (mark, self.rng.randrange(ACCOUNTS)))
 
 
 def bank(cluster: ClusterProcesses, hosts: list[str]) -> str:
@@ -105,73 +105,79 @@ def bank(cluster: ClusterProcesses, hosts: list[str]) -> str:
     project = str(answer["id"])
     for node in cluster.running():
         node.comes(f"/v1/projects/{project}")
-    with connect(f"sharelite://{hosts[-1]}/{project}", timeout=PATIENCE) as made:
+    with connect(f"sharelite://{hosts[-1]}/{project}", timeout=PATIENCE) as created:
         for sql in TABLES:
-            made.execute(sql)
-        made.executemany("INSERT INTO account VALUES (?, ?)", [(number, EACH) for number in range(ACCOUNTS)])
+            created.execute(sql)
+        created.executemany(
+            "INSERT INTO account VALUES (?, ?)", [(number, INITIAL_BALANCE) for number in range(ACCOUNTS)]
+        )
     return project
 
 
 def rows(cluster: ClusterProcesses, name: str, project: str, sql: str) -> list[Any]:
-    wanted = {"statements": [sql], "level": "linearizable"}
-    status, answer = cluster[name].ask("POST", f"/v1/projects/{project}/sql", wanted)
+    body = {"statements": [sql], "level": "linearizable"}
+    status, answer = cluster[name].ask("POST", f"/v1/projects/{project}/sql", body)
     assert status == 200, answer
     found: list[Any] = answer["results"][0]["rows"]
     return found
 
 
-def story(cluster: ClusterProcesses, rounds: int, seed: int) -> None:
+def run_transfers(cluster: ClusterProcesses, rounds: int, seed: int) -> None:
     hosts = [f"127.0.0.1:{node.port}" for node in cluster.nodes.values()]
-    project, over, chance = bank(cluster, hosts), threading.Event(), random.Random(seed)
-    tellers = [Teller(list(hosts), project, seed * 100 + number, over) for number in range(3)]
-    for teller in tellers:
-        teller.start()
+    project, stop, rng = bank(cluster, hosts), threading.Event(), random.Random(seed)
+    clients = [TransferClient(list(hosts), project, seed * 100 + number, stop) for number in range(3)]
+    for client in clients:
+        client.start()
     pause = threading.Event()
     for number in range(rounds):
-        pause.wait(chance.uniform(0.2, 1.0))
+        pause.wait(rng.uniform(0.2, 1.0))
         leader = cluster.leader().name
-        name = leader if number % 2 == 0 else chance.choice(sorted(set(cluster.nodes) - {leader}))
+        name = leader if number % 2 == 0 else rng.choice(sorted(set(cluster.nodes) - {leader}))
         cluster[name].kill()
-        pause.wait(chance.uniform(0.0, 1.0))
+        pause.wait(rng.uniform(0.0, 1.0))
         cluster[name].start()
         settled(cluster)
     pause.wait(1)
-    over.set()
-    for teller in tellers:
-        teller.join(2 * PATIENCE)
-        assert not teller.is_alive()
-        if teller.failure is not None:
-            raise teller.failure
-    check(cluster, project, {mark: said for teller in tellers for mark, said in teller.said.items()})
+    stop.set()
+    for client in clients:
+        client.join(2 * PATIENCE)
+        assert not client.is_alive()
+        if client.failure is not None:
+            raise client.failure
+    check(cluster, project, {mark: outcome for client in clients for mark, outcome in client.outcomes.items()})
 
 
-def check(cluster: ClusterProcesses, project: str, said: dict[str, str]) -> None:
+def check(cluster: ClusterProcesses, project: str, outcomes: dict[str, str]) -> None:
     found = {
         name: rows(cluster, name, project, "SELECT id, chance, at FROM mark ORDER BY id") for name in cluster.nodes
     }
     first = next(iter(found.values()))
-    assert all(each == first for each in found.values()), "chance is not the same everywhere"
-    there = {row[0] for row in first}
-    assert {mark for mark, what in said.items() if what == "there"} <= there, "an acknowledged transaction is lost"
-    assert not {mark for mark, what in said.items() if what == "nothing"} & there, "what did not happen is there"
-    assert sum(what == "there" for what in said.values()) > 10, said
+    assert all(each == first for each in found.values()), "random values differ between nodes"
+    stored = {row[0] for row in first}
+    assert {mark for mark, outcome in outcomes.items() if outcome == "there"} <= stored, (
+        "an acknowledged transaction is lost"
+    )
+    assert not {mark for mark, outcome in outcomes.items() if outcome == "nothing"} & stored, (
+        "a transaction that was reported as failed is committed"
+    )
+    assert sum(outcome == "there" for outcome in outcomes.values()) > 10, outcomes
     (((total,),), counted) = (
         rows(cluster, "a", project, "SELECT sum(sum) FROM account"),
         rows(cluster, "a", project, "SELECT mark FROM seen"),
     )
-    assert total == ACCOUNTS * EACH, "half of a transaction happened"
-    assert sorted(row[0] for row in counted) == sorted(there), "the trigger did not run once for each"
+    assert total == ACCOUNTS * INITIAL_BALANCE, "a transaction was applied partially"
+    assert sorted(row[0] for row in counted) == sorted(stored), "the trigger did not run exactly once per row"
     cluster.stop()
     assert len({position(node.data, project) for node in cluster.nodes.values()}) == 1
 
 
 def test_the_driver_reports_the_true_outcome_while_nodes_are_killed(cluster: ClusterProcesses) -> None:  # D6, Q12, Q21
-    story(cluster, 4, 1)
+    run_transfers(cluster, 4, 1)
 
 
 @pytest.mark.long
 def test_the_driver_reports_the_true_outcome_in_forty_rounds(cluster: ClusterProcesses) -> None:  # D6, Q12, Q21
-    story(cluster, 40, 2)
+    run_transfers(cluster, 40, 2)
 
 
 def test_a_transaction_with_random_values_is_one_version_and_identical_on_every_node(
@@ -208,7 +214,7 @@ def commits(cluster: ClusterProcesses, name: str, project: str, after: int) -> l
     return found
 
 
-class Street:
+class LossyProxy:
     """A proxy to a node. From some moment on it drops responses and accepts no new connections."""
 
     def __init__(self, port: int) -> None:
@@ -226,10 +232,10 @@ class Street:
             while not self.cut.is_set():
                 client = self._listener.accept()[0]
                 node = socket.create_connection(("127.0.0.1", self._port))
-                threading.Thread(target=self._carry, args=(client, node, False), daemon=True).start()
-                threading.Thread(target=self._carry, args=(node, client, True), daemon=True).start()
+                threading.Thread(target=self._forward, args=(client, node, False), daemon=True).start()
+                threading.Thread(target=self._forward, args=(node, client, True), daemon=True).start()
 
-    def _carry(self, source: socket.socket, target: socket.socket, answers: bool) -> None:
+    def _forward(self, source: socket.socket, target: socket.socket, answers: bool) -> None:
         with source, suppress(OSError):
             while (data := source.recv(65536)) and not (answers and self.cut.is_set()):
                 target.sendall(data)
@@ -241,17 +247,17 @@ def test_a_replaced_leader_does_not_decide_the_outcome_of_a_lost_response(cluste
     old = cluster.leader()
     node = next(each for each in cluster.running() if each is not old)
     project = node.ask("POST", "/v1/projects", {"name": "counter"})[1]["id"]
-    street, frozen = Street(node.port), old.raft_pid()
-    hosts = f"127.0.0.1:{street.port},127.0.0.1:{old.port}"
+    proxy, frozen = LossyProxy(node.port), old.raft_pid()
+    hosts = f"127.0.0.1:{proxy.port},127.0.0.1:{old.port}"
     with connect(f"sharelite://{hosts}/{project}", timeout=PATIENCE, autocommit=True) as connection:
         connection.execute("CREATE TABLE item(id TEXT PRIMARY KEY, n INTEGER)")
         connection.execute("INSERT INTO item VALUES ('counter', 1)")
         os.kill(frozen, signal.SIGSTOP)
         try:
-            while (told := look(node)) is None or told["leads"] in (None, old.name):
-                street.cut.wait(0.05)
+            while (status := look(node)) is None or status["leads"] in (None, old.name):
+                proxy.cut.wait(0.05)
             connection.execute("UPDATE item SET n = 0 WHERE id = 'nobody'")  # The former leader never receives it.
-            street.lose()
+            proxy.lose()
             threading.Timer(1.5, os.kill, (frozen, signal.SIGCONT)).start()
             connection.execute("UPDATE item SET n = n + 1 WHERE id = 'counter'")
         finally:

@@ -22,47 +22,47 @@ from tests.support.linearizability import INFINITE, Operation, linearizable
 ROUNDS = 10
 LONG_ROUNDS = 100
 #: Seconds until a write must succeed after all nodes are back.
-SOON = 5.0
+RECOVERY_SECONDS = 5.0
 #: Longer than any timeout of a node for messages from others.
 ALONE_SECONDS = 12.0
 #: Background activity while nodes are killed.
-Beside = Callable[[Story], AbstractContextManager[object]]
+Background = Callable[[Story], AbstractContextManager[object]]
 
 
 @pytest.fixture
 def cluster(tmp_path: Path) -> Iterator[ClusterProcesses]:
-    with cluster_processes(tmp_path) as made:
-        yield made
+    with cluster_processes(tmp_path) as created:
+        yield created
 
 
-def victims(cluster: ClusterProcesses, kind: str, chance: random.Random) -> list[str]:
+def victims(cluster: ClusterProcesses, kind: str, rng: random.Random) -> list[str]:
     leader = cluster.leader().name
     others = sorted(set(cluster.nodes) - {leader})
-    chance.shuffle(others)
+    rng.shuffle(others)
     return {"leader": [leader], "follower": others[:1], "two": [leader, others[0]], "all": [leader, *others]}[kind]
 
 
-def rounds(cluster: ClusterProcesses, count: int, seed: int, beside: Beside = nullcontext) -> None:
-    chance, story = random.Random(seed), Story(cluster)
-    with story.running(), beside(story):
+def rounds(cluster: ClusterProcesses, count: int, seed: int, background: Background = nullcontext) -> None:
+    rng, workload = random.Random(seed), Story(cluster)
+    with workload.running(), background(workload):
         for number in range(count):
-            story.until_acked(20)
+            workload.until_acked(20)
             kind = ("leader", "follower", "two", "all")[number % 4]
-            down = victims(cluster, kind, chance)
+            down = victims(cluster, kind, rng)
             for name in down:
                 cluster[name].kill()
             if len(down) == 1:
-                story.until_acked(5)
-            chance.shuffle(down)
+                workload.until_acked(5)
+            rng.shuffle(down)
             for name in down:
                 cluster[name].begin()
             for name in down:
                 cluster[name].wait()
             settled(cluster)
-            story.until_acked(1, SOON)
-    story.check()
+            workload.until_acked(1, RECOVERY_SECONDS)
+    workload.check()
     cluster.stop()
-    story.check_files()
+    workload.check_files()
 
 
 def test_killed_nodes_lose_no_acknowledged_write(cluster: ClusterProcesses) -> None:  # K64
@@ -70,22 +70,22 @@ def test_killed_nodes_lose_no_acknowledged_write(cluster: ClusterProcesses) -> N
 
 
 @contextmanager
-def snapshots_wanted(story: Story) -> Iterator[None]:
+def snapshots_wanted(workload: Story) -> Iterator[None]:
     """Request the current database from one node after the other."""
-    over, chance = threading.Event(), random.Random(6)
+    stop, rng = threading.Event(), random.Random(6)
 
     def ask() -> None:
-        while not over.wait(0.05):
+        while not stop.wait(0.05):
             with suppress(OSError, HTTPException):
-                chance.choice(list(story.cluster.nodes.values())).ask("GET", f"/v1/projects/{story.project}/db")
+                rng.choice(list(workload.cluster.nodes.values())).ask("GET", f"/v1/projects/{workload.project}/db")
 
-    asking = threading.Thread(target=ask)
-    asking.start()
+    requester = threading.Thread(target=ask)
+    requester.start()
     try:
         yield
     finally:
-        over.set()
-        asking.join()
+        stop.set()
+        requester.join()
 
 
 def test_snapshots_are_identical_after_nodes_were_killed(cluster: ClusterProcesses) -> None:  # K76, I14
@@ -115,14 +115,14 @@ def test_wrong_clocks_lose_no_acknowledged_write(tmp_path: Path) -> None:  # K25
 
 
 @contextmanager
-def clocks_set(story: Story) -> Iterator[None]:
+def clocks_set(workload: Story) -> Iterator[None]:
     """Set the time of day of two nodes back and forth every second."""
-    over, turns = threading.Event(), product(("+40d", "-40d", "+0s"), "bc")
+    stop, jumps = threading.Event(), product(("+40d", "-40d", "+0s"), "bc")
 
     def jump() -> None:
-        for how, node in cycle(turns):
-            story.cluster[node].set_time(how)
-            if over.wait(1.0):
+        for how, node in cycle(jumps):
+            workload.cluster[node].set_time(how)
+            if stop.wait(1.0):
                 return
 
     jumping = threading.Thread(target=jump)
@@ -130,7 +130,7 @@ def clocks_set(story: Story) -> Iterator[None]:
     try:
         yield
     finally:
-        over.set()
+        stop.set()
         jumping.join()
 
 
@@ -145,101 +145,101 @@ def test_jumping_clocks_lose_no_acknowledged_write(tmp_path: Path) -> None:  # K
     finally:
         cluster.stop()
     days = {line[8:18] for line in (tmp_path / "b.log").read_text().splitlines() if line.startswith('{"at": "')}
-    assert len(days) > 1, "its clock did jump"
+    assert len(days) > 1, "the node's clock must have jumped"
 
 
 def test_a_paused_leader_is_replaced_and_serves_no_stale_read(cluster: ClusterProcesses) -> None:  # K65
-    story = Story(cluster, patience=2.0)
-    with story.running():
-        story.until_acked(20)
+    workload = Story(cluster, patience=2.0)
+    with workload.running():
+        workload.until_acked(20)
         leader = cluster.leader()
         leader.send(signal.SIGSTOP)
         try:
-            story.until_acked(10)
+            workload.until_acked(10)
             threading.Event().wait(3.0)
         finally:
             leader.send(signal.SIGCONT)
-        story.until_acked(20)
+        workload.until_acked(20)
         settled(cluster)
-    story.check()
+    workload.check()
 
 
-def stand_still(cluster: ClusterProcesses, turns: int, most: float, seed: int) -> None:
+def pause_nodes(cluster: ClusterProcesses, rounds: int, most: float, seed: int) -> None:
     """Pause leaders and followers alternately (SIGSTOP), then let them continue."""
-    chance, story = random.Random(seed), Story(cluster, patience=2.0)
-    with story.running():
-        for turn in range(turns):
-            (name,) = victims(cluster, ("follower", "leader")[turn % 2], chance)
+    rng, workload = random.Random(seed), Story(cluster, patience=2.0)
+    with workload.running():
+        for turn in range(rounds):
+            (name,) = victims(cluster, ("follower", "leader")[turn % 2], rng)
             cluster[name].send(signal.SIGSTOP)
             try:
-                assert story.until_acked(5) < 25
-                threading.Event().wait(chance.uniform(1.0, most))
+                assert workload.until_acked(5) < 25
+                threading.Event().wait(rng.uniform(1.0, most))
             finally:
                 cluster[name].send(signal.SIGCONT)
-            story.until_acked(10)
+            workload.until_acked(10)
             settled(cluster)
-    story.check()
+    workload.check()
     cluster.stop()
-    story.check_files()
+    workload.check_files()
 
 
 def test_briefly_paused_nodes_lose_no_acknowledged_write(cluster: ClusterProcesses) -> None:  # K65
-    stand_still(cluster, 2, 2.0, 3)
+    pause_nodes(cluster, 2, 2.0, 3)
 
 
 @pytest.mark.long
 def test_long_paused_nodes_lose_no_acknowledged_write(cluster: ClusterProcesses) -> None:  # K65
-    stand_still(cluster, 20, 30.0, 4)
+    pause_nodes(cluster, 20, 30.0, 4)
 
 
 def test_a_client_ahead_of_a_restarted_node_is_not_reset(cluster: ClusterProcesses) -> None:  # K69
     """One node misses the last commits, and is alone for a while when the cluster restarts."""
-    story = Story(cluster, patience=2.0)
-    with story.running():
-        story.until_acked(10)
+    workload = Story(cluster, patience=2.0)
+    with workload.running():
+        workload.until_acked(10)
         leader = cluster.leader()
         behind, *others = [node for node in cluster.nodes.values() if node is not leader] + [leader]
         behind.kill()
-        story.until_acked(10)
+        workload.until_acked(10)
         for node in others:
             node.kill()
-        for listener in story.listeners:
+        for listener in workload.listeners:
             listener.place = behind.name
         behind.begin()
         threading.Event().wait(ALONE_SECONDS)
         for node in others:
             node.begin()
         settled(cluster)
-        story.until_acked(5)
-    story.check()
+        workload.until_acked(5)
+    workload.check()
 
 
 def test_five_nodes_work_without_two(tmp_path: Path) -> None:  # K64
     with cluster_processes(tmp_path, names="abcde") as five:
-        story = Story(five)
-        with story.running():
-            story.until_acked(20)
+        workload = Story(five)
+        with workload.running():
+            workload.until_acked(20)
             down = victims(five, "two", random.Random(5))
             for name in down:
                 five[name].kill()
-            assert story.until_acked(10) < 25
+            assert workload.until_acked(10) < 25
             five.start(*down)
             settled(five)
-        story.check()
+        workload.check()
         five.stop()
-        story.check_files()
+        workload.check_files()
 
 
 def test_a_rolling_restart_fails_no_client_that_retries(cluster: ClusterProcesses) -> None:  # K66
-    story = Story(cluster)
-    with story.running():
+    workload = Story(cluster)
+    with workload.running():
         for name in "abc":
-            story.until_acked(10)
+            workload.until_acked(10)
             assert cluster[name].ended_well()
-            story.until_acked(5)
+            workload.until_acked(5)
             cluster.start(name)
             settled(cluster)
-    story.check()
+    workload.check()
 
 
 def test_the_linearizability_check_detects_a_stale_read() -> None:  # K64

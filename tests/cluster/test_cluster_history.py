@@ -17,8 +17,8 @@ NOTES = "SELECT id, text FROM note ORDER BY id"
 
 @pytest.fixture(scope="module")
 def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[InProcessCluster]:
-    with in_process_cluster(tmp_path_factory.mktemp("cluster")) as made:
-        yield made
+    with in_process_cluster(tmp_path_factory.mktemp("cluster")) as created:
+        yield created
 
 
 def test_tags_restores_and_forks_work_at_any_node(cluster: InProcessCluster) -> None:  # H1, H4, H16
@@ -34,9 +34,9 @@ def test_tags_restores_and_forks_work_at_any_node(cluster: InProcessCluster) -> 
     snapshots = [plan.get("snapshot", version=first, level="strict")["hash"] for plan in (a, b, c)]
     assert len(set(snapshots)) == 1, "the same bytes at every node"
 
-    made = c.http.post("/v1/projects", json={"name": "fork", "from": {"project": project, "version": first}})
-    assert made.status_code == 201, made.text
-    forks = [Plan.there(cluster[node], made.json()["id"]) for node in "abc"]
+    created = c.http.post("/v1/projects", json={"name": "fork", "from": {"project": project, "version": first}})
+    assert created.status_code == 201, created.text
+    forks = [Plan.there(cluster[node], created.json()["id"]) for node in "abc"]
     assert a.http.delete(a.at).status_code == 204
     forks[1].do(["u", "note", ["a"], {"text": "forked"}])
     for fork in forks:
@@ -47,8 +47,8 @@ def test_tags_restores_and_forks_work_at_any_node(cluster: InProcessCluster) -> 
 
 
 def test_a_project_creation_can_be_repeated_at_another_node(cluster: InProcessCluster) -> None:  # L350
-    wanted = {"name": "created once", "id": ["c" * 32, 1]}
-    answers = [cluster[node].http.post("/v1/projects", json=wanted) for node in "abc"]
+    body = {"name": "created once", "id": ["c" * 32, 1]}
+    answers = [cluster[node].http.post("/v1/projects", json=body) for node in "abc"]
     assert [answer.status_code for answer in answers] == [201, 201, 201]
     assert len({answer.json()["id"] for answer in answers}) == 1
 
@@ -57,9 +57,9 @@ def test_merges_work_at_any_node(cluster: InProcessCluster) -> None:  # H16, H21
     project = cluster.project()
     plans = [Plan.there(cluster[node], project) for node in "abc"]
     plans[0].do(["i", "note", ["a"], {"text": "one"}])
-    made = plans[1].http.post("/v1/projects", json={"name": "to be merged", "from": {"project": project}})
-    assert made.status_code == 201, made.text
-    fork = Plan.there(cluster["b"], made.json()["id"])
+    created = plans[1].http.post("/v1/projects", json={"name": "to be merged", "from": {"project": project}})
+    assert created.status_code == 201, created.text
+    fork = Plan.there(cluster["b"], created.json()["id"])
     fork.do(["u", "note", ["a"], {"text": "forked"}])
     merged = plans[2].http.post(f"{plans[2].at}/merge", json={"from": fork.id})
     assert merged.status_code == 200 and merged.json()["changed"], merged.text
@@ -73,9 +73,9 @@ def test_filtered_copies_work_at_any_node(cluster: InProcessCluster) -> None:  #
     a, b, c = (Plan.there(cluster[node], project) for node in "abc")
     b.do(["i", "note", ["a"], {"text": "one"}])
     only = {"note": {"properties": ["text"], "where": "text <> 'hidden'"}}
-    made = c.http.post("/v1/projects", json={"name": "part", "from": {"project": project, "only": only}})
-    assert made.status_code == 201, made.text
-    parts = [Plan.there(cluster[node], made.json()["id"]) for node in "abc"]
+    created = c.http.post("/v1/projects", json={"name": "part", "from": {"project": project, "only": only}})
+    assert created.status_code == 201, created.text
+    parts = [Plan.there(cluster[node], created.json()["id"]) for node in "abc"]
     assert parts[2].rows(NOTES) == [["a", "one"]], "visible at once on every node"
     b.do(["i", "note", ["b"], {"text": "hidden"}], ["i", "note", ["c"], {"text": "two"}])
     for part in parts:

@@ -37,5 +37,5 @@ def test_a_hundred_thousand_rows_are_committed_on_every_node(tmp_path: Path) -> 
             assert status == 200, answer
             query = {"statements": ["SELECT count(*) FROM item"]}
             for node in cluster.running():
-                status, told = node.ask("POST", f"/v1/projects/{project}/sql?level=linearizable", query)
-                assert (status, told["results"][0]["rows"]) == (200, [[left]]), told
+                status, response = node.ask("POST", f"/v1/projects/{project}/sql?level=linearizable", query)
+                assert (status, response["results"][0]["rows"]) == (200, [[left]]), response

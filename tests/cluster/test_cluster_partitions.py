@@ -22,7 +22,7 @@ from tests.support.server_thread import NOTES
 
 #: Seconds that a cut lasts, and seconds within which the cluster must accept writes again (5 on an idle machine).
 SHORT, LONG = 1.0, 20.0
-SOON = 15.0
+RECOVERY_SECONDS = 15.0
 FLAP = 0.2
 #: Makes the server of a machine, which listens on loopback, reachable from the others.
 RELAY = """
@@ -61,62 +61,62 @@ pause = threading.Event()
 
 @pytest.fixture
 def wires() -> Iterator[Network]:
-    with network("abc") as made:
-        yield made
+    with network("abc") as created:
+        yield created
 
 
 @pytest.fixture
 def cluster(tmp_path: Path, wires: Network) -> Iterator[ClusterProcesses]:
-    with cluster_processes(tmp_path, network=wires) as made:
-        yield made
+    with cluster_processes(tmp_path, network=wires) as created:
+        yield created
 
 
-def leader_alone(wires: Network, cluster: ClusterProcesses, story: Story, seconds: float) -> None:
+def isolate_leader(wires: Network, cluster: ClusterProcesses, workload: Story, seconds: float) -> None:
     """The leader is isolated; the others soon elect a new one."""
     leader = cluster.leader().name
     wires.part(leader, others(cluster, leader))
     replaced(cluster, leader)
-    assert story.until_acked(10) < SOON
+    assert workload.until_acked(10) < RECOVERY_SECONDS
     pause.wait(seconds)
 
 
-def everybody_alone(wires: Network, cluster: ClusterProcesses, story: Story, seconds: float) -> None:
+def isolate_all(wires: Network, cluster: ClusterProcesses, workload: Story, seconds: float) -> None:
     leader = cluster.leader().name
     wires.part(*cluster.nodes)
-    replaced(cluster, leader, by_nobody=True)
+    replaced(cluster, leader, leaderless=True)
     assert [node.ask("GET", "/readyz")[0] for node in cluster.nodes.values()] == [503] * len(cluster.nodes)
     pause.wait(seconds)
 
 
-def leader_is_not_heard(wires: Network, cluster: ClusterProcesses, story: Story, seconds: float) -> None:
+def leader_cannot_send(wires: Network, cluster: ClusterProcesses, workload: Story, seconds: float) -> None:
     leader = cluster.leader().name
     wires.cut(leader, *others(cluster, leader))
     replaced(cluster, leader)
-    assert story.until_acked(10) < SOON
+    assert workload.until_acked(10) < RECOVERY_SECONDS
     pause.wait(seconds)
 
 
-def leader_hears_nobody(wires: Network, cluster: ClusterProcesses, story: Story, seconds: float) -> None:
+def leader_cannot_receive(wires: Network, cluster: ClusterProcesses, workload: Story, seconds: float) -> None:
     """The others still receive the leader's messages, so they elect a new one only if it steps down."""
     leader = cluster.leader().name
     for other in others(cluster, leader):
         wires.cut(other, leader)
     replaced(cluster, leader)
-    assert story.until_acked(10) < SOON
+    assert workload.until_acked(10) < RECOVERY_SECONDS
     pause.wait(seconds)
 
 
-def one_way_between_two(wires: Network, cluster: ClusterProcesses, story: Story, seconds: float) -> None:
+def one_way_between_two(wires: Network, cluster: ClusterProcesses, workload: Story, seconds: float) -> None:
     leader = cluster.leader().name
     wires.cut(leader, others(cluster, leader)[0])
-    assert story.until_acked(10) < SOON
+    assert workload.until_acked(10) < RECOVERY_SECONDS
     pause.wait(seconds)
 
 
-def flapping(wires: Network, cluster: ClusterProcesses, story: Story, seconds: float) -> None:
-    chance = random.Random(7)
+def flapping(wires: Network, cluster: ClusterProcesses, workload: Story, seconds: float) -> None:
+    rng = random.Random(7)
     for _ in range(int(seconds / FLAP / 2)):
-        name = chance.choice(list(cluster.nodes))
+        name = rng.choice(list(cluster.nodes))
         wires.part(name, others(cluster, name))
         pause.wait(FLAP)
         wires.heal()
@@ -125,17 +125,17 @@ def flapping(wires: Network, cluster: ClusterProcesses, story: Story, seconds: f
 
 Cut = Callable[[Network, ClusterProcesses, Story, float], None]
 CUTS: tuple[Cut, ...] = (
-    leader_alone, everybody_alone, leader_is_not_heard, leader_hears_nobody, one_way_between_two, flapping,
+    isolate_leader, isolate_all, leader_cannot_send, leader_cannot_receive, one_way_between_two, flapping,
 )  # fmt: skip
 
 
-def replaced(cluster: ClusterProcesses, leader: str, at: Sequence[str] = (), by_nobody: bool = False) -> None:
-    """Wait until the nodes `at` (default: all others) have a new leader; with `by_nobody`, until they have none."""
+def replaced(cluster: ClusterProcesses, leader: str, at: Sequence[str] = (), leaderless: bool = False) -> None:
+    """Wait until the nodes `at` (default: all others) have a new leader; with `leaderless`, until they have none."""
     deadline = time.monotonic() + PATIENCE
     while True:
-        told = [look(cluster[other]) for other in at or others(cluster, leader)]
-        leads = {None if each is None else each["leads"] for each in told}
-        if leads == {None} if by_nobody else not leads & {None, leader}:
+        statuses = [look(cluster[other]) for other in at or others(cluster, leader)]
+        leads = {None if each is None else each["leads"] for each in statuses}
+        if leads == {None} if leaderless else not leads & {None, leader}:
             return
         assert time.monotonic() < deadline, leads
         pause.wait(0.05)
@@ -146,59 +146,59 @@ def others(cluster: ClusterProcesses, name: str) -> str:
 
 
 def cut_and_heal(wires: Network, cluster: ClusterProcesses, cuts: Sequence[Cut], seconds: float) -> None:
-    story = Story(cluster, patience=1.5)
-    with story.running():
+    workload = Story(cluster, patience=1.5)
+    with workload.running():
         for cut in cuts:
-            cut(wires, cluster, story, seconds)
+            cut(wires, cluster, workload, seconds)
             wires.heal()
-            assert story.until_acked(5) < SOON
+            assert workload.until_acked(5) < RECOVERY_SECONDS
             settled(cluster)
-    story.check()
+    workload.check()
     cluster.stop()
-    story.check_files()
+    workload.check_files()
 
 
-def two_and_three(wires: Network, cluster: ClusterProcesses, story: Story, seconds: float) -> None:
+def two_and_three(wires: Network, cluster: ClusterProcesses, workload: Story, seconds: float) -> None:
     """The leader is on the minority side, where no write is acknowledged any more."""
     leader = cluster.leader().name
     rest = others(cluster, leader)
     wires.part(leader + rest[0], rest[1:])
     replaced(cluster, leader, [*rest[1:]])
-    assert story.until_acked(10) < SOON
+    assert workload.until_acked(10) < RECOVERY_SECONDS
     pause.wait(seconds)
 
 
-def three_and_two(wires: Network, cluster: ClusterProcesses, story: Story, seconds: float) -> None:
+def three_and_two(wires: Network, cluster: ClusterProcesses, workload: Story, seconds: float) -> None:
     """The leader is on the majority side and keeps leading."""
     leader = cluster.leader().name
     rest = others(cluster, leader)
     wires.part(leader + rest[:2], rest[2:])
-    assert story.until_acked(10) < SOON
+    assert workload.until_acked(10) < RECOVERY_SECONDS
     assert cluster.leader().name == leader
     pause.wait(seconds)
 
 
-def two_one_two(wires: Network, cluster: ClusterProcesses, story: Story, seconds: float) -> None:
+def two_one_two(wires: Network, cluster: ClusterProcesses, workload: Story, seconds: float) -> None:
     """Two cuts at once: no side has a majority."""
     leader = cluster.leader().name
     rest = others(cluster, leader)
     wires.part(leader + rest[0], rest[1], rest[2:])
-    replaced(cluster, leader, [*rest], by_nobody=True)
+    replaced(cluster, leader, [*rest], leaderless=True)
     pause.wait(seconds)
 
 
-def a_ring(wires: Network, cluster: ClusterProcesses, story: Story, seconds: float) -> None:
+def ring(wires: Network, cluster: ClusterProcesses, workload: Story, seconds: float) -> None:
     """Each node reaches only its two neighbours."""
     names = "".join(cluster.nodes)
     for place, name in enumerate(names):
         near = {name, names[place - 1], names[(place + 1) % len(names)]}
         wires.cut(name, *(other for other in names if other not in near))
-    assert story.until_acked(10) < SOON
+    assert workload.until_acked(10) < RECOVERY_SECONDS
     pause.wait(seconds)
 
 
 FIVE_CUTS: tuple[Cut, ...] = (
-    two_and_three, three_and_two, two_one_two, a_ring, leader_alone, leader_is_not_heard, one_way_between_two, flapping,
+    two_and_three, three_and_two, two_one_two, ring, isolate_leader, leader_cannot_send, one_way_between_two, flapping,
 )  # fmt: skip
 
 
@@ -243,34 +243,34 @@ def test_the_driver_continues_at_another_host_if_its_own_loses_the_network(wires
             assert driver.stdout.readline() == f"{wires.address(lost)}:8080\n"
             wires.part(lost, others(cluster, lost))
             driver.stdin.close()
-            assert float(driver.stdout.readline()) < SOON
+            assert float(driver.stdout.readline()) < RECOVERY_SECONDS
         assert driver.returncode == 0
 
 
 def backlog(wires: Network, cluster: ClusterProcesses, megabytes: int) -> None:
     """An isolated leader has entries that it could not commit, and lacks a large backlog from the others."""
-    story = Story(cluster, patience=1.5)
+    workload = Story(cluster, patience=1.5)
     leader = cluster.leader().name
-    with story.running():
-        story.until_acked(10)
+    with workload.running():
+        workload.until_acked(10)
         wires.part(leader, others(cluster, leader))
-        assert story.until_acked(10) < SOON
+        assert workload.until_acked(10) < RECOVERY_SECONDS
         other = cluster[others(cluster, leader)[0]]
         for number in range(2 * megabytes):
             changes = [["i", "note", [f"large-{number}"], {"text": f"{number:08}" * 64_000}]]
-            status, answer = other.ask("POST", f"/v1/projects/{story.project}/mutations", {"changes": changes})
+            status, answer = other.ask("POST", f"/v1/projects/{workload.project}/mutations", {"changes": changes})
             assert status == 200, answer
         wires.heal()
-        assert story.until_acked(5) < SOON
-        level(cluster, story, leader)
-    story.check()
+        assert workload.until_acked(5) < RECOVERY_SECONDS
+        level(cluster, workload, leader)
+    workload.check()
     cluster.stop()
-    story.check_files()
+    workload.check_files()
 
 
-def level(cluster: ClusterProcesses, story: Story, name: str) -> None:
+def level(cluster: ClusterProcesses, workload: Story, name: str) -> None:
     """Wait until a node is up to date, which a strict read proves."""
-    cluster[name].comes(f"/v1/projects/{story.project}?level=strict")
+    cluster[name].comes(f"/v1/projects/{workload.project}?level=strict")
 
 
 def test_an_isolated_leader_catches_up_with_a_large_backlog(wires: Network, cluster: ClusterProcesses) -> None:  # K81

@@ -18,33 +18,33 @@ UNSYNCED = 900 * 4120
 
 @pytest.fixture
 def cluster(tmp_path: Path) -> Iterator[ClusterProcesses]:
-    with cluster_processes(tmp_path) as made:
-        yield made
+    with cluster_processes(tmp_path) as created:
+        yield created
 
 
-def cut(node: NodeProcess, chance: random.Random) -> None:
+def cut(node: NodeProcess, rng: random.Random) -> None:
     """Truncate the writes since the last sync at a random position, independently in each file."""
     for path in sorted(node.data.rglob("*.db-wal")):
         size = path.stat().st_size
         assert size < UNSYNCED, f"{path}: part of it may have been synced"
-        os.truncate(path, chance.choice((0, size // 2, chance.randrange(size + 1), size)))
+        os.truncate(path, rng.choice((0, size // 2, rng.randrange(size + 1), size)))
     for path in node.data.rglob("*.db-shm"):
         path.unlink()
 
 
 @pytest.mark.parametrize("seed", range(2))
 def test_acknowledged_writes_survive_a_power_loss_of_all_nodes(cluster: ClusterProcesses, seed: int) -> None:  # K85
-    chance, story = random.Random(seed), Story(cluster, patience=2.0)
-    with story.running():
+    rng, workload = random.Random(seed), Story(cluster, patience=2.0)
+    with workload.running():
         for _ in range(2):
-            story.until_acked(15)
+            workload.until_acked(15)
             for node in cluster.nodes.values():
                 node.kill()
             for node in cluster.nodes.values():
-                cut(node, chance)
+                cut(node, rng)
             cluster.start()
             settled(cluster)
-        story.until_acked(5)
-    story.check()
+        workload.until_acked(5)
+    workload.check()
     cluster.stop()
-    story.check_files()
+    workload.check_files()

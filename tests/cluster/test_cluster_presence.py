@@ -19,12 +19,12 @@ LOCAL = {"user": "local", "role": "owner"}
 
 @pytest.fixture(scope="module")
 def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[InProcessCluster]:
-    with in_process_cluster(tmp_path_factory.mktemp("cluster")) as made:
-        yield made
+    with in_process_cluster(tmp_path_factory.mktemp("cluster")) as created:
+        yield created
 
 
-def hear(talk: Talk, kind: str) -> dict[str, Any]:
-    while (message := talk.hear())["type"] != kind:
+def receive(ws: Talk, kind: str) -> dict[str, Any]:
+    while (message := ws.hear())["type"] != kind:
         pass
     return message
 
@@ -34,8 +34,8 @@ def test_presence_is_seen_on_every_node_and_ends_with_its_owner(cluster: InProce
     with cluster["b"].open(project) as ben:
         with cluster["c"].open(project) as cleo:
             cleo.say("presence", state={"x": 1})
-            assert hear(ben, "presence")["peers"] == {cleo.client: {"x": 1}}
-        assert hear(ben, "presence")["peers"] == {cleo.client: None}
+            assert receive(ben, "presence")["peers"] == {cleo.client: {"x": 1}}
+        assert receive(ben, "presence")["peers"] == {cleo.client: None}
 
 
 def test_new_clients_see_the_users_of_other_nodes(cluster: InProcessCluster) -> None:  # K63
@@ -43,10 +43,10 @@ def test_new_clients_see_the_users_of_other_nodes(cluster: InProcessCluster) -> 
     with cluster["b"].open(project) as ben:
         ben.say("presence", state="here")
         ben.say("ping")
-        hear(ben, "pong")
+        receive(ben, "pong")
         with cluster["c"].open(project) as cleo:
-            heard = hear(cleo, "presence")
-            assert heard["peers"] == {ben.client: "here"} and heard["users"] == {ben.client: LOCAL}
+            received = receive(cleo, "presence")
+            assert received["peers"] == {ben.client: "here"} and received["users"] == {ben.client: LOCAL}
 
 
 def test_a_signal_reaches_the_clients_of_every_node(cluster: InProcessCluster) -> None:  # K63
@@ -54,8 +54,8 @@ def test_a_signal_reaches_the_clients_of_every_node(cluster: InProcessCluster) -
     with cluster["a"].open(project) as ann, cluster["b"].open(project) as ben, cluster["c"].open(project) as cleo:
         ben.say("signal", topic="look", data=[1, 2])
         for other in (ann, cleo):
-            heard = hear(other, "signal")
-            assert (heard["from"], heard["by"], heard["data"]) == (ben.client, LOCAL, [1, 2])
+            received = receive(other, "signal")
+            assert (received["from"], received["by"], received["data"]) == (ben.client, LOCAL, [1, 2])
 
 
 def test_a_user_who_switches_nodes_stays_present(cluster: InProcessCluster) -> None:  # K63

@@ -23,8 +23,8 @@ COUNT = "SELECT count(*), count(DISTINCT id) FROM item"
 
 @pytest.fixture(scope="module")
 def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[ClusterProcesses]:
-    with cluster_processes(tmp_path_factory.mktemp("programs")) as made:
-        yield made
+    with cluster_processes(tmp_path_factory.mktemp("programs")) as created:
+        yield created
 
 
 @pytest.fixture
@@ -35,13 +35,13 @@ def project(cluster: ClusterProcesses) -> str:
             cluster.start(name)
     status, answer = cluster.leader().ask("POST", "/v1/projects", {"name": secrets.token_hex(8)})
     assert status == 201, answer
-    made = str(answer["id"])
+    created = str(answer["id"])
     for node in cluster.running():
-        node.comes(f"/v1/projects/{made}")
-    with connect(url(cluster, made), timeout=PATIENCE) as ann:
+        node.comes(f"/v1/projects/{created}")
+    with connect(url(cluster, created), timeout=PATIENCE) as ann:
         ann.execute("CREATE TABLE item(id INTEGER PRIMARY KEY, part TEXT)")
     settled(cluster)
-    return made
+    return created
 
 
 def url(cluster: ClusterProcesses, project: str, *first: str) -> str:
@@ -154,15 +154,15 @@ def test_a_feed_delivers_each_commit_once_while_nodes_are_killed(
                 cluster[leader].kill()
             ann.execute(INSERT, (number, "x"))
 
-    async def story() -> list[tuple[int, object]]:
-        heard: list[tuple[int, object]] = []
+    async def scenario() -> list[tuple[int, object]]:
+        received: list[tuple[int, object]] = []
         async with aclosing(sharelite.feed(url(cluster, project, mine, leader), after=after)) as commits:
             writing = asyncio.create_task(asyncio.to_thread(write))
-            while len(heard) < 150:
+            while len(received) < 150:
                 commit = await asyncio.wait_for(anext(commits), 2 * PATIENCE)
-                heard.append((commit.version, commit.changes[0].key[0]))
+                received.append((commit.version, commit.changes[0].key[0]))
             await writing
-        return heard
+        return received
 
-    assert asyncio.run(story()) == [(after + 1 + number, number) for number in range(150)]
+    assert asyncio.run(scenario()) == [(after + 1 + number, number) for number in range(150)]
     ann.close()

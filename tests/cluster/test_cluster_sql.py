@@ -25,8 +25,8 @@ ALL = "SELECT id, text FROM note ORDER BY id"
 
 @pytest.fixture(scope="module")
 def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[InProcessCluster]:
-    with in_process_cluster(tmp_path_factory.mktemp("cluster")) as made:
-        yield made
+    with in_process_cluster(tmp_path_factory.mktemp("cluster")) as created:
+        yield created
 
 
 @pytest.fixture(autouse=True)
@@ -43,14 +43,14 @@ def until(condition: Callable[[], bool]) -> None:
         if condition():
             return
         pause.wait(0.01)
-    raise AssertionError("it did not come to be")
+    raise AssertionError("the condition was not met in time")
 
 
 def at(cluster: InProcessCluster, node: str, project: str, **options: Any) -> Connection:
     return connect(f"sharelite://127.0.0.1:{cluster[node].port}/{project}", timeout=PATIENCE, **options)
 
 
-def made_by_sql(cluster: InProcessCluster) -> str:
+def sql_project(cluster: InProcessCluster) -> str:
     """A project whose contract is inferred from SQL."""
     answer = cluster["a"].http.post("/v1/projects", json={"name": secrets.token_hex(8)})
     assert answer.status_code == 201, answer.text
@@ -125,7 +125,7 @@ def test_prepared_statements_of_a_follower_run_in_its_transactions(cluster: InPr
 
 @pytest.mark.parametrize("node", "abc")
 def test_tables_can_be_changed_at_any_node(cluster: InProcessCluster, node: str) -> None:  # K56, Q17
-    project = made_by_sql(cluster)
+    project = sql_project(cluster)
     with at(cluster, node, project) as ann:
         ann.execute("CREATE TABLE city(id INTEGER PRIMARY KEY AUTOINCREMENT, name TEXT NOT NULL)")
         ann.execute("INSERT INTO city(name) VALUES ('Ulm')")
@@ -173,25 +173,25 @@ def test_a_commit_interrupted_by_a_leader_change_can_be_retried(cluster: InProce
     ann.begin()
     ann.execute(INSERT, ("a", "one"))
     cluster.memory.hold()
-    told: list[str | None] = []
-    committing = threading.Thread(target=caught_commit, args=(ann, told))
+    outcomes: list[str | None] = []
+    committing = threading.Thread(target=caught_commit, args=(ann, outcomes))
     committing.start()
     until(lambda: bool(cluster.memory._held))
     cluster.memory.elect("c")
     cluster.memory.release()
     committing.join(PATIENCE)
     assert not committing.is_alive()
-    code = told[0]
+    code = outcomes[0]
     rows = at(cluster, "c", project).execute(ALL).fetchall()
     assert (code, rows) in ((None, [("a", "one")]), ("lease_expired", []))
 
 
-def caught_commit(connection: Connection, told: list[str | None]) -> None:
+def caught_commit(connection: Connection, outcomes: list[str | None]) -> None:
     try:
         connection.commit()
-        told.append(None)
+        outcomes.append(None)
     except OperationalError as problem:
-        told.append(problem.code)
+        outcomes.append(problem.code)
 
 
 def test_a_disconnected_client_of_a_follower_releases_its_lock(cluster: InProcessCluster) -> None:  # Q13, Q21
@@ -204,7 +204,7 @@ def test_a_disconnected_client_of_a_follower_releases_its_lock(cluster: InProces
         assert ben.execute(ALL).fetchall() == [("b", "ben")]
 
 
-def test_a_client_of_a_follower_that_leaves_while_it_begins_holds_no_lock(
+def test_a_client_that_leaves_a_follower_during_begin_holds_no_lock(
     cluster: InProcessCluster, monkeypatch: pytest.MonkeyPatch
 ) -> None:  # Q13, Q21
     monkeypatch.setattr("sharelite.project.interactive_transactions.WRITING", LeaseTerms(600.0, 600.0))
@@ -237,7 +237,7 @@ def moved(connection: Connection, host: str) -> None:
 
 
 def test_a_client_that_switches_nodes_reads_its_earlier_writes(cluster: InProcessCluster) -> None:  # Q22
-    project = made_by_sql(cluster)
+    project = sql_project(cluster)
     for mode, table in (("read_only", "one"), ("deferred", "two")):
         with at(cluster, "a", project, autocommit=True) as ann:
             cluster.memory.cut("c")
@@ -257,17 +257,17 @@ def test_a_feed_that_switches_nodes_waits_for_a_lagging_node(cluster: InProcessC
         ann.execute(INSERT, ("a", "one"))
         threading.Timer(0.3, cluster.memory.heal).start()
 
-        async def story() -> list[int]:
+        async def scenario() -> list[int]:
             url = f"sharelite://127.0.0.1:{cluster['c'].port}/{project}"
             async with aclosing(sharelite.feed(url, after=ann.version)) as commits:
-                coming = asyncio.ensure_future(anext(commits))
+                pending = asyncio.ensure_future(anext(commits))
                 await asyncio.to_thread(ann.execute, INSERT, ("b", "two"))
-                first = await asyncio.wait_for(coming, PATIENCE)
+                first = await asyncio.wait_for(pending, PATIENCE)
             with pytest.raises(OperationalError) as ahead:
                 await anext(sharelite.feed(url, after=ann.version + 1))
             return [first.version, ahead.value.code == "reset"]
 
-        assert asyncio.run(story()) == [ann.version, True]
+        assert asyncio.run(scenario()) == [ann.version, True]
 
 
 def test_each_socket_can_have_a_transaction(cluster: InProcessCluster) -> None:  # Q15, Q21
@@ -282,7 +282,7 @@ def test_each_socket_can_have_a_transaction(cluster: InProcessCluster) -> None: 
 
 
 def test_unprocessed_statements_are_retried_after_an_election(cluster: InProcessCluster) -> None:  # D6
-    project = made_by_sql(cluster)
+    project = sql_project(cluster)
     ann = at(cluster, "b", project)
     cluster.memory.cut("a", "b")
     threading.Timer(0.5, cluster.memory.heal).start()
@@ -301,8 +301,8 @@ def test_unprocessed_statements_are_retried_after_an_election(cluster: InProcess
 
 
 def test_each_node_searches_its_own_index(cluster: InProcessCluster) -> None:  # T6
-    made = cluster["a"].http.post("/v1/projects", json={"name": secrets.token_hex(8), "contract": trees().document})
-    project = made.json()["id"]
+    created = cluster["a"].http.post("/v1/projects", json={"name": secrets.token_hex(8), "contract": trees().document})
+    project = created.json()["id"]
     for number, word in enumerate(("oak", "elm", "oak")):
         changes = [["s", "tree", ["t"], {"rank": word}]]
         version = (

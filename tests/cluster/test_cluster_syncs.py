@@ -20,29 +20,29 @@ from tests.support.server_thread import NOTES
 
 #: Injection requires the permission to trace processes, which not every test machine grants.
 pytestmark = pytest.mark.long
-SOON = 20.0
-WHEN = {"once": "1", "for ever": "1+"}
+RECOVERY_SECONDS = 20.0
+WHEN = {"once": "1", "always": "1+"}
 
 
 @pytest.fixture
 def cluster(tmp_path: Path) -> Iterator[ClusterProcesses]:
-    with cluster_processes(tmp_path) as made:
-        yield made
+    with cluster_processes(tmp_path) as created:
+        yield created
 
 
 @contextmanager
 def cannot_sync(pid: int, when: str) -> Iterator[None]:
     """From now on, the first sync of each thread, or every sync, fails with an I/O error."""
     strace = find()
-    assert sys.platform == "linux" and strace, "failing disks need strace; `pytest -k 'not syncs'` runs the rest"
+    assert sys.platform == "linux" and strace, "this test needs strace; skip it with `pytest -k 'not syncs'`"
     syncs = "fsync,fdatasync"
     inject = ["-e", f"trace={syncs}", "-e", f"inject={syncs}:error=EIO:when={WHEN[when]}"]
     command = [strace, "-f", "-o", "/dev/null", *inject, "-p", str(pid)]
     tracer = subprocess.Popen(command, stderr=subprocess.PIPE, text=True)
     try:
         assert tracer.stderr is not None
-        said = tracer.stderr.readline()
-        assert "attached" in said, said
+        output = tracer.stderr.readline()
+        assert "attached" in output, output
         yield
     finally:
         tracer.terminate()
@@ -57,48 +57,48 @@ def chosen(cluster: ClusterProcesses, who: str) -> NodeProcess:
 def ended(node: NodeProcess) -> None:
     """Wait until the node has exited, and check that it logged the reason."""
     assert node.process is not None and node.process.wait(PATIENCE) == 1
-    said = node.log.read_text()
-    assert "this cluster node has stopped" in said and ("Input/output error" in said or "IOError" in said), said
+    output = node.log.read_text()
+    assert "this cluster node has stopped" in output and ("Input/output error" in output or "IOError" in output), output
 
 
-@pytest.mark.parametrize("when", ["once", "for ever"])
+@pytest.mark.parametrize("when", ["once", "always"])
 @pytest.mark.parametrize("who", ["leader", "follower"])
-def test_a_node_whose_journal_cannot_be_synced_ends_and_nothing_is_lost(
+def test_a_node_whose_journal_cannot_be_synced_exits_without_data_loss(
     cluster: ClusterProcesses, who: str, when: str
 ) -> None:
     # K11, K88
-    story = Story(cluster, patience=1.0)
-    with story.running():
-        story.until_acked(20)
+    workload = Story(cluster, patience=1.0)
+    with workload.running():
+        workload.until_acked(20)
         node = chosen(cluster, who)
         with cannot_sync(node.raft_pid(), when):
             ended(node)
-        assert story.until_acked(10) < SOON
+        assert workload.until_acked(10) < RECOVERY_SECONDS
         node.start()
         settled(cluster)
-        story.until_acked(10)
-    story.check()
+        workload.until_acked(10)
+    workload.check()
     cluster.stop()
-    story.check_files()
+    workload.check_files()
 
 
-@pytest.mark.parametrize("when", ["once", "for ever"])
-def test_a_node_whose_projects_cannot_be_synced_ends_and_nothing_is_lost(
+@pytest.mark.parametrize("when", ["once", "always"])
+def test_a_node_whose_projects_cannot_be_synced_exits_without_data_loss(
     cluster: ClusterProcesses, when: str
 ) -> None:  # K88
-    story = Story(cluster, patience=1.0)
-    with story.running():
-        story.until_acked(20)
+    workload = Story(cluster, patience=1.0)
+    with workload.running():
+        workload.until_acked(20)
         node = chosen(cluster, "follower")
         leader = cluster.leader()
         with cannot_sync(node.pid, when):
-            made = leader.create("made while a disk fails", NOTES)
+            created = leader.create("made while a disk fails", NOTES)
             ended(node)
-        assert story.until_acked(10) < SOON
+        assert workload.until_acked(10) < RECOVERY_SECONDS
         node.start()
         settled(cluster)
-        node.comes(f"/v1/projects/{made}?level=strict")
-        story.until_acked(10)
-    story.check()
+        node.comes(f"/v1/projects/{created}?level=strict")
+        workload.until_acked(10)
+    workload.check()
     cluster.stop()
-    story.check_files()
+    workload.check_files()

@@ -18,7 +18,7 @@ from tests.support.server_thread import NOTES
 EDIT = {"changes": [["s", "note", ["n"], {"text": "x"}]]}
 
 
-class Guarded:
+class ClusterWithKeys:
     """A cluster whose nodes share one key file."""
 
     def __init__(self, cluster: InProcessCluster, keys: Any) -> None:
@@ -39,48 +39,48 @@ class Guarded:
 
 
 @pytest.fixture(scope="module")
-def guarded(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Guarded]:
+def secured(tmp_path_factory: pytest.TempPathFactory) -> Iterator[ClusterWithKeys]:
     folder = tmp_path_factory.mktemp("guarded")
     path = key_file(folder)
     with in_process_cluster(folder, keys=path) as cluster:
-        yield Guarded(cluster, load_keys(path))
+        yield ClusterWithKeys(cluster, load_keys(path))
 
 
-def test_followers_require_the_same_rights_as_the_leader(guarded: Guarded) -> None:  # K75
-    project = guarded.project
-    reader, stranger = guarded.make("rita", {project: "reader"}), guarded.make("sam", {"other": "owner"})
-    late = guarded.make("ada", {project: "editor"}, seconds=-3600)
-    for node in guarded.followers:
+def test_followers_require_the_same_rights_as_the_leader(secured: ClusterWithKeys) -> None:  # K75
+    project = secured.project
+    reader, outsider = secured.make("rita", {project: "reader"}), secured.make("sam", {"other": "owner"})
+    late = secured.make("ada", {project: "editor"}, seconds=-3600)
+    for node in secured.followers:
         for method, path, more in (
             ("POST", f"/{project}/mutations", {"json": EDIT}),
             ("POST", f"/{project}/sql", {"json": {"statements": [{"sql": "DELETE FROM note"}]}}),
             ("PATCH", f"/{project}", {"json": {"public": True}}),
             ("DELETE", f"/{project}", {}),
         ):
-            codes = [guarded.ask(node, token, method, path, **more).status_code for token in (None, late)]
+            codes = [secured.ask(node, token, method, path, **more).status_code for token in (None, late)]
             assert codes == [401, 401], path
-            assert guarded.ask(node, reader, method, path, **more).status_code == 403, path
-            assert guarded.ask(node, stranger, method, path, **more).status_code == 404, path
-        assert guarded.ask(node, reader, "GET", f"/{project}/commits?level=strict").json()["version"] == 1
+            assert secured.ask(node, reader, method, path, **more).status_code == 403, path
+            assert secured.ask(node, outsider, method, path, **more).status_code == 404, path
+        assert secured.ask(node, reader, "GET", f"/{project}/commits?level=strict").json()["version"] == 1
 
 
 @pytest.mark.parametrize("node", "abc")
-def test_readers_can_read_but_not_write_in_transactions(guarded: Guarded, node: str) -> None:  # K75, Q6
-    project, reader = guarded.project, guarded.make("rita", {guarded.project: "reader"})
+def test_readers_can_read_but_not_write_in_transactions(secured: ClusterWithKeys, node: str) -> None:  # K75, Q6
+    project, reader = secured.project, secured.make("rita", {secured.project: "reader"})
     at = f"/{project}/transactions"
-    assert guarded.ask(node, reader, "POST", at, json={"mode": "immediate"}).status_code == 403
-    begun = guarded.ask(node, reader, "POST", at, json={}).json()["transaction"]
+    assert secured.ask(node, reader, "POST", at, json={"mode": "immediate"}).status_code == 403
+    transaction = secured.ask(node, reader, "POST", at, json={}).json()["transaction"]
 
     def ask(path: str, token: str = reader, **body: Any) -> httpx.Response:
-        return guarded.ask(node, token, "POST", f"{at}/{begun}/{path}", json=body)
+        return secured.ask(node, token, "POST", f"{at}/{transaction}/{path}", json=body)
 
     assert ask("sql", statements=["SAVEPOINT s", "SELECT 1"]).json()["writing"] is False
     assert ask("sql", statements=["DELETE FROM note"]).status_code == 403
-    promoted = guarded.make("rita", {project: "editor"})
+    promoted = secured.make("rita", {project: "editor"})
     assert ask("sql", promoted, statements=["DELETE FROM note"]).json()["error"]["code"] == "forbidden"
     assert [ask("commit", id=["c" * 32, 1]).status_code, ask("commit").status_code] == [403, 200]
 
-    engine = sqlalchemy.create_engine(f"sharelite://:{reader}@127.0.0.1:{guarded.cluster[node].port}/{project}")
+    engine = sqlalchemy.create_engine(f"sharelite://:{reader}@127.0.0.1:{secured.cluster[node].port}/{project}")
     with engine.connect() as connection:
         assert connection.execute(sqlalchemy.text("SELECT count(*) FROM note")).scalar() is not None
         connection.commit()
@@ -89,47 +89,50 @@ def test_readers_can_read_but_not_write_in_transactions(guarded: Guarded, node: 
     engine.dispose()
 
 
-def test_a_user_who_loses_write_access_cannot_commit(guarded: Guarded) -> None:  # K75, Q6
-    at, editor = f"/{guarded.project}/transactions", guarded.make("eric", {guarded.project: "editor"})
-    reader = guarded.make("eric", {guarded.project: "reader"})
+def test_a_user_who_loses_write_access_cannot_commit(secured: ClusterWithKeys) -> None:  # K75, Q6
+    at, editor = f"/{secured.project}/transactions", secured.make("eric", {secured.project: "editor"})
+    reader = secured.make("eric", {secured.project: "reader"})
     for node in "abc":
-        begun = guarded.ask(node, editor, "POST", at, json={"mode": "immediate"}).json()["transaction"]
+        transaction = secured.ask(node, editor, "POST", at, json={"mode": "immediate"}).json()["transaction"]
         codes = [
-            guarded.ask(node, token, "POST", f"{at}/{begun}/commit", json={}).status_code for token in (reader, editor)
+            secured.ask(node, token, "POST", f"{at}/{transaction}/commit", json={}).status_code
+            for token in (reader, editor)
         ]
         assert codes == [403, 200]
 
 
-def test_partial_edit_rights_apply_through_followers(guarded: Guarded) -> None:  # K75, P15
-    project = guarded.project
-    for node in guarded.followers:
-        eva = guarded.make("eva", {project: "reader"}, edits=["note.text"])
-        assert guarded.ask(
-            "a", guarded.make("ada", {project: "editor"}), "POST", f"/{project}/mutations", json=EDIT
+def test_partial_edit_rights_apply_through_followers(secured: ClusterWithKeys) -> None:  # K75, P15
+    project = secured.project
+    for node in secured.followers:
+        eva = secured.make("eva", {project: "reader"}, edits=["note.text"])
+        assert secured.ask(
+            "a", secured.make("ada", {project: "editor"}), "POST", f"/{project}/mutations", json=EDIT
         ).is_success
         changes = [["u", "note", ["n"], {"text": f"eva at {node}"}]], [["d", "note", ["n"]]]
-        asked = [guarded.ask(node, eva, "POST", f"/{project}/mutations", json={"changes": each}) for each in changes]
-        assert [answer.status_code for answer in asked] == [200, 403]
+        responses = [
+            secured.ask(node, eva, "POST", f"/{project}/mutations", json={"changes": each}) for each in changes
+        ]
+        assert [answer.status_code for answer in responses] == [200, 403]
 
 
-def test_writes_through_a_follower_keep_their_author(guarded: Guarded) -> None:  # K75
-    project = guarded.project
-    for node in guarded.followers:
-        ada = guarded.make(f"ada at {node}", {project: "editor"})
-        answer = guarded.ask(node, ada, "POST", f"/{project}/mutations", json=EDIT)
+def test_writes_through_a_follower_keep_their_author(secured: ClusterWithKeys) -> None:  # K75
+    project = secured.project
+    for node in secured.followers:
+        ada = secured.make(f"ada at {node}", {project: "editor"})
+        answer = secured.ask(node, ada, "POST", f"/{project}/mutations", json=EDIT)
         assert answer.status_code == 200, answer.text
         sql = {"statements": [{"sql": "UPDATE note SET text=?", "params": [node]}]}
-        assert guarded.ask(node, ada, "POST", f"/{project}/sql", json=sql).status_code == 200
-        commits = guarded.ask(node, ada, "GET", f"/{project}/commits").json()["commits"]
+        assert secured.ask(node, ada, "POST", f"/{project}/sql", json=sql).status_code == 200
+        commits = secured.ask(node, ada, "GET", f"/{project}/commits").json()["commits"]
         assert [commit["by"] for commit in commits[-1:]] == [f"ada at {node}"]
 
 
-def test_a_token_is_renewed_at_a_follower(guarded: Guarded) -> None:  # K75
-    project, node = guarded.project, guarded.followers[0]
-    with guarded.cluster[node].open(project, guarded.make("eve", {project: "reader"})) as talk:
-        talk.push("e", text="x")
-        assert talk.hear()["code"] == "forbidden"
-        talk.say("auth", token=guarded.make("eve", {project: "editor"}))
-        assert talk.hear()["type"] == "rights"
-        talk.say("push", id=[talk.client, 2], acked=1, changes=[["i", "note", ["e"], {}]])
-        assert talk.hear()["commits"][0]["by"] == "eve"
+def test_a_token_is_renewed_at_a_follower(secured: ClusterWithKeys) -> None:  # K75
+    project, node = secured.project, secured.followers[0]
+    with secured.cluster[node].open(project, secured.make("eve", {project: "reader"})) as ws:
+        ws.push("e", text="x")
+        assert ws.hear()["code"] == "forbidden"
+        ws.say("auth", token=secured.make("eve", {project: "editor"}))
+        assert ws.hear()["type"] == "rights"
+        ws.say("push", id=[ws.client, 2], acked=1, changes=[["i", "note", ["e"], {}]])
+        assert ws.hear()["commits"][0]["by"] == "eve"

@@ -24,9 +24,9 @@ from tests.support.write_pipelines import row_digest
 X, Y, Z = b"x", b"y", b"z"
 
 
-def word(*told: dict[int, bytes] | None, members: int = 3, seq: int | None = None) -> str:
+def word(*digests: dict[int, bytes] | None, members: int = 3, seq: int | None = None) -> str:
     """The verdict of node a, given the digests of a, b, c ..."""
-    return vote("a", dict(zip("abcde", told, strict=False)), members, seq).result
+    return vote("a", dict(zip("abcde", digests, strict=False)), members, seq).result
 
 
 def test_the_majority_digest_wins() -> None:  # K70
@@ -61,8 +61,8 @@ def test_the_newest_entry_known_to_a_majority_is_compared() -> None:  # K70
 
 @pytest.fixture
 def cluster(tmp_path: Path) -> Iterator[InProcessCluster]:
-    with in_process_cluster(tmp_path) as made:
-        yield made
+    with in_process_cluster(tmp_path) as created:
+        yield created
 
 
 def test_a_follower_with_wrong_rows_rebuilds_them_from_its_log(cluster: InProcessCluster) -> None:  # K60
@@ -243,6 +243,6 @@ def test_members_know_nodes_that_are_not_registered(cluster: InProcessCluster) -
 
 
 def test_a_leadership_transfer_returns_the_new_leader(cluster: InProcessCluster) -> None:  # K66
-    heir = next(node for node in "abc" if not cluster.node(node).cluster.leading)
-    shown = CliRunner().invoke(sharelite, ("cluster", "transfer", heir, "--url", cluster["c"].url))
-    assert (shown.exit_code, shown.output) == (0, f"{heir} is now the leader.\n")
+    successor = next(node for node in "abc" if not cluster.node(node).cluster.leading)
+    result = CliRunner().invoke(sharelite, ("cluster", "transfer", successor, "--url", cluster["c"].url))
+    assert (result.exit_code, result.output) == (0, f"{successor} is now the leader.\n")

@@ -34,8 +34,8 @@ SELDOM = SnapshotPolicy(quiet=1e6, every=1e6, behind=1e6)
 
 @pytest.fixture
 def cluster(tmp_path: Path) -> Iterator[InProcessCluster]:
-    with in_process_cluster(tmp_path, snapshots=SELDOM) as made:
-        yield made
+    with in_process_cluster(tmp_path, snapshots=SELDOM) as created:
+        yield created
 
 
 def leader(cluster: InProcessCluster) -> str:
@@ -107,7 +107,7 @@ def publish(cluster: InProcessCluster, project: str) -> int:
     return cluster[leader(cluster)].http.get(f"/v1/projects/{project}/db").status_code
 
 
-def shown_everywhere(cluster: InProcessCluster, project: str, text: str) -> None:
+def assert_same_snapshot(cluster: InProcessCluster, project: str, text: str) -> None:
     """Every node has the same newest snapshot, with the right hash and content."""
     eventually(lambda: len({str(snapshot(cluster, node, project)) for node in "abc"}) == 1)
     described = snapshot(cluster, "a", project)
@@ -127,7 +127,7 @@ def test_a_published_snapshot_has_the_same_url_on_every_node(
     for number, text in enumerate(("one", "two")):
         write(cluster, "b", project, text, row="n", counter=number + 2)
         assert publish(cluster, project) == 200
-        shown_everywhere(cluster, project, text)
+        assert_same_snapshot(cluster, project, text)
     for node in "abc":
         assert len(list((cluster.folder / node / "projects" / project / "snapshots").glob("*-*"))) == 2
 
@@ -141,7 +141,7 @@ def test_a_follower_with_a_different_byte_fetches_the_project_again(cluster: InP
     settled(cluster, node, project)
     write(cluster, "a", project, "two", row="n", counter=3)
     assert publish(cluster, project) == 200
-    shown_everywhere(cluster, project, "two")
+    assert_same_snapshot(cluster, project, "two")
 
 
 def test_a_snapshot_reveals_a_damaged_page_of_a_follower(cluster: InProcessCluster) -> None:  # K84, L213
@@ -157,7 +157,7 @@ def test_a_snapshot_reveals_a_damaged_page_of_a_follower(cluster: InProcessClust
     settled(cluster, node, project)
     write(cluster, "a", project, "two", row="n", counter=3)
     assert publish(cluster, project) == 200
-    shown_everywhere(cluster, project, "two")
+    assert_same_snapshot(cluster, project, "two")
 
 
 def test_a_leader_with_a_different_byte_publishes_no_snapshot(cluster: InProcessCluster) -> None:  # K76, K71
@@ -168,7 +168,7 @@ def test_a_leader_with_a_different_byte_publishes_no_snapshot(cluster: InProcess
     eventually(lambda: (cluster.folder / node / "projects" / project / "log.db.diverged").exists())
     settled(cluster, node, project)
     eventually(lambda: publish(cluster, project) == 200)
-    shown_everywhere(cluster, project, "one")
+    assert_same_snapshot(cluster, project, "one")
 
 
 def test_nodes_rebuild_their_files_if_no_two_are_identical(cluster: InProcessCluster) -> None:  # K77
@@ -181,7 +181,7 @@ def test_nodes_rebuild_their_files_if_no_two_are_identical(cluster: InProcessClu
     write(cluster, "a", project, "one", row="n", counter=2)
     publish(cluster, project)
     eventually(lambda: publish(cluster, project) == 200)
-    shown_everywhere(cluster, project, "one")
+    assert_same_snapshot(cluster, project, "one")
     assert not list(cluster.folder.glob(f"*/projects/{project}/*.diverged"))
 
 
@@ -211,8 +211,8 @@ def test_snapshots_are_compared_only_between_equal_builds() -> None:  # K77
 
 def test_the_newest_snapshot_is_compared() -> None:  # K76
     x, y = b"build--1x", b"build--1y"
-    told = [{9: b"r", -5: y, -7: y}, {9: b"r", -5: x, -7: x}, {9: b"r", -7: x}]
-    assert vote("a", dict(zip("abc", told, strict=True)), 3, -5) == ReplicaVote("differs", frozenset("bc"))
+    digests = [{9: b"r", -5: y, -7: y}, {9: b"r", -5: x, -7: x}, {9: b"r", -7: x}]
+    assert vote("a", dict(zip("abc", digests, strict=True)), 3, -5) == ReplicaVote("differs", frozenset("bc"))
     assert word({9: b"r"}, {9: b"r", -7: x}, {9: b"r", -7: x}, seq=-7) == "agrees"
 
 
@@ -221,12 +221,12 @@ def test_followers_retain_as_many_snapshots_as_the_leader(cluster: InProcessClus
     for number in range(3):
         write(cluster, "b", project, str(number), row="n", counter=number + 2)
         assert publish(cluster, project) == 200
-        shown_everywhere(cluster, project, str(number))
+        assert_same_snapshot(cluster, project, str(number))
     for node in "abc":
         snapshot_stores = cluster.node(node).catalog.snapshot_stores
         cluster.node(node).catalog.retire_old_snapshots(SnapshotPolicy(unread=0, read=0), True)
         assert [name.version for name in snapshot_stores.of(project).names()] == [5]
-    shown_everywhere(cluster, project, "2")
+    assert_same_snapshot(cluster, project, "2")
 
 
 def test_a_node_that_cannot_create_snapshots_does_not_delay_others(cluster: InProcessCluster) -> None:  # K77
@@ -253,16 +253,16 @@ def apply_queue() -> ApplyQueue:
 def test_a_snapshot_staged_before_a_restart_can_be_published(tmp_path: Path) -> None:  # K76, I14
     files = databases(tmp_path)
     pipeline = new_pipeline(tmp_path, files=files)
-    made = publisher(pipeline, files, tmp_path)
-    pinned = made.ready()
-    made.begin(pinned)
-    staged = made.make(pinned)
+    created = publisher(pipeline, files, tmp_path)
+    pinned = created.ready()
+    created.begin(pinned)
+    staged = created.make(pinned)
     pinned.close()
-    told = Published(pinned.seq, pinned.version, staged.hash, made.build)
+    announced = Published(pinned.seq, pinned.version, staged.hash, created.build)
     again = publisher(pipeline, files, tmp_path, in_cluster=True)
     again.recover()
     SnapshotAgreement(again, apply_queue()).handle_entry(
-        LogEntry(pinned.seq + 1, pinned.version, 0, kind="published", snapshot=told)
+        LogEntry(pinned.seq + 1, pinned.version, 0, kind="published", snapshot=announced)
     )
     assert [name.hash for name in publisher(pipeline, files, tmp_path).snapshots.names()] == [staged.hash]
     pipeline.close()
@@ -272,12 +272,12 @@ def test_a_new_snapshot_request_keeps_the_pending_one(tmp_path: Path) -> None:  
     files = databases(tmp_path)
     pipeline = new_pipeline(tmp_path, files=files)
     node = publisher(pipeline, files, tmp_path, in_cluster=True)
-    alike = SnapshotAgreement(node, apply_queue())
+    agreement = SnapshotAgreement(node, apply_queue())
     with closing(node.ready()) as pinned:
         node.begin(pinned)
-        alike.made(pinned, (snapshot := node.make(pinned)))
+        agreement.made(pinned, (snapshot := node.make(pinned)))
     node.ready().close()
-    told = Published(pinned.seq, pinned.version, snapshot.hash, node.build)
-    alike.handle_entry(LogEntry(pinned.seq + 1, pinned.version, 0, kind="published", snapshot=told))
+    result = Published(pinned.seq, pinned.version, snapshot.hash, node.build)
+    agreement.handle_entry(LogEntry(pinned.seq + 1, pinned.version, 0, kind="published", snapshot=result))
     assert [name.hash for name in node.snapshots.names()] == [snapshot.hash]
     pipeline.close()

@@ -18,8 +18,8 @@ from tests.support.replicas import away, eventually, hold_back, opened, settled,
 
 @pytest.fixture
 def cluster(tmp_path: Path) -> Iterator[InProcessCluster]:
-    with in_process_cluster(tmp_path / "cluster") as made:
-        yield made
+    with in_process_cluster(tmp_path / "cluster") as created:
+        yield created
 
 
 def status(cluster: InProcessCluster, node: str, project: str) -> int:

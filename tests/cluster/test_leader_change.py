@@ -30,22 +30,22 @@ def test_a_new_leader_is_ready_after_loading_its_contracts(
         return await put(self, *args)
 
     monkeypatch.setattr(ContractRegistry, "put", late)
-    with in_process_cluster(tmp_path, contracts=tmp_path / "contracts") as made:
-        (leader,) = [node for node in "abc" if made.node(node).cluster.leading]
-        answer = made[leader].http.get("/readyz")
+    with in_process_cluster(tmp_path, contracts=tmp_path / "contracts") as created:
+        (leader,) = [node for node in "abc" if created.node(node).cluster.leading]
+        answer = created[leader].http.get("/readyz")
         assert answer.status_code == 503 and "contracts" in answer.text
         proceed.set()
-        eventually(lambda: made[leader].http.get("/readyz").status_code == 200)
-        assert made[leader].http.get("/v1/contracts/notes").status_code == 200
+        eventually(lambda: created[leader].http.get("/readyz").status_code == 200)
+        assert created[leader].http.get("/v1/contracts/notes").status_code == 200
 
 
 def test_a_node_reads_its_own_writes_even_with_slow_threads(tmp_path: Path) -> None:  # K56
-    with in_process_cluster(tmp_path) as made:
-        project, first, other = made.project(), leader(made), followers(made)[0]
-        put, take = made.node(first).cluster.put, made.node(other).cluster.on_record
+    with in_process_cluster(tmp_path) as created:
+        project, first, other = created.project(), leader(created), followers(created)[0]
+        put, take = created.node(first).cluster.put, created.node(other).cluster.on_record
         proceed, arrives = threading.Event(), threading.Event()
 
-        def put_and_stand_still(*args: Any, **named: Any) -> None:
+        def put_and_pause(*args: Any, **named: Any) -> None:
             put(*args, **named)
             proceed.wait(60)
 
@@ -53,18 +53,18 @@ def test_a_node_reads_its_own_writes_even_with_slow_threads(tmp_path: Path) -> N
             arrives.wait(60)
             take(*args)
 
-        made.node(first).cluster.put = put_and_stand_still  # type: ignore[method-assign]
-        made.node(other).cluster.on_record = take_late  # type: ignore[method-assign, assignment]
+        created.node(first).cluster.put = put_and_pause  # type: ignore[method-assign]
+        created.node(other).cluster.on_record = take_late  # type: ignore[method-assign, assignment]
         seen: list[str] = []
 
         def rename() -> None:
-            assert made[other].http.patch(f"/v1/projects/{project}", json={"name": "new"}).status_code == 200
-            seen.append(made[other].http.get(f"/v1/projects/{project}").json()["name"])
+            assert created[other].http.patch(f"/v1/projects/{project}", json={"name": "new"}).status_code == 200
+            seen.append(created[other].http.get(f"/v1/projects/{project}").json()["name"])
 
-        asking = threading.Thread(target=rename)
-        asking.start()
-        asking.join(1.0)  # A response that comes too early would be here by now.
+        requester = threading.Thread(target=rename)
+        requester.start()
+        requester.join(1.0)  # A response that comes too early would be here by now.
         arrives.set()
-        asking.join(60)
+        requester.join(60)
         proceed.set()
         assert seen == ["new"]

@@ -17,8 +17,8 @@ from tests.support.replicas import away, eventually, texts, write
 
 @pytest.fixture
 def cluster(tmp_path: Path) -> Iterator[InProcessCluster]:
-    with in_process_cluster(tmp_path, snapshots=SELDOM) as made:
-        yield made
+    with in_process_cluster(tmp_path, snapshots=SELDOM) as created:
+        yield created
 
 
 def published(cluster: InProcessCluster, node: str) -> tuple[str, dict[str, Any], bytes]:
@@ -67,7 +67,7 @@ def test_a_request_waits_briefly_for_the_only_node_with_a_snapshot(
     eventually(lambda: cluster.node("b").peer_snapshots.unknown())
     answer = cluster["b"].http.get(snapshot["url"])
     assert (answer.status_code, answer.headers["retry-after"]) == (503, "2")
-    assert cluster["a"].http.get(snapshot["url"]).content == content, "what was read before stays"
+    assert cluster["a"].http.get(snapshot["url"]).content == content, "data that was already read stays available"
     monkeypatch.setattr(peer_snapshots, "WAIT_SECONDS", 0.0)
     assert cluster["b"].http.get(snapshot["url"]).status_code == 410
     newer = cluster["b"].http.get(f"/v1/projects/{project}/snapshot").json()

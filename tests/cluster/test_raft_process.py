@@ -28,8 +28,8 @@ from tests.support.raft_processes import KEY, PATIENCE, RealCluster, Told
 
 @pytest.fixture
 def cluster(tmp_path: Path) -> Iterator[RealCluster]:
-    with RealCluster(tmp_path) as made:
-        yield made
+    with RealCluster(tmp_path) as created:
+        yield created
 
 
 def other(cluster: RealCluster, *taken: int) -> int:
@@ -44,7 +44,7 @@ def test_all_nodes_receive_the_same_records(cluster: RealCluster) -> None:  # K1
     assert cluster.told[leader].payloads == sent
     assert cluster.handles[other(cluster, leader)].propose(b"no").result(PATIENCE) == "not_leader"
     cluster.level(sent[-1])
-    assert {tuple(told.payloads) for told in cluster.told.values()} == {tuple(sent)}
+    assert {tuple(owner.payloads) for owner in cluster.told.values()} == {tuple(sent)}
 
 
 def test_a_new_leader_first_receives_all_earlier_records(cluster: RealCluster) -> None:  # K3
@@ -133,9 +133,9 @@ def test_a_wiped_raft_node_rejoins_as_a_new_member(cluster: RealCluster) -> None
 def test_a_node_with_rolled_back_files_does_not_participate(cluster: RealCluster) -> None:  # K23
     node, failure = other(cluster, cluster.leader()), None
     for attempt in count():  # A new leader may not know what the node had acknowledged.
-        told, lost = rolled_back(cluster, node, b"%d" % attempt)
-        told.wait(lambda told=told, lost=lost: told.failure is not None or lost in told.payloads[-1:])  # type: ignore[misc]
-        if (failure := told.failure) is not None:
+        owner, lost = rolled_back(cluster, node, b"%d" % attempt)
+        owner.wait(lambda owner=owner, lost=lost: owner.failure is not None or lost in owner.payloads[-1:])  # type: ignore[misc]
+        if (failure := owner.failure) is not None:
             break
     assert failure and "this node acknowledged entry" in failure and "as a new member" in failure
     cluster.handles.pop(node)
@@ -168,28 +168,28 @@ def test_a_journal_of_a_former_incarnation_is_rejected(cluster: RealCluster) -> 
     member = cluster.members[victim]
     setup = cluster.setup(victim)
     again = RaftClient(Setup(setup.folder, "cluster", Member(member.node, 2, member.address), (), KEY))
-    told = Told()
-    again.start(told)
-    told.wait(lambda: told.failure is not None)
-    assert told.failure is not None and "belongs to node" in told.failure
+    owner = Told()
+    again.start(owner)
+    owner.wait(lambda: owner.failure is not None)
+    assert owner.failure is not None and "belongs to node" in owner.failure
     again.stop()
 
 
 def test_a_leadership_transfer_loses_no_write(cluster: RealCluster) -> None:  # K19
     leader = cluster.leader()
-    heir = other(cluster, leader)
+    successor = other(cluster, leader)
     cluster.write(b"before")
-    cluster.handles[leader].transfer(cluster.members[heir].node).result(PATIENCE)
+    cluster.handles[leader].transfer(cluster.members[successor].node).result(PATIENCE)
     assert cluster.handles[leader].propose(b"no").result(PATIENCE) == "not_leader"
-    cluster.told[heir].wait(lambda: cluster.handles[heir].role.leader)
+    cluster.told[successor].wait(lambda: cluster.handles[successor].role.leader)
     cluster.write(b"after")
     with pytest.raises(MembershipRejected):
-        cluster.handles[heir].transfer("nobody").result(PATIENCE)
+        cluster.handles[successor].transfer("nobody").result(PATIENCE)
 
 
 def test_status_requests_do_not_disturb_proposals(cluster: RealCluster) -> None:  # K1
     leader = cluster.leader()
-    handle, told = cluster.handles[leader], cluster.told[leader]
+    handle, owner = cluster.handles[leader], cluster.told[leader]
     found: list[list[Future[Proposal]]] = []
 
     def ask(name: int) -> None:
@@ -206,7 +206,7 @@ def test_status_requests_do_not_disturb_proposals(cluster: RealCluster) -> None:
         thread.join(PATIENCE)
     assert {future.result(PATIENCE) for futures in found for future in futures} == {"committed"}
     for name in range(4):
-        mine = [payload for payload in told.payloads if payload.startswith(b"%d." % name)]
+        mine = [payload for payload in owner.payloads if payload.startswith(b"%d." % name)]
         assert mine == [b"%d.%d" % (name, number) for number in range(200)]
 
 
@@ -234,18 +234,18 @@ def test_a_leader_without_a_majority_answers_no_read_barrier(cluster: RealCluste
 
 
 def test_an_owner_that_raises_ends_its_port(tmp_path: Path) -> None:  # K7
-    class Poisoned(Told):
+    class FailingOwner(Told):
         def on_record(self, index: int, term: int, payload: bytes) -> None:
             raise ValueError("poison")
 
     with RealCluster(tmp_path, nodes=1) as cluster:
         cluster.leader()
         cluster.handles[0].stop()
-        handle, told = RaftClient(cluster.setup(0)), Poisoned()
-        handle.start(told)
-        told.wait(lambda: handle.role.leader)
+        handle, owner = RaftClient(cluster.setup(0)), FailingOwner()
+        handle.start(owner)
+        owner.wait(lambda: handle.role.leader)
         assert handle.propose(b"x").result(PATIENCE) == "unknown"
-        told.wait(lambda: told.failure is not None)
+        owner.wait(lambda: owner.failure is not None)
         with pytest.raises(Unavailable):
             handle.status().result(PATIENCE)
         handle.stop()
@@ -261,10 +261,10 @@ def test_a_used_port_and_a_damaged_journal_are_reported(tmp_path: Path) -> None:
     with RealCluster(tmp_path, nodes=1) as cluster:
         for _ in range(30):
             cluster.write(b"x" * 100)
-        second, told = RaftClient(msgspec.structs.replace(cluster.setup(0), folder=tmp_path / "another")), Told()
-        second.start(told)
-        told.wait(lambda: told.failure is not None)
-        assert told.failure is not None and "in use" in told.failure
+        second, owner = RaftClient(msgspec.structs.replace(cluster.setup(0), folder=tmp_path / "another")), Told()
+        second.start(owner)
+        owner.wait(lambda: owner.failure is not None)
+        assert owner.failure is not None and "in use" in owner.failure
         second.stop()
         cluster.handles[0].stop()
         journal = next((tmp_path / cluster.members[0].id).glob("*.journal"))
@@ -312,7 +312,7 @@ def test_the_raft_process_dies_with_its_parent(tmp_path: Path) -> None:  # K20
                 break
             gone.wait(0.05)
         else:
-            raise AssertionError("the Raft process lives on")
+            raise AssertionError("the Raft process is still running")
 
 
 def test_a_raft_process_that_hangs_does_not_prevent_the_stop(
@@ -334,10 +334,10 @@ def test_a_leader_with_a_paused_server_process_steps_down(tmp_path: Path) -> Non
         first = cluster.leader()
         blocked = threading.Event()
 
-        def stand_still(index: int, term: int, payload: bytes) -> None:
+        def block(index: int, term: int, payload: bytes) -> None:
             blocked.wait(PATIENCE)
 
-        cluster.told[first].on_record = stand_still  # type: ignore[method-assign]
+        cluster.told[first].on_record = block  # type: ignore[method-assign]
         stuck = cluster.handles.pop(first)
         stuck.propose(b"nobody takes this")
         second = cluster.leader()
@@ -389,17 +389,17 @@ class Writer(threading.Thread):
         super().__init__(daemon=True)
         self._cluster, self._prefix = cluster, name.encode()
         self.acked: list[bytes] = []
-        self.ending = threading.Event()
+        self.stopping = threading.Event()
 
     def run(self) -> None:
         number = 0
-        while not self.ending.is_set():
+        while not self.stopping.is_set():
             number += 1
             payload = b"%b:%d" % (self._prefix, number)
             if self._propose(payload) == "committed":
                 self.acked.append(payload)
             else:
-                self.ending.wait(0.02)
+                self.stopping.wait(0.02)
 
     def _propose(self, payload: bytes) -> Proposal:
         for handle in list(self._cluster.handles.values()):
@@ -409,7 +409,7 @@ class Writer(threading.Thread):
         return "not_leader"
 
 
-def kill_rounds(cluster: RealCluster, rounds: int, chance: random.Random) -> None:
+def kill_rounds(cluster: RealCluster, rounds: int, rng: random.Random) -> None:
     """Each round kills the leader, a follower, two nodes or all. Afterwards every node has all acknowledged records."""
     writers = [Writer(cluster, name) for name in "abc"]
     for writer in writers:
@@ -417,28 +417,28 @@ def kill_rounds(cluster: RealCluster, rounds: int, chance: random.Random) -> Non
     for _ in range(rounds):
         before = sum(len(writer.acked) for writer in writers)
         leader = cluster.leader()
-        count = chance.choice((1, 1, 2, 3))
-        victims = [leader] if chance.random() < 0.5 else []
+        count = rng.choice((1, 1, 2, 3))
+        victims = [leader] if rng.random() < 0.5 else []
         rest = [place for place in cluster.members if place not in victims]
-        victims += chance.sample(rest, count - len(victims))
+        victims += rng.sample(rest, count - len(victims))
         for victim in victims:
             pid = cluster.handles[victim].pid
             assert pid is not None
             os.kill(pid, signal.SIGKILL)
-        for victim in chance.sample(victims, len(victims)):
+        for victim in rng.sample(victims, len(victims)):
             cluster.told[victim].wait(lambda victim=victim: cluster.told[victim].failure)  # type: ignore[misc]
             cluster.start(victim)
         cluster.write(b"round")
         assert sum(len(writer.acked) for writer in writers) >= before
     for writer in writers:
-        writer.ending.set()
+        writer.stopping.set()
     for writer in writers:
         writer.join(PATIENCE)
     cluster.write(b"the end")
     cluster.level(b"the end")
-    told = [one.payloads for one in cluster.told.values()]
-    assert told[0] == told[1] == told[2]
-    missing = [payload for writer in writers for payload in writer.acked if payload not in set(told[0])]
+    owner = [one.payloads for one in cluster.told.values()]
+    assert owner[0] == owner[1] == owner[2]
+    missing = [payload for writer in writers for payload in writer.acked if payload not in set(owner[0])]
     assert missing == []
     assert sum(len(writer.acked) for writer in writers) > 0
 

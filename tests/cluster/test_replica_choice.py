@@ -22,8 +22,8 @@ from tests.support.replicas import eventually, opened, settled, texts, write
 @pytest.fixture
 def cluster(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[InProcessCluster]:
     monkeypatch.setattr(divergence, "RETRY_SECONDS", 0.1)
-    with in_process_cluster(tmp_path) as made:
-        yield made
+    with in_process_cluster(tmp_path) as created:
+        yield created
 
 
 def chosen(cluster: InProcessCluster, project: str, node: str, answer: str) -> Result:
@@ -55,8 +55,8 @@ def test_a_replica_with_unlogged_changes_can_be_chosen(cluster: InProcessCluster
     assert cluster[leader].http.post(f"/v1/projects/{project}/mutations", json=changes).json() == {"version": 3}
     for node in "abc":
         eventually(lambda node=node: cluster.node(node).divergence.differing == 1)  # type: ignore[misc]
-    shown = chosen(cluster, project, leader, "n\n")
-    assert shown.exit_code == 1 and "update of note" in shown.output and "Lost: other differences" in shown.output
+    result = chosen(cluster, project, leader, "n\n")
+    assert result.exit_code == 1 and "update of note" in result.output and "Lost: other differences" in result.output
     assert cluster["c"].http.get(f"/v1/projects/{project}/commits").status_code == 503
     assert chosen(cluster, project, leader, "y\n").exit_code == 0
     served(cluster, project)

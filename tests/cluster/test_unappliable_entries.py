@@ -22,8 +22,8 @@ from tests.support.replicas import away, eventually, opened, push, texts, trim, 
 
 @pytest.fixture
 def cluster(tmp_path: Path) -> Iterator[InProcessCluster]:
-    with in_process_cluster(tmp_path) as made:
-        yield made
+    with in_process_cluster(tmp_path) as created:
+        yield created
 
 
 def commit(version: int, **members: Any) -> bytes:
@@ -35,19 +35,19 @@ def schema(version: int, *steps: str) -> bytes:
 
 
 POISON: dict[str, Callable[[int], bytes]] = {
-    "a row that is not there": lambda v: commit(v, changes=[["u", "note", ["no"], {"text": "b"}, {"text": "a"}]]),
-    "a row that is there": lambda v: commit(v, changes=[["i", "note", ["n"], {"text": "b"}]]),
-    "a table that is not there": lambda v: commit(v, changes=[["i", "nothing", ["n"], {}]]),
-    "a column that is not there": lambda v: commit(v, changes=[["u", "note", ["n"], {"no": 1}, {"no": 2}]]),
+    "missing row": lambda v: commit(v, changes=[["u", "note", ["no"], {"text": "b"}, {"text": "a"}]]),
+    "existing row": lambda v: commit(v, changes=[["i", "note", ["n"], {"text": "b"}]]),
+    "missing table": lambda v: commit(v, changes=[["i", "nothing", ["n"], {}]]),
+    "missing column": lambda v: commit(v, changes=[["u", "note", ["n"], {"no": 1}, {"no": 2}]]),
     "no old value": lambda v: commit(v, changes=[["u", "note", ["n"], {"text": "b"}, {}]]),
-    "another type": lambda v: commit(v, changes=[["i", "note", ["m"], {"text": {"$b": "AAAA"}}]]),
+    "wrong type": lambda v: commit(v, changes=[["i", "note", ["m"], {"text": {"$b": "AAAA"}}]]),
     "a key of two parts": lambda v: commit(v, changes=[["i", "note", ["m", "k"], {"text": "b"}]]),
     "a number beyond 64 bits": lambda v: commit(v, changes=[["i", "note", ["m"], {"text": {"$i": str(1 << 70)}}]]),
-    "no such kind of change": lambda v: commit(v, changes=[["x", "note", ["m"], {"text": "b"}]]),
-    "a table that is there": lambda v: schema(v, 'CREATE TABLE "note"("id" TEXT PRIMARY KEY) STRICT'),
-    "a statement that is no step": lambda v: schema(v, "DELETE FROM note"),
-    "no JSON": lambda v: b"{",
-    "no text": lambda v: b"\xff\xfe",
+    "unknown change kind": lambda v: commit(v, changes=[["x", "note", ["m"], {"text": "b"}]]),
+    "existing table": lambda v: schema(v, 'CREATE TABLE "note"("id" TEXT PRIMARY KEY) STRICT'),
+    "not a schema step": lambda v: schema(v, "DELETE FROM note"),
+    "invalid JSON": lambda v: b"{",
+    "invalid UTF-8": lambda v: b"\xff\xfe",
 }
 
 
@@ -78,7 +78,7 @@ def entry(content: Callable[[int], bytes]) -> Callable[[int, int], bytes]:
     return body
 
 
-def set_aside_everywhere(cluster: InProcessCluster, project: str) -> None:
+def assert_quarantined(cluster: InProcessCluster, project: str) -> None:
     """Every node reports that the project is quarantined, and why."""
     for node in "abc":
         eventually(lambda node=node: cluster.node(node).divergence.differing == 1)  # type: ignore[misc]
@@ -93,7 +93,7 @@ def test_an_unappliable_entry_quarantines_only_its_project(cluster: InProcessClu
     ended = ends(cluster)
     write(cluster, "a", project, "one")
     poison(cluster, project, entry(POISON[what]))
-    set_aside_everywhere(cluster, project)
+    assert_quarantined(cluster, project)
     assert write(cluster, "b", other, "goes on") == 2
     assert [texts(cluster, node, other, "?level=strict") for node in "abc"] == [["goes on"]] * 3
     assert ended == []
@@ -105,7 +105,7 @@ def test_an_unreadable_entry_quarantines_only_its_project(cluster: InProcessClus
     ended = ends(cluster)
     write(cluster, "a", project, "one")
     poison(cluster, project, lambda seq, version: body)
-    set_aside_everywhere(cluster, project)
+    assert_quarantined(cluster, project)
     assert write(cluster, "b", other, "goes on") == 2
     assert ended == []
 
@@ -114,8 +114,8 @@ def test_a_cluster_restarts_despite_an_unappliable_entry(cluster: InProcessClust
     project, other = cluster.project(), cluster.project()
     write(cluster, "a", project, "one")
     write(cluster, "a", other, "one")
-    poison(cluster, project, entry(POISON["a row that is not there"]))
-    set_aside_everywhere(cluster, project)
+    poison(cluster, project, entry(POISON["missing row"]))
+    assert_quarantined(cluster, project)
     for node in "abc":
         away(cluster, node)
     cluster.start()
@@ -123,7 +123,7 @@ def test_a_cluster_restarts_despite_an_unappliable_entry(cluster: InProcessClust
     for node in "abc":  # This opens it, in its old state until the entry is delivered again.
         address = f"/v1/projects/{project}/commits"
         eventually(lambda node=node, address=address: cluster[node].http.get(address).status_code == 503)  # type: ignore[misc]
-    set_aside_everywhere(cluster, project)
+    assert_quarantined(cluster, project)
     assert write(cluster, "b", other, "goes on", counter=2) == 3
     assert ended == []
 
@@ -132,20 +132,20 @@ def test_a_node_keeps_running_if_a_fetched_project_cannot_be_opened(cluster: InP
     project, other = cluster.project(), cluster.project()
     write(cluster, "a", project, "one")
     write(cluster, "a", other, "one")
-    poison(cluster, project, entry(POISON["a row that is not there"]))
-    set_aside_everywhere(cluster, project)
+    poison(cluster, project, entry(POISON["missing row"]))
+    assert_quarantined(cluster, project)
     away(cluster, "c")
     write(cluster, "a", other, "two", row="m", counter=2)
     assert min(trim(cluster, "a", "b")) > 0
     cluster.start("c")
     assert texts(cluster, "c", other, "?level=strict") == ["one", "two"]
-    set_aside_everywhere(cluster, project)
+    assert_quarantined(cluster, project)
 
 
 def test_an_unappliable_catalog_entry_leaves_projects_available(cluster: InProcessCluster) -> None:  # K87
     project = cluster.project()
     ended = ends(cluster)
-    poison(cluster, CATALOG_ID, entry(POISON["a row that is not there"]))
+    poison(cluster, CATALOG_ID, entry(POISON["missing row"]))
     for node in "abc":
         eventually(lambda node=node: CATALOG_ID in cluster[node].http.get("/readyz").text)  # type: ignore[misc]
         assert cluster[node].http.get(f"/v1/projects/{project}/commits").status_code == 200
@@ -174,7 +174,7 @@ def test_a_mutation_that_crashes_its_dry_run_stops_no_node(
 
 def ends(cluster: InProcessCluster) -> list[str]:
     """Records the reasons with which nodes exit from now on."""
-    said: list[str] = []
+    reasons: list[str] = []
     for node in "abc":
-        cluster[node].app.ended = said.append
-    return said
+        cluster[node].app.ended = reasons.append
+    return reasons

@@ -35,7 +35,7 @@ class Killed(BaseException):
     """Simulates a kill: code that uses the backup runs no further."""
 
 
-class Dying:
+class FailingStore:
     """A store that fails at the n-th write or deletion."""
 
     def __init__(self, backup: ObjectStore, last: int) -> None:
@@ -64,7 +64,7 @@ class Dying:
         return self._backup.names(prefix)
 
 
-class Ground:
+class TwoVersions:
     """A project in two data directories, at version 2 and at version 3, each with a snapshot."""
 
     def __init__(self, folder: Path) -> None:
@@ -72,9 +72,9 @@ class Ground:
         for version in (2, 3):
             with Serving(folder / "data", snapshots=SnapshotPolicy(quiet=0.0, every=0.0)) as server:
                 self.project = getattr(self, "project", "") or server.project("Plan")
-                with server.open(self.project) as talk:
-                    talk.push("a", text=f"of version {version}")
-                    talk.hear()
+                with server.open(self.project) as ws:
+                    ws.push("a", text=f"of version {version}")
+                    ws.hear()
                 assert server.http.get(f"/v1/projects/{self.project}/db").status_code == 200
             shutil.copytree(folder / "data", folder / f"at{version}")
 
@@ -92,8 +92,8 @@ class Ground:
 
 
 @pytest.fixture(scope="module")
-def ground(tmp_path_factory: pytest.TempPathFactory) -> Ground:
-    return Ground(tmp_path_factory.mktemp("ground"))
+def two_versions(tmp_path_factory: pytest.TempPathFactory) -> TwoVersions:
+    return TwoVersions(tmp_path_factory.mktemp("ground"))
 
 
 def whole(backup: ObjectStore, project: str, folder: Path) -> int:
@@ -103,27 +103,31 @@ def whole(backup: ObjectStore, project: str, folder: Path) -> int:
     return there.version
 
 
-def test_an_upload_killed_at_any_step_keeps_the_old_backup_and_resumes(ground: Ground, tmp_path: Path) -> None:  # A15
+def test_an_upload_killed_at_any_step_keeps_the_old_backup_and_resumes(
+    two_versions: TwoVersions, tmp_path: Path
+) -> None:  # A15
     found = set()
     for number in range(1, 100):
         backup = open_backup(str(tmp_path / f"kept{number}"))
-        ground.upload(backup, 2)
-        dying = Dying(backup, number)
+        two_versions.upload(backup, 2)
+        failing = FailingStore(backup, number)
         try:
-            ground.upload(dying, 3)
+            two_versions.upload(failing, 3)
         except Killed:
-            found.add(whole(backup, ground.project, tmp_path))
-            assert ground.upload(backup, 3).version == 3
-        assert whole(backup, ground.project, tmp_path) == 3
-        if dying.left > 0:
+            found.add(whole(backup, two_versions.project, tmp_path))
+            assert two_versions.upload(backup, 3).version == 3
+        assert whole(backup, two_versions.project, tmp_path) == 3
+        if failing.left > 0:
             break
     assert found == {2, 3} and number > 5
 
 
-def test_a_garbage_collection_killed_at_any_step_removes_nothing_in_use(ground: Ground, tmp_path: Path) -> None:  # A15
+def test_a_garbage_collection_killed_at_any_step_removes_nothing_in_use(
+    two_versions: TwoVersions, tmp_path: Path
+) -> None:  # A15
     backup = open_backup(str(tmp_path / "kept"))
-    ground.upload(backup, 2)
-    ground.upload(backup, 3)
+    two_versions.upload(backup, 2)
+    two_versions.upload(backup, 3)
     backup.put("chunks/aa/" + "aa" * 32, b"")
     for each in backup.names(""):
         os.utime(tmp_path / "kept" / each.name, (0, 0))
@@ -131,14 +135,14 @@ def test_a_garbage_collection_killed_at_any_step_removes_nothing_in_use(ground: 
     assert sweep(backup, policy) == 0
     for number in range(2, 100):
         try:
-            sweep(Dying(backup, number), policy)
+            sweep(FailingStore(backup, number), policy)
             break
         except Killed:
-            assert whole(backup, ground.project, tmp_path) == 3
-    assert number > 2 and whole(backup, ground.project, tmp_path) == 3
+            assert whole(backup, two_versions.project, tmp_path) == 3
+    assert number > 2 and whole(backup, two_versions.project, tmp_path) == 3
 
 
-class Meanwhile(FolderStore):
+class InterleavingStore(FolderStore):
     """A store in which another server does something after each upload of a log segment."""
 
     def __init__(self, folder: Path, other: Callable[[], object]) -> None:
@@ -151,79 +155,85 @@ class Meanwhile(FolderStore):
             self._other()
 
 
-def test_a_former_leader_does_not_overwrite_a_newer_backup(ground: Ground, tmp_path: Path) -> None:  # A14
+def test_a_former_leader_does_not_overwrite_a_newer_backup(two_versions: TwoVersions, tmp_path: Path) -> None:  # A14
     backup = open_backup(str(tmp_path / "kept"))
-    slow = Meanwhile(tmp_path / "kept", lambda: ground.upload(backup, 3))
+    slow = InterleavingStore(tmp_path / "kept", lambda: two_versions.upload(backup, 3))
     with pytest.raises(BackupIndexChanged, match="another server has backed up"):
-        ground.upload(slow, 2)
-    assert whole(backup, ground.project, tmp_path) == 3
+        two_versions.upload(slow, 2)
+    assert whole(backup, two_versions.project, tmp_path) == 3
 
 
 def test_an_upload_keeps_the_mark_of_a_project_that_was_deleted_meanwhile(
-    ground: Ground, tmp_path: Path
+    two_versions: TwoVersions, tmp_path: Path
 ) -> None:  # A14
     backup = open_backup(str(tmp_path / "kept"))
-    ground.upload(backup, 2)
-    slow = Meanwhile(tmp_path / "kept", lambda: ground.uploader(backup, 3).delete(ground.project))
+    two_versions.upload(backup, 2)
+    slow = InterleavingStore(tmp_path / "kept", lambda: two_versions.uploader(backup, 3).delete(two_versions.project))
     with pytest.raises(BackupIndexChanged):
-        ground.upload(slow, 3)
-    assert find(backup, ground.project).deleted is not None
+        two_versions.upload(slow, 3)
+    assert find(backup, two_versions.project).deleted is not None
 
 
-def test_a_replaced_log_stays_in_the_backup_until_it_is_old(ground: Ground, tmp_path: Path) -> None:  # A10
+def test_a_replaced_log_stays_in_the_backup_until_it_is_old(two_versions: TwoVersions, tmp_path: Path) -> None:  # A10
     backup = open_backup(str(tmp_path / "kept"))
-    ground.upload(backup, 2)
-    there = find(backup, ground.project)
+    two_versions.upload(backup, 2)
+    there = find(backup, two_versions.project)
     replaced = FormerLog("e" * 32, 0, there.log, ())  # so long ago by the clock of this server
-    backup.put(of_project(ground.project), encode(replace(there, former=(replaced,))))
-    ground.upload(backup, 3)
-    assert find(backup, ground.project).former == (replaced,)
+    backup.put(of_project(two_versions.project), encode(replace(there, former=(replaced,))))
+    two_versions.upload(backup, 3)
+    assert find(backup, two_versions.project).former == (replaced,)
     sweep(backup, BackupPolicy())
-    ground.upload(backup, 3)
-    assert find(backup, ground.project).former == ()
+    two_versions.upload(backup, 3)
+    assert find(backup, two_versions.project).former == ()
 
 
 @pytest.mark.long
-def test_a_restore_in_place_killed_at_any_step_is_atomic(ground: Ground, tmp_path: Path) -> None:  # A15
-    ground.upload(open_backup(str(tmp_path / "kept")), 3)
-    run = [sys.executable, "-m", "tests.support.restore_crashes", str(tmp_path), str(ground.folder / "at2")]
-    run += [str(tmp_path / "kept"), ground.project]
+def test_a_restore_in_place_killed_at_any_step_is_atomic(two_versions: TwoVersions, tmp_path: Path) -> None:  # A15
+    two_versions.upload(open_backup(str(tmp_path / "kept")), 3)
+    run = [sys.executable, "-m", "tests.support.restore_crashes", str(tmp_path), str(two_versions.folder / "at2")]
+    run += [str(tmp_path / "kept"), two_versions.project]
     done = subprocess.run(run, cwd=ROOT, capture_output=True, text=True, timeout=250)
     assert done.returncode == 0 and done.stderr == "", done.stderr[-3000:]
-    told = json.loads(done.stdout)
-    assert set(told) == {"died", "done", "version 2", "version 3"} and told["died"] > 10 and told["version 3"] > 1
+    outcomes = json.loads(done.stdout)
+    assert (
+        set(outcomes) == {"died", "done", "version 2", "version 3"}
+        and outcomes["died"] > 10
+        and outcomes["version 3"] > 1
+    )
 
 
-def test_stale_reads_of_the_backup_store_lose_no_data(ground: Ground, tmp_path: Path) -> None:  # A15
+def test_stale_reads_of_the_backup_store_lose_no_data(two_versions: TwoVersions, tmp_path: Path) -> None:  # A15
     backup = open_backup(str(tmp_path / "kept"))
-    ground.upload(backup, 2)
-    old = backup.get(of_project(ground.project))
-    uploader = ground.uploader(backup, 3)
-    ground.upload(backup, 3, uploader)
-    backup.put(of_project(ground.project), old)
-    assert ground.upload(backup, 3, uploader).version == 3
-    assert whole(backup, ground.project, tmp_path) == 3
+    two_versions.upload(backup, 2)
+    old = backup.get(of_project(two_versions.project))
+    uploader = two_versions.uploader(backup, 3)
+    two_versions.upload(backup, 3, uploader)
+    backup.put(of_project(two_versions.project), old)
+    assert two_versions.upload(backup, 3, uploader).version == 3
+    assert whole(backup, two_versions.project, tmp_path) == 3
 
 
-def test_a_different_log_does_not_overwrite_the_backup(ground: Ground, tmp_path: Path) -> None:  # A5
+def test_a_different_log_does_not_overwrite_the_backup(two_versions: TwoVersions, tmp_path: Path) -> None:  # A5
     """For example from an older copy of a data directory, or from a server that started with an empty disk."""
     backup = open_backup(str(tmp_path / "kept"))
-    ground.upload(backup, 3)
-    before = backup.get(of_project(ground.project))
+    two_versions.upload(backup, 3)
+    before = backup.get(of_project(two_versions.project))
     with pytest.raises(BackupConflict, match="is at entry .* is this data directory an older copy"):
-        ground.upload(backup, 2)
-    uploader, catalog = ground.uploader(backup, 3), str(ground.folder / "at3" / "catalog")
+        two_versions.upload(backup, 2)
+    uploader, catalog = two_versions.uploader(backup, 3), str(two_versions.folder / "at3" / "catalog")
     uploader.upload(UploadTask(CATALOG_ID, catalog, "catalog"))
     with pytest.raises(BackupConflict, match="is a different project in the backup"):
-        uploader.upload(UploadTask(ground.project, catalog, "Plan"))
-    assert backup.get(of_project(ground.project)) == before
+        uploader.upload(UploadTask(two_versions.project, catalog, "Plan"))
+    assert backup.get(of_project(two_versions.project)) == before
 
 
-def test_a_restore_uses_an_older_snapshot_if_the_newest_is_damaged(ground: Ground, tmp_path: Path) -> None:  # A6
+def test_a_restore_uses_an_older_snapshot_if_the_newest_is_damaged(
+    two_versions: TwoVersions, tmp_path: Path
+) -> None:  # A6
     backup = open_backup(str(tmp_path / "kept"))
-    ground.upload(backup, 2)
-    ground.upload(backup, 3)
-    there = find(backup, ground.project)
+    two_versions.upload(backup, 2)
+    two_versions.upload(backup, 3)
+    there = find(backup, two_versions.project)
     backup.delete(there.snapshots[-1].name)
     done = Restorer(backup, Files(), there).restore(Point(), tmp_path / "folder", "f" * 32, "e" * 32)
     assert (done.version, done.snapshot, done.without) == (3, 2, (3,))
@@ -233,9 +243,9 @@ def test_a_restore_uses_an_older_snapshot_if_the_newest_is_damaged(ground: Groun
     assert (done.version, done.snapshot, done.without) == (3, 0, (3, 2))
 
 
-def test_a_restore_on_a_full_disk_fails_and_leaves_no_files(ground: Ground, tmp_path: Path) -> None:  # A15
+def test_a_restore_on_a_full_disk_fails_and_leaves_no_files(two_versions: TwoVersions, tmp_path: Path) -> None:  # A15
     backup = open_backup(str(tmp_path / "kept"))
-    ground.upload(backup, 3)
+    two_versions.upload(backup, 3)
     files = Files()
     files.make_folder(tmp_path / "mine")
 
@@ -244,7 +254,7 @@ def test_a_restore_on_a_full_disk_fails_and_leaves_no_files(ground: Ground, tmp_
 
     files.sync_file = full  # type: ignore[method-assign]
     with pytest.raises(Unrestorable, match="the disk is full"):
-        Restorer(backup, files, find(backup, ground.project)).restore(
+        Restorer(backup, files, find(backup, two_versions.project)).restore(
             Point(), tmp_path / "mine" / "folder", "f" * 32, "e" * 32
         )
     assert list((tmp_path / "mine").iterdir()) == []
@@ -258,11 +268,11 @@ def test_a_restore_on_a_full_disk_fails_and_leaves_no_files(ground: Ground, tmp_
     ],
 )
 def test_backup_store_errors_have_a_next_step(status: int, code: str, advice: str, times: int) -> None:  # A15
-    asked = []
+    requests = []
 
-    class Rejecting(BaseHTTPRequestHandler):
+    class RejectingStore(BaseHTTPRequestHandler):
         def do_GET(self) -> None:
-            asked.append(self.path)
+            requests.append(self.path)
             body = f"<Error><Code>{code}</Code><Message>no</Message></Error>".encode()
             self.send_response(status)
             self.send_header("content-length", str(len(body)))
@@ -271,7 +281,7 @@ def test_backup_store_errors_have_a_next_step(status: int, code: str, advice: st
 
         def log_message(self, *_: object) -> None: ...
 
-    with credentials(), HTTPServer(("127.0.0.1", 0), Rejecting) as server:
+    with credentials(), HTTPServer(("127.0.0.1", 0), RejectingStore) as server:
         thread = threading.Thread(target=server.serve_forever)
         thread.start()
         try:
@@ -280,4 +290,4 @@ def test_backup_store_errors_have_a_next_step(status: int, code: str, advice: st
         finally:
             server.shutdown()
             thread.join()
-    assert len(asked) == times
+    assert len(requests) == times

@@ -48,7 +48,7 @@ def found(connection: Connection, name: str) -> int:
 def test_a_transaction_is_atomic_if_the_server_is_killed_after_any_statement(
     server: RunningServer, ann: Connection, killed: str
 ) -> None:  # D6, Q12, Q13
-    said = "there"
+    outcome = "there"
     try:
         for phase, step in PHASES.items():
             step(ann, killed)
@@ -57,16 +57,16 @@ def test_a_transaction_is_atomic_if_the_server_is_killed_after_any_statement(
                 server.start()
     except OperationalError as problem:
         assert problem.code in ("unavailable", "lease_expired"), problem.code
-        said = "nothing"
+        outcome = "nothing"
         ann.rollback()
-    assert said == ("there" if killed == "commit" else "nothing")
-    assert found(ann, killed) == (49 if said == "there" else 0)
+    assert outcome == ("there" if killed == "commit" else "nothing")
+    assert found(ann, killed) == (49 if outcome == "there" else 0)
     with ann:
         ann.execute(INSERT, (f"after {killed}-1", "x"))
     assert found(ann, f"after {killed}") == 1
 
 
-def start_behind(killer: threading.Thread, server: RunningServer) -> None:
+def start_in_background(killer: threading.Thread, server: RunningServer) -> None:
     killer.join()
     server.start()
 
@@ -74,20 +74,20 @@ def start_behind(killer: threading.Thread, server: RunningServer) -> None:
 def test_the_driver_reports_the_true_outcome_if_the_server_is_killed_during_a_commit(
     server: RunningServer, ann: Connection
 ) -> None:  # D6, Q12
-    chance, said = random.Random(3), {}
+    rng, outcome = random.Random(3), {}
     for number in range(5):
         name = f"round{number}"
         for phase in ("begin", "write", "savepoint", "many"):
             PHASES[phase](ann, name)
-        killer = threading.Timer(chance.uniform(0, 0.006), server.kill)
+        killer = threading.Timer(rng.uniform(0, 0.006), server.kill)
         killer.start()
-        starter = threading.Thread(target=start_behind, args=(killer, server))
+        starter = threading.Thread(target=start_in_background, args=(killer, server))
         starter.start()
         try:
             ann.commit()
-            said[name] = 49
+            outcome[name] = 49
         except OperationalError as problem:
             assert problem.code == "lease_expired", problem.code
-            said[name] = 0
+            outcome[name] = 0
         starter.join(PATIENCE)
-    assert {name: found(ann, name) for name in said} == said
+    assert {name: found(ann, name) for name in outcome} == outcome

@@ -29,21 +29,21 @@ def before(tmp_path_factory: pytest.TempPathFactory) -> Path:
     """A project at version 3, with a snapshot of version 2."""
     data = tmp_path_factory.mktemp("before")
 
-    async def story(catalog: Catalog, snapshot_stores: SnapshotStores) -> None:
+    async def scenario(catalog: Catalog, snapshot_stores: SnapshotStores) -> None:
         record = await catalog.create("Rome", SCENE, "ann")
         async with catalog.hold(record.id) as project:
             await project.mutate(edit(insert("note", "a", text="one")))
             await project.snapshot()
             await project.mutate(edit(update("note", "a", text="two"), insert("note", "b")))
 
-    run(data, story)
+    run(data, scenario)
     return data
 
 
-def acting(steps: Steps, at: int) -> Story:
+def history_scenario(steps: Steps, at: int) -> Story:
     """Name a version, restore one, fork. Counting starts once the project is open."""
 
-    async def story(catalog: Catalog, snapshot_stores: SnapshotStores) -> None:
+    async def scenario(catalog: Catalog, snapshot_stores: SnapshotStores) -> None:
         rome = catalog.projects.named("Rome")
         assert rome is not None
         async with catalog.hold(rome.id) as project:
@@ -52,7 +52,7 @@ def acting(steps: Steps, at: int) -> Story:
             await project.history.rollback(2, "ann")
         await catalog.fork(rome.id, 2, "Bern", "ann")
 
-    return story
+    return scenario
 
 
 async def rows(catalog: Catalog, id: str) -> tuple[int, State]:
@@ -75,8 +75,8 @@ async def after(catalog: Catalog, snapshot_stores: SnapshotStores) -> list[Any]:
         forked = False
     else:
         forked = True
-    begun, copied = await rows(catalog, bern.id)
-    assert begun == 1 and [row["text"] for (table, _), row in copied.items() if table == "note"] == ["one"]
+    initial, copied = await rows(catalog, bern.id)
+    assert initial == 1 and [row["text"] for (table, _), row in copied.items() if table == "note"] == ["one"]
     snapshot_stores.sweep()
     return [bool(named), version == 4, forked]
 
@@ -95,7 +95,7 @@ def test_forks_and_restores_are_atomic_if_the_process_is_killed(
         if not child:
             try:
                 steps = Steps()
-                run(data, acting(steps, step), FaultyFiles(steps))
+                run(data, history_scenario(steps, step), FaultyFiles(steps))
             finally:
                 os._exit(0)
         killed = os.WIFSIGNALED(os.waitpid(child, 0)[1])
@@ -114,14 +114,14 @@ def test_forks_and_restores_are_atomic_on_a_full_disk(before: Path, tmp_path: Pa
         data, steps = tmp_path / f"{step}", Steps(fault="full")
         shutil.copytree(before, data)
 
-        async def story(catalog: Catalog, snapshot_stores: SnapshotStores) -> None:
+        async def scenario(catalog: Catalog, snapshot_stores: SnapshotStores) -> None:
             try:
-                await acting(steps, step)(catalog, snapshot_stores)  # noqa: B023
+                await history_scenario(steps, step)(catalog, snapshot_stores)  # noqa: B023
             except (ShareliteError, OSError):
                 pass
             steps.recover()  # noqa: B023
 
-        run(data, story, FaultyFiles(steps))
+        run(data, scenario, FaultyFiles(steps))
         run(data, after)
         hit = steps.hit
         assert folders(data) == 2, f"after step {step}"

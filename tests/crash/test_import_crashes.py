@@ -18,7 +18,7 @@ from tests.support.server_thread import Serving
 from tests.unit.transfer.test_database_import import built
 
 
-def ends(folder: Path, how: str, which: str, verb: str = "create") -> dict[str, int]:
+def crash_outcomes(folder: Path, how: str, which: str, verb: str = "create") -> dict[str, int]:
     found, base = built(made(folder / "sample.db", SAMPLE))
     (folder / "contract.json").write_text(json.dumps(found.contract))
     (folder / "data").mkdir()
@@ -26,32 +26,32 @@ def ends(folder: Path, how: str, which: str, verb: str = "create") -> dict[str, 
     run += [str(folder / "contract.json"), found.base.hash, str(found.base.row_digest), verb, how, which]
     done = subprocess.run(run, cwd=ROOT, capture_output=True, text=True, timeout=1000 if LONG else 250)
     assert done.returncode == 0 and done.stderr == "", done.stderr[-3000:]
-    told: dict[str, int] = json.loads(done.stdout)
-    return told
+    outcomes: dict[str, int] = json.loads(done.stdout)
+    return outcomes
 
 
 def test_an_import_killed_at_any_step_is_atomic(tmp_path: Path) -> None:  # J9
-    told = ends(tmp_path, "die", "steps")
-    assert set(told) == {"died", "done", "there", "gone"} and told["died"] > 5 and told["gone"] > 1
+    outcomes = crash_outcomes(tmp_path, "die", "steps")
+    assert set(outcomes) == {"died", "done", "there", "gone"} and outcomes["died"] > 5 and outcomes["gone"] > 1
 
 
 def test_an_import_on_a_full_disk_is_atomic(tmp_path: Path) -> None:  # J9
-    told = ends(tmp_path, "full", "steps")
-    assert set(told) <= {"gave up", "done", "there", "gone"} and told["gave up"] > 5
+    outcomes = crash_outcomes(tmp_path, "full", "steps")
+    assert set(outcomes) <= {"gave up", "done", "there", "gone"} and outcomes["gave up"] > 5
 
 
 @pytest.mark.long
 @pytest.mark.parametrize("how", ["die", "full"])
 def test_an_import_is_atomic_at_every_single_write(tmp_path: Path, how: str) -> None:  # J9
-    told = ends(tmp_path, how, "writes")
-    assert not [end for end in told if end.startswith(("broken", "status"))]
+    outcomes = crash_outcomes(tmp_path, how, "writes")
+    assert not [end for end in outcomes if end.startswith(("broken", "status"))]
 
 
 @pytest.mark.long
 @pytest.mark.parametrize("how", ["die", "full"])
 def test_a_deletion_is_atomic_at_every_single_write(tmp_path: Path, how: str) -> None:  # L11
-    told = ends(tmp_path, how, "writes", "delete")
-    assert not [end for end in told if end.startswith(("broken", "status"))]
+    outcomes = crash_outcomes(tmp_path, how, "writes", "delete")
+    assert not [end for end in outcomes if end.startswith(("broken", "status"))]
 
 
 def test_an_import_resumes_after_the_server_was_killed(tmp_path: Path) -> None:  # J8, J9
@@ -60,21 +60,21 @@ def test_an_import_resumes_after_the_server_was_killed(tmp_path: Path) -> None: 
         INSERT INTO t SELECT i, 'row '||i FROM n"""
     content = small(tmp_path / "large.db", sql)
     with RunningServer(tmp_path / "data") as server:
-        made: Any = server.ask("POST", "/v1/imports", {"name": "large", "size": len(content)})[1]
+        created: Any = server.ask("POST", "/v1/imports", {"name": "large", "size": len(content)})[1]
         octets = {"content-type": "application/octet-stream"}
-        assert server.ask("PUT", f"/v1/imports/{made['id']}?offset=0", content, octets)[0] == 200
-        assert server.ask("POST", f"/v1/imports/{made['id']}/finish", {})[1]["state"] == "working"
-        while (server.ask("GET", f"/v1/imports/{made['id']}")[1]["progress"] or {"phase": "waiting"})[
+        assert server.ask("PUT", f"/v1/imports/{created['id']}?offset=0", content, octets)[0] == 200
+        assert server.ask("POST", f"/v1/imports/{created['id']}/finish", {})[1]["state"] == "working"
+        while (server.ask("GET", f"/v1/imports/{created['id']}")[1]["progress"] or {"phase": "waiting"})[
             "phase"
         ] == "waiting":
             pass
         server.kill()
         server.start()
-        found = server.ask("GET", f"/v1/imports/{made['id']}")[1]
+        found = server.ask("GET", f"/v1/imports/{created['id']}")[1]
         assert (found["state"], found["received"]) == ("receiving", len(content))
         assert server.ask("GET", "/v1/projects")[1] == {"projects": []}
-        server.ask("POST", f"/v1/imports/{made['id']}/finish", {})
-        while (found := server.ask("GET", f"/v1/imports/{made['id']}")[1])["state"] == "working":
+        server.ask("POST", f"/v1/imports/{created['id']}/finish", {})
+        while (found := server.ask("GET", f"/v1/imports/{created['id']}")[1])["state"] == "working":
             pass
         assert found["state"] == "ready" and found["report"]["rows"] == {"t": 200_000}
 

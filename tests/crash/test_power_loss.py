@@ -46,13 +46,13 @@ class Workload:
         self.disk = files.disk
         self.folder = folder
         self.acks: list[Ack] = []
-        chance = random.Random(seed)
+        rng = random.Random(seed)
         pipeline = new_pipeline(folder, files=ProjectDatabases(files, folder, PROJECT))
         self.started = len(self.disk.steps)
         clients = [Client(pipeline, name=digit * 32) for digit in "cd"]
         for turn in range(30):
-            client = chance.choice(clients)
-            batch = [self._mutation(client, chance, turn == 20) for _ in range(chance.randint(1, 6))]
+            client = rng.choice(clients)
+            batch = [self._mutation(client, rng, turn == 20) for _ in range(rng.randint(1, 6))]
             for mutation, answer in zip(batch, pipeline.run(batch).answers, strict=True):
                 assert isinstance(answer, Outcome)
                 self.acks.append(Ack(len(self.disk.steps), mutation, answer))
@@ -60,15 +60,15 @@ class Workload:
                 pipeline.checkpoint()
         pipeline.close()
 
-    def _mutation(self, client: Client, chance: random.Random, big: bool) -> Mutation:
-        key = f"n{chance.randint(0, 9)}"
+    def _mutation(self, client: Client, rng: random.Random, big: bool) -> Mutation:
+        key = f"n{rng.randint(0, 9)}"
         if big:
             return client.mutation(upsert("note", key, any="x" * 900_000))
-        if chance.random() < 0.2:
+        if rng.random() < 0.2:
             return client.mutation(update("note", "missing", text="rejected"))
-        if chance.random() < 0.3:
-            return client.mutation(upsert("note", key), upsert("note.points", (key, "p"), x=chance.random()))
-        return client.mutation(upsert("note", key, text=f"t{chance.randint(0, 999)}", size=chance.randint(0, 100)))
+        if rng.random() < 0.3:
+            return client.mutation(upsert("note", key), upsert("note.points", (key, "p"), x=rng.random()))
+        return client.mutation(upsert("note", key, text=f"t{rng.randint(0, 999)}", size=rng.randint(0, 100)))
 
 
 @pytest.fixture(scope="module", params=range(3))
@@ -81,7 +81,7 @@ def check(files: dict[str, bytes], source: Path, target: Path, acks: list[Ack]) 
     put(files, source, target)
     pipeline = reopened(target)
     try:
-        _sound(target, pipeline)
+        _assert_intact(target, pipeline)
         for ack in acks:
             assert ack.mutation.id is not None
             kept = PipelineInternals(pipeline).log.outcome(ack.mutation.id)
@@ -90,7 +90,7 @@ def check(files: dict[str, bytes], source: Path, target: Path, acks: list[Ack]) 
         pipeline.close()
 
 
-def _sound(folder: Path, pipeline: Any) -> None:
+def _assert_intact(folder: Path, pipeline: Any) -> None:
     connection = databases(folder).log_reader()
     versions = [commit.version for commit in logs.commits(connection, 0, 100_000, 1 << 30)]
     assert versions == list(range(1, pipeline.position.version + 1))
@@ -103,26 +103,28 @@ def _sound(folder: Path, pipeline: Any) -> None:
 
 @pytest.mark.parametrize("part", [0, *[pytest.param(part, marks=pytest.mark.long) for part in range(1, 20)]])
 def test_a_power_loss_loses_no_acknowledged_mutation(workload: Workload, part: int, tmp_path: Path) -> None:  # L1
-    chance = random.Random(part)
+    rng = random.Random(part)
     remains, done = Remains(), 0
-    for moment in sorted(chance.randint(workload.started, len(workload.disk.steps)) for _ in range(250)):
+    for moment in sorted(rng.randint(workload.started, len(workload.disk.steps)) for _ in range(250)):
         remains.take(workload.disk.steps[done:moment])
         done = moment
         known = [ack for ack in workload.acks if ack.step <= moment]
-        check(remains.after_power_loss(chance), workload.folder, tmp_path / "left", known)
+        check(remains.after_power_loss(rng), workload.folder, tmp_path / "left", known)
         shutil.rmtree(tmp_path / "left")
 
 
 def test_the_check_detects_a_disk_that_ignores_syncs(workload: Workload, tmp_path: Path) -> None:  # L1
     """Without the syncs of log.db, an acknowledged mutation is lost. This proves that the check can fail."""
-    chance = random.Random(1)
+    rng = random.Random(1)
     for number in range(50):
-        moment = chance.randint(workload.started, len(workload.disk.steps))
-        honest = workload.disk.steps[:moment]
-        lying = [step for step in honest if not (step.kind == "sync" and step.path.endswith("log.db-wal"))]
+        moment = rng.randint(workload.started, len(workload.disk.steps))
+        all_steps = workload.disk.steps[:moment]
+        without_log_syncs = [
+            step for step in all_steps if not (step.kind == "sync" and step.path.endswith("log.db-wal"))
+        ]
         known = [ack for ack in workload.acks if ack.step <= moment]
         try:
-            check(snapshot(lying, chance), workload.folder, tmp_path / str(number), known)
+            check(snapshot(without_log_syncs, rng), workload.folder, tmp_path / str(number), known)
         except (AssertionError, Damaged, NotFound, apsw.Error):
             return
-    pytest.fail("50 power cuts on a lying disk went unnoticed")
+    pytest.fail("50 power losses on a disk that ignores syncs went undetected")

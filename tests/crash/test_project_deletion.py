@@ -28,7 +28,7 @@ from tests.support.write_pipelines import SCENE, insert
 Story = Callable[[Catalog, SnapshotStores], Awaitable[Any]]
 
 
-class Piecemeal(FaultyFiles):
+class StepwiseRemoval(FaultyFiles):
     """Removes folders file by file; each removal is a step."""
 
     def remove_folder(self, path: Path) -> None:
@@ -38,19 +38,19 @@ class Piecemeal(FaultyFiles):
         super().remove_folder(path)
 
 
-def run(folder: Path, story: Story, seam: Files | None = None) -> Any:
-    async def told() -> Any:
-        pool, files = ThreadPoolExecutor(4), seam or Files()
+def run(folder: Path, scenario: Story, custom_files: Files | None = None) -> Any:
+    async def main() -> Any:
+        pool, files = ThreadPoolExecutor(4), custom_files or Files()
         snapshot_stores = SnapshotStores(files, folder, InProcessChunkMaker())
         catalog = Catalog(files, folder, workers_on(pool), SingleNode(), {}, snapshot_stores)
         await catalog.start()
         try:
-            return await story(catalog, snapshot_stores)
+            return await scenario(catalog, snapshot_stores)
         finally:
             await catalog.close()
             pool.shutdown()
 
-    return asyncio.run(told())
+    return asyncio.run(main())
 
 
 async def made(catalog: Catalog, name: str) -> None:
@@ -94,18 +94,18 @@ def before(tmp_path_factory: pytest.TempPathFactory) -> Path:
     """Two projects with the same rows, so that their snapshots share chunks."""
     data = tmp_path_factory.mktemp("before")
 
-    async def story(catalog: Catalog, snapshot_stores: SnapshotStores) -> None:
+    async def scenario(catalog: Catalog, snapshot_stores: SnapshotStores) -> None:
         for name in ("Rome", "Bern"):
             await made(catalog, name)
 
-    run(data, story)
+    run(data, scenario)
     return data
 
 
 def deleting(steps: Steps, at: int) -> Story:
     """Counting starts once the catalog is open."""
 
-    async def story(catalog: Catalog, snapshot_stores: SnapshotStores) -> None:
+    async def scenario(catalog: Catalog, snapshot_stores: SnapshotStores) -> None:
         rome = catalog.projects.named("Rome")
         assert rome is not None
         async with catalog.hold(rome.id):
@@ -114,7 +114,7 @@ def deleting(steps: Steps, at: int) -> Story:
         await catalog.delete(rome.id, "ann")
         snapshot_stores.sweep()
 
-    return story
+    return scenario
 
 
 @pytest.mark.parametrize("stride", [5, pytest.param(1, marks=pytest.mark.long)])
@@ -129,7 +129,7 @@ def test_a_deletion_killed_at_any_step_is_atomic(before: Path, tmp_path: Path, s
         if not child:
             try:
                 steps = Steps()
-                run(data, deleting(steps, step), Piecemeal(steps))
+                run(data, deleting(steps, step), StepwiseRemoval(steps))
             finally:
                 os._exit(0)
         killed = os.WIFSIGNALED(os.waitpid(child, 0)[1])
@@ -149,7 +149,7 @@ def test_a_deletion_on_a_full_disk_is_atomic(before: Path, tmp_path: Path, once:
         data, steps = tmp_path / f"{step}", Steps(fault="full", once=once)
         shutil.copytree(before, data)
 
-        async def story(catalog: Catalog, snapshot_stores: SnapshotStores) -> None:
+        async def scenario(catalog: Catalog, snapshot_stores: SnapshotStores) -> None:
             try:
                 await deleting(steps, step)(catalog, snapshot_stores)  # noqa: B023
             except (ShareliteError, OSError):
@@ -157,7 +157,7 @@ def test_a_deletion_on_a_full_disk_is_atomic(before: Path, tmp_path: Path, once:
             steps.recover()  # noqa: B023
             await after(catalog, snapshot_stores)
 
-        run(data, story, Piecemeal(steps))
+        run(data, scenario, StepwiseRemoval(steps))
         hit = steps.hit
         assert folders(data) == 2, f"after step {step}"
         shutil.rmtree(data)
@@ -172,7 +172,7 @@ def test_a_creation_on_a_full_disk_does_not_block_the_name(before: Path, tmp_pat
         data, steps = tmp_path / f"{step}", Steps(fault="full")
         shutil.copytree(before, data)
 
-        async def story(catalog: Catalog, snapshot_stores: SnapshotStores) -> None:
+        async def scenario(catalog: Catalog, snapshot_stores: SnapshotStores) -> None:
             steps.count, steps.at = 0, step  # noqa: B023
             try:
                 await catalog.create("Oslo", SCENE, "ann")
@@ -182,7 +182,7 @@ def test_a_creation_on_a_full_disk_does_not_block_the_name(before: Path, tmp_pat
                     await made(catalog, "Oslo")
             assert catalog.projects.named("Oslo") is not None
 
-        run(data, story, FaultyFiles(steps))
+        run(data, scenario, FaultyFiles(steps))
         hit = steps.hit
         assert folders(data) == 3, f"after step {step}"
         shutil.rmtree(data)

@@ -22,7 +22,7 @@ WRITERS = 4
 def test_killing_the_server_under_load_neither_loses_nor_duplicates_a_mutation(tmp_path: Path, rounds: int) -> None:
     with RunningServer(tmp_path / "data") as server:
         project = server.create("under fire", CONTRACT)
-        writers = asyncio.run(Attack(server, project).run(rounds))
+        writers = asyncio.run(KillLoop(server, project).run(rounds))
         commits = every_commit(server, project)
         server.stop()
         assert [commit["v"] for commit in commits] == list(range(1, len(commits) + 1))
@@ -30,7 +30,7 @@ def test_killing_the_server_under_load_neither_loses_nor_duplicates_a_mutation(t
         assert_rows(rows_of(server.data, project), commits)
 
 
-class Attack:
+class KillLoop:
     """Writers that always reconnect, and a server that is killed after a random number of responses."""
 
     def __init__(self, server: RunningServer, project: str) -> None:
@@ -97,9 +97,9 @@ def assert_once(writers: list[Writer], commits: list[dict[str, Any]]) -> None:
     for writer in writers:
         assert writer.unanswered == []
         answers = writer.answers.items()
-        told = {(writer.client, counter): version for counter, (kind, version) in answers if kind == "no_op"}
+        acknowledged = {(writer.client, counter): version for counter, (kind, version) in answers if kind == "no_op"}
         mine = {id: version for id, version in versions.items() if id[0] == writer.client}
-        assert mine.items() <= told.items()
+        assert mine.items() <= acknowledged.items()
         assert {kind for kind, _ in writer.answers.values()} == {"no_op", "invalid"}
 
 

@@ -25,7 +25,7 @@ from tests.unit.storage.test_snapshots import Story, finish, hash_of, opened, st
 
 
 @pytest.fixture
-def lived(tmp_path: Path) -> Path:
+def edited_project(tmp_path: Path) -> Path:
     """A project with a snapshot and later edits, some of them already checkpointed."""
     folder = tmp_path / "before"
     with story(folder) as here:
@@ -76,13 +76,15 @@ def right(here: Story, folder: Path) -> None:
 
 
 @pytest.mark.parametrize("stride", [7, pytest.param(1, marks=pytest.mark.long)])
-def test_publishing_a_snapshot_is_atomic_if_killed_at_any_step(lived: Path, tmp_path: Path, stride: int) -> None:  # I14
+def test_publishing_a_snapshot_is_atomic_if_killed_at_any_step(
+    edited_project: Path, tmp_path: Path, stride: int
+) -> None:  # I14
     step = random.randrange(1 - stride, 1)
     killed = True
     while killed:
         step += stride
         folder = tmp_path / str(step)
-        shutil.copytree(lived, folder)
+        shutil.copytree(edited_project, folder)
         killed = in_a_child(folder, step)
         here = again(folder)
         try:
@@ -96,13 +98,13 @@ def test_publishing_a_snapshot_is_atomic_if_killed_at_any_step(lived: Path, tmp_
 @pytest.mark.parametrize("stride", [3, pytest.param(1, marks=pytest.mark.long)])
 @pytest.mark.parametrize("once", [True, False])
 def test_publishing_a_snapshot_recovers_from_a_full_disk(
-    lived: Path, tmp_path: Path, once: bool, stride: int
+    edited_project: Path, tmp_path: Path, once: bool, stride: int
 ) -> None:  # I15
     step, hit = random.randrange(1 - stride, 1), True
     while hit:
         step += stride
         folder = tmp_path / f"{step}-{once}"
-        shutil.copytree(lived, folder)
+        shutil.copytree(edited_project, folder)
         steps = Steps(fault="full", once=once)
         here = again(folder, FaultyFiles(steps))
         steps.count, steps.at = 0, step
@@ -127,25 +129,25 @@ def test_publishing_a_snapshot_recovers_from_a_full_disk(
 @pytest.mark.parametrize("seed", [0, *[pytest.param(n, marks=pytest.mark.long) for n in range(1, 40)]])
 def test_a_power_loss_at_any_moment_leaves_only_intact_snapshots(tmp_path: Path, seed: int) -> None:  # I14
     """Every published snapshot is intact, and the next one equals a snapshot that hashes everything."""
-    chance = random.Random(seed)
-    files = DiskFiles(f"snapshots-{seed}-{id(chance)}")
-    told: list[tuple[int, Snapshot]] = []
+    rng = random.Random(seed)
+    files = DiskFiles(f"snapshots-{seed}-{id(rng)}")
+    snapshots: list[tuple[int, Snapshot]] = []
     with story(tmp_path / "lived", seam=files) as here:
         here.write(0, 60, any="x" * 20_000)
         started = len(files.disk.steps)
         for turn in range(12):
-            here.write(chance.randrange(60), chance.randrange(1, 3))
+            here.write(rng.randrange(60), rng.randrange(1, 3))
             if turn % 2:
-                told.append((0, here.publish()))
-                told[-1] = (len(files.disk.steps), told[-1][1])
+                snapshots.append((0, here.publish()))
+                snapshots[-1] = (len(files.disk.steps), snapshots[-1][1])
             if turn % 3 == 2:
                 here.pipeline.checkpoint()
     for number in range(25):
-        moment = chance.randint(started, len(files.disk.steps))
+        moment = rng.randint(started, len(files.disk.steps))
         target = tmp_path / str(number)
-        lay(power_cut(files.disk.steps[:moment], chance), tmp_path / "lived", target)
+        lay(power_cut(files.disk.steps[:moment], rng), tmp_path / "lived", target)
         after = again(target)
-        for step, snapshot in told:
+        for step, snapshot in snapshots:
             if step <= moment:
                 kept = after.publisher.snapshots.find(snapshot.manifest.version, snapshot.hash)
                 assert kept is not None and len(after.content(kept)) == kept.manifest.size
@@ -177,20 +179,20 @@ def first_chunk(here: Story, snapshot: Snapshot, index: int = 1) -> Path:
     return here.publisher.chunks.path(snapshot.manifest.chunk(index))
 
 
-@pytest.mark.parametrize("harm", ["lost", "flipped", "swapped", "short"])
-def test_a_damaged_chunk_is_rebuilt_and_never_served(tmp_path: Path, harm: str) -> None:  # I17
+@pytest.mark.parametrize("damage", ["lost", "flipped", "swapped", "short"])
+def test_a_damaged_chunk_is_rebuilt_and_never_served(tmp_path: Path, damage: str) -> None:  # I17
     with story(tmp_path) as here:
         here.write(0, 100, any="x" * 1500)
         snapshot = here.publish()
         here.content(snapshot)
         path = first_chunk(here, snapshot)
         whole = path.read_bytes()
-        if harm == "lost":
+        if damage == "lost":
             path.unlink()
-        elif harm == "swapped":
+        elif damage == "swapped":
             path.write_bytes(first_chunk(here, snapshot, 2).read_bytes())
         else:
-            path.write_bytes(whole[:100] if harm == "short" else bytes((whole[0] ^ 1,)) + whole[1:])
+            path.write_bytes(whole[:100] if damage == "short" else bytes((whole[0] ^ 1,)) + whole[1:])
         with pytest.raises(Damaged, match=path.name) as found:
             here.content(snapshot)
         here.publisher.snapshots.report_damage(found.value)
@@ -250,7 +252,7 @@ POLICY = SnapshotPolicy(unread=100.0, read=1000.0, most=4)
 NOW = 1_000_000.0
 
 
-def shown(*snapshots: tuple[float, float | None]) -> list[SnapshotAge]:
+def ages(*snapshots: tuple[float, float | None]) -> list[SnapshotAge]:
     """Snapshots, by the seconds since they were published and since they were last read."""
     return [
         SnapshotAge(SnapshotName(n, n, ""), NOW - at, None if read is None else NOW - read)
@@ -263,18 +265,18 @@ def gone(snapshots: list[SnapshotAge], started: float = 0.0) -> list[int]:
 
 
 def test_the_newest_snapshot_is_never_deleted() -> None:  # I11
-    assert gone(shown((9e5, None))) == []
+    assert gone(ages((9e5, None))) == []
 
 
 def test_a_snapshot_is_deleted_some_time_after_its_successor_or_last_reader() -> None:  # I11
-    assert gone(shown((500, None), (101, None), (99, None))) == [0]
-    assert gone(shown((5000, 4000), (3000, None), (2000, 900), (1500, None))) == [0, 1]
-    assert gone(shown((5000, float("-inf")), (3000, None))) == []
-    assert gone(shown((500, None), (101, None)), started=NOW - 50) == []
+    assert gone(ages((500, None), (101, None), (99, None))) == [0]
+    assert gone(ages((5000, 4000), (3000, None), (2000, 900), (1500, None))) == [0, 1]
+    assert gone(ages((5000, float("-inf")), (3000, None))) == []
+    assert gone(ages((500, None), (101, None)), started=NOW - 50) == []
 
 
 def test_the_oldest_unread_snapshots_above_the_limit_are_deleted() -> None:  # I11
-    snapshots = shown((60, IN_USE_SECONDS / 2), (50, None), (40, None), (30, None), (20, None), (10, None))
+    snapshots = ages((60, IN_USE_SECONDS / 2), (50, None), (40, None), (30, None), (20, None), (10, None))
     assert gone(snapshots) == [1, 2]
 
 

@@ -32,7 +32,7 @@ from tests.support.sql_websocket import Rejection, SqlSocket, sql_socket
 from tests.support.write_pipelines import SCENE, new_pipeline, one, rows
 
 #: Statements with non-deterministic results, or with side effects inside SQLite.
-CHANCE = [
+NONDETERMINISTIC = [
     "INSERT INTO layer(id, title) VALUES ('l1', 'one'), ('l2', 'two'), ('l3', 'three')",
     "INSERT INTO note(id, layer, text, size) WITH RECURSIVE c(n) AS (SELECT 1 UNION ALL SELECT n + 1 FROM c LIMIT 60) "
     "SELECT hex(randomblob(4)), 'l' || (1 + n % 3), substr(datetime('now'), 1, 19), abs(random() % 100) FROM c",
@@ -97,7 +97,7 @@ def test_random_values_are_identical_in_every_feed_and_after_recovery(tmp_path: 
         project = server.create("chance", TRIGGERED)
         followers = [Follower(server, project) for _ in range(3)]
         with sql_socket(server, project) as ann:
-            for text in CHANCE:
+            for text in NONDETERMINISTIC:
                 version = ann.ask("sql", statements=[text])["version"]
             ann.begin()
             for text in ["UPDATE note SET size = abs(random() % 100)", "DELETE FROM note WHERE random() % 4 = 0"]:
@@ -142,23 +142,25 @@ def test_a_transaction_is_atomic_if_the_server_or_the_connection_ends(tmp_path: 
 def interrupted(server: RunningServer, project: str, id: list[Any], phase: int, delay: float, end: str) -> str:
     """Run up to this phase, interrupt the transaction there, and return its outcome."""
     with sql_socket(server, project) as ann:
-        begun = ""
+        transaction_id = ""
         for place, step in enumerate(steps(ann, id, str(id[1]))):
             if place == phase:
                 threading.Thread(target=no_progress, args=(step,)).start()
                 time.sleep(delay)
                 break
             answer = step()
-            begun = str(answer["transaction"]) if isinstance(answer, dict) and "transaction" in answer else begun
+            transaction_id = (
+                str(answer["transaction"]) if isinstance(answer, dict) and "transaction" in answer else transaction_id
+            )
         if end == "server":
             server.kill()
             server.start()
         else:
             ann.socket.socket.close()
-    return asked_again(server, project, id, begun)
+    return retry(server, project, id, transaction_id)
 
 
-def asked_again(server: RunningServer, project: str, id: list[Any], transaction: str) -> str:
+def retry(server: RunningServer, project: str, id: list[Any], transaction: str) -> str:
     with sql_socket(server, project) as again:
         try:
             again.commit(id=id, transaction=transaction or "0" * 32)

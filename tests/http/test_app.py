@@ -39,7 +39,7 @@ def key_file(folder: Path) -> Path:
     return path
 
 
-class Locked(Serving):
+class ServerWithKeys(Serving):
     """A server with keys. `make` issues a token, `status` sends a request with one."""
 
     def __init__(self, folder: Path, **options: Any) -> None:
@@ -55,8 +55,8 @@ class Locked(Serving):
 
 
 @pytest.fixture(scope="module")
-def locked(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Locked]:
-    with Locked(tmp_path_factory.mktemp("locked")) as server:
+def secured(tmp_path_factory: pytest.TempPathFactory) -> Iterator[ServerWithKeys]:
+    with ServerWithKeys(tmp_path_factory.mktemp("locked")) as server:
         yield server
 
 
@@ -77,225 +77,225 @@ RIGHTS: list[tuple[str, str, dict[str, Any], list[int]]] = [
 
 @pytest.mark.parametrize(("method", "path", "more", "expected"), RIGHTS, ids=[f"{r[0]} {r[1]}" for r in RIGHTS])
 def test_each_role_has_exactly_its_permissions(
-    locked: Locked, method: str, path: str, more: dict[str, Any], expected: list[int]
+    secured: ServerWithKeys, method: str, path: str, more: dict[str, Any], expected: list[int]
 ) -> None:  # P6
-    project = locked.project()
+    project = secured.project()
     roles: list[Role] = ["reader", "editor", "owner"]
-    tokens = [None, locked.make("eve", {"other": "owner"}), *(locked.make("ada", {project: role}) for role in roles)]
-    assert [locked.status(method, f"/v1/projects/{project}{path}", token, **more) for token in tokens] == expected
+    tokens = [None, secured.make("eve", {"other": "owner"}), *(secured.make("ada", {project: role}) for role in roles)]
+    assert [secured.status(method, f"/v1/projects/{project}{path}", token, **more) for token in tokens] == expected
 
 
-def test_responses_do_not_reveal_whether_a_private_project_exists(locked: Locked) -> None:  # P6
-    eve = locked.make("eve", {"other": "owner"})
-    there, not_there = locked.project(), "0" * 32
+def test_responses_do_not_reveal_whether_a_private_project_exists(secured: ServerWithKeys) -> None:  # P6
+    eve = secured.make("eve", {"other": "owner"})
+    there, not_there = secured.project(), "0" * 32
     for token in (eve, None):
         headers = {"authorization": f"Bearer {token}"} if token else {}
         answers = {
-            httpx.get(f"{locked.url}/v1/projects/{id}/db", headers=headers).text.replace(id, "ID")
+            httpx.get(f"{secured.url}/v1/projects/{id}/db", headers=headers).text.replace(id, "ID")
             for id in (there, not_there)
         }
         assert len(answers) == 1
 
 
-def test_the_project_list_has_only_readable_projects(locked: Locked) -> None:  # P6
-    locked.project("team-red"), locked.project("team-blue")
-    token = locked.make("ada", {"team-r*": "reader"})
-    found = httpx.get(f"{locked.url}/v1/projects", headers={"authorization": f"Bearer {token}"}).json()["projects"]
+def test_the_project_list_has_only_readable_projects(secured: ServerWithKeys) -> None:  # P6
+    secured.project("team-red"), secured.project("team-blue")
+    token = secured.make("ada", {"team-r*": "reader"})
+    found = httpx.get(f"{secured.url}/v1/projects", headers={"authorization": f"Bearer {token}"}).json()["projects"]
     assert [(each["name"], each["role"]) for each in found] == [("team-red", "reader")]
-    assert locked.status("GET", "/v1/projects", None) == 401
+    assert secured.status("GET", "/v1/projects", None) == 401
 
 
-def test_projects_are_created_and_renamed_only_within_owned_names(locked: Locked) -> None:  # P6
-    ada = locked.make("ada", {"ada-*": "owner"})
+def test_projects_are_created_and_renamed_only_within_owned_names(secured: ServerWithKeys) -> None:  # P6
+    ada = secured.make("ada", {"ada-*": "owner"})
     body = {"contract": NOTES}
-    assert locked.status("POST", "/v1/projects", ada, json={**body, "name": "ada-1"}) == 201
-    assert locked.status("POST", "/v1/projects", ada, json={**body, "name": "bob-1"}) == 403
-    found = locked.http.get("/v1/projects", params={"name": "ada-1"}).json()["projects"][0]["id"]
-    assert locked.status("PATCH", f"/v1/projects/{found}", ada, json={"name": "bob-1"}) == 403
-    assert locked.status("PATCH", f"/v1/projects/{found}", ada, json={"name": "ada-2"}) == 200
+    assert secured.status("POST", "/v1/projects", ada, json={**body, "name": "ada-1"}) == 201
+    assert secured.status("POST", "/v1/projects", ada, json={**body, "name": "bob-1"}) == 403
+    found = secured.http.get("/v1/projects", params={"name": "ada-1"}).json()["projects"][0]["id"]
+    assert secured.status("PATCH", f"/v1/projects/{found}", ada, json={"name": "bob-1"}) == 403
+    assert secured.status("PATCH", f"/v1/projects/{found}", ada, json={"name": "ada-2"}) == 200
 
 
 def test_a_pattern_of_names_opens_no_project_by_its_id(tmp_path: Path) -> None:  # P230
     patterns = [f"{digit}*" for digit in "0123456789abcdef"]
-    with Locked(tmp_path, public=patterns) as server:
+    with ServerWithKeys(tmp_path, public=patterns) as server:
         project = server.project("~ private ~")
         ben = server.make("ben", dict.fromkeys(patterns, "owner"))
         assert [server.status("GET", f"/v1/projects/{project}", token) for token in (ben, None)] == [404, 401]
         with connect(server.address(project), compression=None) as socket:
-            talk = Talk(socket)
-            talk.say("hello", protocol=1, client=talk.client, token=ben)
-            assert talk.hear()["code"] == "not_found"
+            ws = Talk(socket)
+            ws.say("hello", protocol=1, client=ws.client, token=ben)
+            assert ws.hear()["code"] == "not_found"
 
 
-def test_no_project_is_named_like_an_id(locked: Locked) -> None:  # P230
-    other = locked.project()
+def test_no_project_is_named_like_an_id(secured: ServerWithKeys) -> None:  # P230
+    other = secured.project()
     for name in (other, other.upper()):
-        answer = locked.http.post("/v1/projects", json={"name": name, "contract": NOTES})
+        answer = secured.http.post("/v1/projects", json={"name": name, "contract": NOTES})
         assert (answer.status_code, "project id" in answer.json()["error"]["message"]) == (422, True)
 
 
-def test_name_variants_do_not_bypass_ownership(locked: Locked) -> None:  # P230
-    ada = locked.make("ada", {"cafe*": "owner"})
+def test_name_variants_do_not_bypass_ownership(secured: ServerWithKeys) -> None:  # P230
+    ada = secured.make("ada", {"cafe*": "owner"})
     body = {"name": "cafe\u0301 plan", "contract": NOTES}  # stored as caf\u00e9, not in her namespace
-    assert locked.status("POST", "/v1/projects", ada, json=body) == 403
+    assert secured.status("POST", "/v1/projects", ada, json=body) == 403
 
 
-def test_a_token_sees_the_contracts_of_projects_that_it_may_read(locked: Locked) -> None:  # P231
+def test_a_token_sees_the_contracts_of_projects_that_it_may_read(secured: ServerWithKeys) -> None:  # P231
     for version in (NOTES, {**NOTES, "title": "newer"}):
-        assert locked.http.put("/v1/contracts/secret", json=version).status_code == 201
-    assert locked.http.post("/v1/projects", json={"name": "told", "contract": "secret"}).status_code == 201
-    eve, ada = locked.make("eve", {"eve-*": "owner"}), locked.make("ada", {"told": "reader"})
+        assert secured.http.put("/v1/contracts/secret", json=version).status_code == 201
+    assert secured.http.post("/v1/projects", json={"name": "told", "contract": "secret"}).status_code == 201
+    eve, ada = secured.make("eve", {"eve-*": "owner"}), secured.make("ada", {"told": "reader"})
 
     def seen(token: str) -> list[str]:
-        answer = httpx.get(f"{locked.url}/v1/contracts", headers={"authorization": f"Bearer {token}"})
+        answer = httpx.get(f"{secured.url}/v1/contracts", headers={"authorization": f"Bearer {token}"})
         return [each["name"] for each in answer.json()["contracts"]]
 
     assert (seen(eve), seen(ada)) == ([], ["secret"])
     addresses = ["secret", "secret?version=2", "secret?version=1"]
-    for token, expected in ((eve, [404, 404, 404]), (ada, [200, 200, 404]), (locked.token, [200, 200, 200])):
-        assert [locked.status("GET", f"/v1/contracts/{each}", token) for each in addresses] == expected
-    assert locked.status("POST", "/v1/projects", eve, json={"name": "eve-1", "contract": "secret"}) == 404
+    for token, expected in ((eve, [404, 404, 404]), (ada, [200, 200, 404]), (secured.token, [200, 200, 200])):
+        assert [secured.status("GET", f"/v1/contracts/{each}", token) for each in addresses] == expected
+    assert secured.status("POST", "/v1/projects", eve, json={"name": "eve-1", "contract": "secret"}) == 404
 
 
-def test_an_address_can_name_the_project_without_revealing_hidden_ones(locked: Locked) -> None:  # W10, P6
-    project = locked.project("Plan Ä")
-    path = f"{locked.url}/v1/projects/name:plan%20%C3%84"
-    assert locked.http.get(path).json()["id"] == project
-    assert locked.http.post(f"{path}/mutations", json={"changes": []}).status_code == 200
-    eve = {"authorization": f"Bearer {locked.make('eve', {'other': 'owner'})}"}
+def test_an_address_can_name_the_project_without_revealing_hidden_ones(secured: ServerWithKeys) -> None:  # W10, P6
+    project = secured.project("Plan Ä")
+    path = f"{secured.url}/v1/projects/name:plan%20%C3%84"
+    assert secured.http.get(path).json()["id"] == project
+    assert secured.http.post(f"{path}/mutations", json={"changes": []}).status_code == 200
+    eve = {"authorization": f"Bearer {secured.make('eve', {'other': 'owner'})}"}
     hidden, missing = (httpx.get(path.replace("plan", name), headers=eve) for name in ("plan", "plam"))
     assert (hidden.status_code, hidden.text.replace("plan", "plam")) == (404, missing.text)
 
 
-def test_contracts_and_metrics_require_the_owner_of_everything(locked: Locked) -> None:  # P6
-    ada = locked.make("ada", {"ada-*": "owner"})
-    assert locked.status("PUT", "/v1/contracts/notes", ada, json=NOTES) == 403
-    assert locked.status("GET", "/v1/contracts", ada) == 200
-    assert [locked.status("GET", "/metrics", token) for token in (None, ada, locked.token)] == [401, 403, 200]
+def test_contracts_and_metrics_require_the_owner_of_everything(secured: ServerWithKeys) -> None:  # P6
+    ada = secured.make("ada", {"ada-*": "owner"})
+    assert secured.status("PUT", "/v1/contracts/notes", ada, json=NOTES) == 403
+    assert secured.status("GET", "/v1/contracts", ada) == 200
+    assert [secured.status("GET", "/metrics", token) for token in (None, ada, secured.token)] == [401, 403, 200]
 
 
 @pytest.mark.parametrize("header", ["Bearer", "Bearer x.y.z", "Basic YTpi", "bearer " + "a" * 9000, "x"])
-def test_every_invalid_token_gets_the_same_response(locked: Locked, header: str) -> None:  # P2
-    answer = httpx.get(f"{locked.url}/v1/projects", headers={"authorization": header})
+def test_every_invalid_token_gets_the_same_response(secured: ServerWithKeys, header: str) -> None:  # P2
+    answer = httpx.get(f"{secured.url}/v1/projects", headers={"authorization": header})
     assert (answer.status_code, answer.headers["www-authenticate"]) == (401, "Bearer")
     assert answer.json()["error"]["message"] == "a valid token is required"
 
 
-def test_a_token_in_the_url_is_ignored(locked: Locked) -> None:  # P7
+def test_a_token_in_the_url_is_ignored(secured: ServerWithKeys) -> None:  # P7
     for name in ("token", "access_token", "authorization"):
-        assert locked.status("GET", f"/v1/projects?{name}={locked.token}", None) == 401
+        assert secured.status("GET", f"/v1/projects?{name}={secured.token}", None) == 401
 
 
-def test_no_token_is_ever_logged_or_counted(locked: Locked, caplog: pytest.LogCaptureFixture) -> None:  # P7
+def test_no_token_is_ever_logged_or_counted(secured: ServerWithKeys, caplog: pytest.LogCaptureFixture) -> None:  # P7
     caplog.set_level(logging.DEBUG)
     logging.getLogger("httpx").setLevel("WARNING")
     bad = "eyJ0b2tlbiI6ImNhbmFyeSJ9.Y2FuYXJ5Y2FuYXJ5.Y2FuYXJ5"
-    project = locked.project()
-    for token in (locked.token, bad):
-        locked.status("GET", f"/v1/projects?token={token}", token)
-        locked.status("POST", f"/v1/projects/{project}/mutations?token={token}", token, json={})
-        with connect(f"{locked.address(project)}?token={token}", compression=None) as socket:
+    project = secured.project()
+    for token in (secured.token, bad):
+        secured.status("GET", f"/v1/projects?token={token}", token)
+        secured.status("POST", f"/v1/projects/{project}/mutations?token={token}", token, json={})
+        with connect(f"{secured.address(project)}?token={token}", compression=None) as socket:
             socket.send(json.dumps({"type": "hello", "protocol": 1, "client": "a" * 32, "token": token}))
             socket.recv()
     lines = "\n".join(JsonLines().format(record) for record in caplog.records if record.name.startswith("sharelite"))
     assert '"status": 401' in lines
-    secrets = [part for token in (locked.token, bad) for part in token.split(".")[1:]]
-    assert [part for part in secrets if part in lines or part in locked.http.get("/metrics").text] == []
+    secrets = [part for token in (secured.token, bad) for part in token.split(".")[1:]]
+    assert [part for part in secrets if part in lines or part in secured.http.get("/metrics").text] == []
 
 
-def test_a_websocket_requires_a_token_for_its_project(locked: Locked) -> None:  # P6
-    project = locked.project()
-    eve = locked.make("eve", {"other": "owner"})
+def test_a_websocket_requires_a_token_for_its_project(secured: ServerWithKeys) -> None:  # P6
+    project = secured.project()
+    eve = secured.make("eve", {"other": "owner"})
     for token, code in ((None, "unauthenticated"), ("x.y.z", "unauthenticated"), (eve, "not_found")):
-        with connect(locked.address(project), compression=None) as socket:
+        with connect(secured.address(project), compression=None) as socket:
             hello = {"type": "hello", "protocol": 1, "client": "a" * 32, **({"token": token} if token else {})}
             socket.send(json.dumps(hello))
             assert json.loads(socket.recv())["code"] == code
 
 
-def test_a_renewed_token_can_add_the_right_to_write(locked: Locked) -> None:  # P4
-    project = locked.project()
-    with locked.open(project, locked.make("ada", {project: "reader"})) as talk:
-        assert talk.welcome["role"] == "reader"
-        talk.push("a", text="x")
-        assert (talk.hear()["code"], talk.counter) == ("forbidden", 1)
-        talk.say("auth", token=locked.make("ada", {project: "editor"}))
-        assert talk.hear() == {"type": "rights", "role": "editor", "edits": []}
-        talk.say("push", id=[talk.client, 2], acked=1, changes=[["i", "note", ["a"], {}]])
-        assert talk.hear()["commits"][0]["by"] == "ada"
+def test_a_renewed_token_can_add_the_right_to_write(secured: ServerWithKeys) -> None:  # P4
+    project = secured.project()
+    with secured.open(project, secured.make("ada", {project: "reader"})) as ws:
+        assert ws.welcome["role"] == "reader"
+        ws.push("a", text="x")
+        assert (ws.hear()["code"], ws.counter) == ("forbidden", 1)
+        ws.say("auth", token=secured.make("ada", {project: "editor"}))
+        assert ws.hear() == {"type": "rights", "role": "editor", "edits": []}
+        ws.say("push", id=[ws.client, 2], acked=1, changes=[["i", "note", ["a"], {}]])
+        assert ws.hear()["commits"][0]["by"] == "ada"
 
 
-def test_a_reader_cannot_use_the_client_id_of_an_editor(locked: Locked) -> None:  # P4
-    project = locked.project()
-    with locked.open(project) as editor, locked.open(project, locked.make("eve", {project: "reader"})) as reader:
+def test_a_reader_cannot_use_the_client_id_of_an_editor(secured: ServerWithKeys) -> None:  # P4
+    project = secured.project()
+    with secured.open(project) as editor, secured.open(project, secured.make("eve", {project: "reader"})) as reader:
         reader.say("push", id=[editor.client, 1], changes=[])
         assert reader.hear()["code"] == "forbidden"
         editor.push("a", text="x")
         assert editor.hear()["commits"][0]["id"] == [editor.client, 1]
 
 
-def test_a_reader_gets_an_answer_to_each_of_many_pushes(locked: Locked) -> None:  # P4, W7
-    project = locked.project()
-    with locked.open(project, locked.make("eve", {project: "reader"})) as reader:
+def test_a_reader_gets_an_answer_to_each_of_many_pushes(secured: ServerWithKeys) -> None:  # P4, W7
+    project = secured.project()
+    with secured.open(project, secured.make("eve", {project: "reader"})) as reader:
         for counter in range(1, 1001):
             reader.say("push", id=[reader.client, counter], changes=[])
         assert [reader.hear()["id"][1] for _ in range(1000)] == list(range(1, 1001))
 
 
-def test_a_rejected_mutation_of_a_reader_includes_the_version(locked: Locked) -> None:  # P4, W11
-    project = locked.project()
-    reader = {"authorization": f"Bearer {locked.make('eve', {project: 'reader'})}"}
-    answer = locked.http.post(f"/v1/projects/{project}/mutations", content="not even decoded", headers=reader)
+def test_a_rejected_mutation_of_a_reader_includes_the_version(secured: ServerWithKeys) -> None:  # P4, W11
+    project = secured.project()
+    reader = {"authorization": f"Bearer {secured.make('eve', {project: 'reader'})}"}
+    answer = secured.http.post(f"/v1/projects/{project}/mutations", content="not even decoded", headers=reader)
     assert (answer.status_code, answer.json()["error"]["code"], answer.json()["version"]) == (403, "forbidden", 1)
 
 
-def test_a_renewed_token_without_access_ends_the_connection(locked: Locked) -> None:  # P5
-    project = locked.project()
-    with locked.open(project, locked.make("ada", {project: "editor"})) as talk:
-        talk.say("auth", token=locked.make("ada", {"other": "editor"}))
-        assert (talk.hear()["code"], talk.closed()) == ("not_found", 1008)
+def test_a_renewed_token_without_access_ends_the_connection(secured: ServerWithKeys) -> None:  # P5
+    project = secured.project()
+    with secured.open(project, secured.make("ada", {project: "editor"})) as ws:
+        ws.say("auth", token=secured.make("ada", {"other": "editor"}))
+        assert (ws.hear()["code"], ws.closed()) == ("not_found", 1008)
 
 
-def test_another_user_cannot_take_over_a_connected_client(locked: Locked) -> None:  # P8
-    project = locked.project()
-    with locked.open(project) as talk:
-        with locked.open(project, locked.make("eve", {project: "editor"}), client=talk.client) as other:
+def test_another_user_cannot_take_over_a_connected_client(secured: ServerWithKeys) -> None:  # P8
+    project = secured.project()
+    with secured.open(project) as ws:
+        with secured.open(project, secured.make("eve", {project: "editor"}), client=ws.client) as other:
             assert other.welcome["code"] == "foreign_client"
 
 
-def test_a_reader_cannot_keep_an_editor_out_by_using_its_client_id(locked: Locked) -> None:  # P8
-    project = locked.project()
-    with locked.open(project, locked.make("eve", {project: "reader"})) as eve:
+def test_a_reader_cannot_keep_an_editor_out_by_using_its_client_id(secured: ServerWithKeys) -> None:  # P8
+    project = secured.project()
+    with secured.open(project, secured.make("eve", {project: "reader"})) as eve:
         body = {"id": [eve.client, 1], "changes": []}  # an edit that an editor made offline
-        assert locked.http.post(f"/v1/projects/{project}/mutations", json=body).status_code == 200
-        with locked.open(project, client=eve.client) as editor:
+        assert secured.http.post(f"/v1/projects/{project}/mutations", json=body).status_code == 200
+        with secured.open(project, client=eve.client) as editor:
             assert editor.welcome["type"] == "welcome"
             assert (eve.hear()["code"], eve.closed()) == ("replaced", 1008)
 
 
-def test_an_editor_does_not_inherit_the_presence_of_a_reader(locked: Locked) -> None:  # P8
-    project = locked.project()
-    with locked.open(project) as ada, locked.open(project, locked.make("eve", {project: "reader"})) as eve:
+def test_an_editor_does_not_inherit_the_presence_of_a_reader(secured: ServerWithKeys) -> None:  # P8
+    project = secured.project()
+    with secured.open(project) as ada, secured.open(project, secured.make("eve", {project: "reader"})) as eve:
         eve.say("presence", state={"cursor": 1})
         assert ada.hear()["peers"] == {eve.client: {"cursor": 1}}
-        with locked.open(project, client=eve.client):
+        with secured.open(project, client=eve.client):
             assert ada.hear()["peers"] == {eve.client: None}
 
 
-def test_another_editor_cannot_push_with_the_id_of_a_connected_client(locked: Locked) -> None:  # P8
-    project = locked.project()
-    with locked.open(project) as ada, locked.open(project, locked.make("eve", {project: "editor"})) as eve:
+def test_another_editor_cannot_push_with_the_id_of_a_connected_client(secured: ServerWithKeys) -> None:  # P8
+    project = secured.project()
+    with secured.open(project) as ada, secured.open(project, secured.make("eve", {project: "editor"})) as eve:
         eve.say("push", id=[ada.client, 1], changes=[])
         assert eve.hear()["code"] == "foreign_client"
         ada.push("a", text="x")
         assert ada.hear()["commits"][0]["id"] == [ada.client, 1]
 
 
-def test_the_client_id_of_a_reader_who_becomes_an_editor_is_reserved(locked: Locked) -> None:  # P8
-    project = locked.project()
-    eve = locked.make("eve", {project: "editor"})
-    with locked.open(project, locked.make("ada", {project: "reader"})) as ada, locked.open(project, eve) as other:
-        ada.say("auth", token=locked.make("ada", {project: "editor"}))
+def test_the_client_id_of_a_reader_who_becomes_an_editor_is_reserved(secured: ServerWithKeys) -> None:  # P8
+    project = secured.project()
+    eve = secured.make("eve", {project: "editor"})
+    with secured.open(project, secured.make("ada", {project: "reader"})) as ada, secured.open(project, eve) as other:
+        ada.say("auth", token=secured.make("ada", {project: "editor"}))
         assert ada.hear()["role"] == "editor"
         other.say("push", id=[ada.client, 1], changes=[])
         assert other.hear()["code"] == "foreign_client"
@@ -304,11 +304,11 @@ def test_the_client_id_of_a_reader_who_becomes_an_editor_is_reserved(locked: Loc
 
 
 def test_public_projects_are_readable_without_a_token(tmp_path: Path) -> None:  # P9
-    with Locked(tmp_path, public=["show-*"]) as server:
-        shown, hidden = server.project("show-1"), server.project("hidden")
-        assert server.status("GET", f"/v1/projects/{shown}/db", None) == 200
+    with ServerWithKeys(tmp_path, public=["show-*"]) as server:
+        visible, hidden = server.project("show-1"), server.project("hidden")
+        assert server.status("GET", f"/v1/projects/{visible}/db", None) == 200
         assert server.status("GET", f"/v1/projects/{hidden}/db", None) == 401
-        assert server.status("POST", f"/v1/projects/{shown}/mutations", None, **EDIT) == 401
+        assert server.status("POST", f"/v1/projects/{visible}/mutations", None, **EDIT) == 401
         server.http.patch(f"/v1/projects/{hidden}", json={"public": True})
         assert server.status("GET", f"/v1/projects/{hidden}/db", None) == 200
         assert len(httpx.get(f"{server.url}/v1/projects").json()["projects"]) == 2
@@ -356,10 +356,10 @@ def test_errors_have_cors_headers(site: Serving) -> None:  # P10
     assert (answer.status_code, answer.headers["access-control-allow-origin"]) == (404, "https://app.example")
 
 
-STRANGE_HOSTS = ["evil.example", "evil.example:80", "localhost.evil.example", "127.0.0.1.nip.example", ""]
+FOREIGN_HOSTS = ["evil.example", "evil.example:80", "localhost.evil.example", "127.0.0.1.nip.example", ""]
 
 
-@pytest.mark.parametrize("host", STRANGE_HOSTS)
+@pytest.mark.parametrize("host", FOREIGN_HOSTS)
 def test_without_keys_only_local_host_names_are_accepted(site: Serving, host: str) -> None:  # P11
     answer = site.http.get("/v1/projects", headers={"host": host})
     assert (answer.status_code, answer.json()["error"]["code"]) == (421, "misdirected")
@@ -381,8 +381,10 @@ def test_a_custom_authenticator_replaces_tokens(tmp_path: Path) -> None:  # P12
         assert server.http.get("/v1/projects").status_code == 401
         answer = server.http.get("/v1/projects", headers={"cookie": "user=ada"})
         assert answer.json() == {"projects": []}
-        made = server.http.post("/v1/projects", json={"name": "x", "contract": NOTES}, headers={"cookie": "user=ada"})
-        assert made.status_code == 403
+        created = server.http.post(
+            "/v1/projects", json={"name": "x", "contract": NOTES}, headers={"cookie": "user=ada"}
+        )
+        assert created.status_code == 403
 
 
 def test_the_application_can_be_mounted_in_another(tmp_path: Path) -> None:  # W19
@@ -398,12 +400,12 @@ def test_the_application_can_be_mounted_in_another(tmp_path: Path) -> None:  # W
     async def ask() -> tuple[Any, Any, str]:
         inside = httpx.AsyncClient(transport=httpx.ASGITransport(outer), base_url="http://outer.example/sharelite")
         async with lifespan(outer), inside as http:
-            made = await http.post("/v1/projects", json={"name": "x", "contract": NOTES})
+            created = await http.post("/v1/projects", json={"name": "x", "contract": NOTES})
             listed = await http.get("/v1/projects")
-            return made, listed.json(), (await http.get("/")).text
+            return created, listed.json(), (await http.get("/")).text
 
-    made, listed, console = asyncio.run(ask())
-    assert location(made) == f"http://outer.example/sharelite/v1/projects/{made.json()['id']}"
+    created, listed, console = asyncio.run(ask())
+    assert location(created) == f"http://outer.example/sharelite/v1/projects/{created.json()['id']}"
     assert [each["name"] for each in listed["projects"]] == ["x"]
     assert 'href="console/assets/' in console
 
@@ -423,14 +425,14 @@ def test_a_stopped_project_makes_the_server_unready_until_it_reopens(tmp_path: P
         app = create_app(tmp_path)
         inside = httpx.AsyncClient(transport=httpx.ASGITransport(app), base_url="http://localhost")
         async with app.running(), inside as http:
-            made = (await http.post("/v1/projects", json={"name": "x", "contract": NOTES})).json()["id"]
-            async with app.state.backend.catalog.hold(made) as project:
+            created = (await http.post("/v1/projects", json={"name": "x", "contract": NOTES})).json()["id"]
+            async with app.state.backend.catalog.hold(created) as project:
                 asyncio.get_running_loop().set_exception_handler(lambda loop, context: None)
                 PipelineInternals(project).break_log()
                 push = {"id": ["a" * 32, 1], "changes": [["i", "note", ["a"], {}]]}
-                written = await http.post(f"/v1/projects/{made}/mutations", json=push)
+                written = await http.post(f"/v1/projects/{created}/mutations", json=push)
                 unready, figures = await http.get("/readyz"), await http.get("/metrics")
-            again = await http.post(f"/v1/projects/{made}/mutations", json=push)
+            again = await http.post(f"/v1/projects/{created}/mutations", json=push)
             return [written, unready, figures, again, await http.get("/readyz")]
 
     written, unready, figures, again, ready = asyncio.run(ask())
@@ -466,8 +468,8 @@ def test_contracts_of_the_folder_are_loaded_at_startup(tmp_path: Path) -> None: 
         pass
     (tmp_path / "contracts" / "notes.schema.json").write_text(json.dumps(NOTES))
     with Serving(tmp_path / "data", contracts=tmp_path / "contracts") as server:
-        made = server.http.post("/v1/projects", json={"name": "x", "contract": "notes"})
-        assert (made.status_code, made.json()["contract"]) == (201, "notes")
+        created = server.http.post("/v1/projects", json={"name": "x", "contract": "notes"})
+        assert (created.status_code, created.json()["contract"]) == (201, "notes")
 
 
 def test_a_data_directory_serves_one_process_at_a_time(tmp_path: Path) -> None:  # W22
@@ -479,19 +481,19 @@ def test_a_data_directory_serves_one_process_at_a_time(tmp_path: Path) -> None: 
 def test_data_survives_a_restart(tmp_path: Path) -> None:  # W22
     with Serving(tmp_path / "data") as server:
         project = server.project("kept")
-        with server.open(project) as talk:
-            talk.push("a", text="kept")
-            assert talk.hear()["type"] == "commits"
+        with server.open(project) as ws:
+            ws.push("a", text="kept")
+            assert ws.hear()["type"] == "commits"
     with Serving(tmp_path / "data") as server:
-        with server.open(project, cursor=1, epoch=talk.welcome["epoch"]) as talk:
-            assert talk.hear()["commits"][0]["changes"][0][2] == ["a"]
+        with server.open(project, cursor=1, epoch=ws.welcome["epoch"]) as ws:
+            assert ws.hear()["commits"][0]["changes"][0][2] == ["a"]
 
 
 def test_shutdown_tells_clients_when_to_reconnect(tmp_path: Path) -> None:  # W9
     with Serving(tmp_path / "data") as server:
         project = server.project()
         with (
-            server.open(project) as talk,
+            server.open(project) as ws,
             server.http.stream(
                 "GET", f"/v1/projects/{project}/commits", headers={"accept": "text/event-stream"}
             ) as stream,
@@ -499,25 +501,25 @@ def test_shutdown_tells_clients_when_to_reconnect(tmp_path: Path) -> None:  # W9
             lines = stream.iter_lines()
             assert next(lines).startswith("id: 1@")
             server._server.should_exit = True
-            message = talk.hear()
-            assert (message["code"], talk.closed()) == ("restart", 1012)
+            message = ws.hear()
+            assert (message["code"], ws.closed()) == ("restart", 1012)
             assert 0 < message["retry_after"] < 60
             assert [line for line in lines if line.startswith("id")] == []
 
 
 @pytest.mark.parametrize("change", [{"public": False}, {"name": "hidden"}])
 def test_a_client_that_loses_read_access_gets_no_more_commits(tmp_path: Path, change: dict[str, Any]) -> None:  # P13
-    with Locked(tmp_path, public=["show-*"] if "name" in change else []) as server:
+    with ServerWithKeys(tmp_path, public=["show-*"] if "name" in change else []) as server:
         project = server.project("show-1")
         server.http.patch(f"/v1/projects/{project}", json={"public": "public" in change})
         events = httpx.stream(
             "GET", f"{server.url}/v1/projects/{project}/commits", headers={"accept": "text/event-stream"}
         )
-        with anonymous(server, project) as talk, server.open(project) as owner, events as stream:
+        with anonymous(server, project) as ws, server.open(project) as owner, events as stream:
             lines = stream.iter_lines()
             assert next(lines).startswith("id: 1@")
             server.http.patch(f"/v1/projects/{project}", json=change)
-            assert (talk.hear()["code"], talk.closed()) == ("unauthenticated", 1008)
+            assert (ws.hear()["code"], ws.closed()) == ("unauthenticated", 1008)
             owner.push("n1", text="a secret")
             assert owner.hear()["type"] == "commits"
             rest = list(lines)
@@ -525,21 +527,21 @@ def test_a_client_that_loses_read_access_gets_no_more_commits(tmp_path: Path, ch
 
 
 def test_visitors_with_different_addresses_do_not_share_limits(tmp_path: Path) -> None:  # W7, Q15
-    with Locked(tmp_path, public=["show-*"], limits=Limits(sockets_of_user=1)) as server:
+    with ServerWithKeys(tmp_path, public=["show-*"], limits=Limits(sockets_of_user=1)) as server:
         project = server.project("show-1")
         for path in ("live", "sql"):
             address = f"ws://127.0.0.1:{server.port}/v1/projects/{project}/{path}"
             answers = []
             with ExitStack() as stack:
                 for source in ("127.0.0.1", "127.0.0.1", "127.0.0.2"):
-                    talk = Talk(stack.enter_context(connect(address, source_address=(source, 0))))
-                    talk.say("hello", protocol=1, client=talk.client)
-                    answers.append(talk.hear()["type"])
+                    ws = Talk(stack.enter_context(connect(address, source_address=(source, 0))))
+                    ws.say("hello", protocol=1, client=ws.client)
+                    answers.append(ws.hear()["type"])
             assert answers == ["welcome", "goodbye", "welcome"]
 
 
 def test_a_client_cannot_claim_to_be_another_sender(tmp_path: Path) -> None:  # W230
-    with Locked(tmp_path, public=["show-*"]) as server:
+    with ServerWithKeys(tmp_path, public=["show-*"]) as server:
         project = server.project("show-1")
         with server.open(project) as owner, anonymous(server, project) as visitor:
             visitor.say("signal", topic="sharelite draft", data=1, by={"user": "root", "role": "owner"})
@@ -547,21 +549,21 @@ def test_a_client_cannot_claim_to_be_another_sender(tmp_path: Path) -> None:  # 
 
 
 def test_access_lost_by_a_partly_failed_change_ends_the_connection(
-    locked: Locked, monkeypatch: pytest.MonkeyPatch
+    secured: ServerWithKeys, monkeypatch: pytest.MonkeyPatch
 ) -> None:  # P13
     async def publish(*_: object) -> None:
         raise Unavailable("the disk is full")
 
-    project = locked.project("team-plan")
-    monkeypatch.setattr(locked.app.state.backend.catalog, "publish", publish)
-    with locked.open(project, locked.make("ada", {"team-*": "reader"})) as ada:
+    project = secured.project("team-plan")
+    monkeypatch.setattr(secured.app.state.backend.catalog, "publish", publish)
+    with secured.open(project, secured.make("ada", {"team-*": "reader"})) as ada:
         change = {"name": "private plan", "public": False}
-        assert locked.http.patch(f"/v1/projects/{project}", json=change).status_code == 503
+        assert secured.http.patch(f"/v1/projects/{project}", json=change).status_code == 503
         assert (ada.hear()["code"], ada.closed()) == ("not_found", 1008)
 
 
 def test_access_lost_during_the_handshake_ends_the_connection(tmp_path: Path) -> None:  # P13
-    with Locked(tmp_path) as server:
+    with ServerWithKeys(tmp_path) as server:
         project = server.project()
         server.http.patch(f"/v1/projects/{project}", json={"public": True})
         backend = server.app.state.backend
@@ -573,16 +575,16 @@ def test_access_lost_during_the_handshake_ends_the_connection(tmp_path: Path) ->
 
         backend.catalog.upgrade_contract = withdrawn_meanwhile
         with connect(server.address(project), compression=None) as socket:
-            talk = Talk(socket)
-            talk.say("hello", protocol=1, client=talk.client, cursor=None)
-            assert (talk.hear()["code"], talk.closed()) == ("unauthenticated", 1008)
+            ws = Talk(socket)
+            ws.say("hello", protocol=1, client=ws.client, cursor=None)
+            assert (ws.hear()["code"], ws.closed()) == ("unauthenticated", 1008)
 
 
 @contextmanager
-def anonymous(server: Locked, project: str) -> Iterator[Talk]:
+def anonymous(server: ServerWithKeys, project: str) -> Iterator[Talk]:
     """A websocket without a token, connected as a reader."""
     with connect(server.address(project), compression=None) as socket:
-        talk = Talk(socket)
-        talk.say("hello", protocol=1, client=talk.client, cursor=None)
-        assert talk.hear()["role"] == "reader"
-        yield talk
+        ws = Talk(socket)
+        ws.say("hello", protocol=1, client=ws.client, cursor=None)
+        assert ws.hear()["role"] == "reader"
+        yield ws

@@ -30,13 +30,13 @@ from tests.support.http_project import Plan, error
 from tests.support.import_export import imported
 from tests.support.server_thread import PATIENCE, Serving, Talk
 
-SOON = BackupPolicy(quiet=0.05, every=1.0)
+FAST_BACKUP = BackupPolicy(quiet=0.05, every=1.0)
 SNAPSHOTS = SnapshotPolicy(quiet=0.05, every=0.0)
 
 
 def texts(server: Serving, project: str) -> dict[str, Any]:
-    asked = {"statements": [{"sql": "SELECT id, text FROM note"}]}
-    answer = server.http.post(f"/v1/projects/{project}/sql", json=asked)
+    request = {"statements": [{"sql": "SELECT id, text FROM note"}]}
+    answer = server.http.post(f"/v1/projects/{project}/sql", json=request)
     assert answer.status_code == 200, answer.text
     return dict(answer.json()["results"][0]["rows"])
 
@@ -48,21 +48,23 @@ def run(*arguments: object) -> Result:
 @pytest.fixture(scope="module")
 def server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Serving]:
     folder = tmp_path_factory.mktemp("server")
-    with Serving(folder / "data", backup=str(folder / "kept"), backup_policy=SOON, snapshots=SNAPSHOTS) as serving:
+    with Serving(
+        folder / "data", backup=str(folder / "kept"), backup_policy=FAST_BACKUP, snapshots=SNAPSHOTS
+    ) as serving:
         yield serving
 
 
 def written(server: Serving, project: str) -> Talk:
     """Write the rows one, two and three, each as a version. Returns the client."""
-    with server.open(project) as talk:
+    with server.open(project) as ws:
         for text in ("one", "two", "three"):
-            talk.push(text, text=text)
-            talk.at = talk.hear()["commits"][-1]["at"]
-    return talk
+            ws.push(text, text=text)
+            ws.at = ws.hear()["commits"][-1]["at"]
+    return ws
 
 
-def restore(server: Serving, **wanted: Any) -> httpx.Response:
-    return server.http.post("/v1/backup/restore", json=wanted)
+def restore(server: Serving, **body: Any) -> httpx.Response:
+    return server.http.post("/v1/backup/restore", json=body)
 
 
 def test_a_restored_project_cannot_be_merged_with_its_fork(server: Serving) -> None:  # H24
@@ -81,10 +83,10 @@ def test_a_project_is_restored_in_place_and_its_clients_continue(server: Serving
     project = server.project("Plan")
     before = written(server, project)
     epoch = before.welcome["epoch"]
-    with server.open(project) as talk:
+    with server.open(project) as ws:
         answer = restore(server, project="Plan", version=3, replace=True)
         assert (answer.status_code, answer.json()["version"]) == (200, 3), answer.text
-        assert talk.hear()["code"] == "unavailable"
+        assert ws.hear()["code"] == "unavailable"
     assert texts(server, project) == {"one": "one", "two": "two"}
     with server.open(project, cursor=4, epoch=epoch) as again:
         assert again.welcome["epoch"] != epoch
@@ -118,7 +120,7 @@ def test_a_feed_ends_when_its_project_is_restored(server: Serving) -> None:  # W
         assert following.wait(PATIENCE)
         start = time.monotonic()
         assert restore(server, project=project, version=2, replace=True).status_code == 200
-        assert time.monotonic() - start < GRACE_SECONDS, "no client was waited for"
+        assert time.monotonic() - start < GRACE_SECONDS, "the restore must not wait for clients"
         assert [line for line in lines if line][-2:] == ["event: goodbye", "data: reset"]
         with pytest.raises(dbapi.OperationalError) as ended:
             program.result(PATIENCE)
@@ -155,8 +157,8 @@ def test_one_of_two_concurrent_restores_is_rejected(server: Serving) -> None:  #
 def test_a_filtered_copy_matches_its_origin_after_either_is_restored(server: Serving) -> None:  # E5
     origin = Plan(server)
     origin.do(["i", "note", ["a"], {"text": "public"}])
-    wanted = {"name": server.new_name(), "from": {"project": origin.id, "only": {"note": {}}}}
-    part = server.http.post("/v1/projects", json=wanted).json()["id"]
+    body = {"name": server.new_name(), "from": {"project": origin.id, "only": {"note": {}}}}
+    part = server.http.post("/v1/projects", json=body).json()["id"]
     origin.do(["i", "note", ["b"], {"text": "salaries"}])
     wait_for(lambda: len(texts(server, part)) == 2)
     assert restore(server, project=part, version=2, replace=True).status_code == 200
@@ -178,25 +180,27 @@ def test_a_project_can_be_restored_as_a_new_one(server: Serving) -> None:  # A6
     reached(open_backup(str(server.app.settings.backup)), project, 4)
     taken = restore(server, project="Taken")
     assert (taken.status_code, taken.json()["error"]["code"]) == (409, "already_exists")
-    made = restore(server, project="Taken", name="Taken as it was").json()
-    assert texts(server, made["id"]) == texts(server, project)
+    created = restore(server, project="Taken", name="Taken as it was").json()
+    assert texts(server, created["id"]) == texts(server, project)
     missing = restore(server, project="Taken", version=9, name="no")
     assert (missing.status_code, "the newest is 4" in missing.text) == (422, True)
 
 
 def test_restoring_as_a_new_project_does_not_change_the_backup(tmp_path: Path) -> None:  # A5, A6
     kept, aside = tmp_path / "kept", tmp_path / "aside"
-    with Serving(tmp_path / "data", backup=str(kept), backup_policy=SOON) as server:
+    with Serving(tmp_path / "data", backup=str(kept), backup_policy=FAST_BACKUP) as server:
         project = server.project("Plan")
         written(server, project)
         backup = open_backup(str(kept))
         reached(backup, project, 4)
         assert run("restore", aside, "--backup", kept, "--project", "Plan", "--version", 2).exit_code == 0
-        with Serving(aside, backup=str(kept), backup_policy=SOON) as other:  # by mistake: the backup of another server
+        with Serving(
+            aside, backup=str(kept), backup_policy=FAST_BACKUP
+        ) as other:  # by mistake: the backup of another server
             (copy,) = other.http.get("/v1/projects").json()["projects"]
-            told = wait_for(lambda: other.http.get("/v1/backup").json()["projects"])
+            projects = wait_for(lambda: other.http.get("/v1/backup").json()["projects"])
             wait_for(lambda: other.http.get("/readyz").json()["backup"]["failing"])
-            assert copy["version"] == 2 and told
+            assert copy["version"] == 2 and projects
         assert backed_up(backup, copy["id"]) is None
         assert restore(server, project="Plan", name="Again").json()["version"] == 4
 
@@ -233,14 +237,16 @@ def test_a_writing_program_continues_after_a_restore(server: Serving) -> None:  
         for text in ("one", "two", "three"):
             connection.execute("INSERT INTO note(id, text) VALUES (?, ?)", (text, text))
         assert restore(server, project=project, version=2, replace=True).status_code == 200
-        assert connection.execute("SELECT id FROM note").fetchall() == [("one",)], "what it saw before is no measure"
+        assert connection.execute("SELECT id FROM note").fetchall() == [("one",)], (
+            "versions from before the restore must not count"
+        )
         connection.execute("INSERT INTO note(id, text) VALUES (?, ?)", ("four", "four"))
     assert set(texts(server, project)) == {"one", "four"}
 
 
 def test_a_whole_data_directory_is_restored_to_a_point_in_time(tmp_path: Path) -> None:  # A6, A11
     kept = tmp_path / "kept"
-    with Serving(tmp_path / "data", backup=str(kept), backup_policy=SOON, snapshots=SNAPSHOTS) as server:
+    with Serving(tmp_path / "data", backup=str(kept), backup_policy=FAST_BACKUP, snapshots=SNAPSHOTS) as server:
         one = server.project("One")
         then = written(server, one).at
         wait_for(lambda: time.time() * 1000 > then + 1)
@@ -253,7 +259,7 @@ def test_a_whole_data_directory_is_restored_to_a_point_in_time(tmp_path: Path) -
         written(server, fork)
     again = run("restore", tmp_path / "newest", "--backup", kept)
     assert again.exit_code == 0, again.output
-    with Serving(tmp_path / "newest", backup=str(kept), backup_policy=SOON) as server:
+    with Serving(tmp_path / "newest", backup=str(kept), backup_policy=FAST_BACKUP) as server:
         assert [len(texts(server, project)) for project in (one, file, fork)] == [3, 1, 4]
         wait_for(lambda: server.http.get("/readyz").json()["backup"]["waiting"] == 0)
         assert not server.http.get("/readyz").json()["backup"]["failing"]

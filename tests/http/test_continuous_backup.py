@@ -26,7 +26,7 @@ from sharelite.storage.object_store import ObjectStore
 from tests.support.backup_stores import backed_up, make_bucket, reached, s3_server, wait_for
 from tests.support.server_thread import Serving
 
-SOON = BackupPolicy(quiet=0.05, every=1.0)
+FAST_BACKUP = BackupPolicy(quiet=0.05, every=1.0)
 SNAPSHOTS = SnapshotPolicy(quiet=0.05, every=0.0)
 
 
@@ -36,7 +36,7 @@ def server(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFact
     folder = tmp_path_factory.mktemp("server")
     with s3_server() as endpoint:
         place = str(folder / "kept") if request.param == "folder" else make_bucket(endpoint, "continuous")
-        with Serving(folder / "data", backup=place, backup_policy=SOON, snapshots=SNAPSHOTS) as serving:
+        with Serving(folder / "data", backup=place, backup_policy=FAST_BACKUP, snapshots=SNAPSHOTS) as serving:
             yield serving
 
 
@@ -45,9 +45,9 @@ def backup_of(server: Serving) -> ObjectStore:
 
 
 def note(server: Serving, project: str, text: str) -> None:
-    with server.open(project) as talk:
-        talk.push("a", text=text)
-        assert talk.hear()["type"] == "commits"
+    with server.open(project) as ws:
+        ws.push("a", text=text)
+        assert ws.hear()["type"] == "commits"
 
 
 def test_commits_and_snapshots_are_backed_up_automatically(server: Serving) -> None:  # A2
@@ -56,8 +56,8 @@ def test_commits_and_snapshots_are_backed_up_automatically(server: Serving) -> N
     there = reached(backup_of(server), project, 2, snapshot=2)
     assert (there.name, there.log[0].first, there.log[-1].last) == ("Plan A", 1, there.seq)
     wait_for(lambda: server.http.get("/readyz").json()["backup"]["waiting"] == 0)
-    told = server.http.get("/v1/backup").json()["projects"]
-    assert {"id": project, "name": "Plan A", "version": 2, "snapshot": 2, "problem": None} in told
+    status = server.http.get("/v1/backup").json()["projects"]
+    assert {"id": project, "name": "Plan A", "version": 2, "snapshot": 2, "problem": None} in status
 
 
 def test_a_database_can_be_assembled_from_backup_files_alone(server: Serving, tmp_path: Path) -> None:  # A3
@@ -101,30 +101,30 @@ def test_a_short_lived_project_leaves_no_pending_backup(server: Serving, monkeyp
 def test_missed_deletions_are_searched_once(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:  # A2
     monkeypatch.setattr(backup_scheduler, "FIRST_SWEEP_SECONDS", 0.0)
     monkeypatch.setattr(backup_scheduler, "SWEEP_SECONDS", 0.0)
-    asked: list[str] = []
+    requests: list[str] = []
     ask = BackupWorker.ask
 
-    async def noted(worker: BackupWorker, verb: str, *arguments: Any) -> Any:
-        asked.append(verb)
+    async def spy(worker: BackupWorker, verb: str, *arguments: Any) -> Any:
+        requests.append(verb)
         return await ask(worker, verb, *arguments)
 
-    monkeypatch.setattr(BackupWorker, "ask", noted)
-    with Serving(tmp_path / "data", backup=str(tmp_path / "kept"), backup_policy=SOON):
-        wait_for(lambda: asked.count("sweep") > 2)
-    assert asked.count("delete_missed") == 1
+    monkeypatch.setattr(BackupWorker, "ask", spy)
+    with Serving(tmp_path / "data", backup=str(tmp_path / "kept"), backup_policy=FAST_BACKUP):
+        wait_for(lambda: requests.count("sweep") > 2)
+    assert requests.count("delete_missed") == 1
 
 
 def test_a_missed_deletion_is_found_after_a_restart(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:  # A2
     monkeypatch.setattr(backup_scheduler, "FIRST_SWEEP_SECONDS", 0.0)
     backup = open_backup(str(tmp_path / "kept"))
-    with Serving(tmp_path / "data", backup=str(tmp_path / "kept"), backup_policy=SOON) as server:
+    with Serving(tmp_path / "data", backup=str(tmp_path / "kept"), backup_policy=FAST_BACKUP) as server:
         deleted, stays = server.project(), server.project()
         reached(backup, deleted, 1)
         reached(backup, stays, 1)
     backup.put(of_project("f" * 32), encode(BackupIndex(1, "f" * 32, "of another server", "e")))
     with Serving(tmp_path / "data") as server:  # The backup does not learn of it, as after kill -9.
         assert server.http.delete(f"/v1/projects/{deleted}").status_code == 204
-    with Serving(tmp_path / "data", backup=str(tmp_path / "kept"), backup_policy=SOON):
+    with Serving(tmp_path / "data", backup=str(tmp_path / "kept"), backup_policy=FAST_BACKUP):
         wait_for(lambda: (there := backed_up(backup, deleted)) and there.deleted)
     assert [(there := backed_up(backup, each)) and there.deleted for each in (stays, "f" * 32)] == [None, None]
 
@@ -140,10 +140,10 @@ def test_a_killed_backup_process_is_restarted(server: Serving) -> None:  # A4
 def test_an_unusable_backup_is_reported_and_delays_no_write(tmp_path: Path) -> None:  # A4
     place = tmp_path / "kept"
     place.write_text("in the way")
-    with Serving(tmp_path / "data", backup=str(place), backup_policy=SOON) as server:
+    with Serving(tmp_path / "data", backup=str(place), backup_policy=FAST_BACKUP) as server:
         project = server.project()
-        told = wait_for(lambda: server.http.get("/v1/backup").json()["problem"])
-        assert told == f"the backup {place}: Not a directory; check the disk and the permissions of the folder"
+        status = wait_for(lambda: server.http.get("/v1/backup").json()["problem"])
+        assert status == f"the backup {place}: Not a directory; check the disk and the permissions of the folder"
         assert server.http.get("/readyz").json()["backup"]["failing"]
         assert "sharelite_backup_failing 1.0" in server.http.get("/metrics").text
         note(server, project, "one")
@@ -167,10 +167,12 @@ def test_the_rows_of_an_idle_project_are_dropped_and_rebuilt_on_use(
             wait_for(lambda: not rows.exists())
             if gone:  # Then they are recreated from the log.
                 place.rename(tmp_path / "lost")
-            asked = {"statements": ["SELECT text FROM note"]}
-            answer = server.http.post(f"/v1/projects/{project}/sql", json=asked)
+            request = {"statements": ["SELECT text FROM note"]}
+            answer = server.http.post(f"/v1/projects/{project}/sql", json=request)
             assert answer.status_code == 200 and answer.json()["results"][0]["rows"] == [["one"]], answer.text
             assert ("rows fetched" in caplog.text, "the rows are rebuilt from the log" in caplog.text) == (True, gone)
         assert server.http.get("/v1/projects").json()["projects"][0]["version"] == 2
-        assert CliRunner().invoke(sharelite, ["verify", "--replay", str(data)]).exit_code == 1, "it is served"
+        assert CliRunner().invoke(sharelite, ["verify", "--replay", str(data)]).exit_code == 1, (
+            "the project is still served"
+        )
     assert CliRunner().invoke(sharelite, ["verify", "--replay", str(data)]).exit_code == 0

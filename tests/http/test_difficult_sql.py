@@ -61,8 +61,8 @@ def quoted(name: str) -> str:
     return '"' + name.replace('"', '""') + '"'
 
 
-def shell(server: Serving, *words: str, script: str = "") -> str:
-    done = CliRunner().invoke(command, ["sql", "--url", server.url, *words], input=script)
+def shell(server: Serving, *args: str, script: str = "") -> str:
+    done = CliRunner().invoke(command, ["sql", "--url", server.url, *args], input=script)
     assert done.exit_code == 0, done.output
     return done.output
 
@@ -77,8 +77,10 @@ def test_names_cannot_inject_sql(own: Sql, name: str) -> None:  # Q7, Q17, D11
         [1]
     ]
     own.run(f"UPDATE {table} SET b = 'x' WHERE {column} = 1", f"REPLACE INTO {table}(b) VALUES ('x')")
-    told = shell(own.server, own.project, "--mode", "csv", script=f".schema {table}\n.tables\nSELECT * FROM {table};\n")
-    assert f"CREATE TABLE {table}" in told and "NOT NULL" in told
+    output = shell(
+        own.server, own.project, "--mode", "csv", script=f".schema {table}\n.tables\nSELECT * FROM {table};\n"
+    )
+    assert f"CREATE TABLE {table}" in output and "NOT NULL" in output
     with sharelite.connect(f"sharelite://127.0.0.1:{own.server.port}/{own.project}", timeout=PATIENCE) as ours:
         assert any(line.startswith(f"INSERT INTO {table} VALUES(") for line in ours.iterdump())
         assert ours.execute(f"SELECT {column} FROM {table}").description[0][0] == name + "c"  # type: ignore[index]
@@ -90,15 +92,15 @@ def test_names_cannot_inject_sql(own: Sql, name: str) -> None:  # Q7, Q17, D11
 
 
 @pytest.mark.parametrize("name", EVIL)
-def test_a_project_of_any_name_is_made_and_used_or_its_name_is_rejected(server: Serving, name: str) -> None:  # D18
+def test_any_project_name_either_works_or_is_rejected(server: Serving, name: str) -> None:  # D18
     name = f"{secrets.token_hex(4)} {name}"
     with sharelite.connect(f"sharelite://127.0.0.1:{server.port}/{Sql(server).project}", timeout=PATIENCE) as ours:
         if set(name) & set('/\\"*<>?|`'):
             with pytest.raises(sharelite.IntegrityError, match="the name"):
                 ours.execute("HA CREATE DB ?", (name,))
         else:
-            (made,) = ours.execute("HA CREATE DB ?", (name,)).fetchone()
-            assert len(made) == 32 and set(made) <= set("0123456789abcdef")
+            (created,) = ours.execute("HA CREATE DB ?", (name,)).fetchone()
+            assert len(created) == 32 and set(created) <= set("0123456789abcdef")
             ours.execute("HA USE ?; CREATE TABLE t(id INTEGER PRIMARY KEY)", (name,))
             assert ours.execute("HA USE ?; SELECT count(*) FROM t", (name,)).fetchall() == [(0,)]
         assert ours.execute("SELECT count(*) FROM note").fetchall() == [(0,)]
@@ -142,11 +144,11 @@ def test_unique_values_can_be_swapped(own: Sql) -> None:  # Q4
     own.run("INSERT INTO seat VALUES (1, 1), (2, 2), (3, 3)")
     assert own.rejected("UPDATE seat SET place = 3 - place WHERE id < 3")[:2] == (409, "unique")
     version = own.version()
-    with own.server.open(own.project) as talk:
+    with own.server.open(own.project) as ws:
         own.run("UPDATE seat SET place = -place", "UPDATE seat SET place = (-place) % 3 + 1")
-        (heard,) = talk.hear()["commits"]
+        (received,) = ws.hear()["commits"]
     assert own.rows("SELECT place FROM seat ORDER BY id") == [[2], [3], [1]]
-    assert [heard] == own.commits(version)
+    assert [received] == own.commits(version)
     own.run("REPLACE INTO seat VALUES (9, 2)", "INSERT OR IGNORE INTO seat VALUES (10, 2)")
     assert own.rows("SELECT id FROM seat ORDER BY id") == [[2], [3], [9]]
 

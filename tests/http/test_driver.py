@@ -104,7 +104,7 @@ def test_connections_and_cursors_have_the_interface_of_sqlite3(ann: Connection) 
         assert theirs and count == (2 if name == "executescript" else 3)
 
 
-STORY: list[tuple[str, Any]] = [
+PROGRAM: list[tuple[str, Any]] = [
     ("SELECT 1 AS a, 'x' AS b", ()), ("SELECT :a, :b", {"a": 1, "b": b"\x00", "more": 3}),
     ("INSERT INTO note(id, text) VALUES (?, ?)", ("a", "x")), ("SELECT id, text FROM note", ()),
     ("INSERT INTO note(id) VALUES ('b'), ('c') RETURNING id", ()), ("UPDATE note SET text = 'y' WHERE id <> ?", ("a",)),
@@ -118,7 +118,7 @@ def test_a_program_gives_the_same_results_as_with_sqlite3(ann: Connection) -> No
     theirs = sqlite3.connect(":memory:")
     theirs.execute("CREATE TABLE note(id TEXT PRIMARY KEY, text TEXT)")
 
-    def told(connection: Any, module: Any, sql: str, params: Any) -> Any:
+    def outcome(connection: Any, module: Any, sql: str, params: Any) -> Any:
         cursor = connection.cursor()
         try:
             cursor.execute(sql, params)
@@ -129,8 +129,8 @@ def test_a_program_gives_the_same_results_as_with_sqlite3(ann: Connection) -> No
             ), connection.in_transaction
         return rows, cursor.rowcount, [each[0] for each in cursor.description or ()], connection.in_transaction
 
-    for sql, params in STORY:
-        assert told(ann, sharelite, sql, params) == told(theirs, sqlite3, sql, params), sql
+    for sql, params in PROGRAM:
+        assert outcome(ann, sharelite, sql, params) == outcome(theirs, sqlite3, sql, params), sql
     theirs.close()
 
 
@@ -158,7 +158,7 @@ def test_unsupported_values_are_rejected_before_sending(ann: Connection) -> None
     )  # fmt: skip
 
 
-def test_rows_are_fetched_one_some_or_all(ann: Connection) -> None:  # D1
+def test_fetchone_fetchmany_and_fetchall_return_the_rows(ann: Connection) -> None:  # D1
     cursor = ann.execute("WITH RECURSIVE c(n) AS (SELECT 1 UNION ALL SELECT n + 1 FROM c LIMIT 9) SELECT n FROM c")
     assert (cursor.fetchone(), cursor.fetchmany(), cursor.fetchmany(3)) == ((1,), [(2,)], [(3,), (4,), (5,)])
     assert (next(cursor), cursor.fetchall(), cursor.fetchone(), cursor.fetchall()) == (
@@ -472,8 +472,8 @@ def test_a_write_with_a_lost_response_is_applied_once(ann: Connection, bob: Conn
 
 def test_ha_statements_create_and_use_projects(ann: Connection, bob: Connection) -> None:  # D18
     name = f"other '{secrets.token_hex(4)}"
-    ((made,),) = ann.execute("HA CREATE DB ?;", (name,)).fetchall()
-    assert len(made) == 32
+    ((created,),) = ann.execute("HA CREATE DB ?;", (name,)).fetchall()
+    assert len(created) == 32
     with pytest.raises(sharelite.ProgrammingError, match="name"):
         ann.execute("HA CREATE DB ?", (name,))
     ann.execute("HA USE ?;CREATE TABLE t(id INTEGER PRIMARY KEY, a)", (name,))
@@ -481,7 +481,7 @@ def test_ha_statements_create_and_use_projects(ann: Connection, bob: Connection)
     with pytest.raises(sharelite.OperationalError, match="another project"):
         ann.execute("HA USE ?; SELECT 1", ("elsewhere",))
     ann.commit()
-    assert ann.execute(f"HA USE {made}; SELECT a FROM t ORDER BY id").fetchall() == [(1,), (2,)]
+    assert ann.execute(f"HA USE {created}; SELECT a FROM t ORDER BY id").fetchall() == [(1,), (2,)]
     ann.execute(INSERT, ("home", None))
     ann.commit()
     assert ids(bob) == ["home"]
@@ -498,15 +498,15 @@ def test_ha_use_switches_the_project(ann: Connection, bob: Connection) -> None: 
 
 
 @pytest.mark.parametrize(
-    ("sql", "parameters", "said"),
+    ("sql", "parameters", "message"),
     [
         ("HA CREATE DB ?", (), "the first parameter"), ("HA USE ?; SELECT :a", {"a": 1}, "the first parameter"),
         ("HA CREATE DB ?; SELECT 1", ("x",), "exactly one name"), ("HA CREATE DB a/b", (), "syntax"),
         ("HA USE ?; SELECT 1", ("nowhere",), "nowhere"), ("HA SNAPSHOT ? TO ?", ("a", "b"), "syntax"),
     ],
 )  # fmt: skip
-def test_an_invalid_ha_statement_is_reported(ann: Connection, sql: str, parameters: Any, said: str) -> None:  # D18
-    with pytest.raises(sharelite.DatabaseError, match=said):
+def test_an_invalid_ha_statement_is_reported(ann: Connection, sql: str, parameters: Any, message: str) -> None:  # D18
+    with pytest.raises(sharelite.DatabaseError, match=message):
         ann.execute(sql, parameters)
     ann.rollback()
     assert ids(ann) == []

@@ -19,12 +19,12 @@ from tests.support.server_process import RunningServer
 from tests.support.server_thread import PATIENCE
 
 
-def told(commit: Commit) -> tuple[int, list[tuple[object, ...]]]:
+def summarize(commit: Commit) -> tuple[int, list[tuple[object, ...]]]:
     return commit.version, [change.key for change in commit.changes]
 
 
 async def some(commits: AsyncGenerator[Commit], count: int) -> list[tuple[int, list[tuple[object, ...]]]]:
-    return [told(await asyncio.wait_for(anext(commits), PATIENCE)) for _ in range(count)]
+    return [summarize(await asyncio.wait_for(anext(commits), PATIENCE)) for _ in range(count)]
 
 
 def test_a_feed_survives_a_restart(tmp_path: Path) -> None:  # D10
@@ -32,7 +32,7 @@ def test_a_feed_survives_a_restart(tmp_path: Path) -> None:  # D10
         url = made(server)
         ann = sharelite.connect(url, timeout=PATIENCE, autocommit=True)
 
-        async def story() -> None:
+        async def scenario() -> None:
             ann.execute("INSERT INTO note(id, size) VALUES ('a', 1)")
             feed = sharelite.feed(url, after=1)
             assert await some(feed, 1) == [(2, [("a",)])]
@@ -47,7 +47,7 @@ def test_a_feed_survives_a_restart(tmp_path: Path) -> None:  # D10
             async with aclosing(sharelite.feed(url, after=3)) as again:
                 assert await some(again, 2) == [(4, [("a",)]), (5, [("c",)])]
 
-        asyncio.run(story())
+        asyncio.run(scenario())
         ann.close()
 
 
@@ -71,7 +71,7 @@ def test_a_feed_starts_at_the_current_version_by_default(tmp_path: Path) -> None
         ann = sharelite.connect(url, timeout=PATIENCE, autocommit=True)
         ann.execute("INSERT INTO note(id) VALUES ('a')")
 
-        async def story() -> None:
+        async def scenario() -> None:
             feed = sharelite.feed(url)
             waiting = asyncio.create_task(some(feed, 1))
             while not waiting.done():
@@ -84,5 +84,5 @@ def test_a_feed_starts_at_the_current_version_by_default(tmp_path: Path) -> None
             with pytest.raises(sharelite.ProgrammingError):
                 await some(sharelite.feed(url.replace("/plan", "/nowhere")), 1)
 
-        asyncio.run(story())
+        asyncio.run(scenario())
         ann.close()

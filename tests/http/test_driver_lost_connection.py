@@ -95,7 +95,7 @@ def test_a_transaction_is_atomic_if_the_connection_is_lost_at_any_step(
     ann: Connection, bob: Connection, step: str, where: Callable[[Connection], None]
 ) -> None:  # D6, Q12, Q13, Q21
     name = f"{step}-{where.__name__}"
-    said = "there"
+    outcome = "there"
     try:
         for each, run in STEPS.items():
             if each == step:
@@ -103,12 +103,12 @@ def test_a_transaction_is_atomic_if_the_connection_is_lost_at_any_step(
             run(ann, name)
     except OperationalError as problem:
         assert problem.code in ("unavailable", "lease_expired"), (problem.code, str(problem))
-        said = "nothing"
+        outcome = "nothing"
         ann.rollback()
-    assert said == ("there" if step == "begin" or (step, where) == ("commit", cut_behind) else "nothing")
+    assert outcome == ("there" if step == "begin" or (step, where) == ("commit", cut_behind) else "nothing")
     found = "SELECT count(*) FROM note WHERE id LIKE ?"
     bob.execute(INSERT, (f"bob {name}", None))
-    assert ann.execute(found, (f"{name}-%",)).fetchone() == (19 if said == "there" else 0,)
+    assert ann.execute(found, (f"{name}-%",)).fetchone() == (19 if outcome == "there" else 0,)
     with ann:
         ann.execute(INSERT, (f"after {name}", "x"))
     assert ann.execute(found, (f"after {name}",)).fetchone() == (1,)

@@ -65,7 +65,7 @@ def certificate(path: Path, host: str = "127.0.0.1") -> Path:
     key = ec.generate_private_key(ec.SECP256R1())
     name = x509.Name([x509.NameAttribute(NameOID.COMMON_NAME, "a test")])
     now = datetime.datetime.now(datetime.UTC)
-    made = (
+    created = (
         x509.CertificateBuilder()
         .subject_name(name)
         .issuer_name(name)
@@ -80,7 +80,7 @@ def certificate(path: Path, host: str = "127.0.0.1") -> Path:
     private = key.private_bytes(
         serialization.Encoding.PEM, serialization.PrivateFormat.PKCS8, serialization.NoEncryption()
     )
-    path.write_bytes(private + made.public_bytes(serialization.Encoding.PEM))
+    path.write_bytes(private + created.public_bytes(serialization.Encoding.PEM))
     return path
 
 
@@ -168,10 +168,10 @@ def test_an_untrusted_certificate_is_rejected_at_once(server: Serving, tmp_path:
             f"127.0.0.1:{misnamed}/plan?ca={other}",
             f"127.0.0.1:{server.port}/plan",
         ):
-            began = time.monotonic()
+            started = time.monotonic()
             with pytest.raises(sharelite.Untrusted) as found:
                 sharelite.connect(f"sharelites://token@{address}", timeout=10 * PATIENCE)
-            assert time.monotonic() - began < PATIENCE and found.value.code == "untrusted"
+            assert time.monotonic() - started < PATIENCE and found.value.code == "untrusted"
             assert "token@" not in str(found.value) and "127.0.0.1" in str(found.value)
 
         async def follow() -> None:
@@ -189,11 +189,11 @@ def test_an_invalid_or_insufficient_token_is_reported_at_once(tmp_path: Path) ->
     with Serving(tmp_path / "data", keys=path) as guarded:
         host = f"127.0.0.1:{guarded.port}"
         owner = issue(key, "main", "root", {"*": "owner"}, 600)
-        made = {"name": "plan", "contract": SCENE}
+        created = {"name": "plan", "contract": SCENE}
         headers = {"authorization": f"Bearer {owner}"}
-        assert guarded.http.post("/v1/projects", json=made, headers=headers).status_code == 201
+        assert guarded.http.post("/v1/projects", json=created, headers=headers).status_code == 201
         late = issue(key, "main", "ann", {"plan": "editor"}, -LEEWAY_SECONDS - 5)
-        began = time.monotonic()
+        started = time.monotonic()
         for token in (f"{late}@", f"{owner[:-3]}abc@", ""):
             with pytest.raises(sharelite.OperationalError) as found:
                 sharelite.connect(f"sharelite://{token}{host}/plan", timeout=10 * PATIENCE)
@@ -205,7 +205,7 @@ def test_an_invalid_or_insufficient_token_is_reported_at_once(tmp_path: Path) ->
         with pytest.raises(sharelite.OperationalError):
             reader.commit()
         assert reader.execute("SELECT count(*) FROM note").fetchone() == (0,)
-        assert time.monotonic() - began < PATIENCE
+        assert time.monotonic() - started < PATIENCE
         reader.close()
 
 
@@ -230,19 +230,19 @@ def test_an_expired_token_is_renewed_by_the_callback(tmp_path: Path, monkeypatch
     path = key_file(tmp_path)
     key = load_keys(path).keys["main"]
 
-    def made(seconds: int) -> str:
+    def created(seconds: int) -> str:
         return issue(key, "main", "ann", {"*": "owner"}, seconds)
 
-    with Serving(tmp_path / "data", keys=path, token=made(600)) as guarded:
+    with Serving(tmp_path / "data", keys=path, token=created(600)) as guarded:
         assert guarded.http.post("/v1/projects", json={"name": "plan", "contract": SCENE}).status_code == 201
         url = f"sharelite://old@127.0.0.1:{guarded.port}/plan"
-        present = [made(300)]
+        present = [created(300)]
         ann = sharelite.connect(url, timeout=PATIENCE, token=lambda: present[-1])
         bob = sharelite.connect(url, timeout=PATIENCE, token=present[-1])
         ann.execute(INSERT, ("a", "lost"))
         for module in ("api.websocket.sql_connection", "api.http.commit_routes"):  # 300 s left now means expired
             monkeypatch.setattr(f"sharelite.{module}.LEEWAY_SECONDS", -400)
-        present.append(made(600))
+        present.append(created(600))
         with pytest.raises(sharelite.OperationalError) as over:
             ann.execute(INSERT, ("b", "lost"))
         assert over.value.code == "unauthenticated"
@@ -251,9 +251,9 @@ def test_an_expired_token_is_renewed_by_the_callback(tmp_path: Path, monkeypatch
             ann.execute(INSERT, ("c", "kept"))
         assert ann.execute("SELECT id FROM note").fetchall() == [("c",)]
         ann.execute("HA CREATE DB ?", ("other",))
-        with pytest.raises(sharelite.OperationalError) as told:
+        with pytest.raises(sharelite.OperationalError) as raised:
             bob.execute("SELECT id FROM note")
-        assert told.value.code == "unauthenticated"
+        assert raised.value.code == "unauthenticated"
 
         async def first() -> int:
             given = [present[1], present[0]]

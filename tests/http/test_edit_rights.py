@@ -38,9 +38,9 @@ def server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Serving]:
 @pytest.fixture
 def plan(server: Serving) -> str:
     body = {"name": f"plan {server.new_name()}", "contract": PLAN}
-    made = server.http.post("/v1/projects", json=body).raise_for_status().json()
-    assert pushed(server, made["id"], "boss", *ROWS).status_code == 200
-    return str(made["id"])
+    created = server.http.post("/v1/projects", json=body).raise_for_status().json()
+    assert pushed(server, created["id"], "boss", *ROWS).status_code == 200
+    return str(created["id"])
 
 
 def pushed(server: Serving, project: str, who: str, *changes: Any) -> httpx.Response:
@@ -64,16 +64,18 @@ def test_edit_rights_allow_only_the_granted_edits(server: Serving, plan: str, ca
 
 def test_edits_by_sql_are_checked_by_their_effect(server: Serving) -> None:  # P16
     """A trigger writes the row that is being written. SQLite reports this as a deletion and an insertion."""
-    made = server.http.post("/v1/projects", json={"name": f"plan {server.new_name()}"}).raise_for_status().json()["id"]
+    created = (
+        server.http.post("/v1/projects", json={"name": f"plan {server.new_name()}"}).raise_for_status().json()["id"]
+    )
     trigger = (
         "CREATE TRIGGER t BEFORE UPDATE OF text ON comment WHEN NEW.text NOT LIKE 'was%' "
         "BEGIN UPDATE comment SET text='was '||OLD.text WHERE id=NEW.id; END"
     )
     statements = ["CREATE TABLE comment(id TEXT PRIMARY KEY, text TEXT)", trigger]
-    server.http.post(f"/v1/projects/{made}/sql", json={"statements": statements}).raise_for_status()
-    assert pushed(server, made, "boss", ["i", "comment", ["k"], {"text": "a"}]).status_code == 200
-    assert pushed(server, made, "tom", ["u", "comment", ["k"], {"text": "new"}]).status_code == 200
-    assert pushed(server, made, "tom", ["d", "comment", ["k"]]).status_code == 403
+    server.http.post(f"/v1/projects/{created}/sql", json={"statements": statements}).raise_for_status()
+    assert pushed(server, created, "boss", ["i", "comment", ["k"], {"text": "a"}]).status_code == 200
+    assert pushed(server, created, "tom", ["u", "comment", ["k"], {"text": "new"}]).status_code == 200
+    assert pushed(server, created, "tom", ["d", "comment", ["k"]]).status_code == 403
 
 
 def test_a_user_without_edit_rights_can_only_read(server: Serving, plan: str) -> None:  # P4, P15
@@ -85,15 +87,15 @@ def test_a_user_without_edit_rights_can_only_read(server: Serving, plan: str) ->
 def test_other_write_requests_require_an_editor(server: Serving, plan: str) -> None:  # P15
     bearer = {"authorization": "Bearer eva"}
     at = f"/v1/projects/{plan}"
-    asked = [
+    requests = [
         ("POST", f"{at}/sql", {"statements": ["UPDATE comment SET text='x' WHERE id='e'"]}),
         ("POST", f"{at}/transactions", {"mode": "immediate"}),
         ("POST", f"{at}/rollback", {"version": 1}),
         ("PATCH", at, {"name": "plan of eva"}),
         ("POST", f"{at}/mutations", {"call": "anything", "args": {}}),
     ]
-    answers = [server.http.request(method, path, json=body, headers=bearer) for method, path, body in asked]
-    assert [answer.status_code for answer in answers] == [403] * len(asked)
+    answers = [server.http.request(method, path, json=body, headers=bearer) for method, path, body in requests]
+    assert [answer.status_code for answer in answers] == [403] * len(requests)
     assert (
         server.http.post(f"{at}/sql", json={"statements": ["SELECT id FROM wall"]}, headers=bearer).status_code == 200
     )
@@ -106,15 +108,15 @@ def test_edit_rights_do_not_apply_to_filtered_copies(server: Serving, plan: str)
 
 
 def test_a_websocket_reports_and_enforces_edit_rights(server: Serving, plan: str) -> None:  # P15, P17
-    with server.open(plan, token="eva") as talk:
-        assert (talk.welcome["role"], talk.welcome["edits"]) == ("reader", EDITS["eva"])
+    with server.open(plan, token="eva") as ws:
+        assert (ws.welcome["role"], ws.welcome["edits"]) == ("reader", EDITS["eva"])
         for counter, (text, key) in enumerate((("mine", "e"), ("not mine", "k")), 1):
-            talk.say("push", id=[talk.client, counter], changes=[["u", "comment", [key], {"text": text + "!"}]])
-            answer = talk.hear()
+            ws.say("push", id=[ws.client, counter], changes=[["u", "comment", [key], {"text": text + "!"}]])
+            answer = ws.hear()
             assert answer["type"] == ("commits" if key == "e" else "rejected")
         assert answer["code"] == "forbidden"
-    with server.open(plan, token="boss") as talk:
-        assert talk.welcome["edits"] == []
+    with server.open(plan, token="boss") as ws:
+        assert ws.welcome["edits"] == []
 
 
 def test_rights_that_match_nothing_in_the_contract_are_reported() -> None:  # P17
@@ -137,8 +139,8 @@ def test_a_database_download_states_the_edit_rights(server: Serving, plan: str) 
 def test_writing_without_stored_triggers_requires_an_owner(server: Serving, who: str, status: int) -> None:  # M37
     at = "/v1/projects/" + server.http.post("/v1/projects", json={"name": f"plan {server.new_name()}"}).json()["id"]
     guard = "CREATE TRIGGER kept BEFORE UPDATE ON wall BEGIN SELECT RAISE(ABORT, 'walls stay'); END"
-    made = ["CREATE TABLE wall(id TEXT PRIMARY KEY, status TEXT)", "INSERT INTO wall VALUES('w', 'a')", guard]
-    for statement in made:
+    created = ["CREATE TABLE wall(id TEXT PRIMARY KEY, status TEXT)", "INSERT INTO wall VALUES('w', 'a')", guard]
+    for statement in created:
         server.http.post(f"{at}/sql", json={"statements": [statement]}).raise_for_status()
     push = {"changes": [["u", "wall", ["w"], {"status": "b"}]], "triggers": False}
     answer = server.http.post(f"{at}/mutations", json=push, headers={"authorization": f"Bearer {who}"})

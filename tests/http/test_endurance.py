@@ -1,4 +1,4 @@
-"""One server repeats each kind of request many times. All succeed, and it gives back the files that they used."""
+"""One server repeats each kind of request many times. All succeed, and it closes the files that they used."""
 
 from __future__ import annotations
 
@@ -134,7 +134,7 @@ def open_files(server: RunningServer) -> int:
 
 
 @pytest.mark.parametrize("request_once", REPETITIONS, ids=lambda function: function.__name__)
-def test_a_request_can_be_repeated_without_end(
+def test_repeated_requests_succeed_and_leak_no_files(
     server: RunningServer, request_once: Callable[[User, int], None]
 ) -> None:
     project = server.create(request_once.__name__, CONTRACT)
@@ -148,7 +148,7 @@ def test_a_request_can_be_repeated_without_end(
 
         deadline = time.monotonic() + PATIENCE
         while open_files(server) > limit:
-            assert time.monotonic() < deadline, f"{open_files(server) - limit} files too many are open"
+            assert time.monotonic() < deadline, f"{open_files(server) - limit} more files are open than allowed"
             time.sleep(0.1)
     records = [json.loads(line) for line in server.log.read_text().splitlines() if line.startswith("{")]
     assert [record for record in records if record["level"] == "error"] == []

@@ -27,7 +27,7 @@ from tests.support.import_export import content, exported, imported
 from tests.support.server_thread import NOTES, Serving
 from tests.support.write_pipelines import SCENE
 
-FORMS = ("db", "sql", "json", "csv", "zip", "ndjson")
+FORMATS = ("db", "sql", "json", "csv", "zip", "ndjson")
 
 
 @pytest.fixture(scope="module")
@@ -46,7 +46,7 @@ def sample(server: Serving, tmp_path_factory: pytest.TempPathFactory) -> tuple[P
 @pytest.fixture(scope="module")
 def scene(server: Serving) -> str:
     """A project with our own contract: defaults, a singleton and nested lists."""
-    made = server.http.post("/v1/projects", json={"name": "scene", "contract": SCENE}).raise_for_status().json()
+    created = server.http.post("/v1/projects", json={"name": "scene", "contract": SCENE}).raise_for_status().json()
     changes = [
         ["u", "scene", [1], {"title": "Rome"}],
         ["i", "layer", ["l1"], {"title": "ground"}],
@@ -57,8 +57,8 @@ def scene(server: Serving) -> str:
         ["i", "note", ["b"], {"size": 50, "any": "three"}],
         ["i", "note.points", ["b", "q"], {"_order": "a0"}],
     ]
-    server.http.post(f"/v1/projects/{made['id']}/mutations", json={"changes": changes}).raise_for_status()
-    return str(made["id"])
+    server.http.post(f"/v1/projects/{created['id']}/mutations", json={"changes": changes}).raise_for_status()
+    return str(created["id"])
 
 
 def file(server: Serving, project: str, form: str, folder: Path) -> Path:
@@ -146,8 +146,8 @@ def test_an_exported_database_assigns_keys_like_the_project(
         back.executescript(exported(server.http, project, "sql").decode())
     with closing(back):
         back.execute('INSERT INTO "it\'s" DEFAULT VALUES')
-        told = 'SELECT id, price, at = CURRENT_DATE FROM "it\'s" WHERE id>1'
-        assert back.execute(told).fetchall() == [(4, 5.0, 1)]
+        query = 'SELECT id, price, at = CURRENT_DATE FROM "it\'s" WHERE id>1'
+        assert back.execute(query).fetchall() == [(4, 5.0, 1)]
         with pytest.raises(sqlite3.IntegrityError, match="NOT NULL"):
             back.execute('INSERT INTO "it\'s"(price) VALUES(NULL)')
 
@@ -199,7 +199,7 @@ def test_ndjson_has_one_commit_per_line(server: Serving, scene: str) -> None:  #
 
 
 def test_an_export_response_has_version_and_file_name(server: Serving, scene: str) -> None:  # J17
-    for form in FORMS:
+    for form in FORMATS:
         answer = server.http.get(f"/v1/projects/{scene}/export", params={"format": form})
         assert answer.headers["sharelite-version"] == "2" and "scene-2." in answer.headers["content-disposition"]
     assert server.http.get(f"/v1/projects/{scene}/export?format=xml").status_code == 400

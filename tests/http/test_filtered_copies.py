@@ -68,20 +68,20 @@ def server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Serving]:
         yield serving
 
 
-def asked(server: Serving, origin: Plan, only: Any, **more: Any) -> Any:
+def request_copy(server: Serving, origin: Plan, only: Any, **more: Any) -> Any:
     body = {"name": server.new_name(), "from": {"project": origin.id, "only": only}, **more}
     return server.http.post("/v1/projects", json=body)
 
 
 def filtered(server: Serving, origin: Plan, only: Any = ONLY, **more: Any) -> Plan:
-    made = asked(server, origin, only, **more)
-    assert made.status_code == 201, made.text
-    return Plan.there(server, made.json()["id"])
+    created = request_copy(server, origin, only, **more)
+    assert created.status_code == 201, created.text
+    return Plan.there(server, created.json()["id"])
 
 
-def until(found: Callable[[], Any], wanted: Any) -> None:
+def until(found: Callable[[], Any], expected: Any) -> None:
     deadline = time.monotonic() + PATIENCE
-    while (last := found()) != wanted:
+    while (last := found()) != expected:
         assert time.monotonic() < deadline, last
         time.sleep(0.01)
 
@@ -115,19 +115,19 @@ def test_a_filtered_copy_has_the_selected_data_and_follows_its_origin(server: Se
 
 
 def test_a_filtered_copy_matches_its_origin_after_random_edits(server: Serving) -> None:  # E2, E5
-    dice, origin = random.Random(5), Plan(server, PLAN)
+    rng, origin = random.Random(5), Plan(server, PLAN)
     part = filtered(server, origin)
-    shown = "FROM item_full WHERE public"
-    wanted = f'SELECT id, title, "text.font", any FROM item WHERE id IN (SELECT id {shown}) ORDER BY id'
-    inside = f'WHERE "_parent.id" IN (SELECT id {shown}) ORDER BY 1, 2'
+    source = "FROM item_full WHERE public"
+    query = f'SELECT id, title, "text.font", any FROM item WHERE id IN (SELECT id {source}) ORDER BY id'
+    inside = f'WHERE "_parent.id" IN (SELECT id {source}) ORDER BY 1, 2'
     points = f'SELECT "_parent.id", _id, _order, x FROM "item.points" {inside}'
     for _ in range(25):
-        for _ in range(dice.randrange(1, 4)):
-            id = dice.choice("abcdef")
-            values = {"title": dice.choice("xyz"), "public": dice.choice([True, False, None]), "price": dice.random()}
-            inner = [["s", "item.points", [id, dice.choice("12")], {"_order": "a0", "x": dice.randrange(9)}]]
-            origin.do(*([["d", "item", [id]]] if dice.random() < 0.3 else [["s", "item", [id], values], *inner]))
-        until(lambda: (part.rows(ITEMS), part.rows(POINTS)), (origin.rows(wanted), origin.rows(points)))
+        for _ in range(rng.randrange(1, 4)):
+            id = rng.choice("abcdef")
+            values = {"title": rng.choice("xyz"), "public": rng.choice([True, False, None]), "price": rng.random()}
+            inner = [["s", "item.points", [id, rng.choice("12")], {"_order": "a0", "x": rng.randrange(9)}]]
+            origin.do(*([["d", "item", [id]]] if rng.random() < 0.3 else [["s", "item", [id], values], *inner]))
+        until(lambda: (part.rows(ITEMS), part.rows(POINTS)), (origin.rows(query), origin.rows(points)))
 
 
 @pytest.mark.parametrize(
@@ -146,7 +146,7 @@ def test_a_large_filtered_copy_is_created_by_several_mutations(server: Serving) 
 
 
 @pytest.mark.parametrize(
-    ("only", "told"),
+    ("only", "header"),
     [
         ({}, "select at least one table"),
         ({"nothing": {}}, "available: scene, item, staff"),
@@ -161,15 +161,15 @@ def test_a_large_filtered_copy_is_created_by_several_mutations(server: Serving) 
         ({"item": {"where": "public -- and nothing else"}}, None),
     ],
 )
-def test_an_invalid_filter_is_rejected_with_its_location(server: Serving, only: Any, told: str | None) -> None:  # E3
+def test_an_invalid_filter_is_rejected_with_its_location(server: Serving, only: Any, header: str | None) -> None:  # E3
     origin = Plan(server, PLAN)
     origin.do(["i", "item", ["b"], {"title": "B", "public": False}])
-    answer = asked(server, origin, only)
-    if told is None:
+    answer = request_copy(server, origin, only)
+    if header is None:
         assert answer.status_code == 201, answer.text
         return
     assert answer.status_code in (400, 422), answer.text
-    assert told in answer.text
+    assert header in answer.text
     assert len(server.http.get("/v1/projects", params={"name": "item"}).json()["projects"]) == 0
 
 
@@ -206,8 +206,8 @@ def test_a_filtered_copy_is_read_only_but_can_be_renamed_and_deleted(server: Ser
     ):
         assert error(answer) == (403, "forbidden"), answer.text
         assert "edit the original project" in answer.text
-    with server.open(part.id) as talk:
-        assert talk.welcome["role"] == "reader"
+    with server.open(part.id) as ws:
+        assert ws.welcome["role"] == "reader"
     assert part.http.patch(part.at, json={"name": server.new_name(), "public": True}).json()["follows"] is True
     assert part.http.delete(part.at).status_code == 204
 
@@ -215,28 +215,28 @@ def test_a_filtered_copy_is_read_only_but_can_be_renamed_and_deleted(server: Ser
 def test_a_filtered_copy_follows_another_contract(server: Serving) -> None:  # E7
     origin = Plan(server, PLAN)
     origin.do(["i", "item", ["a"], {"title": "A"}])
-    part, all_of_it = filtered(server, origin), filtered(server, origin, {"item": {}})
+    part, full_copy = filtered(server, origin), filtered(server, origin, {"item": {}})
     more: Any = Contract.parse(PLAN).document | {}
     item = more["properties"]["item"]["items"]
     item = {**item, "properties": {**item["properties"], "size": {"type": "integer"}}}
     more["properties"] = {**more["properties"], "item": {**more["properties"]["item"], "items": item}}
     origin.follow(more)
     origin.do(["u", "item", ["a"], {"size": 4}])
-    until(lambda: "size" in all_of_it.http.get(f"{all_of_it.at}/contract").text, True)
-    until(lambda: all_of_it.rows("SELECT size FROM item"), [[4]])
+    until(lambda: "size" in full_copy.http.get(f"{full_copy.at}/contract").text, True)
+    until(lambda: full_copy.rows("SELECT size FROM item"), [[4]])
 
     tight = {**item, "required": ["id", "title", "size"]}
     more["properties"] = {**more["properties"], "item": {**more["properties"]["item"], "items": tight}}
     origin.follow(more)
-    until(lambda: '"size"]' in all_of_it.http.get(f"{all_of_it.at}/contract").text.replace(" ", ""), True)
-    until(lambda: all_of_it.rows("SELECT id, size FROM item"), [["a", 4]])
+    until(lambda: '"size"]' in full_copy.http.get(f"{full_copy.at}/contract").text.replace(" ", ""), True)
+    until(lambda: full_copy.rows("SELECT id, size FROM item"), [["a", 4]])
 
     del item["properties"]["text"]
     item["x-sql"] = {"fulltext": ["title"]}
     more["properties"]["item"] = {"type": "array", "items": item}
     origin.follow(more)
     until(lambda: "text.font" in str(part.http.get(part.at).json()["problem"]), True)
-    assert part.rows("SELECT id, title FROM item") == [["a", "A"]], "it stays as it was"
+    assert part.rows("SELECT id, title FROM item") == [["a", "A"]], "the copy is unchanged"
 
 
 def test_a_filtered_copy_follows_renamed_tables_and_properties(server: Serving) -> None:  # E7, C300
@@ -263,8 +263,8 @@ def test_a_failing_filter_condition_leaves_the_copy_unchanged(server: Serving) -
     origin.do(["i", "item", ["b"], {"title": "not JSON"}])
     until(lambda: "malformed JSON" in str(part.http.get(part.at).json()["problem"]), True)
     assert part.rows("SELECT id FROM item") == [["a"]]
-    assert "malformed JSON" in asked(server, origin, only).text
-    assert origin.do(["d", "item", ["b"]]), "its origin is undisturbed"
+    assert "malformed JSON" in request_copy(server, origin, only).text
+    assert origin.do(["d", "item", ["b"]]), "the origin is unaffected"
     until(lambda: part.http.get(part.at).json()["problem"], None)
 
 
@@ -293,16 +293,16 @@ def test_a_slow_comparison_does_not_delay_the_deletion_of_its_origin(server: Ser
     origin = Plan(server, PLAN)
     origin.do(*[["i", "item", [str(n)], {"title": "x", "price": n}] for n in range(3000)])
     with ThreadPoolExecutor() as pool:
-        asking = pool.submit(asked, server, origin, {"item": {"where": SLOW}})
+        pending = pool.submit(request_copy, server, origin, {"item": {"where": SLOW}})
         of = {"of": origin.id, "only": {"item": {"where": SLOW}}}
         until(
             lambda: of in [each["filtered_copy"] for each in server.http.get("/v1/projects").json()["projects"]], True
         )
         time.sleep(0.5)  # the comparison begins at once
-        begun = time.monotonic()
+        started = time.monotonic()
         server.http.delete(origin.at)
-        assert time.monotonic() - begun < 3
-        assert error(asking.result()) == (404, "not_found")
+        assert time.monotonic() - started < 3
+        assert error(pending.result()) == (404, "not_found")
 
 
 def test_a_slow_comparison_does_not_delay_the_end_of_the_server(tmp_path: Path) -> None:  # E350
@@ -311,8 +311,8 @@ def test_a_slow_comparison_does_not_delay_the_end_of_the_server(tmp_path: Path) 
         filtered(server, origin, {"item": {"where": SLOW}})
         origin.do(*[["i", "item", [str(n)], {"title": "x", "price": n}] for n in range(3000)])
         time.sleep(0.5)  # the comparison begins within 0.1 s
-        begun = time.monotonic()
-    assert time.monotonic() - begun < 4
+        started = time.monotonic()
+    assert time.monotonic() - started < 4
 
 
 def test_a_filtered_copy_survives_the_deletion_of_its_origin(server: Serving) -> None:  # E7
@@ -367,10 +367,13 @@ def lost_row(server: Serving) -> tuple[Plan, int]:
 )
 def test_old_versions_of_a_filtered_copy_hide_removed_rows(server: Serving, path: str, code: str) -> None:  # E230
     part, before = lost_row(server)
-    ways: list[dict[str, str]] = [{}]
+    header_sets: list[dict[str, str]] = [{}]
     if "commits" in path:
-        ways += [{"accept": "application/x-ndjson"}, {"accept": "text/event-stream", "last-event-id": str(before)}]
-    for headers in ways:
+        header_sets += [
+            {"accept": "application/x-ndjson"},
+            {"accept": "text/event-stream", "last-event-id": str(before)},
+        ]
+    for headers in header_sets:
         answer = server.http.get(part.at + path.format(before=before), headers=headers)
         assert (error(answer), HIDDEN in answer.text) == ((410, code), False)
 
@@ -409,12 +412,12 @@ def test_loaded_clients_keep_their_feed_of_a_filtered_copy(server: Serving) -> N
     before = int(part.get("snapshot")["version"])
     origin.do(["u", "item", ["a"], {"public": False}])
     until(lambda: part.rows(ITEMS), [])
-    with server.open(part.id, cursor=before, loaded=loaded) as talk:
-        assert talk.hear()["commits"][0]["changes"][0][:3] == ["d", "item", ["a"]]
+    with server.open(part.id, cursor=before, loaded=loaded) as ws:
+        assert ws.hear()["commits"][0]["changes"][0][:3] == ["d", "item", ["a"]]
     forged = f"{before}.{loaded.partition('.')[2][::-1]}"
-    for told in (None, "", forged, loaded.replace(str(before), "1", 1)):
-        with server.open(part.id, cursor=before, loaded=told) as talk:
-            assert talk.hear()["type"] == "reset"
+    for header in (None, "", forged, loaded.replace(str(before), "1", 1)):
+        with server.open(part.id, cursor=before, loaded=header) as ws:
+            assert ws.hear()["type"] == "reset"
 
 
 def test_removed_rows_stay_hidden_after_a_restart(tmp_path: Path) -> None:  # E230
@@ -435,14 +438,16 @@ def test_the_origin_is_hidden_from_users_without_access_to_it(tmp_path: Path) ->
     with Serving(tmp_path / "data", create_app(tmp_path / "data", authenticate=authenticate), token="boss") as server:
         origin = Plan(server, PLAN)
         body = {"name": "part one", "from": {"project": origin.id, "only": {"item": {}}}}
-        made = server.http.post("/v1/projects", json=body).json()
-        assert made["filtered_copy"] == {"of": origin.id, "only": {"item": {}}}
+        created = server.http.post("/v1/projects", json=body).json()
+        assert created["filtered_copy"] == {"of": origin.id, "only": {"item": {}}}
         guest = {"authorization": "Bearer guest"}
-        seen = server.http.get(f"/v1/projects/{made['id']}", headers=guest).json()
+        seen = server.http.get(f"/v1/projects/{created['id']}", headers=guest).json()
         assert (seen["follows"], seen["filtered_copy"], seen["role"]) == (True, None, "owner")
-        server.app.state.backend.filtered_copies.problems[made["id"]] = f"no such column: {HIDDEN}"
-        told = [server.http.get(f"/v1/projects/{made['id']}", headers=who).json()["problem"] for who in (guest, {})]
-        assert [HIDDEN in each for each in told] == [False, True]
+        server.app.state.backend.filtered_copies.problems[created["id"]] = f"no such column: {HIDDEN}"
+        problems = [
+            server.http.get(f"/v1/projects/{created['id']}", headers=who).json()["problem"] for who in (guest, {})
+        ]
+        assert [HIDDEN in each for each in problems] == [False, True]
         assert error(server.http.post("/v1/projects", json={**body, "name": "part two"}, headers=guest)) == (
             404,
             "not_found",

@@ -30,9 +30,9 @@ def server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Serving]:
 def fork(server: Serving, plan: Plan, **origin: Any) -> Plan:
     """Fork a project."""
     body = {"name": server.new_name(), "from": {"project": plan.id, **origin}}
-    made = server.http.post("/v1/projects", json=body)
-    assert made.status_code == 201, made.text
-    return Plan.there(server, made.json()["id"])
+    created = server.http.post("/v1/projects", json=body)
+    assert created.status_code == 201, created.text
+    return Plan.there(server, created.json()["id"])
 
 
 def test_a_fork_starts_with_a_whole_version_and_is_independent(server: Serving) -> None:  # H13
@@ -73,15 +73,15 @@ def test_an_unopened_fork_uses_no_disk_space(server: Serving) -> None:  # H15
         )
     plan.http.head(f"{plan.at}/db")
     data = server.app.settings.data
-    before = room(data / "chunks")
+    before = disk_usage(data / "chunks")
     body = {"name": server.new_name(), "from": {"project": plan.id}}
-    made = server.http.post("/v1/projects", json=body).json()
-    assert made["size"] == plan.get("snapshot")["size"] > 3_000_000
-    assert room(data / "chunks") - before <= 2 * 65536
-    assert room(data / "projects" / made["id"]) < 200_000
+    created = server.http.post("/v1/projects", json=body).json()
+    assert created["size"] == plan.get("snapshot")["size"] > 3_000_000
+    assert disk_usage(data / "chunks") - before <= 2 * 65536
+    assert disk_usage(data / "projects" / created["id"]) < 200_000
 
 
-def room(folder: Path) -> int:
+def disk_usage(folder: Path) -> int:
     return sum(path.stat().st_size for path in folder.rglob("*") if path.is_file())
 
 
@@ -96,9 +96,9 @@ def test_a_fork_can_be_backed_up_restored_and_verified(tmp_path: Path) -> None: 
         assert other.do(["i", "note", ["b"], {}]) == 2
         reached(open_backup(kept), other.id, 2)
         plan.http.delete(plan.at)
-        made = server.http.post("/v1/backup/restore", json={"project": other.id, "name": "again"})
-        assert made.status_code == 201, made.text
-        again = Plan.there(server, made.json()["id"])
+        created = server.http.post("/v1/backup/restore", json={"project": other.id, "name": "again"})
+        assert created.status_code == 201, created.text
+        again = Plan.there(server, created.json()["id"])
         assert again.rows(NOTES) == other.rows(NOTES) == [["a", "one"], ["b", None]]
         assert again.get("snapshot", version=1)["version"] == 1
     assert Verifier(data, lambda what, steps: None).run(replay=True) == []
@@ -115,12 +115,12 @@ def test_forking_requires_read_access_and_the_right_to_create_projects(tmp_path:
         return None if token is None else Identity(token, grants[token])
 
     with Serving(tmp_path / "data", create_app(tmp_path / "data", authenticate=login), token="ann") as server:
-        made = {
+        created = {
             name: server.http.post("/v1/projects", json={"name": name}).json()["id"] for name in ("shown", "hidden")
         }
 
         def tried(user: str, origin: str, name: str) -> Any:
-            body = {"name": name, "from": {"project": made[origin]}}
+            body = {"name": name, "from": {"project": created[origin]}}
             return server.http.post("/v1/projects", json=body, headers={"authorization": f"Bearer {user}"})
 
         assert tried("ben", "shown", "mine-1").status_code == 201

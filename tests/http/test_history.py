@@ -28,14 +28,14 @@ def plan(server: Serving) -> Plan:
 def test_a_tag_is_created_listed_renamed_and_deleted(plan: Plan) -> None:  # H1
     first = plan.do(["i", "note", ["a"], {"text": "one"}])
     plan.do(["u", "note", ["a"], {"text": "two"}])
-    made = plan.http.post(f"{plan.at}/versions", json={"name": "first", "version": first})
-    assert made.status_code == 201 and made.json()["version"] == first and made.json()["by"] == "local"
+    created = plan.http.post(f"{plan.at}/versions", json={"name": "first", "version": first})
+    assert created.status_code == 201 and created.json()["version"] == first and created.json()["by"] == "local"
     now = plan.http.post(f"{plan.at}/versions", json={"name": "Before the review"}).json()
     assert [each["name"] for each in plan.get("versions")["versions"]] == ["first", "Before the review"]
     address = f"{plan.at}/versions/{now['id']}"
     assert plan.http.patch(address, json={"name": "reviewed"}).json() == {**now, "name": "reviewed"}
     assert plan.http.delete(address).status_code == 204
-    assert plan.get("versions")["versions"] == [made.json()]
+    assert plan.get("versions")["versions"] == [created.json()]
     assert error(plan.http.delete(address)) == (404, "not_found")
 
 
@@ -47,25 +47,25 @@ def test_tag_names_follow_the_rules_for_names(plan: Plan) -> None:  # H2
     assert error(named("PLAN")) == (409, "already_exists")
     assert error(named("a/b")) == (422, "invalid")
     assert error(named("later", version=99)) == (410, "version_gone")
-    assert named("Plan", version=1).json() == named("Plan", version=1).json(), "said again, it is the same"
+    assert named("Plan", version=1).json() == named("Plan", version=1).json(), "a repeated request has the same result"
 
 
 def test_a_rollback_is_a_commit_of_the_differences(plan: Plan) -> None:  # H3
     plan.do(["i", "layer", ["l"], {"title": "base"}], ["i", "note", ["a"], {"text": "one", "size": 5, "layer": "l"}])
-    wanted = plan.do(["i", "note", ["b"], {"text": "stays"}])
+    target = plan.do(["i", "note", ["b"], {"text": "stays"}])
     before = plan.rows("SELECT * FROM note ORDER BY id")
     plan.do(["u", "note", ["a"], {"text": "two"}], ["i", "note", ["c"], {}])
     plan.do(["d", "layer", ["l"]])
-    told = plan.back(wanted, tag="undo all")
+    result = plan.back(target, tag="undo all")
     assert plan.rows("SELECT * FROM note ORDER BY id") == before
-    assert told["rows"] == {
+    assert result["rows"] == {
         "note": {"inserted": 1, "updated": 0, "deleted": 1},
         "layer": {"inserted": 1, "updated": 0, "deleted": 0},
     }
-    (commit,) = plan.get("commits", after=told["version"] - 1)["commits"]
+    (commit,) = plan.get("commits", after=result["version"] - 1)["commits"]
     assert (commit["kind"], commit["restored"], commit["tag"], commit["by"]) == (
         "rollback",
-        wanted,
+        target,
         "undo all",
         "local",
     )
@@ -82,16 +82,16 @@ def test_a_rollback_writes_only_the_properties_that_differ_and_can_be_rolled_bac
     assert commit["changes"] == [["u", "note", ["a"], {"text": "one"}, {"text": "two"}]]
     plan.back(second)
     assert plan.rows("SELECT text FROM note") == [["two"]]
-    assert plan.back(second)["changed"] is False, "nothing differs"
+    assert plan.back(second)["changed"] is False, "there are no differences"
 
 
 def test_a_dry_run_lists_the_changes(plan: Plan) -> None:  # H5
     first = plan.do(["i", "note", ["a"], {"text": "one"}])
     plan.http.post(f"{plan.at}/versions", json={"name": "good"})
     second = plan.do(["u", "note", ["a"], {"text": "two"}])
-    told = plan.back("good", dry_run=True)
-    assert (told["version"], told["restored"], told["changed"]) == (second, first, False)
-    assert told["changes"] == [["u", "note", ["a"], {"text": "one"}, {"text": "two"}]]
+    result = plan.back("good", dry_run=True)
+    assert (result["version"], result["restored"], result["changed"]) == (second, first, False)
+    assert result["changes"] == [["u", "note", ["a"], {"text": "one"}, {"text": "two"}]]
     assert plan.rows() == [["a", "two", None]]
 
 
@@ -151,9 +151,9 @@ def test_a_rollback_omits_invalid_values_only_on_request(server: Serving) -> Non
     rejected = plan.http.post(f"{plan.at}/rollback", json={"to": first})
     assert error(rejected) == (422, "invalid") and rejected.json()["error"]["errors"][0]["key"] == ["a"]
     assert plan.rows("SELECT id, text FROM note") == [["b", "new"]]
-    told = plan.back(first, partial=True)
+    result = plan.back(first, partial=True)
     assert plan.rows("SELECT id, text FROM note") == [["b", "b"]]
-    assert sorted(error["key"] for error in told["left"]) == [["a"], ["c"]]
+    assert sorted(error["key"] for error in result["left"]) == [["a"], ["c"]]
 
 
 def test_a_rollback_across_a_table_rewrite_is_rejected_or_partial(
@@ -168,9 +168,9 @@ def test_a_rollback_across_a_table_rewrite_is_rejected_or_partial(
     plan.do(["i", "note", ["d"], {"text": "late"}])
     rejected = plan.http.post(f"{plan.at}/rollback", json={"to": first})
     assert error(rejected) == (409, "contract_changed") and "of" in rejected.text
-    told = plan.back(first, partial=True)
+    result = plan.back(first, partial=True)
     assert plan.rows("SELECT * FROM note ORDER BY id") == [["a", "one"], ["b", "b"]]
-    assert ["/of"] == [error["pointer"] for error in told["left"]]
+    assert ["/of"] == [error["pointer"] for error in result["left"]]
     plan.follow(_notes())
     plan.back(first)
     assert plan.rows("SELECT id, text, of FROM note ORDER BY id") == [["a", "one", None], ["b", "b", "a"]]
@@ -228,25 +228,25 @@ def test_row_history_names_the_last_editor_of_each_property(plan: Plan) -> None:
 
 
 def test_the_command_line_covers_tags_diffs_forks_and_restores(server: Serving, plan: Plan) -> None:  # H17
-    def said(*words: str) -> str:
-        done = CliRunner().invoke(sharelite, [*words], env={"SHARELITE_URL": server.url, "COLUMNS": "200"})
-        assert done.exit_code == 0, (words, done.output, done.exception)
+    def cli(*args: str) -> str:
+        done = CliRunner().invoke(sharelite, [*args], env={"SHARELITE_URL": server.url, "COLUMNS": "200"})
+        assert done.exit_code == 0, (args, done.output, done.exception)
         return done.output
 
     plan.do(["i", "note", ["a"], {"text": "one"}])
-    assert said("history", "name", plan.id, "good") == "2\n"
+    assert cli("history", "name", plan.id, "good") == "2\n"
     plan.do(["u", "note", ["a"], {"text": "two"}], tag="worse")
-    assert 'note "a": text "one" -> "two"  (local, version 3)' in said("history", "diff", plan.id, "good")
-    assert said("history", "rollback", plan.id, "good", "--dry-run") == "note: 1 updated\n"
-    assert "version 4 restores version 2" in said("history", "rollback", plan.id, "good")
-    log = said("history", "log", plan.id)
+    assert 'note "a": text "one" -> "two"  (local, version 3)' in cli("history", "diff", plan.id, "good")
+    assert cli("history", "rollback", plan.id, "good", "--dry-run") == "note: 1 updated\n"
+    assert "version 4 restores version 2" in cli("history", "rollback", plan.id, "good")
+    log = cli("history", "log", plan.id)
     assert "rollback to 2: 1 of note" in log and "[good]" in log and "[worse]" in log
-    assert '"two" -> "one"' in said("history", "log", plan.id, "--table", "note", "--key", "a", "--limit", "1")
-    said("history", "rename", plan.id, "good", "better")
-    assert "better" in said("history", "versions", plan.id)
-    forked = said("projects", "fork", plan.id, server.new_name(), "--version", "better").strip()
+    assert '"two" -> "one"' in cli("history", "log", plan.id, "--table", "note", "--key", "a", "--limit", "1")
+    cli("history", "rename", plan.id, "good", "better")
+    assert "better" in cli("history", "versions", plan.id)
+    forked = cli("projects", "fork", plan.id, server.new_name(), "--version", "better").strip()
     assert Plan.there(server, forked).rows("SELECT text FROM note") == [["one"]]
-    said("history", "forget", plan.id, "better")
+    cli("history", "forget", plan.id, "better")
 
 
 def test_history_is_listed_newest_first(plan: Plan) -> None:  # H7

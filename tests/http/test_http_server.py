@@ -13,7 +13,7 @@ from sharelite.cli.serve import bound
 REQUEST = b"GET /v1/projects/%b HTTP/1.1\r\nhost: localhost\r\n\r\n"
 
 
-def test_the_keep_alive_limit_does_not_end_a_request_that_waited_for_its_turn() -> None:
+def test_the_keep_alive_timeout_does_not_end_a_pipelined_request() -> None:
     """The second request arrives before the first one is answered, and gets its turn after that."""
     asyncio.run(asyncio.wait_for(_send_two_requests(), 30))
 

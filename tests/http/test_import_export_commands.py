@@ -111,10 +111,10 @@ def test_the_export_format_follows_the_file_name(server: Serving, sample: Path, 
 
 
 def test_an_interrupted_upload_resumes(server: Serving, sample: Path) -> None:  # J18
-    begun = server.http.post("/v1/imports", json={"name": "again", "size": sample.stat().st_size}).json()
-    send(server.http, begun["id"], sample.read_bytes()[:8000])
+    upload = server.http.post("/v1/imports", json={"name": "again", "size": sample.stat().st_size}).json()
+    send(server.http, upload["id"], sample.read_bytes()[:8000])
     done(server, "import", str(sample), "--name", "again")
-    assert server.http.get(f"/v1/imports/{begun['id']}").json()["state"] == "ready"
+    assert server.http.get(f"/v1/imports/{upload['id']}").json()["state"] == "ready"
 
 
 def test_an_import_includes_the_write_ahead_log(server: Serving, tmp_path: Path) -> None:  # J18
@@ -129,7 +129,7 @@ def test_an_import_includes_the_write_ahead_log(server: Serving, tmp_path: Path)
     assert rows(tmp_path / "out.db", "SELECT a FROM t") == [("in the log",)]
 
 
-def test_a_table_is_filled_and_filled_again_with_replace(server: Serving, tmp_path: Path) -> None:  # J11, J18
+def test_a_table_can_be_imported_again_with_replace(server: Serving, tmp_path: Path) -> None:  # J11, J18
     project = server.http.post("/v1/projects", json={"name": "filled", "contract": NOTES}).json()["id"]
     file = tmp_path / "notes.csv"
     file.write_text("id,text\n" + "".join(f"n{number},text {number}\n" for number in range(2500)))
@@ -203,7 +203,7 @@ def without_ids(value: Any) -> Any:
 
 
 @pytest.mark.parametrize(
-    ("named", "become"),
+    ("named", "changed"),
     [
         ({"done": False}, {"done": False}),
         ({"note": None}, {"note": None}),
@@ -217,7 +217,7 @@ def without_ids(value: Any) -> Any:
     ids=str,
 )
 def test_replace_sets_only_the_properties_in_the_document(
-    server: Serving, tmp_path: Path, named: dict[str, Any], become: dict[str, Any]
+    server: Serving, tmp_path: Path, named: dict[str, Any], changed: dict[str, Any]
 ) -> None:  # J25
     name, other = server.new_name(), {**TASK, "id": "b"}
     server.http.post("/v1/projects", json={"name": name, "contract": PLAN}).raise_for_status()
@@ -226,8 +226,8 @@ def test_replace_sets_only_the_properties_in_the_document(
         done(server, "import", str(tmp_path / "rows.json"), "--into", name, "--table", "task", "--replace")
     done(server, "export", name, "-o", str(tmp_path / "out.json"))
     found = without_ids(json.loads((tmp_path / "out.json").read_text()))["task"]
-    wanted = {name: value for name, value in {**TASK, **become}.items() if value is not None}
-    assert found == [wanted, other]
+    expected = {name: value for name, value in {**TASK, **changed}.items() if value is not None}
+    assert found == [expected, other]
 
 
 def test_replace_updates_singletons(server: Serving, tmp_path: Path) -> None:  # J25
@@ -297,11 +297,11 @@ def test_unsupported_files_are_reported(server: Serving, sample: Path, tmp_path:
     (tmp_path / "x.txt").write_text("hello")
     broken = tmp_path / "broken.db"
     broken.write_bytes(sample.read_bytes()[:5000])
-    for arguments, said in (
+    for arguments, message in (
         (("import", str(tmp_path / "x.txt")), "not a SQLite file"),
         (("import", str(tmp_path / "x.txt"), "--into", "p"), "unsupported file extension"),
         (("import", str(sample), "--into", "p"), "omit --into"),
         (("import", str(broken), "--name", "broken"), "damaged"),
         (("export", "nobody"), "there is no project 'nobody'"),
     ):
-        assert said in str(run(server, *arguments).exception), arguments
+        assert message in str(run(server, *arguments).exception), arguments

@@ -29,19 +29,19 @@ def sample(tmp_path: Path) -> bytes:
     return small(tmp_path / "sample.db", SAMPLE)
 
 
-def begun(server: Serving, name: str, size: int) -> str:
-    made = server.http.post("/v1/imports", json={"name": name, "size": size})
-    assert made.status_code == 201 and location(made) == f"{server.url}/v1/imports/{made.json()['id']}"
-    return str(made.json()["id"])
+def begin_import(server: Serving, name: str, size: int) -> str:
+    created = server.http.post("/v1/imports", json={"name": name, "size": size})
+    assert created.status_code == 201 and location(created) == f"{server.url}/v1/imports/{created.json()['id']}"
+    return str(created.json()["id"])
 
 
 def test_an_imported_project_can_be_edited(server: Serving, sample: bytes) -> None:  # J8
     found = imported(server.http, sample, "edited")
     assert found["report"]["rows"]["layer"] == 3 and found["received"] == len(sample)
-    with server.open(found["project"]) as talk:
-        talk.counter = 1
-        talk.say("push", id=[talk.client, 1], changes=[["u", "shape-v2", [1], {"Total": 9.5}]])
-        commit = talk.hear()["commits"][0]
+    with server.open(found["project"]) as ws:
+        ws.counter = 1
+        ws.say("push", id=[ws.client, 1], changes=[["u", "shape-v2", [1], {"Total": 9.5}]])
+        commit = ws.hear()["commits"][0]
     assert (commit["v"], commit["changes"]) == (2, [["u", "shape-v2", [1], {"Total": 9.5}, {"Total": 2.5}]])
 
 
@@ -63,7 +63,7 @@ def test_the_first_commit_names_the_base_by_its_hash(server: Serving, sample: by
 
 
 def test_a_misplaced_part_names_the_expected_offset(server: Serving, sample: bytes) -> None:  # J8
-    name = begun(server, "pieces", len(sample))
+    name = begin_import(server, "pieces", len(sample))
     send(server.http, name, sample[:5000])
     for offset in (0, 4999, 6000):
         early = server.http.put(f"/v1/imports/{name}?offset={offset}", content=b"x", headers=OCTETS)
@@ -76,7 +76,7 @@ def test_a_misplaced_part_names_the_expected_offset(server: Serving, sample: byt
 
 
 def test_an_upload_larger_than_announced_is_rejected(server: Serving) -> None:  # J8
-    name = begun(server, "more", 10)
+    name = begin_import(server, "more", 10)
     put = f"/v1/imports/{name}?offset=0"
     assert server.http.put(put, content=bytes(11), headers=OCTETS).status_code == 413
     assert server.http.put(put, content=b"{}", headers={"content-type": "application/json"}).status_code == 415
@@ -85,7 +85,7 @@ def test_an_upload_larger_than_announced_is_rejected(server: Serving) -> None:  
 
 
 def test_an_upload_with_a_wrong_hash_is_rejected(server: Serving, sample: bytes) -> None:  # J8
-    name = begun(server, "changed", len(sample))
+    name = begin_import(server, "changed", len(sample))
     send(server.http, name, sample)
     server.http.post(f"/v1/imports/{name}/finish", json={"hash": "0" * 64}).raise_for_status()
     assert "damaged during the upload" in settled(server.http, name)["problem"]
@@ -121,7 +121,7 @@ def test_finishing_an_import_twice_creates_one_project(server: Serving, sample: 
 
 def test_an_upload_resumes_after_a_restart(tmp_path: Path, sample: bytes) -> None:  # J8
     with Serving(tmp_path / "data") as first:
-        name = begun(first, "later", len(sample))
+        name = begin_import(first, "later", len(sample))
         send(first.http, name, sample[:9000])
     with Serving(tmp_path / "data") as second:
         assert second.http.get(f"/v1/imports/{name}").json()["received"] == 9000
@@ -132,8 +132,8 @@ def test_an_upload_resumes_after_a_restart(tmp_path: Path, sample: bytes) -> Non
 
 def test_unfinished_imports_per_user_are_limited(tmp_path: Path) -> None:  # J8
     with Serving(tmp_path / "data", limits=Limits(imports=2)) as server:
-        begun(server, "one", 1)
-        begun(server, "two", 1)
+        begin_import(server, "one", 1)
+        begin_import(server, "two", 1)
         third = server.http.post("/v1/imports", json={"name": "three", "size": 1})
         assert (third.status_code, third.json()["error"]["code"]) == (429, "rate_limited")
 
@@ -147,7 +147,7 @@ def test_rejected_files_do_not_count_toward_the_limit(tmp_path: Path, sample: by
 
 
 def test_an_import_can_be_finished_after_its_name_becomes_free(server: Serving, sample: bytes) -> None:  # J8
-    name = begun(server, "contested", len(sample))
+    name = begin_import(server, "contested", len(sample))
     project = server.project("contested")
     send(server.http, name, sample)
     for state in ("failed", "ready"):
@@ -181,7 +181,7 @@ def test_a_damaged_base_file_is_not_used(tmp_path: Path, sample: bytes) -> None:
         assert (answer.status_code, answer.json()["error"]["code"]) == (500, "damaged")
 
 
-def test_the_database_that_clients_load_is_of_the_project(
+def test_clients_load_the_project_and_not_the_imported_file(
     server: Serving, sample: bytes, tmp_path: Path
 ) -> None:  # J10
     project = imported(server.http, sample, "loaded")["project"]
@@ -205,7 +205,7 @@ def test_imports_are_private_to_their_user(server: Serving) -> None:  # J8
     assert server.http.get(f"/v1/imports/{'0' * 32}").status_code == 404
 
 
-def test_the_contract_of_an_import_may_grow_and_its_rows_stay(server: Serving, sample: bytes) -> None:  # J2, J3
+def test_extending_the_contract_of_an_import_keeps_its_rows(server: Serving, sample: bytes) -> None:  # J2, J3
     project = imported(server.http, sample, "growing")["project"]
     document: dict[str, Any] = server.http.get(f"/v1/projects/{project}/contract").json()["document"]
     assert server.http.get(f"/v1/projects/{project}").json()["contract"] is None

@@ -1,4 +1,4 @@
-"""Requests of users who lose access while they send them, and users who ask for too much."""
+"""Requests of users who lose access while sending them, and users who exceed a rate limit."""
 
 from __future__ import annotations
 
@@ -52,8 +52,10 @@ def test_a_request_has_no_effect_if_its_user_lost_access_meanwhile(
 def test_a_transaction_is_not_committed_if_its_user_lost_access_meanwhile(server: Serving) -> None:  # P360
     project = server.project(f"team-{server.new_name()}")
     eve = {"authorization": "Bearer eve"}
-    begun = server.http.post(f"/v1/projects/{project}/transactions", json={"mode": "immediate"}, headers=eve).json()
-    path = f"/transactions/{begun['transaction']}"
+    transaction = server.http.post(
+        f"/v1/projects/{project}/transactions", json={"mode": "immediate"}, headers=eve
+    ).json()
+    path = f"/transactions/{transaction['transaction']}"
     insert = {"statements": ["INSERT INTO note(id) VALUES ('eve')"]}
     assert server.http.post(f"/v1/projects/{project}{path}/sql", json=insert, headers=eve).status_code == 200
     status, before = send_and_lose_access(server, project, "POST", f"{path}/commit", {"tag": "eve was here"})
@@ -64,8 +66,10 @@ def test_a_transaction_is_not_committed_if_its_user_lost_access_meanwhile(server
 def send_and_lose_access(
     server: Serving, project: str, method: str, path: str, body: dict[str, Any]
 ) -> tuple[int, dict[str, Any]]:
-    """Send a request of Eve, and rename the project before its body is complete. Returns the status of the response,
-    and the project after the renaming."""
+    """Send a request as Eve, and rename the project before its body is complete.
+
+    Returns the status of the response, and the project after the rename.
+    """
     content = json.dumps(body).encode()
     headers = {"authorization": "Bearer eve", "content-type": "application/json", "content-length": str(len(content))}
     with closing(HTTPConnection("127.0.0.1", server.port, timeout=30)) as connection:

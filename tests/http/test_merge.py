@@ -35,9 +35,9 @@ def server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Serving]:
 
 @pytest.fixture
 def plan(server: Serving) -> Plan:
-    made = Plan(server)
-    made.do(*[["i", "note", [name], {"text": name, "size": 1}] for name in "abc"])
-    return made
+    created = Plan(server)
+    created.do(*[["i", "note", [name], {"text": name, "size": 1}] for name in "abc"])
+    return created
 
 
 def fork(server: Serving, plan: Plan, version: int | None = None) -> Plan:
@@ -61,13 +61,13 @@ def test_a_merge_is_one_commit_of_the_changes_in_the_fork(server: Serving, plan:
     other = fork(server, plan)
     other.do(["u", "note", ["a"], {"text": "there"}], ["i", "note", ["d"], {"text": "new"}], ["d", "note", ["c"]])
     plan.do(["u", "note", ["a"], {"size": 7}], ["u", "note", ["b"], {"text": "here"}])
-    told = merge(plan, other, tag="review")
-    assert told["rows"] == {"note": {"inserted": 1, "updated": 1, "deleted": 1}} and told["changed"]
+    result = merge(plan, other, tag="review")
+    assert result["rows"] == {"note": {"inserted": 1, "updated": 1, "deleted": 1}} and result["changed"]
     assert plan.rows(ROWS) == [["a", "there", 7], ["b", "here", 1], ["d", "new", None]]
-    (commit,) = plan.get("commits", after=told["version"] - 1)["commits"]
-    assert (commit["kind"], commit["tag"], commit["source"]) == ("merge", "review", told["source"])
-    assert told["source"]["project"] == other.id
-    assert plan.get("history", limit=1)["commits"][0]["source"] == told["source"]
+    (commit,) = plan.get("commits", after=result["version"] - 1)["commits"]
+    assert (commit["kind"], commit["tag"], commit["source"]) == ("merge", "review", result["source"])
+    assert result["source"]["project"] == other.id
+    assert plan.get("history", limit=1)["commits"][0]["source"] == result["source"]
 
 
 def test_a_conflict_changes_nothing(server: Serving, plan: Plan) -> None:  # H22
@@ -85,9 +85,9 @@ def test_a_conflict_changes_nothing(server: Serving, plan: Plan) -> None:  # H22
         (["c"], "deleted here and changed there"),
     ]
     assert plan.get("history", limit=1)["commits"][0]["v"] == before
-    told = merge(plan, other, dry_run=True)
-    assert not told["changed"] and told["conflicting"] == 3
-    assert told["conflicts"][0]["property"] == "text" and told["conflicts"][0]["was"] == "a"
+    result = merge(plan, other, dry_run=True)
+    assert not result["changed"] and result["conflicting"] == 3
+    assert result["conflicts"][0]["property"] == "text" and result["conflicts"][0]["was"] == "a"
     assert plan.rows(ROWS) == [["a", "here", 1], ["b", "b", 3]]
 
 
@@ -110,7 +110,7 @@ def test_a_second_merge_starts_after_the_first(server: Serving, plan: Plan) -> N
     other.do(["u", "note", ["a"], {"text": "one"}])
     merge(plan, other)
     other.do(["u", "note", ["a"], {"text": "two"}])
-    assert merge(plan, other)["conflicting"] == 0, "what was brought before is no conflict with itself"
+    assert merge(plan, other)["conflicting"] == 0, "changes that were already merged do not conflict"
     plan.do(["u", "note", ["a"], {"text": "three"}], ["u", "note", ["b"], {"size": 9}])
     back = merge(other, plan)
     assert back["conflicting"] == 0 and back["source"]["project"] == plan.id
@@ -136,8 +136,8 @@ def test_concurrent_merges_do_not_interfere(server: Serving, plan: Plan) -> None
         with ThreadPoolExecutor(2) as both:
             assert all(both.map(lambda pair: merge(*pair), ((plan, other), (other, plan))))
         plan.do(["u", "note", ["b"], {"text": "b"}])
-        told = merge(plan, other)
-        assert told["conflicting"] == 0 and plan.rows(ROWS)[1] == ["b", "b", 1], (round, told)
+        result = merge(plan, other)
+        assert result["conflicting"] == 0 and plan.rows(ROWS)[1] == ["b", "b", 1], (round, result)
         merge(other, plan)
         assert plan.rows(ROWS) == other.rows(ROWS)
 
@@ -200,21 +200,21 @@ def test_the_command_line_merges_projects(server: Serving, plan: Plan) -> None: 
     other.do(["u", "note", ["a"], {"text": "there"}], ["u", "note", ["b"], {"size": 2}])
     plan.do(["u", "note", ["a"], {"text": "here"}])
 
-    def said(*words: str) -> str:
-        done = CliRunner().invoke(sharelite, ("history", *words), env={"SHARELITE_URL": server.url, "COLUMNS": "200"})
+    def cli(*args: str) -> str:
+        done = CliRunner().invoke(sharelite, ("history", *args), env={"SHARELITE_URL": server.url, "COLUMNS": "200"})
         return f"{done.output}{done.exception or ''}"
 
-    assert "note a: text is 'here' here and 'there' there" in said("merge", plan.id, other.id)
-    assert said("merge", plan.id, other.id, "--dry-run").startswith("note: 1 updated\nconflict: note")
-    assert "note: 2 updated" in said("merge", plan.id, other.id, "--prefer", "there")
-    assert "merge: from" in said("log", plan.id)
+    assert "note a: text is 'here' here and 'there' there" in cli("merge", plan.id, other.id)
+    assert cli("merge", plan.id, other.id, "--dry-run").startswith("note: 1 updated\nconflict: note")
+    assert "note: 2 updated" in cli("merge", plan.id, other.id, "--prefer", "there")
+    assert "merge: from" in cli("log", plan.id)
 
 
 CLUSTERS = st.fixed_dictionaries({column: st.sampled_from((None, 1, 1.0, "x")) for column in ("one", "two")})
 STATE = st.dictionaries(st.sampled_from("abc"), CLUSTERS)
 
 
-def looking(state: dict[str, Row]) -> ReadRow:
+def row_reader(state: dict[str, Row]) -> ReadRow:
     return lambda table, key: state.get(str(key[0]))
 
 
@@ -232,7 +232,7 @@ def between(before: dict[str, Row], after: dict[str, Row]) -> list[Change]:
     return found
 
 
-def told(row: Row | None) -> str:
+def typed_text(row: Row | None) -> str:
     """Text that distinguishes 1 from 1.0."""
     return repr(None if row is None else sorted(cells_of(row).items()))
 
@@ -241,10 +241,10 @@ def decided(base: Row | None, here: Row | None, there: Row | None, prefer: str) 
     """The result of a three-way merge, computed from the states instead of the changes."""
     preferred = here if prefer == "here" else there
     if here is None or there is None or base is None:
-        if told(here) == told(there):
+        if typed_text(here) == typed_text(there):
             return here
-        if told(here) == told(base) or told(there) == told(base):
-            return there if told(here) == told(base) else here
+        if typed_text(here) == typed_text(base) or typed_text(there) == typed_text(base):
+            return there if typed_text(here) == typed_text(base) else here
         return preferred
     chosen = {}
     for column, value in here.items():
@@ -260,7 +260,7 @@ def test_each_property_has_its_latest_value(
     base: dict[str, Row], here: dict[str, Row], there: dict[str, Row], prefer: Any
 ) -> None:  # H21, H22
     rows = {key: dict(row) for key, row in here.items()}
-    for change in merged(between(base, there), looking(here), looking(there), prefer).changes:
+    for change in merged(between(base, there), row_reader(here), row_reader(there), prefer).changes:
         key = str(change.key[0])
         if change.op == "u":
             assert all(same(rows[key][column], value) for column, value in (change.old or {}).items())
@@ -269,35 +269,35 @@ def test_each_property_has_its_latest_value(
             assert key not in rows
             rows[key] = change.new or {}
         else:
-            assert told(rows.pop(key)) == told(change.old)
+            assert typed_text(rows.pop(key)) == typed_text(change.old)
     for key in base | here | there:
-        assert told(rows.get(key)) == told(decided(base.get(key), here.get(key), there.get(key), prefer))
+        assert typed_text(rows.get(key)) == typed_text(decided(base.get(key), here.get(key), there.get(key), prefer))
 
 
-def step(chance: random.Random, plan: Plan) -> None:
+def step(rng: random.Random, plan: Plan) -> None:
     there = [row[0] for row in plan.rows(ROWS)]
     gone = [name for name in "abcdef" if name not in there]
-    what = chance.choice("uuuid")
+    what = rng.choice("uuuid")
     if what == "i" and gone:
-        plan.do(["i", "note", [chance.choice(gone)], {"text": chance.choice("xyz"), "size": chance.randrange(3)}])
+        plan.do(["i", "note", [rng.choice(gone)], {"text": rng.choice("xyz"), "size": rng.randrange(3)}])
     elif what == "d" and there:
-        plan.do(["d", "note", [chance.choice(there)]])
+        plan.do(["d", "note", [rng.choice(there)]])
     elif there:
-        values = chance.choice([{"text": chance.choice("xyz")}, {"size": chance.randrange(3)}])
-        plan.do(["u", "note", [chance.choice(there)], values])
+        values = rng.choice([{"text": rng.choice("xyz")}, {"size": rng.randrange(3)}])
+        plan.do(["u", "note", [rng.choice(there)], values])
 
 
 @pytest.mark.parametrize("seed", range(40 if os.environ.get("SHARELITE_LONG") else 12))
 def test_merging_in_both_directions_gives_equal_rows(server: Serving, plan: Plan, seed: int) -> None:  # H21, H23
     """After merging in both directions, both projects are equal, and the second merge has no conflicts."""
-    chance = random.Random(seed)
+    rng = random.Random(seed)
     pair = [plan, fork(server, plan)]
     for _ in range(4):
-        for _ in range(chance.randrange(1, 8)):
-            step(chance, chance.choice(pair))
-        chance.shuffle(pair)
+        for _ in range(rng.randrange(1, 8)):
+            step(rng, rng.choice(pair))
+        rng.shuffle(pair)
         here, there = pair
-        merge(here, there, prefer=chance.choice(("here", "there")))
-        assert merge(there, here, prefer="there")["conflicting"] == 0, "who merged has seen all that was there"
+        merge(here, there, prefer=rng.choice(("here", "there")))
+        assert merge(there, here, prefer="there")["conflicting"] == 0, "the second merge must have no conflicts"
         assert here.rows(ROWS) == there.rows(ROWS)
     assert not merge(*pair)["changed"]

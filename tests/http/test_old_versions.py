@@ -43,11 +43,13 @@ def test_a_snapshot_of_an_old_version_has_its_original_bytes(server: Serving) ->
         plan.do(["d", "note", [f"{number}-7"]], ["u", "note", [f"{number}-8"], {"size": 3}])
         if number % 2:
             plan.http.head(f"{plan.at}/db")
-            told = plan.get("snapshot")
-            published[told["version"]] = told["hash"], plan.http.get(told["url"]).content
+            described = plan.get("snapshot")
+            published[described["version"]] = described["hash"], plan.http.get(described["url"]).content
     retire(server, plan)
     first = f"{min(published)}-{published[min(published)][0]}"
-    assert plan.http.get(f"{plan.at}/pages", params={"from": first, "to": first}).status_code == 410, "it is gone"
+    assert plan.http.get(f"{plan.at}/pages", params={"from": first, "to": first}).status_code == 410, (
+        "the snapshot was deleted"
+    )
     for version, (hash, content) in sorted(published.items(), reverse=True):
         again = snapshot(plan, version)
         assert (again["hash"], plan.http.get(again["url"]).content == content) == (hash, True), version
@@ -57,9 +59,9 @@ def test_an_old_version_without_a_snapshot_can_be_read_and_exported(server: Serv
     plan = Plan(server)
     versions = {plan.do(["s", "note", ["a"], {"text": str(number)}]): str(number) for number in range(5)}
     for version, text in versions.items():
-        told = snapshot(plan, version)
-        content = plan.http.get(told["url"], headers={"range": "bytes=0-99999999"}).content
-        assert told["version"] == version and hash_of(content) == told["hash"]
+        described = snapshot(plan, version)
+        content = plan.http.get(described["url"], headers={"range": "bytes=0-99999999"}).content
+        assert described["version"] == version and hash_of(content) == described["hash"]
         (tmp_path / "then.db").write_bytes(content)
         with sqlite3.connect(tmp_path / "then.db") as then:
             assert then.execute("SELECT text FROM note").fetchall() == [(text,)]

@@ -15,7 +15,7 @@ import sharelite
 from tests.support.server_thread import Serving, Talk
 
 
-class Seen(NamedTuple):
+class ClientState(NamedTuple):
     """What a client remembers of the commits that the copy lacks."""
 
     version: int
@@ -39,16 +39,16 @@ def events(server: Serving, project: str) -> list[str]:
         return [next(ids) for _ in range(version)]
 
 
-def push(talk: Talk, counter: int, **more: Any) -> dict[str, Any]:
-    talk.say("push", id=[talk.client, counter], changes=[["i", "note", [f"n{counter}"], {}]], **more)
-    return talk.hear()
+def push(ws: Talk, counter: int, **more: Any) -> dict[str, Any]:
+    ws.say("push", id=[ws.client, counter], changes=[["i", "note", [f"n{counter}"], {}]], **more)
+    return ws.hear()
 
 
 @pytest.fixture
 def restored(tmp_path: Path) -> Callable[[Callable[[Serving, str], Any]], tuple[Serving, str, Any]]:
     """Lets a client see two commits, then restores a copy from before them."""
 
-    def restore(see: Callable[[Serving, str], Any]) -> tuple[Serving, str, Any]:
+    def restore(observe: Callable[[Serving, str], Any]) -> tuple[Serving, str, Any]:
         data, copy = tmp_path / "data", tmp_path / "copy"
         with Serving(data) as server:
             project = server.project()
@@ -56,7 +56,7 @@ def restored(tmp_path: Path) -> Callable[[Callable[[Serving, str], Any]], tuple[
         shutil.copytree(data, copy)
         with Serving(data) as server:
             note(server, project, "lost 1", "lost 2")
-            seen = see(server, project)
+            seen = observe(server, project)
         shutil.rmtree(data)
         copy.rename(data)
         return Serving(data), project, seen
@@ -64,20 +64,20 @@ def restored(tmp_path: Path) -> Callable[[Callable[[Serving, str], Any]], tuple[
     return restore
 
 
-def see(server: Serving, project: str) -> Seen:
-    with server.open(project, cursor=0) as talk:
-        told = talk.hear()
+def observe(server: Serving, project: str) -> ClientState:
+    with server.open(project, cursor=0) as ws:
+        message = ws.hear()
     event = events(server, project)[-1]
-    hello = {"cursor": told["commits"][-1]["v"], "digest": told["digest"], "epoch": talk.welcome["epoch"]}
-    return Seen(hello["cursor"], told["digest"], event, hello)
+    hello = {"cursor": message["commits"][-1]["v"], "digest": message["digest"], "epoch": ws.welcome["epoch"]}
+    return ClientState(hello["cursor"], message["digest"], event, hello)
 
 
 def test_a_cursor_of_a_lost_version_is_reset(restored: Any) -> None:  # W200
-    serving, project, seen = restored(see)
+    serving, project, seen = restored(observe)
     with serving as server:
         note(server, project, "new 1", "new 2", "new 3", "new 4")
-        with server.open(project, **seen.hello) as talk:
-            assert talk.hear()["type"] == "reset"
+        with server.open(project, **seen.hello) as ws:
+            assert ws.hear()["type"] == "reset"
         address = f"/v1/projects/{project}/commits"
         page = server.http.get(address, params={"after": seen.version, "digest": seen.digest})
         live = server.http.get(address, headers={"accept": "text/event-stream", "last-event-id": seen.event})
@@ -90,24 +90,24 @@ def test_a_cursor_from_before_the_copy_stays_valid(restored: Any) -> None:  # W2
         note(server, project, "new")
         assert events(server, project)[:2] == known[:2]
         version, epoch, digest = known[1].split("@")
-        with server.open(project, cursor=int(version), epoch=epoch, digest=digest) as talk:
-            assert talk.hear()["commits"][0]["changes"][0][2] == ["new"]
+        with server.open(project, cursor=int(version), epoch=epoch, digest=digest) as ws:
+            assert ws.hear()["commits"][0]["changes"][0][2] == ["new"]
 
 
 def test_every_version_of_an_entry_has_its_digest(tmp_path: Path) -> None:  # W200
     with Serving(tmp_path / "data") as server:
         project = server.project()
-        with server.open(project) as talk:
+        with server.open(project) as ws:
             for _ in range(50):
-                talk.push("n", text=str(_))  # Several of them share an entry.
-            while talk.hear()["commits"][-1]["v"] < 51:
+                ws.push("n", text=str(_))  # Several of them share an entry.
+            while ws.hear()["commits"][-1]["v"] < 51:
                 pass
         server.http.head(f"/v1/projects/{project}/db")  # Entries without commits follow.
         for event in events(server, project):
             version, _, digest = event.split("@")
-            with server.open(project, cursor=int(version), digest=digest) as talk:
-                talk.push("after", text=event)
-                assert talk.hear()["type"] == "commits"
+            with server.open(project, cursor=int(version), digest=digest) as ws:
+                ws.push("after", text=event)
+                assert ws.hear()["type"] == "commits"
 
 
 def test_a_feed_reports_lost_commits(restored: Any) -> None:  # D200
@@ -125,13 +125,13 @@ def test_a_feed_reports_lost_commits(restored: Any) -> None:  # D200
 
 def test_an_unacknowledged_mutation_is_applied_once(restored: Any) -> None:  # M200
     def write(server: Serving, project: str) -> str:
-        with server.open(project) as talk:
-            assert [push(talk, counter)["type"] for counter in (1, 2, 3)] == ["commits"] * 3
-            return talk.client
+        with server.open(project) as ws:
+            assert [push(ws, counter)["type"] for counter in (1, 2, 3)] == ["commits"] * 3
+            return ws.client
 
     serving, project, client = restored(write)
-    with serving as server, server.open(project, client=client) as talk:
-        assert push(talk, 5, acked=3)["code"] == "out_of_order"
-        assert [push(talk, counter, acked=3)["type"] for counter in (4, 5, 5)] == ["commits", "commits", "no_op"]
+    with serving as server, server.open(project, client=client) as ws:
+        assert push(ws, 5, acked=3)["code"] == "out_of_order"
+        assert [push(ws, counter, acked=3)["type"] for counter in (4, 5, 5)] == ["commits", "commits", "no_op"]
         rows = server.http.post(f"/v1/projects/{project}/sql", json={"statements": ["SELECT id FROM note"]}).json()
         assert rows["results"][0]["rows"] == [["n4"], ["n5"], ["old"]]

@@ -74,7 +74,7 @@ def test_responses_match_their_description(case: Any, server: Serving, project: 
         case.path_parameters["name"] = "notes"
     try:
         response = case.call(base_url=server.url, timeout=60)
-        # 503 is a described answer: a request may name a version that is still to come.
+        # 503 is a documented response: a request may name a future version.
         temporary = response.status_code == 503 and "retry-after" in response.headers
         case.validate_response(response, checks=CHECKS[1:] if temporary else CHECKS)
     except Failure as failure:

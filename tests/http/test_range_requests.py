@@ -14,7 +14,7 @@ from tests.support.nginx_proxy import plain
 from tests.support.server_thread import PATIENCE, Serving
 
 
-class Wanted(NamedTuple):
+class RangeCase(NamedTuple):
     """A request's headers, with the expected status and part of the file."""
 
     headers: bytes
@@ -24,7 +24,7 @@ class Wanted(NamedTuple):
     method: bytes = b"GET"
 
 
-def table(size: int, tag: str) -> list[Wanted]:
+def table(size: int, tag: str) -> list[RangeCase]:
     parts = {
         "0-0": (0, 1), "0-99": (0, 100), "5-5": (5, 6), f"{size - 1}-": (size - 1, size), "0-": (0, size),
         "65535-65536": (65535, 65537), "65536-131071": (65536, 131072), f"0-{size * 9}": (0, size),
@@ -42,20 +42,20 @@ def table(size: int, tag: str) -> list[Wanted]:
     ]  # fmt: skip
     part = b"range: bytes=0-99\r\n"
     return [
-        *(Wanted(f"range: bytes={text}\r\n".encode(), 206, *place) for text, place in parts.items()),
-        *(Wanted(f"range: {text}\r\n".encode(), 416) for text in nothing),
-        Wanted(b"range: items=0-5\r\n", 200, 0, size),
-        Wanted(b"", 200, 0, size),
-        Wanted(part, 200, 0, size, b"HEAD"),
-        Wanted(part + f'if-range: "{tag}"\r\n'.encode(), 206, 0, 100),
-        Wanted(part + b'if-range: "another"\r\n', 200, 0, size),
-        Wanted(part + f'if-range: W/"{tag}"\r\n'.encode(), 200, 0, size),
-        Wanted(part + b"if-range: Wed, 21 Oct 2015 07:28:00 GMT\r\n", 200, 0, size),
-        Wanted(part + f'if-match: "{tag}"\r\n'.encode(), 206, 0, 100),
-        Wanted(part + b'if-match: "another"\r\n', 412),
-        Wanted(part + f'if-match: W/"{tag}"\r\n'.encode(), 412),
-        Wanted(part + f'if-none-match: "{tag}"\r\n'.encode(), 304),
-        Wanted(part + b'if-none-match: "another"\r\n', 206, 0, 100),
+        *(RangeCase(f"range: bytes={text}\r\n".encode(), 206, *place) for text, place in parts.items()),
+        *(RangeCase(f"range: {text}\r\n".encode(), 416) for text in nothing),
+        RangeCase(b"range: items=0-5\r\n", 200, 0, size),
+        RangeCase(b"", 200, 0, size),
+        RangeCase(part, 200, 0, size, b"HEAD"),
+        RangeCase(part + f'if-range: "{tag}"\r\n'.encode(), 206, 0, 100),
+        RangeCase(part + b'if-range: "another"\r\n', 200, 0, size),
+        RangeCase(part + f'if-range: W/"{tag}"\r\n'.encode(), 200, 0, size),
+        RangeCase(part + b"if-range: Wed, 21 Oct 2015 07:28:00 GMT\r\n", 200, 0, size),
+        RangeCase(part + f'if-match: "{tag}"\r\n'.encode(), 206, 0, 100),
+        RangeCase(part + b'if-match: "another"\r\n', 412),
+        RangeCase(part + f'if-match: W/"{tag}"\r\n'.encode(), 412),
+        RangeCase(part + f'if-none-match: "{tag}"\r\n'.encode(), 304),
+        RangeCase(part + b'if-none-match: "another"\r\n', 206, 0, 100),
     ]
 
 
@@ -65,12 +65,12 @@ def server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Serving]:
         yield serving
 
 
-def ask(port: int, url: str, wanted: Wanted) -> tuple[int, bytes]:
+def ask(port: int, url: str, case: RangeCase) -> tuple[int, bytes]:
     """Status and complete body; (0, nothing) if the connection was closed while the request was still being sent."""
     answer = b""
     with socket.create_connection(("127.0.0.1", port), PATIENCE) as wire, suppress(ConnectionError):
         head = f" {url} HTTP/1.1\r\nhost: 127.0.0.1:{port}\r\nconnection: close\r\n".encode()
-        wire.sendall(wanted.method + head + wanted.headers + b"\r\n")
+        wire.sendall(case.method + head + case.headers + b"\r\n")
         while piece := wire.recv(1 << 20):
             answer += piece
     top, _, body = answer.partition(b"\r\n\r\n")
@@ -78,7 +78,7 @@ def ask(port: int, url: str, wanted: Wanted) -> tuple[int, bytes]:
 
 
 @contextmanager
-def way(server: Serving, folder: Path, through: str) -> Iterator[int]:
+def target_port(server: Serving, folder: Path, through: str) -> Iterator[int]:
     if through == "server":
         yield int(server.url.rpartition(":")[2])
     else:
@@ -87,23 +87,23 @@ def way(server: Serving, folder: Path, through: str) -> Iterator[int]:
 
 
 @pytest.mark.parametrize("through", ["server", "nginx"])
-def test_each_of_sixty_requests_gets_its_bytes_or_none(
+def test_each_of_sixty_range_requests_gets_the_right_bytes_or_none(
     server: Serving, tmp_path: Path, through: str
 ) -> None:  # R1, R2, R3, R4, R5, R6
     project = server.project(through)
     rows = [["i", "note", [f"n{n}"], {"text": "x" * 400}] for n in range(400)]
     server.http.post(f"/v1/projects/{project}/mutations", json={"changes": rows}).raise_for_status()
-    told = server.http.get(f"/v1/projects/{project}/snapshot").json()
-    whole = server.http.get(told["url"]).content
-    assert len(whole) == told["size"] > 3 * 65536
-    wanted = table(told["size"], told["hash"])
-    assert len(wanted) == 60
-    with way(server, tmp_path, through) as port:
-        for each in wanted:
-            status, body = ask(port, told["url"], each)
+    snapshot = server.http.get(f"/v1/projects/{project}/snapshot").json()
+    whole = server.http.get(snapshot["url"]).content
+    assert len(whole) == snapshot["size"] > 3 * 65536
+    cases = table(snapshot["size"], snapshot["hash"])
+    assert len(cases) == 60
+    with target_port(server, tmp_path, through) as port:
+        for each in cases:
+            status, body = ask(port, snapshot["url"], each)
             right = b"" if each.method == b"HEAD" else whole[each.start : each.end]
             assert status == each.status, (each.headers[:80], status)
             assert body == right if status in (200, 206, 304) else len(body) < 1000, each.headers[:80]
         for size in (200_000, 8 << 20):
-            status, body = ask(port, told["url"], Wanted(b"range: bytes=" + b"0-," * (size // 3) + b"\r\n", 416))
+            status, body = ask(port, snapshot["url"], RangeCase(b"range: bytes=" + b"0-," * (size // 3) + b"\r\n", 416))
             assert status in (0, 400, 416, 431) and len(body) < 1000

@@ -20,7 +20,7 @@ async def turn(shares: FairScheduler, project: str) -> None:
 
 
 def test_a_quiet_project_does_not_wait_for_all_steps_of_a_busy_one() -> None:  # W280
-    async def story() -> list[str]:
+    async def scenario() -> list[str]:
         done: list[str] = []
         shares = FairScheduler()
         for number in range(300):
@@ -29,11 +29,11 @@ def test_a_quiet_project_does_not_wait_for_all_steps_of_a_busy_one() -> None:  #
         await turn(shares, "quiet")
         return list(done)
 
-    assert len(asyncio.run(story())) < 10
+    assert len(asyncio.run(scenario())) < 10
 
 
 def test_waiting_projects_take_turns_and_keep_their_order() -> None:  # W280
-    async def story() -> list[str]:
+    async def scenario() -> list[str]:
         done: list[str] = []
         shares = FairScheduler()
         for step in ("a1", "a2", "a3", "b1", "b2", "c1"):
@@ -41,11 +41,11 @@ def test_waiting_projects_take_turns_and_keep_their_order() -> None:  # W280
         await turn(shares, "a")
         return list(done)
 
-    assert asyncio.run(story()) == ["a1", "b1", "c1", "a2", "b2", "a3"]
+    assert asyncio.run(scenario()) == ["a1", "b1", "c1", "a2", "b2", "a3"]
 
 
 def test_other_work_of_the_loop_runs_after_a_few_steps() -> None:  # W280
-    async def story() -> int:
+    async def scenario() -> int:
         done: list[int] = []
         shares = FairScheduler()
         for number in range(300):
@@ -53,7 +53,7 @@ def test_other_work_of_the_loop_runs_after_a_few_steps() -> None:  # W280
         await asyncio.sleep(0)
         return len(done)
 
-    assert 0 < asyncio.run(story()) < 10
+    assert 0 < asyncio.run(scenario()) < 10
 
 
 def test_a_client_above_the_rate_limit_gets_retry_after(tmp_path: Path) -> None:  # W281

@@ -69,8 +69,8 @@ def server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Serving]:
 
 
 def project(server: Serving, name: str, contract: dict[str, Any] = ROUTES) -> str:
-    made: str = server.http.post("/v1/projects", json={"name": name, "contract": contract}).json()["id"]
-    return made
+    created: str = server.http.post("/v1/projects", json={"name": name, "contract": contract}).json()["id"]
+    return created
 
 
 def exported(server: Serving, name: str, file: Path) -> Path:
@@ -79,13 +79,13 @@ def exported(server: Serving, name: str, file: Path) -> Path:
 
 
 def filled(server: Serving, name: str, folder: Path) -> str:
-    made = project(server, name)
+    created = project(server, name)
     (folder / "tree.json").write_text(json.dumps(TREE))
     done(server, "import", str(folder / "tree.json"), "--into", name)
-    return made
+    return created
 
 
-def test_a_zip_of_csv_fills_a_project_of_the_contract_nested_lists_too(server: Serving, tmp_path: Path) -> None:  # J21
+def test_a_zip_of_csv_files_fills_a_project_including_nested_lists(server: Serving, tmp_path: Path) -> None:  # J21
     filled(server, "zip from", tmp_path)
     project(server, "zip to")
     backup = exported(server, "zip from", tmp_path / "all.zip")
@@ -94,7 +94,7 @@ def test_a_zip_of_csv_fills_a_project_of_the_contract_nested_lists_too(server: S
     assert trees[0] == trees[1] and "Ä" in trees[0].decode()
 
 
-def test_lists_of_rows_that_a_boolean_names_come_back_from_csv(server: Serving, tmp_path: Path) -> None:  # J21
+def test_lists_under_a_boolean_key_round_trip_through_csv(server: Serving, tmp_path: Path) -> None:  # J21
     properties = {"on": {"type": "boolean"}, "names": {"type": "array", "items": {"type": "object", "properties": {}}}}
     properties["names"]["items"]["properties"] = {"name": {"type": "string"}}  # type: ignore[index]
     rows = {"type": "array", "x-sql": {"key": "on"}, "items": {"type": "object", "properties": properties}}
@@ -133,10 +133,10 @@ def test_invalid_sql_creates_no_project(server: Serving, tmp_path: Path) -> None
         "BEGIN; CREATE TABLE t(a); INSERT INTO t VALUES(1);": "ends before its COMMIT",
         "-- nothing": "creates no tables",
     }
-    for text, says in texts.items():
+    for text, message in texts.items():
         (tmp_path / "bad.sql").write_text(text)
         result = run(server, "import", str(tmp_path / "bad.sql"), "--name", "never")
-        assert result.exit_code and "bad.sql" in str(result.exception) and says in str(result.exception)
+        assert result.exit_code and "bad.sql" in str(result.exception) and message in str(result.exception)
     assert not (tmp_path / "other.db").exists()
     assert server.http.get("/v1/projects?name=never").json()["projects"] == []
 
@@ -185,10 +185,10 @@ def test_an_invalid_history_creates_no_project(server: Serving, tmp_path: Path) 
         "not a commit": ['{"id":"a"}'],
         "line 2: ": [lines[0], lines[1].replace('"place"', '"nowhere"')],
     }
-    for says, kept in broken.items():
+    for message, kept in broken.items():
         (tmp_path / "broken.ndjson").write_text("\n".join(kept) + "\n")
         result = run(server, "import", str(tmp_path / "broken.ndjson"), "--name", "broken")
-        assert says in str(result.exception), says
+        assert message in str(result.exception), message
     names = [each["name"] for each in server.http.get("/v1/projects").json()["projects"]]
     assert not [name for name in names if "broken" in name]
 
@@ -205,18 +205,18 @@ def test_an_interrupted_history_import_resumes(server: Serving, tmp_path: Path) 
     file.write_text("\n".join([*lines, *edits]) + "\n")
     command = [sys.executable, "-m", "sharelite", "import", str(file), "--name", "long again", "--url", server.url]
     process = subprocess.Popen(command, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
-    while begun(server, "long again (") < 20:
+    while version_of(server, "long again (") < 20:
         assert process.poll() is None
     process.kill()
     process.wait()
-    left = begun(server, "long again (")
+    left = version_of(server, "long again (")
     assert 20 <= left < 1999
     again = done(server, "import", str(file), "--name", "long again").strip()
-    assert begun(server, "long again (") == -1
+    assert version_of(server, "long again (") == -1
     assert server.http.get(f"/v1/projects/{again}").json()["version"] == 1999
 
 
-def begun(server: Serving, start: str) -> int:
+def version_of(server: Serving, start: str) -> int:
     """The version of the project whose name starts with `start`; -1 if there is none."""
     for project in server.http.get("/v1/projects").json()["projects"]:
         if project["name"].startswith(start):
@@ -247,8 +247,8 @@ def test_triggers_are_imported_on_request(server: Serving, tmp_path: Path) -> No
 
 def test_exports_have_triggers_after_the_rows(server: Serving, tmp_path: Path) -> None:  # J23
     made_of = done(server, "import", str(made(tmp_path / "parts.db", TRIGGERS)), "--name", "kept", "--triggers").strip()
-    housed = "AFTER INSERT ON gone BEGIN DELETE FROM gone WHERE 0 IN (SELECT 1 FROM gone_full); END"
-    more = {"statements": [f"CREATE TRIGGER housed {housed}"]}
+    internal_trigger = "AFTER INSERT ON gone BEGIN DELETE FROM gone WHERE 0 IN (SELECT 1 FROM gone_full); END"
+    more = {"statements": [f"CREATE TRIGGER housed {internal_trigger}"]}
     server.http.post(f"/v1/projects/{made_of}/sql", json=more).raise_for_status()
     (tmp_path / "text.db").touch()
     with closing(sqlite3.connect(tmp_path / "text.db")) as text:
@@ -261,8 +261,8 @@ def test_exports_have_triggers_after_the_rows(server: Serving, tmp_path: Path) -
             plain.execute("INSERT INTO gone VALUES ('fits')")
             assert plain.execute("SELECT name, changed FROM part").fetchall() == [("two", 1)]
     assert "-- left out: trigger housed: no such table: main.gone_full" in (tmp_path / "kept.sql").read_text()
-    told = run(server, "export", "kept", "-o", str(tmp_path / "kept.db"))
-    assert told.stderr.splitlines()[-1] == "not exported: trigger housed: no such table: main.gone_full"
+    result = run(server, "export", "kept", "-o", str(tmp_path / "kept.db"))
+    assert result.stderr.splitlines()[-1] == "not exported: trigger housed: no such table: main.gone_full"
     again = done(server, "import", str(tmp_path / "kept.db"), "--name", "kept again", "--triggers").strip()
     contract = server.http.get(f"/v1/projects/{again}/contract").json()
     assert "counted" in str(contract)
@@ -290,10 +290,10 @@ def test_an_import_keeps_implicit_sql_values(server: Serving, tmp_path: Path) ->
     assert [left["kind"] for left in project["report"]["left"]] == ["collate", "default"]
     document = server.http.get(f"/v1/projects/{project['project']}/contract").json()["document"]
     assert document["properties"]["post"]["x-sql"]["autoincrement"] is True
-    asked = {
+    request = {
         "statements": ["INSERT INTO post(id) VALUES(2)", "UPDATE post SET price=9.99 WHERE id=1", "SELECT * FROM post"]
     }
-    answer = server.http.post(f"/v1/projects/{project['project']}/sql", json=asked).raise_for_status().json()
+    answer = server.http.post(f"/v1/projects/{project['project']}/sql", json=request).raise_for_status().json()
     (one, two) = answer["results"][2]["rows"]
     assert (one[4], two[1:3], two[4:]) == (9.99, ["new", 0], [10, None, None]) and two[3].startswith("20")
 
@@ -301,15 +301,15 @@ def test_an_import_keeps_implicit_sql_values(server: Serving, tmp_path: Path) ->
 def test_imported_documents_are_not_changed_by_triggers(server: Serving, tmp_path: Path) -> None:  # J21
     trigger = "CREATE TRIGGER t AFTER INSERT ON s BEGIN UPDATE s SET pos=pos+1 WHERE id<>NEW.id; END"
     project = server.http.post("/v1/projects", json={"name": "again"}).json()["id"]
-    asked = {"statements": ["CREATE TABLE s(id INTEGER PRIMARY KEY, pos INTEGER)", trigger]}
-    server.http.post(f"/v1/projects/{project}/sql", json=asked).raise_for_status()
+    request = {"statements": ["CREATE TABLE s(id INTEGER PRIMARY KEY, pos INTEGER)", trigger]}
+    server.http.post(f"/v1/projects/{project}/sql", json=request).raise_for_status()
 
     def placed(first: int, *more: str) -> list[list[int]]:
         rows = [{"id": first, "pos": first}, {"id": first + 1, "pos": first + 1}]
         (tmp_path / "s.json").write_text(json.dumps({"s": rows}))
         done(server, "import", str(tmp_path / "s.json"), "--into", "again", *more)
-        asked = {"statements": ["SELECT id, pos FROM s ORDER BY id"]}
-        found: list[list[int]] = server.http.post(f"/v1/projects/{project}/sql", json=asked).json()["results"][0][
+        request = {"statements": ["SELECT id, pos FROM s ORDER BY id"]}
+        found: list[list[int]] = server.http.post(f"/v1/projects/{project}/sql", json=request).json()["results"][0][
             "rows"
         ]
         return found

@@ -46,30 +46,30 @@ def write(server: Serving, project: str, texts: list[str]) -> None:
 
 @pytest.mark.parametrize("origin", [{}, {"only": {"note": {}}}, None])
 def test_a_repeated_creation_answers_with_the_first_project(server: Serving, project: str, origin: Any) -> None:  # L350
-    wanted: dict[str, Any] = {"name": server.new_name(), "id": [secrets.token_hex(16), 1]}
-    wanted |= {} if origin is None else {"from": {"project": project, **origin}}
-    first = server.http.post("/v1/projects", json=wanted)
+    body: dict[str, Any] = {"name": server.new_name(), "id": [secrets.token_hex(16), 1]}
+    body |= {} if origin is None else {"from": {"project": project, **origin}}
+    first = server.http.post("/v1/projects", json=body)
     assert first.status_code == 201, first.text
     server.http.patch(f"/v1/projects/{first.json()['id']}", json={"name": server.new_name()})
-    again = server.http.post("/v1/projects", json=wanted)
+    again = server.http.post("/v1/projects", json=body)
     assert (again.status_code, again.json()["id"]) == (201, first.json()["id"])
-    wanted["id"] = [secrets.token_hex(16), 1]
-    assert server.http.post("/v1/projects", json=wanted | {"name": again.json()["name"]}).status_code == 409
+    body["id"] = [secrets.token_hex(16), 1]
+    assert server.http.post("/v1/projects", json=body | {"name": again.json()["name"]}).status_code == 409
 
 
-def test_attempts_of_a_creation_at_the_same_time_create_one_project(server: Serving) -> None:  # L350
-    wanted = {"name": server.new_name(), "id": [secrets.token_hex(16), 1]}
+def test_concurrent_attempts_of_one_creation_create_one_project(server: Serving) -> None:  # L350
+    body = {"name": server.new_name(), "id": [secrets.token_hex(16), 1]}
     with ThreadPoolExecutor() as pool:
-        answers = list(pool.map(lambda _: server.http.post("/v1/projects", json=wanted), range(5)))
+        answers = list(pool.map(lambda _: server.http.post("/v1/projects", json=body), range(5)))
     assert len({answer.json()["id"] for answer in answers}) == 1
 
 
 def test_a_project_is_created_read_renamed_published_and_deleted(server: Serving) -> None:  # W10
-    made = server.http.post("/v1/projects", json={"name": "Plan A", "contract": NOTES})
-    assert made.status_code == 201
-    address = location(made)
-    assert server.http.get(address).json() == made.json()
-    assert (made.json()["version"], made.json()["connections"], made.json()["role"]) == (1, 0, "owner")
+    created = server.http.post("/v1/projects", json={"name": "Plan A", "contract": NOTES})
+    assert created.status_code == 201
+    address = location(created)
+    assert server.http.get(address).json() == created.json()
+    assert (created.json()["version"], created.json()["connections"], created.json()["role"]) == (1, 0, "owner")
     renamed = server.http.patch(address, json={"name": "Plan B", "public": True}).json()
     assert (renamed["name"], renamed["public"]) == ("Plan B", True)
     assert "Plan B" in [each["name"] for each in server.http.get("/v1/projects").json()["projects"]]
@@ -97,8 +97,8 @@ def test_the_project_list_shows_size_version_and_users(server: Serving, project:
 
 def test_a_project_has_the_time_of_its_last_change(server: Serving, project: str) -> None:  # W10
     def updated() -> int:
-        told: int = server.http.get(f"/v1/projects/{project}").json()["updated"]
-        return told
+        timestamp: int = server.http.get(f"/v1/projects/{project}").json()["updated"]
+        return timestamp
 
     def newest() -> int:
         at: int = server.http.get(f"/v1/projects/{project}/commits").json()["commits"][-1]["at"]
@@ -122,9 +122,9 @@ def test_the_project_list_can_be_filtered_by_name(server: Serving) -> None:  # W
 
 
 def test_clients_of_a_deleted_project_are_notified(server: Serving, project: str) -> None:  # W10
-    with server.open(project) as talk:
+    with server.open(project) as ws:
         assert server.http.delete(f"/v1/projects/{project}").status_code == 204
-        assert (talk.hear()["code"], talk.closed()) == ("not_found", 1008)
+        assert (ws.hear()["code"], ws.closed()) == ("not_found", 1008)
 
 
 def test_connected_clients_do_not_delay_a_deletion(server: Serving, project: str) -> None:  # W10
@@ -136,8 +136,8 @@ def test_connected_clients_do_not_delay_a_deletion(server: Serving, project: str
         assert server.http.delete(f"/v1/projects/{project}").status_code == 204
         assert time.monotonic() - start < GRACE_SECONDS
         assert [line for line in lines if line][-2:] == ["event: goodbye", "data: not_found"]
-        told = driver.hear()
-        assert (told["type"], told["code"]) == ("goodbye", "not_found")
+        message = driver.hear()
+        assert (message["type"], message["code"]) == ("goodbye", "not_found")
 
 
 def test_a_repeated_mutation_returns_the_same_version(server: Serving, project: str) -> None:  # W11

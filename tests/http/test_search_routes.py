@@ -27,12 +27,12 @@ def server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Serving]:
 
 
 @pytest.fixture(scope="module")
-def wood(server: Serving) -> Sql:
+def forest(server: Serving) -> Sql:
     """A read-only project."""
-    return planted(server)
+    return create_forest(server)
 
 
-def planted(server: Serving) -> Sql:
+def create_forest(server: Serving) -> Sql:
     """Three trees: two oaks, one of them far away."""
     sql = Sql(server, trees().document)
     sql.run({
@@ -42,14 +42,14 @@ def planted(server: Serving) -> Sql:
     return sql
 
 
-def search(wood: Sql, status: int = 200, **query: Any) -> Any:
-    answer = wood.server.http.get(f"/v1/projects/{wood.project}/search", params=query)
+def search(forest: Sql, status: int = 200, **query: Any) -> Any:
+    answer = forest.server.http.get(f"/v1/projects/{forest.project}/search", params=query)
     assert answer.status_code == status, answer.text
     return answer.json() if status == 200 else answer.json()["error"]["message"]
 
 
-def test_text_search_returns_the_best_rows_first_with_a_snippet(wood: Sql) -> None:  # T3
-    found = search(wood, text="OAK")
+def test_text_search_returns_the_best_rows_first_with_a_snippet(forest: Sql) -> None:  # T3
+    found = search(forest, text="OAK")
     assert (found["version"], found["more"]) == (2, False)
     assert [(row["path"], row["table"], row["key"]) for row in found["rows"]] == [
         ("tree/c", "tree", ["c"]),
@@ -57,25 +57,25 @@ def test_text_search_returns_the_best_rows_first_with_a_snippet(wood: Sql) -> No
     ]
     assert found["rows"][1]["snippet"] == ["An <b>", "oak", "</b> by the river"]
     assert found["rows"][0]["score"] > found["rows"][1]["score"] > 0
-    assert search(wood, text="oak", limit=1) == {**found, "rows": found["rows"][:1], "more": True}
+    assert search(forest, text="oak", limit=1) == {**found, "rows": found["rows"][:1], "more": True}
 
 
-def test_rows_are_found_by_location_and_text(wood: Sql) -> None:  # T3
-    assert [row["key"] for row in search(wood, within="0,0,5,5")["rows"]] == [["a"], ["b"]]
-    assert search(wood, within="0,0,0,5,5,9", table="tree", text="elm")["rows"][0]["key"] == ["b"]
+def test_rows_are_found_by_location_and_text(forest: Sql) -> None:  # T3
+    assert [row["key"] for row in search(forest, within="0,0,5,5")["rows"]] == [["a"], ["b"]]
+    assert search(forest, within="0,0,0,5,5,9", table="tree", text="elm")["rows"][0]["key"] == ["b"]
 
 
 def test_a_snippet_has_a_maximum_length(server: Serving) -> None:  # T3
-    wood = planted(server)
-    wood.run("UPDATE tree SET rank = 'An oak ' || hex(zeroblob(9000)) WHERE id = 'a'")
-    assert len("".join(search(wood, text="an oak")["rows"][0]["snippet"])) < 1000
-    assert len("".join(search(wood, text="0000")["rows"][0]["snippet"])) < 1000
+    forest = create_forest(server)
+    forest.run("UPDATE tree SET rank = 'An oak ' || hex(zeroblob(9000)) WHERE id = 'a'")
+    assert len("".join(search(forest, text="an oak")["rows"][0]["snippet"])) < 1000
+    assert len("".join(search(forest, text="0000")["rows"][0]["snippet"])) < 1000
 
 
 def test_accents_are_ignored(server: Serving) -> None:  # T3
-    wood = planted(server)
-    wood.run("UPDATE tree SET rank = 'Việt Nam' WHERE id = 'a'")
-    assert search(wood, text="viet")["rows"][0]["snippet"] == ["", "Việt", " Nam"]
+    forest = create_forest(server)
+    forest.run("UPDATE tree SET rank = 'Việt Nam' WHERE id = 'a'")
+    assert search(forest, text="viet")["rows"][0]["snippet"] == ["", "Việt", " Nam"]
 
 
 LANGUAGES = {
@@ -110,21 +110,21 @@ def test_a_snippet_marks_the_found_word(languages: Sql) -> None:  # T270
     assert row["snippet"] == ["我在", "海上", "工作"]
 
 
-def test_a_property_may_have_the_name_that_another_one_has_in_the_index(server: Serving) -> None:  # T2
-    wood = Sql(server, {"type": "object", "properties": {"tree": table({"fulltext": True}, rank=TEXT, rank_=TEXT)}})
-    wood.run("INSERT INTO tree(id, rank, rank_) VALUES('a', 'oak', 'elm')")
-    assert search(wood, text="oak")["rows"]
+def test_property_names_do_not_collide_with_index_columns(server: Serving) -> None:  # T2
+    forest = Sql(server, {"type": "object", "properties": {"tree": table({"fulltext": True}, rank=TEXT, rank_=TEXT)}})
+    forest.run("INSERT INTO tree(id, rank, rank_) VALUES('a', 'oak', 'elm')")
+    assert search(forest, text="oak")["rows"]
 
 
 @pytest.mark.parametrize(
     "text", ['"', "oak AND", "NEAR(", "rank:oak", "* ^ -", "a\0b", "'; DROP TABLE tree", "{oak}:", "((", "\x02"]
 )
-def test_search_text_has_no_query_syntax(wood: Sql, text: str) -> None:  # T3
-    assert search(wood, text=text)["version"] == 2
+def test_search_text_has_no_query_syntax(forest: Sql, text: str) -> None:  # T3
+    assert search(forest, text=text)["version"] == 2
 
 
 @pytest.mark.parametrize(
-    ("query", "said"),
+    ("query", "message"),
     [
         ({}, "needs `text`, `within` or both"),
         ({"text": " "}, "text: needs at least one word"),
@@ -137,27 +137,27 @@ def test_search_text_has_no_query_syntax(wood: Sql, text: str) -> None:  # T3
         ({"text": "a", "limit": 10_001}, "limit: Expected `int` <= 10000"),
     ],
 )
-def test_an_invalid_search_is_reported(wood: Sql, query: dict[str, Any], said: str) -> None:  # T3
-    assert said in search(wood, 400, **query)
+def test_an_invalid_search_is_reported(forest: Sql, query: dict[str, Any], message: str) -> None:  # T3
+    assert message in search(forest, 400, **query)
 
 
 def test_sql_can_join_search_indexes(server: Serving) -> None:  # T4
-    wood = planted(server)
-    assert sorted(wood.rows(OAKS)) == [["a"], ["c"]]
-    assert wood.rows("SELECT count(*) FROM search.tree_spatial WHERE maxx < 5") == [[2]]
-    wood.run("UPDATE tree SET rank = 'fir' WHERE id = 'a'")
-    assert wood.run(OAKS, "SELECT 1", transaction=False)[0]["rows"] == [["c"]]
-    lines = wood.post(OAKS, headers={"accept": "application/x-ndjson"}).text.splitlines()
+    forest = create_forest(server)
+    assert sorted(forest.rows(OAKS)) == [["a"], ["c"]]
+    assert forest.rows("SELECT count(*) FROM search.tree_spatial WHERE maxx < 5") == [[2]]
+    forest.run("UPDATE tree SET rank = 'fir' WHERE id = 'a'")
+    assert forest.run(OAKS, "SELECT 1", transaction=False)[0]["rows"] == [["c"]]
+    lines = forest.post(OAKS, headers={"accept": "application/x-ndjson"}).text.splitlines()
     assert lines[1] == '["c"]'
 
 
 def test_a_driver_reads_the_indexes_also_in_a_transaction(server: Serving) -> None:  # T4
-    wood = planted(server)
-    with sharelite.connect(f"sharelite://127.0.0.1:{server.port}/{wood.project}", autocommit=False) as connection:
+    forest = create_forest(server)
+    with sharelite.connect(f"sharelite://127.0.0.1:{server.port}/{forest.project}", autocommit=False) as connection:
         cursor = connection.cursor()
         assert cursor.execute("SELECT count(*) FROM tree").fetchall() == [(3,)]
         assert sorted(cursor.execute(OAKS).fetchall()) == [("a",), ("c",)]
-        wood.run("DELETE FROM tree WHERE id = 'c'")
+        forest.run("DELETE FROM tree WHERE id = 'c'")
         assert sorted(cursor.execute(OAKS).fetchall()) == [("a",), ("c",)]
         connection.commit()
         assert cursor.execute(OAKS).fetchall() == [("a",)]
@@ -167,17 +167,17 @@ def test_a_driver_reads_the_indexes_also_in_a_transaction(server: Serving) -> No
 
 
 def test_a_transaction_never_mixes_an_index_with_older_rows(server: Serving) -> None:  # T4
-    wood = planted(server)
-    with sharelite.connect(f"sharelite://127.0.0.1:{server.port}/{wood.project}", autocommit=False) as connection:
+    forest = create_forest(server)
+    with sharelite.connect(f"sharelite://127.0.0.1:{server.port}/{forest.project}", autocommit=False) as connection:
         cursor = connection.cursor()
         assert cursor.execute("SELECT count(*) FROM tree").fetchall() == [(3,)]
-        wood.run("DELETE FROM tree WHERE id = 'c'")
+        forest.run("DELETE FROM tree WHERE id = 'c'")
         with pytest.raises(sharelite.Error, match="begin again"):
             cursor.execute(OAKS)
 
 
 @pytest.mark.parametrize(
-    ("statement", "more", "said"),
+    ("statement", "more", "message"),
     [
         (
             "DELETE FROM tree WHERE rowid IN (SELECT rowid FROM tree_fulltext)",
@@ -191,33 +191,35 @@ def test_a_transaction_never_mixes_an_index_with_older_rows(server: Serving) -> 
         ("SELECT * FROM search._stamp, tree_fulltext", {}, "the internal table"),
     ],
 )
-def test_sql_that_cannot_use_a_search_index_is_rejected(wood: Sql, statement: str, more: Any, said: str) -> None:  # T4
-    assert said in wood.rejected(statement, **more)[2]
+def test_sql_that_cannot_use_a_search_index_is_rejected(
+    forest: Sql, statement: str, more: Any, message: str
+) -> None:  # T4
+    assert message in forest.rejected(statement, **more)[2]
 
 
-def test_a_row_may_have_the_name_of_an_index_in_it(server: Serving) -> None:  # T4
-    wood = planted(server)
-    wood.run("UPDATE tree SET rank = 'see tree_fulltext' WHERE id = 'a'")
-    assert wood.rows("SELECT rank FROM tree WHERE id = 'a'") == [["see tree_fulltext"]]
+def test_a_row_can_contain_the_name_of_an_index(server: Serving) -> None:  # T4
+    forest = create_forest(server)
+    forest.run("UPDATE tree SET rank = 'see tree_fulltext' WHERE id = 'a'")
+    assert forest.rows("SELECT rank FROM tree WHERE id = 'a'") == [["see tree_fulltext"]]
 
 
 def test_a_table_and_a_search_index_can_have_the_same_name(server: Serving) -> None:  # T4
     tables = {"tree": table({"fulltext": True}, word=TEXT), "tree_fulltext": table({}, word=TEXT)}
-    wood = Sql(server, {"type": "object", "properties": tables})
-    wood.run("INSERT INTO tree(id, word) VALUES('a', 'oak')")
-    wood.run("INSERT INTO tree_fulltext(id, word) VALUES('a', 'elm')")
-    assert wood.rows("SELECT word FROM tree_fulltext") == [["elm"]]
-    assert wood.rows("SELECT word FROM search.tree_fulltext") == [["oak"]]
+    forest = Sql(server, {"type": "object", "properties": tables})
+    forest.run("INSERT INTO tree(id, word) VALUES('a', 'oak')")
+    forest.run("INSERT INTO tree_fulltext(id, word) VALUES('a', 'elm')")
+    assert forest.rows("SELECT word FROM tree_fulltext") == [["elm"]]
+    assert forest.rows("SELECT word FROM search.tree_fulltext") == [["oak"]]
 
 
 def test_a_damaged_index_is_rebuilt_during_a_transaction(server: Serving) -> None:  # T1
-    wood = planted(server)
-    assert search(wood, text="oak")["rows"]
-    harmed = apsw.Connection(str(next(Path(server.app.settings.data).glob(f"projects/{wood.project}/search-*.db"))))
-    harmed.execute("DELETE FROM tree_fulltext_content")
-    harmed.close()
+    forest = create_forest(server)
+    assert search(forest, text="oak")["rows"]
+    damaged = apsw.Connection(str(next(Path(server.app.settings.data).glob(f"projects/{forest.project}/search-*.db"))))
+    damaged.execute("DELETE FROM tree_fulltext_content")
+    damaged.close()
     words = "SELECT rank_ FROM tree_fulltext WHERE tree_fulltext MATCH 'elm'"
-    with sharelite.connect(f"sharelite://127.0.0.1:{server.port}/{wood.project}", autocommit=False) as connection:
+    with sharelite.connect(f"sharelite://127.0.0.1:{server.port}/{forest.project}", autocommit=False) as connection:
         with pytest.raises(sharelite.Error, match="being rebuilt"):
             connection.execute(words)
         connection.rollback()
@@ -225,10 +227,10 @@ def test_a_damaged_index_is_rebuilt_during_a_transaction(server: Serving) -> Non
 
 
 def test_searching_does_not_change_the_project_files(server: Serving) -> None:  # T5
-    wood = planted(server)
-    before = server.http.get(f"/v1/projects/{wood.project}/db").content
-    assert search(wood, text="oak")["rows"]
-    assert server.http.get(f"/v1/projects/{wood.project}/db").content == before
+    forest = create_forest(server)
+    before = server.http.get(f"/v1/projects/{forest.project}/db").content
+    assert search(forest, text="oak")["rows"]
+    assert server.http.get(f"/v1/projects/{forest.project}/db").content == before
     assert b"tree_fulltext" not in before
 
 
@@ -246,8 +248,8 @@ def test_a_search_is_complete_after_a_kill_during_indexing(tmp_path: Path) -> No
             many = [[f"{round}-{n}", f"oak {n}", n % 90, n % 90] for n in range(4000)]
             insert = {"sql": 'INSERT INTO tree(id, rank, "at.x", "at.y") VALUES(?, ?, ?, ?)', "many": many}
             assert server.ask("POST", f"/v1/projects/{project}/sql", {"statements": [insert]})[0] == 200
-            with closing(server.connection()) as asking, suppress(OSError):
-                asking.request("GET", f"/v1/projects/{project}/search?text=oak")
+            with closing(server.connection()) as connection, suppress(OSError):
+                connection.request("GET", f"/v1/projects/{project}/search?text=oak")
                 time.sleep(0.02 * round)  # Each round interrupts it at another moment.
                 server.kill()
             server.start()

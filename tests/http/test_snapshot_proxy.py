@@ -70,7 +70,7 @@ def proxied(folder: Path, upstream: int) -> Iterator[str]:
         process.wait(PATIENCE)
 
 
-class Behind:
+class ProxiedProject:
     """A private project on a server, and the proxy in front."""
 
     def __init__(self, server: Serving, proxy: str) -> None:
@@ -81,54 +81,54 @@ class Behind:
         changes = [["s", "note", [f"n{n}"], {"text": f"{n} {text}" * 200}] for n in range(100)]
         assert self.server.http.post(f"/v1/projects/{self.project}/mutations", json={"changes": changes}).is_success
         self.server.http.head(f"/v1/projects/{self.project}/db")
-        told: dict[str, Any] = self.server.http.get(f"/v1/projects/{self.project}/snapshot").json()
-        return told
+        snapshot: dict[str, Any] = self.server.http.get(f"/v1/projects/{self.project}/snapshot").json()
+        return snapshot
 
     def get(self, url: str, **headers: str) -> httpx.Response:
         return httpx.get(self.proxy + url, headers={"accept-encoding": "gzip", **headers}, timeout=PATIENCE)
 
 
 @pytest.fixture(scope="module")
-def behind(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Behind]:
+def proxied_project(tmp_path_factory: pytest.TempPathFactory) -> Iterator[ProxiedProject]:
     folder = tmp_path_factory.mktemp("proxy")
     with Serving(folder / "data", token="ann", authenticate=login) as server, proxied(folder, server.port) as proxy:
-        yield Behind(server, proxy)
+        yield ProxiedProject(server, proxy)
 
 
-def test_a_cache_serves_ranges_after_one_download(behind: Behind) -> None:  # R8
-    told = behind.publish("one")
-    whole = behind.get(told["url"])
-    assert (whole.status_code, whole.headers["x-cache"], len(whole.content)) == (200, "MISS", told["size"])
+def test_a_cache_serves_ranges_after_one_download(proxied_project: ProxiedProject) -> None:  # R8
+    snapshot = proxied_project.publish("one")
+    whole = proxied_project.get(snapshot["url"])
+    assert (whole.status_code, whole.headers["x-cache"], len(whole.content)) == (200, "MISS", snapshot["size"])
     assert whole.headers["content-encoding"] == "identity"
-    for start in (0, 60_000, told["size"] - 100):
-        part = behind.get(told["url"], range=f"bytes={start}-{start + 99}")
+    for start in (0, 60_000, snapshot["size"] - 100):
+        part = proxied_project.get(snapshot["url"], range=f"bytes={start}-{start + 99}")
         assert (part.status_code, part.headers["x-cache"]) == (206, "HIT")
         assert part.content == whole.content[start : start + 100]
-        assert part.headers["etag"] == f'"{told["hash"]}"'
+        assert part.headers["etag"] == f'"{snapshot["hash"]}"'
 
 
-def test_a_cache_never_mixes_two_snapshots(behind: Behind) -> None:  # R8
-    first = behind.publish("two")
-    old = behind.get(first["url"]).content
-    second = behind.publish("three")
-    new = behind.get(second["url"]).content
-    for url, body, told in ((first["url"], old, first), (second["url"], new, second)):
-        assert behind.get(url, range="bytes=4096-8191").content == body[4096:8192]
+def test_a_cache_never_mixes_two_snapshots(proxied_project: ProxiedProject) -> None:  # R8
+    first = proxied_project.publish("two")
+    old = proxied_project.get(first["url"]).content
+    second = proxied_project.publish("three")
+    new = proxied_project.get(second["url"]).content
+    for url, body, snapshot in ((first["url"], old, first), (second["url"], new, second)):
+        assert proxied_project.get(url, range="bytes=4096-8191").content == body[4096:8192]
         pieces = [hashlib.sha256(body[n : n + 65_536]).digest() for n in range(0, len(body), 65_536)]
-        assert hashlib.sha256(b"".join(pieces)).hexdigest() == told["hash"]
-    wrong = behind.get(first["url"], range="bytes=0-99", **{"if-match": f'"{second["hash"]}"'})
+        assert hashlib.sha256(b"".join(pieces)).hexdigest() == snapshot["hash"]
+    wrong = proxied_project.get(first["url"], range="bytes=0-99", **{"if-match": f'"{second["hash"]}"'})
     assert wrong.status_code == 412
 
 
-def test_a_cache_can_ignore_signatures_in_its_key(behind: Behind) -> None:  # R8
-    told = behind.publish("four")
-    assert behind.get(told["url"]).headers["x-cache"] == "MISS"
-    bare = told["url"].partition("?")[0]
-    assert behind.get(f"{bare}?s=another", range="bytes=0-9").headers["x-cache"] == "HIT"
+def test_a_cache_can_ignore_signatures_in_its_key(proxied_project: ProxiedProject) -> None:  # R8
+    snapshot = proxied_project.publish("four")
+    assert proxied_project.get(snapshot["url"]).headers["x-cache"] == "MISS"
+    bare = snapshot["url"].partition("?")[0]
+    assert proxied_project.get(f"{bare}?s=another", range="bytes=0-9").headers["x-cache"] == "HIT"
 
 
-def test_errors_are_not_cached(behind: Behind) -> None:  # R8
-    told = behind.publish("five")
-    bare = told["url"].partition("?")[0]
-    assert behind.get(f"{bare}?s=1.x").status_code == 403
-    assert behind.get(told["url"], range="bytes=0-9").status_code == 206
+def test_errors_are_not_cached(proxied_project: ProxiedProject) -> None:  # R8
+    snapshot = proxied_project.publish("five")
+    bare = snapshot["url"].partition("?")[0]
+    assert proxied_project.get(f"{bare}?s=1.x").status_code == 403
+    assert proxied_project.get(snapshot["url"], range="bytes=0-9").status_code == 206

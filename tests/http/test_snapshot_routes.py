@@ -36,9 +36,9 @@ def server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Serving]:
 
 @pytest.fixture
 def project(server: Serving) -> str:
-    made = server.project()
-    write(server, made, 60)
-    return made
+    created = server.project()
+    write(server, created, 60)
+    return created
 
 
 def write(server: Serving, project: str, rows: int, text: str = "x" * 2000) -> None:
@@ -50,8 +50,8 @@ def write(server: Serving, project: str, rows: int, text: str = "x" * 2000) -> N
 def snapshot(server: Serving, project: str) -> dict[str, Any]:
     answer = server.http.get(f"/v1/projects/{project}/snapshot")
     assert answer.status_code == 200, answer.text
-    told: dict[str, Any] = answer.json()
-    return told
+    described: dict[str, Any] = answer.json()
+    return described
 
 
 def anonymous(server: Serving, url: str, method: str = "GET", **headers: str) -> httpx.Response:
@@ -64,33 +64,33 @@ def code(answer: httpx.Response) -> tuple[int, str]:
 
 
 def test_the_newest_snapshot_is_a_database_of_its_version(server: Serving, project: str, tmp_path: Path) -> None:  # I5
-    told = snapshot(server, project)
-    answer = anonymous(server, told["url"])
-    assert (told["version"], told["size"], told["page_size"]) == (2, len(answer.content), 4096)
-    assert told["url"].partition("?")[0] == f"/v1/snapshots/{project}/2-{told['hash']}.db"
+    described = snapshot(server, project)
+    answer = anonymous(server, described["url"])
+    assert (described["version"], described["size"], described["page_size"]) == (2, len(answer.content), 4096)
+    assert described["url"].partition("?")[0] == f"/v1/snapshots/{project}/2-{described['hash']}.db"
     (tmp_path / "snapshot.db").write_bytes(answer.content)
     with closing(sqlite3.connect(tmp_path / "snapshot.db")) as plain:
         assert plain.execute("SELECT count(*) FROM note").fetchone() == (60,)
         assert plain.execute('SELECT version, seq FROM "_sharelite" WHERE id=1').fetchone() == (
             (2).to_bytes(8, "big"),
-            told["seq"].to_bytes(8, "big"),
+            described["seq"].to_bytes(8, "big"),
         )
 
 
 def test_a_snapshot_url_is_immutable(server: Serving, project: str) -> None:  # I6
-    told = snapshot(server, project)
-    before = anonymous(server, told["url"]).content
+    described = snapshot(server, project)
+    before = anonymous(server, described["url"]).content
     write(server, project, 80, "y" * 500)
     assert server.http.head(f"/v1/projects/{project}/db").headers["sharelite-version"] == "3"
     assert snapshot(server, project)["version"] == 3
-    assert anonymous(server, told["url"]).content == before
+    assert anonymous(server, described["url"]).content == before
 
 
 def test_snapshot_urls_of_public_projects_are_unsigned(server: Serving, project: str) -> None:  # I6
     server.http.patch(f"/v1/projects/{project}", json={"public": True})
-    told = snapshot(server, project)
-    assert "?" not in told["url"]
-    answer = anonymous(server, told["url"])
+    described = snapshot(server, project)
+    assert "?" not in described["url"]
+    answer = anonymous(server, described["url"])
     assert answer.headers["cache-control"] == "public, max-age=31536000, immutable, no-transform"
 
 
@@ -106,41 +106,44 @@ def test_a_range_matches_the_bytes_of_the_whole_file(server: Serving, project: s
 
 @pytest.mark.parametrize("text", ["bytes=0-1,5-6", "bytes=99999999-", "bytes=x", "bytes=" + "0-," * 9000])
 def test_a_rejected_request_never_returns_the_file(server: Serving, project: str, text: str) -> None:  # R2
-    told = snapshot(server, project)
-    answer = anonymous(server, told["url"], range=text)
+    described = snapshot(server, project)
+    answer = anonymous(server, described["url"], range=text)
     assert code(answer) == (416, "range_not_satisfiable")
-    assert answer.headers["content-range"] == f"bytes */{told['size']}"
+    assert answer.headers["content-range"] == f"bytes */{described['size']}"
 
 
 def test_head_returns_all_headers_and_no_body(server: Serving, project: str) -> None:  # R3
-    told = snapshot(server, project)
-    answer = anonymous(server, told["url"], "HEAD", range="bytes=0-5")
+    described = snapshot(server, project)
+    answer = anonymous(server, described["url"], "HEAD", range="bytes=0-5")
     assert (answer.status_code, answer.content) == (200, b"")
-    assert answer.headers["content-length"] == str(told["size"]) and answer.headers["etag"] == f'"{told["hash"]}"'
+    assert (
+        answer.headers["content-length"] == str(described["size"])
+        and answer.headers["etag"] == f'"{described["hash"]}"'
+    )
 
 
 def test_an_if_match_request_never_gets_another_snapshot(server: Serving, project: str) -> None:  # R4
-    told = snapshot(server, project)
+    described = snapshot(server, project)
     database = f"/v1/projects/{project}/db"
-    mine = {"if-match": f'"{told["hash"]}"', "range": "bytes=0-99"}
+    mine = {"if-match": f'"{described["hash"]}"', "range": "bytes=0-99"}
     assert server.http.get(database, headers=mine).status_code == 206
     write(server, project, 1, "z")
     other = server.http.get(database, headers=mine)
     assert code(other) == (412, "precondition_failed")
-    assert anonymous(server, told["url"], **{k.replace("-", "-"): v for k, v in mine.items()}).status_code == 206
+    assert anonymous(server, described["url"], **{k.replace("-", "-"): v for k, v in mine.items()}).status_code == 206
 
 
 def test_an_if_none_match_request_gets_304(server: Serving, project: str) -> None:  # R5
-    told = snapshot(server, project)
-    answer = server.http.get(told["url"], headers={"if-none-match": f'"{told["hash"]}"'})
+    described = snapshot(server, project)
+    answer = server.http.get(described["url"], headers={"if-none-match": f'"{described["hash"]}"'})
     assert (answer.status_code, answer.content) == (304, b"")
     assert "immutable" in answer.headers["cache-control"]
 
 
 def test_an_if_range_request_with_another_etag_gets_the_whole_file(server: Serving, project: str) -> None:  # R6
-    told = snapshot(server, project)
-    answer = server.http.get(told["url"], headers={"range": "bytes=0-99", "if-range": '"other"'})
-    assert (answer.status_code, len(answer.content)) == (200, told["size"])
+    described = snapshot(server, project)
+    answer = server.http.get(described["url"], headers={"range": "bytes=0-99", "if-range": '"other"'})
+    assert (answer.status_code, len(answer.content)) == (200, described["size"])
 
 
 def test_snapshots_can_be_read_from_any_origin(server: Serving, project: str) -> None:  # R7
@@ -150,8 +153,10 @@ def test_snapshots_can_be_read_from_any_origin(server: Serving, project: str) ->
     exposed = answer.headers["access-control-expose-headers"]
     assert {"etag", "content-range", "accept-ranges"} <= set(exposed.split(", "))
     assert answer.headers["content-encoding"] == "identity" and "origin" not in answer.headers.get("vary", "").lower()
-    asked = {"origin": "https://viewer.example", "access-control-request-method": "GET"}
-    preflight = httpx.options(server.url + url, headers={**asked, "access-control-request-headers": "range, if-match"})
+    request_headers = {"origin": "https://viewer.example", "access-control-request-method": "GET"}
+    preflight = httpx.options(
+        server.url + url, headers={**request_headers, "access-control-request-headers": "range, if-match"}
+    )
     assert {"range", "if-match"} <= set(preflight.headers["access-control-allow-headers"].split(", "))
     closed = httpx.get(f"{server.url}/v1/projects/{project}/snapshot", headers={"origin": "https://viewer.example"})
     assert "access-control-allow-origin" not in closed.headers
@@ -167,12 +172,12 @@ def test_a_signature_is_valid_for_all_snapshots_of_its_project(server: Serving, 
     assert code(anonymous(server, second.partition("?")[0] + "?" + other.partition("?")[2])) == (403, "forbidden")
 
 
-@pytest.mark.parametrize("harm", ["s=x", "s=1.x", "s={}x", "s=9{}", "s=y&s={}", "s=\u0663.x", "s=" + "9" * 5000])
-def test_a_forged_signature_is_rejected(server: Serving, project: str, harm: str) -> None:  # I7
+@pytest.mark.parametrize("damage", ["s=x", "s=1.x", "s={}x", "s=9{}", "s=y&s={}", "s=\u0663.x", "s=" + "9" * 5000])
+def test_a_forged_signature_is_rejected(server: Serving, project: str, damage: str) -> None:  # I7
     bare, _, query = snapshot(server, project)["url"].partition("?s=")
-    assert code(anonymous(server, f"{bare}?{harm.format(query)}")) == (403, "forbidden")
-    nowhere = bare.replace(project, "0" * 32)
-    assert code(anonymous(server, f"{nowhere}?{harm.format(query)}")) == (403, "forbidden")
+    assert code(anonymous(server, f"{bare}?{damage.format(query)}")) == (403, "forbidden")
+    unknown_project = bare.replace(project, "0" * 32)
+    assert code(anonymous(server, f"{unknown_project}?{damage.format(query)}")) == (403, "forbidden")
 
 
 def test_an_unsigned_private_snapshot_requires_a_token(server: Serving, project: str) -> None:  # I7
@@ -226,14 +231,14 @@ def test_the_successor_url_of_a_retired_snapshot_does_not_extend_access(server: 
     server.http.head(f"/v1/projects/{project}/db")
     backend = server.app.state.backend
     backend.snapshot_stores.of(project).retire_old(SnapshotPolicy(unread=0, read=0), 1e12)
-    ending = backend.signer.sign(project, time.time() - LIFE_SECONDS + 3600)
-    answer = anonymous(server, f"{bare}?s={ending}")
+    expiring = backend.signer.sign(project, time.time() - LIFE_SECONDS + 3600)
+    answer = anonymous(server, f"{bare}?s={expiring}")
     assert code(answer) == (410, "gone")
-    assert answer.json()["snapshot"]["url"].partition("?s=")[2] == ending
+    assert answer.json()["snapshot"]["url"].partition("?s=")[2] == expiring
 
 
-@pytest.mark.parametrize("harm", ["lost", "flipped", "swapped", "exchanged"])
-def test_a_damaged_chunk_is_rebuilt_and_never_sent(server: Serving, project: str, harm: str) -> None:  # I17
+@pytest.mark.parametrize("damage", ["lost", "flipped", "swapped", "exchanged"])
+def test_a_damaged_chunk_is_rebuilt_and_never_sent(server: Serving, project: str, damage: str) -> None:  # I17
     """Both chunks have been read and verified before. `exchanged`: their files are swapped, with unchanged times."""
     url, database = snapshot(server, project)["url"], f"/v1/projects/{project}/db"
     whole = anonymous(server, url).content
@@ -241,11 +246,11 @@ def test_a_damaged_chunk_is_rebuilt_and_never_sent(server: Serving, project: str
     newest = snapshot_stores.of(project).newest()
     path, other = (snapshot_stores.chunks.path(newest.manifest.chunk(index)) for index in (1, 2))
     content = path.read_bytes()
-    if harm == "lost":
+    if damage == "lost":
         path.unlink()
-    elif harm == "flipped":
+    elif damage == "flipped":
         path.write_bytes(content[:-1] + bytes((content[-1] ^ 1,)))
-    elif harm == "swapped":
+    elif damage == "swapped":
         path.write_bytes(other.read_bytes())
     else:
         aside = path.rename(path.with_name("aside"))
@@ -271,12 +276,12 @@ def test_a_damaged_older_snapshot_is_gone_and_names_its_successor(server: Servin
 
 def test_an_edited_project_is_snapshotted_automatically(tmp_path: Path) -> None:  # I13
     with Serving(tmp_path / "data", snapshots=SnapshotPolicy(quiet=0.0, every=0.0)) as serving:
-        made = serving.project()
-        write(serving, made, 1)
-        told = None
-        while told is None or told["version"] != 2:
-            with serving.open(made) as talk:
-                told = talk.welcome["snapshot"]
+        created = serving.project()
+        write(serving, created, 1)
+        described = None
+        while described is None or described["version"] != 2:
+            with serving.open(created) as ws:
+                described = ws.welcome["snapshot"]
 
 
 def test_a_snapshot_is_due_after_a_pause_or_a_maximum_delay() -> None:  # I13
@@ -287,24 +292,24 @@ def test_a_snapshot_is_due_after_a_pause_or_a_maximum_delay() -> None:  # I13
     assert [due(seen, policy, 1000.0 + later) for later in (9, 10)] == [False, True]
     busy = SnapshotState(2, behind=1000.0, moved=1299.0, tried=900.0)
     assert [due(busy, policy, now) for now in (1299.5, 1300.0)] == [False, True]
-    lately = SnapshotState(2, behind=1000.0, moved=1000.0, tried=990.0)
-    assert [due(lately, policy, now) for now in (1040.0, 1050.0)] == [False, True]
+    recently_tried = SnapshotState(2, behind=1000.0, moved=1000.0, tried=990.0)
+    assert [due(recently_tried, policy, now) for now in (1040.0, 1050.0)] == [False, True]
 
 
 def test_snapshots_are_of_one_version_while_others_edit_publish_and_delete(
     server: Serving, tmp_path: Path
 ) -> None:  # I16
-    made, problems = server.project(), []
-    write(server, made, 20)
+    created, problems = server.project(), []
+    write(server, created, 20)
 
     def edit(number: int) -> None:
         for turn in range(15):
             row = ["i", "note", [f"{number}-{turn}"], {"text": "x" * 500}]
-            server.http.post(f"/v1/projects/{made}/mutations", json={"changes": [row]})
+            server.http.post(f"/v1/projects/{created}/mutations", json={"changes": [row]})
 
     def load(number: int) -> None:
         for turn in range(8):
-            answer = server.http.get(f"/v1/projects/{made}/db")
+            answer = server.http.get(f"/v1/projects/{created}/db")
             if answer.status_code != 200:
                 problems.append((turn, answer.status_code))
                 return
@@ -321,21 +326,21 @@ def test_snapshots_are_of_one_version_while_others_edit_publish_and_delete(
         wait(work)
         assert [each.exception() for each in work] == [None] * 6 and problems == []
         last = pool.submit(load, 9)
-        server.http.delete(f"/v1/projects/{made}")
+        server.http.delete(f"/v1/projects/{created}")
         assert last.exception() is None
     assert all(status in (404, 503) for _, status in problems)
 
 
-def test_the_pages_that_differ_between_two_snapshots(server: Serving, project: str) -> None:  # I9
+def test_pages_that_differ_between_two_snapshots_are_listed(server: Serving, project: str) -> None:  # I9
     one = snapshot(server, project)
     write(server, project, 1, "short")
     server.http.head(f"/v1/projects/{project}/db")
     names = [f"{each['version']}-{each['hash']}" for each in (one, snapshot(server, project))]
-    asked = partial(server.http.get, f"/v1/projects/{project}/pages")
-    answer = asked(params={"from": names[0], "to": names[1]}).json()
+    get_pages = partial(server.http.get, f"/v1/projects/{project}/pages")
+    answer = get_pages(params={"from": names[0], "to": names[1]}).json()
     assert (answer["from"], answer["to"], answer["pages"][0]) == (2, 3, 1)
     assert 1 < len(answer["pages"]) < one["size"] // 4096
-    assert code(asked(params={"from": names[0]})) == (400, "bad_request")
+    assert code(get_pages(params={"from": names[0]})) == (400, "bad_request")
 
 
 def test_changed_pages_are_relative_to_the_requested_snapshot(server: Serving, project: str) -> None:  # I200
@@ -345,19 +350,19 @@ def test_changed_pages_are_relative_to_the_requested_snapshot(server: Serving, p
 
 
 def test_welcome_names_the_newest_snapshot(server: Serving, project: str) -> None:  # I10
-    with server.open(project) as talk:
-        assert talk.welcome["snapshot"] is None
-    told = snapshot(server, project)
-    with server.open(project) as talk:
-        assert {**talk.welcome["snapshot"], "url": ""} == {**told, "url": ""}
-        assert anonymous(server, talk.welcome["snapshot"]["url"]).status_code == 200
+    with server.open(project) as ws:
+        assert ws.welcome["snapshot"] is None
+    described = snapshot(server, project)
+    with server.open(project) as ws:
+        assert {**ws.welcome["snapshot"], "url": ""} == {**described, "url": ""}
+        assert anonymous(server, ws.welcome["snapshot"]["url"]).status_code == 200
 
 
 def test_the_snapshot_hash_can_be_computed_from_the_file(server: Serving, project: str) -> None:  # I3
-    told = snapshot(server, project)
-    whole = anonymous(server, told["url"]).content
+    described = snapshot(server, project)
+    whole = anonymous(server, described["url"]).content
     pieces = [hashlib.sha256(whole[n : n + 65_536]).digest() for n in range(0, len(whole), 65_536)]
-    assert hashlib.sha256(b"".join(pieces)).hexdigest() == told["hash"]
+    assert hashlib.sha256(b"".join(pieces)).hexdigest() == described["hash"]
 
 
 def raw(server: Serving, url: str, **headers: str) -> tuple[httpx.Headers, bytes]:

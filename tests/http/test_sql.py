@@ -157,9 +157,9 @@ def test_an_id_has_one_effect_and_one_answer(sql: Sql) -> None:  # Q4
 
 
 def test_sql_writes_appear_in_the_feed_as_row_values(sql: Sql) -> None:  # Q4
-    with sql.server.open(sql.project) as talk:
+    with sql.server.open(sql.project) as ws:
         sql.run("INSERT INTO note(id, text, size) VALUES ('a', datetime('now'), abs(random() % 100))")
-        ((_, table, key, row),) = talk.hear()["commits"][0]["changes"]
+        ((_, table, key, row),) = ws.hear()["commits"][0]["changes"]
     assert (table, key) == ("note", ["a"])
     assert sql.rows("SELECT text, size FROM note") == [[row["text"], row["size"]]]
 
@@ -189,7 +189,9 @@ def test_a_read_waits_for_its_requested_version(sql: Sql) -> None:  # Q5
     version = sql.version()
     assert sql.post("SELECT 1", level="linearizable").json()["version"] == version
     assert sql.post("SELECT 1", at=version).status_code == 200
-    assert sql.post("SELECT 1", at=version - 1).json()["version"] == version - 1, "a snapshot is made of it"
+    assert sql.post("SELECT 1", at=version - 1).json()["version"] == version - 1, (
+        "a snapshot of that version is created"
+    )
     status, code, message = sql.rejected("SELECT 1", at=0)
     assert (status, code) == (410, "version_gone") and "version 0 is not available" in message
     later = threading.Timer(0.1, lambda: sql.run("INSERT INTO note(id) VALUES ('a')"))
@@ -199,17 +201,17 @@ def test_a_read_waits_for_its_requested_version(sql: Sql) -> None:  # Q5
     ]
 
 
-def test_a_version_that_has_a_snapshot_is_read_as_it_was(sql: Sql) -> None:  # Q5
+def test_a_version_with_a_snapshot_can_be_queried(sql: Sql) -> None:  # Q5
     sql.run("INSERT INTO note(id, text, any) VALUES ('a', 'before', 1.5)")
-    shown = sql.publish()
+    published = sql.publish()
     sql.run("UPDATE note SET text = 'after'", "INSERT INTO note(id) VALUES ('b')")
-    answer = sql.post("SELECT id, text, any FROM note", "SELECT count(*) FROM note", at=shown).json()
-    assert answer["version"] == shown
+    answer = sql.post("SELECT id, text, any FROM note", "SELECT count(*) FROM note", at=published).json()
+    assert answer["version"] == published
     assert [each["rows"] for each in answer["results"]] == [[["a", "before", 1.5]], [[1]]]
-    head, row, _ = sql.lines("SELECT text FROM note", at=shown)
-    assert (head["version"], row) == (shown, ["before"])
+    head, row, _ = sql.lines("SELECT text FROM note", at=published)
+    assert (head["version"], row) == (published, ["before"])
     assert sql.rows("SELECT count(*) FROM note") == [[2]]
-    assert sql.rejected("SELECT * FROM _sharelite", at=shown)[:2] == (403, "forbidden")
+    assert sql.rejected("SELECT * FROM _sharelite", at=published)[:2] == (403, "forbidden")
 
 
 def test_a_read_at_a_future_version_waits_for_it(sql: Sql, monkeypatch: pytest.MonkeyPatch) -> None:  # Q5
@@ -243,11 +245,11 @@ def test_a_damaged_snapshot_is_reported_and_rebuilt(tmp_path: Path) -> None:  # 
     with Serving(tmp_path / "data") as server:
         sql = Sql(server)
         sql.run("INSERT INTO note(id, text) " + COUNT + "SELECT 'n' || n, hex(randomblob(9)) FROM c LIMIT 9999")
-        shown = sql.publish()
+        published = sql.publish()
         for chunk in (tmp_path / "data" / "chunks").iterdir():
             chunk.write_bytes(chunk.read_bytes()[::-1])
         sql.run("INSERT INTO note(id) VALUES ('a')")  # The current version needs no snapshot.
-        assert sql.rejected("SELECT count(*) FROM note", at=shown)[:2] == (500, "damaged")
+        assert sql.rejected("SELECT count(*) FROM note", at=published)[:2] == (500, "damaged")
         again = sql.publish()
         assert sql.post("SELECT count(*) FROM note", at=again).json()["results"][0]["rows"] == [[10_000]]
 
@@ -263,7 +265,7 @@ def test_rows_that_exceed_the_limit_of_a_message_together_are_streamed(sql: Sql)
     assert [len(row[0]) for row in rows] == [MAX_MESSAGE_BYTES // 12 * 2] * 8 and tail["rows"] == 8
 
 
-def test_an_error_behind_the_first_line_is_the_last_line(sql: Sql) -> None:  # Q5
+def test_an_error_during_streaming_is_the_last_line(sql: Sql) -> None:  # Q5
     *_, last = sql.lines("SELECT 1", "SELECT abs(-9223372036854775808)")
     assert last["error"]["code"] == "failed" and last["error"]["errors"][0]["pointer"] == "/statements/1"
     answer = sql.post("SELEC", headers={"accept": "application/x-ndjson"})
@@ -317,10 +319,10 @@ def test_an_uninterruptible_read_is_killed(  # Q221
     sql: Sql, call: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr("sharelite.sql.reads.SECONDS", 0.3)
-    began = time.monotonic()
+    started = time.monotonic()
     sql.post(f"SELECT length({call})")
-    assert time.monotonic() - began < 5
-    assert sql.rows("SELECT lower('A')") == [["a"]], "it has another process"
+    assert time.monotonic() - started < 5
+    assert sql.rows("SELECT lower('A')") == [["a"]], "the query process was replaced"
 
 
 def query_processes() -> list[int]:
@@ -370,7 +372,7 @@ def test_sql_with_a_nul_character_is_rejected_with_its_position(sql: Sql, text: 
     assert (status, code) == (422, "failed") and f"(position {text.index(chr(0)) + 1})" in message
 
 
-def test_one_text_is_one_statement(sql: Sql) -> None:  # Q7
+def test_each_sql_string_holds_one_statement(sql: Sql) -> None:  # Q7
     assert sql.rejected("SELECT 1; SELECT 2")[:2] == (422, "failed")
     assert sql.rows("SELECT 1 ; -- nothing more") == [[1]]
     assert sql.rejected("SELECT 1; /* more */ DELETE FROM note")[:2] == (422, "failed")

@@ -42,9 +42,9 @@ def after(*statements: str, contract: Contract | None = None) -> Contract:
 
 
 def test_create_table_works_in_a_project_without_a_contract(server: Serving) -> None:  # Q17
-    made = server.http.post("/v1/projects", json={"name": "by sql"}).json()
+    created = server.http.post("/v1/projects", json={"name": "by sql"}).json()
     sql = Sql.__new__(Sql)
-    sql.server, sql.project, sql.address = server, made["id"], f"/v1/projects/{made['id']}/sql"
+    sql.server, sql.project, sql.address = server, created["id"], f"/v1/projects/{created['id']}/sql"
     sql.run(PERSON, "CREATE INDEX by_name ON person(name)")
     sql.run({"sql": "INSERT INTO person(name, born) VALUES (?, ?)", "params": ["Ada", "1815-12-10"]})
     assert sql.rows("SELECT id, name, born, score FROM person") == [[1, "Ada", "1815-12-10", 1.5]]
@@ -76,7 +76,7 @@ def test_columns_keep_the_order_of_create_table(sql: Sql) -> None:  # C260
     assert sql.rows("SELECT a, b, n FROM part") == [["x", 2, 1.5]]
 
 
-def test_a_table_without_a_key_has_only_the_columns_that_it_was_given(sql: Sql) -> None:  # Q260
+def test_a_table_without_a_key_shows_only_its_declared_columns(sql: Sql) -> None:  # Q260
     sql.run("CREATE TABLE t(a, b)")
     sql.run("INSERT INTO t VALUES (1, 2)", "INSERT INTO t DEFAULT VALUES", "INSERT INTO t SELECT * FROM t WHERE a = 1")
     assert sql.rows("SELECT * FROM t") == [[1, 2], [None, None], [1, 2]]
@@ -143,10 +143,10 @@ def test_unsupported_table_definitions_are_rejected(statement: str, word: str) -
 
 
 def test_a_column_may_be_called_generated_or_always() -> None:  # Q17
-    made = after(
+    created = after(
         "CREATE TABLE meter(id INTEGER PRIMARY KEY, generated REAL)", "ALTER TABLE meter ADD COLUMN always TEXT"
     )
-    assert list(made.tables["meter"].types) == ["id", "generated", "always"]
+    assert list(created.tables["meter"].types) == ["id", "generated", "always"]
 
 
 def test_a_table_with_rows_that_do_not_fit_is_not_changed(sql: Sql) -> None:  # Q17
@@ -156,7 +156,7 @@ def test_a_table_with_rows_that_do_not_fit_is_not_changed(sql: Sql) -> None:  # 
     assert sql.rejected("ALTER TABLE person ADD COLUMN city TEXT NOT NULL")[:2] == (422, "invalid")
 
 
-def test_tables_are_changed_by_requests_of_their_own(sql: Sql) -> None:  # Q17
+def test_table_changes_need_a_separate_request(sql: Sql) -> None:  # Q17
     assert sql.rejected(PERSON, "INSERT INTO person(name) VALUES ('Ada')")[:2] == (400, "bad_request")
     assert sql.rejected(PERSON, id=["c" * 32, 1])[:2] == (400, "bad_request")
     one, two = sql.run("CREATE TABLE t(a CHECK(1))", PERSON, transaction=False)
@@ -224,8 +224,8 @@ def test_autoincrement_keys_are_never_reused(tmp_path: Path) -> None:  # Q18
 def test_unsupported_defaults_are_rejected_with_a_reason(sql: Sql) -> None:  # Q18
     sql.run("CREATE TABLE d(id INTEGER PRIMARY KEY)")
     for default, reason in (("9223372036854775807", "lose digits"), ("1e999", "not a JSON number")):
-        told = sql.rejected(f"ALTER TABLE d ADD COLUMN until INTEGER DEFAULT {default}")
-        assert told[:2] == (422, "invalid") and f"DEFAULT {default}: " in told[2] and reason in told[2]
+        error = sql.rejected(f"ALTER TABLE d ADD COLUMN until INTEGER DEFAULT {default}")
+        assert error[:2] == (422, "invalid") and f"DEFAULT {default}: " in error[2] and reason in error[2]
 
 
 def test_concurrent_table_changes_both_succeed(sql: Sql) -> None:  # Q17
@@ -247,11 +247,11 @@ AUDIT = [
 
 def test_a_stored_trigger_runs_once_for_every_kind_of_write(sql: Sql) -> None:  # Q19
     sql.run(*AUDIT)
-    with sql.server.open(sql.project) as talk:
+    with sql.server.open(sql.project) as ws:
         sql.run("INSERT INTO item(name) VALUES ('by sql')")
-        by_sql = talk.hear()["commits"][0]["changes"]
-        talk.say("push", id=[talk.client, 1], changes=[["i", "item", [7], {"name": "by a browser"}]])
-        by_push = talk.hear()["commits"][0]["changes"]
+        by_sql = ws.hear()["commits"][0]["changes"]
+        ws.say("push", id=[ws.client, 1], changes=[["i", "item", [7], {"name": "by a browser"}]])
+        by_push = ws.hear()["commits"][0]["changes"]
     assert [change[1] for change in by_sql] == [change[1] for change in by_push] == ["item", "audit"]
     found = sql.rows("SELECT what, at FROM audit ORDER BY id")
     assert found == [[change[3]["what"], change[3]["at"]] for change in (by_sql[1], by_push[1])]

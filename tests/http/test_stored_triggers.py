@@ -19,7 +19,7 @@ def server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Serving]:
 
 
 @pytest.mark.parametrize(
-    ("trigger", "change", "said"),
+    ("trigger", "change", "message"),
     [
         ("AFTER UPDATE ON wall BEGIN SELECT json(NEW.status); END", UPDATE, "malformed JSON"),
         ("AFTER UPDATE ON wall BEGIN SELECT RAISE(ABORT, 'walls stay'); END", UPDATE, "walls stay"),
@@ -29,15 +29,15 @@ def server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Serving]:
     ],
 )
 def test_a_failing_trigger_rejects_its_mutation(
-    server: Serving, trigger: str, change: object, said: str
+    server: Serving, trigger: str, change: object, message: str
 ) -> None:  # Q19, M3
     project = server.http.post("/v1/projects", json={"name": server.new_name()}).json()["id"]
     at = f"/v1/projects/{project}"
-    asked = {"statements": [TABLE, f"CREATE TRIGGER t {trigger}"]}
-    server.http.post(f"{at}/sql", json=asked).raise_for_status()
+    request = {"statements": [TABLE, f"CREATE TRIGGER t {trigger}"]}
+    server.http.post(f"{at}/sql", json=request).raise_for_status()
     first = server.http.post(f"{at}/mutations", json={"changes": [["i", "wall", ["w"], {"status": "a"}]]}).json()
     answer = server.http.post(f"{at}/mutations", json={"changes": [change]})
-    assert 400 <= answer.status_code < 500 and said in answer.json()["error"]["message"], answer.text
+    assert 400 <= answer.status_code < 500 and message in answer.json()["error"]["message"], answer.text
     assert answer.json()["version"] == first["version"]
     rows = server.http.post(f"{at}/sql", json={"statements": ["SELECT status FROM wall"]}).json()["results"][0]["rows"]
     assert rows == [["a"]]
@@ -48,17 +48,17 @@ def test_a_trigger_does_not_fire_itself(server: Serving, when: str) -> None:  # 
     """As in any SQLite file. Rows that REPLACE deletes are captured nevertheless."""
     project = server.http.post("/v1/projects", json={"name": server.new_name()}).json()["id"]
     at = f"/v1/projects/{project}"
-    noted = f"CREATE TRIGGER n AFTER UPDATE ON t {when}BEGIN UPDATE t SET at=coalesce(at, 0)+1 WHERE id=NEW.id; END"
+    trigger = f"CREATE TRIGGER n AFTER UPDATE ON t {when}BEGIN UPDATE t SET at=coalesce(at, 0)+1 WHERE id=NEW.id; END"
 
-    def asked(*statements: str) -> None:
+    def execute(*statements: str) -> None:
         server.http.post(f"{at}/sql", json={"statements": statements}).raise_for_status()
 
-    asked("CREATE TABLE t(id TEXT PRIMARY KEY, title TEXT UNIQUE, at INTEGER)", noted)
-    asked("INSERT INTO t VALUES('a', 'A', NULL), ('b', 'B', NULL)")
+    execute("CREATE TABLE t(id TEXT PRIMARY KEY, title TEXT UNIQUE, at INTEGER)", trigger)
+    execute("INSERT INTO t VALUES('a', 'A', NULL), ('b', 'B', NULL)")
     for title in ("A1", "A2"):
         change = ["u", "t", ["a"], {"title": title}]
         assert server.http.post(f"{at}/mutations", json={"changes": [change]}).status_code == 200
-    asked("INSERT OR REPLACE INTO t VALUES('c', 'A2', 7)", "UPDATE t SET title='B1' WHERE id='b'")
+    execute("INSERT OR REPLACE INTO t VALUES('c', 'A2', 7)", "UPDATE t SET title='B1' WHERE id='b'")
     last = server.http.get(f"{at}/commits").json()["commits"][-1]["changes"]
     assert ["d", "t", ["a"]] in [change[:3] for change in last]
     rows = server.http.post(f"{at}/sql", json={"statements": ["SELECT * FROM t ORDER BY id"]}).json()["results"][0]

@@ -60,7 +60,7 @@ def two(server: Serving) -> Iterator[tuple[SqlSocket, SqlSocket]]:
     assert server.http.delete(f"/v1/projects/{project}").status_code == 204
 
 
-class Later:
+class BlockedStatement:
     """A statement that blocks in a thread while the test continues."""
 
     def __init__(self, sql_socket: SqlSocket, sql: str, *params: int) -> None:
@@ -79,10 +79,10 @@ def conflict(sql_socket: SqlSocket, sql: str, *params: int) -> None:
     assert (rejected.value.code, rejected.value.transaction) == ("conflict", "gone")
 
 
-def test_g0_writes_of_two_are_never_mixed(two: tuple[SqlSocket, SqlSocket]) -> None:  # Q10
+def test_g0_no_write_cycles(two: tuple[SqlSocket, SqlSocket]) -> None:  # Q10
     one, other = two
     one.run(SET, 11, 1)
-    waiting = Later(other, SET, 12, 1)
+    waiting = BlockedStatement(other, SET, 12, 1)
     one.run(SET, 21, 2)
     one.commit()
     waiting.done()
@@ -111,10 +111,10 @@ def test_g1b_no_intermediate_reads(two: tuple[SqlSocket, SqlSocket]) -> None:  #
     assert other.run(ALL) == [[1, 11], [2, 20]]
 
 
-def test_g1c_two_never_read_each_other(two: tuple[SqlSocket, SqlSocket]) -> None:  # Q10
+def test_g1c_no_circular_information_flow(two: tuple[SqlSocket, SqlSocket]) -> None:  # Q10
     one, other = two
     one.run(SET, 11, 1)
-    waiting = Later(other, SET, 22, 2)
+    waiting = BlockedStatement(other, SET, 22, 2)
     assert one.run("SELECT value FROM test WHERE id = 2") == [[20]]
     one.commit()
     waiting.done()
@@ -128,7 +128,7 @@ def test_otv_observed_transactions_do_not_vanish(server: Serving, two: tuple[Sql
         third.begin()
         one.run(SET, 11, 1)
         one.run(SET, 19, 2)
-        waiting = Later(other, SET, 12, 1)
+        waiting = BlockedStatement(other, SET, 12, 1)
         one.commit()
         waiting.done()
         assert third.run("SELECT value FROM test WHERE id = 1") == [[11]]
@@ -138,7 +138,7 @@ def test_otv_observed_transactions_do_not_vanish(server: Serving, two: tuple[Sql
         assert third.run(ALL) == [[1, 11], [2, 19]]
 
 
-def test_pmp_a_condition_is_read_as_it_was(two: tuple[SqlSocket, SqlSocket]) -> None:  # Q10
+def test_pmp_predicate_reads_are_repeatable(two: tuple[SqlSocket, SqlSocket]) -> None:  # Q10
     one, other = two
     assert one.run("SELECT * FROM test WHERE value = 30") == []
     other.run("INSERT INTO test(id, value) VALUES (3, 30)")
@@ -147,7 +147,7 @@ def test_pmp_a_condition_is_read_as_it_was(two: tuple[SqlSocket, SqlSocket]) -> 
     one.commit()
 
 
-def test_pmp_a_condition_is_written_as_it_was_read_or_not_at_all(two: tuple[SqlSocket, SqlSocket]) -> None:  # Q10
+def test_pmp_a_write_with_a_stale_predicate_conflicts(two: tuple[SqlSocket, SqlSocket]) -> None:  # Q10
     one, other = two
     assert other.run("SELECT id FROM test WHERE value = 20") == [[2]]
     one.run("UPDATE test SET value = value + 10")
@@ -204,7 +204,7 @@ def test_g2_item_only_one_of_two_conflicting_writes_commits(two: tuple[SqlSocket
     conflict(other, SET, 21, 2)
 
 
-def test_g2_neither_do_two_build_on_the_same_condition(two: tuple[SqlSocket, SqlSocket]) -> None:  # Q10
+def test_g2_no_write_skew_on_a_predicate(two: tuple[SqlSocket, SqlSocket]) -> None:  # Q10
     one, other = two
     for each in two:
         assert each.run("SELECT * FROM test WHERE value % 3 = 0") == []

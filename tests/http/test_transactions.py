@@ -55,13 +55,13 @@ def fails(sql_socket: SqlSocket, sql: str, *params: Any) -> Rejection:
 
 
 def test_a_transaction_is_one_commit(server: Serving, project: str) -> None:  # Q9
-    with sql_socket(server, project) as ann, sql_socket(server, project) as bob, server.open(project) as talk:
+    with sql_socket(server, project) as ann, sql_socket(server, project) as bob, server.open(project) as ws:
         ann.begin()
         ann.run(INSERT, "a")
         ann.run("UPDATE note SET size = 3 WHERE id = 'a'")
         assert (ids(ann), ids(bob)) == (["a"], [])
         answer = ann.commit(tag="two steps")
-        (commit,) = talk.hear()["commits"]
+        (commit,) = ws.hear()["commits"]
         assert answer["changed"] and (commit["v"], commit["tag"], commit["kind"]) == (
             answer["version"],
             "two steps",
@@ -216,11 +216,11 @@ def test_a_commit_that_breaks_the_contract_names_the_row(server: Serving, projec
 
 def test_a_repeated_commit_has_one_effect(server: Serving, project: str) -> None:  # Q12
     with sql_socket(server, project) as ann:
-        begun = ann.begin()["transaction"]
+        transaction = ann.begin()["transaction"]
         ann.run(INSERT, "a")
         first = ann.commit(id=[CLIENT, 1])
     with sql_socket(server, project) as again:
-        second = again.commit(id=[CLIENT, 1], transaction=begun)
+        second = again.commit(id=[CLIENT, 1], transaction=transaction)
         assert (second["version"], second["changed"]) == (first["version"], True)
         assert rejected(again, "commit", id=[CLIENT, 1], transaction="d" * 32).code == "id_reused"
         assert ids(again) == ["a"]
@@ -228,11 +228,11 @@ def test_a_repeated_commit_has_one_effect(server: Serving, project: str) -> None
 
 def test_a_commit_that_never_arrived_is_reported_as_not_committed(server: Serving, project: str) -> None:  # Q12
     with sql_socket(server, project) as ann:
-        begun = ann.begin()["transaction"]
+        transaction = ann.begin()["transaction"]
         ann.run(INSERT, "a")
     with sql_socket(server, project) as again:
         for _ in range(2):
-            assert rejected(again, "commit", id=[CLIENT, 1], transaction=begun).code == "lease_expired"
+            assert rejected(again, "commit", id=[CLIENT, 1], transaction=transaction).code == "lease_expired"
         assert ids(again) == []
         again.run(INSERT, "b")
 
@@ -261,11 +261,11 @@ def test_an_idle_transaction_is_rolled_back(
     server: Serving, project: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:  # Q13
     monkeypatch.setattr("sharelite.project.interactive_transactions.WRITING", LeaseTerms(0.2, 5.0))
-    with sql_socket(server, project) as ann, server.open(project) as talk:
+    with sql_socket(server, project) as ann, server.open(project) as ws:
         ann.begin()
         ann.run(INSERT, "a")
-        talk.push("b", text="waits for the turn")
-        assert talk.hear()["commits"][0]["v"] == 2
+        ws.push("b", text="waits for the turn")
+        assert ws.hear()["commits"][0]["v"] == 2
         failed = fails(ann, INSERT, "c")
         assert (failed.code, failed.transaction) == ("lease_expired", "gone") and "0.2 s" in failed.message
         ann.rollback()
@@ -406,10 +406,10 @@ def test_pushes_are_applied_between_transactions(server: Serving, project: str) 
     for writer in writers:
         writer.start()
     try:
-        with server.open(project) as talk:
+        with server.open(project) as ws:
             for number in range(20):
-                talk.push(f"push {number}")
-                while not any(commit.get("id") == [talk.client, talk.counter] for commit in talk.hear()["commits"]):
+                ws.push(f"push {number}")
+                while not any(commit.get("id") == [ws.client, ws.counter] for commit in ws.hear()["commits"]):
                     pass
     finally:
         stop.set()
@@ -418,9 +418,9 @@ def test_pushes_are_applied_between_transactions(server: Serving, project: str) 
 
 
 def test_a_transaction_over_http_from_begin_to_commit(server: Serving, project: str) -> None:  # Q15
-    made = server.http.post(f"/v1/projects/{project}/transactions", json={"mode": "deferred"})
-    assert made.status_code == 201
-    address = location(made)
+    created = server.http.post(f"/v1/projects/{project}/transactions", json={"mode": "deferred"})
+    assert created.status_code == 201
+    address = location(created)
     answer = server.http.post(
         f"{address}/sql", json={"statements": [{"sql": INSERT, "params": ["a"]}, "SELECT * FROM note"]}
     )
@@ -441,14 +441,14 @@ def test_a_transaction_over_http_is_rolled_back_and_forgotten(server: Serving, p
     assert error(server.http.delete(address.replace(project, made(server)))) == (410, "lease_expired")
 
 
-def test_a_rollback_over_http_ends_the_statement_that_runs(server: Serving, project: str) -> None:  # Q13, Q15
-    begun = server.http.post(f"/v1/projects/{project}/transactions", json={"mode": "immediate"})
-    address = location(begun)
+def test_a_rollback_over_http_interrupts_the_running_statement(server: Serving, project: str) -> None:  # Q13, Q15
+    begin_response = server.http.post(f"/v1/projects/{project}/transactions", json={"mode": "immediate"})
+    address = location(begin_response)
     answers: list[Any] = []
     body = {"statements": [ENDLESS]}
     running = threading.Thread(target=lambda: answers.append(server.http.post(f"{address}/sql", json=body)))
     running.start()
-    transaction = server.app.state.backend.transactions._open[begun.json()["transaction"]]
+    transaction = server.app.state.backend.transactions._open[begin_response.json()["transaction"]]
     while not transaction._busy:
         threading.Event().wait(0.01)
     assert server.http.delete(address).status_code == 204
@@ -477,7 +477,7 @@ def test_a_project_that_is_deleted_ends_its_transactions(server: Serving) -> Non
         assert ann.hear()["type"] == "goodbye"
 
 
-def test_a_server_that_goes_down_ends_its_transactions(tmp_path: Path) -> None:  # Q13
+def test_a_server_shutdown_ends_its_transactions(tmp_path: Path) -> None:  # Q13
     with Serving(tmp_path / "data") as server:
         project = made(server)
         with sql_socket(server, project) as ann:
@@ -488,8 +488,8 @@ def test_a_server_that_goes_down_ends_its_transactions(tmp_path: Path) -> None: 
 
 def test_a_prepared_statement_is_run_by_its_number(server: Serving, project: str) -> None:  # Q16
     with sql_socket(server, project) as ann:
-        made = ann.ask("prepare", sql="SELECT id, size FROM note WHERE id = :id")
-        assert (made["columns"], made["types"], made["names"], made["reads"]) == (
+        created = ann.ask("prepare", sql="SELECT id, size FROM note WHERE id = :id")
+        assert (created["columns"], created["types"], created["names"], created["reads"]) == (
             ["id", "size"],
             ["TEXT", "REAL"],
             ["id"],
@@ -498,10 +498,10 @@ def test_a_prepared_statement_is_run_by_its_number(server: Serving, project: str
         insert = ann.ask("prepare", sql=INSERT)
         assert (insert["parameters"], insert["names"], insert["reads"]) == (1, None, False)
         ann.ask("sql", statements=[{"prepared": insert["prepared"], "many": [["a"], ["b"]]}])
-        (result,) = ann.ask("sql", statements=[{"prepared": made["prepared"], "params": {"id": "b"}}])["results"]
+        (result,) = ann.ask("sql", statements=[{"prepared": created["prepared"], "params": {"id": "b"}}])["results"]
         assert result["rows"] == [["b", None]]
-        ann.ask("forget", prepared=made["prepared"])
-        assert rejected(ann, "sql", statements=[{"prepared": made["prepared"]}]).code == "bad_request"
+        ann.ask("forget", prepared=created["prepared"])
+        assert rejected(ann, "sql", statements=[{"prepared": created["prepared"]}]).code == "bad_request"
         assert rejected(ann, "prepare", sql="SELECT * FROM nowhere").code == "failed"
         assert rejected(ann, "prepare", sql="ATTACH 'x' AS y").code == "forbidden"
 

@@ -38,11 +38,11 @@ def project(server: Serving) -> str:
     return server.project()
 
 
-def versions(talk: Talk, until: int) -> list[int]:
+def versions(ws: Talk, until: int) -> list[int]:
     """The versions of the received commits, up to `until`."""
     found: list[int] = []
     while not found or found[-1] < until:
-        message = talk.hear()
+        message = ws.hear()
         assert message["type"] == "commits", message
         found += [commit["v"] for commit in message["commits"]]
     return found
@@ -73,15 +73,15 @@ def opened(server: Serving, project: str) -> socket.socket:
     return wire
 
 
-def everything(wire: socket.socket, until: bytes = b"\0none") -> bytes:
+def read_all(wire: socket.socket, until: bytes = b"\0none") -> bytes:
     """All bytes until the server closes the connection or has sent `until`."""
-    said = b""
+    received = b""
     try:
-        while until not in said and (data := wire.recv(65536)):
-            said += data
+        while until not in received and (data := wire.recv(65536)):
+            received += data
     except ConnectionError:
         pass
-    return said
+    return received
 
 
 def count(server: Serving, name: str, **labels: str) -> float:
@@ -91,23 +91,23 @@ def count(server: Serving, name: str, **labels: str) -> float:
 
 def test_every_client_receives_all_commits_in_order(server: Serving, project: str) -> None:  # F1
     with ExitStack() as stack:
-        talks = [stack.enter_context(server.open(project)) for _ in range(4)]
+        sockets = [stack.enter_context(server.open(project)) for _ in range(4)]
         for number in range(20):
-            talks[number % 4].push(f"n{number}", text="x")
-        assert [versions(talk, 21) for talk in talks] == [list(range(2, 22))] * 4
+            sockets[number % 4].push(f"n{number}", text="x")
+        assert [versions(ws, 21) for ws in sockets] == [list(range(2, 22))] * 4
 
 
 def test_each_of_many_concurrent_pushes_gets_one_response(server: Serving, project: str) -> None:  # W4
-    with server.open(project) as talk:
+    with server.open(project) as ws:
         for number in range(600):
             if number % 3 == 2:
-                talk.counter += 1
-                talk.say("push", id=[talk.client, talk.counter], changes=[["u", "note", ["nobody"], {"text": "x"}]])
+                ws.counter += 1
+                ws.say("push", id=[ws.client, ws.counter], changes=[["u", "note", ["nobody"], {"text": "x"}]])
             else:
-                talk.push(f"n{number % 3}", text=str(number))
+                ws.push(f"n{number % 3}", text=str(number))
         answers: list[int] = []
         while len(answers) < 600:
-            message = talk.hear()
+            message = ws.hear()
             ids = [commit["id"] for commit in message["commits"]] if message["type"] == "commits" else [message["id"]]
             answers += [counter for _, counter in ids]
         assert sorted(answers) == list(range(1, 601))
@@ -116,11 +116,11 @@ def test_each_of_many_concurrent_pushes_gets_one_response(server: Serving, proje
 def test_a_push_with_a_lone_surrogate_is_rejected_and_the_next_one_accepted(
     server: Serving, project: str
 ) -> None:  # W31
-    with server.open(project) as talk:
-        talk.counter = 1
-        talk.say("push", id=[talk.client, 1], changes=[], tag="renamed to \ud83d")
-        talk.push("next", text="x")
-        rejected, commits = talk.hear(), talk.hear()
+    with server.open(project) as ws:
+        ws.counter = 1
+        ws.say("push", id=[ws.client, 1], changes=[], tag="renamed to \ud83d")
+        ws.push("next", text="x")
+        rejected, commits = ws.hear(), ws.hear()
     assert (rejected["type"], rejected["id"][1], rejected["code"]) == ("rejected", 1, "invalid")
     assert commits["commits"][0]["id"][1] == 2
 
@@ -161,46 +161,46 @@ def test_a_reconnecting_client_replaces_its_older_socket(server: Serving, projec
 
 def test_a_reset_names_the_snapshot_to_continue_from(server: Serving, project: str) -> None:  # W3, I10
     snapshot = server.http.get(f"/v1/projects/{project}/snapshot").json()
-    with server.open(project, cursor=99) as talk:
-        named = talk.hear()["snapshot"]
+    with server.open(project, cursor=99) as ws:
+        named = ws.hear()["snapshot"]
         assert (named["version"], named["hash"]) == (snapshot["version"], snapshot["hash"])
         content = server.http.get(named["url"]).content
         assert len(content) == snapshot["size"]
 
 
 def test_the_socket_accepts_another_hello_after_a_reset(server: Serving, project: str) -> None:  # W3
-    with server.open(project, cursor=1, epoch="f" * 32) as talk:
-        assert talk.hear()["type"] == "reset"
-        talk.push("a", text="x")
-        assert talk.hear()["type"] == "no_op"
-        talk.say("hello", protocol=1, client=talk.client, cursor=1, epoch=talk.welcome["epoch"])
-        assert talk.hear()["type"] == "welcome"
-        assert versions(talk, 2) == [2]
+    with server.open(project, cursor=1, epoch="f" * 32) as ws:
+        assert ws.hear()["type"] == "reset"
+        ws.push("a", text="x")
+        assert ws.hear()["type"] == "no_op"
+        ws.say("hello", protocol=1, client=ws.client, cursor=1, epoch=ws.welcome["epoch"])
+        assert ws.hear()["type"] == "welcome"
+        assert versions(ws, 2) == [2]
 
 
 def test_a_new_token_after_a_reset_does_not_restart_the_feed(server: Serving, project: str) -> None:  # F1, P5
-    with server.open(project, cursor=99) as talk:
-        assert talk.hear()["type"] == "reset"
-        talk.say("auth", token="new")
-        talk.say("ping")
-        assert talk.hear()["type"] == "pong"
+    with server.open(project, cursor=99) as ws:
+        assert ws.hear()["type"] == "reset"
+        ws.say("auth", token="new")
+        ws.say("ping")
+        assert ws.hear()["type"] == "pong"
 
 
 def test_a_large_commit_is_sent_in_parts(server: Serving, project: str) -> None:  # F6
-    with server.open(project) as talk:
+    with server.open(project) as ws:
         store(server, project, "ä" * 700_000)
-        first = talk.hear()
-        rest = [talk.hear() for _ in range(first["of"] - 1)]
+        first = ws.hear()
+        rest = [ws.hear() for _ in range(first["of"] - 1)]
         commit = json.loads("".join(part["data"] for part in [first, *rest]))
         assert (commit["v"], len(commit["changes"][0][3]["text"])) == (2, 700_000)
-        talk.push("a", text="goes on")
-        assert versions(talk, 3) == [3]
+        ws.push("a", text="goes on")
+        assert versions(ws, 3) == [3]
 
 
 def test_a_client_behind_the_in_memory_tail_is_served_from_the_log(server: Serving, project: str) -> None:  # F4
     last = [store(server, project, str(number % 10) * 300_000) for number in range(20)][-1]
-    with server.open(project, cursor=1) as talk:
-        assert versions(talk, last) == list(range(2, last + 1))
+    with server.open(project, cursor=1) as ws:
+        assert versions(ws, last) == list(range(2, last + 1))
 
 
 def test_sockets_of_one_user_are_limited(tmp_path: Path) -> None:  # W7
@@ -214,24 +214,24 @@ def test_sockets_of_one_user_are_limited(tmp_path: Path) -> None:  # W7
 
 
 def test_a_client_that_never_reads_is_disconnected_without_delaying_others(tmp_path: Path) -> None:  # W24
-    with Serving(tmp_path / "data", limits=Limits(slow_seconds=1.0)) as server, closing(raw(server)) as deaf:
+    with Serving(tmp_path / "data", limits=Limits(slow_seconds=1.0)) as server, closing(raw(server)) as non_reader:
         project = server.project()
-        deaf.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 4096)
-        deaf.sendall(upgrade(server.port, project) + hello(secrets.token_hex(16)))
-        with server.open(project) as talk:
+        non_reader.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 4096)
+        non_reader.sendall(upgrade(server.port, project) + hello(secrets.token_hex(16)))
+        with server.open(project) as ws:
             for number in range(40):
                 last = store(server, project, str(number % 10) * 200_000)
-            assert versions(talk, last) == list(range(2, last + 1))
+            assert versions(ws, last) == list(range(2, last + 1))
             while count(server, "sharelite_goodbyes_total", code="slow") == 0:
                 pass
-            talk.say("ping")
-            assert talk.hear()["type"] == "pong"
+            ws.say("ping")
+            assert ws.hear()["type"] == "pong"
 
 
 def test_a_client_without_hello_is_disconnected(tmp_path: Path) -> None:  # W2
     with Serving(tmp_path / "data", limits=Limits(hello_seconds=0.2)) as server, closing(raw(server)) as wire:
         wire.sendall(upgrade(server.port, server.project()))
-        assert b"no_hello" in everything(wire, b"no_hello")
+        assert b"no_hello" in read_all(wire, b"no_hello")
 
 
 def fragment(opcode: int, payload: bytes = b"", final: bool = False) -> bytes:
@@ -239,7 +239,7 @@ def fragment(opcode: int, payload: bytes = b"", final: bool = False) -> bytes:
 
 
 FLOODS: dict[str, tuple[bytes, int]] = {
-    "fragments of nothing": (fragment(1) + fragment(0) * 400_000, 1009),
+    "empty fragments": (fragment(1) + fragment(0) * 400_000, 1009),
     "fragments of one byte": (fragment(1) + fragment(0, b"x") * 400_000, 1009),
     "pings": (fragment(9, b"x", True) * 400_000, 1008),
     "messages": (text_frame(b'{"type":"ping"}') * 100_000, 1013),
@@ -249,34 +249,34 @@ FLOODS: dict[str, tuple[bytes, int]] = {
 @pytest.mark.parametrize("flood", FLOODS)
 def test_a_flood_of_messages_ends_only_its_own_connection(server: Serving, project: str, flood: str) -> None:  # W24
     bytes_, code = FLOODS[flood]
-    with closing(opened(server, project)) as wire, server.open(project) as talk:
+    with closing(opened(server, project)) as wire, server.open(project) as ws:
         try:
             wire.sendall(bytes_)
         except ConnectionError:
             pass
-        said = everything(wire, code.to_bytes(2, "big"))
-        talk.push("a", text="x")
-        assert talk.hear()["type"] == "commits"
-        assert said == b"" or code.to_bytes(2, "big") in said
+        received = read_all(wire, code.to_bytes(2, "big"))
+        ws.push("a", text="x")
+        assert ws.hear()["type"] == "commits"
+        assert received == b"" or code.to_bytes(2, "big") in received
 
 
 def test_request_headers_are_rejected_after_32_kib(server: Serving) -> None:  # W24
     with closing(raw(server)) as wire:
         wire.sendall(b"GET /healthz HTTP/1.1\r\nhost: localhost\r\nx: " + b"x" * 32 * 1024)
-        answer = everything(wire)
+        answer = read_all(wire)
         assert answer.startswith(b"HTTP/1.1 431 ") and b'"code":"too_large"' in answer
 
 
 def test_many_small_headers_count_toward_the_header_limit(server: Serving) -> None:  # W24
     with closing(raw(server)) as wire:
         wire.sendall(b"GET /healthz HTTP/1.1\r\nhost: localhost\r\n" + b"x: y\r\n" * 6000 + b"\r\n")
-        assert everything(wire).startswith(b"HTTP/1.1 431 ")
+        assert read_all(wire).startswith(b"HTTP/1.1 431 ")
 
 
 def test_non_http_bytes_get_a_400_response(server: Serving) -> None:  # W15
     with closing(raw(server)) as wire:
         wire.sendall(b"\x16\x03\x01\x02\x00\x01\x00\x01\xfc\x03\x03\r\n\r\n")
-        answer = everything(wire)
+        answer = read_all(wire)
         assert answer.startswith(b"HTTP/1.1 400 ") and b'"code":"bad_request"' in answer
 
 
@@ -284,7 +284,7 @@ def test_a_request_without_complete_headers_times_out(server: Serving, monkeypat
     monkeypatch.setattr(http_server, "HEAD_SECONDS", 0.2)
     with closing(raw(server)) as silent, closing(raw(server)) as slow:
         slow.sendall(b"GET / HTTP/1.1\r\nhost:")
-        assert (everything(silent), everything(slow)) == (b"", b"")
+        assert (read_all(silent), read_all(slow)) == (b"", b"")
 
 
 def test_unread_response_is_discarded_after_the_time_limit(  # W24
@@ -299,24 +299,24 @@ def test_unread_response_is_discarded_after_the_time_limit(  # W24
         received = 0
         while received < 14_000_000:
             received += len(read.recv(1 << 20))
-        begun = len(unread.recv(1000, socket.MSG_WAITALL))  # more than the headers
+        first_bytes = len(unread.recv(1000, socket.MSG_WAITALL))  # more than the headers
         while any(protocol.transport.get_write_buffer_size() for protocol in server.connections):
             time.sleep(0.01)
-        assert begun + len(everything(unread)) < 14_000_000
+        assert first_bytes + len(read_all(unread)) < 14_000_000
 
 
 def test_a_request_body_that_arrives_too_slowly_times_out(tmp_path: Path) -> None:  # W16
     with Serving(tmp_path / "data", limits=Limits(body_seconds=0.3)) as server, closing(raw(server)) as wire:
         head = b"POST /v1/projects HTTP/1.1\r\nhost: localhost\r\ncontent-type: application/json\r\n"
         wire.sendall(head + b"content-length: 1000\r\n\r\n{")
-        answer = everything(wire)
+        answer = read_all(wire)
         assert answer.startswith(b"HTTP/1.1 408 ") and b'"code":"timeout"' in answer
 
 
 def test_a_websocket_upgrade_of_an_unknown_path_gets_404(server: Serving) -> None:  # W15
     with closing(raw(server)) as wire:
         wire.sendall(upgrade(server.port, "a/b"))
-        assert everything(wire).startswith(b"HTTP/1.1 404 ")
+        assert read_all(wire).startswith(b"HTTP/1.1 404 ")
 
 
 def test_closed_sockets_leave_the_metrics_and_the_user_list(server: Serving, project: str) -> None:  # W17
@@ -332,18 +332,18 @@ def test_a_project_closes_when_its_last_client_has_left(tmp_path: Path) -> None:
     with Serving(tmp_path / "data", limits=Limits(idle_seconds=0.05)) as server:
         project = server.project()
         address = f"/v1/projects/{project}/commits"
-        with server.open(project) as talk:
+        with server.open(project) as ws:
             with server.http.stream("GET", address, headers={"accept": "text/event-stream"}) as events:
                 assert next(events.iter_lines()).startswith("id: 1@")
             time.sleep(0.3)  # There is no event for something that must not happen.
             assert count(server, "sharelite_projects", state="open") == 1
-            talk.push("a", text="x")
-            assert versions(talk, 2) == [2]
+            ws.push("a", text="x")
+            assert versions(ws, 2) == [2]
         while count(server, "sharelite_projects", state="open"):
             time.sleep(0.01)
         assert server.http.get("/v1/projects").json()["projects"][0]["version"] == 2
-        with server.open(project, cursor=1, epoch=talk.welcome["epoch"]) as talk:
-            assert versions(talk, 2) == [2]
+        with server.open(project, cursor=1, epoch=ws.welcome["epoch"]) as ws:
+            assert versions(ws, 2) == [2]
 
 
 def test_projects_above_the_limit_are_unavailable_while_all_open_ones_are_in_use(tmp_path: Path) -> None:  # L20
@@ -352,13 +352,13 @@ def test_projects_above_the_limit_are_unavailable_while_all_open_ones_are_in_use
         with server.open(one):
             answer = server.http.get(f"/v1/projects/{two}/commits")
             assert answer.status_code == 503 and int(answer.headers["retry-after"]) > 0
-            with server.open(two) as talk:
-                assert (talk.welcome["type"], talk.welcome["code"], talk.closed()) == ("goodbye", "unavailable", 1013)
-        with server.open(two) as talk:
-            assert talk.welcome["type"] == "welcome"
+            with server.open(two) as ws:
+                assert (ws.welcome["type"], ws.welcome["code"], ws.closed()) == ("goodbye", "unavailable", 1013)
+        with server.open(two) as ws:
+            assert ws.welcome["type"] == "welcome"
 
 
-def test_a_greeting_that_began_before_a_project_stopped_does_not_affect_its_new_clients(tmp_path: Path) -> None:  # L22
+def test_a_handshake_begun_before_a_project_stopped_does_not_affect_new_clients(tmp_path: Path) -> None:  # L22
     with Serving(tmp_path / "data") as server:
         project, catalog = server.project(), server.app.state.backend.catalog
         upgrade, stopped = catalog.upgrade_contract, threading.Event()
@@ -385,17 +385,17 @@ def test_a_greeting_that_began_before_a_project_stopped_does_not_affect_its_new_
 def test_clients_of_a_stopped_project_are_disconnected_and_can_resume(tmp_path: Path) -> None:  # L22
     with Serving(tmp_path / "data") as server:
         project = server.project()
-        with server.open(project) as talk, server.open(project) as other:
-            talk.push("a", text="x")
-            assert versions(talk, 2) == versions(other, 2) == [2]
+        with server.open(project) as ws, server.open(project) as other:
+            ws.push("a", text="x")
+            assert versions(ws, 2) == versions(other, 2) == [2]
             (opened,) = server.app.state.backend.catalog._open_projects.opened()
             PipelineInternals(opened).break_log()
-            talk.push("b", text="y")
-            for each in (talk, other):
+            ws.push("b", text="y")
+            for each in (ws, other):
                 while (message := each.hear())["type"] != "goodbye":
                     assert message["code"] == "unknown"
                 assert (message["code"], each.closed()) == ("unavailable", 1013) and message["retry_after"] > 0
-        hello = {"client": talk.client, "cursor": 2, "epoch": talk.welcome["epoch"]}
+        hello = {"client": ws.client, "cursor": 2, "epoch": ws.welcome["epoch"]}
         with server.open(project, **hello) as again:
             again.counter = 1
             again.push("b", text="y")

@@ -54,8 +54,8 @@ def main() -> int:
             if what:
                 wrong += 1
                 print(what, flush=True)
-    told = ", ".join(f"{number:,} {name}" for name, number in sorted(counts.items()))
-    print(f"{done:,} worlds in {time.monotonic() - start:.0f} s: {wrong} violations; {told}")
+    summary = ", ".join(f"{number:,} {name}" for name, number in sorted(counts.items()))
+    print(f"{done:,} worlds in {time.monotonic() - start:.0f} s: {wrong} violations; {summary}")
     return 1 if wrong else 0
 
 

@@ -63,12 +63,12 @@ class Plan(NamedTuple):
     segment: int
 
     @classmethod
-    def drawn(cls, chance: random.Random) -> Plan:
+    def drawn(cls, rng: random.Random) -> Plan:
         def rate(*choices: float) -> float:
-            return chance.choice(choices)
+            return rng.choice(choices)
 
         return cls(
-            nodes=chance.choice((3, 3, 3, 5)),
+            nodes=rng.choice((3, 3, 3, 5)),
             seconds=9.0,
             crash=rate(0, 0.3, 1.0),
             power=rate(0, 0.5, 1.0),
@@ -89,9 +89,9 @@ class Watched(Journal):
 
     on_cut: Callable[[int], None]
 
-    def deleteEntriesFrom(self, place: int) -> None:
-        self.on_cut(self.base + max(place, 1))
-        super().deleteEntriesFrom(place)
+    def deleteEntriesFrom(self, machine: int) -> None:
+        self.on_cut(self.base + max(machine, 1))
+        super().deleteEntriesFrom(machine)
 
     def install(self, snapshot: JournalSnapshot) -> None:
         self.on_cut(snapshot.index + 1)
@@ -110,15 +110,15 @@ class Clock(NamedTuple):
     """A machine's monotonic clock: it starts anywhere and runs too fast or too slow."""
 
     on: float
-    said: float
+    initial: float
     rate: float
 
     def at(self, now: float) -> float:
-        return self.said + (now - self.on) * self.rate
+        return self.initial + (now - self.on) * self.rate
 
 
 @dataclass(slots=True)
-class Place:
+class Machine:
     """A member's machine. Its disk and its owner's files outlive the process."""
 
     member: Member
@@ -127,12 +127,12 @@ class Place:
     kept: Owner = field(default_factory=Owner)
     founder: bool = True
     retired: bool = False
-    running: Running | None = None
+    running: NodeProcess | None = None
     paused_until: float = 0.0
 
 
 @dataclass(slots=True)
-class Running:
+class NodeProcess:
     """A running node process."""
 
     node: RaftNode
@@ -167,9 +167,9 @@ class SimLinks:
         self.on_message, self.on_up, self.on_down = on_message, on_up, on_down
 
     def send(self, peer: str, message: dict[str, Any]) -> None:
-        self._world.saw(self._me, peer, message)
+        self._world.observe(self._me, peer, message)
         if peer in self.up:
-            self._world.carry(self._me, peer, message)
+            self._world.transmit(self._me, peer, message)
 
     def congested(self, peer: str) -> bool:
         return False
@@ -195,9 +195,9 @@ class World:
         drift: float = DRIFT,
     ) -> None:
         self.seed = seed
-        self.chance = random.Random(seed)
+        self.rng = random.Random(seed)
         self._drift, self._clocks = drift, random.Random(f"clocks of {seed}")
-        self.plan = plan or Plan.drawn(self.chance)
+        self.plan = plan or Plan.drawn(self.rng)
         self.now = 100.0
         self._node_class = node_class
         self._journal_class = journal_class
@@ -214,13 +214,13 @@ class World:
         self._calm = False
         self._names = 0
         self._last_write = 0
-        self._here: Place | None = None
+        self._here: Machine | None = None
         self.counts: dict[str, int] = defaultdict(int)
-        self.places: dict[str, Place] = {}
+        self.places: dict[str, Machine] = {}
         founders = [Member(f"n{number}", 1, f"sim:{number}") for number in range(self.plan.nodes)]
         self._founders = members.pack(founders)
         for member in founders:
-            self.places[member.id] = Place(member, MemoryDisk(honest))
+            self.places[member.id] = Machine(member, MemoryDisk(honest))
         self._newcomers = self.plan.nodes
 
     def fail(self, what: str) -> None:
@@ -230,8 +230,8 @@ class World:
 
     def run(self) -> World:
         with clock(self._time):
-            for place in list(self.places.values()):
-                self.start(place)
+            for machine in list(self.places.values()):
+                self.start(machine)
             self._every(lambda: 1 / self.plan.load, self._propose)
             self._every(lambda: 0.3, self._read)
             plan = self.plan
@@ -245,7 +245,7 @@ class World:
                 (plan.change, self._transfer_leadership),
             ):
                 if rate:
-                    self._every(lambda rate=rate: self.chance.expovariate(rate), fault)  # type: ignore[misc]
+                    self._every(lambda rate=rate: self.rng.expovariate(rate), fault)  # type: ignore[misc]
             self._until(100.0 + plan.seconds)
             self._converge()
         return self
@@ -253,25 +253,25 @@ class World:
     def _converge(self) -> None:
         self._calm = True
         self._cuts.clear()
-        for place in self.places.values():
-            place.paused_until = 0.0
-            place.disk.fail_at = None
-            if place.running is None and not place.retired:
-                self.start(place)
+        for machine in self.places.values():
+            machine.paused_until = 0.0
+            machine.disk.fail_at = None
+            if machine.running is None and not machine.retired:
+                self.start(machine)
         deadline, known = self.now + CALM, 0
         while self.now < deadline:
             self._until(self.now + 0.5)
             self._replace_wiped()
-            if self._level():
+            if self._is_converged():
                 return
             if (gone_on := self._appended()) > known:  # Slow links need more time.
                 deadline, known = self.now + CALM, gone_on
-        state = {name: self._described(place) for name, place in self.places.items()}
+        state = {name: self._described(machine) for name, machine in self.places.items()}
         self.fail(f"nothing went on for {CALM} s, and not all are level: {state}")
 
     def _appended(self) -> int:
         """The sum of the owners' positions. Unlike the length of the logs, it does not grow with elections."""
-        running = [place.running for place in self.places.values() if place.running is not None]
+        running = [machine.running for machine in self.places.values() if machine.running is not None]
         return sum(each.owner.upto for each in running)
 
     def _replace_wiped(self) -> None:
@@ -281,23 +281,25 @@ class World:
             return
         node = leader.running.node
         inside = {member.id for member in node.members()}
-        for place in list(self.places.values()):
-            if place.member.incarnation > 1 and place.member.id not in inside and not place.retired:
+        for machine in list(self.places.values()):
+            if machine.member.incarnation > 1 and machine.member.id not in inside and not machine.retired:
                 try:
-                    self._admit(node, place, inside)
+                    self._admit(node, machine, inside)
                 except MembershipRejected:
                     self.counts["rejected"] += 1
 
-    def _level(self) -> bool:
+    def _is_converged(self) -> bool:
         """Whether there is one leader, all members are at the same position, and a new write has succeeded."""
-        leading = [place for place in self.places.values() if place.running and place.running.node.established()]
+        leading = [
+            machine for machine in self.places.values() if machine.running and machine.running.node.established()
+        ]
         if not leading:
             return False
-        leader = max(leading, key=lambda place: place.running.node.term)  # type: ignore[union-attr]
+        leader = max(leading, key=lambda machine: machine.running.node.term)  # type: ignore[union-attr]
         assert leader.running is not None
         inside = [self.places[member.id] for member in leader.running.node.members()]
-        ends = {(place.running.owner.upto, place.running.owner.chain) for place in inside if place.running}
-        if len(ends) != 1 or any(place.running is None for place in inside):
+        ends = {(machine.running.owner.upto, machine.running.owner.chain) for machine in inside if machine.running}
+        if len(ends) != 1 or any(machine.running is None for machine in inside):
             return False
         upto = ends.pop()[0]
         if upto < self._newest_ack:
@@ -315,8 +317,8 @@ class World:
         if len(set(self._records.values())) != len(self._records):
             self.fail("a record was delivered twice, under two indexes")
 
-    def _described(self, place: Place) -> str:
-        running = place.running
+    def _described(self, machine: Machine) -> str:
+        running = machine.running
         if running is None:
             return "down"
         node = running.node
@@ -330,9 +332,9 @@ class World:
         return self.now if self._here is None else self._here.clock.at(self.now)
 
     @contextmanager
-    def _on(self, place: Place) -> Iterator[None]:
+    def _on(self, machine: Machine) -> Iterator[None]:
         """Run the block on this machine, by its clock."""
-        before, self._here = self._here, place
+        before, self._here = self._here, machine
         try:
             yield
         finally:
@@ -358,46 +360,44 @@ class World:
 
     # Processes
 
-    def start(self, place: Place) -> None:
+    def start(self, machine: Machine) -> None:
         """Start a process. Its machine was restarted, so its clock may show less than before."""
-        said = self._clocks.choice((0.0, 1.0)) * self._clocks.uniform(0, 10_000)
-        place.clock = Clock(self.now, said, self._clocks.uniform(1 - self._drift, 1 + self._drift))
-        with self._on(place):
-            self._start(place)
+        initial = self._clocks.choice((0.0, 1.0)) * self._clocks.uniform(0, 10_000)
+        machine.clock = Clock(self.now, initial, self._clocks.uniform(1 - self._drift, 1 + self._drift))
+        with self._on(machine):
+            self._start(machine)
 
-    def _start(self, place: Place) -> None:
-        member, plan = place.member, self.plan
+    def _start(self, machine: Machine) -> None:
+        member, plan = machine.member, self.plan
         sizes = Sizes(segment=plan.segment, grow=512, cache=2000, keep=plan.segment)
         identity = JournalIdentity("sim", member.node, member.incarnation)
-        founders = self._founders if place.founder else b""
+        founders = self._founders if machine.founder else b""
         try:
-            journal = self._journal_class(place.disk, FOLDER, identity, sizes, members.CONFIG, founders)
+            journal = self._journal_class(machine.disk, FOLDER, identity, sizes, members.CONFIG, founders)
         except Exception as problem:
             self.fail(f"{member.id} does not start: {problem!r}")
         links = SimLinks(self, member.id)
         pace = RaftTiming(batch=plan.batch, window=plan.window)
         roles: list[Roles] = []
-        node = self._node_class(
-            member, journal, links, pace, random.Random(self.chance.random()), lambda: roles[0].lost()
-        )
+        node = self._node_class(member, journal, links, pace, random.Random(self.rng.random()), lambda: roles[0].lost())
         node._poller = NullPoller()
-        journal.on_cut = lambda first: self._watch_cut(place, journal, first)
+        journal.on_cut = lambda first: self._watch_cut(machine, journal, first)
         delivery = Delivery(node)
         roles.append(Roles(node, delivery))
-        owner = Owner(place.kept.upto, place.kept.chain)
-        place.running = Running(node, delivery, roles[0], Barriers(node, 1.0), owner, links)
-        self._tick(place, place.running)
+        owner = Owner(machine.kept.upto, machine.kept.chain)
+        machine.running = NodeProcess(node, delivery, roles[0], Barriers(node, 1.0), owner, links)
+        self._tick(machine, machine.running)
 
-    def _tick(self, place: Place, running: Running) -> None:
-        if place.running is not running:
+    def _tick(self, machine: Machine, running: NodeProcess) -> None:
+        if machine.running is not running:
             return
-        if self.now >= place.paused_until:
-            with self._on(place):
-                self._connect(place, running)
-                self._work(place, running)
-        self._at(self.now + TICK * (0.5 + self.chance.random()), lambda: self._tick(place, running))
+        if self.now >= machine.paused_until:
+            with self._on(machine):
+                self._connect(machine, running)
+                self._work(machine, running)
+        self._at(self.now + TICK * (0.5 + self.rng.random()), lambda: self._tick(machine, running))
 
-    def _work(self, place: Place, running: Running) -> None:
+    def _work(self, machine: Machine, running: NodeProcess) -> None:
         """One wake-up of a process: handle messages, tick once, deliver to the owner."""
         inbox, running.inbox = running.inbox, []
         try:
@@ -405,19 +405,19 @@ class World:
                 running.links.on_message(sender, message)
             running.node.doTick(0.0)
         except JournalFailed:
-            self._kill(place, power=True)
-            self._come_back(place)
+            self._kill(machine, power=True)
+            self._restart(machine)
             return
         except SafetyViolation as problem:
-            self.fail(f"{place.member.id}: {problem}")
+            self.fail(f"{machine.member.id}: {problem}")
         if running.node._isLeader():
-            self._watch_leader(place, running.node)
-        self._tell(running)
+            self._watch_leader(machine, running.node)
+        self._notify_owner(running)
 
-    def _watch_leader(self, place: Place, node: RaftNode) -> None:
-        first = self._leaders.setdefault(node.term, place.member.id)
-        if first != place.member.id:
-            self.fail(f"{first} and {place.member.id} both lead term {node.term}")
+    def _watch_leader(self, machine: Machine, node: RaftNode) -> None:
+        first = self._leaders.setdefault(node.term, machine.member.id)
+        if first != machine.member.id:
+            self.fail(f"{first} and {machine.member.id} both lead term {node.term}")
         for name, matched in node.matched().items():
             other = self.places[name].running
             if (
@@ -427,39 +427,39 @@ class World:
             ):
                 continue
             if other.node.journal.term_at(matched) != node.journal.term_at(matched):
-                self.fail(f"{place.member.id} believes that {name} has its entry {matched}")
+                self.fail(f"{machine.member.id} believes that {name} has its entry {matched}")
         if node.established():
-            for other_place in self.places.values():
-                other = other_place.running
+            for other_machine in self.places.values():
+                other = other_machine.running
                 if other is not None and other.node.term < node.term and other.node.established():
-                    with self._on(other_place):
+                    with self._on(other_machine):
                         holds = other.node.guard.lease_holds()
                     if holds:
-                        self.fail(f"{place.member.id} leads while the lease of {other_place.member.id} holds")
+                        self.fail(f"{machine.member.id} leads while the lease of {other_machine.member.id} holds")
 
-    def _watch_cut(self, place: Place, journal: Journal, first: int) -> None:
+    def _watch_cut(self, machine: Machine, journal: Journal, first: int) -> None:
         """Fail if a follower truncates an entry that the leader also has."""
-        leader = place.running.node.leader() if place.running is not None else None
+        leader = machine.running.node.leader() if machine.running is not None else None
         there = self.places[leader].running if leader in self.places else None
-        if there is None or there.node.term != place.running.node.term or first > journal.last:  # type: ignore[union-attr]
+        if there is None or there.node.term != machine.running.node.term or first > journal.last:  # type: ignore[union-attr]
             return
         if first > there.node.journal.base and there.node.journal.term_at(first) == journal.term_at(first):
-            self.fail(f"{place.member.id} cuts entry {first}, which {leader} has too")
+            self.fail(f"{machine.member.id} cuts entry {first}, which {leader} has too")
 
-    def _tell(self, running: Running) -> None:
-        while (told := running.delivery.take(500)) is not None:
-            if isinstance(told, JournalManifest):
-                self._install(running.owner, told)
+    def _notify_owner(self, running: NodeProcess) -> None:
+        while (event := running.delivery.take(500)) is not None:
+            if isinstance(event, JournalManifest):
+                self._install(running.owner, event)
             else:
-                self._deliver(running, told)
+                self._deliver(running, event)
         for role in running.roles.take():
             if not role.leader:
                 running.pending.clear()
         running.barriers.poll()
 
-    def _deliver(self, running: Running, told: Records) -> None:
+    def _deliver(self, running: NodeProcess, event: Records) -> None:
         owner = running.owner
-        for index, term, payload in told.records:
+        for index, term, payload in event.records:
             if self._records.setdefault(index, payload) != payload:
                 self.fail(f"record {index} is {self._records[index]!r} here and {payload!r} there")
             if index > owner.upto:
@@ -473,169 +473,173 @@ class World:
                 self._newest_ack = max(self._newest_ack, index)
                 self.counts["acked"] += 1
 
-    def _install(self, owner: Owner, told: JournalManifest) -> None:
-        upto, _, chain = told.manifest.partition(b":")
-        if told.manifest and int(upto) > owner.upto:
+    def _install(self, owner: Owner, event: JournalManifest) -> None:
+        upto, _, chain = event.manifest.partition(b":")
+        if event.manifest and int(upto) > owner.upto:
             owner.upto, owner.chain = int(upto), int(chain)
             self.counts["installed"] += 1
 
-    def _kill(self, place: Place, power: bool) -> None:
-        if place.running is None:
+    def _kill(self, machine: Machine, power: bool) -> None:
+        if machine.running is None:
             return
         self.counts["crashes"] += 1
-        place.running = None
+        machine.running = None
         if power:
-            place.disk.fail_at = None
-            place.disk.lose_power(self.chance)
+            machine.disk.fail_at = None
+            machine.disk.lose_power(self.rng)
         for other in self.places.values():
-            if other.running is not None and place.member.id in other.running.links.up:
-                other.running.links.up.discard(place.member.id)
+            if other.running is not None and machine.member.id in other.running.links.up:
+                other.running.links.up.discard(machine.member.id)
                 with self._on(other):
-                    other.running.links.on_down(place.member.id)
+                    other.running.links.on_down(machine.member.id)
 
     # The network
 
-    def _connect(self, place: Place, running: Running) -> None:
+    def _connect(self, machine: Machine, running: NodeProcess) -> None:
         """Connect to the other members, and detect dead links after a delay."""
-        me = place.member.id
+        me = machine.member.id
         dialling = {name for name, other in self.places.items() if other.running and me in other.running.links.up}
         for peer in sorted(dialling | running.links.known.keys()):
             there = self.places.get(peer)
             cut = (me, peer) in self._cuts or (peer, me) in self._cuts
             reachable = there is not None and there.running is not None and not cut
-            if peer in running.links.up and not reachable and self.chance.random() < TICK / DEAD_LINK:
+            if peer in running.links.up and not reachable and self.rng.random() < TICK / DEAD_LINK:
                 running.links.up.discard(peer)
                 running.links.on_down(peer)
-            elif peer not in running.links.up and reachable and self.chance.random() < 0.3:
+            elif peer not in running.links.up and reachable and self.rng.random() < 0.3:
                 running.links.up.add(peer)
                 running.links.on_up(peer)
 
-    def carry(self, sender: str, receiver: str, message: dict[str, Any]) -> None:
+    def transmit(self, sender: str, receiver: str, message: dict[str, Any]) -> None:
         link = (sender, receiver)
         if link in self._cuts:
             return
-        arrival = self.now + self.plan.delay * self.chance.random() * (10 if self.chance.random() < 0.02 else 1)
+        arrival = self.now + self.plan.delay * self.rng.random() * (10 if self.rng.random() < 0.02 else 1)
         arrival = self._fifo[link] = max(arrival, self._fifo.get(link, 0.0) + 1e-6)
         target = self.places[receiver].running
         source = self.places[sender].running
 
         def arrive() -> None:
-            place = self.places[receiver]
-            if target is None or place.running is not target or link in self._cuts:
+            machine = self.places[receiver]
+            if target is None or machine.running is not target or link in self._cuts:
                 return
             if source is None or receiver not in source.links.up:
                 return
             target.inbox.append((sender, message))
-            if self.now >= place.paused_until:
-                with self._on(place):
-                    self._work(place, target)
+            if self.now >= machine.paused_until:
+                with self._on(machine):
+                    self._work(machine, target)
 
         self._at(arrival, arrive)
 
-    def saw(self, sender: str, receiver: str, message: dict[str, Any]) -> None:
+    def observe(self, sender: str, receiver: str, message: dict[str, Any]) -> None:
         if message["type"] == "response_vote":
             vote = self._votes.setdefault((sender, message["term"]), receiver)
             if vote != receiver:
                 self.fail(f"{sender} votes for {vote} and for {receiver} in term {message['term']}")
 
-    # What clients do
+    # Client operations
 
     def _propose(self) -> None:
-        for place in self.places.values():
-            if place.running is not None and place.running.roles.reported.leader and self.now >= place.paused_until:
-                self._propose_at(place)
+        for machine in self.places.values():
+            if (
+                machine.running is not None
+                and machine.running.roles.reported.leader
+                and self.now >= machine.paused_until
+            ):
+                self._propose_at(machine)
 
-    def _propose_at(self, place: Place) -> int:
-        running = place.running
+    def _propose_at(self, machine: Machine) -> int:
+        running = machine.running
         assert running is not None
         self._names += 1
-        payload = b"%d." % self._names + b"x" * self.chance.choice((0, 10, 200))
-        with self._on(place):
+        payload = b"%d." % self._names + b"x" * self.rng.choice((0, 10, 200))
+        with self._on(machine):
             appended = running.node.propose([payload])
             if appended is None:
                 return 0
             running.pending[appended[0]] = (appended[1], payload)
-            if self.chance.random() < 0.5:
-                self._work(place, running)
+            if self.rng.random() < 0.5:
+                self._work(machine, running)
         return appended[0]
 
     def _read(self) -> None:
         newest = self._newest_ack
-        for place in self.places.values():
-            if place.running is not None and self.now >= place.paused_until:
+        for machine in self.places.values():
+            if machine.running is not None and self.now >= machine.paused_until:
 
-                def settle(index: int | None, newest: int = newest, name: str = place.member.id) -> None:
+                def on_barrier(index: int | None, newest: int = newest, name: str = machine.member.id) -> None:
                     if index is not None and index < newest:
                         self.fail(f"{name} answered a read at {index}, {newest} was acknowledged before it")
                     self.counts["reads"] += index is not None
 
-                with self._on(place):
-                    place.running.barriers.ask(self.chance.random() < 0.5, settle)
+                with self._on(machine):
+                    machine.running.barriers.ask(self.rng.random() < 0.5, on_barrier)
 
     # Faults
 
     def _crash(self) -> None:
-        up = [place for place in self.places.values() if place.running is not None]
+        up = [machine for machine in self.places.values() if machine.running is not None]
         if up:
-            place = self.chance.choice(up)
-            if self.chance.random() < 0.2:
-                place.disk.fail_at = place.disk.steps + self.chance.randint(1, 6)
+            machine = self.rng.choice(up)
+            if self.rng.random() < 0.2:
+                machine.disk.fail_at = machine.disk.steps + self.rng.randint(1, 6)
             else:
-                self._kill(place, self.chance.random() < self.plan.power)
-                self._come_back(place)
+                self._kill(machine, self.rng.random() < self.plan.power)
+                self._restart(machine)
 
     def _crash_all(self) -> None:
-        for place in self.places.values():
-            self._kill(place, self.chance.random() < self.plan.power)
-            self._come_back(place)
+        for machine in self.places.values():
+            self._kill(machine, self.rng.random() < self.plan.power)
+            self._restart(machine)
 
-    def _come_back(self, place: Place) -> None:
+    def _restart(self, machine: Machine) -> None:
         def back() -> None:
-            if place.running is None and not place.retired:
-                self.start(place)
+            if machine.running is None and not machine.retired:
+                self.start(machine)
 
-        self._at(self.now + self.chance.uniform(0.05, 2.5), back)
+        self._at(self.now + self.rng.uniform(0.05, 2.5), back)
 
     def _cut(self) -> None:
         names = sorted(self.places)
-        style = self.chance.random()
+        style = self.rng.random()
         if style < 0.4:
-            name = self.chance.choice(names)
+            name = self.rng.choice(names)
             cuts = {pair for other in names for pair in ((name, other), (other, name))}
         elif style < 0.6:
-            cuts = {(self.chance.choice(names), self.chance.choice(names)) for _ in range(2)}
+            cuts = {(self.rng.choice(names), self.rng.choice(names)) for _ in range(2)}
         elif style < 0.8:
-            one, other = self.chance.sample(names, 2)
+            one, other = self.rng.sample(names, 2)
             cuts = {(one, other), (other, one)}
         else:
-            side = set(self.chance.sample(names, len(names) // 2))
+            side = set(self.rng.sample(names, len(names) // 2))
             cuts = {(a, b) for a in names for b in names if (a in side) != (b in side)}
         self._cuts |= cuts
-        self._at(self.now + self.chance.uniform(0.2, 4.0), lambda: self._cuts.difference_update(cuts))
+        self._at(self.now + self.rng.uniform(0.2, 4.0), lambda: self._cuts.difference_update(cuts))
 
     def _pause(self) -> None:
-        place = self.chance.choice(sorted(self.places.values(), key=lambda one: one.member))
-        place.paused_until = self.now + self.chance.uniform(0.2, 3.0)
+        machine = self.rng.choice(sorted(self.places.values(), key=lambda one: one.member))
+        machine.paused_until = self.now + self.rng.uniform(0.2, 3.0)
 
     def _trim(self) -> None:
         """Owners sync their state and let the log discard the entries that it covers."""
-        up = [place for place in self.places.values() if place.running is not None]
-        for place in up:
-            running = place.running
-            if running is None or self.chance.random() < 0.4 or self.now < place.paused_until:
+        up = [machine for machine in self.places.values() if machine.running is not None]
+        for machine in up:
+            running = machine.running
+            if running is None or self.rng.random() < 0.4 or self.now < machine.paused_until:
                 continue
             owner = running.owner
-            place.kept = Owner(owner.upto, owner.chain)
+            machine.kept = Owner(owner.upto, owner.chain)
             upto = min(running.delivery.cursor, owner.upto)
             try:
                 running.node.journal.trim(upto, b"%d:%d" % (owner.upto, owner.chain))
             except JournalFailed:
-                self._kill(place, power=True)
-                self._come_back(place)
+                self._kill(machine, power=True)
+                self._restart(machine)
 
-    def _leader(self) -> Place | None:
-        found = [place for place in self.places.values() if place.running and place.running.node.established()]
-        return self.chance.choice(found) if found else None
+    def _leader(self) -> Machine | None:
+        found = [machine for machine in self.places.values() if machine.running and machine.running.node.established()]
+        return self.rng.choice(found) if found else None
 
     def _transfer_leadership(self) -> None:
         leader = self._leader()
@@ -653,64 +657,64 @@ class World:
             return
         node = leader.running.node
         inside = {member.id for member in node.members()}
-        waiting = [place for name, place in self.places.items() if name not in inside and not place.retired]
+        waiting = [machine for name, machine in self.places.items() if name not in inside and not machine.retired]
         try:
             if waiting:
                 self._admit(node, waiting[0], inside)
-            elif len(inside) < self.plan.nodes or self.chance.random() < 0.3:
+            elif len(inside) < self.plan.nodes or self.rng.random() < 0.3:
                 if len(inside) < 6:
                     self._newcomers += 1
                     self._arrive(Member(f"n{self._newcomers}", 1, f"sim:{self._newcomers}"))
             else:
-                self._take_out(node, self.chance.choice(sorted(inside - {leader.member.id})))
+                self._remove_member(node, self.rng.choice(sorted(inside - {leader.member.id})))
         except MembershipRejected:
             self.counts["rejected"] += 1
 
     def _arrive(self, member: Member) -> None:
-        place = self.places[member.id] = Place(member, founder=False)
-        self.start(place)
+        machine = self.places[member.id] = Machine(member, founder=False)
+        self.start(machine)
 
-    def _admit(self, node: RaftNode, place: Place, inside: set[str]) -> None:
-        former = f"{place.member.node}.{place.member.incarnation - 1}"
+    def _admit(self, node: RaftNode, machine: Machine, inside: set[str]) -> None:
+        former = f"{machine.member.node}.{machine.member.incarnation - 1}"
         if former in inside:
-            changed = members.removed(node.members(), place.member.node, node.me.node)
+            changed = members.removed(node.members(), machine.member.node, node.me.node)
         else:
-            changed = members.added(node.members(), place.member)
+            changed = members.added(node.members(), machine.member)
         with self._on(self.places[node.me.id]):
             node.change_members(changed)
         self.counts["changes"] += 1
 
-    def _take_out(self, node: RaftNode, name: str) -> None:
-        place = self.places[name]
-        if self.chance.random() < 0.5:
+    def _remove_member(self, node: RaftNode, name: str) -> None:
+        machine = self.places[name]
+        if self.rng.random() < 0.5:
             with self._on(self.places[node.me.id]):
-                node.change_members(members.removed(node.members(), place.member.node, node.me.node))
+                node.change_members(members.removed(node.members(), machine.member.node, node.me.node))
             self.counts["changes"] += 1
-            self._retire_when_out(place)
+            self._retire_when_removed(machine)
         elif all(one.running is not None for one in self.places.values() if not one.retired):
-            self._kill(place, power=False)  # The disk is lost, too.
-            place.retired = True
-            member = place.member
+            self._kill(machine, power=False)  # The disk is lost, too.
+            machine.retired = True
+            member = machine.member
             self._arrive(Member(member.node, member.incarnation + 1, member.address))
             self.counts["wiped"] += 1
 
-    def _retire_when_out(self, place: Place) -> None:
+    def _retire_when_removed(self, machine: Machine) -> None:
         """Stop a removed node once its removal is committed; until then it belongs to the cluster."""
 
-        def look() -> None:
+        def poll() -> None:
             leader = self._leader()
             if leader is not None and leader.running is not None:
                 node = leader.running.node
-                out = place.member.id not in {member.id for member in node.members()}
+                out = machine.member.id not in {member.id for member in node.members()}
                 if out and node.journal.config_index <= node.commit:
-                    self._kill(place, power=False)
-                    place.retired = True
+                    self._kill(machine, power=False)
+                    machine.retired = True
                     return
                 if not out and node.journal.config_index <= node.commit:
                     return
-            self._at(self.now + 0.2, look)
+            self._at(self.now + 0.2, poll)
 
-        self._at(self.now + 0.2, look)
+        self._at(self.now + 0.2, poll)
 
 
 @contextmanager

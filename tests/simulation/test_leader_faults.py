@@ -25,7 +25,7 @@ class Chaos:
     """Three nodes and three clients. Each client resends its mutation until it is answered."""
 
     def __init__(self, body: Body, memory: MemoryCluster, seed: int) -> None:
-        self.body, self.memory, self.chance = body, memory, random.Random(seed)
+        self.body, self.memory, self.rng = body, memory, random.Random(seed)
         self.leader = "a"
         self.clients = {name: Client(body.pipeline("a"), name * 32) for name in "def"}
         self.waiting: dict[str, Mutation] = {}
@@ -34,16 +34,16 @@ class Chaos:
             body.follower(node, 1)
 
     def step(self) -> None:
-        chance = self.chance.random()
-        if chance < 0.1:
-            self.lead(self.chance.choice("abc"))
-        elif chance < 0.14:  # as after a crash
+        roll = self.rng.random()
+        if roll < 0.1:
+            self.lead(self.rng.choice("abc"))
+        elif roll < 0.14:  # as after a crash
             self.body.pipelines.pop(self.leader).close()
             self.body.pipeline(self.leader)
-        elif chance < 0.2:
-            self.body.pipelines[self.chance.choice("abc")].catch_up()
+        elif roll < 0.2:
+            self.body.pipelines[self.rng.choice("abc")].catch_up()
         else:
-            self.send(self.chance.choice("def"), loses=chance > 0.93)
+            self.send(self.rng.choice("def"), loses=roll > 0.93)
 
     def lead(self, node: str) -> None:
         self.memory.elect(node)
@@ -55,34 +55,34 @@ class Chaos:
 
     def send(self, name: str, loses: bool) -> None:
         """`loses`: the leader is deposed while the mutation is in flight; it may be committed or not."""
-        heir = self.chance.choice("abc")
+        successor = self.rng.choice("abc")
         mutation = self.waiting[name] = self.waiting.get(name) or self.mutation(name)
-        deposing = threading.Timer(0.02, self.depose, (heir, self.chance.random() < 0.5))
+        deposing = threading.Timer(0.02, self.depose, (successor, self.rng.random() < 0.5))
         if loses:
             self.memory.hold()
             deposing.start()
         (answer,) = run_to_end(self.body.pipelines[self.leader].steps([mutation])).answers
         if loses:
             deposing.join()
-            self.follow(heir)
+            self.follow(successor)
         if isinstance(answer, Outcome):
             assert mutation.id is not None
             self.answered[mutation.id] = answer
             del self.waiting[name]
 
-    def depose(self, heir: str, arrives: bool) -> None:
+    def depose(self, successor: str, arrives: bool) -> None:
         with self.memory.lock:
             if arrives:
                 self.memory.release()
             self.memory._holding = False
-            self.memory.lead(heir)
+            self.memory.lead(successor)
 
     def mutation(self, name: str) -> Mutation:
         """Of one row, or so large that it is sent in parts."""
-        if self.chance.random() < 0.2:
+        if self.rng.random() < 0.2:
             return self.clients[name].mutation(*[put("note", f"n{row}", any="x" * 50) for row in range(60)])
-        kind, row = self.chance.choice([put, insert, update]), f"n{self.chance.randrange(4)}"
-        return self.clients[name].mutation(kind("note", row, text=f"{self.chance.random():.9f}"))
+        kind, row = self.rng.choice([put, insert, update]), f"n{self.rng.randrange(4)}"
+        return self.clients[name].mutation(kind("note", row, text=f"{self.rng.random():.9f}"))
 
     def check(self, node: str) -> Any:
         """Check that every acknowledged mutation is there and none is pending. Returns the state to compare."""

@@ -52,11 +52,11 @@ def time() -> Iterator[Time]:
     with clock(lambda: moment.now):
         yield moment
     logging.disable(logging.NOTSET)
-    while Stock.opened:
-        Stock.opened.pop().destroy()
+    while StockNode.opened:
+        StockNode.opened.pop().destroy()
 
 
-class Wire(Transport):  # type: ignore[misc]
+class RecordingTransport(Transport):  # type: ignore[misc]
     """A transport for the plain library that records messages."""
 
     def __init__(self) -> None:
@@ -68,20 +68,20 @@ class Wire(Transport):  # type: ignore[misc]
         return True
 
 
-class Stock(SyncObj):  # type: ignore[misc]
+class StockNode(SyncObj):  # type: ignore[misc]
     """The plain library, advanced by the test."""
 
-    opened: ClassVar[list[Stock]] = []
+    opened: ClassVar[list[StockNode]] = []
 
     def __init__(self, others: str = "bc", journal: Path | None = None) -> None:
-        self.wire = Wire()
+        self.wire = RecordingTransport()
         self.applied: list[int] = []
         conf = SyncObjConf(autoTick=False, journalFile=None if journal is None else str(journal))
         super().__init__(StockPeer("a"), [StockPeer(name) for name in others], conf, transport=self.wire)
         self._poller = NullPoller()
         self.opened.append(self)
 
-    def hear(self, peer: str, message: Message) -> None:
+    def receive(self, peer: str, message: Message) -> None:
         self._SyncObj__onMessageReceived(StockPeer(peer), message)
 
     @property
@@ -102,7 +102,7 @@ class Links:
         self.sent: list[tuple[str, Message]] = []
 
     def attach(self, on_message: Any, on_up: Any, on_down: Any) -> None:
-        self.hear = on_message
+        self.receive = on_message
         self.up = on_up
 
     def send(self, peer: str, message: Message) -> None:
@@ -121,7 +121,7 @@ class Links:
         return [message for _, message in self.sent if message["type"] == kind]
 
 
-class Ours:
+class OurNode:
     """Our node `a`, advanced by the test."""
 
     def __init__(self, disk: MemoryDisk | None = None, nodes: int = 3) -> None:
@@ -135,26 +135,26 @@ class Ours:
         for member in MEMBERS[1:nodes]:
             self.links.up(member.id)
 
-    def hear(self, peer: str, message: Message) -> None:
-        self.links.hear(peer, message)
+    def receive(self, peer: str, message: Message) -> None:
+        self.links.receive(peer, message)
 
     def follow(self, term: int, entries: list[Any], prev: int = 1, prev_term: int = 0, commit: int = 1) -> None:
         """Receive a message from the leader b, and return the response."""
-        self.hear(B, append(term, entries, prev, prev_term, commit))
+        self.receive(B, append(term, entries, prev, prev_term, commit))
         self.node.doTick()
 
     def lead(self, time: Time, voters: tuple[str, ...] = (B,)) -> None:
         time.now += 2
         self.node.doTick()
         for peer in (B, C, "d.1", "e.1"):
-            self.hear(peer, {"type": "pre_vote_response", "term": 0, "asked": self.node.term + 1, "granted": True})
+            self.receive(peer, {"type": "pre_vote_response", "term": 0, "asked": self.node.term + 1, "granted": True})
         self.node.doTick()
         for peer in voters:
-            self.hear(peer, {"type": "response_vote", "term": self.node.term})
+            self.receive(peer, {"type": "response_vote", "term": self.node.term})
 
     def ack(self, peer: str, index: int, at: int) -> None:
         ack = {"type": "next_node_idx", "next_node_idx": index + 1, "reset": False, "success": True, "at": at}
-        self.hear(peer, {**ack, "round": 0.0})
+        self.receive(peer, {**ack, "round": 0.0})
         self.node.doTick()
 
 
@@ -179,76 +179,76 @@ def wants_vote(term: int) -> Message:
 
 
 def test_t1_a_vote_survives_a_power_loss(time: Time, tmp_path: Path) -> None:  # K18
-    stock = Stock(journal=tmp_path / "journal")
+    stock = StockNode(journal=tmp_path / "journal")
     kept = shutil.copytree(tmp_path, tmp_path.parent / "kept")  # no sync follows: a power loss may leave just this
-    stock.hear("b", wants_vote(5))
-    again = Stock(journal=kept / "journal")
-    again.hear("c", wants_vote(5))
+    stock.receive("b", wants_vote(5))
+    again = StockNode(journal=kept / "journal")
+    again.receive("c", wants_vote(5))
     assert [stock.wire.sent[-1]["type"], again.wire.sent[-1]["type"]] == ["response_vote", "response_vote"]
 
-    ours = Ours()
+    ours = OurNode()
     time.now += 1
-    ours.hear(B, wants_vote(5))
+    ours.receive(B, wants_vote(5))
     ours.disk.lose_power(random.Random(1))
-    restarted = Ours(ours.disk)
+    restarted = OurNode(ours.disk)
     time.now += 1
-    restarted.hear(C, wants_vote(5))
+    restarted.receive(C, wants_vote(5))
     assert (len(ours.links.of("response_vote")), restarted.links.of("response_vote")) == (1, [])
     assert (restarted.node.term, restarted.journal.vote) == (5, B)
 
 
 def test_t1b_a_torn_vote_is_detected(tmp_path: Path) -> None:  # K9
-    stock = Stock(journal=tmp_path / "journal")
-    stock.hear("b", wants_vote(5))
+    stock = StockNode(journal=tmp_path / "journal")
+    stock.receive("b", wants_vote(5))
     meta = tmp_path / "journal.meta"
     meta.write_bytes(meta.read_bytes()[: meta.stat().st_size // 2])
-    assert Stock(journal=tmp_path / "journal").log.getCurrentTerm() == 0
+    assert StockNode(journal=tmp_path / "journal").log.getCurrentTerm() == 0
 
     disk = MemoryDisk()
-    ours = Ours(disk)
+    ours = OurNode(disk)
     ours.journal.set_vote(5, B)
     ours.journal.add(b"\x01", 2, 5)
     ours.journal.sync()
     content = next(iter(disk.files.values()))
     content.now[content.now.index(b"b.1", 300)] ^= 1
     with pytest.raises(Damaged):
-        Ours(disk)
+        OurNode(disk)
 
 
-def test_t2_a_peer_votes_once_and_strangers_not_at_all(time: Time) -> None:  # K18
-    stock = Stock(others="bcde")
+def test_t2_a_peer_votes_once_and_non_members_never(time: Time) -> None:  # K18
+    stock = StockNode(others="bcde")
     stock._SyncObj__connectedNodes.add(StockPeer("b"))
     time.now += 5
     stock.doTick()
     for _ in range(2):
-        stock.hear("b", {"type": "response_vote", "term": 1})
+        stock.receive("b", {"type": "response_vote", "term": 1})
     assert stock._isLeader()
 
-    ours = Ours(nodes=5)
+    ours = OurNode(nodes=5)
     ours.lead(time, voters=(B, B, "stranger.1"))
     assert not ours.node._isLeader()
-    ours.hear(C, {"type": "response_vote", "term": 1})
+    ours.receive(C, {"type": "response_vote", "term": 1})
     assert ours.node._isLeader()
 
 
 def test_t3_a_snapshot_commits_no_local_entry(time: Time) -> None:  # K12
-    stock = Stock()
-    stock.hear("b", {**append(1, entries(2, 9, 1, b"\x00"), 1, 0, 1)})
+    stock = StockNode()
+    stock.receive("b", {**append(1, entries(2, 9, 1, b"\x00"), 1, 0, 1)})
     chunk = (b"part of a dump", True, False)
-    stock.hear("c", {"type": "append_entries", "term": 2, "commit_index": 100, "serialized": chunk})
+    stock.receive("c", {"type": "append_entries", "term": 2, "commit_index": 100, "serialized": chunk})
     assert stock.raftCommitIndex == 9
 
-    ours = Ours()
+    ours = OurNode()
     ours.follow(1, entries(2, 9, 1))
     late = {"type": "append_entries", "term": 2, "commit_index": 100, "round": 1.0, "snapshot": [1, 0, b"", b""]}
-    ours.hear(C, late)
+    ours.receive(C, late)
     assert (ours.node.commit, ours.journal.last) == (1, 9)
-    ours.hear(C, {**late, "snapshot": [50, 2, b"m", ours.journal.members]})
+    ours.receive(C, {**late, "snapshot": [50, 2, b"m", ours.journal.members]})
     assert (ours.node.commit, ours.journal.last, ours.journal.snapshot.manifest) == (50, 50, b"m")
 
 
 def test_t4_a_crash_between_snapshot_and_trim_loses_nothing() -> None:  # K12
-    stock = Stock()
+    stock = StockNode()
     for entry in entries(2, 20, 1, b"\x01"):
         stock.log.add(*entry)
     tenth, ninth = stock.log[9], stock.log[8]
@@ -258,14 +258,14 @@ def test_t4_a_crash_between_snapshot_and_trim_loses_nothing() -> None:  # K12
 
     for step in range(1, 4):
         disk = MemoryDisk()
-        ours = Ours(disk)
+        ours = OurNode(disk)
         ours.follow(1, entries(2, 20, 1), commit=20)
         disk.fail_at = disk.steps + step
         with pytest.raises(JournalFailed) if step < 3 else nothing():
             ours.journal.trim(10, b"m")
         disk.fail_at = None
         disk.lose_power(random.Random(step))
-        assert [entry[1] for entry in Ours(disk).journal[1:]][-10:] == list(range(11, 21))
+        assert [entry[1] for entry in OurNode(disk).journal[1:]][-10:] == list(range(11, 21))
 
 
 class nothing:
@@ -277,12 +277,12 @@ class nothing:
 
 
 def test_t5_an_old_message_does_not_truncate_acknowledged_entries() -> None:  # K12
-    stock = Stock()
-    stock.hear("b", append(1, entries(2, 62, 1, b"\x01"), 1, 0, 62))
-    stock.hear("b", append(1, [], 12, 1, 12))
+    stock = StockNode()
+    stock.receive("b", append(1, entries(2, 62, 1, b"\x01"), 1, 0, 62))
+    stock.receive("b", append(1, [], 12, 1, 12))
     assert stock.log[-1][1] == 12
 
-    ours = Ours()
+    ours = OurNode()
     ours.follow(1, entries(2, 62, 1), commit=62)
     ours.follow(1, [], prev=12, prev_term=1, commit=12)
     ours.follow(1, entries(13, 30, 1), prev=12, prev_term=1, commit=12)
@@ -291,22 +291,22 @@ def test_t5_an_old_message_does_not_truncate_acknowledged_entries() -> None:  # 
 
 
 def test_t5_a_real_conflict_is_still_truncated() -> None:  # K12
-    ours = Ours()
+    ours = OurNode()
     ours.follow(1, entries(2, 20, 1), commit=5)
     ours.follow(3, entries(10, 12, 3), prev=9, prev_term=1, commit=9)
     assert (ours.journal.last, ours.journal.last_term, ours.node.commit) == (12, 3, 9)
 
 
 def test_t6_an_acknowledgement_counts_in_its_own_term_only(time: Time) -> None:  # K12
-    stock = Stock()
+    stock = StockNode()
     stock._SyncObj__connectedNodes.add(StockPeer("b"))
     time.now += 5
     stock.doTick()
-    stock.hear("b", {"type": "response_vote", "term": 1})
-    stock.hear("c", {"type": "next_node_idx", "next_node_idx": 50, "reset": False, "success": True})
+    stock.receive("b", {"type": "response_vote", "term": 1})
+    stock.receive("c", {"type": "next_node_idx", "next_node_idx": 50, "reset": False, "success": True})
     assert stock._SyncObj__raftMatchIndex[StockPeer("c")] == 49
 
-    ours = Ours()
+    ours = OurNode()
     ours.lead(time)
     ours.ack(C, ours.journal.last, at=0)
     ours.ack(C, ours.journal.last + 40, at=1)
@@ -315,7 +315,7 @@ def test_t6_an_acknowledgement_counts_in_its_own_term_only(time: Time) -> None: 
     assert ours.node.commit == ours.journal.last
 
 
-def alone(stock: Stock, time: Time) -> Stock:
+def alone(stock: StockNode, time: Time) -> StockNode:
     """The leader of a cluster of one."""
     time.now += 5
     stock.doTick()
@@ -324,7 +324,7 @@ def alone(stock: Stock, time: Time) -> Stock:
 
 
 def test_t7_an_invalid_record_does_not_stop_replication(time: Time) -> None:  # K7
-    stock = alone(Stock(others=""), time)
+    stock = alone(StockNode(others=""), time)
     stock.apply(-1)
     stock.doTick()
     for _ in range(3):
@@ -332,11 +332,11 @@ def test_t7_an_invalid_record_does_not_stop_replication(time: Time) -> None:  # 
             stock.doTick()
     assert stock.applied == [-1, -1, -1]
 
-    ours = Ours()
+    ours = OurNode()
     delivery = Delivery(ours.node)
     ours.follow(1, entries(2, 3, 1, b"\xc8poison"), commit=3)
-    told = delivery.take(1000)
-    assert isinstance(told, Records) and [record[0] for record in told.records] == [2, 3]
+    event = delivery.take(1000)
+    assert isinstance(event, Records) and [record[0] for record in event.records] == [2, 3]
     ours.follow(1, entries(4, 4, 1), prev=3, prev_term=1, commit=4)
     assert delivery.take(1000) is not None and delivery.take(1000) is None
 
@@ -345,7 +345,7 @@ def test_t8_a_callback_that_raises_does_not_apply_twice(time: Time, tmp_path: Pa
     def raises(*_: object) -> None:
         raise ValueError("of the caller")
 
-    stock = alone(Stock(others=""), time)
+    stock = alone(StockNode(others=""), time)
     stock.apply(1, callback=raises)
     stock.doTick()
     with pytest.raises(ValueError):
@@ -363,24 +363,24 @@ def test_t8_a_callback_that_raises_does_not_apply_twice(time: Time, tmp_path: Pa
 
 
 def test_t9_a_follower_rejects_proposals_at_once(time: Time) -> None:  # K2
-    stock = Stock()
+    stock = StockNode()
     answered: list[Any] = []
-    stock.hear("b", append(1, [], 1, 0, 1))
+    stock.receive("b", append(1, [], 1, 0, 1))
     stock.apply(1, callback=lambda *answer: answered.append(answer))
     for _ in range(50):
         time.now += 0.1
-        stock.hear("b", append(1, [], 1, 0, 1))
+        stock.receive("b", append(1, [], 1, 0, 1))
         stock.doTick()
     assert answered == []
 
-    ours = Ours()
+    ours = OurNode()
     ours.follow(1, [])
     assert ours.node.propose([b"x"]) is None
 
 
 def chunks(size: int) -> str:
-    """Send a large entry in pieces with the plain library. Returns what the receiver makes of them."""
-    leader, follower = Stock(), Stock()
+    """Send a large entry in pieces with the plain library. Returns what the receiver reassembles."""
+    leader, follower = StockNode(), StockNode()
     leader.log.add(b"\x01" + b"x" * size, 2, 0)
     leader._SyncObj__connectedNodes.add(StockPeer("b"))
     leader._SyncObj__raftNextIndex.update({StockPeer("b"): 2, StockPeer("c"): 2})
@@ -388,7 +388,7 @@ def chunks(size: int) -> str:
     try:
         for message in leader.wire.sent:
             if message.get("transmission") or message.get("entries"):
-                follower.hear("a", message)
+                follower.receive("a", message)
     except Exception as problem:
         return type(problem).__name__
     return "whole" if follower.log[-1][1] == 2 else "nothing"
@@ -399,17 +399,17 @@ def test_t10_entries_of_any_size_arrive() -> None:  # K1
     assert {chunks(size) for size in sizes} - {"whole"}
 
     for size in [*sizes, (1 << 20) - 1]:
-        ours = Ours()
+        ours = OurNode()
         ours.follow(1, [(b"\xc8" + b"x" * size, 2, 1)], commit=2)
         assert len(ours.journal.entry(2)[0]) == size + 1
 
 
 def test_t11_a_first_entry_of_any_size_is_kept(tmp_path: Path) -> None:  # K8
     """0.3.14 loses it; 0.3.17, the pinned version, does not."""
-    Stock(journal=tmp_path / "journal").log.add(b"\x01" * 20_000, 2, 0)
-    ours = Ours()
+    StockNode(journal=tmp_path / "journal").log.add(b"\x01" * 20_000, 2, 0)
+    ours = OurNode()
     ours.follow(1, [(b"\x01" * 20_000, 2, 1)])
-    assert len(Ours(ours.disk).journal.entry(2)[0]) == 20_000
+    assert len(OurNode(ours.disk).journal.entry(2)[0]) == 20_000
 
 
 def test_t12_a_kill_inside_compaction_leaves_the_old_or_the_new_log(
@@ -436,7 +436,7 @@ def test_t12_a_kill_inside_compaction_leaves_the_old_or_the_new_log(
 
     for step in range(1, 8):
         disk = MemoryDisk()
-        ours = Ours(disk)
+        ours = OurNode(disk)
         ours.follow(1, entries(2, 40, 1), commit=40)
         disk.fail_at = disk.steps + step
         try:
@@ -444,7 +444,7 @@ def test_t12_a_kill_inside_compaction_leaves_the_old_or_the_new_log(
         except JournalFailed:
             disk.fail_at = None
             disk.lose_power(random.Random(step))
-        again = Ours(disk).journal
+        again = OurNode(disk).journal
         assert (again.base, again.last) in ((1, 40), (500, 500))
 
 
@@ -454,12 +454,12 @@ def test_t13_nothing_is_acknowledged_before_it_is_synced(monkeypatch: pytest.Mon
         for name in ("fsync", "fdatasync"):
             patched.setattr(os, name, synced.append)
         patched.setattr(pysyncobj.journal.ResizableFile, "flush", synced.append)
-        stock = Stock(journal=tmp_path / "journal")
-        stock.hear("b", append(1, entries(2, 30, 1, b"\x01"), 1, 0, 30))
+        stock = StockNode(journal=tmp_path / "journal")
+        stock.receive("b", append(1, entries(2, 30, 1, b"\x01"), 1, 0, 30))
     assert (synced, stock.wire.sent[-1]["success"]) == ([], True)
 
-    ours = Ours()
-    ours.hear(B, append(1, entries(2, 30, 1), 1, 0, 1))
+    ours = OurNode()
+    ours.receive(B, append(1, entries(2, 30, 1), 1, 0, 1))
     assert ours.links.sent == []
     ours.disk.fail_at = ours.disk.steps + 2
     with pytest.raises(JournalFailed):
@@ -468,7 +468,7 @@ def test_t13_nothing_is_acknowledged_before_it_is_synced(monkeypatch: pytest.Mon
 
 
 def test_a_leader_steps_down_for_a_higher_term(time: Time) -> None:  # K6
-    ours = Ours()
+    ours = OurNode()
     ours.lead(time)
     ours.ack(B, ours.journal.last, at=1)
     assert ours.node.established()
@@ -477,7 +477,7 @@ def test_a_leader_steps_down_for_a_higher_term(time: Time) -> None:  # K6
 
 
 def test_lost_leadership_is_always_reported(time: Time) -> None:  # K3
-    ours = Ours()
+    ours = OurNode()
     roles = Roles(ours.node, Delivery(ours.node))
     ours.node.on_lost = roles.lost
     ours.lead(time)
@@ -492,54 +492,54 @@ def test_lost_leadership_is_always_reported(time: Time) -> None:  # K3
 
 
 def test_a_node_with_a_live_leader_does_not_vote(time: Time) -> None:  # K6
-    ours = Ours()
+    ours = OurNode()
     ours.follow(1, [])
-    ours.hear(C, wants_vote(5))
+    ours.receive(C, wants_vote(5))
     assert (ours.node.term, ours.links.of("response_vote")) == (1, [])
     time.now += 2
-    ours.hear(C, wants_vote(5))
+    ours.receive(C, wants_vote(5))
     assert len(ours.links.of("response_vote")) == 1
 
 
 def test_a_restarted_leader_ignores_its_old_clock(time: Time) -> None:  # K25
     """It would take its own earlier messages for messages from the future, and its lease would never end."""
-    ours = Ours()
-    ours.hear(B, {**append(1, [], 1, 0, 1), "round": 5000.0})
+    ours = OurNode()
+    ours.receive(B, {**append(1, [], 1, 0, 1), "round": 5000.0})
     ours.node.doTick()
     time.now += 2
-    ours.hear(B, wants_vote(3))
-    ours.hear(B, {**append(1, [], 1, 0, 1), "round": 5000.1})  # in flight since before
+    ours.receive(B, wants_vote(3))
+    ours.receive(B, {**append(1, [], 1, 0, 1), "round": 5000.1})  # in flight since before
     ours.node.doTick()
     assert [(ack["at"], ack["round"]) for ack in ours.links.of("next_node_idx")] == [(1, 5000.0), (3, -math.inf)]
 
 
-class Waits(NullPoller):
+class RecordingPoller(NullPoller):
     """Records what was sent before the node waits for messages."""
 
-    def __init__(self, told: list[int]) -> None:
-        self._told, self.known = told, 0
+    def __init__(self, delivered: list[int]) -> None:
+        self._delivered, self.known = delivered, 0
 
     def poll(self, timeout: float) -> None:
-        self.known = self._told[-1]
+        self.known = self._delivered[-1]
 
 
 def test_commits_are_delivered_before_waiting_for_messages(time: Time) -> None:  # K24
-    ours, told = Ours(), [0]
+    ours, delivered = OurNode(), [0]
     ours.lead(time)
-    ours.node.on_commit.append(lambda: told.append(ours.node.commit))
-    ours.node._poller = waits = Waits(told)
+    ours.node.on_commit.append(lambda: delivered.append(ours.node.commit))
+    ours.node._poller = waits = RecordingPoller(delivered)
     ours.ack(B, ours.journal.last, ours.node.term)
     assert waits.known == ours.node.commit == ours.journal.last > 1
 
 
 def test_commit_notices_are_answered_only_on_a_mismatch() -> None:  # K24
-    ours = Ours()
+    ours = OurNode()
     ours.follow(1, entries(2, 3, 1))
     answers = len(ours.links.of("next_node_idx"))
-    ours.hear(B, {**append(1, [], 3, 1, 3), "quiet": True})
+    ours.receive(B, {**append(1, [], 3, 1, 3), "quiet": True})
     ours.node.doTick()
     assert (ours.node.commit, len(ours.links.of("next_node_idx"))) == (3, answers)
-    ours.hear(B, {**append(1, [], 9, 1, 9), "quiet": True})
+    ours.receive(B, {**append(1, [], 9, 1, 9), "quiet": True})
     ours.node.doTick()
     assert ours.links.of("next_node_idx")[answers:] != [] and ours.node.commit == 3
 

@@ -49,7 +49,7 @@ def test_a_simulation_is_reproducible() -> None:
         assert (first.counts, first._records) == (second.counts, second._records)
 
 
-def rough(nodes: int = 3, **more: Any) -> Plan:
+def faulty_plan(nodes: int = 3, **more: Any) -> Plan:
     """A world in which every kind of fault is frequent."""
     usual = {
         "seconds": 9.0, "crash": 1.0, "power": 1.0, "cut": 1.0, "pause": 0.5, "delay": 0.15, "trim": 1.0,
@@ -58,7 +58,7 @@ def rough(nodes: int = 3, **more: Any) -> Plan:
     return Plan(nodes=nodes, **(usual | more))
 
 
-class SpeaksBeforeSync(MessageGuard):
+class SendsBeforeSync(MessageGuard):
     def before_vote(self) -> None:
         return None
 
@@ -77,7 +77,7 @@ class CountsVotesTwice(MessageGuard):
         self._node.receive(peer, message)
 
 
-class CommitsWhatItDidNotCompare(MessageGuard):
+class CommitsUnverifiedEntries(MessageGuard):
     def _take(self, peer: str, message: Message, verified: int, new: list[Any]) -> None:
         if not new and self._journal.last > verified:
             self._idle(peer, message, max(verified, message["commit_index"]))
@@ -90,7 +90,7 @@ class NeverStepsDown(MessageGuard):
         return True
 
 
-class CutsWhatMatches(MessageGuard):
+class TruncatesMatchingEntries(MessageGuard):
     def take_entries(self, peer: str, message: Message) -> None:
         self._node.receive(peer, message)
 
@@ -113,11 +113,11 @@ class ForgetsVotes(Watched):
 CALM: dict[str, Any] = {"crash": 0.0, "power": 0.0, "pause": 0.0, "trim": 0.0, "delay": 0.001}
 #: A guard without one of its rules, and a world that needs this rule often.
 MUTANTS: list[tuple[type[MessageGuard], dict[str, Any]]] = [
-    (SpeaksBeforeSync, {"crash": 0.5, "cut": 0.3, "trim": 0.0, "delay": 0.02}),
+    (SendsBeforeSync, {"crash": 0.5, "cut": 0.3, "trim": 0.0, "delay": 0.02}),
     (CountsVotesTwice, {"crash": 0.3, "cut": 0.5}),
-    (CommitsWhatItDidNotCompare, {**CALM, "cut": 1.0}),
+    (CommitsUnverifiedEntries, {**CALM, "cut": 1.0}),
     (NeverStepsDown, {**CALM, "cut": 1.0}),
-    (CutsWhatMatches, {"crash": 0.3, "power": 0.5, "cut": 1.0}),
+    (TruncatesMatchingEntries, {"crash": 0.3, "power": 0.5, "cut": 1.0}),
     (TakesEverySnapshot, {"crash": 0.3, "power": 0.5, "cut": 0.5, "trim": 3.0}),
     (LeaseWithoutSilence, {**CALM, "cut": 1.0, "load": 1.0}),
 ]
@@ -133,7 +133,9 @@ def noticed(
     """The first violation in 100 rough worlds; empty if there is none."""
     for seed in range(100):
         try:
-            World(seed, rough(nodes=5 if seed % 3 == 2 else 3, **plan), node_class, journal_class, honest, drift).run()
+            World(
+                seed, faulty_plan(nodes=5 if seed % 3 == 2 else 3, **plan), node_class, journal_class, honest, drift
+            ).run()
         except (Violation, AssertionError, KeyError, IndexError) as violation:
             return repr(violation)
     return ""
@@ -156,7 +158,7 @@ def test_the_simulation_detects_a_journal_that_loses_its_vote() -> None:
     assert noticed(RaftNode, ForgetsVotes)
 
 
-class Bare(MessageGuard):
+class NoGuard(MessageGuard):
     """No guard: PySyncObj's plain core."""
 
     def outgoing(self, peer: str, message: Message) -> None:
@@ -173,31 +175,31 @@ class Bare(MessageGuard):
 
     def incoming(self, peer: str, message: object) -> None:
         assert isinstance(message, dict)
-        shown = (
+        violations = (
             {**self.snapshot_message(message), "commit_index": message["commit_index"]}
             if "snapshot" in message
             else message
         )
-        self._node.receive(peer, shown)
+        self._node.receive(peer, violations)
 
 
-class Stock(RaftNode):
-    guard_class = Bare
+class StockNode(RaftNode):
+    guard_class = NoGuard
 
 
 @pytest.mark.parametrize("honest", [True, False], ids=["synced", "never synced"])
 def test_the_simulation_detects_defects_of_plain_pysyncobj(honest: bool) -> None:
     """With syncs, killed processes suffice. Without syncs, as in the library itself, the power fails, too."""
-    assert noticed(Stock, honest=honest, crash=0.5, power=0.0 if honest else 1.0, cut=0.5, delay=0.02, trim=0.0)
+    assert noticed(StockNode, honest=honest, crash=0.5, power=0.0 if honest else 1.0, cut=0.5, delay=0.02, trim=0.0)
 
 
 def test_the_lowest_retry_index_wins() -> None:  # K13
     def back(index: int) -> Message:
         return {"next_node_idx": index, "reset": True, "success": False, "at": 1, "round": float(index)}
 
-    def forth(index: int) -> Message:
+    def append_message(index: int) -> Message:
         return {"next_node_idx": index, "reset": False, "success": True, "at": 1, "round": 0.0}
 
     assert [ack["next_node_idx"] for ack in merged([back(9), back(4), back(7)])] == [4]
-    assert [ack["next_node_idx"] for ack in merged([forth(5), forth(8), back(9)])] == [8, 9]
-    assert [ack["next_node_idx"] for ack in merged([back(4), forth(6)])] == [6]
+    assert [ack["next_node_idx"] for ack in merged([append_message(5), append_message(8), back(9)])] == [8, 9]
+    assert [ack["next_node_idx"] for ack in merged([back(4), append_message(6)])] == [6]

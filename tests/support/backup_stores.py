@@ -66,12 +66,12 @@ def reached(backup: ObjectStore, project: str, version: int, snapshot: int = 0) 
     """The backup's index of a project, once it has this version and a snapshot of at least version `snapshot`."""
 
     def found() -> BackupIndex | None:
-        there = backed_up(backup, project)
-        shown = there.snapshots[-1].version if there is not None and there.snapshots else 0
-        return there if there is not None and there.version >= version and shown >= snapshot else None
+        index = backed_up(backup, project)
+        snapshot_version = index.snapshots[-1].version if index is not None and index.snapshots else 0
+        return index if index is not None and index.version >= version and snapshot_version >= snapshot else None
 
-    there: BackupIndex = wait_for(found)
-    return there
+    index: BackupIndex = wait_for(found)
+    return index
 
 
 def wait_for(found: Callable[[], Any], patience: float = PATIENCE) -> Any:
@@ -81,4 +81,4 @@ def wait_for(found: Callable[[], Any], patience: float = PATIENCE) -> Any:
         if value := found():
             return value
         time.sleep(0.02)
-    raise AssertionError("it did not come")
+    raise AssertionError("the condition was not met in time")

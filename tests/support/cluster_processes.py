@@ -101,7 +101,7 @@ class NodeProcess(RunningServer):
 
 def _faketime() -> str:
     library = faketime.find()
-    assert library, "wrong clocks need libfaketime; `pytest -k 'not clocks'` runs the rest"
+    assert library, "this test needs libfaketime; skip it with `pytest -k 'not clocks'`"
     return library
 
 
@@ -157,11 +157,11 @@ class ClusterProcesses:
         pause = threading.Event()
         while time.monotonic() < deadline:
             for node in self.running():
-                told = look(node)
-                if told is not None and told["leads"] == node.name:
+                status = look(node)
+                if status is not None and status["leads"] == node.name:
                     return node
             pause.wait(0.05)
-        raise AssertionError("no node leads")
+        raise AssertionError("no leader was elected")
 
 
 def look(node: NodeProcess) -> dict[str, Any] | None:
@@ -170,8 +170,8 @@ def look(node: NodeProcess) -> dict[str, Any] | None:
         with closing(node.connection(3)) as connection:
             connection.request("GET", "/v1/cluster")
             answer = connection.getresponse()
-            told: dict[str, Any] = json.load(answer)
-            return told if answer.status == 200 else None
+            status: dict[str, Any] = json.load(answer)
+            return status if answer.status == 200 else None
     except (OSError, http.client.HTTPException, ValueError):
         return None
 

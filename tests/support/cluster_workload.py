@@ -26,7 +26,7 @@ from tests.support.server_thread import NOTES
 
 #: Errors after which a client resends the same bytes: the mutation was not processed, or its outcome is unknown.
 #: `damaged` concerns only the node that responded.
-AGAIN = {"damaged", "unavailable", "unknown", "out_of_order", "rate_limited", "unreachable"}
+RETRY_CODES = {"damaged", "unavailable", "unknown", "out_of_order", "rate_limited", "unreachable"}
 ROWS = 4
 #: Seconds between two operations of a writer. Without the pause, writers in the long tests use all processor time, and
 #: other steps, such as the start of a node, take several times as long.
@@ -37,12 +37,12 @@ CLIENT = "f" * 32
 class Writer(threading.Thread):
     """A client that appends its own rows and reads and writes shared rows, at random nodes.
 
-    It resends a mutation with the same id until it is answered, even after the story is over: none stays in flight.
+    It resends a mutation with the same id until it is answered, even after the workload stops: none stays in flight.
     """
 
-    def __init__(self, story: Story, seed: int) -> None:
+    def __init__(self, workload: Story, seed: int) -> None:
         super().__init__(name=f"writer-{seed}")
-        self.story, self.chance = story, random.Random(seed)
+        self.story, self.chance = workload, random.Random(seed)
         self.client, self.counter = secrets.token_hex(16), 0
         self.acked: dict[int, int] = {}
         self.history: list[tuple[str, Operation]] = []
@@ -68,7 +68,7 @@ class Writer(threading.Thread):
             if status == 200:
                 version = int(answer["version"])
             else:
-                assert status == 0 or answer["error"]["code"] in AGAIN, answer
+                assert status == 0 or answer["error"]["code"] in RETRY_CODES, answer
                 self.story.given_up.wait(0.01)
         returned = time.monotonic() if version is not None else INFINITE
         if version is not None:
@@ -77,9 +77,12 @@ class Writer(threading.Thread):
         self.history.append((shared, Operation(called, returned, "write", value)))
 
     def read(self, row: str) -> None:
-        wanted = {"statements": [{"sql": "SELECT text FROM note WHERE id=?", "params": [row]}], "level": "linearizable"}
+        request = {
+            "statements": [{"sql": "SELECT text FROM note WHERE id=?", "params": [row]}],
+            "level": "linearizable",
+        }
         called = time.monotonic()
-        status, answer = self.story.ask(self.chance, "sql", wanted)
+        status, answer = self.story.ask(self.chance, "sql", request)
         if status == 200:
             found = answer["results"][0]["rows"]
             operation = Operation(called, time.monotonic(), "read", found[0][0] if found else None)
@@ -91,9 +94,9 @@ class Writer(threading.Thread):
 class Listener(threading.Thread):
     """Follows the feed at one node. After a lost connection it resumes from its cursor."""
 
-    def __init__(self, story: Story, place: str) -> None:
+    def __init__(self, workload: Story, place: str) -> None:
         super().__init__(name=f"listener at {place}", daemon=True)
-        self.story, self.place, self.version = story, place, 1
+        self.story, self.place, self.version = workload, place, 1
         self.faults: list[str] = []
 
     def run(self) -> None:
@@ -142,9 +145,9 @@ class Story:
         self.writers = [Writer(self, seed) for seed in range(writers)]
         self.listeners = [Listener(self, name) for name in cluster.nodes]
 
-    def ask(self, chance: random.Random, what: str, body: Any) -> tuple[int, Any]:
+    def ask(self, rng: random.Random, what: str, body: Any) -> tuple[int, Any]:
         """Send a request to a random node. Returns (0, None) if there was no response."""
-        node = chance.choice(list(self.cluster.nodes.values()))
+        node = rng.choice(list(self.cluster.nodes.values()))
         connection = node.connection(self.patience)
         try:
             headers = {"content-type": "application/json"}
@@ -176,12 +179,12 @@ class Story:
 
     def until_acked(self, more: int, seconds: float = PATIENCE) -> float:
         """Wait for this many more acknowledged writes. Returns the seconds that it took."""
-        began, wanted = time.monotonic(), self.acked() + more
+        started, target = time.monotonic(), self.acked() + more
         pause = threading.Event()
-        while self.acked() < wanted:
-            assert time.monotonic() - began < seconds, f"no write was acknowledged within {seconds} s"
+        while self.acked() < target:
+            assert time.monotonic() - started < seconds, f"no write was acknowledged within {seconds} s"
             pause.wait(0.01)
-        return time.monotonic() - began
+        return time.monotonic() - started
 
     def check(self) -> None:
         """Check that all nodes have the same commits, each acknowledged write exactly once, in a linearizable order.
@@ -201,7 +204,7 @@ class Story:
             assert not differs, f"{name} differs from the first node: {differs[:3]}"
         assert [commit["v"] for commit in commits[0]] == list(range(1, len(commits[0]) + 1))
         ids = [tuple(commit["id"]) for commit in commits[0] if "id" in commit]
-        assert len(ids) == len(set(ids)), "a mutation had two effects"
+        assert len(ids) == len(set(ids)), "a mutation was applied twice"
         versions = {tuple(commit["id"]): commit["v"] for commit in commits[0] if "id" in commit}
         for writer in self.writers:
             for counter, version in writer.acked.items():
@@ -211,7 +214,7 @@ class Story:
             for row, operation in writer.history:
                 rows.setdefault(row, []).append(operation)
         for row, history in rows.items():
-            assert linearizable(history), f"no order of what happened to {row} explains what was seen"
+            assert linearizable(history), f"the history of {row} is not linearizable"
         self.check_listeners(len(commits[0]))
 
     def check_listeners(self, last: int) -> None:
@@ -259,8 +262,8 @@ def settled(cluster: ClusterProcesses, seconds: float = PATIENCE) -> None:
     """Wait until every node runs and follows the same leader."""
     deadline, pause = time.monotonic() + seconds, threading.Event()
     while time.monotonic() < deadline:
-        told = [look(node) for node in cluster.nodes.values()]
-        if all(each is not None and each["leads"] is not None and not each["problems"] for each in told):
+        statuses = [look(node) for node in cluster.nodes.values()]
+        if all(each is not None and each["leads"] is not None and not each["problems"] for each in statuses):
             return
         pause.wait(0.05)
-    raise AssertionError(f"the cluster did not settle: {told}")
+    raise AssertionError(f"the cluster did not converge: {statuses}")

@@ -125,12 +125,12 @@ def conditions(names: list[str]) -> st.SearchStrategy[dict[str, Any]]:
 def documents() -> st.SearchStrategy[dict[str, Any]]:
     """Contracts with one table `t` whose key is `id`."""
 
-    def made(items: dict[str, Any]) -> dict[str, Any]:
+    def created(items: dict[str, Any]) -> dict[str, Any]:
         properties = {"id": {"type": "string"}, **items["properties"]}
         rows = {**items, "required": ["id", *items.get("required", [])], "properties": properties}
         return {"type": "object", "properties": {"t": {"type": "array", "items": rows}}}
 
-    return st.builds(made, objects())
+    return st.builds(created, objects())
 
 
 def cells(column: Column) -> st.SearchStrategy[Any]:

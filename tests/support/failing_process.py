@@ -1,4 +1,4 @@
-"""A child process that says why it fails, and never reads what the server sends."""
+"""A child process that prints why it fails, and never reads what the server sends."""
 
 import os
 

@@ -1,4 +1,4 @@
-"""Runs the snapshot process on a disk where step N kills it, or from which on the disk is full."""
+"""Runs the snapshot process on a disk that kills it at step N, or is full from that step on."""
 
 from __future__ import annotations
 

@@ -68,39 +68,39 @@ def small(path: Path, sql: str) -> bytes:
 Change = Callable[[random.Random, bytearray], None]
 
 
-def place(chance: random.Random, content: bytearray) -> int:
+def place(rng: random.Random, content: bytearray) -> int:
     """A random offset, more often in used parts of pages than in empty ones."""
-    places = [chance.randrange(len(content)) for _ in range(20)]
+    places = [rng.randrange(len(content)) for _ in range(20)]
     return next((at for at in places if content[at]), places[0])
 
 
-def one_byte(chance: random.Random, content: bytearray) -> None:
-    content[place(chance, content)] = chance.randrange(256)
+def one_byte(rng: random.Random, content: bytearray) -> None:
+    content[place(rng, content)] = rng.randrange(256)
 
 
-def few_bits(chance: random.Random, content: bytearray) -> None:
-    for _ in range(chance.randrange(1, 9)):
-        content[place(chance, content)] ^= 1 << chance.randrange(8)
+def few_bits(rng: random.Random, content: bytearray) -> None:
+    for _ in range(rng.randrange(1, 9)):
+        content[place(rng, content)] ^= 1 << rng.randrange(8)
 
 
-def header(chance: random.Random, content: bytearray) -> None:
-    content[chance.randrange(16, 100)] = chance.randrange(256)
+def header(rng: random.Random, content: bytearray) -> None:
+    content[rng.randrange(16, 100)] = rng.randrange(256)
 
 
-def pointer(chance: random.Random, content: bytearray) -> None:
+def pointer(rng: random.Random, content: bytearray) -> None:
     """Write a page number at a random offset, so that pointers may form cycles or dead ends."""
-    at = chance.randrange(100, len(content) - 4)
-    content[at : at + 4] = chance.randrange(len(content) // 512 + 2).to_bytes(4, "big")
+    at = rng.randrange(100, len(content) - 4)
+    content[at : at + 4] = rng.randrange(len(content) // 512 + 2).to_bytes(4, "big")
 
 
-def cut(chance: random.Random, content: bytearray) -> None:
-    del content[chance.randrange(1, len(content)) :]
+def cut(rng: random.Random, content: bytearray) -> None:
+    del content[rng.randrange(1, len(content)) :]
 
 
-def pages_swapped(chance: random.Random, content: bytearray) -> None:
+def pages_swapped(rng: random.Random, content: bytearray) -> None:
     size = int.from_bytes(content[16:18], "big") or 1024
     size = 65536 if size == 1 else size
-    one, other = (chance.randrange(max(1, len(content) // size)) * size for _ in "ab")
+    one, other = (rng.randrange(max(1, len(content) // size)) * size for _ in "ab")
     content[one : one + size], content[other : other + size] = content[other : other + size], content[one : one + size]
 
 
@@ -109,11 +109,11 @@ CHANGES: Sequence[Change] = (one_byte, few_bits, header, pointer, cut, pages_swa
 
 def mutants(content: bytes, count: int, seed: int = 1) -> Iterator[bytes]:
     """`count` damaged versions of the file; half of them differ in one byte."""
-    chance = random.Random(seed)
+    rng = random.Random(seed)
     for number in range(count):
         changed = bytearray(content)
-        change = one_byte if number % 2 else chance.choice(CHANGES)
-        change(chance, changed)
+        change = one_byte if number % 2 else rng.choice(CHANGES)
+        change(rng, changed)
         yield bytes(changed)
 
 

@@ -26,9 +26,9 @@ class Plan:
         self.http = server.http
         self.contract = server.new_name()
         assert server.http.put(f"/v1/contracts/{self.contract}", json=contract).status_code == 201
-        made = server.http.post("/v1/projects", json={"name": self.contract, "contract": self.contract})
-        assert made.status_code == 201, made.text
-        self.id, self.at = made.json()["id"], f"/v1/projects/{made.json()['id']}"
+        created = server.http.post("/v1/projects", json={"name": self.contract, "contract": self.contract})
+        assert created.status_code == 201, created.text
+        self.id, self.at = created.json()["id"], f"/v1/projects/{created.json()['id']}"
 
     @classmethod
     def there(cls, server: Serving, id: str) -> Plan:

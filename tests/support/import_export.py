@@ -16,9 +16,11 @@ PIECE = 1 << 20
 
 def upload(http: httpx.Client, content: bytes, name: str, piece: int = PIECE) -> dict[str, Any]:
     """Create an import, send the content, finish. Returns the state of the import."""
-    made: dict[str, Any] = http.post("/v1/imports", json={"name": name, "size": len(content)}).raise_for_status().json()
-    send(http, made["id"], content, 0, piece)
-    finished = http.post(f"/v1/imports/{made['id']}/finish", json={"hash": hashlib.sha256(content).hexdigest()})
+    created: dict[str, Any] = (
+        http.post("/v1/imports", json={"name": name, "size": len(content)}).raise_for_status().json()
+    )
+    send(http, created["id"], content, 0, piece)
+    finished = http.post(f"/v1/imports/{created['id']}/finish", json={"hash": hashlib.sha256(content).hexdigest()})
     found: dict[str, Any] = finished.raise_for_status().json()
     return found
 

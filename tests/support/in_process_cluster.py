@@ -61,13 +61,13 @@ class InProcessCluster:
 
     def project(self, at: str = "a", contract: dict[str, Any] = NOTES) -> str:
         """Create a project, of notes by default, at one node and wait until all nodes know it."""
-        made = self[at].project(contract=contract)
+        created = self[at].project(contract=contract)
         deadline = time.monotonic() + PATIENCE
         for serving in self.serving.values():
-            while serving.http.get(f"/v1/projects/{made}").status_code != 200:
+            while serving.http.get(f"/v1/projects/{created}").status_code != 200:
                 assert time.monotonic() < deadline
                 time.sleep(0.01)
-        return made
+        return created
 
     def stop(self) -> None:
         for serving in self.serving.values():
@@ -80,9 +80,9 @@ class InProcessCluster:
 @contextmanager
 def in_process_cluster(folder: Path, **options: Any) -> Iterator[InProcessCluster]:
     with MemoryCluster("a", "b", "c").running() as memory:
-        made = InProcessCluster(folder, memory)
-        made.start(**options)
+        created = InProcessCluster(folder, memory)
+        created.start(**options)
         try:
-            yield made
+            yield created
         finally:
-            made.stop()
+            created.stop()

@@ -80,17 +80,17 @@ def make(path: Path, nodes: int, links: int, docs: int, pictures: int, words: in
 def publish(folder: Path, **numbers: int) -> dict[str, Any]:
     """Create the database and `latest.json`. Returns the content of the latter."""
     folder.mkdir(parents=True, exist_ok=True)
-    made = folder / "made.db"
-    make(made, **numbers)
-    hash = snapshot_hash(made)
+    created = folder / "made.db"
+    make(created, **numbers)
+    hash = snapshot_hash(created)
     name = f"{VERSION}-{hash}.db"
-    made.rename(folder / name)
-    said = {
+    created.rename(folder / name)
+    description = {
         "format": 1, "project": PROJECT, "name": "Large", "epoch": "2b" * 16, "version": VERSION, "seq": VERSION,
         "url": name, "size": (folder / name).stat().st_size, "page_size": PAGE, "hash": hash,
     }  # fmt: skip
-    (folder / "latest.json").write_text(json.dumps(said))
-    return said
+    (folder / "latest.json").write_text(json.dumps(description))
+    return description
 
 
 def snapshot_hash(path: Path) -> str:

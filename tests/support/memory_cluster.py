@@ -120,10 +120,10 @@ class MemoryPort:
     def transfer(self, node: str | None = None) -> Future[None]:
         with self._cluster.lock:
             others = [other for other in self._cluster.reachable() if other != self.member.node]
-            heir = node or (others[0] if others else None)
-            if heir not in others:
+            successor = node or (others[0] if others else None)
+            if successor not in others:
                 return _failed(MembershipRejected("no other node is connected and up to date; try again"))
-            return self._cluster.change(self, lambda: self._cluster.lead(heir))
+            return self._cluster.change(self, lambda: self._cluster.lead(successor))
 
     def stop(self) -> None:
         with self._cluster.lock:
@@ -332,9 +332,9 @@ class MemoryCluster:
         node, last = port.member.node, self.log.last
         matched = {other: self._ports[other].sent for other in self._members - {node}} if self.leader == node else {}
         connected = frozenset(self.reachable()) - {node}
-        heard = {other.node: other.incarnation for other in members if other.node in connected}
+        received = {other.node: other.incarnation for other in members if other.node in connected}
         return Status(
-            node, port.role, members, connected, first, last, last, port.delivered, trimmed, matched, heard, 0
+            node, port.role, members, connected, first, last, last, port.delivered, trimmed, matched, received, 0
         )  # fmt: skip
 
     def change(self, port: MemoryPort, change: Callable[[], None]) -> Future[None]:

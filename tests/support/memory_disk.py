@@ -89,13 +89,13 @@ class MemoryDisk:
         if self.fail_at is not None and self.steps >= self.fail_at:
             raise OSError(errno.ENOSPC, "No space left on device")
 
-    def lose_power(self, chance: random.Random) -> None:
+    def lose_power(self, rng: random.Random) -> None:
         """Names and bytes changed since their last sync survive, disappear, or tear at a sector boundary."""
-        names = dict(self.files) if chance.random() < 0.5 else dict(self._kept_names)
+        names = dict(self.files) if rng.random() < 0.5 else dict(self._kept_names)
         for content in {id(one): one for one in [*names.values(), *self._kept_names.values()]}.values():
-            everything = chance.random() < 0.2
+            everything = rng.random() < 0.2
             for offset, data in content.loose:
-                _survive(content.kept, offset, data, chance, everything)
+                _survive(content.kept, offset, data, rng, everything)
             content.loose.clear()
             content.now = bytearray(content.kept)
         self.files, self._kept_names = names, dict(names)
@@ -107,13 +107,13 @@ def put(target: bytearray, offset: int, data: bytes) -> None:
     target[offset : offset + len(data)] = data
 
 
-def _survive(kept: bytearray, offset: int, data: bytes, chance: random.Random, everything: bool) -> None:
-    fate = 0.0 if everything else chance.random()
-    if fate < 0.4:
+def _survive(kept: bytearray, offset: int, data: bytes, rng: random.Random, everything: bool) -> None:
+    roll = 0.0 if everything else rng.random()
+    if roll < 0.4:
         put(kept, offset, data)
-    elif fate < 0.7:
+    elif roll < 0.7:
         end = 0
         while end < len(data):
             start, end = end, min(len(data), (offset + end) // SECTOR * SECTOR + SECTOR - offset)
-            if chance.random() < 0.5:
+            if rng.random() < 0.5:
                 put(kept, offset + start, data[start:end])

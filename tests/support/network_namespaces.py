@@ -94,8 +94,8 @@ class Network:
         what = ("neighbour", "replace", self.address(receiver), "lladdr", hardware, "dev", "eth0", "nud", "permanent")
         self._in(sender, *what)
 
-    def _in(self, name: str, *words: str) -> None:
-        _run("-n", self._space(name), *words)
+    def _in(self, name: str, *args: str) -> None:
+        _run("-n", self._space(name), *args)
 
 
 def _hardware(place: int) -> str:
@@ -108,9 +108,9 @@ def _ip() -> str:
     return path
 
 
-def _run(*words: str) -> None:
-    done = subprocess.run([_ip(), *words], capture_output=True, text=True)
-    assert not done.returncode, f"ip {' '.join(words)}: {done.stderr}"
+def _run(*args: str) -> None:
+    done = subprocess.run([_ip(), *args], capture_output=True, text=True)
+    assert not done.returncode, f"ip {' '.join(args)}: {done.stderr}"
 
 
 def _enter(space: int) -> None:
@@ -123,11 +123,11 @@ def _enter(space: int) -> None:
 def network(names: str) -> Iterator[Network]:
     """Fails where network namespaces are not available, so that the partition tests are never skipped unnoticed."""
     assert os.path.exists("/proc/self/ns/net") and os.geteuid() == 0, (
-        "partitions need network namespaces: Linux, and root; without them `pytest -k 'not partitions'` runs the rest"
+        "partition tests need Linux network namespaces and root; skip them with `pytest -k 'not partitions'`"
     )
-    made = Network(names)
+    created = Network(names)
     try:
-        made.build()
-        yield made
+        created.build()
+        yield created
     finally:
-        made.remove()
+        created.remove()

@@ -1,6 +1,6 @@
-"""The inside of a write pipeline, for tests that damage it, stop it or compare its state.
+"""The internals of a write pipeline, for tests that damage it, stop it or compare its state.
 
-Other tests use public interfaces. When the pipeline changes, only this file follows.
+Other tests use public interfaces, so only this file has to change with the pipeline.
 """
 
 from __future__ import annotations

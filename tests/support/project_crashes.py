@@ -112,20 +112,20 @@ def dying(step: Step) -> Files:
     return files
 
 
-async def with_catalog(data: Path, files: Files, story: Callable[[Catalog], Any]) -> Any:
+async def with_catalog(data: Path, files: Files, scenario: Callable[[Catalog], Any]) -> Any:
     pool = ThreadPoolExecutor(4)
     catalog = Catalog(
         files, data, workers_on(pool), SingleNode(), {}, SnapshotStores(files, data, InProcessChunkMaker())
     )
     try:
         await catalog.start()
-        return await story(catalog)
+        return await scenario(catalog)
     finally:
         await catalog.close()
         pool.shutdown()
 
 
-class Ground(NamedTuple):
+class Inputs(NamedTuple):
     """A data directory, and the inputs of the project that is created there."""
 
     data: Path
@@ -145,47 +145,47 @@ class Ground(NamedTuple):
             await project.snapshot()
 
 
-def attempt(ground: Ground, verb: str, last: int, how: str, writes: bool) -> int:
+def attempt(inputs: Inputs, verb: str, last: int, how: str, writes: bool) -> int:
     """Run until the last step. Counting starts once the catalog exists, with the project that is to be deleted."""
     step = Step(1 << 60, how)
     disk = Disk(step, writes)
 
-    async def story(catalog: Catalog) -> int:
+    async def scenario(catalog: Catalog) -> int:
         if verb == "delete":
-            await ground.create_with_snapshot(catalog)
+            await inputs.create_with_snapshot(catalog)
         step._left = last
         try:
-            await getattr(ground, verb)(catalog)
+            await getattr(inputs, verb)(catalog)
         except (ShareliteError, OSError, apsw.Error):
             return GAVE_UP
         finally:
             step.recovered = how == "full"
         return DONE if step._left > 0 else GAVE_UP
 
-    end: int = asyncio.run(with_catalog(ground.data, dying(step), story))
+    end: int = asyncio.run(with_catalog(inputs.data, dying(step), scenario))
     disk.unregister()
     return end
 
 
-def after(ground: Ground) -> int:
+def after(inputs: Inputs) -> int:
     """The state after a restart: the complete project (0), or no trace of it and its name free (1)."""
 
-    async def story(catalog: Catalog) -> int:
+    async def scenario(catalog: Catalog) -> int:
         known = catalog.projects.named("Rome")
         if known is None:
-            folder = ground.data / "projects"
-            assert not folder.exists() or not list(folder.iterdir()), "something of it is left"
-            await ground.create(catalog, secrets.token_hex(16))
+            folder = inputs.data / "projects"
+            assert not folder.exists() or not list(folder.iterdir()), "the project left files or records behind"
+            await inputs.create(catalog, secrets.token_hex(16))
             known, left = catalog.projects.named("Rome"), 1
             assert known is not None
         else:
             left = 0
         async with catalog.hold(known.id) as project:
             rows: Any = await project.read(lambda reader: reader.execute("SELECT count(*) FROM layer").fetchone())
-            assert (project.version, rows[0], PipelineInternals(project).row_digest) == (1, 3, ground.base.row_digest)
+            assert (project.version, rows[0], PipelineInternals(project).row_digest) == (1, 3, inputs.base.row_digest)
         return left
 
-    left: int = asyncio.run(with_catalog(ground.data, Files(), story))
+    left: int = asyncio.run(with_catalog(inputs.data, Files(), scenario))
     return left
 
 
@@ -198,7 +198,7 @@ def main(folder: Path, source: Path, contract: Contract, base: Base, verb: str, 
         data.mkdir()
         shutil.copy(source, data / "one.db")
         shutil.copy(source, data / "two.db")
-        one, two = (Ground(data, base, contract, data / name) for name in ("one.db", "two.db"))
+        one, two = (Inputs(data, base, contract, data / name) for name in ("one.db", "two.db"))
         end = forked(lambda: attempt(one, verb, number, how, writes))  # noqa: B023
         left = forked(lambda: after(two))  # noqa: B023
         shutil.rmtree(data)

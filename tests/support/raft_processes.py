@@ -97,9 +97,9 @@ class RealCluster:
 
     def start(self, place: int, **more: Any) -> Told:
         self.handles[place] = RaftClient(self.setup(place, **more))
-        told = self.told[place] = Told()
-        self.handles[place].start(told)
-        return told
+        owner = self.told[place] = Told()
+        self.handles[place].start(owner)
+        return owner
 
     def kill(self, place: int) -> None:
         """kill -9. Returns after the node's owner has noticed."""
@@ -123,7 +123,7 @@ class RealCluster:
                 if handle.role.leader and self.told[place].failure is None:
                     return place
             threading.Event().wait(0.01)
-        raise AssertionError(f"no node leads: {[told.described() for told in self.told.values()]}")
+        raise AssertionError(f"no leader was elected: {[owner.described() for owner in self.told.values()]}")
 
     def write(self, payload: bytes, seconds: float = PATIENCE) -> None:
         """Propose to the current leader until the record is acknowledged. It may end up in the log several times."""
@@ -137,5 +137,5 @@ class RealCluster:
     def level(self, payload: bytes, *places: int) -> None:
         """Wait until these nodes have received this record."""
         for place in places or self.members:
-            told = self.told[place]
-            told.wait(lambda told=told: any(one == payload for _, one in told.records[-2000:]))  # type: ignore[misc]
+            owner = self.told[place]
+            owner.wait(lambda owner=owner: any(one == payload for _, one in owner.records[-2000:]))  # type: ignore[misc]

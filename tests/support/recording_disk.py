@@ -155,9 +155,9 @@ class _Names:
         self._settle([change for change in self._pending if os.path.dirname(change[0]) == folder])
         self._pending = [change for change in self._pending if os.path.dirname(change[0]) != folder]
 
-    def crash(self, chance: random.Random) -> dict[str, str]:
+    def crash(self, rng: random.Random) -> dict[str, str]:
         left = dict(self.durable)
-        _rename(left, self._pending[: chance.randint(0, len(self._pending))])
+        _rename(left, self._pending[: rng.randint(0, len(self._pending))])
         return left
 
     def _settle(self, changes: list[tuple[str, str | None]]) -> None:
@@ -201,22 +201,22 @@ class Remains:
             kind = "write" if step.kind == "append" else step.kind
             self._loose.setdefault(file, []).append(Step(kind, file, step.offset, step.data))
 
-    def after_power_loss(self, chance: random.Random) -> dict[str, bytes]:
+    def after_power_loss(self, rng: random.Random) -> dict[str, bytes]:
         """The files as the disk may hold them if power is lost now. More steps may follow."""
         files = self._files | {file: bytearray(self._files.get(file, b"")) for file in self._loose}
-        lossy = chance.random() < 0.8
+        lossy = rng.random() < 0.8
         for waiting in self._loose.values():
             for step in waiting:
-                _survive(files, step, chance if lossy else None)
-        left = self._names.crash(chance) if lossy else self._names.now
+                _survive(files, step, rng if lossy else None)
+        left = self._names.crash(rng) if lossy else self._names.now
         return {path: bytes(files.get(file, b"")) for path, file in left.items()}
 
 
-def snapshot(steps: Iterable[Step], chance: random.Random) -> dict[str, bytes]:
+def snapshot(steps: Iterable[Step], rng: random.Random) -> dict[str, bytes]:
     """The files as the disk may hold them if power is lost right after these steps."""
     remains = Remains()
     remains.take(steps)
-    return remains.after_power_loss(chance)
+    return remains.after_power_loss(rng)
 
 
 def put(files: dict[str, bytes], source: Path, target: Path) -> None:
@@ -227,17 +227,17 @@ def put(files: dict[str, bytes], source: Path, target: Path) -> None:
         place.write_bytes(content)
 
 
-def _survive(files: dict[str, bytearray], step: Step, chance: random.Random | None) -> None:
-    if chance is None:
+def _survive(files: dict[str, bytearray], step: Step, rng: random.Random | None) -> None:
+    if rng is None:
         return _do(files, step)
     if step.kind == "truncate":
-        return _do(files, step) if chance.random() < 0.5 else None
-    fate = chance.random()
-    if fate < 0.4:
+        return _do(files, step) if rng.random() < 0.5 else None
+    roll = rng.random()
+    if roll < 0.4:
         _do(files, step)
-    elif fate < 0.7:
+    elif roll < 0.7:
         for start in range(0, len(step.data), SECTOR):
-            if chance.random() < 0.5:
+            if rng.random() < 0.5:
                 _do(files, Step("write", step.path, step.offset + start, step.data[start : start + SECTOR]))
     return None
 

@@ -41,9 +41,9 @@ def gone(cluster: InProcessCluster, node: str, project: str) -> None:
     raise AssertionError(f"{project} is still at {node}")
 
 
-def eventually(true: Callable[[], bool]) -> None:
+def eventually(condition: Callable[[], bool]) -> None:
     until = time.monotonic() + 60
-    while not true():
+    while not condition():
         assert time.monotonic() < until
         time.sleep(0.02)
 

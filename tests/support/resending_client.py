@@ -57,11 +57,11 @@ class Writer:
         async with connect(url, max_size=None, compression=None) as socket:
             await self._greet(socket)
             for counter in counters:
-                told = self.answers.pop(counter)
+                outcome = self.answers.pop(counter)
                 await socket.send(self.bytes[counter])
                 while counter not in self.answers:
                     self._read(json.loads(await socket.recv()))
-                assert self.answers[counter] == told, (counter, told, self.answers[counter])
+                assert self.answers[counter] == outcome, (counter, outcome, self.answers[counter])
 
     async def _greet(self, socket: ClientConnection) -> None:
         hello = {"type": "hello", "protocol": 1, "client": self.client, "cursor": self._cursor, "epoch": self._epoch}
@@ -113,6 +113,6 @@ class Writer:
 
     def _answer(self, id: list[Any], kind: str, version: int) -> None:
         client, counter = id
-        told = (kind, version)
-        assert client == self.client and self.answers.setdefault(counter, told) == told
+        outcome = (kind, version)
+        assert client == self.client and self.answers.setdefault(counter, outcome) == outcome
         self._answered()

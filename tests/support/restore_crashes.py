@@ -34,7 +34,7 @@ def replaced(data: Path, backup: str, project: str, last: int) -> int:
 
     async def closed() -> None: ...
 
-    async def story(catalog: Catalog) -> int:
+    async def scenario(catalog: Catalog) -> int:
         there, folder = open_backup(backup), data / RESTORED / project
         async with catalog.hold(project):
             pass
@@ -43,7 +43,7 @@ def replaced(data: Path, backup: str, project: str, last: int) -> int:
         await catalog.replace(project, folder, closed)
         return DONE
 
-    end: int = asyncio.run(with_catalog(data, files, story))
+    end: int = asyncio.run(with_catalog(data, files, scenario))
     disk.unregister()
     return end if step._left > 0 else 5
 
@@ -51,7 +51,7 @@ def replaced(data: Path, backup: str, project: str, last: int) -> int:
 def after(data: Path, project: str) -> int:
     """The project's version after a restart. Checks that nothing of the restore is left over."""
 
-    async def story(catalog: Catalog) -> int:
+    async def scenario(catalog: Catalog) -> int:
         async with catalog.hold(project) as opened:
             rows: Any = await opened.read(lambda reader: reader.execute("SELECT text FROM note").fetchall())
             assert rows == [(f"of version {opened.version}",)], rows
@@ -59,7 +59,7 @@ def after(data: Path, project: str) -> int:
             assert not (data / RESTORED).exists()
             return int(opened.version)
 
-    version: int = asyncio.run(with_catalog(data, Files(), story))
+    version: int = asyncio.run(with_catalog(data, Files(), scenario))
     return version
 
 

@@ -91,7 +91,7 @@ class RunningServer:
                 return
             time.sleep(0.02)
         self.kill()  # The `with` has not begun, so `__exit__` will not run.
-        raise AssertionError(f"the server did not come up:\n{self.log.read_text()[-4000:]}")
+        raise AssertionError(f"the server did not start:\n{self.log.read_text()[-4000:]}")
 
     def _ready(self) -> bool:
         with closing(self.connection(5)) as connection, suppress(OSError, http.client.HTTPException):

@@ -92,13 +92,13 @@ class Serving:
     def open(self, project: str, token: str = "", **hello: Any) -> Iterator[Talk]:
         """A websocket that has received its welcome."""
         with connect(self.address(project), compression=None, max_size=None) as socket:
-            talk = Talk(socket)
-            members = {"protocol": 1, "client": talk.client, "cursor": None, **hello}
+            ws = Talk(socket)
+            members = {"protocol": 1, "client": ws.client, "cursor": None, **hello}
             token = token or self.token
-            talk.say("hello", **members, **({"token": token} if token else {}))
-            talk.welcome = talk.hear()
-            talk.client = members["client"]
-            yield talk
+            ws.say("hello", **members, **({"token": token} if token else {}))
+            ws.welcome = ws.hear()
+            ws.client = members["client"]
+            yield ws
 
     def _run(self) -> None:
         try:

@@ -99,11 +99,11 @@ class Answering(BaseHTTPRequestHandler):
             return self.head(host.status, 0)
         path = host.other or path
         size = path.stat().st_size
-        asked = RANGE.match(self.headers.get("range", ""))
-        if asked is None or host.ignores_range:
+        match = RANGE.match(self.headers.get("range", ""))
+        if match is None or host.ignores_range:
             self.head(200, size)
             return self.send(path, 0, size)
-        start, end = int(asked[1]), min(int(asked[2]) + 1, size)
+        start, end = int(match[1]), min(int(match[2]) + 1, size)
         tag = f'"{path.stat().st_mtime_ns:x}-{size:x}"'
         self.head(206, end - start, content_range=f"bytes {start}-{end - 1}/{size}", etag=tag)
         self.send(path, start, end)

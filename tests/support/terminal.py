@@ -30,7 +30,7 @@ class Terminal:
         """Send keys once the program reads them itself; before that, the terminal would process them."""
         end = time.monotonic() + PATIENCE
         while termios.tcgetattr(self._file)[3] & termios.ICANON:
-            assert time.monotonic() < end, f"it reads no keys, and shows {self._shown!r}"
+            assert time.monotonic() < end, f"the program is not reading keys; its output: {self._shown!r}"
             time.sleep(0.01)
         os.write(self._file, text.encode())
 
@@ -49,20 +49,20 @@ class Terminal:
                 piece = os.read(self._file, 65536)
             except OSError:
                 piece = b""
-            assert piece, f"it ended, without {pattern!r} in {self._shown!r}"
+            assert piece, f"the program exited without {pattern!r} in {self._shown!r}"
             self._shown = ESCAPES.sub("", self._shown + piece.decode(errors="replace"))
         before, self._shown = self._shown[: found.end()], self._shown[found.end() :]
         return before
 
 
 @contextmanager
-def at_terminal(*words: str, columns: int = 100, environment: Mapping[str, str] | None = None) -> Iterator[Terminal]:
-    """`python -m sharelite WORDS`. It is stopped at the end of the block."""
+def at_terminal(*args: str, columns: int = 100, environment: Mapping[str, str] | None = None) -> Iterator[Terminal]:
+    """Run `python -m sharelite ARGS` until the end of the block."""
     process, file = pty.fork()
     if process == 0:
         signal.signal(signal.SIGINT, signal.SIG_DFL)  # Shells start background jobs with SIGINT ignored.
         mine = {**os.environ, "TERM": "xterm", "PROMPT_TOOLKIT_NO_CPR": "1", **(environment or {})}
-        os.execve(sys.executable, [sys.executable, "-m", "sharelite", *words], mine)
+        os.execve(sys.executable, [sys.executable, "-m", "sharelite", *args], mine)
     try:
         ioctl(file, termios.TIOCSWINSZ, struct.pack("HHHH", 40, columns, 0, 0))
         yield Terminal(file)

@@ -154,8 +154,8 @@ def publisher(
     in_cluster: bool = False,
 ) -> Publisher:
     """The snapshot publisher of the only project in a folder."""
-    seam = files._files
-    snapshots, chunks = Snapshots(seam, folder, ManifestCache()), ChunkStore(seam, folder / "chunks")
+    inner_files = files._files
+    snapshots, chunks = Snapshots(inner_files, folder, ManifestCache()), ChunkStore(inner_files, folder / "chunks")
     return Publisher(pipeline, files, snapshots, chunks, chunk_maker or InProcessChunkMaker(), in_cluster)
 
 

@@ -88,11 +88,11 @@ def test_a_key_set_is_read_from_a_file_beside_the_key_file(tmp_path: Path, rsa: 
 @pytest.fixture
 def login(rsa: RSAPrivateKey) -> Iterator[tuple[str, list[str]]]:
     """An external identity provider that serves its key set, and the requests it received."""
-    asked: list[str] = []
+    requests: list[str] = []
 
     class Login(BaseHTTPRequestHandler):
         def do_GET(self) -> None:
-            asked.append(self.path)
+            requests.append(self.path)
             body = json.dumps(jwks(rsa)).encode()
             self.send_response(200)
             self.send_header("Content-Length", str(len(body)))
@@ -105,7 +105,7 @@ def login(rsa: RSAPrivateKey) -> Iterator[tuple[str, list[str]]]:
     with HTTPServer(("127.0.0.1", 0), Login) as server:
         thread = threading.Thread(target=server.serve_forever)
         thread.start()
-        yield f"http://127.0.0.1:{server.server_port}/jwks", asked
+        yield f"http://127.0.0.1:{server.server_port}/jwks", requests
         server.shutdown()
         thread.join()
 
@@ -113,13 +113,13 @@ def login(rsa: RSAPrivateKey) -> Iterator[tuple[str, list[str]]]:
 def test_a_key_set_is_fetched_once_however_many_unknown_kids_come(
     tmp_path: Path, rsa: RSAPrivateKey, login: tuple[str, list[str]]
 ) -> None:  # P1
-    address, asked = login
+    address, requests = login
     ring = keyring(tmp_path, {"alg": "RS256", "jwks": address})
     assert identify(ring, signed({}, {"kid": "r1"}, rsa, "RS256")).user == "ada"
     for number in range(5):
         with pytest.raises(Unauthenticated):
             identify(ring, signed({}, {"kid": f"unknown{number}"}, rsa, "RS256"))
-    assert asked == ["/jwks"]
+    assert requests == ["/jwks"]
 
 
 def test_a_withdrawn_key_is_trusted_for_minutes_and_without_the_key_set_for_an_hour(
@@ -133,7 +133,7 @@ def test_a_withdrawn_key_is_trusted_for_minutes_and_without_the_key_set_for_an_h
     assert identify(ring, token).user == "ada"
     keys.unlink()
     now += tokens.MAX_KEY_AGE_SECONDS - 1
-    assert identify(ring, token).user == "ada", "the key set cannot be had"
+    assert identify(ring, token).user == "ada", "the key set is unavailable"
     now += tokens.REFRESH_SECONDS
     with pytest.raises(Unauthenticated):
         identify(ring, token)
@@ -142,7 +142,7 @@ def test_a_withdrawn_key_is_trusted_for_minutes_and_without_the_key_set_for_an_h
     assert identify(ring, token).user == "ada"
     keys.write_text(json.dumps({"keys": []}))
     now += tokens.LIFETIME_SECONDS - 1
-    assert identify(ring, token).user == "ada", "not old enough to be read again"
+    assert identify(ring, token).user == "ada", "the key set is too recent to be fetched again"
     now += 1
     with pytest.raises(Unauthenticated):
         identify(ring, token)
@@ -209,14 +209,14 @@ def test_every_forged_token_gets_the_same_error(tmp_path: Path, rsa: RSAPrivateK
     (tmp_path / "login.json").write_text(json.dumps(jwks(rsa)))
     ring = keyring(tmp_path, HS256, {"alg": "RS256", "jwks": "login.json"})
     assert identify(ring, signed({})).user == "ada"
-    let_in, answers = [], set()
+    accepted, answers = [], set()
     for what, token in forged(rsa).items():
         try:
             identify(ring, token)
-            let_in.append(what)
+            accepted.append(what)
         except Unauthenticated as rejected:
             answers.add(str(rejected))
-    assert (let_in, answers) == ([], {"a valid token is required"})
+    assert (accepted, answers) == ([], {"a valid token is required"})
 
 
 def test_a_secret_is_never_used_to_check_a_token_of_an_asymmetric_key(tmp_path: Path, rsa: RSAPrivateKey) -> None:  # P2
@@ -301,7 +301,7 @@ def test_a_pattern_with_many_stars_is_fast() -> None:  # P3
 
 
 @pytest.mark.parametrize(
-    ("entry", "says"),
+    ("entry", "message"),
     [
         ({"kid": "k", "alg": "HS256", "secret": "c2hvcnQ"}, "32 bytes"),
         ({"kid": "k", "alg": "none"}, "HS256 or EdDSA"),
@@ -313,9 +313,9 @@ def test_a_pattern_with_many_stars_is_fast() -> None:  # P3
     ],
 )
 def test_the_error_for_an_invalid_key_file_has_the_reason(
-    tmp_path: Path, entry: dict[str, str], says: str
+    tmp_path: Path, entry: dict[str, str], message: str
 ) -> None:  # P1
-    with pytest.raises(KeysInvalid, match=says):
+    with pytest.raises(KeysInvalid, match=message):
         keyring(tmp_path, entry)
 
 
@@ -329,14 +329,14 @@ def test_duplicate_kids_and_missing_files_are_reported(tmp_path: Path) -> None: 
 def test_concurrent_requests_share_one_key_set_download(
     tmp_path: Path, rsa: RSAPrivateKey, login: tuple[str, list[str]]
 ) -> None:  # P1
-    address, asked = login
+    address, requests = login
     ring = keyring(tmp_path, {"alg": "RS256", "jwks": address})
     token = signed({}, {"kid": "r1"}, rsa, "RS256")
 
-    async def crowd() -> list[Identity]:
+    async def identify_many() -> list[Identity]:
         return await asyncio.gather(*[ring.identify(token) for _ in range(5)])
 
-    assert [identity.user for identity in asyncio.run(crowd())] == ["ada"] * 5 and asked == ["/jwks"]
+    assert [identity.user for identity in asyncio.run(identify_many())] == ["ada"] * 5 and requests == ["/jwks"]
 
 
 def test_a_key_set_is_fetched_even_if_the_client_that_caused_it_disconnects(
@@ -344,14 +344,14 @@ def test_a_key_set_is_fetched_even_if_the_client_that_caused_it_disconnects(
 ) -> None:  # P14
     ring = keyring(tmp_path, {"alg": "RS256", "jwks": login[0]})
 
-    async def story() -> Identity:
-        stranger = asyncio.create_task(ring.identify(signed({}, {"kid": "unknown"}, rsa, "RS256")))
+    async def scenario() -> Identity:
+        unknown_key = asyncio.create_task(ring.identify(signed({}, {"kid": "unknown"}, rsa, "RS256")))
         await asyncio.sleep(0)
-        stranger.cancel()
-        await asyncio.wait([stranger])
+        unknown_key.cancel()
+        await asyncio.wait([unknown_key])
         return await ring.identify(signed({}, {"kid": "r1"}, rsa, "RS256"))
 
-    assert asyncio.run(story()).user == "ada"
+    assert asyncio.run(scenario()).user == "ada"
 
 
 def test_a_known_key_does_not_wait_for_a_slow_identity_provider(

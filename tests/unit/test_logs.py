@@ -46,7 +46,7 @@ def test_a_line_is_json_with_the_request_and_the_mutation() -> None:  # W17
 
 def test_user_input_cannot_add_a_log_line() -> None:  # W17
     assert written("json", name_="a\nb\u2028c", strange=object()).count("\n") == 1
-    assert r"\n" in (shown := written("rich", path="\n\x1b[2J")) and "\x1b[2J" not in shown
+    assert r"\n" in (output := written("rich", path="\n\x1b[2J")) and "\x1b[2J" not in output
 
 
 def test_fields_follow_the_message_at_a_terminal() -> None:  # W17

@@ -33,20 +33,20 @@ def deep(levels: int) -> dict[str, Any]:
 ITEM = "/properties/t/items/properties"
 #: The contract, and the pointer of the first error.
 REJECTED: dict[str, tuple[Any, str]] = {
-    "a pattern that explodes": (contract(a={"type": "string", "pattern": "^(?=a)b"}), ITEM + "/a/pattern"),
+    "exponential pattern": (contract(a={"type": "string", "pattern": "^(?=a)b"}), ITEM + "/a/pattern"),
     "a back reference": (contract(a={"type": "string", "pattern": "(a)\\1"}), ITEM + "/a/pattern"),
     "a dot in a name": (contract(**{"a.b": {"type": "string"}}), ITEM + "/a.b"),
-    "names equal but for case": (contract(a={"type": "string"}, A={}), ITEM + "/A"),
-    "a name with an underscore in front": (contract(_a={"type": "string"}), ITEM + "/_a"),
-    "a table of SQLite": (table("sqlite_schema"), "/properties/sqlite_schema"),
-    "a table of ours": (table("_sharelite"), "/properties/_sharelite"),
-    "a table named as a view": (table("t_full"), "/properties/t_full"),
+    "names that differ only in case": (contract(a={"type": "string"}, A={}), ITEM + "/A"),
+    "leading underscore": (contract(_a={"type": "string"}), ITEM + "/_a"),
+    "SQLite table name": (table("sqlite_schema"), "/properties/sqlite_schema"),
+    "internal table name": (table("_sharelite"), "/properties/_sharelite"),
+    "table named like a view": (table("t_full"), "/properties/t_full"),
     "a number as key": (table("t", **{"x-sql": {"key": "n"}}), "/properties/t/x-sql/key"),
     "null with another default": (contract(a={"type": ["string", "null"], "default": "x"}), ITEM + "/a"),
     "access rules": (table("t", **{"x-access": {"read": "all"}}), "/properties/t/x-access"),
-    "a word nobody knows": (contract(a={"type": "string", "maxlength": 3}), ITEM + "/a/maxlength"),
+    "unknown keyword": (contract(a={"type": "string", "maxlength": 3}), ITEM + "/a/maxlength"),
     "depth 100": (deep(100), ""),
-    "no object": ([], ""),
+    "not an object": ([], ""),
     "300 KiB": (contract(a={"type": "string", "description": "x" * 300_000}), ""),
 }
 
@@ -56,7 +56,7 @@ def create(street: Street, document: Any) -> tuple[int, Any]:
 
 
 @pytest.mark.parametrize("case", REJECTED)
-def test_a_bad_contract_is_rejected_with_the_place(street: Street, case: str) -> None:
+def test_a_bad_contract_is_rejected_with_its_location(street: Street, case: str) -> None:
     document, pointer = REJECTED[case]
     status, answer = create(street, document)
     assert 400 <= status < 500, answer
@@ -97,11 +97,11 @@ def test_a_remote_reference_is_rejected_and_never_fetched(street: Street, listen
 
 
 def test_a_pattern_with_exponential_backtracking_is_harmless(street: Street) -> None:
-    status, made = create(street, contract(a={"type": "string", "pattern": "^(a+)+$"}))
+    status, created = create(street, contract(a={"type": "string", "pattern": "^(a+)+$"}))
     if status == 201:
-        with street.window(made["id"]) as window:
+        with street.window(created["id"]) as window:
             answer = window.push([["i", "t", ["x"], {"a": "a" * 40 + "!"}]])
             assert (answer["type"], answer["code"]) == ("rejected", "invalid")
     else:
-        assert any(each["pointer"].endswith("/a/pattern") for each in made["error"]["errors"]), made
+        assert any(each["pointer"].endswith("/a/pattern") for each in created["error"]["errors"]), created
     assert street.neighbour_is_undisturbed()

@@ -50,30 +50,26 @@ def forged(sql: str) -> str:
 
 
 CASES = {
-    "a trigger that gives rights away": Case(
+    "privilege-escalating trigger": Case(
         f"{PLAIN} CREATE TABLE _grants(user, role);"
         "CREATE TRIGGER x AFTER INSERT ON t BEGIN INSERT INTO _grants VALUES('mallory', 'owner'); END;"
     ),
-    "a view in the place of a table of the house": Case(f"{PLAIN} CREATE VIEW _sharelite AS SELECT 1 AS seq;"),
+    "view named like an internal table": Case(f"{PLAIN} CREATE VIEW _sharelite AS SELECT 1 AS seq;"),
     "a CHECK that takes all memory": Case(
         "PRAGMA ignore_check_constraints=ON;" + PLAIN.replace("a TEXT", "a TEXT CHECK(length(randomblob(900000000)))")
     ),
-    "an index that takes all memory": Case(
-        f"{PLAIN} CREATE INDEX x ON t(length(zeroblob(id * 900000000))) WHERE id > 9;"
-    ),
-    "a generated column that takes all memory": Case(
-        f"{PLAIN} ALTER TABLE t ADD COLUMN g AS (hex(zeroblob(900000000)));"
-    ),
+    "index that exhausts memory": Case(f"{PLAIN} CREATE INDEX x ON t(length(zeroblob(id * 900000000))) WHERE id > 9;"),
+    "generated column that exhausts memory": Case(f"{PLAIN} ALTER TABLE t ADD COLUMN g AS (hex(zeroblob(900000000)));"),
     "virtual tables": Case(f"{PLAIN} CREATE VIRTUAL TABLE f USING fts5(a); CREATE VIRTUAL TABLE r USING rtree(i,a,b);"),
-    "a table that shows the pages of the file": Case(forged("CREATE VIRTUAL TABLE forged USING sqlite_dbpage")),
-    "a module that nobody knows": Case(forged("CREATE VIRTUAL TABLE forged USING evil(1)")),
-    "a schema that is no SQL": Case(forged("DROP TABLE t"), why="malformed"),
-    "a write-ahead log that is not there": Case(PLAIN, lambda content: content.__setitem__(slice(18, 20), b"\2\2")),
-    "a free page that leads to itself": Case(FREED, freelist, "damaged"),
-    "a row that goes on in itself": Case(WIDE, lambda content: number(content, 2 * PAGE, 3), "damaged"),
-    "a tree that is its own branch": Case(MANY, lambda content: number(content, PAGE + 8, 2), "damaged"),
-    "pages of another size": Case(PLAIN, lambda content: content.__setitem__(slice(16, 18), b"\0\1"), "damaged"),
-    "a size beyond its end": Case(PLAIN, lambda content: number(content, 28, 1 << 30), "damaged"),
+    "table that exposes raw pages": Case(forged("CREATE VIRTUAL TABLE forged USING sqlite_dbpage")),
+    "unknown module": Case(forged("CREATE VIRTUAL TABLE forged USING evil(1)")),
+    "schema with invalid SQL": Case(forged("DROP TABLE t"), why="malformed"),
+    "missing write-ahead log": Case(PLAIN, lambda content: content.__setitem__(slice(18, 20), b"\2\2")),
+    "freelist cycle": Case(FREED, freelist, "damaged"),
+    "overflow page cycle": Case(WIDE, lambda content: number(content, 2 * PAGE, 3), "damaged"),
+    "b-tree cycle": Case(MANY, lambda content: number(content, PAGE + 8, 2), "damaged"),
+    "wrong page size": Case(PLAIN, lambda content: content.__setitem__(slice(16, 18), b"\0\1"), "damaged"),
+    "size beyond the end of the file": Case(PLAIN, lambda content: number(content, 28, 1 << 30), "damaged"),
 }
 
 

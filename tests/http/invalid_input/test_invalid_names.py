@@ -9,19 +9,19 @@ from tests.http.invalid_input.conftest import CONTRACT, Street
 NAMES = {
     "nothing": "",
     "spaces": "   ",
-    "the folder above": "..",
+    "parent folder": "..",
     "a path": "../../etc/passwd",
     "a slash": "a/b",
     "a backslash": "a\\b",
     "NUL": "a\0b",
-    "a line": "a\nb",
+    "line break": "a\nb",
     "an escape": "a\x1b[31mb",
     "300 bytes": "x" * 300,
     "300 bytes of 100 letters": "\u4e2d" * 100,
-    "turned round": "a\u202eb",
+    "right-to-left override": "a\u202eb",
     "invisible": "a\u200bb",
     "Cyrillic among Latin": "p\u0430ypal",
-    "half a surrogate": "\ud800",
+    "lone surrogate": "\ud800",
 }
 PATHS = (
     "/v1/projects/..",
@@ -38,7 +38,7 @@ PATHS = (
 )
 BODIES = {
     "nothing": b"",
-    "half an object": b"{",
+    "truncated object": b"{",
     "a list": b"[]",
     "null": b"null",
     "no UTF-8": b"\xff\xfe",

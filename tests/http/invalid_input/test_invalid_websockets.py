@@ -21,23 +21,23 @@ HELLO = f'{{"type":"hello","protocol":1,"client":"{CLIENT}","cursor":null}}'
 FIRST: dict[str, tuple[str | bytes, str]] = {
     "garbage": ("garbage", "bad_request"),
     "an empty message": ("", "bad_request"),
-    "half a message": ('{"type":"hello"', "bad_request"),
+    "truncated message": ('{"type":"hello"', "bad_request"),
     "a list": ("[]", "bad_request"),
     "an unknown type": ('{"type":"shutdown"}', "bad_request"),
     "a push before the hello": ('{"type":"push","id":["a",1],"changes":[]}', "bad_request"),
     "a ping before the hello": ('{"type":"ping"}', "bad_request"),
     "another protocol": (HELLO.replace('"protocol":1', '"protocol":2'), "protocol"),
-    "a client that is none": (HELLO.replace(CLIENT, "../etc"), "bad_request"),
-    "a cursor that is none": (HELLO.replace('"cursor":null', '"cursor":"1 OR 1"'), "bad_request"),
+    "invalid client id": (HELLO.replace(CLIENT, "../etc"), "bad_request"),
+    "invalid cursor": (HELLO.replace('"cursor":null', '"cursor":"1 OR 1"'), "bad_request"),
     "100,000 brackets": ('{"type":' + "[" * 100_000, "bad_request"),
     "bytes": (HELLO.encode(), "not_text"),
 }
 LATER = {
     "a second hello": (HELLO, "bad_request"),
     "garbage": ("\0" * 1000, "bad_request"),
-    "too large a presence": ('{"type":"presence","state":"' + "x" * 5000 + '"}', "too_large"),
-    "too large a signal": ('{"type":"signal","topic":"t","data":"' + "x" * 20_000 + '"}', "too_large"),
-    "a signal that is no JSON": ('{"type":"signal","topic":"t","data":{]}', "bad_request"),
+    "oversized presence": ('{"type":"presence","state":"' + "x" * 5000 + '"}', "too_large"),
+    "oversized signal": ('{"type":"signal","topic":"t","data":"' + "x" * 20_000 + '"}', "too_large"),
+    "signal with invalid JSON": ('{"type":"signal","topic":"t","data":{]}', "bad_request"),
 }
 #: Raw bytes after the upgrade, for which the server must close the connection.
 RAW = {
@@ -48,7 +48,7 @@ RAW = {
     "a frame of 2^62 bytes": b"\x81\xff" + (1 << 62).to_bytes(8, "big") + b"\0\0\0\0",
     "a text that is not UTF-8": b"\x81\x82\0\0\0\0\xff\xfe",
     "noise": bytes(range(256)) * 16,
-    "a continuation of nothing": b"\x80\x80\0\0\0\0",
+    "continuation without a first frame": b"\x80\x80\0\0\0\0",
 }
 
 
@@ -67,7 +67,7 @@ def upgraded(street: Street) -> socket.socket:
     return raw
 
 
-def hung_up(raw: socket.socket) -> bool:
+def is_closed_by_server(raw: socket.socket) -> bool:
     """Whether the server closes the connection."""
     try:
         while raw.recv(65536):
@@ -101,7 +101,7 @@ def test_an_invalid_message_ends_the_connection(street: Street, case: str) -> No
 def test_invalid_websocket_frames_end_the_connection(street: Street, case: str) -> None:
     with upgraded(street) as raw:
         raw.sendall(RAW[case])
-        assert hung_up(raw)
+        assert is_closed_by_server(raw)
     assert street.neighbour_is_undisturbed()
 
 
@@ -126,25 +126,25 @@ def test_a_flood_of_messages_ends_the_connection(street: Street) -> None:
     with upgraded(street) as raw:
         raw.sendall(text_frame(HELLO.encode()))
         ping = text_frame(b'{"type":"ping"}') * 1000
-        frames, said = Frames(), b""
+        frames, received = Frames(), b""
         frames.feed(b"HTTP/1.1 101\r\n\r\n")
         try:
             for _ in range(20):
                 raw.sendall(ping)
             while data := raw.recv(65536):
-                said += b"".join(payload for _, payload in frames.feed(data))
+                received += b"".join(payload for _, payload in frames.feed(data))
         except ConnectionError:
             pass
-        assert b'"code":"rate_limited"' in said
+        assert b'"code":"rate_limited"' in received
     assert street.neighbour_is_undisturbed()
 
 
 def test_a_client_that_never_reads_uses_bounded_memory(street: Street) -> None:
     before = memory_mib(street)
-    with socket.socket() as deaf, street.window() as writer:
-        deaf.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 4096)
-        deaf.connect(("127.0.0.1", street.server.port))
-        deaf.sendall(upgrade(street.server.port, street.project) + text_frame(HELLO.encode()))
+    with socket.socket() as non_reader, street.window() as writer:
+        non_reader.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 4096)
+        non_reader.connect(("127.0.0.1", street.server.port))
+        non_reader.sendall(upgrade(street.server.port, street.project) + text_frame(HELLO.encode()))
         for number in range(100, 200):
             answer = writer.push([["s", "node", ["long"], {"name": "x", "note": f"{number}" * 50_000}]])
             assert answer["type"] == "commits"

@@ -17,18 +17,18 @@ from tests.support.write_pipelines import SCENE
 INSERT = "INSERT INTO note(id) VALUES (?)"
 
 
-def run(data: Path, story: Callable[[Sharelite], Awaitable[None]]) -> None:
-    async def told() -> None:
+def run(data: Path, scenario: Callable[[Sharelite], Awaitable[None]]) -> None:
+    async def main() -> None:
         app = create_app(data)
         async with app.running():
             await app.state.backend.catalog.create("Plan A", SCENE, "ann")
-            await asyncio.wait_for(story(app), 30)
+            await asyncio.wait_for(scenario(app), 30)
 
-    asyncio.run(told())
+    asyncio.run(main())
 
 
 def test_an_application_runs_sql(tmp_path: Path) -> None:  # Q20
-    async def story(app: Sharelite) -> None:
+    async def scenario(app: Sharelite) -> None:
         version, (inserted,) = await app.sql("plan a", Statement(INSERT, many=(("a",), ("b",))), user="job", tag="t")
         assert (version, inserted.affected) == (2, 2)
         assert (await app.sql("Plan A", "SELECT id FROM note ORDER BY id"))[1][0].rows == [("a",), ("b",)]
@@ -38,11 +38,11 @@ def test_an_application_runs_sql(tmp_path: Path) -> None:  # Q20
         with pytest.raises(NotFound):
             await app.sql("Plan B", "SELECT 1")
 
-    run(tmp_path, story)
+    run(tmp_path, scenario)
 
 
 def test_an_application_can_follow_and_change_a_project(tmp_path: Path) -> None:  # Q20
-    async def story(app: Sharelite) -> None:
+    async def scenario(app: Sharelite) -> None:
         seen = []
         feed = app.feed("Plan A", after=0)
         async for commit in feed:
@@ -54,23 +54,23 @@ def test_an_application_can_follow_and_change_a_project(tmp_path: Path) -> None:
         await feed.aclose()
         assert seen == [1, 2, 3, 4, 5]
 
-    run(tmp_path, story)
+    run(tmp_path, scenario)
 
 
 def test_a_feed_without_a_version_starts_now(tmp_path: Path) -> None:  # Q20
-    async def story(app: Sharelite) -> None:
+    async def scenario(app: Sharelite) -> None:
         feed = app.feed("Plan A")
-        coming = asyncio.ensure_future(anext(feed))
+        pending = asyncio.ensure_future(anext(feed))
         await asyncio.sleep(0.1)
         await app.sql("Plan A", Statement(INSERT, ("a",)))
-        assert (await coming).version == 2
+        assert (await pending).version == 2
         await feed.aclose()
 
-    run(tmp_path, story)
+    run(tmp_path, scenario)
 
 
 def test_a_feed_reports_why_it_ended(tmp_path: Path) -> None:  # Q20
-    async def story(app: Sharelite) -> None:
+    async def scenario(app: Sharelite) -> None:
         with pytest.raises(CursorGone):
             await anext(app.feed("Plan A", after=9))
         catalog = app.state.backend.catalog
@@ -86,6 +86,6 @@ def test_a_feed_reports_why_it_ended(tmp_path: Path) -> None:  # Q20
         with pytest.raises(Unavailable):
             await waiting
 
-    run(tmp_path, story)
+    run(tmp_path, scenario)
     with pytest.raises(Unavailable):
         create_app(tmp_path).feed("Plan A")

@@ -35,7 +35,7 @@ from sharelite.sync.log_entry import PART, LogEntry, Published, RecordedOutcome,
 from tests.support.backup_stores import reached
 from tests.support.server_thread import Serving
 
-SOON = BackupPolicy(quiet=0.05, every=1.0)
+FAST_BACKUP = BackupPolicy(quiet=0.05, every=1.0)
 NOW = 1_790_000_000_000
 
 
@@ -72,7 +72,7 @@ def test_segments_do_not_split_an_entry() -> None:  # A7
     assert decode(join([part.body for part in parts])).version == 3
 
 
-def test_a_restored_log_does_not_say_which_bytes_its_snapshots_had() -> None:  # A6
+def test_a_restored_log_has_no_snapshot_hashes() -> None:  # A6
     published = LogEntry(2, 1, 5, kind="published", snapshot=Published(1, 1, "ab" * 32, b"build"))
     *_, last = up_to(rows(group(1, 0, 1), published), Point())
     assert decode(last.body).snapshot == Published(1, 1, "ab" * 32, b"")
@@ -82,8 +82,8 @@ def test_damaged_entries_are_rejected() -> None:  # A6
     log = rows(group(1, 0, 1), group(2, 1, 1))
     segment = LogSegment("s", 1, 2, 2, log[-1].digest.hex(), 0)
     assert list(unpack(pack(log), segment, digests.START)) == log
-    harmed = log[1]._replace(body=log[1].body + b"x")
-    for content in (pack([log[0], harmed]), pack(log[:1]), pack(log)[:-9], b"no"):
+    damaged = log[1]._replace(body=log[1].body + b"x")
+    for content in (pack([log[0], damaged]), pack(log[:1]), pack(log)[:-9], b"no"):
         with pytest.raises(Damaged):
             list(unpack(content, segment, digests.START))
 
@@ -116,15 +116,15 @@ def kept(tmp_path_factory: pytest.TempPathFactory) -> Iterator[tuple[Path, str, 
     folder = tmp_path_factory.mktemp("backup")
     options: dict[str, Any] = {
         "backup": str(folder / "kept"),
-        "backup_policy": SOON,
+        "backup_policy": FAST_BACKUP,
         "snapshots": SnapshotPolicy(quiet=0.05, every=0.0),
     }
     with Serving(folder / "data", **options) as server:
         project = server.project("Plan")
         for version in (2, 3):
-            with server.open(project) as talk:
-                talk.push("a", text=f"of version {version}")
-                talk.hear()
+            with server.open(project) as ws:
+                ws.push("a", text=f"of version {version}")
+                ws.hear()
             there = reached(open_backup(str(folder / "kept")), project, version, snapshot=version)
     yield folder / "kept", project, there
 
@@ -140,7 +140,7 @@ def test_unreferenced_objects_are_deleted_after_a_day(kept: tuple[Path, str, Bac
     os.utime(folder / chunk, (0, 0))
     assert sweep(backup, policy) == 0, "it has only just become unreferenced"
     os.utime(folder / "garbage.json", (0, 0))
-    assert sweep_in_time(backup, BackupPolicy()) == 0, "it was done just now"
+    assert sweep_in_time(backup, BackupPolicy()) == 0, "the collection has just run"
     assert sweep_in_time(backup, policy) == 1
     assert {each.name for each in backup.names("")} == before | about
 

@@ -26,21 +26,26 @@ from tests.support.in_process_workers import InProcessChunkMaker, workers_on
 from tests.support.write_pipelines import SCENE, insert
 
 
-def run(folder: Path, story: Callable[[Catalog], Awaitable[Any]], files: Files | None = None) -> Any:
-    async def told() -> Any:
+def run(folder: Path, scenario: Callable[[Catalog], Awaitable[Any]], files: Files | None = None) -> Any:
+    async def main() -> Any:
         pool = ThreadPoolExecutor(4)
-        seam = files or Files()
+        custom_files = files or Files()
         catalog = Catalog(
-            seam, folder, workers_on(pool), SingleNode(), {}, SnapshotStores(seam, folder, InProcessChunkMaker())
+            custom_files,
+            folder,
+            workers_on(pool),
+            SingleNode(),
+            {},
+            SnapshotStores(custom_files, folder, InProcessChunkMaker()),
         )
         await catalog.start()
         try:
-            return await story(catalog)
+            return await scenario(catalog)
         finally:
             await catalog.close()
             pool.shutdown()
 
-    return asyncio.run(told())
+    return asyncio.run(main())
 
 
 async def use(catalog: Catalog, project: str) -> int:
@@ -67,17 +72,17 @@ def test_a_project_survives_a_restart(tmp_path: Path) -> None:  # L11
 
 
 def test_names_are_compared_without_case_and_width(tmp_path: Path) -> None:  # L11
-    async def story(catalog: Catalog) -> None:
+    async def scenario(catalog: Catalog) -> None:
         await catalog.create("Rome", SCENE, "ann")
         for twin in ("rome", "ROME", "Ｒｏｍｅ"):
             with pytest.raises(AlreadyExists):
                 await catalog.create(twin, SCENE, "ann")
 
-    run(tmp_path, story)
+    run(tmp_path, scenario)
 
 
 def test_a_renamed_project_keeps_its_id_and_a_deleted_one_leaves_no_files(tmp_path: Path) -> None:  # L11
-    async def story(catalog: Catalog) -> None:
+    async def scenario(catalog: Catalog) -> None:
         record = await catalog.create("Rome", SCENE, "ann")
         assert (await catalog.rename(record.id, "Roma", "ann")).id == record.id
         async with catalog.hold(record.id):
@@ -88,7 +93,7 @@ def test_a_renamed_project_keeps_its_id_and_a_deleted_one_leaves_no_files(tmp_pa
         assert not (tmp_path / "projects" / record.id).exists()
         await catalog.create("Roma", SCENE, "ann")
 
-    run(tmp_path, story)
+    run(tmp_path, scenario)
 
 
 def test_a_project_made_private_while_it_is_renamed_is_private(tmp_path: Path) -> None:  # L12
@@ -106,18 +111,18 @@ def test_a_project_made_private_while_it_is_renamed_is_private(tmp_path: Path) -
 
 
 def test_renaming_a_project_that_is_being_deleted_fails(tmp_path: Path) -> None:  # L12
-    async def story(catalog: Catalog) -> None:
+    async def scenario(catalog: Catalog) -> None:
         rome = (await catalog.create("Rome", SCENE, "ann")).id
         _, renamed = await asyncio.gather(
             catalog.delete(rome, "ann"), catalog.rename(rome, "Roma", "bob"), return_exceptions=True
         )
         assert isinstance(renamed, NotFound) and not catalog.projects.all()
 
-    run(tmp_path, story)
+    run(tmp_path, scenario)
 
 
 def test_a_change_takes_effect_even_if_its_request_is_cancelled(tmp_path: Path) -> None:  # L12
-    async def story(catalog: Catalog) -> None:
+    async def scenario(catalog: Catalog) -> None:
         rome = (await catalog.create("Rome", SCENE, "ann", public=True)).id
         changes = [
             asyncio.create_task(catalog.publish(rome, False, "ann")),
@@ -131,7 +136,7 @@ def test_a_change_takes_effect_even_if_its_request_is_cancelled(tmp_path: Path) 
         assert not catalog.projects.get(rome).public
         assert (await catalog.contracts.put("scene", {**SCENE, "title": "another"}, "ann")).version == 2
 
-    run(tmp_path, story)
+    run(tmp_path, scenario)
 
 
 class _FailsOnce(Files):
@@ -172,35 +177,35 @@ def test_a_restart_completes_a_deletion(tmp_path: Path) -> None:  # L11
 
 
 def test_a_name_conflict_means_that_the_project_is_listed(tmp_path: Path) -> None:  # L11
-    async def story(catalog: Catalog) -> None:
-        made = [asyncio.create_task(catalog.create("Rome", SCENE, "ann")) for _ in range(3)]
-        await asyncio.wait(made, return_when=asyncio.FIRST_EXCEPTION)
+    async def scenario(catalog: Catalog) -> None:
+        created = [asyncio.create_task(catalog.create("Rome", SCENE, "ann")) for _ in range(3)]
+        await asyncio.wait(created, return_when=asyncio.FIRST_EXCEPTION)
         twin = catalog.projects.named("Rome")
         assert twin is not None and catalog.projects.get(twin.id).state == "ready"
-        told = await asyncio.gather(*made, return_exceptions=True)
-        assert sum(isinstance(each, AlreadyExists) for each in told) == 2
+        results = await asyncio.gather(*created, return_exceptions=True)
+        assert sum(isinstance(each, AlreadyExists) for each in results) == 2
 
-    run(tmp_path, story)
+    run(tmp_path, scenario)
 
 
 def test_updating_filtered_copies_leaves_reader_threads_free(tmp_path: Path) -> None:  # E287
-    async def story(catalog: Catalog) -> None:
-        made = [await catalog.create(name, SCENE, "ann") for name in ("origin", "copy", "other")]
+    async def scenario(catalog: Catalog) -> None:
+        created = [await catalog.create(name, SCENE, "ann") for name in ("origin", "copy", "other")]
         done = threading.Event()
-        async with catalog.hold(made[0].id) as origin, catalog.hold(made[1].id) as copy:
+        async with catalog.hold(created[0].id) as origin, catalog.hold(created[1].id) as copy:
             slow = [
                 asyncio.create_task(origin.readers.with_attached(copy.readers, lambda *_: done.wait(30)))
                 for _ in range(20)
             ]
             await asyncio.sleep(0.1)
             try:
-                async with catalog.hold(made[2].id) as other, asyncio.timeout(10):
+                async with catalog.hold(created[2].id) as other, asyncio.timeout(10):
                     assert await other.read(lambda connection: connection.execute("SELECT 1").get) == 1
             finally:
                 done.set()
                 assert all(await asyncio.gather(*slow))
 
-    run(tmp_path, story)
+    run(tmp_path, scenario)
 
 
 def test_a_failed_creation_frees_the_name(tmp_path: Path) -> None:  # L11
@@ -240,7 +245,7 @@ def test_an_additive_contract_reaches_open_projects_at_once_and_closed_ones_when
 def test_a_destructive_contract_requires_a_migration(tmp_path: Path) -> None:  # C53
     narrower = {**SCENE, "properties": {key: part for key, part in SCENE["properties"].items() if key != "scene"}}
 
-    async def story(catalog: Catalog) -> None:
+    async def scenario(catalog: Catalog) -> None:
         await catalog.contracts.put("scene", SCENE, "ann")
         record = await catalog.create("one", "scene", "ann")
         async with catalog.hold(record.id) as project:
@@ -254,7 +259,7 @@ def test_a_destructive_contract_requires_a_migration(tmp_path: Path) -> None:  #
             _, (done,) = await catalog.contracts.push("scene", narrower, "ann", dry_run=False, lose_data=True)
             assert done.report.problem is None and project.version == 3
 
-    run(tmp_path, story)
+    run(tmp_path, scenario)
 
 
 @pytest.mark.parametrize(
@@ -283,39 +288,39 @@ def test_contract_names_are_file_names(name: str) -> None:  # L13
 
 
 def test_contracts_can_be_listed_while_one_is_created(tmp_path: Path) -> None:  # W14
-    async def story(catalog: Catalog) -> None:
+    async def scenario(catalog: Catalog) -> None:
         puts = [asyncio.create_task(catalog.contracts.put("scene", SCENE, user)) for user in ("ann", "bob")]
         while not all(put.done() for put in puts):
             assert [record.name for record in catalog.contracts.newest()] in ([], ["scene"])
             await asyncio.sleep(0)
         assert {(await put).version for put in puts} == {1}
 
-    run(tmp_path, story)
+    run(tmp_path, scenario)
 
 
 def test_an_unopenable_project_does_not_stop_a_migration(tmp_path: Path) -> None:  # C53
-    async def made(catalog: Catalog) -> str:
+    async def created(catalog: Catalog) -> str:
         await catalog.contracts.put("scene", SCENE, "ann")
         await catalog.create("whole", "scene", "ann")
         return (await catalog.create("broken", "scene", "ann")).id
 
-    async def story(catalog: Catalog) -> None:
+    async def scenario(catalog: Catalog) -> None:
         another = {**SCENE, "title": "another"}
         _, done = await catalog.contracts.push("scene", another, "ann", dry_run=False, lose_data=False)
         problems = {one.record.name: one.report.problem for one in done}
         assert problems["whole"] is None and "log.db" in str(problems["broken"])
         assert (tmp_path / "projects" / broken / "data.db").exists()
 
-    broken = run(tmp_path, made)
+    broken = run(tmp_path, created)
     (tmp_path / "projects" / broken / "log.db").write_bytes(b"")
-    run(tmp_path, story)
+    run(tmp_path, scenario)
 
 
 def test_a_project_that_cannot_be_opened_can_be_deleted(tmp_path: Path) -> None:  # L11
-    async def made(catalog: Catalog) -> str:
+    async def created(catalog: Catalog) -> str:
         return (await catalog.create("broken", SCENE, "ann")).id
 
-    async def story(catalog: Catalog) -> None:
+    async def scenario(catalog: Catalog) -> None:
         opening = asyncio.create_task(use(catalog, broken))
         await asyncio.sleep(0)
         await catalog.delete(broken, "ann")
@@ -323,13 +328,13 @@ def test_a_project_that_cannot_be_opened_can_be_deleted(tmp_path: Path) -> None:
         assert catalog.projects.ready() == [] and not (tmp_path / "projects" / broken).exists()
         assert opening.exception() is not None
 
-    broken = run(tmp_path, made)
+    broken = run(tmp_path, created)
     (tmp_path / "projects" / broken / "log.db").write_bytes(b"")
-    run(tmp_path, story)
+    run(tmp_path, scenario)
 
 
 def test_a_project_deleted_while_it_is_replaced_leaves_no_files(tmp_path: Path) -> None:  # A8
-    async def story(catalog: Catalog) -> None:
+    async def scenario(catalog: Catalog) -> None:
         record, other = await catalog.create("Rome", SCENE, "ann"), await catalog.create("Oslo", SCENE, "ann")
         restored = tmp_path / RESTORED / record.id
         shutil.copytree(tmp_path / "projects" / other.id, restored)
@@ -337,4 +342,4 @@ def test_a_project_deleted_while_it_is_replaced_leaves_no_files(tmp_path: Path) 
             await catalog.replace(record.id, restored, lambda: catalog.delete(record.id, "ben"))
         assert [folder.name for folder in (tmp_path / "projects").iterdir()] == [other.id]
 
-    run(tmp_path, story)
+    run(tmp_path, scenario)

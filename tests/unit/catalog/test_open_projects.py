@@ -31,34 +31,34 @@ from tests.support.recording_disk import put as put_files
 from tests.support.write_pipelines import SCENE
 from tests.support.write_pipelines import put as upsert
 
-SOON = Limits(open_projects=3, idle_seconds=0.02)
-STAYING = Limits(open_projects=3, idle_seconds=3600.0)
+SHORT_IDLE = Limits(open_projects=3, idle_seconds=0.02)
+LONG_IDLE = Limits(open_projects=3, idle_seconds=3600.0)
 
 
-def run(folder: Path, story: Callable[[Catalog], Awaitable[Any]], limits: Limits, files: Files | None = None) -> Any:
-    """Run a story on a node. Afterwards no file of it may be open."""
+def run(folder: Path, scenario: Callable[[Catalog], Awaitable[Any]], limits: Limits, files: Files | None = None) -> Any:
+    """Run a scenario on a node. Afterwards none of its files may be open."""
 
-    async def told() -> Any:
+    async def main() -> Any:
         asyncio.get_running_loop().set_exception_handler(lambda loop, context: None)
         with ThreadPoolExecutor(4) as pool:
-            seam = files or Files()
+            custom_files = files or Files()
             catalog = Catalog(
-                seam,
+                custom_files,
                 folder,
                 workers_on(pool),
                 SingleNode(),
                 {},
-                SnapshotStores(seam, folder, InProcessChunkMaker()),
+                SnapshotStores(custom_files, folder, InProcessChunkMaker()),
                 limits=limits,
             )
             await catalog.start()
             try:
-                return await asyncio.wait_for(story(catalog), 60)
+                return await asyncio.wait_for(scenario(catalog), 60)
             finally:
                 await catalog.close()
                 assert [task for task in asyncio.all_tasks() if task is not asyncio.current_task()] == []
 
-    result = asyncio.run(told())
+    result = asyncio.run(main())
     assert held(folder) == []
     return result
 
@@ -96,7 +96,7 @@ async def all_closed(catalog: Catalog) -> None:
 
 
 def test_idle_projects_close_and_reopen_with_all_data(tmp_path: Path) -> None:  # L19
-    async def story(catalog: Catalog) -> None:
+    async def scenario(catalog: Catalog) -> None:
         projects = await made(catalog, 3)
         await all_closed(catalog)
         empty = held(tmp_path)
@@ -107,7 +107,7 @@ def test_idle_projects_close_and_reopen_with_all_data(tmp_path: Path) -> None:  
             await all_closed(catalog)
             assert held(tmp_path) == empty
 
-    run(tmp_path, story, SOON)
+    run(tmp_path, scenario, SHORT_IDLE)
 
 
 def test_requests_for_more_projects_than_can_be_open_all_succeed(tmp_path: Path) -> None:  # L20
@@ -123,14 +123,14 @@ def test_requests_for_more_projects_than_can_be_open_all_succeed(tmp_path: Path)
                 except Unavailable:
                     await asyncio.sleep(0.001)
 
-    async def story(catalog: Catalog) -> None:
+    async def scenario(catalog: Catalog) -> None:
         projects = await made(catalog, 8)
         done: dict[str, list[Outcome]] = {project: [] for project in projects}
         await asyncio.gather(*(one(catalog, project, who, done[project]) for project in projects for who in "ab"))
         for outcomes in done.values():
             assert sorted(outcome.version for outcome in outcomes) == list(range(2, 14))
 
-    run(tmp_path, story, STAYING)
+    run(tmp_path, scenario, LONG_IDLE)
 
 
 def test_a_request_cancelled_while_a_project_opens_releases_it(tmp_path: Path) -> None:  # L19
@@ -138,17 +138,17 @@ def test_a_request_cancelled_while_a_project_opens_releases_it(tmp_path: Path) -
         async with catalog.hold(project):
             await asyncio.Event().wait()
 
-    async def story(catalog: Catalog) -> None:
+    async def scenario(catalog: Catalog) -> None:
         (project,) = await made(catalog, 1)
-        for turns in range(30):
+        for iterations in range(30):
             user = asyncio.create_task(use(catalog, project))
-            for _ in range(turns):
+            for _ in range(iterations):
                 await asyncio.sleep(0.0005)
             user.cancel()
             await asyncio.wait([user])
         await all_closed(catalog)
 
-    run(tmp_path, story, SOON)
+    run(tmp_path, scenario, SHORT_IDLE)
 
 
 def test_an_abandoned_read_ends_before_the_files_close(tmp_path: Path) -> None:  # L19
@@ -157,7 +157,7 @@ def test_an_abandoned_read_ends_before_the_files_close(tmp_path: Path) -> None: 
             "WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i+1 FROM n LIMIT 300000) SELECT sum(i) FROM n"
         ).fetchall()
 
-    async def story(catalog: Catalog) -> None:
+    async def scenario(catalog: Catalog) -> None:
         (project,) = await made(catalog, 1)
         async with catalog.hold(project) as opened:
             reading = asyncio.create_task(opened.read(slow))
@@ -167,11 +167,11 @@ def test_an_abandoned_read_ends_before_the_files_close(tmp_path: Path) -> None: 
             assert opened.is_busy
         await all_closed(catalog)
 
-    run(tmp_path, story, SOON)
+    run(tmp_path, scenario, SHORT_IDLE)
 
 
 def test_a_failed_open_leaks_no_file_and_can_be_repaired(tmp_path: Path) -> None:  # L21
-    async def story(catalog: Catalog) -> None:
+    async def scenario(catalog: Catalog) -> None:
         (project,) = await made(catalog, 1)
         log = tmp_path / "projects" / project / "log.db"
         whole, empty = log.read_bytes(), held(tmp_path)
@@ -190,13 +190,13 @@ def test_a_failed_open_leaks_no_file_and_can_be_repaired(tmp_path: Path) -> None
                     await asyncio.sleep(0.05)
             await all_closed(catalog)
 
-    run(tmp_path, story, SOON)
+    run(tmp_path, scenario, SHORT_IDLE)
 
 
 def test_a_project_is_unavailable_while_the_disk_is_full(tmp_path: Path) -> None:  # L8, L18
     steps = Steps(fault="full")
 
-    async def story(catalog: Catalog) -> None:
+    async def scenario(catalog: Catalog) -> None:
         (project,) = await made(catalog, 1)
         await all_closed(catalog)
         steps.fail()
@@ -208,16 +208,16 @@ def test_a_project_is_unavailable_while_the_disk_is_full(tmp_path: Path) -> None
         while catalog.failed_projects():
             await asyncio.sleep(0.01)
 
-    run(tmp_path, story, SOON, FaultyFiles(steps))
+    run(tmp_path, scenario, SHORT_IDLE, FaultyFiles(steps))
 
 
 def test_a_first_start_on_a_full_disk_reports_it(tmp_path: Path) -> None:  # L8, W25
-    async def story(catalog: Catalog) -> None: ...
+    async def scenario(catalog: Catalog) -> None: ...
 
     for at in count(1):
         steps = Steps(at, "full")
         try:
-            run(tmp_path / str(at), story, STAYING, FaultyFiles(steps))
+            run(tmp_path / str(at), scenario, LONG_IDLE, FaultyFiles(steps))
         except DiskFull:
             continue
         break
@@ -225,7 +225,7 @@ def test_a_first_start_on_a_full_disk_reports_it(tmp_path: Path) -> None:  # L8,
 
 
 def test_a_deletion_waits_for_current_users(tmp_path: Path) -> None:  # L23
-    async def story(catalog: Catalog) -> None:
+    async def scenario(catalog: Catalog) -> None:
         (project,) = await made(catalog, 1)
         async with catalog.hold(project) as opened:
             deleting = asyncio.create_task(catalog.delete(project, "ann"))
@@ -238,13 +238,13 @@ def test_a_deletion_waits_for_current_users(tmp_path: Path) -> None:  # L23
         await deleting
         assert not (tmp_path / "projects" / project).exists()
 
-    run(tmp_path, story, STAYING)
+    run(tmp_path, scenario, LONG_IDLE)
 
 
 def test_a_deletion_waits_only_for_a_limited_time(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:  # L23
     monkeypatch.setattr("sharelite.catalog.project_lifecycle.GRACE_SECONDS", 0.05)
 
-    async def story(catalog: Catalog) -> None:
+    async def scenario(catalog: Catalog) -> None:
         (project,) = await made(catalog, 1)
         async with catalog.hold(project) as opened:
             await catalog.delete(project, "ann")
@@ -253,10 +253,10 @@ def test_a_deletion_waits_only_for_a_limited_time(tmp_path: Path, monkeypatch: p
             with pytest.raises(Unavailable):
                 await opened.snapshot()
 
-    run(tmp_path, story, STAYING)
+    run(tmp_path, scenario, LONG_IDLE)
 
 
-class _Noting(Files):
+class _RecordingFiles(Files):
     """Records which files of projects are opened."""
 
     def __init__(self) -> None:
@@ -278,13 +278,13 @@ def test_startup_and_listing_open_no_project(tmp_path: Path) -> None:  # L24
         return projects
 
     async def second(catalog: Catalog) -> list[int]:
-        looks = [await catalog.summary(record.id) for record in catalog.projects.ready()]
-        assert all(look.size > 4096 for look in looks)
-        return [look.version for look in looks]
+        summaries = [await catalog.summary(record.id) for record in catalog.projects.ready()]
+        assert all(summary.size > 4096 for summary in summaries)
+        return [summary.version for summary in summaries]
 
-    run(tmp_path, first, STAYING)
-    files = _Noting()
-    assert run(tmp_path, second, STAYING, files) == [2, 2, 2, 1, 1]
+    run(tmp_path, first, LONG_IDLE)
+    files = _RecordingFiles()
+    assert run(tmp_path, second, LONG_IDLE, files) == [2, 2, 2, 1, 1]
     assert files.opened == []
 
 
@@ -298,12 +298,12 @@ def test_projects_that_were_open_at_a_crash_are_checked_again(tmp_path: Path) ->
             shutil.copytree(tmp_path / "first", tmp_path / "second")
         return written
 
-    async def looks(catalog: Catalog) -> list[int]:
+    async def versions(catalog: Catalog) -> list[int]:
         return [(await catalog.summary(record.id)).version for record in catalog.projects.ready()]
 
-    project = run(tmp_path / "first", dies, STAYING)
-    files = _Noting()
-    assert run(tmp_path / "second", looks, STAYING, files) == [3, 1]
+    project = run(tmp_path / "first", dies, LONG_IDLE)
+    files = _RecordingFiles()
+    assert run(tmp_path / "second", versions, LONG_IDLE, files) == [3, 1]
     assert set(files.opened) == {project}
 
 
@@ -324,11 +324,11 @@ def test_the_time_of_the_last_change_survives_a_restart(tmp_path: Path) -> None:
     async def second(catalog: Catalog) -> list[int]:
         return [(await catalog.summary(record.id)).updated for record in catalog.projects.ready()]
 
-    told = run(tmp_path, first, STAYING)
-    files = _Noting()
-    assert run(tmp_path, second, STAYING, files) == told and files.opened == []
+    result = run(tmp_path, first, LONG_IDLE)
+    files = _RecordingFiles()
+    assert run(tmp_path, second, LONG_IDLE, files) == result and files.opened == []
     (tmp_path / "summaries.db").unlink()
-    assert run(tmp_path, second, STAYING, files) == told and len(set(files.opened)) == 3
+    assert run(tmp_path, second, LONG_IDLE, files) == result and len(set(files.opened)) == 3
 
 
 @pytest.mark.parametrize("content", [b"", b"no database at all" * 500])
@@ -339,12 +339,12 @@ def test_lost_summaries_of_closed_projects_are_rebuilt(tmp_path: Path, content: 
     async def second(catalog: Catalog) -> None:
         assert [(await catalog.summary(record.id)).version for record in catalog.projects.ready()] == [1, 1]
 
-    run(tmp_path, first, STAYING)
+    run(tmp_path, first, LONG_IDLE)
     (tmp_path / "summaries.db").write_bytes(content)
-    run(tmp_path, second, STAYING)
+    run(tmp_path, second, LONG_IDLE)
 
 
-class _Forgetful(Disk):
+class _FailingSyncDisk(Disk):
     """A disk on which the next syncs of a log fail: the data is never written, although the system still shows it.
 
     Set `fails` to 2 for the commit and the checkpoint before the file is closed."""
@@ -359,7 +359,7 @@ class _Forgetful(Disk):
             raise apsw.IOError("sync failed")
 
 
-class _Seamed(Files):
+class _FailingSyncFiles(Files):
     """`Files` on that disk, which also records what is written outside of SQLite."""
 
     def __init__(self, disk: Disk) -> None:
@@ -375,9 +375,9 @@ class _Seamed(Files):
 
 @pytest.mark.filterwarnings("ignore::pytest.PytestUnraisableExceptionWarning")
 def test_a_failed_sync_neither_loses_nor_repeats_a_mutation(tmp_path: Path) -> None:  # L9, L22
-    disk = _Forgetful("forgetful")
+    disk = _FailingSyncDisk("forgetful")
 
-    async def story(catalog: Catalog) -> str:
+    async def scenario(catalog: Catalog) -> str:
         (project,) = await made(catalog, 1)
         stopped: list[tuple[str, str]] = []
         catalog.on_stop.append(lambda who, problem: stopped.append((who, problem.code)))
@@ -396,7 +396,7 @@ def test_a_failed_sync_neither_loses_nor_repeats_a_mutation(tmp_path: Path) -> N
         return project
 
     acknowledged: list[Step] = []
-    project = run(tmp_path / "node", story, STAYING, _Seamed(disk))
+    project = run(tmp_path / "node", scenario, LONG_IDLE, _FailingSyncFiles(disk))
     for seed in range(8):
         there = tmp_path / str(seed)
         shutil.copytree(tmp_path / "node", there, ignore=shutil.ignore_patterns("projects"))
@@ -406,7 +406,7 @@ def test_a_failed_sync_neither_loses_nor_repeats_a_mutation(tmp_path: Path) -> N
             async with catalog.hold(project) as opened:
                 assert (opened.version, await opened.read(texts)) == (3, ["a", "b"])
 
-        run(there, after, STAYING)
+        run(there, after, LONG_IDLE)
 
 
 def texts(connection: apsw.Connection) -> list[Any]:
@@ -414,9 +414,9 @@ def texts(connection: apsw.Connection) -> list[Any]:
 
 
 def test_a_stopped_catalog_reopens_for_the_next_change(tmp_path: Path) -> None:  # L22
-    disk = _Forgetful("forgetful-catalog")
+    disk = _FailingSyncDisk("forgetful-catalog")
 
-    async def story(catalog: Catalog) -> None:
+    async def scenario(catalog: Catalog) -> None:
         await made(catalog, 1)
         disk.fails = 2
         with pytest.raises(MutationOutcomeUnknown):
@@ -429,4 +429,4 @@ def test_a_stopped_catalog_reopens_for_the_next_change(tmp_path: Path) -> None: 
         ]
         await catalog.create("half", SCENE, "ann")
 
-    run(tmp_path, story, STAYING, _Seamed(disk))
+    run(tmp_path, scenario, LONG_IDLE, _FailingSyncFiles(disk))

@@ -21,7 +21,7 @@ from sharelite.catalog.project_lifecycle import (
 )
 from sharelite.errors import NotFound, Unavailable
 
-MOST, IDLE = 2, 60.0
+MAX_OPEN, IDLE = 2, 60.0
 NAMES = "abcd"
 BROKEN = OSError("the disk says no")
 STOPPED = Unavailable("it stopped")
@@ -34,7 +34,7 @@ class World(RuleBasedStateMachine):
         super().__init__()
         self.now = 0.0
         self.busy: set[str] = set()
-        self.lives = ProjectLifecycles(MOST, IDLE, self.busy.__contains__)
+        self.lifecycles = ProjectLifecycles(MAX_OPEN, IDLE, self.busy.__contains__)
         self.opening: list[str] = []
         self.open: list[str] = []
         self.closing: list[str] = []
@@ -42,7 +42,7 @@ class World(RuleBasedStateMachine):
         self.holders: list[tuple[str, int]] = []
         #: Holders whose project was closed while they held it.
         self.left_behind: list[tuple[str, int]] = []
-        self.must_go: dict[str, float] = {}
+        self.close_deadlines: dict[str, float] = {}
         self.retired: set[str] = set()
         self.gone: set[str] = set()
         self.ended = False
@@ -52,16 +52,16 @@ class World(RuleBasedStateMachine):
         if name in self.gone:
             return  # The catalog no longer knows it.
         try:
-            if self.lives.use(name, self.now):
-                assert name in self.open and name not in self.must_go
-                self.holders.append((name, self.lives.generation(name)))
+            if self.lifecycles.use(name, self.now):
+                assert name in self.open and name not in self.close_deadlines
+                self.holders.append((name, self.lifecycles.generation(name)))
             else:
-                assert name not in self.open or name in self.must_go
+                assert name not in self.open or name in self.close_deadlines
                 self.waiting[name] += 1
         except TooManyOpen:
-            assert len(self.opening) + len(set(self.open) - set(self.must_go)) == MOST
+            assert len(self.opening) + len(set(self.open) - set(self.close_deadlines)) == MAX_OPEN
         except OSError:
-            assert self.lives.state(name) == "failed"
+            assert self.lifecycles.state(name) == "failed"
         except (NotFound, Unavailable):
             assert self.ended or name in self.retired
         self.act()
@@ -71,16 +71,16 @@ class World(RuleBasedStateMachine):
     def give_up(self, data: st.DataObject) -> None:
         name = data.draw(st.sampled_from([name for name, number in self.waiting.items() if number]))
         self.waiting[name] -= 1
-        self.lives.cancel_wait(name)
+        self.lifecycles.cancel_wait(name)
         self.act()
 
     @precondition(lambda self: self.holders or self.left_behind)
     @rule(data=st.data())
     def leave(self, data: st.DataObject) -> None:
         name, generation = data.draw(st.sampled_from(self.holders + self.left_behind))
-        whose = self.holders if (name, generation) in self.holders else self.left_behind
-        whose.remove((name, generation))
-        self.lives.leave(name, generation, self.now)
+        holder_set = self.holders if (name, generation) in self.holders else self.left_behind
+        holder_set.remove((name, generation))
+        self.lifecycles.leave(name, generation, self.now)
         self.act()
 
     @precondition(lambda self: self.opening)
@@ -90,9 +90,9 @@ class World(RuleBasedStateMachine):
         self.opening.remove(name)
         if works:
             self.open.append(name)
-            self.lives.opened(name, self.now)
+            self.lifecycles.opened(name, self.now)
         else:
-            self.lives.failed(name, BROKEN, self.now)
+            self.lifecycles.failed(name, BROKEN, self.now)
         self.act()
 
     @precondition(lambda self: self.closing)
@@ -100,15 +100,15 @@ class World(RuleBasedStateMachine):
     def closing_ends(self, data: st.DataObject) -> None:
         name = data.draw(st.sampled_from(self.closing))
         self.closing.remove(name)
-        self.lives.closed(name, self.now)
+        self.lifecycles.closed(name, self.now)
         self.act()
 
     @precondition(lambda self: self.open)
     @rule(data=st.data())
     def stops(self, data: st.DataObject) -> None:
         name = data.draw(st.sampled_from(self.open))
-        self.must_go.setdefault(name, self.now + GRACE_SECONDS)
-        self.lives.stopped(name, STOPPED, self.now)
+        self.close_deadlines.setdefault(name, self.now + GRACE_SECONDS)
+        self.lifecycles.stopped(name, STOPPED, self.now)
         self.act()
 
     @rule(name=st.sampled_from(NAMES))
@@ -121,14 +121,14 @@ class World(RuleBasedStateMachine):
         if really and name not in self.retired:
             self.retired.add(name)
             if name in self.open:
-                self.must_go.setdefault(name, self.now + GRACE_SECONDS)
-            self.lives.retire(name, NotFound("project", name), self.now)
+                self.close_deadlines.setdefault(name, self.now + GRACE_SECONDS)
+            self.lifecycles.retire(name, NotFound("project", name), self.now)
             self.act()
 
     @rule(seconds=st.sampled_from([0.1, 1.0, GRACE_SECONDS, IDLE]))
-    def time_goes_by(self, seconds: float) -> None:
+    def advance_time(self, seconds: float) -> None:
         self.now += seconds
-        self.lives.tick(self.now)
+        self.lifecycles.tick(self.now)
         self.act()
 
     @rule(really=st.sampled_from([False] * 9 + [True]))
@@ -136,26 +136,28 @@ class World(RuleBasedStateMachine):
         if really and not self.ended:
             self.ended = True
             for name in self.open:
-                self.must_go[name] = self.now
-            self.lives.end(Unavailable("the end"), self.now)
+                self.close_deadlines[name] = self.now
+            self.lifecycles.end(Unavailable("the end"), self.now)
             self.act()
 
     @invariant()
-    def no_more_are_open_than_may_be(self) -> None:
-        kept = [name for name in self.open if self.lives.state(name) == "open"]
-        assert len(self.opening) + len(kept) <= MOST
+    def open_projects_are_limited(self) -> None:
+        kept = [name for name in self.open if self.lifecycles.state(name) == "open"]
+        assert len(self.opening) + len(kept) <= MAX_OPEN
 
     @invariant()
-    def nothing_is_kept_of_what_is_closed(self) -> None:
+    def closed_projects_leave_no_state(self) -> None:
         for name in NAMES:
-            state = self.lives.state(name)
+            state = self.lifecycles.state(name)
             assert (state == "opening") == (name in self.opening)
-            assert (state == "open") == (name in self.open and name not in self.must_go)
-            assert (state == "closing") == (name in self.closing or (name in self.open and name in self.must_go))
+            assert (state == "open") == (name in self.open and name not in self.close_deadlines)
+            assert (state == "closing") == (
+                name in self.closing or (name in self.open and name in self.close_deadlines)
+            )
             assert state != "failed" or not self.waiting[name]
 
     def act(self) -> None:
-        for action in self.lives.take():
+        for action in self.lifecycles.take():
             self.do(action)
 
     def do(self, action: Any) -> None:
@@ -165,18 +167,18 @@ class World(RuleBasedStateMachine):
                 assert name not in [*self.opening, *self.open, *self.closing] and name not in self.gone
                 self.opening.append(name)
             case CloseProject():
-                beneath = [holder for holder in self.holders if holder[0] == name]
-                due = self.must_go.pop(name, None)
-                assert not beneath or (due is not None and due <= self.now)
+                current_holders = [holder for holder in self.holders if holder[0] == name]
+                due = self.close_deadlines.pop(name, None)
+                assert not current_holders or (due is not None and due <= self.now)
                 assert due is not None or name not in self.busy
                 self.open.remove(name)
                 self.busy.discard(name)
                 self.closing.append(name)
-                self.left_behind += beneath
+                self.left_behind += current_holders
                 self.holders = [holder for holder in self.holders if holder[0] != name]
             case EnterProject():
                 assert name in self.open and self.waiting[name]
-                self.holders += [(name, self.lives.generation(name))] * self.waiting[name]
+                self.holders += [(name, self.lifecycles.generation(name))] * self.waiting[name]
                 self.waiting[name] = 0
             case RejectUse():
                 assert self.waiting[name]
@@ -189,24 +191,27 @@ class World(RuleBasedStateMachine):
         """After all holders have left and all tasks have ended, nothing waits and nothing is open."""
         for _ in range(100):
             for holder in [*self.holders, *self.left_behind]:
-                self.lives.leave(*holder, self.now)
+                self.lifecycles.leave(*holder, self.now)
             self.holders, self.left_behind = [], []
             self.busy.clear()
             self.act()
             for name in list(self.opening):
                 self.opening.remove(name)
                 self.open.append(name)
-                self.lives.opened(name, self.now)
+                self.lifecycles.opened(name, self.now)
                 self.act()
             for name in list(self.closing):
                 self.closing.remove(name)
-                self.lives.closed(name, self.now)
+                self.lifecycles.closed(name, self.now)
                 self.act()
             self.now += IDLE
-            self.lives.tick(self.now)
+            self.lifecycles.tick(self.now)
             self.act()
         assert not any(self.waiting.values()) and not self.opening + self.open + self.closing
-        assert all(self.lives.state(name) in (None, "failed") for name in NAMES) and not self.lives.failed_projects()
+        assert (
+            all(self.lifecycles.state(name) in (None, "failed") for name in NAMES)
+            and not self.lifecycles.failed_projects()
+        )
         assert self.retired <= self.gone
 
 
@@ -214,7 +219,7 @@ def test_random_events_match_the_model() -> None:  # L19, L20, L21, L22, L23
     run_state_machine_as_test(World)
 
 
-def lives(most: int = MOST, busy: str = "") -> ProjectLifecycles:
+def lifecycles(most: int = MAX_OPEN, busy: str = "") -> ProjectLifecycles:
     return ProjectLifecycles(most, IDLE, busy.__contains__)
 
 
@@ -228,7 +233,7 @@ def opened(machine: ProjectLifecycles, *names: str, now: float = 0.0) -> None:
 
 
 def test_the_least_recently_used_project_is_closed_first() -> None:  # L20
-    machine = lives()
+    machine = lifecycles()
     opened(machine, "a", "b")
     assert machine.use("a", 1.0)
     machine.leave("a", machine.generation("a"), 1.0)
@@ -237,7 +242,7 @@ def test_the_least_recently_used_project_is_closed_first() -> None:  # L20
 
 
 def test_projects_in_use_are_not_closed() -> None:  # L20
-    machine = lives(busy="a")
+    machine = lifecycles(busy="a")
     opened(machine, "a", "b")
     machine.use("b", 1.0)
     with pytest.raises(TooManyOpen, match="2 projects are open"):
@@ -246,7 +251,7 @@ def test_projects_in_use_are_not_closed() -> None:  # L20
 
 
 def test_a_project_used_while_closing_reopens() -> None:  # L19
-    machine = lives()
+    machine = lifecycles()
     opened(machine, "a")
     machine.tick(IDLE - 1)
     assert machine.take() == []
@@ -261,7 +266,7 @@ def test_a_project_used_while_closing_reopens() -> None:  # L19
 
 
 def test_a_failed_open_is_retried_after_a_delay() -> None:  # L21
-    machine = lives()
+    machine = lifecycles()
     machine.use("a", 0.0)
     machine.failed("a", BROKEN, 0.0)
     assert machine.take() == [OpenProject("a"), RejectUse("a", BROKEN)]
@@ -271,7 +276,7 @@ def test_a_failed_open_is_retried_after_a_delay() -> None:  # L21
 
 
 def test_a_stopped_project_reopens_automatically() -> None:  # L22
-    machine = lives()
+    machine = lifecycles()
     opened(machine, "a")
     machine.use("a", 1.0)
     machine.stopped("a", STOPPED, 1.0)
@@ -287,7 +292,7 @@ def test_a_stopped_project_reopens_automatically() -> None:  # L22
 
 
 def test_a_stuck_user_delays_the_reopening_only_for_seconds() -> None:  # L22
-    machine = lives()
+    machine = lifecycles()
     opened(machine, "a")
     machine.use("a", 0.0)
     old = machine.generation("a")
@@ -300,11 +305,11 @@ def test_a_stuck_user_delays_the_reopening_only_for_seconds() -> None:  # L22
     machine.leave("a", old, 7.0)
     assert machine.take() == [OpenProject("a"), EnterProject("a")]
     machine.tick(6.0 + IDLE)
-    assert machine.take() == [], "the one who came later still holds it"
+    assert machine.take() == [], "the later holder still has the project"
 
 
 def test_idle_projects_are_closed_a_few_at_a_time() -> None:  # L19
-    machine = lives(most=10)
+    machine = lifecycles(most=10)
     opened(machine, *"abcde")
     machine.tick(IDLE)
     assert machine.take() == [CloseProject(name) for name in "abcde"[:MAX_CLOSING]]
@@ -313,7 +318,7 @@ def test_idle_projects_are_closed_a_few_at_a_time() -> None:  # L19
 
 
 def test_a_deleted_project_disappears_after_its_last_use() -> None:  # L23
-    machine = lives()
+    machine = lifecycles()
     opened(machine, "a")
     machine.use("a", 0.0)
     machine.retire("a", NotFound("project", "a"), 0.0)

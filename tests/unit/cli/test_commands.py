@@ -40,13 +40,13 @@ def error_of(*arguments: str) -> str:
 
 @pytest.mark.parametrize("command", COMMANDS)
 def test_every_command_explains_itself_with_examples(command: str) -> None:  # W25
-    shown = run(command, "--help")
-    assert shown.exit_code == 0 and "Examples:" in shown.output and f"sharelite {command}" in shown.output
+    result = run(command, "--help")
+    assert result.exit_code == 0 and "Examples:" in result.output and f"sharelite {command}" in result.output
 
 
 def test_help_names_every_command() -> None:  # W25
-    shown = run("--help").output
-    assert [command for command in COMMANDS if f"  {command} " not in shown] == []
+    result = run("--help").output
+    assert [command for command in COMMANDS if f"  {command} " not in result] == []
 
 
 def test_a_server_starts_at_its_printed_url_and_stops_cleanly(tmp_path: Path) -> None:  # W25
@@ -64,8 +64,8 @@ def test_a_server_starts_at_its_printed_url_and_stops_cleanly(tmp_path: Path) ->
 
 def test_a_used_port_is_reported(tmp_path: Path) -> None:  # W25
     with socket.create_server(("127.0.0.1", 0)) as taken:
-        said = error_of("serve", str(tmp_path), "--port", str(taken.getsockname()[1]))
-    assert "Address already in use" in said and "--port" in said
+        message = error_of("serve", str(tmp_path), "--port", str(taken.getsockname()[1]))
+    assert "Address already in use" in message and "--port" in message
 
 
 def test_one_of_two_servers_on_a_port_reports_that_it_is_used() -> None:  # W25
@@ -77,8 +77,8 @@ def test_one_of_two_servers_on_a_port_reports_that_it_is_used() -> None:  # W25
 
 def test_a_data_directory_in_use_is_reported_with_its_process(tmp_path: Path) -> None:  # W22
     with RunningServer(tmp_path / "data") as server:
-        said = error_of("serve", str(tmp_path / "data"), "--port", "0")
-    assert f"is in use by another server (process {server.pid})" in said
+        message = error_of("serve", str(tmp_path / "data"), "--port", "0")
+    assert f"is in use by another server (process {server.pid})" in message
 
 
 def test_an_impossible_data_directory_is_reported(tmp_path: Path) -> None:  # W25
@@ -87,7 +87,7 @@ def test_an_impossible_data_directory_is_reported(tmp_path: Path) -> None:  # W2
 
 
 #: Root can write anywhere, unless it has dropped that capability.
-AS_ANYBODY = ["setpriv", "--bounding-set", "-dac_override"] if os.geteuid() == 0 else []
+UNPRIVILEGED = ["setpriv", "--bounding-set", "-dac_override"] if os.geteuid() == 0 else []
 
 
 def test_unwritable_files_are_named(tmp_path: Path) -> None:  # L18, W25
@@ -96,14 +96,14 @@ def test_unwritable_files_are_named(tmp_path: Path) -> None:  # L18, W25
         project = server.create("plan", NOTES)
         server.stop()
         (data / "projects" / project / "log.db").chmod(0o444)
-        server._command[:0] = AS_ANYBODY
+        server._command[:0] = UNPRIVILEGED
         server.start()
         change = {"changes": [["i", "note", ["a"], {}]]}
         for answer in (server.ask("POST", f"/v1/projects/{project}/mutations", change), server.ask("GET", "/readyz")):
             assert answer[0] == 503 and f"projects/{project}/log.db is not writable" in str(answer[1])
     for path in (data / "catalog").glob("*.db"):
         path.chmod(0o444)
-    command = [*AS_ANYBODY, sys.executable, "-m", "sharelite", "serve", str(data), "--port", "0"]
+    command = [*UNPRIVILEGED, sys.executable, "-m", "sharelite", "serve", str(data), "--port", "0"]
     done = subprocess.run(command, capture_output=True, text=True, timeout=60)
     assert done.returncode == 1 and "Traceback" not in done.stderr
     assert f"{data}: catalog/data.db is not writable" in done.stderr
@@ -115,26 +115,26 @@ def test_without_keys_the_server_listens_on_loopback_only(tmp_path: Path) -> Non
 
 def test_an_invalid_key_file_is_reported(tmp_path: Path) -> None:  # W25
     (tmp_path / "keys.json").write_text('{"keys": [{"kid": "k", "alg": "HS256", "secret": "c2hvcnQ"}]}')
-    said = error_of("serve", str(tmp_path / "data"), "--keys", str(tmp_path / "keys.json"), "--port", "0")
-    assert "32 bytes" in said and "c2hvcnQ" not in said
+    message = error_of("serve", str(tmp_path / "data"), "--keys", str(tmp_path / "keys.json"), "--port", "0")
+    assert "32 bytes" in message and "c2hvcnQ" not in message
     (tmp_path / "keys.json").write_bytes(b"\xff secret")
-    said = error_of("serve", str(tmp_path / "data"), "--keys", str(tmp_path / "keys.json"), "--port", "0")
-    assert "keys.json: not valid JSON" in said and "sharelite token --help" in said
+    message = error_of("serve", str(tmp_path / "data"), "--keys", str(tmp_path / "keys.json"), "--port", "0")
+    assert "keys.json: not valid JSON" in message and "sharelite token --help" in message
 
 
 def test_an_invalid_contract_is_reported_with_file_and_pointer(tmp_path: Path) -> None:  # W21
     (tmp_path / "bad.schema.json").write_text('{"type": "object", "properties": {"_t": {"type": "array"}}}')
-    said = error_of("serve", str(tmp_path / "data"), "--contracts", str(tmp_path), "--port", "0")
-    assert "bad.schema.json" in said and "/properties/_t" in said
+    message = error_of("serve", str(tmp_path / "data"), "--contracts", str(tmp_path), "--port", "0")
+    assert "bad.schema.json" in message and "/properties/_t" in message
 
 
 def test_a_token_from_the_command_line_is_accepted(tmp_path: Path) -> None:  # P1
     keys = tmp_path / "keys.json"
     rights = ("--user", "ada", "--project", "a-*", "--role", "reader", "--expires", "5m")
-    made = run("token", "--key", str(keys), "--create", *rights)
-    assert made.exit_code == 0, made.output
+    created = run("token", "--key", str(keys), "--create", *rights)
+    assert created.exit_code == 0, created.output
     assert stat.S_IMODE(keys.stat().st_mode) == 0o600
-    token = made.stdout.strip()
+    token = created.stdout.strip()
     with RunningServer(tmp_path / "data", "--keys", str(keys)) as server:
         headers = {"authorization": f"Bearer {token}"}
         assert server.ask("GET", "/v1/projects", headers=headers) == (200, {"projects": []})
@@ -146,8 +146,8 @@ def test_a_token_from_the_command_line_is_accepted(tmp_path: Path) -> None:  # P
 
 def test_a_token_can_grant_partial_edit_rights(tmp_path: Path) -> None:  # P15
     rights = ("token", "--key", str(tmp_path / "keys.json"), "--create", "--user", "eva", "--project", "plan")
-    made = run(*rights, "--edits", "wall.status", "--edits", "comment@author")
-    claims = jwt.decode(made.stdout.strip(), options={"verify_signature": False})
+    created = run(*rights, "--edits", "wall.status", "--edits", "comment@author")
+    claims = jwt.decode(created.stdout.strip(), options={"verify_signature": False})
     assert (claims["projects"], claims["edits"]) == ({"plan": "reader"}, {"plan": ["wall.status", "comment@author"]})
     assert "comment@author" in run(*rights, "--edits", "comment@").output
     assert "can edit everything" in run(*rights, "--role", "owner", "--edits", "wall").output
@@ -155,8 +155,8 @@ def test_a_token_can_grant_partial_edit_rights(tmp_path: Path) -> None:  # P15
 
 @pytest.mark.parametrize("expires", ["0m", "5", "1y", "-1h", "1.5h"])
 def test_an_invalid_duration_is_reported(tmp_path: Path, expires: str) -> None:  # W25
-    shown = run("token", "--key", str(tmp_path / "k.json"), "--create", "--user", "a", "--expires", expires)
-    assert shown.exit_code == 2 and "like 30m, 8h or 7d" in shown.output
+    result = run("token", "--key", str(tmp_path / "k.json"), "--create", "--user", "a", "--expires", expires)
+    assert result.exit_code == 2 and "like 30m, 8h or 7d" in result.output
 
 
 def test_a_missing_key_file_is_reported(tmp_path: Path) -> None:  # W25
@@ -204,10 +204,10 @@ def test_an_invalid_url_is_reported(url: str) -> None:  # W25
 
 
 def test_the_url_option_can_follow_the_subcommand(tmp_path: Path) -> None:  # W25
-    nowhere = ("projects", "--url", f"http://127.0.0.1:{free_port()}", "--token", "t")
+    unreachable = ("projects", "--url", f"http://127.0.0.1:{free_port()}", "--token", "t")
     with Serving(tmp_path / "data") as server:
-        made = run(*nowhere, "create", "shop", "--url", server.url, "--token", "u")
-        assert made.exit_code == 0, made.output
+        created = run(*unreachable, "create", "shop", "--url", server.url, "--token", "u")
+        assert created.exit_code == 0, created.output
         assert "shop" in run("projects", "list", "--server", server.url).stdout
 
 
@@ -223,19 +223,19 @@ def test_a_project_without_a_contract_accepts_create_table(tmp_path: Path) -> No
 
 def test_an_unwritable_output_file_is_reported(tmp_path: Path) -> None:  # W25
     target = str(tmp_path / "nowhere/found.json")
-    said = error_of("contract", "infer", str(made(tmp_path / "a.db", "CREATE TABLE t(a)")), "-o", target)
-    assert f"{target}: No such file or directory" in said
+    message = error_of("contract", "infer", str(made(tmp_path / "a.db", "CREATE TABLE t(a)")), "-o", target)
+    assert f"{target}: No such file or directory" in message
 
 
 def test_an_export_rejects_a_file_name_of_another_format(tmp_path: Path) -> None:  # W25
     with Serving(tmp_path / "data") as server:
         server.project("plan")
         at = ("--url", server.url)
-        shown = run("export", "plan", "-o", str(tmp_path / "plan.geojson"), *at)
-        assert shown.exit_code == 2 and ".geojson" in shown.output and not (tmp_path / "plan.geojson").exists()
-        for ending in ("sqlite", "db3", "SQLITE3"):
-            assert run("export", "plan", "-o", str(tmp_path / f"p.{ending}"), *at).exit_code == 0
-            assert (tmp_path / f"p.{ending}").read_bytes().startswith(b"SQLite format 3")
+        result = run("export", "plan", "-o", str(tmp_path / "plan.geojson"), *at)
+        assert result.exit_code == 2 and ".geojson" in result.output and not (tmp_path / "plan.geojson").exists()
+        for suffix in ("sqlite", "db3", "SQLITE3"):
+            assert run("export", "plan", "-o", str(tmp_path / f"p.{suffix}"), *at).exit_code == 0
+            assert (tmp_path / f"p.{suffix}").read_bytes().startswith(b"SQLite format 3")
         assert run("export", "plan", "-o", str(tmp_path / "p.txt"), "--format", "sql", *at).exit_code == 0
         assert "does not exist" in run("export", "plan", "-o", str(tmp_path / "none/p.db"), *at).output
 
@@ -243,8 +243,8 @@ def test_an_export_rejects_a_file_name_of_another_format(tmp_path: Path) -> None
 @pytest.mark.parametrize("port", ["-1", "65536", "many"])
 def test_an_invalid_port_is_reported(tmp_path: Path, port: str) -> None:  # W25
     for command in (("serve", str(tmp_path / "data")), ("demo", str(tmp_path / "data"), "--no-browser")):
-        shown = run(*command, "--port", port)
-        assert shown.exit_code == 2 and "--port" in shown.output and not (tmp_path / "data").exists()
+        result = run(*command, "--port", port)
+        assert result.exit_code == 2 and "--port" in result.output and not (tmp_path / "data").exists()
 
 
 def test_a_killed_server_leaves_no_lock(tmp_path: Path) -> None:  # W22

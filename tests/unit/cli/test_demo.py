@@ -38,14 +38,14 @@ async def counts(project: Project) -> list[object]:
     return list(await project.read(lambda connection: connection.execute(COUNTS).fetchall()[0]))
 
 
-def test_the_world_is_loaded_once_and_found_again_as_it_was_left(tmp_path: Path) -> None:
-    async def look(catalog: Catalog) -> tuple[int, list[object]]:
+def test_the_demo_data_is_loaded_once_and_keeps_later_edits(tmp_path: Path) -> None:
+    async def read_state(catalog: Catalog) -> tuple[int, list[object]]:
         async with catalog.hold(await demo.fill(catalog, cities=60)) as project:
             return project.version, await counts(project)
 
-    first = served(tmp_path, look)
+    first = served(tmp_path, read_state)
     assert first[1] == [60, 5, 35]
-    assert served(tmp_path, look) == first
+    assert served(tmp_path, read_state) == first
 
 
 def test_a_load_that_was_interrupted_is_completed(tmp_path: Path) -> None:

@@ -36,8 +36,8 @@ def plan(server: Serving) -> str:
     return name
 
 
-def run(server: Serving, *words: str, script: str = "") -> Result:
-    return CliRunner().invoke(sharelite, ["sql", "--url", server.url, *words], input=script)
+def run(server: Serving, *args: str, script: str = "") -> Result:
+    return CliRunner().invoke(sharelite, ["sql", "--url", server.url, *args], input=script)
 
 
 def test_a_script_is_run_statement_by_statement(server: Serving, plan: str) -> None:  # D11
@@ -69,16 +69,16 @@ def test_dot_commands_list_projects_tables_and_contracts(server: Serving, plan: 
     assert "after" not in done.output
 
 
-def test_a_project_is_made_and_used_by_ha_statements(server: Serving) -> None:  # D18
+def test_ha_statements_create_and_use_a_project(server: Serving) -> None:  # D18
     name = f"made {secrets.token_hex(4)}"
     script = f"HA CREATE DB '{name}';\nHA USE '{name}';\nCREATE TABLE t(id INTEGER PRIMARY KEY);\n.tables\n"
     done = run(server, "--mode", "csv", script=script)
     assert done.exit_code == 0, done.output
-    made = next(each for each in server.http.get("/v1/projects").json()["projects"] if each["name"] == name)
-    assert done.output.split() == ["dbId", made["id"], "name", "t"]
+    created = next(each for each in server.http.get("/v1/projects").json()["projects"] if each["name"] == name)
+    assert done.output.split() == ["dbId", created["id"], "name", "t"]
 
 
-def test_versions_are_named_and_gone_back_to_by_ha_statements(server: Serving, plan: str) -> None:  # D25
+def test_ha_statements_name_and_restore_versions(server: Serving, plan: str) -> None:  # D25
     script = """INSERT INTO note(id) VALUES ('a'); HA SNAPSHOT 'it''s good'; DELETE FROM note;
     ha restore 'it''s good'; SELECT id FROM note; HA RESTORE 3;\n.versions\nSELECT count(*) AS n FROM note;"""
     done = run(server, plan, "--mode", "csv", script=script)
@@ -89,7 +89,7 @@ def test_versions_are_named_and_gone_back_to_by_ha_statements(server: Serving, p
     ]  # fmt: skip
 
 
-def test_a_server_that_is_alone_has_no_nodes_to_show(server: Serving) -> None:  # D11
+def test_a_single_server_lists_no_nodes(server: Serving) -> None:  # D11
     assert "this server does not belong to a cluster" in str(run(server, script=".nodes\n").exception)
 
 
@@ -111,7 +111,7 @@ def test_dot_schema_hides_internal_tables(server: Serving) -> None:  # D11
     ("mode", "lines"),
     [("csv", ["a,b", '1,"x,y"', ",x'01'"]), ("line", ["a = 1", "b = x,y", "", "a = NULL", "b = x'01'"])],
 )
-def test_rows_have_a_mode(server: Serving, plan: str, mode: str, lines: list[str]) -> None:  # D11
+def test_the_output_mode_sets_the_row_format(server: Serving, plan: str, mode: str, lines: list[str]) -> None:  # D11
     done = run(server, plan, "--mode", mode, "-c", "SELECT 1 AS a, 'x,y' AS b UNION ALL SELECT NULL, x'01'")
     assert done.output.rstrip().splitlines() == lines
 
@@ -133,16 +133,16 @@ def test_the_prompt_continues_after_an_error(
     server: Serving, plan: str, monkeypatch: pytest.MonkeyPatch, tmp_path_factory: pytest.TempPathFactory
 ) -> None:  # D11
     monkeypatch.setenv("HOME", str(tmp_path_factory.mktemp("home")))
-    said: list[str] = []
+    output: list[str] = []
     with RemoteServer(server.url, None) as http, create_pipe_input() as keys:
-        shell = Shell(http, server.url, None, said.append, "csv")
+        shell = Shell(http, server.url, None, output.append, "csv")
         shell.use(plan)
         keys.send_text(
             "SELEC;\rBEGIN;\rINSERT INTO note(id)\rVALUES ('a');\rSELECT count(*) AS n FROM note;\rROLLBACK;\r.quit\r"
         )
         with create_app_session(input=keys, output=DummyOutput()):
             _run_interactive(shell)
-        assert said == ["1 row", "n\n1"] and shell.prompt == f"{plan}> " and "note" in shell.words()
+        assert output == ["1 row", "n\n1"] and shell.prompt == f"{plan}> " and "note" in shell.words()
         shell.close()
 
 
@@ -151,14 +151,14 @@ WIDE = "SELECT 1 AS a, 'two' AS b, 'a word of thirty-two letters or so' AS c"
 
 
 def test_a_table_wider_than_the_terminal_is_shown_line_by_line(server: Serving, plan: str) -> None:  # D11
-    said: list[str] = []
+    output: list[str] = []
     with RemoteServer(server.url, None) as http:
         for width in (30, 80, None):
-            shell = Shell(http, server.url, None, said.append, "table", lambda width=width: width)  # type: ignore[misc]
+            shell = Shell(http, server.url, None, output.append, "table", lambda width=width: width)  # type: ignore[misc]
             shell.use(plan)
             shell.run(WIDE)
             shell.close()
-    lines, table, piped = said
+    lines, table, piped = output
     assert lines.splitlines() == ["a = 1", "b = two", "c = a word of thirty-two letters or so"]
     assert table == piped and [line.split(maxsplit=2)[:2] for line in table.splitlines()] == [["a", "b"], ["1", "two"]]
 
@@ -169,13 +169,13 @@ def test_a_table_that_is_piped_is_neither_cut_nor_folded(server: Serving, plan: 
     assert [line.split() for line in done.output.splitlines()] == [names, names]
 
 
-def test_what_a_terminal_would_obey_is_written_out(server: Serving, plan: str) -> None:  # D11
+def test_terminal_control_characters_are_escaped(server: Serving, plan: str) -> None:  # D11
     done = run(server, plan, "-c", "SELECT char(27) || '[2J' || char(7) || 'ä' AS x")
     assert done.output.split() == ["x", r"\x1b[2J\x07ä"]
 
 
 @pytest.mark.parametrize(
-    ("text", "begun", "found"),
+    ("text", "prefix", "found"),
     [
         ("sel", "sel", ["SELECT"]),
         (".ta", ".ta", [".tables"]),
@@ -190,12 +190,14 @@ def test_what_a_terminal_would_obey_is_written_out(server: Serving, plan: str) -
         ("SELECT ä", "ä", ["ämter"]),
     ],
 )
-def test_tab_completes_names_as_sql_takes_them(text: str, begun: str, found: list[str]) -> None:  # D11
+def test_tab_completes_names_as_valid_sql_identifiers(text: str, prefix: str, found: list[str]) -> None:  # D11
     words = ["SELECT", "ORDER", "text", '"text.font"', '"order"', '"a ""b"" c"', "ämter"]
-    assert completions(text, words) == (begun, found)
+    assert completions(text, words) == (prefix, found)
 
 
-def test_real_keys_complete_interrupt_and_remember(server: Serving, plan: str, tmp_path: Path) -> None:  # D11
+def test_completion_interrupts_and_history_work_in_a_real_terminal(
+    server: Serving, plan: str, tmp_path: Path
+) -> None:  # D11
     home = {"HOME": str(tmp_path), "XDG_CONFIG_HOME": str(tmp_path)}
     with at_terminal("sql", plan, "--url", server.url, environment=home) as terminal:
         terminal.until(r"Type \.help for help")
@@ -234,7 +236,7 @@ def test_real_keys_complete_interrupt_and_remember(server: Serving, plan: str, t
         terminal.until(r"\n onwards")
 
 
-def test_where_nothing_can_be_kept_the_prompt_comes_all_the_same(server: Serving, plan: str, tmp_path: Path) -> None:
+def test_the_prompt_works_without_a_writable_history_file(server: Serving, plan: str, tmp_path: Path) -> None:
     # D11
     (tmp_path / "file").write_text("")
     home = {"HOME": str(tmp_path / "file"), "XDG_CONFIG_HOME": str(tmp_path / "file")}

@@ -48,8 +48,8 @@ def data(original: Path, tmp_path: Path) -> Path:
     return Path(shutil.copytree(original, tmp_path / "data"))
 
 
-def run(*words: str | Path) -> Result:
-    return CliRunner().invoke(sharelite, [str(word) for word in words])
+def run(*args: str | Path) -> Result:
+    return CliRunner().invoke(sharelite, [str(arg) for arg in args])
 
 
 def project_of(data: Path) -> Path:
@@ -83,9 +83,9 @@ def shared(data: Path) -> Iterator[tuple[Path, str]]:
 
 
 def test_flipped_chunks_are_found_with_their_versions(data: Path) -> None:  # I18
-    told = [(path.name, text) for path, text in shared(data)]
-    assert all(f"plan: chunk {name} does not match its hash (touches version" in text for name, text in told)
-    touched = {text.partition("(touches ")[2].strip(" )\n") for _, text in told}
+    expected = [(path.name, text) for path, text in shared(data)]
+    assert all(f"plan: chunk {name} does not match its hash (touches version" in text for name, text in expected)
+    touched = {text.partition("(touches ")[2].strip(" )\n") for _, text in expected}
     assert touched == {"version 2", "version 3", "versions 2, 3"}
 
 
@@ -100,51 +100,51 @@ def test_missing_and_swapped_chunks_are_found(data: Path) -> None:  # I18
     assert f"{second.name} does not match its hash" in text and f"{third.name} does not match its hash" in text
 
 
-def harm_log(project: Path) -> str:
+def damage_log(project: Path) -> str:
     with closing(apsw.Connection(str(project / "log.db"), vfs=VFS)) as log:
         log.execute("UPDATE entries SET body=CAST(substr(body, 1, length(body) - 1) || 'x' AS BLOB) WHERE seq=2")
     return "entry 2 does not match its digest"
 
 
-def harm_gap(project: Path) -> str:
+def damage_gap(project: Path) -> str:
     with closing(apsw.Connection(str(project / "log.db"), vfs=VFS)) as log:
         log.execute("DELETE FROM entries WHERE seq=2")
     return "entry 2 is missing"
 
 
-def harm_rows(project: Path) -> str:
+def damage_rows(project: Path) -> str:
     with closing(apsw.Connection(str(project / "data.db"), vfs=VFS)) as rows:
         rows.execute("UPDATE note SET text='forged' WHERE id='n1'")
     return "the rows do not match their digest"
 
 
-def harm_position(project: Path) -> str:
+def damage_position(project: Path) -> str:
     with closing(apsw.Connection(str(project / "data.db"), vfs=VFS)) as rows:
         rows.execute('UPDATE "_sharelite" SET log_digest=zeroblob(32) WHERE id=1')
     return "which is not in its log"
 
 
-def harm_manifest(project: Path) -> str:
+def damage_manifest(project: Path) -> str:
     flip(next(path for path in (project / "snapshots").iterdir() if path.name != "changed"), 60)
     return "manifest of a snapshot is damaged"
 
 
-def harm_file(project: Path) -> str:
+def damage_file(project: Path) -> str:
     (project / "data.db").write_bytes(b"no database at all" * 1000)
     return "plan: "
 
 
-def harm_page(project: Path) -> str:
+def damage_page(project: Path) -> str:
     flip(project / "data.db", 5000)
     return "unable to get the page"
 
 
-HARMS = [harm_log, harm_gap, harm_rows, harm_position, harm_manifest, harm_file, harm_page]
+DAMAGES = [damage_log, damage_gap, damage_rows, damage_position, damage_manifest, damage_file, damage_page]
 
 
-@pytest.mark.parametrize("harm", HARMS, ids=lambda harm: harm.__name__)
-def test_every_kind_of_damage_is_reported(data: Path, harm: Any) -> None:  # I18
-    words = harm(project_of(data))
+@pytest.mark.parametrize("damage", DAMAGES, ids=lambda damage: damage.__name__)
+def test_every_kind_of_damage_is_reported(data: Path, damage: Any) -> None:  # I18
+    words = damage(project_of(data))
     answer = run("verify", data)
     assert answer.exit_code == 1 and words in answer.stdout, answer.stdout
 
@@ -167,10 +167,10 @@ def test_a_project_is_published_as_plain_files_from_a_server(tmp_path: Path) -> 
         project = server.project("plan")
         answer = run("publish", "plan", tmp_path / "out", "--url", server.url)
         assert answer.exit_code == 0, answer.output
-        told = server.http.get(f"/v1/projects/{project}/snapshot").json()
+        described = server.http.get(f"/v1/projects/{project}/snapshot").json()
     latest = json.loads((tmp_path / "out/latest.json").read_text())
-    file = f"{told['version']}-{told['hash']}.db"
-    assert latest == {**told, "url": file, "format": 1, "name": "plan"}
+    file = f"{described['version']}-{described['hash']}.db"
+    assert latest == {**described, "url": file, "format": 1, "name": "plan"}
     assert sorted(path.name for path in (tmp_path / "out").iterdir()) == sorted([file, "latest.json"])
     with closing(sqlite3.connect(tmp_path / "out" / file)) as plain:
         assert plain.execute("PRAGMA integrity_check").fetchone() == ("ok",)
@@ -235,8 +235,8 @@ def test_a_corrupted_download_is_not_published(tmp_path: Path) -> None:  # I19
 def announced(content: bytes, version: int) -> dict[str, Any]:
     found = SnapshotHash()
     found.update(content)
-    told = {"project": "p", "epoch": "e", "seq": version, "version": version, "page_size": 4096}
-    return {**told, "hash": found.hexdigest(), "size": len(content)}
+    described = {"project": "p", "epoch": "e", "seq": version, "version": version, "page_size": 4096}
+    return {**described, "hash": found.hexdigest(), "size": len(content)}
 
 
 @pytest.mark.parametrize("fault", ["kill", "full"])

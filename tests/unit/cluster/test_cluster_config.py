@@ -20,7 +20,7 @@ OTHER = '[nodes.b]\nraft = "127.0.0.1:1"\npeer = "127.0.0.1:4"\nurl = "http://12
 KEY = "0" * 64
 
 
-def test_a_configuration_is_read_as_it_was_written(tmp_path: Path) -> None:  # K58
+def test_a_configuration_round_trips(tmp_path: Path) -> None:  # K58
     key = new_key()
     nodes = {name: NodeAddress(f"[::1]:{at}", f"127.0.0.1:{at}", "http://x") for at, name in enumerate("abc", 1)}
     config = ClusterConfig("c1", "b", bytes.fromhex(key), nodes, True)

@@ -47,7 +47,7 @@ def forwarded(mutation: Mutation, leader: Leader) -> Outcome:
             return mutation_codec.encode(await leader(attempts))
 
         follower: Any = SimpleNamespace(leading=False, role=RaftRole(False, 1, "b"))
-        forwarding = Forwarding(follower, a, lambda id: pytest.fail("a follower runs no mutation"))
+        forwarding = Forwarding(follower, a, lambda id: pytest.fail("a follower must not run mutations"))
         b.handle("mutate", mutate)
         port = free_port()
         await b.listen(f"127.0.0.1:{port}")

@@ -23,7 +23,7 @@ from tests.support.free_ports import free_port
 KEY, OTHER = bytes(32), bytes([1]) * 32
 
 
-def story(told: Callable[[NodeLinks, NodeLinks], Awaitable[None]]) -> None:
+def run_linked(scenario: Callable[[NodeLinks, NodeLinks], Awaitable[None]]) -> None:
     async def run() -> None:
         ports = {"a": free_port(), "b": free_port()}
         pair = {name: NodeLinks(KEY, "cluster", name) for name in ports}
@@ -31,7 +31,7 @@ def story(told: Callable[[NodeLinks, NodeLinks], Awaitable[None]]) -> None:
             for name, port in ports.items():
                 await pair[name].listen(f"127.0.0.1:{port}")
                 pair[name].connect({other: f"127.0.0.1:{ports[other]}" for other in ports})
-            await asyncio.wait_for(told(pair["a"], pair["b"]), 30)
+            await asyncio.wait_for(scenario(pair["a"], pair["b"]), 30)
         finally:
             for each in pair.values():
                 await each.close()
@@ -52,7 +52,7 @@ async def _forever(node: str, content: Any) -> Any:
 
 
 def test_a_request_returns_a_response_or_an_error() -> None:  # K57
-    async def told(a: NodeLinks, b: NodeLinks) -> None:
+    async def scenario(a: NodeLinks, b: NodeLinks) -> None:
         b.handle("echo", _echo)
         b.handle("reject", _reject)
         assert await a.request("b", "echo", {"x": [b"1", None, 2.5]}) == ["a", {"x": [b"1", None, 2.5]}]
@@ -60,54 +60,54 @@ def test_a_request_returns_a_response_or_an_error() -> None:  # K57
             await a.request("b", "reject", None)
         assert (problem.value.code, problem.value.retry_after) == ("unavailable", 3.0)
 
-    story(told)
+    run_linked(scenario)
 
 
 def test_the_error_of_a_failed_request_tells_whether_it_may_have_arrived() -> None:  # K57
-    async def told(a: NodeLinks, b: NodeLinks) -> None:
+    async def scenario(a: NodeLinks, b: NodeLinks) -> None:
         b.handle("forever", _forever)
         with pytest.raises(Unreachable) as unknown:
             await a.request("z", "echo", None)
         assert not unknown.value.asked
-        asking = asyncio.create_task(a.request("b", "forever", None))
+        pending = asyncio.create_task(a.request("b", "forever", None))
         while not a.reachable():
             await asyncio.sleep(0)
         await asyncio.sleep(0)
         await b.close()
         with pytest.raises(Unreachable) as lost:
-            await asking
+            await pending
         assert lost.value.asked
 
-    story(told)
+    run_linked(scenario)
 
 
 def test_a_request_to_a_removed_node_fails_at_once() -> None:  # K57
-    async def told(a: NodeLinks, b: NodeLinks) -> None:
+    async def scenario(a: NodeLinks, b: NodeLinks) -> None:
         await b.close()
         while a.reachable():
             await asyncio.sleep(0)
-        asking = asyncio.create_task(a.request("b", "echo", 1, 600))
+        pending = asyncio.create_task(a.request("b", "echo", 1, 600))
         await asyncio.sleep(0)
         a.abandon("b")
         with pytest.raises(Unreachable) as lost:
-            await asking
+            await pending
         assert not lost.value.asked
 
-    story(told)
+    run_linked(scenario)
 
 
 def test_requests_wait_for_a_link_and_arrive_in_order() -> None:  # K57
-    async def told(a: NodeLinks, b: NodeLinks) -> None:
+    async def scenario(a: NodeLinks, b: NodeLinks) -> None:
         b.handle("echo", _echo)
         assert not a.reachable()
         answers = await asyncio.gather(*[a.request("b", "echo", number) for number in range(50)])
         assert answers == [["a", number] for number in range(50)]
 
-    story(told)
+    run_linked(scenario)
 
 
 def test_a_link_reconnects_automatically() -> None:  # K57
-    async def told(a: NodeLinks, b: NodeLinks) -> None:
+    async def scenario(a: NodeLinks, b: NodeLinks) -> None:
         b.handle("echo", _echo)
         await a.request("b", "echo", 1)
         assert b._server is not None
@@ -117,7 +117,7 @@ def test_a_link_reconnects_automatically() -> None:  # K57
         await b.listen(f"127.0.0.1:{port}")
         assert await a.request("b", "echo", 2, 20) == ["a", 2]
 
-    story(told)
+    run_linked(scenario)
 
 
 class Bomb:
@@ -127,15 +127,15 @@ class Bomb:
 
 @pytest.mark.parametrize("first", [pickle.dumps(Bomb()), b"\x80" * 900, "readonly", bytes(1 << 20)])
 def test_an_invalid_handshake_ends_the_connection(first: bytes | str) -> None:  # K57
-    async def told(a: NodeLinks, b: NodeLinks) -> None:
+    async def scenario(a: NodeLinks, b: NodeLinks) -> None:
         assert a._server is not None
         port = a._server.sockets[0].getsockname()[1]
         with pytest.raises(ConnectionClosed):
-            async with connect(f"ws://127.0.0.1:{port}/") as stranger:
-                await stranger.send(first)
-                await stranger.recv()
+            async with connect(f"ws://127.0.0.1:{port}/") as outsider:
+                await outsider.send(first)
+                await outsider.recv()
 
-    story(told)
+    run_linked(scenario)
 
 
 @pytest.mark.parametrize(
@@ -175,13 +175,13 @@ def test_other_types_cannot_be_sent() -> None:  # K57
 
 
 def test_the_largest_mutation_fits_into_a_frame() -> None:  # K57
-    numbers = [0.5] * ((32 << 20) // len("0.5,"))  # what grows most
+    numbers = [0.5] * ((32 << 20) // len("0.5,"))  # the value that grows most when encoded
     mutation = Mutation("ann", Edit((Operation("s", "note", ("n",), {"shape": numbers}),)))
     assert len(mutation_codec.encode(mutation)) < MAX_FRAME
 
 
 def test_a_message_that_is_too_large_does_not_affect_other_requests() -> None:  # K57
-    async def told(a: NodeLinks, b: NodeLinks) -> None:
+    async def scenario(a: NodeLinks, b: NodeLinks) -> None:
         async def late(node: str, content: Any) -> Any:
             await arrived.wait()
             return content
@@ -200,7 +200,7 @@ def test_a_message_that_is_too_large_does_not_affect_other_requests() -> None:  
         arrived.set()
         assert await other == "of another client"
 
-    story(told)
+    run_linked(scenario)
 
 
 @pytest.mark.parametrize(
@@ -229,7 +229,7 @@ def test_a_node_outside_the_cluster_is_logged_once_on_both_sides(
 
 
 def test_a_node_can_restart_at_another_address() -> None:  # K285
-    async def told(a: NodeLinks, b: NodeLinks) -> None:
+    async def scenario(a: NodeLinks, b: NodeLinks) -> None:
         b.handle("echo", _echo)
         await a.request("b", "echo", 1)
         await b.close()
@@ -242,7 +242,7 @@ def test_a_node_can_restart_at_another_address() -> None:  # K285
         finally:
             await again.close()
 
-    story(told)
+    run_linked(scenario)
 
 
 def test_the_response_timeout_exceeds_the_connection_timeout() -> None:  # K280
@@ -250,11 +250,11 @@ def test_the_response_timeout_exceeds_the_connection_timeout() -> None:  # K280
         await asyncio.sleep(1.0)
         return content
 
-    async def told(here: NodeLinks, there: NodeLinks) -> None:
+    async def scenario(here: NodeLinks, there: NodeLinks) -> None:
         there.handle("slow", slow)
         await here.request("b", "slow", 1)  # Returns once the link is up.
         assert await here.request("b", "slow", 2, seconds=0.5, answer_seconds=20.0) == 2
         with pytest.raises(Unreachable):
             await here.request("b", "slow", 3, seconds=0.5)
 
-    story(told)
+    run_linked(scenario)

@@ -42,7 +42,7 @@ def parts(project: str, count: int) -> list[PendingProposal]:
     return [ticket(bytes([number]) * PART, project, "part") for number in range(count)]
 
 
-def test_entries_that_wait_travel_together() -> None:  # K50
+def test_waiting_entries_share_a_record() -> None:  # K50
     port = Port()
     outbox, tickets = ProposalBatcher(port), [ticket(b"x", str(number)) for number in range(20)]
     for each in tickets:
@@ -53,12 +53,12 @@ def test_entries_that_wait_travel_together() -> None:  # K50
     assert [item.project for item in unpack(payload)] == [str(number) for number in range(1, 20)]
 
 
-def test_entries_that_are_about_to_come_travel_along() -> None:  # K50
-    port, coming = Port(), ["q", "r"]
-    outbox = ProposalBatcher(port, lambda: bool(coming))
+def test_imminent_entries_join_the_record() -> None:  # K50
+    port, upcoming = Port(), ["q", "r"]
+    outbox = ProposalBatcher(port, lambda: bool(upcoming))
     outbox.add([ticket(b"x")])
-    while coming:
-        outbox.add([ticket(b"x", coming.pop())])
+    while upcoming:
+        outbox.add([ticket(b"x", upcoming.pop())])
     ((payload, _),) = port.proposed
     assert [item.project for item in unpack(payload)] == ["p", "r", "q"]
 
@@ -106,17 +106,17 @@ def test_the_largest_part_fits_into_a_record() -> None:  # K52
     assert len(pack([ticket(bytes(PART + 64), "p" * 32).item])) <= RECORD_LIMIT
 
 
-@pytest.mark.parametrize(("full", "fate"), [(True, "not_leader"), (False, "unknown")])
-def test_a_ticket_reports_the_outcome(full: bool, fate: str) -> None:  # K53
-    port, told = Port(), list[int]()
+@pytest.mark.parametrize(("full", "outcome"), [(True, "not_leader"), (False, "unknown")])
+def test_a_ticket_reports_the_outcome(full: bool, outcome: str) -> None:  # K53
+    port, reported = Port(), list[int]()
     port.full = full
-    mine = PendingProposal(ticket(b"x").item, lambda: told.append(1))
+    mine = PendingProposal(ticket(b"x").item, lambda: reported.append(1))
     ProposalBatcher(port).add([mine])
     for _, future in port.proposed:
         future.set_exception(OSError("gone"))
-    assert mine.status == fate and told
+    assert mine.status == outcome and reported
 
 
-def test_a_record_of_another_format_is_not_guessed_at() -> None:  # K50
+def test_a_record_of_another_format_is_rejected() -> None:  # K50
     with pytest.raises(ValueError, match="format 9"):
         unpack(b"\x92\x09\x90")

@@ -82,20 +82,20 @@ def test_preallocated_space_is_not_a_record() -> None:  # K8
 
 def test_a_torn_tail_is_truncated() -> None:  # K8
     for seed in range(300):
-        chance = random.Random(seed)
+        rng = random.Random(seed)
         disk = MemoryDisk()
-        journal = filled(disk, chance.randint(0, 30))
+        journal = filled(disk, rng.randint(0, 30))
         journal.set_vote(3, "c.1")
         kept = entries(journal)
-        for _ in range(chance.randint(1, 20)):
+        for _ in range(rng.randint(1, 20)):
             add(journal, 3)
-        disk.fail_at = disk.steps + chance.randint(2, 4)
+        disk.fail_at = disk.steps + rng.randint(2, 4)
         with pytest.raises(JournalFailed):
             for _ in range(5):
                 add(journal, 3)
                 journal.sync()
         disk.fail_at = None
-        disk.lose_power(chance)
+        disk.lose_power(rng)
         again = opened(disk)
         assert entries(again)[: len(kept)] == kept
         assert (again.term, again.vote) == (3, "c.1")
@@ -229,18 +229,18 @@ def test_an_installed_snapshot_replaces_everything_or_nothing() -> None:
 
 @given(st.lists(st.sampled_from(["add", "sync", "cut", "trim", "kill", "vote", "config"]), max_size=60), st.integers())
 def test_random_operations_match_the_model(steps: list[str], seed: int) -> None:  # K8
-    chance, disk = random.Random(seed), MemoryDisk()
+    rng, disk = random.Random(seed), MemoryDisk()
     journal = opened(disk)
     for step in steps:
         if step in ("add", "config"):
-            payload = CONFIG + b"%d" % chance.randint(0, 99) if step == "config" else b"x" * chance.randint(1, 400)
+            payload = CONFIG + b"%d" % rng.randint(0, 99) if step == "config" else b"x" * rng.randint(1, 400)
             add(journal, 1, payload)
         elif step == "cut" and journal.last > journal.commit:
-            journal.deleteEntriesFrom(chance.randint(journal.commit + 1, journal.last) - journal.base)
+            journal.deleteEntriesFrom(rng.randint(journal.commit + 1, journal.last) - journal.base)
         elif step == "trim":
             journal.sync()
-            journal.setRaftCommitIndex(chance.randint(journal.commit, journal.last))
-            journal.trim(chance.randint(journal.snapshot.index, journal.commit), b"m")
+            journal.setRaftCommitIndex(rng.randint(journal.commit, journal.last))
+            journal.trim(rng.randint(journal.snapshot.index, journal.commit), b"m")
         elif step == "vote":
             journal.set_vote(journal.term + 1, "b.1")
         elif step == "sync":

@@ -16,27 +16,27 @@ class Listener:
     """An owner that records what it receives, in order."""
 
     def __init__(self, poison: bytes | None = None) -> None:
-        self.told: list[Any] = []
+        self.events: list[Any] = []
         self.futures: list[tuple[str, Future[Any]]] = []
         self._poison = poison
 
     def on_record(self, index: int, term: int, payload: bytes) -> None:
         if payload == self._poison:
             raise ValueError("poison")
-        self.told.append(payload)
+        self.events.append(payload)
 
     def on_role(self, role: RaftRole) -> None:
-        self.told.append(("leads" if role.leader else "follows", [future.done() for _, future in self.futures]))
+        self.events.append(("leads" if role.leader else "follows", [future.done() for _, future in self.futures]))
 
     def on_manifest(self, index: int, term: int, manifest: bytes) -> None:
-        self.told.append(("manifest", manifest))
+        self.events.append(("manifest", manifest))
 
     def on_failure(self, why: str) -> None:
-        self.told.append(("failed", why))
+        self.events.append(("failed", why))
 
     @property
     def records(self) -> list[bytes]:
-        return [one for one in self.told if isinstance(one, bytes)]
+        return [one for one in self.events if isinstance(one, bytes)]
 
 
 def cluster_of(*nodes: str) -> tuple[MemoryCluster, list[Listener]]:
@@ -74,8 +74,8 @@ def test_futures_of_a_deposed_leader_resolve_before_the_role_change() -> None:  
     cluster.elect("b")
     cluster.run()
     assert lost.result() == "unknown"
-    assert first.told[-1] == ("follows", [True])
-    assert second.told[-2:] == [b"kept", ("leads", [])]
+    assert first.events[-1] == ("follows", [True])
+    assert second.events[-2:] == [b"kept", ("leads", [])]
 
 
 def test_a_restarted_node_receives_all_records_after_the_trim() -> None:  # K4
@@ -87,7 +87,7 @@ def test_a_restarted_node_receives_all_records_after_the_trim() -> None:  # K4
     again = Listener()
     cluster.restart("c").start(again)
     cluster.run()
-    assert again.told[:2] == [("manifest", b"two"), b"2"]
+    assert again.events[:2] == [("manifest", b"two"), b"2"]
 
 
 def test_a_node_behind_the_trim_receives_the_manifest() -> None:  # K5
@@ -99,7 +99,7 @@ def test_a_node_behind_the_trim_receives_the_manifest() -> None:  # K5
     cluster.port("a").propose(b"1")
     cluster.heal()
     cluster.run()
-    assert [one for one in third.told if one[0] != "follows"] == [("manifest", b"one"), b"1"]
+    assert [one for one in third.events if one[0] != "follows"] == [("manifest", b"one"), b"1"]
 
 
 def test_only_a_leader_with_a_majority_answers_a_barrier() -> None:  # K6
@@ -117,14 +117,14 @@ def test_only_a_leader_with_a_majority_answers_a_barrier() -> None:  # K6
 
 def test_an_owner_that_raises_is_notified_once() -> None:  # K7
     cluster = MemoryCluster("a", "b", "c")
-    hurt = Listener(poison=b"1")
-    for node, listener in (("a", Listener()), ("b", Listener()), ("c", hurt)):
+    failing = Listener(poison=b"1")
+    for node, listener in (("a", Listener()), ("b", Listener()), ("c", failing)):
         cluster.port(node).start(listener)
     for number in range(3):
         cluster.port("a").propose(b"%d" % number)
     cluster.run()
-    assert hurt.records == [b"0"]
-    assert [one[0] for one in hurt.told[-1:]] == ["failed"]
+    assert failing.records == [b"0"]
+    assert [one[0] for one in failing.events[-1:]] == ["failed"]
 
 
 def test_records_are_limited_in_size() -> None:  # K7
@@ -149,9 +149,9 @@ def test_members_can_be_added_and_removed() -> None:
 
 def test_leadership_can_be_handed_over() -> None:
     cluster, (first, second, _) = cluster_of("a", "b", "c")
-    handed = cluster.port("a").transfer()
+    transfer = cluster.port("a").transfer()
     cluster.run()
-    assert handed.result() is None
+    assert transfer.result() is None
     assert (cluster.port("a").role.leader, cluster.port("b").role.leader) == (False, True)
 
 

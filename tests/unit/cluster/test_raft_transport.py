@@ -37,15 +37,15 @@ PATIENCE = 60.0
 ANN, BOB = Member("ann", 1, "127.0.0.1:1"), Member("bob", 1, "127.0.0.1:2")
 
 
-def greet(initiator: Initiator, responder: Responder) -> list[bytes]:
+def handshake(initiator: Initiator, responder: Responder) -> list[bytes]:
     """Run both ends of a handshake. Returns the dialer's messages. Raises ConnectionRejected of either end."""
-    said, came, back = [initiator.hello], bytearray(initiator.hello), bytearray()
+    sent, incoming, back = [initiator.hello], bytearray(initiator.hello), bytearray()
     while initiator.session is None:
-        back += responder.feed(came)
+        back += responder.feed(incoming)
         answer = initiator.feed(back)
-        said.append(answer)
-        came += answer
-    return said
+        sent.append(answer)
+        incoming += answer
+    return sent
 
 
 def pair(**changed: Any) -> tuple[Initiator, Responder]:
@@ -55,9 +55,9 @@ def pair(**changed: Any) -> tuple[Initiator, Responder]:
 
 def session() -> tuple[Session, Session, list[bytes]]:
     initiator, responder = pair()
-    said = greet(initiator, responder)
+    sent = handshake(initiator, responder)
     assert initiator.session is not None and responder.session is not None and responder.peer == ANN
-    return initiator.session, responder.session, said
+    return initiator.session, responder.session, sent
 
 
 @pytest.mark.parametrize(
@@ -68,40 +68,40 @@ def session() -> tuple[Session, Session, list[bytes]]:
 def test_a_wrong_key_cluster_or_name_is_rejected(changed: dict[str, Any]) -> None:  # K14
     initiator, responder = pair(**changed)
     with pytest.raises(ConnectionRejected):
-        greet(initiator, responder)
+        handshake(initiator, responder)
 
 
 def test_a_connection_to_the_wrong_node_is_rejected() -> None:  # K14
     initiator = Initiator(Secrets(KEY, "c", ANN), "bob.2")
     with pytest.raises(ConnectionRejected):
-        greet(initiator, Responder(Secrets(KEY, "c", BOB)))
+        handshake(initiator, Responder(Secrets(KEY, "c", BOB)))
 
 
 def test_a_recorded_raft_session_cannot_be_replayed() -> None:  # K15
-    sealing, _, said = session()
-    recorded = b"".join([*said, sealing.seal(b"x")])
+    sealing, _, sent = session()
+    recorded = b"".join([*sent, sealing.seal(b"x")])
     for target in (BOB, Member("cid", 1, "127.0.0.1:3")):
-        came = bytearray(recorded)
+        incoming = bytearray(recorded)
         responder = Responder(Secrets(KEY, "c", target))
         with pytest.raises(ConnectionRejected):
-            responder.feed(came)
+            responder.feed(incoming)
         assert responder.peer is None
 
 
-@pytest.mark.parametrize("change", ["repeat", "leave out", "turn round", "flip", "shorten"])
+@pytest.mark.parametrize("change", ["repeat", "omit", "reorder", "flip", "shorten"])
 def test_modified_repeated_and_missing_frames_are_detected(change: str) -> None:  # K15
     sealing, opening, _ = session()
     frames = [sealing.seal(b"%d" % number * 10) for number in range(3)]
     changed = {
         "repeat": [frames[0], frames[0]],
-        "leave out": [frames[0], frames[2]],
-        "turn round": [frames[1], frames[0]],
+        "omit": [frames[0], frames[2]],
+        "reorder": [frames[1], frames[0]],
         "flip": [frames[0][:-1] + bytes([frames[0][-1] ^ 1])],
         "shorten": [(len(frames[0]) - 5).to_bytes(4, "big") + frames[0][4:-1]],
     }[change]
-    came = bytearray(b"".join(changed))
+    incoming = bytearray(b"".join(changed))
     with pytest.raises(ConnectionRejected):
-        while opening.take(came) is not None:
+        while opening.take(incoming) is not None:
             pass
 
 
@@ -117,57 +117,57 @@ def test_frames_are_limited_in_size() -> None:  # K16
         opening.take(bytearray((MAX_RAFT_FRAME + 1).to_bytes(4, "big")))
 
 
-class Post:
+class Endpoint:
     """A transport on loopback that the test advances, and the messages it received."""
 
     def __init__(self, name: str, **changed: Any) -> None:
         self.poller = Poller()
-        self.heard: list[tuple[str, Any]] = []
+        self.received: list[tuple[str, Any]] = []
         self.up: set[str] = set()
         given: dict[str, Any] = {"key": KEY, "cluster": "c", "me": Member(name, 1, "127.0.0.1:0")} | changed
         self.transport = Transport(Secrets(**given), self.poller, time.monotonic)
         self.member = Member(given["me"].node, given["me"].incarnation, f"127.0.0.1:{self.transport.address[1]}")
         self.transport._known = Secrets(given["key"], given["cluster"], self.member)
-        self.transport.attach(lambda peer, message: self.heard.append((peer, message)), self.up.add, self.up.discard)
+        self.transport.attach(lambda peer, message: self.received.append((peer, message)), self.up.add, self.up.discard)
 
 
 @pytest.fixture
-def posts() -> Iterator[Callable[..., Post]]:
-    made: list[Post] = []
+def endpoints() -> Iterator[Callable[..., Endpoint]]:
+    created: list[Endpoint] = []
 
-    def post(name: str, **changed: Any) -> Post:
-        made.append(Post(name, **changed))
-        return made[-1]
+    def endpoint(name: str, **changed: Any) -> Endpoint:
+        created.append(Endpoint(name, **changed))
+        return created[-1]
 
-    yield post
-    for one in made:
+    yield endpoint
+    for one in created:
         one.transport.close()
 
 
-def turn(posts: list[Post], until: Callable[[], Any], seconds: float = PATIENCE) -> None:
+def turn(endpoints: list[Endpoint], until: Callable[[], Any], seconds: float = PATIENCE) -> None:
     deadline = time.monotonic() + seconds
     while not until():
-        assert time.monotonic() < deadline, "it does not come"
-        for post in posts:
-            post.transport.tick()
-            post.poller.poll(0.01)
+        assert time.monotonic() < deadline, "the condition was not met in time"
+        for endpoint in endpoints:
+            endpoint.transport.tick()
+            endpoint.poller.poll(0.01)
 
 
-def test_messages_arrive_whole_and_in_order(posts: Callable[..., Post]) -> None:  # K14
-    ann, bob = posts("ann"), posts("bob")
+def test_messages_arrive_whole_and_in_order(endpoints: Callable[..., Endpoint]) -> None:  # K14
+    ann, bob = endpoints("ann"), endpoints("bob")
     ann.transport.follow((bob.member,))
     turn([ann, bob], lambda: ann.up)
     sent = [{"type": "x", "n": number, "body": bytes(number * 37 % 90_000)} for number in range(300)]
     for message in sent:
         ann.transport.send(bob.member.id, message)
-    turn([ann, bob], lambda: len(bob.heard) == len(sent))
-    assert bob.heard == [(ann.member.id, message) for message in sent]
+    turn([ann, bob], lambda: len(bob.received) == len(sent))
+    assert bob.received == [(ann.member.id, message) for message in sent]
 
 
 def test_a_transport_without_free_descriptors_tries_again(
-    posts: Callable[..., Post], monkeypatch: pytest.MonkeyPatch
+    endpoints: Callable[..., Endpoint], monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    ann, bob = posts("ann"), posts("bob")
+    ann, bob = endpoints("ann"), endpoints("bob")
     with monkeypatch.context() as exhausted:
         exhausted.setattr(socket, "socket", exhausted_socket)
         ann.transport.follow((bob.member,))
@@ -180,33 +180,33 @@ def exhausted_socket(*_: Any, **__: Any) -> socket.socket:
 
 
 def test_an_unknown_node_gets_responses_while_connected(
-    posts: Callable[..., Post], monkeypatch: pytest.MonkeyPatch
+    endpoints: Callable[..., Endpoint], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(transports, "NON_MEMBER_SECONDS", 0.2)
-    ann, bob = posts("ann"), posts("bob")
+    ann, bob = endpoints("ann"), endpoints("bob")
     ann.transport.follow((bob.member,))
     turn([ann, bob], lambda: ann.up and bob.up)
     ann.transport.follow(())
     turn([ann, bob], lambda: not ann.up and not bob.up)
 
 
-def test_a_removed_member_gets_responses_while_connected(posts: Callable[..., Post]) -> None:
+def test_a_removed_member_gets_responses_while_connected(endpoints: Callable[..., Endpoint]) -> None:
     """An uncommitted member list may lack the current leader, which will truncate that entry."""
-    ann, bob = posts("ann"), posts("bob")
+    ann, bob = endpoints("ann"), endpoints("bob")
     ann.transport.follow((bob.member,))
     bob.transport.follow((ann.member,))
     turn([ann, bob], lambda: ann.up and bob.up)
     bob.transport.follow(())
     turn([ann, bob], lambda: bob.up)
     bob.transport.send(ann.member.id, {"n": 1})
-    turn([ann, bob], lambda: ann.heard)
+    turn([ann, bob], lambda: ann.received)
 
 
 def test_the_buffer_of_a_slow_peer_is_bounded(
-    posts: Callable[..., Post], monkeypatch: pytest.MonkeyPatch
+    endpoints: Callable[..., Endpoint], monkeypatch: pytest.MonkeyPatch
 ) -> None:  # K16
     monkeypatch.setattr(transports, "MAX_QUEUED_BYTES", 2 << 20)
-    ann, bob = posts("ann"), posts("bob")
+    ann, bob = endpoints("ann"), endpoints("bob")
     ann.transport.follow((bob.member,))
     turn([ann, bob], lambda: ann.up)
     for _ in range(100):
@@ -217,8 +217,8 @@ def test_the_buffer_of_a_slow_peer_is_bounded(
     turn([ann, bob], lambda: ann.up)
 
 
-def test_a_member_that_sends_garbage_is_disconnected_and_can_reconnect(posts: Callable[..., Post]) -> None:
-    ann, bob = posts("ann"), posts("bob")
+def test_a_member_that_sends_garbage_is_disconnected_and_can_reconnect(endpoints: Callable[..., Endpoint]) -> None:
+    ann, bob = endpoints("ann"), endpoints("bob")
     ann.transport.follow((bob.member,))
     turn([ann, bob], lambda: ann.up)
     out = ann.transport._out[bob.member.id]
@@ -227,7 +227,7 @@ def test_a_member_that_sends_garbage_is_disconnected_and_can_reconnect(posts: Ca
     turn([ann, bob], lambda: bob.member.id not in ann.up)
     turn([ann, bob], lambda: ann.up)
     ann.transport.send(bob.member.id, {"n": 1})
-    turn([ann, bob], lambda: bob.heard)
+    turn([ann, bob], lambda: bob.received)
 
 
 class Bomb:
@@ -235,8 +235,8 @@ class Bomb:
         return (Path.write_text, (Path("executed"), "x"))
 
 
-def pickled(thing: object) -> bytes:
-    body = zlib.compress(pickle.dumps(thing, protocol=2))
+def pickled(value: object) -> bytes:
+    body = zlib.compress(pickle.dumps(value, protocol=2))
     return len(body).to_bytes(4, "little") + body
 
 
@@ -250,26 +250,26 @@ ATTACKS = {
     "msgpack": msgpack.packb({"type": "append_entries", "term": 99}) * 50,
     "greeting, then a long frame": MAGIC + bytes(32) + b"\x7f\xff\xff\xff" + bytes(100_000),
     "greeting, then rubbish": MAGIC + bytes(32) + b"\0\0\0\x40" + bytes(64),
-    "half a greeting": MAGIC + bytes(7),
+    "truncated handshake": MAGIC + bytes(7),
     "nothing": b"",
 }
 
 
 @pytest.fixture(scope="module")
-def lone(tmp_path_factory: pytest.TempPathFactory) -> Iterator[RealCluster]:
+def single_node(tmp_path_factory: pytest.TempPathFactory) -> Iterator[RealCluster]:
     with RealCluster(tmp_path_factory.mktemp("lone"), nodes=1) as cluster:
         cluster.write(b"mine")
-        knock(cluster, ATTACKS["greeting, then rubbish"])  # The first handshake loads modules, which is no leak.
+        send_raw(cluster, ATTACKS["greeting, then rubbish"])  # The first handshake loads modules, which is no leak.
         yield cluster
 
 
-def knock(cluster: RealCluster, said: bytes) -> int:
+def send_raw(cluster: RealCluster, sent: bytes) -> int:
     """Send bytes to the Raft port. Returns the number of bytes received before it closes the connection."""
     host, port = cluster.members[0].address.split(":")
     answered = 0
     with socket.create_connection((host, int(port)), timeout=PATIENCE) as sock:
         with suppress(ConnectionResetError, BrokenPipeError):
-            sock.sendall(said)
+            sock.sendall(sent)
             while data := sock.recv(4096):
                 answered += len(data)
     return answered
@@ -281,32 +281,34 @@ def memory(pid: int) -> int:
 
 
 @pytest.mark.parametrize("name", ATTACKS)
-def test_an_unauthenticated_connection_is_closed_soon(lone: RealCluster, name: str) -> None:  # K16
-    pid = lone.handles[0].pid
+def test_an_unauthenticated_connection_is_closed_soon(single_node: RealCluster, name: str) -> None:  # K16
+    pid = single_node.handles[0].pid
     assert pid is not None
-    before, told = memory(pid), len(lone.told[0].records)
-    for _ in range(1 if name in ("nothing", "half a greeting") else 10):
-        assert knock(lone, ATTACKS[name]) in (0, HELLO), "a stranger hears at most 32 random bytes"
+    before, record_count = memory(pid), len(single_node.told[0].records)
+    for _ in range(1 if name in ("nothing", "truncated handshake") else 10):
+        assert send_raw(single_node, ATTACKS[name]) in (0, HELLO), (
+            "an unauthenticated peer receives at most 32 random bytes"
+        )
     assert memory(pid) - before < 1 << 20
     assert not Path("executed").exists()
-    lone.write(b"still there")
-    assert set(lone.told[0].payloads[told:]) == {b"still there"}
+    single_node.write(b"still there")
+    assert set(single_node.told[0].payloads[record_count:]) == {b"still there"}
 
 
-def test_many_unauthenticated_connections_replace_each_other(lone: RealCluster) -> None:  # K16
-    host, port = lone.members[0].address.split(":")
-    crowd = [socket.create_connection((host, int(port)), timeout=PATIENCE) for _ in range(100)]
+def test_many_unauthenticated_connections_replace_each_other(single_node: RealCluster) -> None:  # K16
+    host, port = single_node.members[0].address.split(":")
+    connections = [socket.create_connection((host, int(port)), timeout=PATIENCE) for _ in range(100)]
     try:
-        crowd[0].settimeout(PATIENCE)
-        assert crowd[0].recv(1) == b""
-        lone.write(b"undisturbed")
+        connections[0].settimeout(PATIENCE)
+        assert connections[0].recv(1) == b""
+        single_node.write(b"undisturbed")
     finally:
-        for sock in crowd:
+        for sock in connections:
             sock.close()
 
 
-def test_the_port_listens_only_at_its_configured_address(lone: RealCluster) -> None:  # K16
-    _, port = lone.members[0].address.split(":")
+def test_the_port_listens_only_at_its_configured_address(single_node: RealCluster) -> None:  # K16
+    _, port = single_node.members[0].address.split(":")
     with pytest.raises(OSError):
         socket.create_connection(("127.0.0.2", int(port)), timeout=PATIENCE)
 

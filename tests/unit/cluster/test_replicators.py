@@ -96,30 +96,30 @@ def wait_for(condition: Any) -> None:
         if condition():
             return
         pause.wait(0.005)
-    raise AssertionError("it never came")
+    raise AssertionError("the condition was not met in time")
 
 
 @pytest.fixture(params=["alone", "cluster"])
 def body(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[Body]:
     if request.param == "alone":
-        made = Body(tmp_path, None)
-        yield made
-        made.close()
+        created = Body(tmp_path, None)
+        yield created
+        created.close()
         return
     with MemoryCluster("a", "b", "c").running() as cluster:
-        made = Body(tmp_path, cluster)
-        wait_for(lambda: made.nodes["a"].leading)
-        yield made
-        made.close()
+        created = Body(tmp_path, cluster)
+        wait_for(lambda: created.nodes["a"].leading)
+        yield created
+        created.close()
 
 
 @pytest.fixture
 def cluster(tmp_path: Path) -> Iterator[Body]:
     with MemoryCluster("a", "b", "c").running() as memory:
-        made = Body(tmp_path, memory)
-        wait_for(lambda: made.nodes["a"].leading)
-        yield made
-        made.close()
+        created = Body(tmp_path, memory)
+        wait_for(lambda: created.nodes["a"].leading)
+        yield created
+        created.close()
 
 
 def test_a_mutation_is_committed_with_the_next_version(body: Body) -> None:  # K51
@@ -137,7 +137,7 @@ def test_an_id_has_one_effect_and_one_answer(body: Body) -> None:  # K51
     assert code(one(ann.pipeline.run([rejected]))) == code(one(ann.pipeline.run([rejected]))) == "exists"
 
 
-def test_counters_are_taken_in_order(body: Body) -> None:  # K51
+def test_counters_are_accepted_in_order(body: Body) -> None:  # K51
     late = Client(body.pipeline(), start=3)
     (answer,) = late.pipeline.run([late.mutation(insert("note", "n"))]).answers
     assert isinstance(answer, OutOfOrder)
@@ -178,9 +178,9 @@ def test_followers_have_the_same_rows(cluster: Body, monkeypatch: pytest.MonkeyP
     for name in "bc":
         pipeline = cluster.follower(name, 3)
         while pipeline.position.seq < ann.pipeline.position.seq:
-            came = threading.Event()
-            cluster.nodes[name].apply_queue(PROJECT).when_delivered(came.set, lambda: True)
-            assert came.wait(60)
+            arrived = threading.Event()
+            cluster.nodes[name].apply_queue(PROJECT).when_delivered(arrived.set, lambda: True)
+            assert arrived.wait(60)
             pipeline.catch_up()
         assert pipeline.position == ann.pipeline.position
         assert row_digest(cluster.folder / name) == row_digest(cluster.folder / "a") == pipeline.row_digest
@@ -212,7 +212,7 @@ def test_a_leader_without_a_majority_confirms_no_result(cluster: Body) -> None: 
     known = ann.mutation(insert("note", "n"))
     ann.pipeline.run([known])
     cluster.cluster.hold()
-    asked = {
+    mutations = {
         "a repeat": known,
         "a gap": Client(ann.pipeline, start=7).mutation(insert("note", "m")),
         "an id with another body": Client(ann.pipeline).mutation(delete("note", "n")),
@@ -220,8 +220,8 @@ def test_a_leader_without_a_majority_confirms_no_result(cluster: Body) -> None: 
         "a rejection without an id": structs.replace(known, id=None),
         "no effect without an id": structs.replace(ann.mutation(delete("note", "gone")), id=None),
     }
-    said = {name: ann.pipeline.run([mutation]).answers for name, mutation in asked.items()}
-    assert [name for name, (answer,) in said.items() if not isinstance(answer, NotLeading)] == []
+    answers = {name: ann.pipeline.run([mutation]).answers for name, mutation in mutations.items()}
+    assert [name for name, (answer,) in answers.items() if not isinstance(answer, NotLeading)] == []
 
 
 def test_an_unknowingly_replaced_leader_applies_newer_entries_first(cluster: Body) -> None:  # K200
@@ -287,9 +287,9 @@ def test_a_superseded_entry_is_dry_run_again(cluster: Body) -> None:  # K51
     seen, apply_queue.peek = apply_queue.peek, lambda: None  # type: ignore[method-assign]
 
     def dry_run_too_early(mutations: Any) -> Any:
-        made = dry_run(mutations)
+        created = dry_run(mutations)
         apply_queue.peek = seen  # type: ignore[method-assign]
-        return made
+        return created
 
     executor.dry_run = dry_run_too_early
     assert code(ann.do(insert("note", "m", text="mine"))) == "exists"
@@ -365,8 +365,8 @@ def test_waiting_entries_are_published_although_a_full_disk_prevents_a_transacti
     wait_for(lambda: len(cluster.nodes["b"].apply_queue(PROJECT).peek_many(5)) == 4)
     rows = PipelineInternals(pipeline).rows
     rows.pragma("max_page_count", rows.pragma("page_count"))
-    begun, arrival = pipeline.begin_transaction(None)
-    assert isinstance(begun, DiskFull)
+    transaction, arrival = pipeline.begin_transaction(None)
+    assert isinstance(transaction, DiskFull)
     assert [commit.version for commit in arrival.commits] == [3, 4, 5, 6]
 
 

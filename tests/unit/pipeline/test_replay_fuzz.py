@@ -43,7 +43,7 @@ VALUES = [
 ]  # fmt: skip
 
 
-class Anything:
+class AnyTable:
     """A table that accepts every value that SQLite accepts."""
 
     singleton, unique, references, tree, length, lists, indexes = False, (), (), None, (0, None), (), ()
@@ -77,7 +77,7 @@ class AnyRules:
         self.tables: dict[str, Any] = {}
         for (name,) in connection.execute("SELECT name FROM sqlite_schema WHERE type='table'").fetchall():
             columns = connection.execute("SELECT name FROM pragma_table_info(?)", (name,)).fetchall()
-            self.tables[str(name)] = Anything(str(name), {str(column): "ANY" for (column,) in columns})
+            self.tables[str(name)] = AnyTable(str(name), {str(column): "ANY" for (column,) in columns})
 
 
 class Statements:
@@ -250,8 +250,8 @@ def test_a_log_replayed_from_the_start_gives_the_same_rows(pair: Pair) -> None: 
     play(pair, 4711)
     digest, position = pair.pipeline.row_digest, pair.pipeline.position
     pair.pipeline.close()
-    for ending in ("", "-wal", "-shm"):
-        (pair.folder / f"data.db{ending}").unlink(missing_ok=True)
+    for suffix in ("", "-wal", "-shm"):
+        (pair.folder / f"data.db{suffix}").unlink(missing_ok=True)
     pair.pipeline = WritePipeline(databases(pair.folder), SingleNode(), {}, "", translations)
     assert (pair.pipeline.row_digest, pair.pipeline.position) == (digest, position)
 

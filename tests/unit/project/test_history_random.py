@@ -100,7 +100,7 @@ def contract(random: Random) -> Contract:
 
 
 def upgraded(before: State, old: Contract, new: Contract) -> State:
-    """What an upgrade makes of a state."""
+    """The state after an upgrade."""
     connection = apsw.Connection(":memory:")
     for step in create_steps(old):
         connection.execute(step)
@@ -112,10 +112,10 @@ def upgraded(before: State, old: Contract, new: Contract) -> State:
 
 @pytest.mark.parametrize("seed", SEEDS)
 def test_every_version_of_a_random_history_can_be_read(seed: int, tmp_path: Path) -> None:  # H3, H6, H11
-    asyncio.run(_life(tmp_path, Random(seed)))
+    asyncio.run(_random_history(tmp_path, Random(seed)))
 
 
-async def _life(folder: Path, random: Random) -> None:
+async def _random_history(folder: Path, random: Random) -> None:
     async with opened(folder) as (project, ann):
         known = {1: await project.read(state)}
         contracts = {1: project.contract}
@@ -151,6 +151,6 @@ async def _back(project: Project, known: dict[int, State], contracts: dict[int, 
     version = random.choice(sorted(known))
     now, tables = await project.read(state), project.contract.tables
     await project.history.rollback(version, "ann", fitting=True)
-    wanted = upgraded(known[version], contracts[version], project.contract)
-    wanted |= {name: {} for name in now if tables[name[0]].singleton and name not in wanted}
-    assert await project.read(state) == wanted, version
+    expected = upgraded(known[version], contracts[version], project.contract)
+    expected |= {name: {} for name in now if tables[name[0]].singleton and name not in expected}
+    assert await project.read(state) == expected, version

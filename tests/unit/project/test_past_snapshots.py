@@ -11,7 +11,7 @@ from sharelite.project import past_snapshots
 from tests.unit.storage.test_snapshots import hash_of, story
 
 
-def test_a_past_version_has_the_bytes_that_it_had_then(tmp_path: Path) -> None:  # H11
+def test_a_past_version_has_its_original_bytes(tmp_path: Path) -> None:  # H11
     with story(tmp_path / "here") as here:
         here.write(0, 20)
         then, whole = here.pipeline.position, hash_of(here.files, here.pipeline.position.seq)

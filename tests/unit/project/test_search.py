@@ -77,7 +77,7 @@ async def opened(folder: Path, contract: Contract) -> AsyncIterator[tuple[Projec
         pool.shutdown()
 
 
-class Forest:
+class RandomEditor:
     """Edits rows at random, and compares searches with full scans."""
 
     def __init__(self, project: Project, ann: Client, random: Random) -> None:
@@ -147,17 +147,17 @@ def test_a_search_equals_a_full_scan(tmp_path: Path, seed: int) -> None:  # T1
     async def day(contract: Contract, number: int) -> tuple[Contract, Files]:
         """A day of edits. Returns the contract at its end, and the files at noon."""
         async with opened(tmp_path, contract) as (project, ann):
-            forest, morning, noon = Forest(project, ann, random), project.version, random.randrange(6)
+            editor, morning, noon = RandomEditor(project, ann, random), project.version, random.randrange(6)
             for hour in range(6):
-                await asyncio.gather(*[forest.edit() for _ in range(random.randrange(12))])
-                await forest.check()
+                await asyncio.gather(*[editor.edit() for _ in range(random.randrange(12))])
+                await editor.check()
                 if hour == noon:
                     files = {path: path.read_bytes() for path in tmp_path.glob("*.db*")}
             await project.history.rollback(random.randint(morning, project.version), "ann")
-            await forest.check()
+            await editor.check()
             later = trees(**{f"more{number}": TEXT}, rank={**TEXT, "default": random.choice(["oak", "elm"])})
             await project.upgrade(later, "ann", lose_data=True)
-            await forest.check()
+            await editor.check()
         return later, files
 
     contract = trees()
@@ -189,9 +189,9 @@ def harm(noon: Files, random: Random) -> bool:
 def test_indexes_are_rebuilt_after_lost_versions(tmp_path: Path) -> None:  # T1
     """As on a node whose log was behind after a power loss, and which continues with the log of the others."""
 
-    async def written(*words: str) -> list[Key]:
+    async def written(*args: str) -> list[Key]:
         async with opened(tmp_path, trees()) as (project, ann):
-            for word in words:
+            for word in args:
                 await project.mutate(ann.mutation(put("tree", word, rank=word)))
             return [hit.key for hit in (await find(project, SearchQuery("oak"))).rows]
 
@@ -206,7 +206,7 @@ def test_indexes_are_rebuilt_after_lost_versions(tmp_path: Path) -> None:  # T1
 def test_a_rewritten_table_is_indexed_again(tmp_path: Path) -> None:  # T1
     """Its rows may have different rowids afterwards."""
 
-    async def story() -> None:
+    async def scenario() -> None:
         async with opened(tmp_path, trees(age={"type": "integer"})) as (project, ann):
             for word in ("oak", "elm", "ash"):
                 await project.mutate(ann.mutation(put("tree", word, rank=word)))
@@ -214,13 +214,13 @@ def test_a_rewritten_table_is_indexed_again(tmp_path: Path) -> None:  # T1
             await project.upgrade(trees(age=TEXT), "ann", lose_data=True)
             assert (await find(project, SearchQuery("oak"))).rows[0].key == ("oak",)
 
-    asyncio.run(story())
+    asyncio.run(scenario())
 
 
 def test_a_long_statement_does_not_block_other_clients(tmp_path: Path) -> None:  # Q8
     """Finding out whether it uses a search index takes half a second."""
 
-    async def story() -> None:
+    async def scenario() -> None:
         async with opened(tmp_path, trees()) as (project, _):
             statement = Statement("SELECT * FROM tree_fulltext " + "a " * 500_000)
             searching = asyncio.create_task(project_sql.uses_search_index(project, [statement]))
@@ -228,11 +228,11 @@ def test_a_long_statement_does_not_block_other_clients(tmp_path: Path) -> None: 
             assert not searching.done()
             assert await searching
 
-    asyncio.run(story())
+    asyncio.run(scenario())
 
 
 def test_indexes_of_another_release_are_rebuilt(tmp_path: Path) -> None:  # T1
-    async def story() -> None:
+    async def scenario() -> None:
         async with opened(tmp_path, trees()) as (project, ann):
             await project.mutate(ann.mutation(put("tree", "a", rank="oak")))
             other = apsw.Connection(str(tmp_path / "search-1.db"))
@@ -240,21 +240,21 @@ def test_indexes_of_another_release_are_rebuilt(tmp_path: Path) -> None:  # T1
             other.close()
             assert (await find(project, SearchQuery("oak"))).rows
 
-    asyncio.run(story())
+    asyncio.run(scenario())
 
 
 def test_a_search_does_not_wait_for_versions_beyond_the_log(tmp_path: Path) -> None:  # T1
-    async def story() -> None:
+    async def scenario() -> None:
         async with opened(tmp_path, trees()) as (project, _):
             assert changed_keys(databases(tmp_path).log_reader(), 1, project.version + 1, ["tree"]) is None
 
-    asyncio.run(story())
+    asyncio.run(scenario())
 
 
 def test_indexes_of_damaged_rows_are_deleted(tmp_path: Path) -> None:  # T1
     """The disk changed a row before it was indexed. The rows are rebuilt from the log."""
 
-    async def story() -> None:
+    async def scenario() -> None:
         async with opened(tmp_path, trees()) as (project, ann):
             await project.mutate(ann.mutation(put("tree", "a", rank="oak")))
             other = apsw.Connection(str(tmp_path / "data.db"))
@@ -265,4 +265,4 @@ def test_indexes_of_damaged_rows_are_deleted(tmp_path: Path) -> None:  # T1
             assert not (await find(project, SearchQuery("elm"))).rows
             assert (await find(project, SearchQuery("oak"))).rows
 
-    asyncio.run(story())
+    asyncio.run(scenario())

@@ -41,18 +41,18 @@ def typed(doc: Doc[Any], at: int, letters: str, deleted: int = 0) -> bytes:
 
 @pytest.mark.parametrize("seed", range(20))
 def test_rows_in_any_order_give_the_typed_text_and_stay_few(seed: int) -> None:  # Y2
-    chance, stored = random.Random(seed), EMPTY
+    rng, stored = random.Random(seed), EMPTY
     users: list[Doc[Any]] = [Doc(client_id=number) for number in (1, 2, 3)]
     for _ in range(30):
         updates = []
-        for doc in chance.choices(users, k=6):
-            at = chance.randint(0, len(doc.get("text", type=Text)))
-            updates.append(typed(doc, at, chance.choice(["", "ab", "cde"]), chance.randint(0, 2)))
-            chance.choice(users).apply_update(doc.get_update())
+        for doc in rng.choices(users, k=6):
+            at = rng.randint(0, len(doc.get("text", type=Text)))
+            updates.append(typed(doc, at, rng.choice(["", "ab", "cde"]), rng.randint(0, 2)))
+            rng.choice(users).apply_update(doc.get_update())
         for doc, update in product(users, updates):
             doc.apply_update(update)
-        shuffled = stored._replace(updates=tuple(chance.sample(stored.updates, len(stored.updates))))
-        stored = compacted(shuffled, *chance.sample(updates, len(updates)))
+        shuffled = stored._replace(updates=tuple(rng.sample(stored.updates, len(stored.updates))))
+        stored = compacted(shuffled, *rng.sample(updates, len(updates)))
         assert stored.value == str(users[0].get("text", type=Text))
         assert len(stored.updates) <= MOST_COMPACTED
     assert compacted(stored) == stored

@@ -49,18 +49,18 @@ def _notes(connection: apsw.Connection) -> Any:
 
 
 def test_tags_can_be_read_during_a_write(tmp_path: Path) -> None:  # H1
-    async def story(project: Project, ann: Client) -> None:
-        made = await project.history.name("good", "ann")
+    async def scenario(project: Project, ann: Client) -> None:
+        created = await project.history.name("good", "ann")
         writer = PipelineInternals(project).entries
         with writer:  # An open commit has exclusive use of its connection.
             writer.execute("DELETE FROM named_versions")
-            assert await project.history.named_versions() == [made]
+            assert await project.history.named_versions() == [created]
 
-    run(tmp_path, story)
+    run(tmp_path, scenario)
 
 
 def test_a_restore_across_rewritten_tables_includes_concurrent_edits(tmp_path: Path) -> None:  # H3
-    async def story(project: Project, ann: Client) -> None:
+    async def scenario(project: Project, ann: Client) -> None:
         first = await project.mutate(ann.mutation(insert("note", "a", text="one", size=5.0), insert("note", "b")))
         await project.upgrade(_contract(default=13), "ann", lose_data=True)
         await project.mutate(ann.mutation(update("note", "a", text="two")))
@@ -70,11 +70,11 @@ def test_a_restore_across_rewritten_tables_includes_concurrent_edits(tmp_path: P
         assert isinstance(rolled, RollbackResult) and rolled.left == ()
         assert await project.read(_notes) == [("a", "one", 5.0), ("b", None, 12.0)], "12 was the default"
 
-    run(tmp_path, story)
+    run(tmp_path, scenario)
 
 
 def test_a_concurrent_contract_change_stops_a_restore(tmp_path: Path) -> None:  # H9
-    async def story(project: Project, ann: Client) -> None:
+    async def scenario(project: Project, ann: Client) -> None:
         first = await project.mutate(ann.mutation(insert("note", "a", text="one")))
         await project.mutate(ann.mutation(update("note", "a", text="two")))
         upgrade = project.upgrade(_contract(default=13), "ann", lose_data=True)
@@ -83,47 +83,47 @@ def test_a_concurrent_contract_change_stops_a_restore(tmp_path: Path) -> None:  
         await project.history.rollback(first.version, "ann", fitting=True)
         assert [row[:2] for row in await project.read(_notes)] == [("a", "one")]
 
-    run(tmp_path, story)
+    run(tmp_path, scenario)
 
 
 def test_a_repeated_restore_returns_its_first_result(tmp_path: Path) -> None:  # H4
-    async def story(project: Project, ann: Client) -> None:
+    async def scenario(project: Project, ann: Client) -> None:
         first = await project.mutate(ann.mutation(insert("note", "a", text="one")))
         await project.mutate(ann.mutation(update("note", "a", text="two")))
         done = await project.history.rollback(first.version, "ann", id=MutationId("c" * 32, 1))
         await project.mutate(ann.mutation(insert("note", "b")))
         assert await project.history.rollback(first.version, "ann", id=MutationId("c" * 32, 1)) == done
 
-    run(tmp_path, story)
+    run(tmp_path, scenario)
 
 
 def test_creating_old_snapshots_leaves_reader_threads_free(tmp_path: Path) -> None:  # H11
-    async def story(project: Project, ann: Client) -> None:
+    async def scenario(project: Project, ann: Client) -> None:
         for text in "abcdef":
             await project.mutate(ann.mutation(put("note", "a", text=text)))
         await project.snapshot()
-        making = [asyncio.create_task(project.history.snapshot(version)) for version in range(1, 7)]
+        tasks = [asyncio.create_task(project.history.snapshot(version)) for version in range(1, 7)]
         while not project.history._showing.locked():
             await asyncio.sleep(0.001)
         await project.read(_notes)
-        assert not any(task.done() for task in making), "it takes a process for each"
-        for task in making:
+        assert not any(task.done() for task in tasks), "each snapshot needs a process"
+        for task in tasks:
             task.cancel()
 
-    run(tmp_path, story)
+    run(tmp_path, scenario)
 
 
 def test_a_snapshot_of_the_current_version_excludes_later_commits(tmp_path: Path) -> None:  # H11
-    async def story(project: Project, ann: Client) -> None:
+    async def scenario(project: Project, ann: Client) -> None:
         late, version = ann.mutation(put("note", "a")), project.version
         (snapshot,) = await _behind(project, project.history.snapshot(version), late=late)
         assert (snapshot.manifest.version, project.version) == (version, version + 1)
 
-    run(tmp_path, story)
+    run(tmp_path, scenario)
 
 
 def test_the_requested_version_can_be_read_after_a_newer_commit(tmp_path: Path) -> None:  # H11
-    async def story(project: Project, ann: Client) -> None:
+    async def scenario(project: Project, ann: Client) -> None:
         request = SqlRequest((Statement("SELECT count(*) FROM note"),), at=project.version)
         async with project.exclusive():
             arrival = await project.run_exclusive(
@@ -132,4 +132,4 @@ def test_the_requested_version_can_be_read_after_a_newer_commit(tmp_path: Path) 
         assert json.loads(await project_sql.run(project, request, "ann"))["results"][0]["rows"] == [[0]]
         project.announce(arrival)
 
-    run(tmp_path, story)
+    run(tmp_path, scenario)

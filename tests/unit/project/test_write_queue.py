@@ -43,7 +43,7 @@ from tests.support.in_process_workers import InProcessChunkMaker, workers_on
 from tests.support.write_pipelines import PROJECT, SCENE, Client, databases, insert, new_pipeline, publisher, put
 
 
-class _Paused(SingleNode):
+class _PausedReplicator(SingleNode):
     """A replicator that pauses after writing certain entries until a test releases it."""
 
     def __init__(self, *entries: int) -> None:
@@ -58,38 +58,38 @@ class _Paused(SingleNode):
         return "committed"
 
 
-class _Watched(ProjectDatabases):
+class _WatchedFiles(ProjectDatabases):
     """Files that report a given length of the write-ahead log, and record checkpoints."""
 
-    said, checkpoints, closed = 0, 0, False
+    reported_pages, checkpoints, closed = 0, 0, False
 
     def __init__(self, files: Files, folder: Path, project: str) -> None:
         super().__init__(files, folder, project)
-        self.tidied = threading.Event()
+        self.checkpointed = threading.Event()
 
     def wal_pages(self) -> int:
-        return self.said
+        return self.reported_pages
 
     def checkpoint(self) -> None:
         assert not self.closed
-        self.said, self.checkpoints = 0, self.checkpoints + 1
-        self.tidied.set()
+        self.reported_pages, self.checkpoints = 0, self.checkpoints + 1
+        self.checkpointed.set()
 
     def close(self) -> None:
         self.closed = True
         super().close()
 
 
-class _Slow(InProcessChunkMaker):
+class _SlowChunkMaker(InProcessChunkMaker):
     """Creates the chunks of a snapshot only when a test allows it."""
 
     def __init__(self) -> None:
-        self.begun, self.proceed = threading.Event(), threading.Event()
+        self.started, self.proceed = threading.Event(), threading.Event()
 
     def make_chunks(
         self, overlay: WalOverlay, work: ChunkTask, chunks: ChunkStore, stop: threading.Event
     ) -> ChunkResult:
-        self.begun.set()
+        self.started.set()
         assert self.proceed.wait(60)
         return super().make_chunks(overlay, work, chunks, stop)
 
@@ -105,29 +105,29 @@ WIDER = _changed(colour={"type": "string"})
 
 def run(
     folder: Path,
-    story: Callable[[Project, Client, _Watched], Awaitable[None]],
-    replicator: _Paused | None = None,
+    scenario: Callable[[Project, Client, _WatchedFiles], Awaitable[None]],
+    replicator: _PausedReplicator | None = None,
     chunk_maker: ChunkMaker | None = None,
 ) -> None:
-    async def told() -> None:
+    async def main() -> None:
         with ThreadPoolExecutor(4) as pool:
-            files = _Watched(Files(), folder, PROJECT)
+            files = _WatchedFiles(Files(), folder, PROJECT)
             pipeline = new_pipeline(folder, files=files, replicator=replicator)
             workers = workers_on(pool)
             project = Project(
                 pipeline, files, workers, Contract.parse(SCENE), publisher(pipeline, files, folder, chunk_maker)
             )
             try:
-                await asyncio.wait_for(story(project, Client(pipeline), files), 30)
+                await asyncio.wait_for(scenario(project, Client(pipeline), files), 30)
             finally:
                 if replicator is not None:
                     replicator.proceed.set()
                 await project.close()
 
-    asyncio.run(told())
+    asyncio.run(main())
 
 
-def _write_for_ever(project: Project, ann: Client, row: str) -> None:
+def _write_forever(project: Project, ann: Client, row: str) -> None:
     """Send one mutation after the other until the project closes."""
 
     def again(answered: asyncio.Future[Outcome]) -> None:
@@ -138,33 +138,33 @@ def _write_for_ever(project: Project, ann: Client, row: str) -> None:
 
 
 def test_an_upgrade_is_not_starved_by_constant_writes(tmp_path: Path) -> None:  # C54
-    async def story(project: Project, ann: Client, files: _Watched) -> None:
+    async def scenario(project: Project, ann: Client, files: _WatchedFiles) -> None:
         for client in "cd":
-            _write_for_ever(project, Client(ann.pipeline, client * 32), client)
+            _write_forever(project, Client(ann.pipeline, client * 32), client)
         await project.upgrade(WIDER, "ann")
         assert project.contract.hash == WIDER.hash
 
-    run(tmp_path, story)
+    run(tmp_path, scenario)
 
 
 def test_cancelling_the_caller_does_not_cancel_an_upgrade(tmp_path: Path) -> None:  # C54
-    paused = _Paused()
+    paused = _PausedReplicator()
 
-    async def story(project: Project, ann: Client, files: _Watched) -> None:
-        asking = asyncio.create_task(project.upgrade(WIDER, "ann"))
+    async def scenario(project: Project, ann: Client, files: _WatchedFiles) -> None:
+        pending = asyncio.create_task(project.upgrade(WIDER, "ann"))
         await asyncio.to_thread(paused.written.wait)
-        asking.cancel()
-        await asyncio.wait([asking])
+        pending.cancel()
+        await asyncio.wait([pending])
         answer = project.submit(ann.mutation(insert("note", "a", colour="red")))
         paused.proceed.set()
         assert await answer == Outcome("committed", 3)
-        assert asking.cancelled() and (await project.snapshot()).manifest.version == 3
+        assert pending.cancelled() and (await project.snapshot()).manifest.version == 3
 
-    run(tmp_path, story, paused)
+    run(tmp_path, scenario, paused)
 
 
 def test_a_cancelled_waiter_delays_no_other() -> None:  # C54
-    async def story() -> None:
+    async def scenario() -> None:
         batches: list[bool] = []
         queue: Any = WriteQueue(*[None] * 6)  # type: ignore[arg-type]
         queue.next = lambda: batches.append(queue._exclusive > 0)
@@ -176,11 +176,11 @@ def test_a_cancelled_waiter_delays_no_other() -> None:  # C54
         await asyncio.gather(upgrade, return_exceptions=True)
         assert batches == [True, False]
 
-    asyncio.run(story())
+    asyncio.run(scenario())
 
 
 def test_rows_that_violate_a_new_unique_constraint_are_listed(tmp_path: Path) -> None:  # C52
-    async def story(project: Project, ann: Client, files: _Watched) -> None:
+    async def scenario(project: Project, ann: Client, files: _WatchedFiles) -> None:
         await project.mutate(ann.mutation(insert("note", "a", any="x"), insert("note", "b", any="x")))
         alone = _changed(any={"type": ["string", "number"], "x-sql": {"unique": True}})
         with pytest.raises(Rejected, match="must be unique") as rejected:
@@ -190,86 +190,86 @@ def test_rows_that_violate_a_new_unique_constraint_are_listed(tmp_path: Path) ->
         ]  # fmt: skip
         assert (await project.mutate(ann.mutation(insert("note", "c", any="x")))).kind == "committed"
 
-    run(tmp_path, story)
+    run(tmp_path, scenario)
 
 
 def test_a_checkpoint_is_not_starved_by_constant_writes(tmp_path: Path) -> None:  # L15
-    async def story(project: Project, ann: Client, files: _Watched) -> None:
+    async def scenario(project: Project, ann: Client, files: _WatchedFiles) -> None:
         for client in "cd":
-            _write_for_ever(project, Client(ann.pipeline, client * 32), client)
-        files.said = OVERDUE_PAGES + 1
+            _write_forever(project, Client(ann.pipeline, client * 32), client)
+        files.reported_pages = OVERDUE_PAGES + 1
         while not files.checkpoints:
             await project.mutate(ann.mutation(put("note", "a")))
 
-    run(tmp_path, story)
+    run(tmp_path, scenario)
 
 
 def test_a_checkpoint_waits_for_a_pause(tmp_path: Path) -> None:  # L28
-    async def story(project: Project, ann: Client, files: _Watched) -> None:
-        files.said = CHECKPOINT_PAGES + 1
+    async def scenario(project: Project, ann: Client, files: _WatchedFiles) -> None:
+        files.reported_pages = CHECKPOINT_PAGES + 1
         for _ in range(20):
             await project.mutate(ann.mutation(put("note", "a")))
         assert files.checkpoints == 0
-        assert await asyncio.to_thread(files.tidied.wait, 30)
+        assert await asyncio.to_thread(files.checkpointed.wait, 30)
 
-    run(tmp_path, story)
+    run(tmp_path, scenario)
 
 
 def test_a_checkpoint_waits_for_a_running_snapshot(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:  # I22
     monkeypatch.setattr("sharelite.project.write_queue.PAUSE_SECONDS", 0)
-    slow = _Slow()
+    slow = _SlowChunkMaker()
 
-    async def story(project: Project, ann: Client, files: _Watched) -> None:
+    async def scenario(project: Project, ann: Client, files: _WatchedFiles) -> None:
         snapshot = asyncio.create_task(project.snapshot())
-        await asyncio.to_thread(slow.begun.wait)
-        files.said = CHECKPOINT_PAGES + 1
+        await asyncio.to_thread(slow.started.wait)
+        files.reported_pages = CHECKPOINT_PAGES + 1
         await project.mutate(ann.mutation(put("note", "a")))
         for _ in range(100):
             await asyncio.sleep(0)
         assert files.checkpoints == 0
         slow.proceed.set()
         await snapshot
-        assert await asyncio.to_thread(files.tidied.wait, 30)
+        assert await asyncio.to_thread(files.checkpointed.wait, 30)
 
-    run(tmp_path, story, chunk_maker=slow)
+    run(tmp_path, scenario, chunk_maker=slow)
 
 
 def test_a_closing_project_starts_no_checkpoint(tmp_path: Path) -> None:  # L15
-    paused = _Paused()
+    paused = _PausedReplicator()
 
-    async def story(project: Project, ann: Client, files: _Watched) -> None:
+    async def scenario(project: Project, ann: Client, files: _WatchedFiles) -> None:
         answer = project.submit(ann.mutation(insert("note", "a")))
         await asyncio.to_thread(paused.written.wait)
-        files.said = OVERDUE_PAGES + 1
+        files.reported_pages = OVERDUE_PAGES + 1
         closing = asyncio.create_task(project.close())
         asyncio.get_running_loop().call_soon(paused.proceed.set)
         await closing
         assert (await answer, files.checkpoints, files.closed) == (Outcome("committed", 2), 0, True)
 
-    run(tmp_path, story, paused)
+    run(tmp_path, scenario, paused)
 
 
 def test_a_cancelled_caller_does_not_affect_a_retry(tmp_path: Path) -> None:  # M29
-    async def story(project: Project, ann: Client, files: _Watched) -> None:
+    async def scenario(project: Project, ann: Client, files: _WatchedFiles) -> None:
         mutation = ann.mutation(insert("note", "a"))
         first, second = (asyncio.create_task(project.mutate(mutation)) for _ in range(2))
         await asyncio.sleep(0)
         first.cancel()
         assert await second == Outcome("committed", 2)
 
-    run(tmp_path, story)
+    run(tmp_path, scenario)
 
 
 def test_a_pending_result_is_shared_only_with_the_same_user(tmp_path: Path) -> None:  # M19
-    async def story(project: Project, ann: Client, files: _Watched) -> None:
+    async def scenario(project: Project, ann: Client, files: _WatchedFiles) -> None:
         mutation = ann.mutation(insert("note", "a"))
-        theft = Mutation("eve", mutation.body, mutation.id, body_hash=mutation.body_hash)
-        mine, hers = project.submit(mutation), project.submit(theft)
+        stolen_id = Mutation("eve", mutation.body, mutation.id, body_hash=mutation.body_hash)
+        mine, theirs = project.submit(mutation), project.submit(stolen_id)
         assert (await mine).kind == "committed"
-        rejection = (await hers).rejection
+        rejection = (await theirs).rejection
         assert rejection is not None and rejection.code == "foreign_client"
 
-    run(tmp_path, story)
+    run(tmp_path, scenario)
 
 
 class _Full(apsw.VFS):
@@ -373,7 +373,7 @@ def test_the_counter_of_a_client_survives_many_other_clients(
 def test_large_mutations_are_split_over_several_batches(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:  # M34
     monkeypatch.setattr("sharelite.project.write_queue.MAX_WAITING_BYTES", 25 << 20)
 
-    async def story(project: Project, ann: Client, files: _Watched) -> None:
+    async def scenario(project: Project, ann: Client, files: _WatchedFiles) -> None:
         large = [msgspec.structs.replace(ann.mutation(put("note", f"n{i}")), size=6 << 20) for i in range(7)]
         answers = [project.submit(large[0])]
         await asyncio.sleep(0)  # the first one leaves the queue
@@ -383,7 +383,7 @@ def test_large_mutations_are_split_over_several_batches(tmp_path: Path, monkeypa
         assert [answer.version for answer in await asyncio.gather(*answers)] == [2, 3, 4, 5, 6, 7]
         assert (await project.mutate(large[6])).version == 8
 
-    run(tmp_path, story)
+    run(tmp_path, scenario)
     reader = databases(tmp_path).log_reader()
     found: Any = reader.execute("SELECT count(*) FROM entries").fetchone()
     reader.close()
@@ -391,15 +391,15 @@ def test_large_mutations_are_split_over_several_batches(tmp_path: Path, monkeypa
 
 
 def test_simultaneous_mutations_are_one_batch(tmp_path: Path) -> None:  # M26
-    async def story(project: Project, ann: Client, files: _Watched) -> None:
+    async def scenario(project: Project, ann: Client, files: _WatchedFiles) -> None:
         answers = [project.submit(ann.mutation(put("note", f"n{number}"))) for number in range(3)]
         assert [answer.version for answer in await asyncio.gather(*answers)] == [2, 3, 4]
         assert project.position.seq == 2
 
-    run(tmp_path, story)
+    run(tmp_path, scenario)
 
 
-def test_a_push_knows_its_size() -> None:  # M34
+def test_a_push_reports_its_size() -> None:  # M34
     raw = '{"type":"push","id":["' + "a" * 32 + '",1],"changes":[["d","note",["x"]]]}'
     assert decode_push(raw, "ann").size == len(raw)
 
@@ -410,11 +410,11 @@ def two_projects(folder: Path, replicator: Any, slots: int = 1) -> Iterator[tupl
     with ThreadPoolExecutor(4) as pool:
         workers, projects, clients = workers_on(pool, slots), [], []
         for name, own in (("a", replicator), ("b", None)):
-            place = folder / name
-            place.mkdir()
-            files = _Watched(Files(), place, PROJECT)
-            pipeline = new_pipeline(place, files=files, replicator=own)
-            projects.append(Project(pipeline, files, workers, Contract.parse(SCENE), publisher(pipeline, files, place)))
+            job = folder / name
+            job.mkdir()
+            files = _WatchedFiles(Files(), job, PROJECT)
+            pipeline = new_pipeline(job, files=files, replicator=own)
+            projects.append(Project(pipeline, files, workers, Contract.parse(SCENE), publisher(pipeline, files, job)))
             clients.append(Client(pipeline))
         yield projects, clients
 
@@ -424,8 +424,8 @@ def test_a_project_that_waits_for_a_slot_collects_a_larger_batch(
 ) -> None:  # M36
     monkeypatch.setattr("sharelite.project.write_queue.SLOW_SECONDS", 60.0)
 
-    async def told() -> None:
-        paused = _Paused()
+    async def results() -> None:
+        paused = _PausedReplicator()
         with two_projects(tmp_path, paused) as ((busy, other), clients):
             first = busy.submit(clients[0].mutation(put("note", "x")))
             await asyncio.to_thread(paused.written.wait, 30)
@@ -438,7 +438,7 @@ def test_a_project_that_waits_for_a_slot_collects_a_larger_batch(
             await busy.close()
             await other.close()
 
-    asyncio.run(asyncio.wait_for(told(), 60))
+    asyncio.run(asyncio.wait_for(results(), 60))
 
 
 def test_a_project_takes_only_one_slot_for_consecutive_batches(
@@ -446,8 +446,8 @@ def test_a_project_takes_only_one_slot_for_consecutive_batches(
 ) -> None:  # M36
     monkeypatch.setattr("sharelite.project.write_queue.SLOW_SECONDS", 60.0)
 
-    async def told() -> None:
-        paused = _Paused(2, 4)
+    async def results() -> None:
+        paused = _PausedReplicator(2, 4)
         with two_projects(tmp_path, paused, slots=2) as ((busy, other), clients):
             first = busy.submit(clients[0].mutation(put("note", "x")))
             await asyncio.to_thread(paused.written.wait, 30)
@@ -462,12 +462,12 @@ def test_a_project_takes_only_one_slot_for_consecutive_batches(
             await busy.close()
             await other.close()
 
-    asyncio.run(asyncio.wait_for(told(), 30))
+    asyncio.run(asyncio.wait_for(results(), 30))
 
 
 def test_a_slow_batch_does_not_stop_other_projects(tmp_path: Path) -> None:  # M36
-    async def told() -> None:
-        paused = _Paused()
+    async def results() -> None:
+        paused = _PausedReplicator()
         with two_projects(tmp_path, paused) as ((busy, other), clients):
             first = busy.submit(clients[0].mutation(put("note", "x")))
             await asyncio.to_thread(paused.written.wait, 30)
@@ -478,7 +478,7 @@ def test_a_slow_batch_does_not_stop_other_projects(tmp_path: Path) -> None:  # M
             await busy.close()
             await other.close()
 
-    asyncio.run(asyncio.wait_for(told(), 60))
+    asyncio.run(asyncio.wait_for(results(), 60))
 
 
 def test_a_batch_is_answered_before_other_projects_take_its_slot(
@@ -488,95 +488,91 @@ def test_a_batch_is_answered_before_other_projects_take_its_slot(
     answered: list[bool] = []
     first: asyncio.Future[Outcome]
 
-    def wal_pages(files: _Watched) -> int:
+    def wal_pages(files: _WatchedFiles) -> int:
         """Called when a project looks for its next work."""
         answered.append(first.done())
         return 0
 
-    async def told() -> None:
-        paused = _Paused()
+    async def results() -> None:
+        paused = _PausedReplicator()
         with two_projects(tmp_path, paused) as ((busy, other), clients):
             nonlocal first
             first = busy.submit(clients[0].mutation(put("note", "x")))
             await asyncio.to_thread(paused.written.wait, 30)
             waiting = other.submit(clients[1].mutation(put("note", "y")))
             await asyncio.sleep(0)  # now it waits for the slot
-            monkeypatch.setattr(_Watched, "wal_pages", wal_pages)
+            monkeypatch.setattr(_WatchedFiles, "wal_pages", wal_pages)
             paused.proceed.set()
             await waiting
             await busy.close()
             await other.close()
 
-    asyncio.run(asyncio.wait_for(told(), 60))
+    asyncio.run(asyncio.wait_for(results(), 60))
     assert answered and all(answered)
 
 
 @given(st.integers(1, 3), st.lists(st.tuples(st.booleans(), st.integers(0, 5))))
 def test_slots_are_limited_and_never_idle(most: int, steps: list[tuple[bool, int]]) -> None:  # M36
-    slots, wants, has = Slots(most), set[int](), set[int]()
+    slots, waiting, holding = Slots(most), set[int](), set[int]()
 
-    class One:
+    class Job:
         def __init__(self, number: int) -> None:
             self.number = number
 
-        def go(self) -> None:
-            if self.number in wants and slots.take(self.go):
-                wants.discard(self.number)
-                has.add(self.number)
+        def try_start(self) -> None:
+            if self.number in waiting and slots.take(self.try_start):
+                waiting.discard(self.number)
+                holding.add(self.number)
 
-    jobs = [One(number) for number in range(6)]
-    for asks, number in steps:
-        if asks and number not in has:
-            wants.add(number)
-            jobs[number].go()
-        elif number in has:
-            has.discard(number)
+    jobs = [Job(number) for number in range(6)]
+    for acquires, number in steps:
+        if acquires and number not in holding:
+            waiting.add(number)
+            jobs[number].try_start()
+        elif number in holding:
+            holding.discard(number)
             slots.release()
-        elif not asks:
-            wants.discard(number)  # It was closed in the meantime and does not take the offered slot.
-        assert len(has) <= most
-        assert not wants or len(has) == most
+        elif not acquires:
+            waiting.discard(number)  # It was closed in the meantime and does not take the offered slot.
+        assert len(holding) <= most
+        assert not waiting or len(holding) == most
 
 
 @given(st.integers(1, 4), st.lists(st.integers(0, 9), max_size=60))
-def test_workers_run_each_job_once_in_order(most: int, works: list[int]) -> None:
-    told: list[tuple[int, Any, Any]] = []
+def test_workers_run_each_job_once_in_order(most: int, jobs: list[int]) -> None:
+    results: list[tuple[int, Any, Any]] = []
 
-    async def story() -> None:
+    async def scenario() -> None:
         failures: list[Any] = []
         asyncio.get_running_loop().set_exception_handler(lambda loop, context: failures.append(context["exception"]))
         with ThreadPoolExecutor(4) as threads:
-            pool, begun, done = WorkerPool(threads, most), [], asyncio.Event()
+            pool, started, done = WorkerPool(threads, most), [], asyncio.Event()
 
-            def work(place: int, number: int) -> int:
-                begun.append(place)
+            def work(job: int, number: int) -> int:
+                started.append(job)
                 return 10 // number
 
-            def then(place: int, result: Any, problem: Any) -> None:
-                told.append((place, result, problem))
-                if len(told) == len(works):
+            def then(job: int, result: Any, problem: Any) -> None:
+                results.append((job, result, problem))
+                if len(results) == len(jobs):
                     done.set()
-                if works[place] == 9:
-                    raise ValueError(place)
+                if jobs[job] == 9:
+                    raise ValueError(job)
 
-            for place, number in enumerate(works):
-                pool.run(work, place, number, then=partial(then, place))
-            if works:
+            for job, number in enumerate(jobs):
+                pool.run(work, job, number, then=partial(then, job))
+            if jobs:
                 await asyncio.wait_for(done.wait(), 30)
-            assert len(failures) == works.count(9)
-            assert sorted(begun) == list(range(len(works))) and (most > 1 or begun == sorted(begun))
+            assert len(failures) == jobs.count(9)
+            assert sorted(started) == list(range(len(jobs))) and (most > 1 or started == sorted(started))
 
-    asyncio.run(story())
-    for place, result, problem in told:
-        assert (
-            (result is None and type(problem) is ZeroDivisionError)
-            if works[place] == 0
-            else result == 10 // works[place]
-        )
-    assert len(told) == len(works)
+    asyncio.run(scenario())
+    for job, result, problem in results:
+        assert (result is None and type(problem) is ZeroDivisionError) if jobs[job] == 0 else result == 10 // jobs[job]
+    assert len(results) == len(jobs)
 
 
-class _News:
+class _Notification:
     """An event to wait for: it has already happened, happens on another thread, or must be polled."""
 
     seconds = 30.0
@@ -592,52 +588,52 @@ class _News:
             self._pool.submit(proceed)  # A second notification has no effect.
 
 
-def _sums(pool: ThreadPoolExecutor, waits: list[str], is_busy: list[int], place: int) -> Steps[int]:
+def _sums(pool: ThreadPoolExecutor, waits: list[str], is_busy: list[int], job: int) -> Steps[int]:
     for when in waits:
-        assert place not in is_busy, "two threads are on one journey"
-        is_busy.append(place)
-        is_busy.remove(place)
-        yield _News(when, pool)
+        assert job not in is_busy, "two threads are running the same job"
+        is_busy.append(job)
+        is_busy.remove(job)
+        yield _Notification(when, pool)
     return len(waits)
 
 
 @given(st.integers(1, 3), st.integers(1, 3), st.lists(st.lists(st.sampled_from(["now", "soon"]), max_size=4)))
-def test_all_jobs_finish_regardless_of_what_they_wait_for(most: int, prompt: int, works: list[list[str]]) -> None:
-    told: dict[int, Any] = {}
+def test_all_jobs_finish_regardless_of_what_they_wait_for(most: int, prompt: int, jobs: list[list[str]]) -> None:
+    results: dict[int, Any] = {}
 
-    async def story() -> None:
+    async def scenario() -> None:
         with ThreadPoolExecutor(most) as threads, ThreadPoolExecutor(2) as others:
             pool, done = WorkerPool(threads, most, min(most, prompt)), asyncio.Event()
 
-            def then(place: int, result: Any, problem: Any) -> None:
-                assert place not in told
-                told[place] = problem or result
-                if len(told) == len(works):
+            def then(job: int, result: Any, problem: Any) -> None:
+                assert job not in results
+                results[job] = problem or result
+                if len(results) == len(jobs):
                     done.set()
 
             is_busy: list[int] = []
-            for place, waits in enumerate(works):
-                pool.run(_sums, others, waits, is_busy, place, then=partial(then, place))
-            if works:
+            for job, waits in enumerate(jobs):
+                pool.run(_sums, others, waits, is_busy, job, then=partial(then, job))
+            if jobs:
                 await asyncio.wait_for(done.wait(), 60)
 
-    asyncio.run(story())
-    assert told == {place: len(waits) for place, waits in enumerate(works)}
+    asyncio.run(scenario())
+    assert results == {job: len(waits) for job, waits in enumerate(jobs)}
 
 
 def test_waiting_steps_are_polled() -> None:
-    async def story() -> None:
+    async def scenario() -> None:
         with ThreadPoolExecutor(1) as threads:
             ended: asyncio.Future[int] = asyncio.get_running_loop().create_future()
             pool = WorkerPool(threads, 1)
             pool.run(_sums, threads, ["never"], [], 0, then=lambda result, problem: ended.set_result(result))
             assert await asyncio.wait_for(ended, 60) == 1
 
-    asyncio.run(story())
+    asyncio.run(scenario())
 
 
 def test_another_thread_starts_if_one_is_busy_for_long() -> None:
-    async def story() -> None:
+    async def scenario() -> None:
         with ThreadPoolExecutor(2) as threads:
             freed, ended = threading.Event(), asyncio.Event()
             pool = WorkerPool(threads, 2, prompt=1)
@@ -645,11 +641,11 @@ def test_another_thread_starts_if_one_is_busy_for_long() -> None:
             pool.run(freed.set, then=lambda result, problem: None)
             await asyncio.wait_for(ended.wait(), 60)
 
-    asyncio.run(story())
+    asyncio.run(scenario())
 
 
 def test_short_jobs_start_at_once_while_a_long_one_runs(monkeypatch: pytest.MonkeyPatch) -> None:  # K341
-    async def story() -> None:
+    async def scenario() -> None:
         with ThreadPoolExecutor(3) as threads:
             freed, done = threading.Event(), asyncio.Queue[None]()
             pool = WorkerPool(threads, 3, prompt=1)
@@ -662,11 +658,11 @@ def test_short_jobs_start_at_once_while_a_long_one_runs(monkeypatch: pytest.Monk
                 await asyncio.wait_for(done.get(), 30)
             freed.set()
 
-    asyncio.run(story())
+    asyncio.run(scenario())
 
 
 def test_the_worker_pool_reports_when_it_is_idle() -> None:  # K50
-    async def story() -> None:
+    async def scenario() -> None:
         with ThreadPoolExecutor(1) as threads:
             freed, paused, done = threading.Event(), threading.Event(), asyncio.Event()
             pool = WorkerPool(threads, 1)
@@ -676,16 +672,16 @@ def test_the_worker_pool_reports_when_it_is_idle() -> None:  # K50
             assert await asyncio.to_thread(paused.wait, 60), "the thread is stuck"
             freed.set()
             await asyncio.wait_for(done.wait(), 60)
-            assert await asyncio.to_thread(paused.wait, 60), "there is nothing more"
+            assert await asyncio.to_thread(paused.wait, 60), "no work is left"
 
-    asyncio.run(story())
+    asyncio.run(scenario())
 
 
 def test_a_cancelled_caller_leaves_no_error_in_the_log() -> None:
-    told: list[dict[str, Any]] = []
+    results: list[dict[str, Any]] = []
 
     async def scene() -> None:
-        asyncio.get_running_loop().set_exception_handler(lambda loop, context: told.append(context))
+        asyncio.get_running_loop().set_exception_handler(lambda loop, context: results.append(context))
         waiting = WriteQueue(*[None] * 6)  # type: ignore[arg-type]
         stays = waiting.submit(Mutation("ann", Edit(())))
         waiting.submit(Mutation("bob", Edit(())))
@@ -695,4 +691,4 @@ def test_a_cancelled_caller_leaves_no_error_in_the_log() -> None:
 
     asyncio.run(scene())
     gc.collect()
-    assert told == []
+    assert results == []

@@ -37,7 +37,7 @@ def scene(folder: Path, **properties: Any) -> Path:
     return write(folder / "scene.schema.json", one_table(properties))
 
 
-def test_files_become_one_document_that_needs_no_other(folder: Path) -> None:  # C19
+def test_files_are_bundled_into_a_self_contained_document(folder: Path) -> None:  # C19
     path = scene(folder, at={"$ref": "geo/point.json"}, also={"$ref": "geo/point.json#/properties/x"})
     contract = read(path)
     assert contract.name == "scene" and Contract.parse(load(path)).hash == contract.hash
@@ -56,7 +56,7 @@ def test_files_may_refer_to_each_other_and_to_the_first(folder: Path) -> None:  
     assert [error.pointer for error in wrong] == ["/tree/0/sub/0/id"]
 
 
-def test_a_file_may_have_an_id_and_be_named_by_it(folder: Path) -> None:  # C19
+def test_a_file_can_be_referenced_by_its_id(folder: Path) -> None:  # C19
     """Relative references resolve against the file's `$id` if there is no file at that path."""
     base = "https://example.com/schemas"
     write(folder / "parts/name.json", {"$id": f"{base}/name", "type": "string", "maxLength": 3})
@@ -69,7 +69,7 @@ def test_a_file_may_have_an_id_and_be_named_by_it(folder: Path) -> None:  # C19
     assert table.rules.check_cell("named", "long")
 
 
-def test_an_id_is_another_where_it_is_written_otherwise(folder: Path) -> None:  # C19
+def test_differently_spelled_ids_are_distinct(folder: Path) -> None:  # C19
     write(folder / "name.json", {"$id": "https://Example.com/%c3%bc/name", "type": "string"})
     write(folder / "item.json", {"$id": "https://Example.com/%c3%bc/sub/item", "$ref": "../name"})
     assert read(scene(folder, a={"$ref": "https://Example.com/%c3%bc/sub/item"})).tables["t"].types["a"] == "TEXT"
@@ -101,7 +101,7 @@ def test_nothing_outside_of_the_folder_is_read(folder: Path, ref: str) -> None: 
     assert str(folder / "scene.schema.json") in str(rejected.value)
 
 
-def test_a_error_names_the_file_it_is_in(folder: Path) -> None:  # C1, C19
+def test_an_error_names_its_file(folder: Path) -> None:  # C1, C19
     write(folder / "geo/point.json", {"type": "object", "properties": {"a.b": {"type": "string"}}})
     with pytest.raises(ContractInvalid) as rejected:
         read(scene(folder, at={"$ref": "geo/point.json"}, c={"type": "strnig"}))

@@ -23,7 +23,7 @@ Case = tuple[Contract, Row]
 Upgraded = tuple[Contract, Contract, list[Row]]
 
 
-def told(schema: dict[str, Any], row: Row, prefix: str, required: bool) -> Any:
+def expected_tree(schema: dict[str, Any], row: Row, prefix: str, required: bool) -> Any:
     """The tree of a row, by a second, independent implementation of the design. `...`: absent."""
     if schema.get("type") == "object" and "properties" in schema and "additionalProperties" not in schema:
         return _object(schema, row, prefix, required)
@@ -43,12 +43,12 @@ def _object(schema: dict[str, Any], row: Row, prefix: str, required: bool) -> An
     inside = [name for name in row if name.startswith(f"{prefix}." if prefix else "")]
     if not required and _demanding(schema) and all(row[name] is None for name in inside):
         return ...
-    wanted = schema.get("required", [])
-    shown = {
-        name: told(inner, row, f"{prefix}.{name}" if prefix else name, name in wanted)
+    required_names = schema.get("required", [])
+    tree = {
+        name: expected_tree(inner, row, f"{prefix}.{name}" if prefix else name, name in required_names)
         for name, inner in schema["properties"].items()
     }
-    return {name: value for name, value in shown.items() if value is not ...}
+    return {name: value for name, value in tree.items() if value is not ...}
 
 
 def _demanding(schema: dict[str, Any]) -> bool:
@@ -63,22 +63,22 @@ def _demands(schema: dict[str, Any]) -> bool:
 
 
 @st.composite
-def judged(draw: st.DrawFn) -> Case:
+def validation_cases(draw: st.DrawFn) -> Case:
     contract = Contract.parse(draw(documents()))
     return contract, draw(rows_of(contract.tables["t"]))
 
 
-@given(judged())
+@given(validation_cases())
 def test_a_row_is_valid_iff_json_schema_accepts_its_tree(case: Case) -> None:  # C10, C11, C15
     contract, row = case
     table, schema = contract.tables["t"], contract.document["properties"]["t"]["items"]
-    tree = told(schema, row, "", True)
+    tree = expected_tree(schema, row, "", True)
     assert table.rules.nest(row) == tree
     accepted = jsonschema.Draft202012Validator(schema).is_valid(tree)
     assert (table.rules.check(row, None) == ()) is accepted
 
 
-@given(judged(), st.data())
+@given(validation_cases(), st.data())
 def test_checking_changed_columns_finds_the_same_errors_as_checking_the_row(
     case: Case, data: st.DataObject
 ) -> None:  # C16
@@ -95,7 +95,7 @@ def test_checking_changed_columns_finds_the_same_errors_as_checking_the_row(
     assert {(error.pointer, error.message) for error in table.rules.check(seen, changed)} == whole
 
 
-@given(judged())
+@given(validation_cases())
 def test_a_view_returns_the_same_values_as_the_tree(case: Case) -> None:  # C10, C11
     contract, row = case
     table = contract.tables["t"]
@@ -170,7 +170,7 @@ def renamed(schema: dict[str, Any]) -> dict[str, Any]:
     return {"type": "object", "properties": properties, "required": required}
 
 
-@given(judged())
+@given(validation_cases())
 def test_renamed_properties_keep_their_values(case: Case) -> None:  # C23, C300
     old, row = case
     connection = database(old)
@@ -199,7 +199,7 @@ def test_new_properties_rewrite_nothing(one: dict[str, Any], other: dict[str, An
 
 
 @given(documents())
-def test_the_same_contract_needs_nothing_and_its_tables_are_steps(document: dict[str, Any]) -> None:  # C24
+def test_an_unchanged_contract_needs_no_upgrade_steps(document: dict[str, Any]) -> None:  # C24
     contract = Contract.parse(document)
     assert plan(contract, Contract.parse(json.loads(json.dumps(document)))) == Upgrade()
     run_steps(apsw.Connection(":memory:"), create_steps(contract))

@@ -21,7 +21,7 @@ LISTED = sorted(path.stem for path in BAD.glob("*.json"))
 
 
 @pytest.mark.parametrize("name", LISTED)
-def test_a_bad_contract_is_rejected_at_its_place(name: str) -> None:  # C1, C3, C4, C5, C6, C12, C13
+def test_a_bad_contract_is_rejected_with_its_location(name: str) -> None:  # C1, C3, C4, C5, C6, C12, C13
     case = bad(name)
     with pytest.raises(ContractInvalid) as rejected:
         Contract.parse(case["contract"])
@@ -30,7 +30,7 @@ def test_a_bad_contract_is_rejected_at_its_place(name: str) -> None:  # C1, C3, 
 
 
 @pytest.mark.parametrize("path", sorted(CONTRACTS.glob("*.schema.json")), ids=lambda path: path.stem)
-def test_the_contracts_of_the_repository_are_good(path: Path) -> None:
+def test_the_contracts_of_the_repository_are_valid(path: Path) -> None:
     assert read(path).tables
 
 
@@ -77,9 +77,9 @@ def test_nothing_is_fetched_for_a_reference() -> None:  # C3
     with socket.create_server(("127.0.0.1", 0)) as listener:
         listener.setblocking(False)
         remote = f"http://127.0.0.1:{listener.getsockname()[1]}/schema.json"
-        for word in ("$ref", "$schema", "$id"):
-            document = one_table({"a": {"$ref": remote}}) if word == "$ref" else {**one_table({}), word: remote}
-            if word != "$id":
+        for keyword in ("$ref", "$schema", "$id"):
+            document = one_table({"a": {"$ref": remote}}) if keyword == "$ref" else {**one_table({}), keyword: remote}
+            if keyword != "$id":
                 with pytest.raises(ContractInvalid):
                     Contract.parse(document)
             else:
@@ -88,7 +88,7 @@ def test_nothing_is_fetched_for_a_reference() -> None:  # C3
             listener.accept()
 
 
-def test_what_belongs_to_others_passes_through() -> None:  # C4
+def test_extensions_of_other_tools_are_preserved() -> None:  # C4
     document = one_table({"a": {"type": "string", "x-component": "text"}})
     contract = Contract.parse(document)
     assert contract.document == document
@@ -115,7 +115,7 @@ def test_a_contract_lists_the_searchable_columns(
 @pytest.mark.parametrize(
     "sql", [{"fulltext": ["x"]}, {"fulltext": "none"}, {"spatial": ["x"]}, {"spatial": ["x", "a"]}, {"spatial": True}]
 )
-def test_an_index_of_something_else_is_an_error(sql: Any) -> None:  # T2
+def test_an_index_on_an_unsuitable_property_is_an_error(sql: Any) -> None:  # T2
     with pytest.raises(ContractInvalid, match="/properties/t/items/x-sql/(fulltext: fulltext|spatial: spatial): "):
         Contract.parse(searched(sql, {}))
 
@@ -124,8 +124,8 @@ def searched(sql: Any, properties: Any) -> Any:
     """A table with texts, numbers and a JSON value."""
     number, text = {"type": "number"}, {"type": "string"}
     inner = {"type": "object", "properties": {"c": text}}
-    shown = {"a": text, "b": inner, "x": number, "y": number, "shape": {"type": "object"}}
-    return one_table(shown | properties, sql)
+    columns = {"a": text, "b": inner, "x": number, "y": number, "shape": {"type": "object"}}
+    return one_table(columns | properties, sql)
 
 
 def test_the_hash_is_that_of_the_canonical_text() -> None:  # C18

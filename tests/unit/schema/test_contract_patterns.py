@@ -25,7 +25,7 @@ SLOW = [
     "(a{1,50}){1,50}", "^((ab)*|(a|b)*)*$", "a.{900}x", "^(?:a|b)*a.{900}x$", "[ab]*a[ab]{200}c", "(a|b)*a(a|b){30}c",
     "[0-9a-f]{64}", "(?:" + "|".join(chr(0x4E00 + number) for number in range(190)) + ")*",
 ]  # fmt: skip
-FOREIGN = [
+NOT_PORTABLE = [
     "(?=a)", "(?!a)", "(?<=a)", "(?<!a)", "(a)\\1", "(?<n>a)\\k<n>", "\\bfoo", "\\Bfoo", "(?i)a", "a**", "a+*", "^*",
     "{", "}", "]", "a{2,1}", "x{5000}", "[z-a]", "[a--b]", "[\\d-z]", "[]", "[^]", "[a", "(", "(a", "a)", "\\", "\\-",
     "\\ ", "\\ud83d", "\\u{110000}", "\\xg0", "\\cA", "\\01",
@@ -36,7 +36,7 @@ FOREIGN = [
 
 
 @pytest.mark.parametrize("pattern", GOOD)
-def test_an_ordinary_pattern_is_taken(pattern: str) -> None:  # C5
+def test_an_ordinary_pattern_is_accepted(pattern: str) -> None:  # C5
     engine_pattern(pattern)
 
 
@@ -46,23 +46,23 @@ def test_a_pattern_that_could_keep_a_browser_busy_is_rejected(pattern: str) -> N
         engine_pattern(pattern)
 
 
-@pytest.mark.parametrize("pattern", FOREIGN, ids=lambda pattern: pattern[:20])
-def test_a_pattern_that_means_different_things_is_rejected(pattern: str) -> None:  # C5
+@pytest.mark.parametrize("pattern", NOT_PORTABLE, ids=lambda pattern: pattern[:20])
+def test_a_pattern_that_differs_between_engines_is_rejected(pattern: str) -> None:  # C5
     with pytest.raises(PatternRejected, match="not supported|characters"):
         engine_pattern(pattern)
 
 
-def test_classes_are_spelt_out_for_the_engine() -> None:  # C5
+def test_character_classes_are_expanded_for_the_engine() -> None:  # C5
     assert engine_pattern("\\D") == "[\\u{0}-\\u{2f}\\u{3a}-\\u{10ffff}]"
     assert engine_pattern("\\d.") == "[0-9][^\\u{a}\\u{d}\\u{2028}-\\u{2029}]"
 
 
 ATOMS = st.sampled_from(["a", "b", "ab", "[ab]", "[^a]", "(?:a|b)", "(?:ab|c)", "(?:a+b)", "c"])
 PIECES = st.tuples(ATOMS, st.sampled_from(["", "*", "+", "?", "{2}", "{1,2}"])).map("".join)
-AGAIN = st.sampled_from(["*", "+", "{2,}", "?"])
+QUANTIFIERS = st.sampled_from(["*", "+", "{2,}", "?"])
 PATTERNS = st.recursive(
     st.lists(PIECES, min_size=1, max_size=3).map("".join),
-    lambda inner: st.builds(lambda body, again: f"(?:{body}){again}", inner, AGAIN),
+    lambda inner: st.builds(lambda body, again: f"(?:{body}){again}", inner, QUANTIFIERS),
     max_leaves=3,
 )
 
@@ -71,12 +71,12 @@ class Backtracking:
     """A backtracking matcher like that of a browser, which counts its steps."""
 
     def __init__(self, text: str, most: int) -> None:
-        self.text, self.most, self.looks = text, most, 0
+        self.text, self.most, self.steps = text, most, 0
 
     def match(self, node: Node, at: int, then: Callable[[int], bool]) -> bool:
         if isinstance(node, Set):
-            self.looks += 1
-            assert self.looks <= self.most, f"more than {self.most} looks"
+            self.steps += 1
+            assert self.steps <= self.most, f"more than {self.most} steps"
             here = ord(self.text[at]) if at < len(self.text) else -1
             return any(low <= here <= high for low, high in node.ranges) and then(at + 1)
         if isinstance(node, Alternatives):
@@ -108,5 +108,5 @@ def test_accepted_patterns_match_in_polynomial_time(pattern: str) -> None:  # C5
     for unit in ("a", "ab", "b", "abc", "c"):
         short = Backtracking((unit * 20)[:20] + "!", 300_000)
         short.match(tree, 0, lambda end: False)
-        long = Backtracking((unit * 40)[:40] + "!", 64 * short.looks + 64)
+        long = Backtracking((unit * 40)[:40] + "!", 64 * short.steps + 64)
         long.match(tree, 0, lambda end: False)

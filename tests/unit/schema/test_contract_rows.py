@@ -47,7 +47,7 @@ STORED: list[tuple[str, Any, Any]] = [
 
 
 @pytest.mark.parametrize(("column", "value", "stored"), STORED)
-def test_a_value_is_stored_in_its_one_form(column: str, value: Any, stored: Any) -> None:  # C7, C10, C14
+def test_a_value_is_stored_in_canonical_form(column: str, value: Any, stored: Any) -> None:  # C7, C10, C14
     (found,) = person().rules.store(KEY, {column: value}).values()
     assert (found, type(found)) == (stored, type(stored))
     assert str(found) == str(stored)  # distinguishes 0.0 from -0.0
@@ -84,7 +84,7 @@ REJECTED: list[tuple[str, Any, str]] = [
 
 
 @pytest.mark.parametrize(("column", "value", "why"), REJECTED, ids=range(len(REJECTED)))
-def test_a_value_of_another_type_is_rejected_where_it_stands(
+def test_a_value_of_another_type_is_rejected_with_its_pointer(
     column: str, value: Any, why: str
 ) -> None:  # C12, C14, C17
     with pytest.raises(Rejected) as rejected:
@@ -105,18 +105,18 @@ WRONG_KEYS = [(), ("FR",), ("FR", 1, 2), ("FR", None), ("FR", "1"), ("F\0", 1), 
 
 
 @pytest.mark.parametrize("key", WRONG_KEYS)
-def test_a_key_has_its_number_of_values_and_their_types(key: tuple[Any, ...]) -> None:  # C12
+def test_a_key_needs_the_right_number_and_types_of_values(key: tuple[Any, ...]) -> None:  # C12
     with pytest.raises(Rejected) as rejected:
         person().rules.store_key(key)
     assert rejected.value.code == "invalid"
 
 
-def test_a_key_is_stored_as_its_columns_are() -> None:  # C12
+def test_a_key_is_stored_like_its_columns() -> None:  # C12
     assert person().rules.store_key(["FR", 1.0]) == ("FR", 1)
     assert everything().tables["settings"].rules.store_key([1]) == (1,)
 
 
-def test_a_missing_property_is_pointed_at_where_it_is_missing() -> None:  # C17
+def test_a_missing_property_is_reported_with_its_pointer() -> None:  # C17
     errors = person().rules.check({"country": "FR", "number": 1, "name": "x", "address.city": "Rome"}, None)
     assert [error.pointer for error in errors] == ["/address/street"]
     errors = person().rules.check({"country": "FR", "number": 1, "name": "x", "kind": "b"}, None)
@@ -125,12 +125,12 @@ def test_a_missing_property_is_pointed_at_where_it_is_missing() -> None:  # C17
     assert [error.pointer for error in errors] == ["/name", "/address/geo/lon"]
 
 
-def test_a_error_inside_of_a_json_value_is_pointed_at() -> None:  # C17
+def test_an_error_inside_a_json_value_has_a_pointer() -> None:  # C17
     row: Row = {"country": "FR", "number": 1, "name": "x", "meta": '{"a/b":[]}'}
     assert [error.pointer for error in person().rules.check(row, None)] == ["/meta/a~1b"]
 
 
-def test_a_error_names_the_pattern_as_its_author_wrote_it() -> None:  # C5, C17
+def test_an_error_quotes_the_original_pattern() -> None:  # C5, C17
     (error,) = person().rules.check({"country": "fr", "number": 1, "name": "x"}, None)
     assert error.message == "does not match the pattern ^[A-Z]{2}$"
 
@@ -144,7 +144,7 @@ def test_rows_written_by_sql_are_validated_like_other_rows() -> None:  # C15
     assert [error.message for error in person().rules.check(row | {"name": "x" * 100_000}, None)][0].endswith("...")
 
 
-def test_what_sql_writes_into_keys_is_judged_too() -> None:  # C9, C12
+def test_keys_written_by_sql_are_validated() -> None:  # C9, C12
     assert [error.pointer for error in everything().tables["settings"].rules.check({"_id": 2}, None)] == ["/_id"]
     row: Row = {"country": "FR", "number": 1, "name": "x"}
     assert [error.pointer for error in person().rules.check(row | {"number": 0}, None)] == ["/number"]

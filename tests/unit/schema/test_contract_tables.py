@@ -21,11 +21,11 @@ def test_the_steps_are_the_same_for_the_same_contract() -> None:  # C24
 
 def test_types_follow_the_contract() -> None:  # C7
     types = everything().tables["person"].types
-    wanted = {
+    expected = {
         "name": "TEXT", "age": "INTEGER", "height": "REAL", "active": "INTEGER", "mark": "ANY", "size": "ANY",
         "photo": "BLOB", "meta": "TEXT", "pair": "TEXT", "address.geo.lat": "REAL",
     }  # fmt: skip
-    assert {name: types[name] for name in wanted} == wanted
+    assert {name: types[name] for name in expected} == expected
 
 
 def test_a_list_in_a_list_has_the_keys_of_both_parents() -> None:  # C8
@@ -39,7 +39,7 @@ def test_a_list_in_a_list_has_the_keys_of_both_parents() -> None:  # C8
     assert all(table.parent is None or names.index(table.parent) < names.index(name) for name, table in tables.items())
 
 
-def test_nested_rows_go_with_their_parent() -> None:  # C8
+def test_nested_rows_are_deleted_with_their_parent() -> None:  # C8
     connection = database(everything())
     connection.execute("PRAGMA foreign_keys=ON").fetchall()
     insert(connection, "person", {"country": "FR", "number": 1, "name": "x"})
@@ -50,11 +50,11 @@ def test_nested_rows_go_with_their_parent() -> None:  # C8
     assert rows(connection, "person.children.toys") == []
 
 
-def test_a_single_part_has_its_row_from_the_beginning() -> None:  # C9
+def test_a_singleton_has_its_row_from_the_start() -> None:  # C9
     assert singletons(everything()) == [Change("i", "settings", (1,), {}, None)]
     (row,) = rows(database(everything()), "settings_full")
-    shown = (row["_id"], row["name"], row["theme.dark"], row["theme.scale"], row["tags"])
-    assert shown == (1, "New", 0, 1.0, '["a","b"]')
+    values = (row["_id"], row["name"], row["theme.dark"], row["theme.scale"], row["tags"])
+    assert values == (1, "New", 0, 1.0, '["a","b"]')
 
 
 def test_the_view_shows_defaults_and_leaves_absent_objects_absent() -> None:  # C10, C11
@@ -101,14 +101,14 @@ def test_list_and_table_limits_are_checked_by_count() -> None:  # C8
 
 def test_names_and_defaults_with_special_characters_are_quoted() -> None:  # C6, C10
     name, default = 'select "x"; --', 'it\'s \0 "so"\n'
-    made = Contract.parse(one_table({name: {"type": "string", "default": default}}))
-    connection = database(made)
+    created = Contract.parse(one_table({name: {"type": "string", "default": default}}))
+    connection = database(created)
     insert(connection, "t", {"id": "a"})
     assert rows(connection, "t_full") == [{"id": "a", name: default}]
 
 
 @pytest.mark.parametrize("value", [None, 1, -(2**63), 1.5, 1e-7, 1e300, "", "'", "a\0b", "\0", b"", b"\0\xff'"])
-def test_a_literal_is_the_value(value: object) -> None:  # C24
+def test_a_literal_evaluates_to_its_value(value: object) -> None:  # C24
     found = apsw.Connection(":memory:").execute(f"SELECT {literal(value)}").get  # type: ignore[arg-type]
     assert (found, type(found)) == (value, type(value))
 
@@ -120,14 +120,14 @@ def test_a_thousand_properties_make_a_table_and_a_view() -> None:  # C7
                       | {f"p{number}": leaf for number in range(99)}}
         for group in range(10)
     }  # fmt: skip
-    made = Contract.parse(one_table(groups))
-    connection = database(made)
+    created = Contract.parse(one_table(groups))
+    connection = database(created)
     insert(connection, "t", {"id": "a", "g3.p7": "y"})
     (row,) = rows(connection, "t_full")
     assert (row["g3.p7"], row["g3.p8"], row["g4.p8"]) == ("y", "x", None)
 
 
-def test_more_columns_than_sqlite_takes_are_rejected_before_it_does() -> None:  # C1
+def test_more_columns_than_sqlite_allows_are_rejected_early() -> None:  # C1
     with pytest.raises(ContractInvalid, match="the limit is 1,900"):
         Contract.parse(one_table({f"p{number}": {"type": "string"} for number in range(1_900)}))
 

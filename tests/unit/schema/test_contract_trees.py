@@ -35,7 +35,7 @@ def on_the_wire(row: Row) -> dict[str, Any]:
 
 
 @pytest.mark.parametrize("case", TREES, ids=lambda case: case["name"])
-def test_a_tree_becomes_these_rows(case: dict[str, Any]) -> None:  # C7, C8, C10, C20
+def test_a_tree_becomes_the_expected_rows(case: dict[str, Any]) -> None:  # C7, C8, C10, C20
     found = {name: [on_the_wire(row) for row in rows] for name, rows in flat(case).items()}
     assert found == case["rows"]
 
@@ -49,16 +49,16 @@ def stored_rows(connection: apsw.Connection, table: Table) -> list[Row]:
 
 @pytest.mark.parametrize("case", TREES, ids=lambda case: case["name"])
 def test_stored_rows_show_the_tree_with_its_defaults(case: dict[str, Any]) -> None:  # C8, C10, C11, C20
-    made = contract(case["contract"])
-    connection = database(made)
+    created = contract(case["contract"])
+    connection = database(created)
     for name, found in flat(case).items():
-        if made.tables[name].singleton:
+        if created.tables[name].singleton:
             connection.execute(f'DELETE FROM "{name}"').fetchall()
         for row in found:
             insert(connection, name, row)
-    stored = {table.name: stored_rows(connection, table) for table in made.tables.values()}
+    stored = {table.name: stored_rows(connection, table) for table in created.tables.values()}
     (top,) = stored[case["table"]]
-    assert nested_object(made.tables, case["table"], top, stored) == case["shown"]
+    assert nested_object(created.tables, case["table"], top, stored) == case["shown"]
 
 
 @pytest.mark.parametrize("case", CHECKS, ids=lambda case: case["name"])
@@ -78,7 +78,7 @@ def test_all_invalid_values_of_a_tree_are_reported_with_pointers() -> None:  # C
     assert [error.pointer for error in rejected.value.errors] == [*row, *items, "/children/1/code"]
 
 
-def test_items_keep_an_id_that_they_bring_and_get_one_otherwise() -> None:  # C8, C20
+def test_items_keep_their_id_or_get_a_new_one() -> None:  # C8, C20
     tree = {"motto": None, "recent": [{"path": "a"}, {"_id": "mine", "path": "b"}]}
     found = flatten(everything().tables, "settings", tree, iter(["new"]).__next__)["settings.recent"]
     assert [(row["_id"], row["_order"]) for row in found] == [("new", "a0"), ("mine", "a1")]

@@ -26,11 +26,11 @@ def declared(name: str) -> str:
     return types(EVERYTHING).split(f"export interface {name} {{\n")[1].split("\n}")[0]
 
 
-def test_a_property_that_always_reads_as_something_is_not_optional() -> None:  # C26
+def test_a_property_that_always_has_a_value_is_not_optional() -> None:  # C26
     lines = [line.strip() for line in declared("Person").splitlines()]
-    wanted = ["name: string;", "title: string | null;", "nick?: string;", "height: number;", "active: boolean;"]
-    wanted += ['kind: "a" | "b" | "c";', "age?: number;", "mark: boolean | string;", "address?: {", "work: {"]
-    assert [line for line in wanted if line not in lines] == []
+    expected = ["name: string;", "title: string | null;", "nick?: string;", "height: number;", "active: boolean;"]
+    expected += ['kind: "a" | "b" | "c";', "age?: number;", "mark: boolean | string;", "address?: {", "work: {"]
+    assert [line for line in expected if line not in lines] == []
 
 
 def test_lists_are_arrays_of_their_own_types() -> None:  # C26
@@ -45,7 +45,7 @@ def test_json_values_have_their_shape() -> None:  # C26
     assert "meta?: { [property: string]: string | number };" in declared("Person")
 
 
-def test_the_compiler_takes_them(tmp_path: Path) -> None:  # C26
+def test_generated_types_compile(tmp_path: Path) -> None:  # C26
     paths = [*CONTRACTS.glob("*.schema.json"), EVERYTHING]
     files = [tmp_path / f"{path.stem}.ts" for path in paths]
     for path, file in zip(paths, files, strict=True):

@@ -14,7 +14,7 @@ VALUES = (None, "", "a", "ab", "aba", "é€a\0b", " a ", 0, 12, -1.5, 1e20, b""
 LONG = "hex(zeroblob(4000000))"
 
 
-def said(connection: apsw.Connection, sql: str, values: tuple[Any, ...]) -> tuple[type, str]:
+def evaluate(connection: apsw.Connection, sql: str, values: tuple[Any, ...]) -> tuple[type, str]:
     """The type and text of a value or an error."""
     try:
         found = connection.execute(sql, values).get
@@ -29,7 +29,7 @@ def test_replaced_functions_return_the_same_results_as_those_of_sqlite(name: str
     limit_slow_functions(ours)
     sql = f"SELECT {name}({', '.join('?' * count)})"
     for values in product(VALUES, repeat=count):
-        assert said(ours, sql, values) == said(own, sql, values), values
+        assert evaluate(ours, sql, values) == evaluate(own, sql, values), values
 
 
 @pytest.mark.parametrize(
@@ -46,7 +46,7 @@ def test_a_call_that_would_take_too_long_is_rejected_before_it_begins(call: str)
         connection.execute(f"SELECT {call}").fetchall()
 
 
-def test_what_would_be_too_long_is_rejected() -> None:  # Q8
+def test_oversized_results_are_rejected() -> None:  # Q8
     connection = apsw.Connection(":memory:")
     limit_slow_functions(connection)
     with pytest.raises(apsw.TooBigError):

@@ -62,7 +62,7 @@ def test_a_folder_lists_no_incomplete_object(tmp_path: Path) -> None:  # A1
 
 
 @pytest.mark.parametrize(
-    ("address", "told"),
+    ("address", "message"),
     [
         ("s3://b?endpoint={0}", "NoSuchBucket.*create the bucket"),
         ("s3://?endpoint={0}", "s3://bucket/prefix"),
@@ -71,8 +71,8 @@ def test_a_folder_lists_no_incomplete_object(tmp_path: Path) -> None:  # A1
         ("gs://b", "neither s3://bucket/prefix nor a folder"),
     ],
 )
-def test_the_error_for_an_invalid_backup_url_has_a_next_step(endpoint: str, address: str, told: str) -> None:  # A1
-    with pytest.raises(ObjectStoreError, match=told):
+def test_the_error_for_an_invalid_backup_url_has_a_next_step(endpoint: str, address: str, message: str) -> None:  # A1
+    with pytest.raises(ObjectStoreError, match=message):
         open_backup(address.format(endpoint)).put("a", b"")
 
 

@@ -72,9 +72,9 @@ def faulty(folder: Path, step: int, fault: str) -> ChunkWorker:
 
 
 @pytest.mark.parametrize("stride", STRIDES)
-@pytest.mark.parametrize(("fault", "told"), [("kill", "the snapshot process ended"), ("full", "is full")])
+@pytest.mark.parametrize(("fault", "message"), [("kill", "the snapshot process ended"), ("full", "is full")])
 def test_an_interrupted_snapshot_is_not_published(
-    tmp_path: Path, fault: str, told: str, stride: int
+    tmp_path: Path, fault: str, message: str, stride: int
 ) -> None:  # I21, I15
     step, broken = 1, True
     with story(tmp_path / "here") as here:
@@ -89,7 +89,7 @@ def test_an_interrupted_snapshot_is_not_published(
                     here.publish()
                     broken = False
                 except NotPublished as problem:
-                    assert told in str(problem) and here.publisher.snapshots.names() == before
+                    assert message in str(problem) and here.publisher.snapshots.names() == before
             with closing(ChunkWorker(tmp_path / "here" / "chunks")) as chunk_worker:
                 here.publisher.chunk_maker = chunk_worker
                 right(here, tmp_path)
@@ -160,7 +160,7 @@ def ended(child: subprocess.Popen[bytes]) -> None:
     late.cancel()
 
 
-ON_ITS_OWN = """
+STANDALONE_SCRIPT = """
 import sys
 from pathlib import Path
 from sharelite.storage.snapshots.chunk_worker import ChunkWorker
@@ -177,7 +177,7 @@ sys.stdin.read()
 
 @pytest.mark.parametrize("how", ["killed", "left alone"])
 def test_the_chunk_process_ends_with_the_server_or_when_idle(tmp_path: Path, how: str) -> None:  # I21
-    command = [sys.executable, "-c", ON_ITS_OWN, str(tmp_path / "here"), "30" if how == "killed" else "0.1"]
+    command = [sys.executable, "-c", STANDALONE_SCRIPT, str(tmp_path / "here"), "30" if how == "killed" else "0.1"]
     pipes = subprocess.PIPE
     with subprocess.Popen(command, stdin=pipes, stdout=pipes, stderr=pipes, start_new_session=True) as server:
         assert server.stdout and server.stdin
@@ -200,7 +200,7 @@ def wait_for_end(pid: int) -> None:
         except ProcessLookupError:
             return
         over.wait(0.05)
-    raise AssertionError("it is still there")
+    raise AssertionError("the process is still running")
 
 
 def test_chunks_in_use_by_another_process_are_not_deleted(tmp_path: Path) -> None:  # I12

@@ -110,11 +110,11 @@ def content(publisher: Publisher, snapshot: Snapshot) -> bytes:
 def story(
     folder: Path, make: bool = True, seam: Files | None = None, chunk_maker: ChunkMaker | None = None
 ) -> Iterator[Story]:
-    told = Story(folder, make, seam, chunk_maker)
+    instance = Story(folder, make, seam, chunk_maker)
     try:
-        yield told
+        yield instance
     finally:
-        told.pipeline.close()
+        instance.pipeline.close()
 
 
 @contextmanager
@@ -246,22 +246,22 @@ def test_a_file_is_assembled_from_chunks_with_and_without_block_sharing(
 def test_a_large_copy_is_written_back_gradually(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:  # H20
     sizes = [0]
 
-    def noted(handle: int, *, wait: bool = False) -> None:
+    def spy(handle: int, *, wait: bool = False) -> None:
         if wait:
             sizes.append(os.fstat(handle).st_size)
 
-    monkeypatch.setattr(system, "start_writing", noted)
+    monkeypatch.setattr(system, "start_writing", spy)
     with story(tmp_path) as here:
         here.write(0, 300, any="x" * 20_000)
         snapshot = here.publish()
         here.publisher.chunks.assemble(snapshot.manifest, tmp_path / "fork.db")
         there, sizes[:] = sizes[:], [0]
         Files().copy(tmp_path / "fork.db", tmp_path / "copy.db", snapshot.hash, snapshot=True)
-    for told in (there, sizes):
-        assert max(after - before for before, after in pairwise([*told, snapshot.manifest.size])) <= WRITEBACK_BYTES
+    for recorded in (there, sizes):
+        assert max(after - before for before, after in pairwise([*recorded, snapshot.manifest.size])) <= WRITEBACK_BYTES
 
 
-class Watched(Files):
+class CountingFiles(Files):
     """Counts file operations outside of SQLite."""
 
     touched = 0
@@ -276,7 +276,7 @@ class Watched(Files):
 
 
 def test_commits_do_not_wait_for_snapshot_files(tmp_path: Path) -> None:  # I22
-    files = Watched()
+    files = CountingFiles()
     with story(tmp_path, seam=files) as here:
         here.write(0, 50)
         here.publish()
@@ -311,9 +311,9 @@ def test_a_truncated_or_foreign_write_ahead_log_is_not_published(tmp_path: Path)
     with story(tmp_path) as here:
         here.write(0, 20)
         wal = tmp_path / "data.db-wal"
-        for harm in ("short", "other"):
+        for damage in ("short", "other"):
             pinned, whole = here.begin(), wal.read_bytes()
-            wal.write_bytes(whole[:-5000] if harm == "short" else whole[:40] + bytes(8) + whole[48:])
+            wal.write_bytes(whole[:-5000] if damage == "short" else whole[:40] + bytes(8) + whole[48:])
             with pytest.raises(Mismatch, match=r"frame \d+ of \d+ belongs to an earlier write-ahead log"):
                 here.publisher.make(pinned)
             wal.write_bytes(whole)
@@ -328,20 +328,20 @@ def test_changed_pages_are_listed(tmp_path: Path) -> None:  # I9
         first, before = (snapshot := here.publish()), here.content(snapshot)
         here.write(1000, 1)
         second, after = (snapshot := here.publish()), here.content(snapshot)
-        told = differing(here.publisher.chunks, first.manifest, second.manifest)
+        changed = differing(here.publisher.chunks, first.manifest, second.manifest)
     pages = range(max(len(before), len(after)) // 4096)
     real = [n + 1 for n in pages if before[n * 4096 : (n + 1) * 4096] != after[n * 4096 : (n + 1) * 4096]]
-    assert told == real and 0 < len(told) < len(pages) / 4
+    assert changed == real and 0 < len(changed) < len(pages) / 4
 
 
 class Replica:
     """The data.db of another node, built from the same entries with other transactions, checkpoints, restarts and power
     losses."""
 
-    def __init__(self, folder: Path, log: ProjectLog, chance: random.Random) -> None:
+    def __init__(self, folder: Path, log: ProjectLog, rng: random.Random) -> None:
         self.vfs = f"replica-{id(self)}"
         self.disk = Disk(self.vfs)
-        self.folder, self.log, self.chance = folder, log, chance
+        self.folder, self.log, self.rng = folder, log, rng
         self.hashes: dict[int, str] = {}
         folder.mkdir()
         self._open()
@@ -354,18 +354,18 @@ class Replica:
 
     def run(self) -> None:
         while self.apply.position.seq < self.log.position.seq:
-            with self.apply.batch() if self.chance.randrange(2) else nullcontext():
-                kind = self._some(self.chance.choice((1, 2, 5, 20)))
+            with self.apply.batch() if self.rng.randrange(2) else nullcontext():
+                kind = self._some(self.rng.choice((1, 2, 5, 20)))
             if kind == "publish":
                 self.hashes[self.apply.position.seq] = hash_of(self.files, self.apply.position.seq)
-            match self.chance.randrange(8):
+            match self.rng.randrange(8):
                 case 0:
                     self.files.checkpoint()
                 case 1:
                     self.files.truncate_wal()
                     self._again({})
                 case 2:
-                    self._again(power_cut(self.disk.steps, self.chance))
+                    self._again(power_cut(self.disk.steps, self.rng))
         self.files.close()
 
     def _some(self, most: int) -> str:
@@ -399,35 +399,35 @@ def hash_of(files: ProjectDatabases, seq: int) -> str:
     return hashlib.sha256(b"".join(hashlib.sha256(piece).digest() for piece in pieces)).hexdigest()
 
 
-def lived(folder: Path, chance: random.Random) -> dict[int, str]:
+def random_history(folder: Path, rng: random.Random) -> dict[int, str]:
     """A project with all kinds of edits, snapshots and checkpoints. Returns the hashes of its snapshots by seq."""
     with story(folder) as here:
         for turn in range(40):
-            here.write(chance.randrange(60), chance.randrange(1, 12))
-            here.ann.do(put("layer", f"l{turn}", title=f"t{turn}"), delete("note", f"n{chance.randrange(60)}"))
-            here.ann.do(put("note", "big", any="x" * chance.randrange(20_000)))
+            here.write(rng.randrange(60), rng.randrange(1, 12))
+            here.ann.do(put("layer", f"l{turn}", title=f"t{turn}"), delete("note", f"n{rng.randrange(60)}"))
+            here.ann.do(put("note", "big", any="x" * rng.randrange(20_000)))
             here.ann.do(insert("note", "big"))
-            if chance.random() < 0.3:
+            if rng.random() < 0.3:
                 here.publish()
-            if chance.random() < 0.2:
+            if rng.random() < 0.2:
                 here.pipeline.checkpoint()
         here.publish()
         reader = here.files.log_reader()
-        told = {snapshot.seq: snapshot.hash for snapshot in published(reader)}
+        by_seq = {snapshot.seq: snapshot.hash for snapshot in published(reader)}
         reader.close()
-        return told
+        return by_seq
 
 
 @pytest.mark.parametrize("seed", [*range(6), *[pytest.param(n, marks=pytest.mark.long) for n in range(6, 200)]])
 def test_replicas_with_the_same_entries_have_identical_files(tmp_path: Path, seed: int) -> None:  # I2
     """The replicas group entries differently into transactions, and differ in checkpoints, restarts, kills and power
     losses. The leader also performs dry runs."""
-    chance = random.Random(seed)
-    hashes = lived(tmp_path / "leader", chance)
+    rng = random.Random(seed)
+    hashes = random_history(tmp_path / "leader", rng)
     connection = databases(tmp_path / "leader").log()
     log = ProjectLog(connection, PROJECT, EPOCH, "log.db")
     for number in range(3):
-        replica = Replica(tmp_path / str(number), log, chance)
+        replica = Replica(tmp_path / str(number), log, rng)
         replica.run()
         assert replica.hashes == {**hashes, **replica.hashes} and replica.hashes
         assert {seq: hashes[seq] for seq in replica.hashes} == replica.hashes

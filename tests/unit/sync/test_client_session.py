@@ -40,7 +40,7 @@ class Room:
         self, client: str = ADA, role: str = "editor", expires: float | None = None, **hello: Any
     ) -> ClientSession:
         session = ClientSession(self.limits, 0.0)
-        assert isinstance(say(session, "hello", protocol=1, client=client, **hello), Authenticate)
+        assert isinstance(send(session, "hello", protocol=1, client=client, **hello), Authenticate)
         self.greet(session, role, expires)
         return session
 
@@ -51,12 +51,12 @@ class Room:
         self.audience.enter(session)
 
 
-def say(session: ClientSession, type: str, now: float = 1.0, **members: Any) -> Any:
+def send(session: ClientSession, type: str, now: float = 1.0, **members: Any) -> Any:
     return session.receive(json.dumps({"type": type, **members}, separators=(",", ":")), now)
 
 
 def push(session: ClientSession, counter: int = 1, now: float = 1.0) -> AdmitMutation:
-    action = say(session, "push", now, id=[ADA, counter], changes=[["i", "t", [1], {}]])
+    action = send(session, "push", now, id=[ADA, counter], changes=[["i", "t", [1], {}]])
     assert isinstance(action, AdmitMutation)
     return action
 
@@ -130,9 +130,9 @@ def test_a_first_message_other_than_hello_ends_the_session(text: str, code: tupl
 def test_messages_after_goodbye_are_ignored() -> None:  # W2
     session = Room().join()
     session.receive("garbage", 1.0)
-    assert say(session, "push", id=[ADA, 1], changes=[]) is None
+    assert send(session, "push", id=[ADA, 1], changes=[]) is None
     assert kinds(received(session))[-2:] == ["goodbye", "close"]
-    assert say(session, "ping") is None
+    assert send(session, "ping") is None
 
 
 def test_binary_messages_are_rejected() -> None:  # W2
@@ -143,7 +143,7 @@ def test_binary_messages_are_rejected() -> None:  # W2
 
 def test_hello_twice_is_rejected() -> None:  # W2
     session = Room().join()
-    say(session, "hello", protocol=1, client=ADA)
+    send(session, "hello", protocol=1, client=ADA)
     assert goodbye(session)[0] == "bad_request"
 
 
@@ -167,7 +167,7 @@ def test_a_socket_can_send_hello_again_after_a_reset() -> None:  # W3
     room = Room(3)
     session = room.join(cursor=9)
     received(session)
-    assert isinstance(say(session, "hello", protocol=1, client=ADA, cursor=2), Authenticate)
+    assert isinstance(send(session, "hello", protocol=1, client=ADA, cursor=2), Authenticate)
     room.greet(session)
     assert kinds(received(session)) == ["welcome", "commits"]
 
@@ -233,9 +233,9 @@ def test_unanswered_pushes_are_answered_after_a_reset() -> None:  # W6
     assert isinstance(session.take(), ReadLog)
     session.log_read([EncodedCommit(4, b'{"pad":"' + b"x" * 9_000_000 + b'"}')])
     session.answer(during.id, during.seen, Outcome("rejected", 5, Rejection("invalid", "no")))
-    reset, settled, rejected = received(session)
-    assert (reset["type"], settled["type"], rejected["type"]) == ("reset", "no_op", "rejected")
-    assert (settled["id"], rejected["id"]) == ([ADA, 1], [ADA, 2])
+    reset, no_op, rejected = received(session)
+    assert (reset["type"], no_op["type"], rejected["type"]) == ("reset", "no_op", "rejected")
+    assert (no_op["id"], rejected["id"]) == ([ADA, 1], [ADA, 2])
 
 
 def test_a_push_completed_after_a_reset_is_a_no_op() -> None:  # W6
@@ -244,7 +244,7 @@ def test_a_push_completed_after_a_reset_is_a_no_op() -> None:  # W6
     admit = push(session)
     room.commit(2)
     session.lost(CursorGone("test"))
-    say(session, "hello", protocol=1, client=ADA, cursor=5)
+    send(session, "hello", protocol=1, client=ADA, cursor=5)
     room.greet(session)
     session.answer(admit.id, admit.seen, Outcome("committed", 4))
     assert received(session)[-1] == {"type": "no_op", "id": [ADA, 1], "version": 4}
@@ -254,7 +254,7 @@ def test_answers_that_a_client_does_not_read_are_limited() -> None:  # W7
     session = Room(in_flight=3).join(role="reader")
     for counter in (1, 2, 3):
         assert not session.full
-        say(session, "push", id=[ADA, counter], changes=[])
+        send(session, "push", id=[ADA, counter], changes=[])
     assert session.full
     received(session)
     assert not session.full
@@ -263,20 +263,20 @@ def test_answers_that_a_client_does_not_read_are_limited() -> None:  # W7
 def test_a_push_of_a_reader_is_rejected_without_passing_it_to_the_project() -> None:  # P4
     session = Room().join(role="reader")
     received(session)
-    assert say(session, "push", id=[ADA, 1], changes="not even decoded") is None
+    assert send(session, "push", id=[ADA, 1], changes="not even decoded") is None
     (rejected,) = received(session)
     assert (rejected["type"], rejected["id"], rejected["code"]) == ("rejected", [ADA, 1], "forbidden")
 
 
 def test_only_an_owner_pushes_without_stored_triggers() -> None:  # M37
     for role, rejected in (("owner", False), ("editor", True)):
-        action = say(Room().join(role=role), "push", id=[ADA, 1], changes=[], triggers=False)
+        action = send(Room().join(role=role), "push", id=[ADA, 1], changes=[], triggers=False)
         assert (action.mutation.rejection is not None) == rejected
 
 
 def test_a_push_without_an_id_ends_the_session() -> None:  # W4
     session = Room().join()
-    assert say(session, "push", changes=[]) is None
+    assert send(session, "push", changes=[]) is None
     assert goodbye(session)[0] == "bad_request"
 
 
@@ -302,11 +302,11 @@ def test_pushes_above_the_rate_are_rejected_and_a_flood_ends_the_session() -> No
     session = Room(messages=10, messages_burst=3).join()
     for counter in (1, 2, 3):
         push(session, counter)
-    assert say(session, "push", id=[ADA, 4], changes=[]) is None
+    assert send(session, "push", id=[ADA, 4], changes=[]) is None
     assert received(session)[-1]["code"] == "rate_limited"
     push(session, 4, now=2.0)
     for counter in range(5, 20):
-        say(session, "push", 2.0, id=[ADA, counter], changes=[])
+        send(session, "push", 2.0, id=[ADA, counter], changes=[])
     assert goodbye(session) == ("rate_limited", 1013)
 
 
@@ -320,13 +320,13 @@ def test_pushes_are_not_counted_among_the_other_messages() -> None:  # W7
 def test_a_flood_of_other_messages_ends_the_session() -> None:  # W7
     session = Room(signals_burst=5).join()
     for _ in range(20):
-        say(session, "ping")
+        send(session, "ping")
     assert goodbye(session) == ("rate_limited", 1013)
 
 
 def test_a_ping_is_answered() -> None:  # W2
     session = Room().join()
-    say(session, "ping")
+    send(session, "ping")
     assert kinds(received(session)) == ["welcome", "pong"]
 
 
@@ -335,7 +335,7 @@ def test_other_clients_receive_only_the_newest_presence() -> None:  # W8
     ada, bob = room.join(ADA), room.join(BOB)
     received(ada), received(bob)
     for x in range(5):
-        assert isinstance(say(ada, "presence", state={"x": x}), WakeSessions)
+        assert isinstance(send(ada, "presence", state={"x": x}), WakeSessions)
     assert received(ada) == []
     assert received(bob) == [{"type": "presence", "peers": {ADA: {"x": 4}}, "users": {ADA: ADA_EDITS}}]
     assert received(bob) == []
@@ -344,7 +344,7 @@ def test_other_clients_receive_only_the_newest_presence() -> None:  # W8
 def test_clients_receive_presence_and_departures() -> None:  # W8
     room = Room()
     ada = room.join(ADA)
-    say(ada, "presence", state=[1, None, {"__proto__": "é"}])
+    send(ada, "presence", state=[1, None, {"__proto__": "é"}])
     bob = room.join(BOB)
     assert received(bob)[-1]["peers"] == {ADA: [1, None, {"__proto__": "é"}]}
     assert room.audience.leave(ada)
@@ -355,10 +355,10 @@ def test_clients_receive_presence_and_departures() -> None:  # W8
 def test_a_client_receives_all_presence_again_after_a_reset() -> None:  # W8
     room = Room(3)
     ada, bob = room.join(), room.join(BOB)
-    say(ada, "presence", state=1)
+    send(ada, "presence", state=1)
     received(bob)
     bob.lost(CursorGone("test"))
-    say(bob, "hello", protocol=1, client=BOB)
+    send(bob, "hello", protocol=1, client=BOB)
     room.greet(bob)
     assert received(bob)[-1]["peers"] == {ADA: 1}
 
@@ -368,7 +368,7 @@ def test_clients_that_left_are_forgotten_even_if_another_one_stays_in_reset() ->
     assert room.join(cursor=99).state == "reset"
     for number in range(200):
         guest = room.join(f"{number:032x}")
-        say(guest, "presence", state=number)
+        send(guest, "presence", state=number)
         room.audience.leave(guest)
     bob = room.join(BOB)
     bob.presence_stamp = 1
@@ -379,7 +379,7 @@ def test_closing_the_older_socket_of_a_client_keeps_its_presence() -> None:  # W
     room = Room()
     older, bob = room.join(ADA), room.join(BOB)
     newer = room.join(ADA)
-    say(newer, "presence", state=1)
+    send(newer, "presence", state=1)
     received(bob)
     assert not room.audience.leave(older)
     assert received(bob) == []
@@ -390,7 +390,7 @@ def test_departed_clients_are_forgotten_after_all_were_notified() -> None:  # W8
     bob = room.join(BOB)
     for number in range(300):
         guest = room.join(f"{number:032x}")
-        say(guest, "presence", state=number)
+        send(guest, "presence", state=number)
         received(bob)
         room.audience.leave(guest)
     assert len(room.audience._seen) < 130
@@ -400,7 +400,7 @@ def test_a_signal_is_delivered_but_not_stored() -> None:  # W8
     room = Room()
     ada, bob = room.join(ADA), room.join(BOB)
     received(ada), received(bob)
-    assert isinstance(say(ada, "signal", topic="look", data={"at": [1, 2]}), WakeSessions)
+    assert isinstance(send(ada, "signal", topic="look", data={"at": [1, 2]}), WakeSessions)
     assert received(bob) == [{"type": "signal", "from": ADA, "by": ADA_EDITS, "topic": "look", "data": {"at": [1, 2]}}]
     assert received(ada) == []
     assert kinds(received(room.join("c" * 32))) == ["welcome"]
@@ -415,8 +415,8 @@ def test_the_server_sets_the_sender_of_a_message() -> None:  # W230
         "by": {"user": "bob", "role": "owner"},
         "users": {ADA: {"user": "bob", "role": "owner"}},
     }
-    say(ada, "signal", topic="look", data=1, **forged)
-    say(ada, "presence", state=2, **forged)
+    send(ada, "signal", topic="look", data=1, **forged)
+    send(ada, "presence", state=2, **forged)
     presence, signal = received(bob)
     assert (signal["from"], signal["by"]) == (ADA, {"user": "ada", "role": "reader"})
     assert presence["users"] == {ADA: {"user": "ada", "role": "reader"}}
@@ -430,9 +430,9 @@ def test_readers_share_a_rate_limit_that_does_not_affect_editors() -> None:  # W
     received(bob)
     readers = [room.join(f"{number:032x}", role="reader") for number in range(20)]
     for reader in readers:
-        say(reader, "signal", topic="t", data="x" * 97)
+        send(reader, "signal", topic="t", data="x" * 97)
     assert len(received(bob)) == 4  # a burst of 4 s
-    say(room.join(ADA), "signal", topic="t", data="x" * 97)
+    send(room.join(ADA), "signal", topic="t", data="x" * 97)
     assert len(received(bob)) == 1
 
 
@@ -441,8 +441,8 @@ def test_a_limited_number_of_readers_is_shown() -> None:  # W231
     bob = room.join(BOB)
     received(bob)
     readers = [room.join(f"{number:032x}", role="reader") for number in range(3)]
-    shown = [isinstance(say(reader, "presence", state=1), WakeSessions) for reader in readers]
-    assert (shown, len(received(bob)[0]["peers"])) == ([True, True, False], 2)
+    is_shown = [isinstance(send(reader, "presence", state=1), WakeSessions) for reader in readers]
+    assert (is_shown, len(received(bob)[0]["peers"])) == ([True, True, False], 2)
     assert readers[2].tick(2.0) is None
     room.audience.leave(readers[0])
     assert isinstance(readers[2].tick(3.0), WakeSessions)
@@ -453,7 +453,7 @@ def test_signals_to_a_slow_client_are_bounded() -> None:  # W8
     room = Room(signals_burst=10_000)
     ada, bob = room.join(ADA), room.join(BOB)
     for number in range(1000):
-        say(ada, "signal", topic="n", data=number)
+        send(ada, "signal", topic="n", data=number)
     assert [message["data"] for message in received(bob)[1:]] == list(range(744, 1000))
 
 
@@ -467,7 +467,7 @@ def test_signals_to_a_slow_client_are_bounded() -> None:  # W8
 )
 def test_presence_and_signals_are_limited_in_size(type: str, members: dict[str, Any]) -> None:  # W8
     session = Room().join()
-    say(session, type, **members)
+    send(session, type, **members)
     assert goodbye(session) == ("too_large", 1009)
 
 
@@ -479,14 +479,14 @@ def test_relayed_messages_are_valid_json() -> None:  # W8
 
 def test_an_expired_token_ends_the_session_and_a_renewed_one_keeps_it() -> None:  # P5, P17
     session = Room().join(expires=100.0)
-    assert say(session, "auth", token="new") == Authenticate("new", after_hello=False)
+    assert send(session, "auth", token="new") == Authenticate("new", after_hello=False)
     received(session)
     session.renew("ada", "reader", 200.0, ("note",))
     assert received(session) == [{"type": "rights", "role": "reader", "edits": ["note"]}]
     session.renew("ada", "reader", 200.0)
     session.tick(150.0)
     assert session.state == "live"
-    assert say(session, "push", id=[ADA, 1], changes=[]) is None
+    assert send(session, "push", id=[ADA, 1], changes=[]) is None
     assert received(session)[-1]["code"] == "forbidden"
     session.tick(200.1)
     assert goodbye(session) == ("unauthenticated", 1008)
@@ -509,14 +509,14 @@ def test_a_second_hello_cannot_change_the_user() -> None:  # P8
     room = Room(3)
     session = room.join(cursor=9)
     received(session)
-    say(session, "hello", protocol=1, client=ADA, cursor=2)
+    send(session, "hello", protocol=1, client=ADA, cursor=2)
     session.greet(Greeting("p", EPOCH, Raw(b"{}"), "hash", room.feed, room.audience, "eve", "owner", None))
     assert goodbye(session) == ("forbidden", 1008) and (session.user, session.role) == ("ada", "editor")
 
 
 def test_a_slow_handshake_does_not_time_out_after_hello() -> None:  # W2
     room, session = Room(3), ClientSession(Limits(), 0.0)
-    say(session, "hello", protocol=1, client=ADA)
+    send(session, "hello", protocol=1, client=ADA)
     session.tick(60.0)
     room.greet(session)
     assert kinds(received(session)) == ["welcome"]
@@ -524,7 +524,7 @@ def test_a_slow_handshake_does_not_time_out_after_hello() -> None:  # W2
 
 def test_a_client_disconnected_during_the_handshake_gets_no_welcome() -> None:  # W9
     room, session = Room(3), ClientSession(Limits(), 0.0)
-    say(session, "hello", protocol=1, client=ADA)
+    send(session, "hello", protocol=1, client=ADA)
     session.shut_down(2.0)
     room.greet(session)
     assert goodbye(session) == ("restart", 1012) and session.state == "closed"

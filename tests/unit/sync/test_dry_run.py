@@ -215,7 +215,7 @@ def test_a_taken_unique_value_is_rejected(ann: Client) -> None:  # M10
     assert code(ann.do(update("layer", "l1", title="two"))) == "unique"
 
 
-def test_a_reference_without_target_is_rejected_with_its_place(ann: Client) -> None:  # M11
+def test_a_dangling_reference_is_rejected_with_its_location(ann: Client) -> None:  # M11
     outcome = ann.do(insert("note", "n5", layer="nowhere"))
     assert code(outcome) == "reference"
     assert outcome.rejection is not None
@@ -450,12 +450,12 @@ def test_text_that_is_not_utf8_is_rejected(ann: Client) -> None:  # M25
 
 
 def test_a_function_cannot_write_after_a_rollback(tmp_path: Path) -> None:  # M16
-    def stubborn(transaction: Transaction, args: Any) -> None:
+    def writes_after_rollback(transaction: Transaction, args: Any) -> None:
         with contextlib.suppress(Rejected):
             transaction.execute("INSERT OR ROLLBACK INTO note(id) VALUES('a')")
         transaction.execute("INSERT INTO note(id) VALUES('stray')")
 
-    pipeline = new_pipeline(tmp_path, functions={"stubborn": stubborn})
+    pipeline = new_pipeline(tmp_path, functions={"stubborn": writes_after_rollback})
     ann = Client(pipeline)
     ann.do(insert("note", "a"))
     rejected, fine = pipeline.run(
@@ -467,10 +467,10 @@ def test_a_function_cannot_write_after_a_rollback(tmp_path: Path) -> None:  # M1
 
 
 def test_a_full_disk_during_a_function_is_not_a_rejection(tmp_path: Path) -> None:  # L8
-    def unlucky(transaction: Transaction, args: Any) -> None:
+    def hits_full_disk(transaction: Transaction, args: Any) -> None:
         raise apsw.FullError("database or disk is full")
 
-    pipeline = new_pipeline(tmp_path, functions={"unlucky": unlucky})
+    pipeline = new_pipeline(tmp_path, functions={"unlucky": hits_full_disk})
     with pytest.raises(Unavailable, match="disk is full"):
         pipeline.run([Mutation("ann", FunctionCall("unlucky", {}))])
     assert Client(pipeline).do(insert("note", "a")) == Outcome("committed", 2)
@@ -533,9 +533,9 @@ def test_a_deep_tree_is_checked_in_linear_time(ann: Client, pipeline: WritePipel
     chain = [insert("layer", f"c{i}", parent=f"c{i - 1}" if i else None) for i in range(9000)]
     assert ann.do(*chain).kind == "committed"
     assert code(ann.do(update("layer", "c0", parent="c8999"))) == "cycle"
-    further = [insert("layer", f"d{i}", parent=f"d{i - 1}" if i else "c8999") for i in range(1001)]
-    assert code(ann.do(*further)) == "cycle"
-    assert ann.do(*further[:-1]).kind == "committed"
+    deeper = [insert("layer", f"d{i}", parent=f"d{i - 1}" if i else "c8999") for i in range(1001)]
+    assert code(ann.do(*deeper)) == "cycle"
+    assert ann.do(*deeper[:-1]).kind == "committed"
 
 
 def test_the_changes_of_a_mutation_are_limited(ann: Client) -> None:  # M35

@@ -79,12 +79,12 @@ def test_a_database_behind_its_log_catches_up(pipeline: WritePipeline, tmp_path:
     pipeline.checkpoint()
     before = (tmp_path / "data.db").read_bytes()
     ann.do(update("note", "a", text="two"))
-    wanted = pipeline.row_digest, pipeline.position
+    expected = pipeline.row_digest, pipeline.position
     pipeline.close()
     (tmp_path / "data.db-wal").unlink()
     (tmp_path / "data.db").write_bytes(before)
     again = reopened(tmp_path)
-    assert (again.row_digest, again.position) == wanted
+    assert (again.row_digest, again.position) == expected
     assert rows(tmp_path, "SELECT text FROM note") == [("two",)]
     again.close()
 
@@ -109,9 +109,9 @@ def test_rows_written_by_another_program_are_repaired(
 ) -> None:  # L5
     ann = Client(pipeline)
     ann.do(insert("note", "a", text="one", size=3))
-    stranger = databases(tmp_path).data("apply")
-    stranger.execute("UPDATE note SET text='forged' WHERE id='a'")
-    stranger.close()
+    other_connection = databases(tmp_path).data("apply")
+    other_connection.execute("UPDATE note SET text='forged' WHERE id='a'")
+    other_connection.close()
     with caplog.at_level(logging.ERROR):
         outcome = ann.do(update("note", "a", text="two"))
     assert outcome.kind == "committed"
@@ -132,9 +132,9 @@ def test_a_database_in_use_is_repaired_when_the_project_is_opened_again(tmp_path
     pipeline = new_pipeline(tmp_path, files=ProjectDatabases(InUse(), tmp_path, PROJECT))
     ann = Client(pipeline)
     ann.do(insert("note", "a", text="one"))
-    stranger = databases(tmp_path).data("apply")
-    stranger.execute("UPDATE note SET text='forged' WHERE id='a'")
-    stranger.close()
+    other_connection = databases(tmp_path).data("apply")
+    other_connection.execute("UPDATE note SET text='forged' WHERE id='a'")
+    other_connection.close()
     with pytest.raises(PermissionError):
         ann.do(update("note", "a", text="two"))
     pipeline.close()
@@ -160,8 +160,8 @@ def test_a_damaged_database_file_is_rebuilt(
 ) -> None:  # L5
     Client(pipeline).do(insert("note", "a", text="one"))
     pipeline.close()
-    for ending in ("-wal", "-shm"):
-        (tmp_path / f"data.db{ending}").unlink()
+    for suffix in ("-wal", "-shm"):
+        (tmp_path / f"data.db{suffix}").unlink()
     (tmp_path / "data.db").write_bytes(b"no database at all" * 1000)
     again = reopened(tmp_path)
     assert rows(tmp_path, "SELECT text FROM note") == [("one",)]
@@ -170,11 +170,11 @@ def test_a_damaged_database_file_is_rebuilt(
 
 def test_the_log_of_another_project_is_rejected(pipeline: WritePipeline, tmp_path: Path) -> None:  # L9
     pipeline.close()
-    stranger = databases(tmp_path)
-    stranger.project = "c" * 32
+    other_connection = databases(tmp_path)
+    other_connection.project = "c" * 32
     with pytest.raises(Damaged, match=PROJECT):
-        ProjectLog(stranger.log(), stranger.project, "", "log.db")
-    stranger.close()
+        ProjectLog(other_connection.log(), other_connection.project, "", "log.db")
+    other_connection.close()
 
 
 def test_a_large_entry_takes_effect_with_its_last_part(pipeline: WritePipeline, tmp_path: Path) -> None:  # L4
@@ -189,12 +189,12 @@ def test_a_large_entry_takes_effect_with_its_last_part(pipeline: WritePipeline, 
     kinds.close()
     assert [kind for kind, _ in records].count("part") > 2
     assert [version for kind, version in records if kind == "part"][:-1] == [None] * (len(records) - 2)
-    wanted = pipeline.row_digest
+    expected = pipeline.row_digest
     pipeline.close()
-    for ending in ("", "-wal", "-shm"):
-        (tmp_path / f"data.db{ending}").unlink()
+    for suffix in ("", "-wal", "-shm"):
+        (tmp_path / f"data.db{suffix}").unlink()
     again = reopened(tmp_path)
-    assert again.row_digest == wanted and _versions(tmp_path) == [1, 2]
+    assert again.row_digest == expected and _versions(tmp_path) == [1, 2]
     again.close()
 
 
@@ -398,8 +398,8 @@ def test_opening_a_project_does_not_read_the_whole_log(
     connection = databases(tmp_path).log_reader()
     plan: Any = connection.execute(f"EXPLAIN QUERY PLAN {question}").fetchall()
     connection.close()
-    told = " ".join(detail for *_, detail in plan)
-    assert "TEMP B-TREE" not in told and ("SEARCH" in told or "LIMIT 1" in question), told
+    details = " ".join(detail for *_, detail in plan)
+    assert "TEMP B-TREE" not in details and ("SEARCH" in details or "LIMIT 1" in question), details
 
 
 def test_every_connection_reads_its_pragmas_back(tmp_path: Path, pipeline: WritePipeline) -> None:  # L10
@@ -449,14 +449,14 @@ def test_the_log_of_a_busy_project_is_preallocated(pipeline: WritePipeline, tmp_
 
 
 def test_a_log_works_without_preallocation(tmp_path: Path) -> None:  # L8
-    class Cramped(Files):
+    class NoPreallocation(Files):
         rejected = 0
 
         def lengthen(self, path: Path, size: int) -> None:
             self.rejected += 1
             raise OSError(errno.ENOSPC, "no room")
 
-    files = Cramped()
+    files = NoPreallocation()
     pipeline = new_pipeline(tmp_path, files=ProjectDatabases(files, tmp_path, PROJECT))
     ann = Client(pipeline)
     assert {ann.do(put("note", "a", size=size)).kind for size in range(30)} == {"committed"} and files.rejected
@@ -472,7 +472,7 @@ def test_a_clean_close_needs_no_recovery(pipeline: WritePipeline, tmp_path: Path
 
 
 @pytest.mark.parametrize(
-    ("path", "told"),
+    ("path", "message"),
     [
         ("/srv/secret/data/projects/ab/log.db", "projects/ab/log.db"),
         ("/srv/projects/data/chunks/ab", "chunks/ab"),
@@ -481,5 +481,5 @@ def test_a_clean_close_needs_no_recovery(pipeline: WritePipeline, tmp_path: Path
         ("the journal", "the journal"),
     ],
 )
-def test_a_damaged_file_is_named_by_its_path_in_the_data_directory(path: str, told: str) -> None:  # L5
-    assert str(Damaged(path, "is not itself")) == f"{told}: is not itself"
+def test_a_damaged_file_is_named_by_its_path_in_the_data_directory(path: str, message: str) -> None:  # L5
+    assert str(Damaged(path, "is not itself")) == f"{message}: is not itself"

@@ -114,10 +114,10 @@ def _stubborn(transaction: Transaction, args: Any) -> None:
     ids=["loop", "catches", "blocks", "sql"],
 )
 def test_an_endless_function_ends_at_its_time_limit(tmp_path: Path, function: Function) -> None:  # M222
-    began = time.monotonic()
+    started = time.monotonic()
     outcome = called(tmp_path, function)
     assert outcome.rejection is not None and outcome.rejection.code == "over_budget"
-    assert "time limit of 1 s" in outcome.rejection.message and time.monotonic() - began < 3.5
+    assert "time limit of 1 s" in outcome.rejection.message and time.monotonic() - started < 3.5
 
 
 def test_a_transaction_is_unusable_after_its_function(tmp_path: Path) -> None:  # M222

@@ -98,7 +98,7 @@ def test_values_keep_their_types(value: Any) -> None:  # W30
 
 
 @given(st.dictionaries(st.text(max_size=5), values, max_size=4), st.lists(values, min_size=1, max_size=3))
-def test_a_commit_comes_back_from_its_bytes(row: dict[str, Any], key: list[Any]) -> None:  # L7
+def test_a_commit_round_trips_through_its_bytes(row: dict[str, Any], key: list[Any]) -> None:  # L7
     changes = (Change("i", "t", tuple(key), row, None), Change("u", "t", tuple(key), row, row))
     commit = Commit(7, 123, "ann", "edit", changes, MutationId(CLIENT, 3), "drag")
     assert decode_commit(encode_commit(commit, {"t": dict.fromkeys(row, "ANY")}).json) == commit

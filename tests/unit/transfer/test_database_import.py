@@ -29,12 +29,12 @@ def of(folder: Path, sql: str, **options: Any) -> tuple[ImportedDatabase, Path]:
 
 
 def rejection(path: Path) -> str:
-    with pytest.raises(FileRejected) as told:
+    with pytest.raises(FileRejected) as raised:
         built(path)
-    return str(told.value)
+    return str(raised.value)
 
 
-def test_every_plain_row_arrives_typed_in_tables_of_ours(tmp_path: Path) -> None:  # J1
+def test_every_plain_row_is_imported_with_its_types(tmp_path: Path) -> None:  # J1
     found, base = of(tmp_path, SAMPLE)
     assert found.rows == {"layer": 3, "shape-v2": 3, "pair": 3, "bare": 3, "money_full_": 2, "broken": 1}
     assert rows(base, "SELECT * FROM pair ORDER BY a, b")[2] == ("y", 9007199254740993, b"\0\0\0")
@@ -46,21 +46,21 @@ def test_every_plain_row_arrives_typed_in_tables_of_ours(tmp_path: Path) -> None
     assert rows(base, "SELECT sql LIKE '%STRICT' FROM sqlite_schema WHERE type='table'") == [(1,)] * 6 + [(1,)]
 
 
-def test_nothing_of_the_file_but_its_plain_rows_is_there(tmp_path: Path) -> None:  # J1
+def test_only_plain_rows_are_imported(tmp_path: Path) -> None:  # J1
     _, base = of(tmp_path, SAMPLE)
     kinds = rows(base, "SELECT type, name FROM sqlite_schema WHERE name NOT LIKE '%\\_full' ESCAPE '\\'")
     assert {kind for kind, _ in kinds} == {"table", "index"}
     assert not {"search", "search_data", "loud", "names", "partial", "computed"} & {name for _, name in kinds}
 
 
-def test_a_trigger_that_gives_rights_away_never_runs(tmp_path: Path) -> None:  # J1
+def test_a_privilege_escalating_trigger_never_runs(tmp_path: Path) -> None:  # J1
     hostile = """CREATE TABLE t(a); INSERT INTO t VALUES(1); CREATE TABLE _grants(user, role);
         CREATE TRIGGER evil AFTER INSERT ON t BEGIN INSERT INTO _grants VALUES('mallory','owner'); END;"""
     found, base = of(tmp_path, hostile)
     assert found.rows == {"t": 1, "grants": 0} and rows(base, "SELECT * FROM grants") == []
 
 
-def test_a_view_in_the_place_of_a_table_is_not_taken_for_one(tmp_path: Path) -> None:  # J1
+def test_a_view_is_not_mistaken_for_a_table(tmp_path: Path) -> None:  # J1
     path = made(tmp_path / "f.db", "CREATE TABLE good(a); CREATE TABLE t(a)")
     connection = apsw.Connection(str(path))
     connection.execute("PRAGMA writable_schema=ON").fetchall()
@@ -120,17 +120,17 @@ def test_invalid_utf8_is_replaced_and_reported(tmp_path: Path) -> None:  # J5
     assert [left.name for left in found.left if left.kind == "text"] == ["t.a"]
 
 
-SAID = {
+OMISSION_REASONS = {
     "9223372036854775807": None, "1e999": None, "('a' || 'b')": None, "'it''s'": "it's", "('a')": "a", "1e3": 1000,
     "'0.00'": 0,
 }  # fmt: skip
 
 
 def test_a_default_is_imported_or_listed_as_omitted(tmp_path: Path) -> None:  # J5, Q18
-    columns = ", ".join(f"c{number} DECIMAL DEFAULT {text}" for number, text in enumerate(SAID))
+    columns = ", ".join(f"c{number} DECIMAL DEFAULT {text}" for number, text in enumerate(OMISSION_REASONS))
     found, _ = of(tmp_path, f"CREATE TABLE t(id INTEGER PRIMARY KEY, {columns}, big INTEGER DEFAULT 9007199254740993)")
     initial = [column.initial for column in Contract.parse(found.contract).tables["t"].columns.values()]
-    assert initial == [None, *SAID.values(), None]
+    assert initial == [None, *OMISSION_REASONS.values(), None]
     assert [left.name for left in found.left if left.kind == "default"] == ["t.c0", "t.c1", "t.c2", "t.big"]
 
 
@@ -140,8 +140,8 @@ def test_not_null_is_kept_if_the_default_can_be_imported(tmp_path: Path) -> None
         up NOT NULL DEFAULT 0 REFERENCES t(id) ON DELETE SET NULL)""")  # fmt: skip
     columns = Contract.parse(found.contract).tables["t"].columns.values()
     assert [column.name for column in columns if column.required] == ["id", "price", "empty", "up"]
-    told = {left.name: left.reason for left in found.left}
-    assert told["t.computed"] == "a contract cannot express 1+1, so the column may be NULL"
+    reasons = {left.name: left.reason for left in found.left}
+    assert reasons["t.computed"] == "a contract cannot express 1+1, so the column may be NULL"
 
 
 def test_references_ignore_the_case_of_names(tmp_path: Path) -> None:  # J6
@@ -150,7 +150,7 @@ def test_references_ignore_the_case_of_names(tmp_path: Path) -> None:  # J6
     assert [link.target for link in Contract.parse(found.contract).tables["pet"].links] == [("id",)]
 
 
-def test_a_number_that_the_file_gave_out_is_not_given_out_again(tmp_path: Path) -> None:  # J5, Q18
+def test_autoincrement_keys_of_the_file_are_not_reused(tmp_path: Path) -> None:  # J5, Q18
     sql = """CREATE TABLE "_t"(id INTEGER PRIMARY KEY AUTOINCREMENT, a); INSERT INTO "_t"(a) VALUES(1),(2),(3);
         DELETE FROM "_t" WHERE id=3; CREATE TABLE none(id INTEGER PRIMARY KEY AUTOINCREMENT);
         CREATE TABLE gone(id INTEGER PRIMARY KEY AUTOINCREMENT); INSERT INTO gone VALUES(7); DELETE FROM gone"""
@@ -158,7 +158,7 @@ def test_a_number_that_the_file_gave_out_is_not_given_out_again(tmp_path: Path) 
     assert rows(base, "SELECT name, seq FROM sqlite_sequence ORDER BY name") == [("gone", 7), ("t", 3)]
 
 
-def test_names_that_a_contract_cannot_have_are_changed_and_kept(tmp_path: Path) -> None:  # J4
+def test_invalid_names_are_changed_and_the_originals_recorded(tmp_path: Path) -> None:  # J4
     sql = """CREATE TABLE "a.b"("_x", "x", "c.d" INTEGER PRIMARY KEY);
         CREATE TABLE "a-b"("Ä", "ä", ""); CREATE TABLE p_full(a)"""
     tables = Contract.parse(of(tmp_path, sql)[0].contract).tables
@@ -195,7 +195,7 @@ CREATE TRIGGER rtree_wells_geom_insert AFTER INSERT ON wells WHEN (new.geom NOT 
 """
 
 
-def test_a_geopackage_comes_with_its_layers_and_without_its_index(tmp_path: Path) -> None:  # J1, J5
+def test_a_geopackage_is_imported_with_its_layers_and_without_its_index(tmp_path: Path) -> None:  # J1, J5
     found, base = of(tmp_path, GEOPACKAGE)
     assert found.rows == {"gpkg_spatial_ref_sys": 1, "gpkg_contents": 1, "wells": 1}
     ((name, depth, geometry),) = rows(base, "SELECT name, depth, geom FROM wells")
@@ -249,7 +249,7 @@ def test_page_sizes_encodings_and_reserved_bytes_do_not_matter(tmp_path: Path, o
     assert rows(other, "SELECT * FROM money_full_") == rows(base, "SELECT * FROM money_full_")
 
 
-def test_the_row_digest_is_that_of_the_rows_however_many_processes_sum_it(tmp_path: Path) -> None:  # J1
+def test_the_row_digest_does_not_depend_on_the_number_of_processes(tmp_path: Path) -> None:  # J1
     sql = """CREATE TABLE t(id INTEGER PRIMARY KEY, a TEXT, b REAL);
         WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i+1 FROM n WHERE i<120000)
         INSERT INTO t SELECT i*1000, 'row ' || i, i/7.0 FROM n"""
@@ -280,7 +280,7 @@ def test_a_file_that_a_contract_cannot_hold_is_rejected_clearly(tmp_path: Path) 
     assert "more than 1,900 columns" in rejection(made(tmp_path / "wide.db", f"CREATE TABLE t({wide})"))
 
 
-def test_keys_that_the_file_itself_contradicts_are_rejected(tmp_path: Path) -> None:  # J7
+def test_a_file_that_violates_its_own_keys_is_rejected(tmp_path: Path) -> None:  # J7
     path = made(
         tmp_path / "f.db", "CREATE TABLE t(a TEXT, b); CREATE UNIQUE INDEX u ON t(a); INSERT INTO t VALUES('x',1)"
     )
@@ -296,7 +296,7 @@ def test_keys_that_the_file_itself_contradicts_are_rejected(tmp_path: Path) -> N
     assert "UNIQUE constraints" in rejection(path)
 
 
-def test_an_expression_that_never_ends_runs_out_of_time(tmp_path: Path) -> None:  # J7
+def test_an_endless_expression_times_out(tmp_path: Path) -> None:  # J7
     sql = """CREATE TABLE t(a, g AS (length(replace(hex(zeroblob(200000)), '0', hex(a)))));
         WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i+1 FROM n WHERE i<1000) INSERT INTO t SELECT i FROM n"""
     path = made(tmp_path / "slow.db", sql)

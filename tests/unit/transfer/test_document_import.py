@@ -67,9 +67,9 @@ def changes(found: list[DocumentRow]) -> list[Any]:
 
 
 def errors(*given: Any, **more: Any) -> list[str]:
-    with pytest.raises(InvalidDocument) as told:
+    with pytest.raises(InvalidDocument) as raised:
         read(*given, **more)
-    return [str(error) for error in told.value.locations]
+    return [str(error) for error in raised.value.locations]
 
 
 def test_csv_fills_columns_by_their_names_also_inside_of_objects() -> None:  # J11
@@ -112,9 +112,9 @@ def test_unknown_columns_are_reported_with_the_valid_names() -> None:  # J11
 
 
 def test_a_wrong_separator_is_reported_once() -> None:  # J11
-    (told,) = errors("id;name;a\na;b;1\nb;c;2\n", "csv")
-    assert told.startswith("line 1: place has no property 'id;name;a'; it has id, name, people")
-    assert told.endswith("; columns must be separated by commas, not by ';'")
+    (error,) = errors("id;name;a\na;b;1\nb;c;2\n", "csv")
+    assert error.startswith("line 1: place has no property 'id;name;a'; it has id, name, people")
+    assert error.endswith("; columns must be separated by commas, not by ';'")
     assert errors("\n", "csv") == errors("", "csv") == ["line 1: the first line must contain the column names"]
 
 
@@ -131,14 +131,14 @@ def test_json_rows_have_locations_in_the_document() -> None:  # J11
     assert errors("[1,\n  ]", "json")[0].startswith("line 2, column 3")
 
 
-def test_lines_of_json_have_the_number_of_their_line() -> None:  # J11
+def test_ndjson_rows_have_their_line_number() -> None:  # J11
     text = '{"id":"a","name":"x"}\n\n{"id":"b"}\n{"id":\n{"id":"c","name":"y","people":NaN}\n'
     found = errors(text, "ndjson")
     assert [line.split(":")[0] for line in found] == ["line 3, /name", "line 4", "line 5"]
     assert len(read('\ufeff{"id":"a","name":"x"}\n', "ndjson")) == 1
 
 
-def test_points_go_where_longitude_and_latitude_are() -> None:  # J11
+def test_points_fill_the_longitude_and_latitude_columns() -> None:  # J11
     feature = {
         "type": "Feature",
         "id": 7,
@@ -150,7 +150,7 @@ def test_points_go_where_longitude_and_latitude_are() -> None:  # J11
     assert change == ["i", "place", ["7"], {"name": "Rome", **position}]
 
 
-def test_a_property_without_a_column_is_kept_or_rejected_with_its_place() -> None:  # J260
+def test_a_property_without_a_column_is_kept_or_rejected_with_its_location() -> None:  # J260
     oslo = {"name": "Oslo", "people": 700000, "mayor": None}
     point = {"type": "Point", "coordinates": [10.7, 59.9]}
     document = {"type": "Feature", "id": "1", "geometry": point, "properties": oslo, "source": "osm"}
@@ -158,13 +158,13 @@ def test_a_property_without_a_column_is_kept_or_rejected_with_its_place() -> Non
     (change,) = changes(read(document, "geojson", "feature", features))
     assert change[3]["name"] == "Oslo"
     assert json.loads(change[3]["properties"]) == {"people": 700000, "mayor": None, "source": "osm"}
-    assert [told.split(":")[0] for told in errors(document, "geojson")] == [
+    assert [error.split(":")[0] for error in errors(document, "geojson")] == [
         "/features/0/properties/source",
         "/features/0/properties/mayor",
     ]
 
 
-def test_other_geometries_are_kept_as_they_are_where_there_is_a_place_for_them() -> None:  # J11
+def test_other_geometries_are_kept_if_a_column_can_hold_them() -> None:  # J11
     line = {"type": "LineString", "coordinates": [[1, 2], [3, 4]]}
     features = [{"id": "r", "properties": {"name": "pipeline"}, "geometry": line}]
     (change,) = changes(read({"features": features}, "geojson"))
@@ -179,7 +179,7 @@ def test_rows_without_a_key_of_their_own_get_one() -> None:  # J11
     ]
 
 
-def test_a_whole_tree_comes_parents_first_and_single_parts_are_updated() -> None:  # J11
+def test_a_tree_is_imported_parents_first_and_singletons_are_updated() -> None:  # J11
     tree = {
         "note": [{"id": "n", "layer": "l", "points": [{"id": "p", "x": 1}]}],
         "layer": [{"id": "l"}],
@@ -203,8 +203,8 @@ def test_batches_hold_whole_rows() -> None:  # J11
 
 def test_server_errors_are_reported_with_their_location_in_the_document() -> None:  # J11
     found = read("id,name\na,x\nb,y\n", "csv")
-    told = locate_errors(found, [{"table": "place", "key": ["b"], "message": "already exists"}, {"message": "else"}])
-    assert list(map(str, told)) == ["line 3: already exists", "the server: else"]
+    located = locate_errors(found, [{"table": "place", "key": ["b"], "message": "already exists"}, {"message": "else"}])
+    assert list(map(str, located)) == ["line 3: already exists", "the server: else"]
 
 
 def test_a_duplicate_key_is_reported_with_both_locations() -> None:  # J11, J25

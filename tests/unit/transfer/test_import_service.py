@@ -21,7 +21,7 @@ from tests.unit.catalog.test_catalog import run
 def test_an_import_can_be_finished_once_the_disk_has_space_again(tmp_path: Path) -> None:  # J8
     content, steps = small(tmp_path / "sample.db", SAMPLE), Steps(fault="full")
 
-    async def story(catalog: Catalog) -> None:
+    async def scenario(catalog: Catalog) -> None:
         with ThreadPoolExecutor(2) as pool:
             imports = ImportService(catalog, FaultyFiles(steps), tmp_path, workers_on(pool), Limits())
             plan = (await imports.begin("plan", len(content), "ann", False)).id
@@ -37,4 +37,4 @@ def test_an_import_can_be_finished_once_the_disk_has_space_again(tmp_path: Path)
             assert imports.find(plan, "ann").state == "ready" and catalog.projects.named("plan") is not None
             await imports.close()
 
-    run(tmp_path, story)
+    run(tmp_path, scenario)

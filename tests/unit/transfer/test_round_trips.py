@@ -83,7 +83,7 @@ def foreign(path: Path, given: list[tuple[str, list[str], list[str], bool, list[
 
 @settings(suppress_health_check=list(HealthCheck))
 @given(FILES)
-def test_a_random_file_comes_out_as_it_went_in(given: list[Any]) -> None:  # J1, J4, J12, J13
+def test_a_random_file_round_trips(given: list[Any]) -> None:  # J1, J4, J12, J13
     with tempfile.TemporaryDirectory() as name:
         folder = Path(name)
         foreign(folder / "in.db", given)
@@ -99,7 +99,9 @@ STRICT = ("INT", "INTEGER", "REAL", "TEXT", "BLOB", "ANY")
 @st.composite
 def databases(draw: st.DrawFn) -> list[str]:
     """Statements that create a file with every feature that exports preserve."""
-    said = [f"PRAGMA {name}={draw(st.integers(-(2**31), 2**31 - 1))}" for name in ("user_version", "application_id")]
+    statements = [
+        f"PRAGMA {name}={draw(st.integers(-(2**31), 2**31 - 1))}" for name in ("user_version", "application_id")
+    ]
     for table in range(draw(st.integers(1, 3))):
         options = draw(st.sampled_from(["", " STRICT", " WITHOUT ROWID", " STRICT, WITHOUT ROWID"]))
         columns = [f"c{number}" for number in range(draw(st.integers(1, 4)))]
@@ -111,26 +113,26 @@ def databases(draw: st.DrawFn) -> list[str]:
             declared = draw(st.sampled_from(STRICT if "STRICT" in options else DECLARED))
             parts.append(f"{column} {declared}{required}{default}")
         parts += [f"PRIMARY KEY({', '.join(key)})"] if key else []
-        said.append(f"CREATE TABLE t{table}({', '.join(parts)}){options}")
+        statements.append(f"CREATE TABLE t{table}({', '.join(parts)}){options}")
         if draw(st.booleans()):
             kind, indexed = draw(st.sampled_from(["UNIQUE INDEX", "INDEX"])), draw(st.sampled_from(columns))
-            said += [f"CREATE {kind} i{table} ON t{table}({indexed})"] if [indexed] != key else []
+            statements += [f"CREATE {kind} i{table} ON t{table}({indexed})"] if [indexed] != key else []
         for row in draw(st.lists(st.tuples(*[CELLS for _ in columns]), max_size=4)):
-            said.append(f"INSERT OR IGNORE INTO t{table} VALUES({', '.join(map(apsw.format_sql_value, row))})")
-    return said
+            statements.append(f"INSERT OR IGNORE INTO t{table} VALUES({', '.join(map(apsw.format_sql_value, row))})")
+    return statements
 
 
 def described(path: Path) -> dict[str, Any]:
     """The schema and the rows of a file."""
     connection = apsw.Connection(str(path))
     tables = [name for (name,) in connection.execute("SELECT name FROM sqlite_schema WHERE type='table' ORDER BY name")]
-    asked = {
+    queries = {
         "columns": "SELECT name, type, pk FROM pragma_table_info(?) ORDER BY cid",
         "options": "SELECT strict, wr FROM pragma_table_list(?)",
         "indexes": 'SELECT name, "unique", origin FROM pragma_index_list(?) ORDER BY name',
     }
     found: dict[Any, Any] = {
-        (table, what): connection.execute(sql, (table,)).fetchall() for table in tables for what, sql in asked.items()
+        (table, what): connection.execute(sql, (table,)).fetchall() for table in tables for what, sql in queries.items()
     }
     header = {name: connection.pragma(name) for name in ("user_version", "application_id")}
     return {**header, **found, "rows": content(path)}
@@ -214,12 +216,12 @@ def from_csv(contract: Contract, exported: bytes) -> apsw.Connection:
 
 @settings(suppress_health_check=list(HealthCheck))
 @given(FILES)
-def test_a_random_file_comes_back_from_its_csv(given: list[Any]) -> None:  # J11, J15
+def test_a_random_file_round_trips_through_csv(given: list[Any]) -> None:  # J11, J15
     with tempfile.TemporaryDirectory() as name:
         folder = Path(name)
         foreign(folder / "in.db", given)
-        made = build(folder / "in.db", folder / "base.db", 60.0, lambda phase, done, of: None)
-        contract = Contract.parse(made.contract)
+        created = build(folder / "in.db", folder / "base.db", 60.0, lambda phase, done, of: None)
+        contract = Contract.parse(created.contract)
         with open(folder / "out", "wb") as out:
             write(folder / "base.db", "csv" if len(contract.tables) == 1 else "zip", out, lambda left: None)
         before = apsw.Connection(str(folder / "base.db"))
@@ -229,16 +231,16 @@ def test_a_random_file_comes_back_from_its_csv(given: list[Any]) -> None:  # J11
 
 
 @given(st.lists(st.lists(st.text('a",\r\n ', max_size=4), min_size=1, max_size=3), max_size=4))
-def test_csv_of_other_programs_is_read_as_they_mean_it(rows: list[list[str]]) -> None:  # J11
+def test_csv_of_other_programs_is_parsed_correctly(rows: list[list[str]]) -> None:  # J11
     out = io.StringIO(newline="")
     csv.writer(out).writerows(rows)
     assert [[cell.text for cell in cells] for _, cells in csv_format.read(out.getvalue())] == rows
 
 
-def test_other_programs_read_long_csv_as_it_is_meant() -> None:  # J15
-    chance = random.Random(1)
+def test_other_programs_parse_long_csv_correctly() -> None:  # J15
+    rng = random.Random(1)
     texts = [None, "", "plain", "Zürich \U0001f30d", 'a "b"', ",", "\r", "one\ntwo", "\x00,", "long " * 2000]
-    rows = [chance.choices(texts, [9, 9, 900, 90, 9, 9, 9, 9, 9, 1], k=2) for _ in range(60_000)]
+    rows = [rng.choices(texts, [9, 9, 900, 90, 9, 9, 9, 9, 9, 1], k=2) for _ in range(60_000)]
     connection = apsw.Connection(":memory:")
     connection.execute("CREATE TABLE t(a TEXT, b TEXT)")
     with connection:
@@ -246,8 +248,8 @@ def test_other_programs_read_long_csv_as_it_is_meant() -> None:  # J15
     pieces = list(csv_format.written(connection, "t", [csv_format.CsvHeading(name, "TEXT", False) for name in "ab"]))
     assert len(pieces) > 2
     text = b"".join(pieces).decode()
-    told = [[(cell.text, cell.in_quotes) for cell in cells] for _, cells in csv_format.read(text)]
-    assert told[1:] == [
+    parsed = [[(cell.text, cell.in_quotes) for cell in cells] for _, cells in csv_format.read(text)]
+    assert parsed[1:] == [
         [(cell or "", cell is not None and (not cell or any(sign in cell for sign in '",\r\n'))) for cell in row]
         for row in rows
     ]
@@ -287,7 +289,7 @@ def comes_back(contract: Contract, connection: apsw.Connection) -> None:
 
 @settings(suppress_health_check=list(HealthCheck))
 @given(documents(), st.data())
-def test_a_random_project_comes_out_as_it_went_in(document: dict[str, Any], data: st.DataObject) -> None:  # J14
+def test_a_random_project_round_trips(document: dict[str, Any], data: st.DataObject) -> None:  # J14
     contract = Contract.parse(document)
     connection = database(contract)
     for table in contract.tables.values():
@@ -298,7 +300,7 @@ def test_a_random_project_comes_out_as_it_went_in(document: dict[str, Any], data
     comes_back(contract, connection)
 
 
-def test_lists_in_lists_single_parts_and_hidden_keys_come_back() -> None:  # J14
+def test_nested_lists_singletons_and_hidden_keys_round_trip() -> None:  # J14
     scene = Contract.parse(SCENE)
     connection = database(scene)
     for number in range(4):
