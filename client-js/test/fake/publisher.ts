@@ -79,7 +79,7 @@ export class Publisher {
   }
 
   private serving(url: string): Pick<FileHost, 'transport' | 'ask'> {
-    if (!this.reachable) throw new StoreError('unreachable', 'nobody is there');
+    if (!this.reachable) throw new StoreError('unreachable', 'the host is unreachable');
     const host = this.snapshots.find(({ snapshot }) => snapshot.url === url.replace(/\?.*/, ''))!;
     const fault = this.retired.has(host) ? 'has retired it' : url.endsWith(this.signature) ? undefined : 'rejects';
     if (fault === undefined) return host;

@@ -229,7 +229,7 @@ export class FakeServer {
 
   private holds([kind, table, key, cells]: Json[]): boolean {
     if (kind === 'since') return !this.history.some(({ v, changes }) => v > (cells as number) && changes.some((change) => change[1] === table && keyText(change[2]) === JSON.stringify(key)));
-    if (kind !== '=') throw new Error(`the fake judges no ${String(kind)}`);
+    if (kind !== '=') throw new Error(`the fake server does not support the expectation ${String(kind)}`);
     const [, name, place, wanted] = decodeChange(['i', table, key, cells]) as ['i', string, Key, Row];
     const found = this.row(['=', name, place]);
     return found !== undefined && Object.keys(wanted).every((column) => sameCell(found[column] ?? null, wanted[column] ?? null));

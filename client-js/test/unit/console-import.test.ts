@@ -23,8 +23,8 @@ async function imported(file: Blob, ask: Send, signal = new AbortController().si
 }
 
 it.each([
-  ['goes on with what had come', globalThis.crypto, ['GET v1/imports', `PUT v1/imports/x?offset=${PIECE}`]],
-  ['begins anew where no hash would tell that the file was edited', {}, ['POST v1/imports', 'PUT v1/imports/x?offset=0', `PUT v1/imports/x?offset=${PIECE}`]],
+  ['continues after the uploaded part', globalThis.crypto, ['GET v1/imports', `PUT v1/imports/x?offset=${PIECE}`]],
+  ['starts over if no hash can show that the file is unchanged', {}, ['POST v1/imports', 'PUT v1/imports/x?offset=0', `PUT v1/imports/x?offset=${PIECE}`]],
 ])('the console resumes an interrupted import: %s (J8)', async (_, crypto, wanted) => {
   vi.stubGlobal('setTimeout', (then: () => void) => setImmediate(then));
   vi.stubGlobal('crypto', crypto);

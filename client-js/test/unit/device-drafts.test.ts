@@ -8,7 +8,7 @@ import { Setting, type Window } from '../fake/windows.js';
 const A1 = 'annotation/a1';
 const X = 'annotation/a1/x';
 
-class Desk extends Setting {
+class DraftSetting extends Setting {
   async two(): Promise<[Window, Window]> {
     return [await this.open(), await this.open()];
   }
@@ -39,7 +39,7 @@ const only = ({ store }: Window): Draft => {
 const shown = (windows: Window[]): (Tree | undefined)[] => windows.map(({ store }) => store.get(X));
 
 it('appears in all windows in the next frame and is not sent to the server (S400)', async () => {
-  const here = new Desk();
+  const here = new DraftSetting();
   const [one, two] = await here.two();
   const seen: unknown[] = [];
   two.store.subscribe(X, (x) => seen.push(x));
@@ -53,7 +53,7 @@ it('appears in all windows in the next frame and is not sent to the server (S400
 });
 
 it('can be edited in any window and is saved as one undo step (S401)', async () => {
-  const here = new Desk();
+  const here = new DraftSetting();
   const [one, two] = await here.two();
   const [undoOne] = [createUndoManager(one.store), createUndoManager(two.store)];
   const draft = one.store.draft();
@@ -74,7 +74,7 @@ it('can be edited in any window and is saved as one undo step (S401)', async () 
 });
 
 it('is cancelled in all windows, together with nested drafts (S401)', async () => {
-  const here = new Desk();
+  const here = new DraftSetting();
   const [one, two] = await here.two();
   const draft = one.store.draft();
   draft.set(X, 5);
@@ -88,7 +88,7 @@ it('is cancelled in all windows, together with nested drafts (S401)', async () =
 });
 
 it('shows no intermediate value while a nested draft is saved (S401)', async () => {
-  const here = new Desk();
+  const here = new DraftSetting();
   const [one, two] = await here.two();
   const draft = one.store.draft();
   const inner = draft.draft(A1);
@@ -102,7 +102,7 @@ it('shows no intermediate value while a nested draft is saved (S401)', async () 
 });
 
 it('is closed even if another window edits it at the same time (S401)', async () => {
-  const here = new Desk();
+  const here = new DraftSetting();
   const [one, two] = await here.two();
   const draft = one.store.draft();
   draft.set(X, 5);
@@ -114,7 +114,7 @@ it('is closed even if another window edits it at the same time (S401)', async ()
 });
 
 it('converges if several windows edit it in one frame (S400)', async () => {
-  const here = new Desk();
+  const here = new DraftSetting();
   const windows = [...(await here.two()), await here.open()];
   windows[0]!.store.draft().set(X, 1);
   await here.frame();
@@ -126,7 +126,7 @@ it('converges if several windows edit it in one frame (S400)', async () => {
 });
 
 it('is not also shown as a draft of another user if it is shared (S400)', async () => {
-  const here = new Desk();
+  const here = new DraftSetting();
   const [one, two] = await here.two();
   const others = showDrafts(two.store);
   const draft = one.store.draft();
@@ -138,7 +138,7 @@ it('is not also shown as a draft of another user if it is shared (S400)', async 
 });
 
 it('shows an invalid input in all windows, so that none saves without it (S401)', async () => {
-  const here = new Desk();
+  const here = new DraftSetting();
   const [one, two] = await here.two();
   const draft = one.store.draft();
   draft.set(X, 'a lot');
@@ -151,7 +151,7 @@ it('shows an invalid input in all windows, so that none saves without it (S401)'
 });
 
 it('is reopened in all windows after the server has rejected it (S401)', async () => {
-  const here = new Desk();
+  const here = new DraftSetting();
   const [one, two] = await here.two();
   one.store.draft().set(X, 5);
   await here.frame();
@@ -166,7 +166,7 @@ it('is reopened in all windows after the server has rejected it (S401)', async (
 });
 
 it('appears in windows that open later and stays when a window closes (S402)', async () => {
-  const here = new Desk();
+  const here = new DraftSetting();
   const one = await here.open();
   one.store.draft(A1, { name: 'properties' }).set(X, 5);
   const two = await here.open();
@@ -179,7 +179,7 @@ it('appears in windows that open later and stays when a window closes (S402)', a
 });
 
 it('is there again with its name, its scope and the drafts in it after all windows are closed (S98)', async () => {
-  const here = new Desk();
+  const here = new DraftSetting();
   const one = await here.open();
   const draft = one.store.draft(A1, { name: 'panel' });
   draft.transact((t) => {
@@ -204,7 +204,7 @@ it('is there again with its name, its scope and the drafts in it after all windo
 });
 
 it('ends with the last window if it has no name, like an unfinished drag (S98)', async () => {
-  const here = new Desk();
+  const here = new DraftSetting();
   const [one, two] = await here.two();
   const session = one.store.draft([], { name: 'session' });
   session.set('annotation/a1/count', 1);
@@ -218,7 +218,7 @@ it('ends with the last window if it has no name, like an unfinished drag (S98)',
 });
 
 it('marks what others did meanwhile, and keeps what does not fit (S98)', async () => {
-  const here = new Desk();
+  const here = new DraftSetting();
   here.server.commit([['i', 'annotation', ['a2'], { name: 'Two', order: 'a1' }]]);
   const one = await here.open();
   one.store.draft([], { name: 'panel' }).transact((t) => {
@@ -237,7 +237,7 @@ it('marks what others did meanwhile, and keeps what does not fit (S98)', async (
 });
 
 it('is either open or saved wherever the browser crashes, never both (S403)', async () => {
-  const here = new Desk();
+  const here = new DraftSetting();
   const one = await here.open();
   await here.goOffline();
   const draft = one.store.draft([], { name: 'panel' });
@@ -261,7 +261,7 @@ it('is either open or saved wherever the browser crashes, never both (S403)', as
 });
 
 it('does not return after it was closed, although a frozen window has stored it (S403)', async () => {
-  const here = new Desk();
+  const here = new DraftSetting();
   const [one, two] = await here.two();
   one.store.draft([], { name: 'panel' }).set(X, 5);
   await here.pause();
@@ -275,7 +275,7 @@ it('does not return after it was closed, although a frozen window has stored it 
 });
 
 it('can be reopened after a rejection, and is then kept again (S401, S98)', async () => {
-  const here = new Desk();
+  const here = new DraftSetting();
   const one = await here.open();
   const draft = one.store.draft([], { name: 'panel' });
   draft.set(X, 5);
@@ -289,7 +289,7 @@ it('can be reopened after a rejection, and is then kept again (S401, S98)', asyn
 });
 
 it('costs no download, however often a long text in it changes (S376)', async () => {
-  const here = new Desk();
+  const here = new DraftSetting();
   const one = await here.open();
   const draft = one.store.draft([], { name: 'panel' });
   for (let i = 0; i < 30; i++) {
@@ -300,7 +300,7 @@ it('costs no download, however often a long text in it changes (S376)', async ()
 });
 
 it('is kept but not shown while its user may not write (S98)', async () => {
-  const here = new Desk();
+  const here = new DraftSetting();
   const one = await here.open();
   one.store.draft([], { name: 'panel' }).set(X, 5);
   await here.end(one);
@@ -316,7 +316,7 @@ it('is kept but not shown while its user may not write (S98)', async () => {
 });
 
 it('is one draft if two windows open it under the same name at the same time (S403)', async () => {
-  const here = new Desk();
+  const here = new DraftSetting();
   const [one, two] = await here.two();
   const [mine, theirs] = [one, two].map(({ store }) => store.draft(A1, { name: 'properties' }));
   theirs!.set(X, 5);
@@ -329,7 +329,7 @@ it('is one draft if two windows open it under the same name at the same time (S4
 });
 
 it('is one draft later, too, if two windows opened it under the same name at the same time (S403)', async () => {
-  const here = new Desk();
+  const here = new DraftSetting();
   const windows = await here.two();
   for (const { store } of windows) store.draft(A1, { name: 'panel' }).set(X, 5);
   await here.pause();
@@ -341,7 +341,7 @@ it('is one draft later, too, if two windows opened it under the same name at the
 });
 
 it('has no conflicts with the same user in another window (S400)', async () => {
-  const here = new Desk();
+  const here = new DraftSetting();
   const [one, two] = await here.two();
   one.store.draft().set(X, 5);
   await here.frame();
