@@ -40,9 +40,8 @@ class Renames:
     def steps(self) -> Iterator[str]:
         """Statements that rename the stored tables and columns."""
         for before, after in self.tables.items():
-            between = f"_new.{after}" if before.lower() == after.lower() else after  # SQLite ignores case
-            names = [before, after] if between == after else [before, between, after]
-            for one, other in zip(names, names[1:], strict=False):
+            between = f"_new.{after}" if before != after and before.lower() == after.lower() else after
+            for one, other in ((before, between), (between, after)):  # SQLite ignores case
                 if one != other:
                     yield f"ALTER TABLE {quoted(one)} RENAME TO {quoted(other)}"
             for one, other in self.columns[before].items():

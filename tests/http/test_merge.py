@@ -171,6 +171,16 @@ def test_unrelated_projects_cannot_be_merged(server: Serving, plan: Plan) -> Non
     assert plan.http.post(f"{plan.at}/merge", json={"from": "0" * 32}).status_code == 404
 
 
+def test_a_fork_can_be_merged_after_a_property_was_added(server: Serving, plan: Plan) -> None:  # H21
+    other = fork(server, plan)
+    other.do(["u", "note", ["a"], {"text": "there"}])
+    document = server.http.get(f"/v1/contracts/{plan.contract}").json()["document"]
+    document["properties"]["note"]["items"]["properties"]["added"] = {"type": "string"}
+    plan.follow(document)
+    merge(plan, other)
+    assert plan.rows(ROWS)[0] == ["a", "there", 1]
+
+
 def test_a_merge_that_a_reference_forbids_is_rejected(server: Serving, plan: Plan) -> None:  # H24
     plan.do(["i", "layer", ["l"], {"title": "L"}])
     other = fork(server, plan)
