@@ -96,14 +96,14 @@ export class CoreDraft {
       const [op, table, key, now] = intent;
       const types = tables.get(table)?.types;
       const gone = types && op !== 'd' ? Object.keys(now).filter((column) => !types.has(column)) : [];
-      if (types === undefined || key.length !== tables.get(table)!.key.length) return this.setAside(intent, new CannotApply('invalid', `the contract no longer has a table ${table} with this key`, table, key));
+      if (types === undefined || key.length !== tables.get(table)!.key.length) return this.setAside(intent, new CannotApply('invalid', `there is no table ${table} with this key`, table, key));
       if (gone.length === 0) return [];
       const error = new CannotApply('invalid', `${table} no longer has ${gone.join(', ')}`, table, key);
-      const cells = row(gone.map((column) => [column, now![column]!] as const));
-      this.aside.push({ operation: ['u', table, key, cells], error, base: this.baseOf(intent, gone) });
+      const operation: Operation = ['u', table, key, pick(now!, gone)];
+      this.aside.push({ operation, error, base: this.baseOf(intent, gone) });
       this.net.release(intent, gone);
       this.stamp++;
-      return [{ operation: ['u', table, key, cells], error }];
+      return [{ operation, error }];
     });
   }
 
@@ -252,14 +252,16 @@ export class CoreDraft {
 export function asideOf(change: Change, saved = false): Aside {
   const [op, table, key, now] = change;
   const operation: Operation = op === 'd' ? ['d', table, key] : [saved && op === 'i' ? 's' : op, table, key, now];
-  return { operation, error: new CannotApply('failed', 'not tried yet', table, key), base: op === 'i' ? row() : change[4] };
+  return { operation, error: new Error('not tried yet'), base: op === 'i' ? row() : change[4] };
 }
 
-/** Splits a failed update into its properties, which may apply separately, unless the row is gone. */
+/** Splits a failed update or an invalid insert into its properties, which may apply separately, unless the row is gone. */
 export function apart({ operation, error }: Failure): Operation[] {
   const [op, table, key, now] = operation;
-  if (op !== 'u' || (error instanceof CannotApply && error.code === 'not_found')) return [operation];
-  return Object.keys(now).map((column) => ['u', table, key, row([[column, now[column]!]])]);
+  const { code } = error as CannotApply;
+  if (op === 'd' || (op === 'u' ? code === 'not_found' : code !== 'invalid')) return [operation];
+  const updates = Object.keys(now).map((column): Operation => ['u', table, key, pick(now, [column])]);
+  return op === 'u' ? updates : [[op, table, key, row()], ...updates];
 }
 
 function textOf(clashes: readonly Clash[]): string {

@@ -1,4 +1,6 @@
 import { describe, expect, it } from 'vitest';
+import type { WireChange } from '../../src/capture/wire.js';
+import { internalsOf } from '../../src/store/internals.js';
 import { openStoreOn } from '../../src/store/open-store.js';
 import { ENGINES } from '../engines.js';
 import { SCENE } from '../fake/contract.js';
@@ -54,6 +56,18 @@ describe('an edit that the server rejects', () => {
     draft.cancel();
     store.rejected.drop(await rejected('three'));
     expect([store.get(NOTE), store.rejected.list]).toEqual(['one', []]);
+  });
+
+  it('keeps the properties of a new row that still fit when it is edited (S243)', async () => {
+    const server = started();
+    const store = await storeOn(server);
+    const changes = [['i', 'annotation', ['b1'], { name: 'New', removed: 'typed', x: 'far' }]] as WireChange[];
+    internalsOf(store).drafts.host.rejected.add({ changes }, { code: 'contract_changed', message: '', errors: [] }, 'old');
+    const draft = store.rejected.edit('old');
+    expect(draft.lost.map(({ value }) => value)).toEqual(['typed', 'far']);
+    await draft.save()!.confirmed;
+    expect(server.read("SELECT name FROM annotation WHERE id = 'b1'")).toEqual([['New']]);
+    expect(store.rejected.list[0]!.changes.map(({ values }) => values)).toEqual([{ removed: 'typed' }, { x: 'far' }]);
   });
 
   it('stays in the list if it cannot be retried (S243)', async () => {
