@@ -24,7 +24,7 @@ const en = {
   rejected: (count: number) => (count === 1 ? '1 edit was not accepted' : `${count} edits were not accepted`),
   reasons: {
     not_found: 'The object was removed. If it is restored, you can try again.',
-    contract_changed: 'The project no longer has what this edit changes.',
+    contract_changed: 'The application was updated, and this edit no longer fits.',
     forbidden: 'You may not edit this.',
     conflict: 'Another user changed it first.',
   } as Record<string, string>,
@@ -45,7 +45,7 @@ const zh: typeof en = {
   kept: { device: '已保存在本机', session: '保留至关闭浏览器', memory: '关闭此页面后将丢失' },
   rejected: (count) => `${count} 项修改未被接受`,
   reasons: {
-    not_found: '对象已被删除；恢复后可以重试。', contract_changed: '项目中已不存在要修改的内容。', forbidden: '你无权编辑此内容。', conflict: '其他人已先修改。',
+    not_found: '对象已被删除；恢复后可以重试。', contract_changed: '应用已更新，这项修改不再适用。', forbidden: '你无权编辑此内容。', conflict: '其他人已先修改。',
   },
   error: errorMessage,
   change: { inserted: '（新增）', updated: '', deleted: '（删除）' },
@@ -73,7 +73,7 @@ const BUTTON: CSSProperties = { font: 'inherit', color: 'inherit', background: '
 export function SyncStatus({ language, style, ...more }: EditsProps): ReactElement {
   const words = wordsIn(language);
   const { connection, pending, kept, error } = useStatus();
-  const rejected = useRejected().length;
+  const rejected = grouped(useRejected()).length;
   const isSaving = useLasting(connection === 'online' && pending > 0);
   const isWaiting = pending > 0 && (connection !== 'online' || isSaving);
   return h('span', { title: error && words.error(error), ...more, style: { ...ROW, display: 'inline-flex', ...style } },
@@ -107,7 +107,7 @@ export function RejectedEditList({ language, onEdit, style, ...more }: EditsProp
   onEdit?: ((edit: RejectedEdit) => void) | undefined;
 }): ReactElement | null {
   const words = wordsIn(language);
-  const list = useRejected();
+  const list = grouped(useRejected());
   const section = useRef<HTMLElement>(null);
   if (list.length === 0) return null;
   const title = words.rejected(list.length);
@@ -115,17 +115,33 @@ export function RejectedEditList({ language, onEdit, style, ...more }: EditsProp
   const done = (): void => section.current?.focus();
   return h('section', { 'aria-label': title, ...more, ref: section, tabIndex: -1, style },
     h('strong', null, title),
-    h('ul', { style: { listStyle: 'none', margin: 0, padding: 0 } }, list.map((edit) => h(Edit, { key: edit.id, edit, words, onEdit, done }))));
+    h('ul', { style: { listStyle: 'none', margin: 0, padding: 0 } }, list.map((edits) => h(Edit, { key: edits[0]!.id, edits, words, onEdit, done }))));
 }
 
-function Edit({ edit, words, onEdit, done }: { edit: RejectedEdit; words: typeof en; onEdit: ((edit: RejectedEdit) => void) | undefined; done: () => void }): ReactElement {
+/** Each keystroke in a field is an edit. Those that only continue a text are shown as one. */
+function grouped(list: readonly RejectedEdit[]): RejectedEdit[][] {
+  const groups: RejectedEdit[][] = [];
+  let before: string | undefined;
+  for (const edit of list) {
+    const { changes } = edit, values = changes.flatMap((change) => Object.values(change.values));
+    const text = changes.length === 1 && values.length === 1 && typeof values[0] === 'string' ? textOf(edit, en) : undefined;
+    if (before !== undefined && text?.startsWith(before)) groups.at(-1)!.push(edit);
+    else groups.push([edit]);
+    before = text;
+  }
+  return groups;
+}
+
+function Edit({ edits, words, onEdit, done }: { edits: RejectedEdit[]; words: typeof en; onEdit: ((edit: RejectedEdit) => void) | undefined; done: () => void }): ReactElement {
   const { rejected } = useStore();
   const [message, setMessage] = useState('');
+  const edit = edits.at(-1)!;
   const { id, reason, mutation } = edit;
   const button = (name: string, act: () => void): ReactElement => h('button', { type: 'button', style: BUTTON, onClick: act }, name);
   const end = (act: () => void) => (): void => {
     try {
       act();
+      for (const shorter of edits.slice(0, -1)) rejected.drop(shorter.id);
       done();
     } catch (error) {
       setMessage(words.error(error as Error));

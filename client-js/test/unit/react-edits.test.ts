@@ -36,10 +36,10 @@ async function draw(what: ReactElement): Promise<void> {
   await act(async () => root.render(h(StoreProvider, { store }, what)));
 }
 
-async function reject(x: number, code = 'conflict'): Promise<void> {
+async function reject(x: number | string, code = 'conflict'): Promise<void> {
   server.rejectionOf = () => code;
   await act(async () => {
-    await store.set(X, x).confirmed;
+    await store.set(typeof x === 'string' ? 'annotation/a1/name' : X, x).confirmed;
     await settled();
   });
   server.rejectionOf = () => undefined;
@@ -101,6 +101,14 @@ describe('RejectedEditList', () => {
     await press('Discard');
     await press('Edit');
     expect([store.get(X), store.drafts.length, onEdit.mock.calls.length, page.innerHTML]).toEqual([6, 1, 1, '']);
+  });
+
+  it('shows the keystrokes of one text as one edit (S393)', async () => {
+    await draw(h(RejectedEditList));
+    for (const name of ['A', 'Ad', 'Ada', 'Bob']) await reject(name);
+    expect([...page.querySelectorAll('pre')].map(({ textContent }) => textContent)).toEqual(['annotation/a1\n  name: Ada', 'annotation/a1\n  name: Bob']);
+    await press('Try again');
+    expect([store.get('annotation/a1/name'), store.rejected.list.length]).toEqual(['Ada', 1]);
   });
 
   it('gives the reason in Chinese (S470)', async () => {
