@@ -3,6 +3,9 @@ import type { Change, DraftId } from '../core/core-types.js';
 import { asideOf } from '../core/core-draft.js';
 import type { Drafts } from '../store/drafts.js';
 
+/** The overlay of the past version that a store shows. Shared texts show it too, unlike other overlays. */
+export const pastOverlays = new WeakMap<Drafts, DraftId | undefined>();
+
 /**
  * Replaces the overlay `id` with these changes in one step; without changes, removes it. Overlays are not drafts of
  * this user: they are neither stored nor sent.

@@ -1,7 +1,7 @@
 /** Shows a past version in an open store. Only the differences are fetched. */
 import type { Store } from '../api.js';
 import type { Change } from '../core/core-types.js';
-import { overlay } from '../drafts/overlay.js';
+import { overlay, pastOverlays } from '../drafts/overlay.js';
 import { report } from '../errors.js';
 import { internalsOf } from '../store/internals.js';
 import type { History, LookBack, RowDifference } from './history-api.js';
@@ -18,12 +18,16 @@ const AGAIN_AFTER = 300;
 export async function lookBack(store: Store, history: History, version: number): Promise<LookBack> {
   const { drafts, timers } = internalsOf(store);
   let laid: number | undefined, ended = false, shown = -1, waiting: (() => void) | undefined;
+  const lay = (changes: Change[]): void => {
+    pastOverlays.set(drafts, (laid = overlay(drafts, laid, changes)));
+    drafts.changed.emit();
+  };
   const show = async (): Promise<void> => {
     waiting = undefined;
     const now = store.status.version;
     const changes = await differences(history, now, version);
     if (ended || store.status.connection === 'closed') return;
-    laid = overlay(drafts, laid, changes);
+    lay(changes);
     shown = now;
     later();
   };
@@ -39,7 +43,7 @@ export async function lookBack(store: Store, history: History, version: number):
       ended = true;
       waiting?.();
       leave();
-      if (store.status.connection !== 'closed') overlay(drafts, laid, []);
+      if (store.status.connection !== 'closed') lay([]);
     },
   };
 }

@@ -5,6 +5,7 @@ import { quoted } from '../capture/quote-sql.js';
 import { keyText } from '../capture/wire.js';
 import { sqlOf } from '../contract/contract-schema.js';
 import { cellSql, where } from '../contract/read-statements.js';
+import type { Table } from '../contract/model.js';
 import type { Cell, DraftId } from '../core/core-types.js';
 import type { LeafPlace } from '../paths/place.js';
 import type { StoreInternals } from '../store/internals.js';
@@ -15,7 +16,6 @@ type Updates = Map<string, () => Uint8Array>;
 
 export class Replica {
   doc: Y.Doc;
-  isRich = false;
   /** The stored value of the property; undefined if its row does not exist. */
   cell: Cell | undefined;
   /** While the text has no compacted updates: makes the one that must be stored before the first edit. */
@@ -23,15 +23,27 @@ export class Replica {
   /** The ids of the rows that the document contains. */
   applied = new Set<string>();
 
-  /** `gc`: whether the document discards deleted text. */
-  constructor(private readonly internals: StoreInternals, private readonly path: string, private readonly gc = true) {
+  /** `gc`: whether the document discards deleted text. `kind`: by default, the first one that the contract declares. */
+  constructor(private readonly internals: StoreInternals, private readonly path: string, private readonly gc = true, private kind?: string) {
     this.doc = new Y.Doc({ gc });
   }
 
-  /** undefined if the contract has no shared text at the path. */
+  /** undefined if the contract has no property at the path. */
   get place(): LeafPlace | undefined {
     const place = this.internals.loaded.look(this.path);
-    return place?.kind === 'leaf' && place.node.updates ? place : undefined;
+    return place?.kind === 'leaf' ? place : undefined;
+  }
+
+  /** The table of the updates; undefined if the property is not a shared text, or has become one of the other kind. */
+  get table(): Table | undefined {
+    const node = this.place?.node;
+    if (node?.updates === undefined) return undefined;
+    const sharedText = sqlOf(node.schema).sharedText as string;
+    return (this.kind ??= sharedText) === sharedText ? node.updates : undefined;
+  }
+
+  get isRich(): boolean {
+    return this.kind === 'rich';
   }
 
   get value(): string {
@@ -50,15 +62,19 @@ export class Replica {
 
   /** Leaves out all other drafts: an edit that builds on one would be lost if it is cancelled. */
   private read(drafts: readonly DraftId[]): Updates {
-    const { place, internals: { loaded: { db, core } } } = this;
+    const { place, table, internals: { loaded: { db, core } } } = this;
     const updates: Updates = new Map();
     this.cell = this.first = undefined;
     if (place === undefined) return updates;
     const { key, node } = place;
-    const table = node.updates!;
     const isHere = (other: Key): boolean => keyText(other.slice(0, key.length)) === keyText(key);
-    this.isRich = sqlOf(node.schema).sharedText === 'rich';
     this.cell = db.get(cellSql(place.table, node), key)?.[0];
+    if (table === undefined) {
+      // For example in a filtered copy. Editors of both kinds show the value.
+      const value = this.cell === undefined ? '' : String(this.cell ?? node.default ?? '');
+      if (value !== '') for (const isRich of [false, true]) updates.set(`${isRich} ${value}`, () => firstUpdate(value, isRich));
+      return updates;
+    }
     const compacted: unknown[] = [];
     for (const [id, isCompacted] of db.all(`SELECT id, compacted FROM ${quoted(table.name)} WHERE ${where(table, key.length)}`, key)) {
       updates.set(id as string, () => core.row(table.name, [...key, id!])?.data as Uint8Array);

@@ -2,7 +2,8 @@
 import * as Y from 'yjs';
 import type { Draft, PathOf, Registered, Store, Tag, Transaction, Unsubscribe, ValueAt } from '../api.js';
 import { quoted } from '../capture/quote-sql.js';
-import { encodeKey } from '../capture/wire.js';
+import type { Table } from '../contract/model.js';
+import { pastOverlays } from '../drafts/overlay.js';
 import { StoreError, attempt, invalid } from '../errors.js';
 import { newId } from '../lists/move.js';
 import type { LeafPlace } from '../paths/place.js';
@@ -12,6 +13,7 @@ import { internalsOf, type StoreInternals } from '../store/internals.js';
 import { readContent, writeContent } from './content.js';
 import { Replica } from './replica.js';
 import { textUndoOf, type TextUndo } from './text-undo.js';
+import { unsentTypingOf, type UnsentTyping } from './unsent-typing.js';
 
 /** The path of a property that holds a text. */
 export type TextPath<P, K extends string> = PathOf<P, K> & ([ValueAt<P, K>] extends [never] ? unknown : string extends ValueAt<P, K> ? unknown : never);
@@ -44,7 +46,7 @@ export interface SharedText {
   close(): void;
 }
 
-/** Opens a property that has `x-sql.sharedText`. Any other place is empty and read-only, with a warning in development. */
+/** Opens a property that has `x-sql.sharedText`. Any other property is read-only, with a warning in development. */
 export function openText<P = Registered, K extends string = string>(store: Store<P>, path: TextPath<P, K>, options: TextOptions<P> = {}): SharedText {
   return new OpenText(store as Store, path, options as TextOptions);
 }
@@ -54,25 +56,25 @@ export class OpenText implements SharedText {
   private readonly internals: StoreInternals;
   private readonly replica: Replica;
   private readonly undo: TextUndo;
+  private readonly unsent: UnsentTyping;
   private readonly changed = new Callbacks<[]>();
   private readonly replaced = new Callbacks<[]>();
   private readonly closing = new Callbacks<[]>();
   private readonly leave: Unsubscribe[];
   /** The last place that the contract had for the text. */
   private place: LeafPlace | undefined;
-  /** The number of edits that the server has not answered. */
-  private pending = 0;
   /** At the last refresh. */
   private status = { version: 0, pending: 0 };
   private isPaused = false;
   private isBusy = false;
   private isClosed = false;
 
-  constructor(private readonly store: Store, private readonly path: string, private readonly options: TextOptions) {
+  constructor(private readonly store: Store, private readonly path: string, private readonly options: TextOptions, kind?: 'plain') {
     this.internals = internalsOf(store);
-    this.replica = new Replica(this.internals, path);
+    this.replica = new Replica(this.internals, path, true, kind);
     this.undo = textUndoOf(store);
-    attempt(() => this.requirePlace());
+    this.unsent = unsentTypingOf(store);
+    attempt(() => this.requireTable());
     this.observe();
     this.refresh();
     // One of these events follows each change of rows. Unlike a query, they also work after a rename.
@@ -107,8 +109,7 @@ export class OpenText implements SharedText {
     this.closing.emit();
     this.changed.clear();
     this.isClosed = true;
-    // Until all edits are answered, the text may still have to be listed as rejected.
-    if (this.pending === 0) this.leave.forEach((one) => one());
+    this.leave.forEach((one) => one());
   }
 
   /** Holds back the edits of others, or applies them. */
@@ -124,10 +125,10 @@ export class OpenText implements SharedText {
     return drafts;
   }
 
-  private requirePlace(): LeafPlace {
-    const { place } = this.replica;
-    if (place === undefined) throw invalid(`${this.path} is not a shared text; add x-sql.sharedText to the property`);
-    return place;
+  private requireTable(): Table {
+    const { table } = this.replica;
+    if (table === undefined) throw invalid(`${this.path} is not a shared text; add x-sql.sharedText to the property`);
+    return table;
   }
 
   private observe(): void {
@@ -147,13 +148,15 @@ export class OpenText implements SharedText {
     this.status = { version, pending };
     const { replica, readOnly, drafts } = this;
     const { doc } = replica;
-    if (this.store.status.connection !== 'closed') this.exclusively(() => replica.refresh(drafts.map(({ core }) => core)));
+    const past = pastOverlays.get(this.internals.drafts);
+    if (this.store.status.connection !== 'closed') this.exclusively(() => replica.refresh(past === undefined ? drafts.map(({ core }) => core) : [past]));
     this.place = replica.place ?? this.place;
-    this.readOnly = replica.cell === undefined || this.place?.node.schema.readOnly === true || !this.store.canWrite(this.path);
+    this.readOnly = past !== undefined || replica.table === undefined || replica.cell === undefined
+      || this.place?.node.schema.readOnly === true || !this.store.canWrite(this.path);
     if (doc !== replica.doc) {
       const isLost = Y.getState(replica.doc.store, doc.clientID) < Y.getState(doc.store, doc.clientID);
       const isDrafted = drafts.some(({ changes, lost }) => changes.includes(this.place?.path ?? '') || lost.length > 0);
-      if (isLost && isRemote && (this.pending > 0 || isDrafted)) this.listAsRejected(doc, new StoreError('conflict', 'the text was reset or deleted, or an edit of it was rejected'));
+      if (isLost && isRemote && isDrafted && this.place) this.unsent.list(this.place, readContent(doc, replica.isRich), doc.guid);
       this.observe();
       this.replaced.emit();
       doc.destroy();
@@ -165,8 +168,8 @@ export class OpenText implements SharedText {
     const { replica, drafts: [draft] } = this;
     const id = newId();
     const insert = (t: Transaction): void => {
-      const { node, key } = this.requirePlace();
-      const { name, columns } = node.updates!;
+      const { name, columns } = this.requireTable();
+      const { key } = replica.place!;
       const sql = `INSERT INTO ${quoted(name)}(${columns.map(quoted).join()}) VALUES (${columns.map(() => '?').join()})`;
       if (replica.first) t.sql(sql, [...key, newId(), replica.first(), 1]);
       t.sql(sql, [...key, id, update, null]);
@@ -174,23 +177,15 @@ export class OpenText implements SharedText {
     replica.applied.add(id);
     try {
       if (this.store.status.connection !== 'closed') this.undo.replica(this.path);
-      this.exclusively(() => (draft ? draft.transact(insert) : this.send(insert)));
+      this.exclusively(() => (draft ? draft.transact(insert) : this.store.transact(insert, { tag: this.options.tag ?? ('text' as Tag) })));
       replica.first = undefined;
     } catch (error) {
       if (!(error instanceof StoreError)) throw error;
-      this.listAsRejected(replica.doc, error);
+      const { code, message, errors } = error;
+      if (this.place) this.unsent.list(this.place, replica.value, replica.doc.guid, { code, message, errors });
     }
     // An editor cannot be updated or replaced in the middle of its own change.
     queueMicrotask(() => this.refresh());
-  }
-
-  private send(insert: (t: Transaction) => void): void {
-    const { confirmed } = this.store.transact(insert, { tag: this.options.tag ?? ('text' as Tag) });
-    this.pending++;
-    void confirmed.then(() => {
-      this.pending--;
-      if (this.isClosed) this.close();
-    });
   }
 
   private exclusively(act: () => void): void {
@@ -201,13 +196,5 @@ export class OpenText implements SharedText {
     } finally {
       this.isBusy = isBusy;
     }
-  }
-
-  /** Users cannot read Yjs updates, so the list gets the whole text as a write of the property. */
-  private listAsRejected(doc: Y.Doc, { code, message, errors }: StoreError): void {
-    if (this.place === undefined) return;
-    const { table, key, node } = this.place;
-    const values = { [node.column]: readContent(doc, this.replica.isRich) };
-    this.internals.drafts.host.rejected.add({ changes: [['u', table.name, encodeKey(key), values]] }, { code, message, errors }, doc.guid);
   }
 }

@@ -15,7 +15,7 @@ export function bindTextarea<P = Registered, K extends string = string>(
   store: Store<P>, path: TextPath<P, K>, element: HTMLTextAreaElement, options: TextOptions<P> = {},
 ): Unsubscribe {
   if (sqlOf(leafAt(store as Store, path)?.schema ?? {}).sharedText === 'rich') throw invalid(`${path} is a rich text; connect an editor with openText`);
-  const text = new OpenText(store as Store, path, options as TextOptions);
+  const text = new OpenText(store as Store, path, options as TextOptions, 'plain');
   element.readOnly = text.readOnly;
   text.subscribe(() => void (element.readOnly = text.readOnly));
   text.bind((doc) => connect(text, doc, element));

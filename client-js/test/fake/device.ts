@@ -60,6 +60,7 @@ export class FakeDevice {
       inner.onopen = () => run(() => outer.onopen?.());
       inner.onmessage = (event) => run(() => outer.onmessage?.(event));
       inner.onclose = (event) => run(() => outer.onclose?.(event));
+      inner.onerror = (event) => run(() => outer.onerror?.(event));
       sockets.push(inner);
       return outer;
     };

@@ -1,9 +1,11 @@
 /** Shared text on the real server. The tests run concurrently, because they mostly wait for compaction. */
 import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
 import * as Y from 'yjs';
-import { bindField, createUndoManager } from '../../src/index.js';
-import { openText, type SharedText, type TextOptions } from '../../src/text/index.js';
+import { bindField, createHistory, createUndoManager, lookBack } from '../../src/index.js';
+import { timers } from '../../src/sync/platform.js';
+import { openText, watchTexts, type SharedText, type TextOptions } from '../../src/text/index.js';
 import { typesOf } from '../../src/tools/typescript.js';
+import { FakeDevice } from '../fake/device.js';
 import { Random } from '../fuzz/random.js';
 import { RunningServer } from '../fuzz/running.js';
 import { User } from './user.js';
@@ -27,8 +29,20 @@ class Writer extends User {
     return this;
   }
 
+  /** The content of the rejected edits. */
+  get listed(): unknown[] {
+    return this.store.rejected.list.map(({ reason, changes }) => [reason.code, changes[0]!.values]);
+  }
+
   get content(): Y.Text {
     return this.docs.at(-1)!.getText('text');
+  }
+}
+
+/** A page that calls `watchTexts`, but opens its text only later. */
+class Watcher extends Writer {
+  protected override opened(): void {
+    watchTexts(this.store);
   }
 }
 
@@ -37,8 +51,8 @@ const users: User[] = [];
 beforeAll(() => server.start());
 afterAll(() => (users.forEach(({ store }) => store.close()), server.end()));
 
-async function join(project: string): Promise<Writer> {
-  const user = await new Writer().open(server.url, project);
+async function join(project: string, device?: FakeDevice, Page = Writer): Promise<Writer> {
+  const user = await new Page().open(server.url, project, device);
   users.push(user);
   return user.edit();
 }
@@ -187,7 +201,39 @@ describe.concurrent('a shared text', { timeout: 300_000 }, () => {
     ada.text.close();
     await bob.store.transact((t) => t.delete('note/n')).confirmed;
     await ada.connect();
-    expect(ada.store.rejected.list.map(({ changes }) => changes[0]!.values)).toContainEqual({ body: 'one two' });
+    expect(ada.listed).toEqual([['not_found', { body: 'one two' }]]);
+  });
+
+  it.each([{}, { sharedText: 'rich' }])('becomes read-only and lists offline typing if the contract changes it to %o (Y5, Y10)', async (sql) => {
+    const { ada, name } = await note('one');
+    await ada.disconnect();
+    ada.text.set('one two');
+    await server.ask('PUT', `/contracts/${name}`, contract(sql));
+    await ada.connect();
+    expect([ada.text.value, ada.text.readOnly, ada.listed]).toEqual(['one', true, [['contract_changed', { body: 'one two' }]]]);
+  });
+
+  it('is shown in a filtered copy (Y10)', async () => {
+    const { ada, project, name } = await note('one');
+    const { id } = (await server.ask('POST', '/projects', { name: `${name} copy`, from: { project, only: { note: {} } } })) as { id: string };
+    const guest = await join(id);
+    expect([guest.text.value, guest.text.readOnly]).toEqual(['one', true]);
+    ada.text.set('one two');
+    await agree('one two', guest);
+    expect(guest.docs.at(-1)!.getXmlFragment('default').toString()).toBe('<paragraph>one two</paragraph>');
+  });
+
+  it('shows a past version (Y10)', async () => {
+    const { ada, project } = await note('one');
+    ada.text.set('one two');
+    await agree('one two', ada);
+    const { version } = ada.store.status;
+    ada.text.set('three');
+    await agree('three', ada);
+    const past = await lookBack(ada.store, createHistory({ url: server.url, project }), version);
+    expect([ada.text.value, ada.text.readOnly]).toEqual(['one two', true]);
+    past.stop();
+    expect([ada.text.value, ada.text.readOnly, ada.listed]).toEqual(['three', false, []]);
   });
 
   it('can be declared and renamed while pages are open (Y1, C303)', async () => {
@@ -214,5 +260,61 @@ describe.concurrent('a shared text', { timeout: 300_000 }, () => {
   it('has the types of a string (Y1)', () => {
     const [shared, plain] = [contract(), contract({})].map((document) => typesOf(document, 'notes').split('\n').slice(1));
     expect(shared).toEqual(plain);
+  });
+});
+
+describe.concurrent('a shared text with `device`', { timeout: 300_000 }, () => {
+  /** Two windows have typed by turns without a network. `to`: the version with the text `one`. */
+  async function typedOffline(): Promise<{ windows: Writer[]; bob: Writer; project: string; device: FakeDevice; to: number }> {
+    const { bob, project } = await note('one');
+    const [device, to] = [new FakeDevice(timers), bob.store.status.version];
+    bob.text.set('one two');
+    const windows = [await join(project, device), await join(project, device)];
+    await agree('one two', bob, ...windows);
+    await Promise.all(windows.map((window) => window.disconnect()));
+    for (const [at, letter] of [...' three'].entries()) {
+      const { text } = windows[at % 2]!;
+      text.set(text.value + letter);
+      await eventually(() => expect(windows[1 - (at % 2)]!.text.value).toBe(text.value));
+    }
+    return { windows, bob, project, device, to };
+  }
+
+  async function close(windows: Writer[], device: FakeDevice): Promise<void> {
+    for (const { store } of windows) store.close();
+    await eventually(() => expect(device.held.locks).toBe(0));
+  }
+
+  it('merges the typing of closed windows with that of others (Y6)', async () => {
+    const { windows, bob, project, device } = await typedOffline();
+    await close(windows, device);
+    bob.content.insert(0, 'zero ');
+    const next = await join(project, device);
+    await agree('zero one two three', next, bob);
+    expect(next.listed).toEqual([]);
+  });
+
+  it('lists the text once for all windows if its row was deleted (Y5)', async () => {
+    const { windows, bob } = await typedOffline();
+    await bob.store.transact((t) => t.delete('note/n')).confirmed;
+    await Promise.all(windows.map((window) => window.connect()));
+    await eventually(() => windows.forEach(({ listed }) => expect(listed).toEqual([['not_found', { body: 'one two three' }]])));
+  });
+
+  it('lists typing from before a reload that a rollback has cut off (Y5)', async () => {
+    const { windows, project, device, to } = await typedOffline();
+    await close(windows, device);
+    await server.ask('POST', `/projects/${project}/rollback`, { to });
+    const next = await join(project, device, Watcher);
+    expect([next.text.value, next.listed]).toEqual(['one', [['conflict', { body: 'one two three' }]]]);
+    next.store.rejected.retry(next.store.rejected.list[0]!.id);
+    await agree('one two three', next);
+  });
+
+  it('lists the letters of typing that was rejected before any text was opened (Y5)', async () => {
+    const { windows, bob, project, device } = await typedOffline();
+    await close(windows, device);
+    await bob.store.transact((t) => t.delete('note/n')).confirmed;
+    expect((await join(project, device)).listed).toEqual([['not_found', { body: ' three' }]]);
   });
 });

@@ -3,6 +3,7 @@ import WebSocket from 'ws';
 import type { Store } from '../../src/api.js';
 import { openStoreOn } from '../../src/store/open-store.js';
 import type { Socket } from '../../src/sync/platform.js';
+import type { FakeDevice } from '../fake/device.js';
 import { until } from './playing.js';
 
 export class User {
@@ -11,12 +12,17 @@ export class User {
   private wake = (): void => undefined;
   store!: Store;
 
-  async open(url: string, project: string): Promise<this> {
+  /** With a `device`, this is one of its windows. */
+  async open(url: string, project: string, device?: FakeDevice): Promise<this> {
     const socket = (address: string): Socket => (this.socket = new WebSocket(this.connected ? address : 'ws://127.0.0.1:1')) as unknown as Socket;
-    this.store = await openStoreOn({ url, project }, { socket, awake: (fn) => ((this.wake = fn), () => undefined) });
+    this.store = await openStoreOn({ url, project, device: device !== undefined }, { socket, ...device?.window(socket), awake: (fn) => ((this.wake = fn), () => undefined) });
+    this.opened();
     await this.connect();
     return this;
   }
+
+  /** Called before the first message of the server arrives. */
+  protected opened(): void {}
 
   async disconnect(): Promise<void> {
     this.connected = false;

@@ -1,0 +1,138 @@
+/** Lists typing that did not reach its text in `store.rejected`, in a form that users can read (SPEC Y5). */
+import * as Y from 'yjs';
+import type { Rejection, Store } from '../api.js';
+import { encodeKey } from '../capture/wire.js';
+import type { Operation } from '../core/core-types.js';
+import { memo } from '../memo.js';
+import { rowPath } from '../paths/build-paths.js';
+import type { LeafPlace } from '../paths/place.js';
+import { internalsOf, type StoreInternals } from '../store/internals.js';
+import { idOf, mutationOf, operationOf, type Mutation } from '../store/rejected.js';
+import { readContent } from './content.js';
+import type { Replica } from './replica.js';
+import { textUndoOf } from './text-undo.js';
+
+interface Update {
+  /** The id of its mutation. */
+  id: string;
+  insert: Operation;
+  /** Whether the mutation has nothing but updates. */
+  isAlone: boolean;
+  /** `unknown`: this page has not seen it in the text. */
+  state: 'unknown' | 'shown' | 'listed';
+}
+
+/** The updates of a text, and its place and document at the last check. */
+interface Typing { updates: Update[]; place: LeafPlace; doc: Y.Doc }
+
+const watched = new WeakMap<Store, UnsentTyping>();
+
+/**
+ * Prepares a store for shared texts that were edited before a reload, so that this typing can be undone, and is listed
+ * in `store.rejected` if it cannot be saved. With `device`, call it directly after `openStore`.
+ */
+export function watchTexts<P>(store: Store<P>): void {
+  unsentTypingOf(store as unknown as Store);
+}
+
+export function unsentTypingOf(store: Store): UnsentTyping {
+  return memo(watched, store, () => new UnsentTyping(store));
+}
+
+/** Follows the unanswered updates of all windows and earlier pages of the user. */
+export class UnsentTyping {
+  private readonly internals: StoreInternals;
+  private readonly texts = new Map<string, Typing>();
+  /** The ids of the unanswered and the rejected mutations at the last check. */
+  private known = new Set<string>();
+  private status = { version: 0, pending: 0 };
+
+  constructor(private readonly store: Store) {
+    this.internals = internalsOf(store);
+    textUndoOf(store);
+    store.on('status', () => this.check());
+    this.check();
+  }
+
+  /** Lists a text as a write of its property. Without a `reason`, the state of the text explains it. */
+  list({ table, key, node, path }: LeafPlace, value: string, id: string, reason = this.reasonAt(path)): void {
+    this.internals.drafts.host.rejected.add({ changes: [['u', table.name, encodeKey(key), { [node.column]: value }]] }, reason, id);
+  }
+
+  private reasonAt(path: string): Rejection {
+    const { cell, table } = textUndoOf(this.store).replica(path);
+    const [code, message] = table === undefined ? ['contract_changed', 'the contract no longer has this shared text']
+      : cell === undefined ? ['not_found', 'the row of this text does not exist']
+      : this.store.canWrite(path) ? ['conflict', 'the text was reset, or an edit of it was rejected']
+      : ['forbidden', 'you may not edit this text'];
+    return { code, message, errors: [] };
+  }
+
+  private check(): void {
+    const { status: { version, pending, connection }, rejected } = this.store;
+    if (connection === 'closed') return;
+    // Without an answer or a commit, it was this user who removed any typing.
+    const isRemote = version !== this.status.version || pending < this.status.pending;
+    this.status = { version, pending };
+    const waiting = new Map(this.internals.pending().filter(({ undo }) => !undo).map(({ id, body }) => [idOf(id), body]));
+    for (const { id, mutation } of rejected.list) if (!this.known.has(id)) this.add(id, mutation);
+    for (const [id, body] of waiting) if (!this.known.has(id)) this.add(id, mutationOf(body));
+    const refused = new Set(rejected.list.map(({ id }) => id));
+    this.known = new Set([...refused, ...waiting.keys()]);
+    for (const [path, typing] of this.texts) {
+      const replica = textUndoOf(this.store).replica(path);
+      this.follow(typing, replica, isRemote);
+      const isAnswered = typing.updates.every(({ id }) => !waiting.has(id));
+      if (isAnswered) this.listLetters(typing, replica, refused);
+      for (const { id, state, isAlone } of typing.updates) if (state === 'listed' && isAlone && refused.has(id)) rejected.drop(id);
+      typing.updates = typing.updates.filter(({ id, state }) => waiting.has(id) || state === 'unknown');
+      if (isAnswered) this.texts.delete(path);
+    }
+  }
+
+  private add(id: string, { changes = [] }: Mutation): void {
+    const { loaded } = this.internals;
+    const inserts = changes.filter(([op, table]) => op === 'i' && table.endsWith('._updates')).map(operationOf);
+    for (const insert of inserts.filter(([, , , cells]) => !cells?.compacted)) {
+      const table = loaded.contract.tables.get(loaded.present(insert)[1]);
+      if (table === undefined) continue;
+      const path = rowPath(table, insert[2]);
+      const { updates } = memo(this.texts, path, (): Typing => {
+        const { place, doc } = textUndoOf(this.store).replica(path);
+        return { updates: [], place: place!, doc };
+      });
+      updates.push({ id, insert, isAlone: inserts.length === changes.length, state: 'unknown' });
+    }
+  }
+
+  /** If the text has lost updates that it had, lists it as it was before. All windows give it the same id. */
+  private follow(typing: Typing, { doc, applied, isRich, place }: Replica, isRemote: boolean): void {
+    const shown = typing.updates.filter(({ state }) => state === 'shown');
+    typing.place = place ?? typing.place;
+    if (isRemote && doc !== typing.doc && shown.some((update) => !applied.has(rowId(update)))) {
+      this.list(typing.place, readContent(typing.doc, isRich), rowId(shown.at(-1)!));
+      for (const update of shown) update.state = 'listed';
+    }
+    typing.doc = doc;
+    for (const update of typing.updates) if (update.state === 'unknown' && applied.has(rowId(update))) update.state = 'shown';
+  }
+
+  /** Of updates that were never seen in the text, only the letters are known. They follow the present text. */
+  private listLetters({ updates, place }: Typing, { value }: Replica, refused: ReadonlySet<string>): void {
+    const { core, present } = this.internals.loaded;
+    const isStored = ([, table, key]: Operation): boolean => core.tables.has(table) && core.row(table, key) !== undefined;
+    const lost = updates.filter(({ id, state, insert, isAlone }) => state === 'unknown' && (refused.has(id) ? isAlone : isStored(present(insert))));
+    const letters = lost.map(({ insert }) => lettersOf(insert[3]!.data as Uint8Array)).join('');
+    if (letters === '') return;
+    this.list(place, value === '' ? letters : `${value}\n${letters}`, `letters ${rowId(lost.at(-1)!)}`);
+    for (const update of lost) update.state = 'listed';
+  }
+}
+
+function rowId({ insert }: Update): string {
+  return insert[2].at(-1) as string;
+}
+
+function lettersOf(update: Uint8Array): string {
+  return Y.decodeUpdate(update).structs.map((item) => (item instanceof Y.Item && item.content instanceof Y.ContentString ? item.content.str : '')).join('');
+}
