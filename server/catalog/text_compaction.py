@@ -16,6 +16,7 @@ import apsw
 
 from ..errors import Rejected, ShareliteError
 from ..model import Mutation
+from ..names import BEING_IMPORTED
 from ..project import shared_text
 from ..project.project import Project
 from ..project.shared_text import Compaction, StoredText, TextId
@@ -106,6 +107,8 @@ class TextCompaction:
     async def _work(self, texts: ProjectTexts) -> None:
         project = texts.project
         try:
+            if self._catalog.projects.get(project.id).name.endswith(BEING_IMPORTED):
+                return
             async with self._catalog.hold(project.id):
                 for text in await texts.due():
                     try:

@@ -12,6 +12,7 @@ import click
 import msgspec
 from rich.console import Console
 
+from ..names import BEING_IMPORTED
 from .command_failed import CommandFailed
 from .progress import progress_bar
 from .remote_server import Remote, RemoteServer
@@ -29,7 +30,7 @@ def replay(server: RemoteServer, file: Path, name: str, public: bool) -> None:
         digest = hashlib.file_digest(content, "sha256")
     digest.update(name.encode())
     client = digest.hexdigest()[:32]
-    hidden = f"{name} ({client[:8]} is being imported)"
+    hidden = f"{name} ({client[:8]}{BEING_IMPORTED}"
     project = _unfinished(server, hidden) or server.ask(
         "POST", "/v1/projects", {"name": hidden, "contract": contract, "public": False}
     )
