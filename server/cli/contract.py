@@ -14,7 +14,7 @@ import click
 from ..errors import ContractInvalid
 from ..schema.contract_files import SUFFIX, read
 from ..sql_syntax import quoted
-from .remote_server import ADDRESS, RemoteServer, pass_server, server_options
+from .remote_server import ADDRESS, RemoteServer, error_line, pass_server, server_options
 
 FILE = click.Path(exists=True, dir_okay=False, path_type=Path)
 
@@ -60,7 +60,7 @@ def check(files: tuple[Path, ...]) -> None:
 @click.option("--name", help="The name of the contract on the server. Default: the file name.")
 @click.option("--dry-run", is_flag=True, help="Only show what would happen.")
 @click.option("--yes", is_flag=True, help="Upgrade every project that can be upgraded, even if values are lost.")
-@click.option("--json", "as_json", is_flag=True, help="Print the JSON response of the server.")
+@click.option("--json", "as_json", is_flag=True, help="Print the plan as JSON; `pushed` says if it was carried out.")
 @pass_server
 def push(server: RemoteServer, file: Path, name: str | None, dry_run: bool, yes: bool, as_json: bool) -> None:
     """Upload a contract to the server and upgrade the projects that use it.
@@ -71,27 +71,29 @@ def push(server: RemoteServer, file: Path, name: str | None, dry_run: bool, yes:
     found = read(file)
     path = f"/v1/contracts/{quote(name or found.name, safe='')}"
     plan = server.ask("PUT", f"{path}?dry_run=true", found.document, None)
-    invalid = [each for each in plan["projects"] if each["problem"]]
-    losing = [each for each in plan["projects"] if each["losses"] and not each["problem"]]
-    needs_decision = bool(invalid or losing) and not yes
+    needs_decision = any(each["problem"] or each["losses"] for each in plan["projects"]) and not yes
     is_done = not dry_run and not needs_decision
     done = server.ask("PUT", f"{path}?lose_data={str(yes).lower()}", found.document, None) if is_done else plan
     invalid = [each for each in done["projects"] if each["problem"]]
+    failed = {each["id"] for each in invalid}
+    valid = [each for each in plan["projects"] if each["summary"] and each["id"] not in failed]
+    losing, changed = [each for each in valid if each["losses"]], [each for each in valid if not each["losses"]]
     if as_json:
-        click.echo(json.dumps(done, indent=2, ensure_ascii=False))
+        click.echo(json.dumps({**done, "pushed": is_done}, indent=2, ensure_ascii=False))
     else:
         click.echo(f"{plan['name']}: version {plan['version']}")
-        changed = [each for each in plan["projects"] if each["steps"] and each not in (*invalid, *losing)]
+        for line in dict.fromkeys(line for each in plan["projects"] for line in each["summary"]):
+            click.echo(f"  {line}")
         _show("upgraded" if is_done else "can be upgraded", changed)
-        if plan["projects"] and not (changed or losing or invalid):
-            click.echo("No tables change.")
+        if plan["projects"] and not (valid or invalid):
+            click.echo("All projects have this contract already.")
         _show("upgraded, with losses" if is_done else "would lose values", losing, is_done)
         _show("not upgraded, because of invalid rows" if is_done else "with rows that the contract forbids", invalid)
     if needs_decision and not as_json:
         options = [] if server.url == os.environ.get("SHARELITE_URL", ADDRESS) else ["--url", server.url]
         command = ["sharelite", "contract", *options, "push", str(file), *(["--name", name] if name else []), "--yes"]
         click.echo("Nothing was changed." + (" Correct the rows, then push again." if invalid else ""))
-        if losing or changed:
+        if valid:
             what = "upgrade the projects with valid rows" if invalid else "go on"
             click.echo(f"To {what}{' and lose these values' if losing else ''}:\n  {shlex.join(command)}")
     if needs_decision or invalid:
@@ -107,8 +109,7 @@ def _show(what: str, projects: list[dict[str, Any]], is_lost: bool = False) -> N
         for line in [*project["losses"], *reasons]:
             click.echo(f"    {line}")
         for each in [*project["lost"], *project["errors"]]:
-            key = json.dumps(each["key"], ensure_ascii=False)
-            click.echo(f"      {each['table']} {key} {each['pointer'] or ''}: {each['message']}")
+            click.echo(f"      {error_line(each)}")
         if is_lost:
             for table in dict.fromkeys(each["table"] for each in project["lost"]):
                 command = ["sharelite", "sql", project["name"], "--at", str(project["version"])]

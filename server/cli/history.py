@@ -3,13 +3,14 @@
 from __future__ import annotations
 
 import json
+import shlex
 import time
 from typing import Any
 from urllib.parse import urlencode
 
 import click
 
-from .remote_server import Remote, RemoteServer, pass_server, server_options
+from .remote_server import Remote, RemoteServer, error_line, pass_server, server_options
 from .text_table import print_table
 
 
@@ -137,7 +138,10 @@ def diff(server: RemoteServer, project: str, start: str, end: str | None, as_jso
         found = server.ask("GET", f"{_at(server, project)}/diff?{urlencode(query)}")
         for row in found["rows"]:
             who = found["commits"][str(row["version"])]["by"]
-            click.echo(json.dumps(row) if as_json else f"{_as_text(row['change'])}  ({who}, version {row['version']})")
+            if as_json:
+                click.echo(json.dumps(row))
+            elif not row["change"][1].endswith("._updates"):  # the property shows the change of a shared text
+                click.echo(f"{_as_text(row['change'])}  ({who}, version {row['version']})")
         if found["next"] is None:
             break
         query |= {"after": found["next"], "to": found["to"]}
@@ -160,10 +164,9 @@ def rollback(server: RemoteServer, project: str, version: str, dry_run: bool, pa
     result = server.ask("POST", f"{_at(server, project)}/rollback", body)
     _show_rows(result)
     for error in result["left"]:
-        click.echo(f"not restored: {error.get('table')} {error.get('key', '')}: {error['message']}", err=True)
+        click.echo(f"not restored: {error_line(error)}", err=True)
     if result["changed"]:
-        new, restored = result["version"], result["restored"]
-        click.echo(f"version {new} restores version {restored}; undo with: rollback {new - 1}")
+        click.echo(f"version {result['version']} restores version {result['restored']}; {_undo_hint(project, result)}")
 
 
 @history.command()
@@ -186,11 +189,15 @@ def merge(server: RemoteServer, project: str, other: str, prefer: str | None, dr
     result = server.ask("POST", f"{_at(server, project)}/merge", body)
     _show_rows(result)
     for each in result["conflicts"]:
-        click.echo(f"conflict: {each['table']} {json.dumps(each['key'])}: {each['message']}", err=True)
+        click.echo(f"conflict: {error_line(each)}", err=True)
     if (unnamed := result["conflicting"] - len(result["conflicts"])) > 0:
         click.echo(f"{unnamed:,} more conflicts", err=True)
     if result["changed"]:
-        click.echo(f"merged as version {result['version']}; undo with: rollback {result['version'] - 1}")
+        click.echo(f"merged as version {result['version']}; {_undo_hint(project, result)}")
+
+
+def _undo_hint(project: str, result: dict[str, Any]) -> str:
+    return f"undo with: sharelite history rollback {shlex.quote(project)} {result['version'] - 1}"
 
 
 def _show_rows(result: dict[str, Any]) -> None:

@@ -129,15 +129,17 @@ def _decoded(response: httpx.Response) -> dict[str, Any]:
         raise Remote(_error_text(response), response.status_code) from None
 
 
+def error_line(error: Mapping[str, Any]) -> str:
+    """A validation error with its table, key and JSON pointer."""
+    row = " ".join([error.get("table") or "", *map(str, error.get("key") or ())]).strip()
+    return f"{row + (error.get('pointer') or '') or '/'}: {error['message']}"
+
+
 def _error_text(response: httpx.Response) -> str:
-    """The message of an error response, and each validation error with the table, the key and a JSON pointer."""
+    """The message of an error response, and its validation errors."""
     try:
         error = response.json()["error"]
-        lines = [error["message"]]
-        for each in error["errors"]:
-            row = " ".join([each.get("table") or "", *map(str, each.get("key") or ())]).strip()
-            lines.append(f"  {row}{each.get('pointer') or ''}".ljust(3, "/") + f": {each['message']}")
-        return "\n".join(lines)
+        return "\n  ".join([error["message"], *map(error_line, error["errors"])])
     except (ValueError, KeyError, TypeError):
         if response.status_code == httpx.codes.REQUEST_ENTITY_TOO_LARGE:  # the server's own 413 has a JSON body
             size = len(response.request.content)

@@ -15,7 +15,7 @@ from ..pipeline.schema_change import schema_change
 from ..pipeline.write_pipeline import WritePipeline
 from ..schema.contract import Contract
 from ..schema.contract_column import describe_value
-from ..schema.contract_upgrade import plan
+from ..schema.contract_upgrade import plan, summary
 from ..schema.upgrade_losses import Loss
 from ..sync.wire_format import encode_key
 from .worker_pool import Workers, uncancelled
@@ -32,6 +32,7 @@ class UpgradeReport(Struct, frozen=True):
     """
 
     version: int
+    summary: tuple[str, ...] = ()
     steps: tuple[str, ...] = ()
     losses: tuple[str, ...] = ()
     lost: tuple[ValidationError, ...] = ()
@@ -60,7 +61,8 @@ async def follow(
             return UpgradeReport(project.version)
         upgrade = plan(project.contract, contract)
         losses, lost = await project.read(lambda connection: lost_values(connection, upgrade.losses))
-        report = UpgradeReport(project.version, tuple(upgrade.steps), (*upgrade.reasons, *losses), tuple(lost))
+        lines = tuple(summary(project.contract, contract)) or ("change only rules, options or descriptions",)
+        report = UpgradeReport(project.version, lines, tuple(upgrade.steps), (*upgrade.reasons, *losses), tuple(lost))
         change = schema_change(contract, upgrade.steps, upgrade.to_check)
         if dry_run:
             try:

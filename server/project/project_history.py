@@ -325,9 +325,8 @@ class History:
                 ]
                 errors += lost_values(then, plan(former, present).losses)[1]
                 if errors and not fitting:
-                    raise Rejected(
-                        "contract_changed", f"the contract has changed since: {errors[0].message}", tuple(errors)
-                    )
+                    why = f"the contract has changed since: {errors[0].message}. Use `partial` to restore the rest"
+                    raise Rejected("contract_changed", why, tuple(errors))
                 return RollbackPlan(VersionDiff(base), list(changes_back_to(now, then, earlier)), tuple(errors))
 
         return await self._project.readers.query(compared)

@@ -6,9 +6,8 @@ Afterwards the caller must validate the rows of the tables in `to_check` against
 
 from __future__ import annotations
 
-from collections.abc import Collection, Mapping
+from collections.abc import Collection, Iterator, Mapping
 from dataclasses import dataclass, field
-from itertools import chain
 from typing import NamedTuple
 
 from ..model import Change
@@ -20,7 +19,7 @@ from .stored_triggers import changed
 from .table_changes import altered_objects, columns_to_check
 from .table_ddl import column_text, create_index, create_table, create_view, reference_text
 from .table_rebuild import can_rebuild, rebuild, upgraded
-from .upgrade_losses import Loss, losses
+from .upgrade_losses import Loss, losses, lost_updates
 
 
 @dataclass(frozen=True)
@@ -59,8 +58,39 @@ def plan(old: Contract, new: Contract) -> Upgrade:
     triggers, new_triggers = changed(old.triggers, new.triggers, bool(steps))
     steps = [*(f"DROP TRIGGER {quoted(name)}" for name in triggers), *steps, *new_triggers]
     kept = {each.stored.name: each.new for each in plans if not each.recreated}
-    lost = (losses(table, kept.get(name), renames.columns.get(name, {})) for name, table in old.tables.items())
-    return Upgrade(steps, reasons, to_check, changes, tuple(chain.from_iterable(lost)))
+    lost: list[Loss] = []
+    for name, table in old.tables.items():
+        if name in old.shared_texts:
+            after = new.shared_texts[kept[name].name][1] if name in kept else None
+            lost += lost_updates(table, old.shared_texts[name][1], after)
+        else:
+            lost += losses(table, kept.get(name), renames.columns.get(name, {}))
+    return Upgrade(steps, reasons, to_check, changes, tuple(lost))
+
+
+def summary(old: Contract, new: Contract) -> Iterator[str]:
+    """Describe, for people, which tables and properties are removed, renamed, converted and added."""
+    renames = Renames(old.tables, new.tables)
+    for name, table in old.tables.items():
+        if name in old.shared_texts:
+            continue
+        if name not in renames.tables:
+            yield f"remove table {name}"
+            continue
+        after, names = new.tables[renames.tables[name]], renames.columns[name]
+        if after.name != name:
+            yield f"rename table {name} to {after.name}"
+        for column in table.properties:
+            if (now := after.columns.get(names.get(column.name, ""))) is None:
+                yield f"remove {name}.{column.name}"
+                continue
+            if now.name != column.name:
+                yield f"rename {name}.{column.name} to {now.name}"
+            if not column.has_type_of(now):
+                yield f"convert {after.name}.{now.name} from {column.type_name} to {now.type_name}"
+        yield from (f"add {after.name}.{each.name}" for each in after.properties if each.name not in names.values())
+    kept = {*renames.tables.values(), *new.shared_texts}
+    yield from (f"add table {name}" for name in new.tables if name not in kept)
 
 
 class EarlierTable(NamedTuple):

@@ -27,19 +27,26 @@ class Loss(NamedTuple):
 def losses(old: Table, new: Table | None, names: dict[str, str]) -> Iterator[Loss]:
     """`new`: None if the rows are not kept. `names`: the new names of the old columns."""
     if new is None and not old.singleton:
-        yield Loss(old.name, None, "would be lost", _query(old, "NULL", "1"))
+        yield Loss(old.name, None, "cannot be kept", _query(old, "NULL", "1"))
         return
     for column in old.columns.values():
         after = None if new is None else new.columns.get(names.get(column.name, column.name))
         value = quoted(column.name)
         if after is None and column.name != "_id":
-            yield Loss(old.name, column, "would be lost", _query(old, value, f"{value} IS NOT NULL"))
+            yield Loss(old.name, column, "cannot be kept", _query(old, value, f"{value} IS NOT NULL"))
         elif after is not None and not column.has_type_of(after):
             value = shown_before(old, column, after)
             lost = f"{value} IS NOT NULL AND {converted(value, column, after)} IS NULL"
             if column.form == "json":  # an empty list becomes a missing value
                 lost += f" AND {value}<>'[]'"
             yield Loss(old.name, column, f"cannot be converted to {after.type_name}", _query(old, value, lost))
+
+
+def lost_updates(updates: Table, old: Column, new: Column | None) -> Iterator[Loss]:
+    """The updates of a shared text that its property does not include: new typing, or any formatting."""
+    if new is None or new.shared_text != old.shared_text:
+        what, condition = ("formatting", "1") if old.shared_text == "rich" else ("recent typing", "compacted IS NOT 1")
+        yield Loss(updates.name, None, f"with {what} cannot be kept", _query(updates, "NULL", condition))
 
 
 def _query(table: Table, value: str, condition: str) -> str:

@@ -259,9 +259,9 @@ def test_a_destructive_contract_requires_an_explicit_migration(server: Serving) 
     planned = server.http.put(contract, params={"dry_run": True}, json=smaller).json()
     assert (planned["version"], server.http.get(contract).json()["version"]) == (2, 1)
     (told,) = planned["projects"]
-    assert (told["id"], told["problem"], told["losses"]) == (project, None, ["note.text: 1 value would be lost"])
+    assert (told["id"], told["problem"], told["losses"]) == (project, None, ["note.text: 1 value cannot be kept"])
     (left,) = server.http.put(contract, json=smaller).json()["projects"]
-    assert "1 value would be lost" in left["problem"]
+    assert "1 value cannot be kept" in left["problem"]
     assert server.http.get(at).json()["outdated"]
     (done,) = server.http.put(contract, params={"lose_data": True}, json=smaller).json()["projects"]
     assert (done["problem"], done["version"]) == (None, 3)

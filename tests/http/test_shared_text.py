@@ -16,7 +16,8 @@ from pycrdt import Doc, Text
 
 from sharelite.app import create_app
 from sharelite.auth import Identity
-from tests.support.http_project import Plan
+from sharelite.names import BEING_IMPORTED
+from tests.support.http_project import Plan, error
 from tests.support.import_export import exported
 from tests.support.in_process_cluster import in_process_cluster
 from tests.support.server_thread import PATIENCE, Serving
@@ -131,6 +132,78 @@ def test_a_csv_export_has_the_updates(plan: Plan) -> None:  # Y1
     plan.do(*typed("one"))
     with ZipFile(BytesIO(exported(plan.http, plan.id, "csv"))) as archive:
         assert len(archive.read(f"{UPDATES}.csv").splitlines()) == 2
+
+
+def fork(server: Serving, plan: Plan, name: str = "") -> Plan:
+    body = {"name": server.new_name() + name, "from": {"project": plan.id}}
+    return Plan.there(server, server.http.post("/v1/projects", json=body).json()["id"])
+
+
+def test_typing_in_a_fork_is_merged_and_can_be_continued(server: Serving, plan: Plan) -> None:  # Y11
+    first, second, third = typed("one", " two", " three")
+    plan.do(first)
+    other = fork(server, plan)
+    other.do(second)
+    wait_for(other, "one two")
+    wait_for(plan, "one")
+    plan.http.post(f"{plan.at}/merge", json={"from": other.id, "prefer": "there"}).raise_for_status()
+    plan.do(third)
+    wait_for(plan, "one two three")
+
+
+def test_a_text_that_both_projects_changed_is_a_conflict(server: Serving, plan: Plan) -> None:  # Y11
+    other = fork(server, plan)
+    (here, more), there = typed("here", "!"), typed("there")
+    plan.do(here)
+    other.do(*there)
+    wait_for(plan, "here")
+    wait_for(other, "there")
+    assert error(plan.http.post(f"{plan.at}/merge", json={"from": other.id})) == (409, "conflict")
+    plan.http.post(f"{plan.at}/merge", json={"from": other.id, "prefer": "here"}).raise_for_status()
+    plan.do(more)
+    wait_for(plan, "here!")
+
+
+def test_a_rollback_restores_typing_that_the_property_did_not_have_yet(plan: Plan) -> None:  # Y11
+    version = plan.do(*typed("one"))
+    wait_for(plan, "one")
+    plan.do(["d", "note", ["n"]])
+    plan.back(version)
+    wait_for(plan, "one")
+
+
+def test_nothing_is_compacted_while_a_history_is_imported(server: Serving, plan: Plan) -> None:  # Y2, J21
+    importing = fork(server, plan, BEING_IMPORTED)
+    version = importing.do(*typed("one"))
+    plan.do(*typed("later"))
+    wait_for(plan, "later")
+    assert importing.do(["u", "note", ["n"], {}]) == version
+    plan.http.patch(importing.at, json={"name": server.new_name()}).raise_for_status()
+    wait_for(importing, "one")
+
+
+@pytest.mark.parametrize(
+    ("before", "after", "compacted", "lost"),
+    [
+        ("plain", None, True, None),
+        ("plain", None, None, "recent typing"),
+        ("plain", "rich", None, "recent typing"),
+        ("rich", "plain", True, "formatting"),
+        ("rich", "rich", None, None),
+    ],
+)
+def test_a_contract_change_reports_what_only_the_updates_have(
+    server: Serving, before: str, after: str | None, compacted: bool | None, lost: str | None
+) -> None:  # Y10
+    plan = Plan(server, contract(sharedText=before))
+    waiting = typed("missing", "one")[1]  # the server leaves it as it is
+    waiting[3]["compacted"] = compacted
+    plan.do(["i", "note", ["n"], {}], waiting)
+    document = contract(sharedText=after, index=True)
+    if after is None:
+        del document["properties"]["note"]["items"]["properties"]["body"]["x-sql"]
+    (report,) = plan.http.put(f"/v1/contracts/{plan.contract}?dry_run=true", json=document).json()["projects"]
+    assert report["losses"] == ([f"{UPDATES}: 1 row with {lost} cannot be kept"] if lost else [])
 
 
 def varint(number: int) -> bytes:

@@ -44,13 +44,15 @@ class ContractPush(Struct):
 class PushedProject(Struct):
     """A project that uses the contract. It follows if there are no `losses` (or with `lose_data`) and no `problem`.
 
-    `losses`: how many values of which properties would be lost; `lost`: the first 20 of each property; `problem`: why
-    it cannot follow; `errors`: the invalid values; `steps`: the SQL statements that change its tables.
+    `summary`: what changes, empty if it has this contract already; `steps`: the SQL statements for that; `losses`: how
+    many values of which properties would be lost; `lost`: the first 20 of each property; `problem`: why it cannot
+    follow; `errors`: the invalid values.
     """
 
     id: str
     name: str
     version: int
+    summary: tuple[str, ...]
     steps: tuple[str, ...]
     losses: tuple[str, ...]
     lost: tuple[ValidationError, ...]

@@ -253,7 +253,7 @@ def test_a_destructive_contract_requires_a_migration(tmp_path: Path) -> None:  #
             await catalog.contracts.put("scene", narrower, "ann")
             assert project.version == 2
             _, (planned,) = await catalog.contracts.push("scene", narrower, "ann", dry_run=True, lose_data=False)
-            assert planned.report.losses == ("scene.title: 1 value would be lost",) and project.version == 2
+            assert planned.report.losses == ("scene.title: 1 value cannot be kept",) and project.version == 2
             _, (rejected,) = await catalog.contracts.push("scene", narrower, "ann", dry_run=False, lose_data=False)
             assert rejected.report.problem is not None and project.version == 2
             _, (done,) = await catalog.contracts.push("scene", narrower, "ann", dry_run=False, lose_data=True)

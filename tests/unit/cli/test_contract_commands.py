@@ -86,10 +86,11 @@ def test_push_stops_before_values_are_lost(server: Serving, tmp_path: Path) -> N
     file = write(tmp_path, "plan", one_table({"height": {"type": "number"}}))
     stopped = run(server, "push", file)
     assert (stopped.exit_code, stopped.output.splitlines()[1:]) == (1, [
+        "  convert t.height from string to number",
         "1 project would lose values:",
         "  plan",
         "    t.height: 1 value cannot be converted to number",
-        """      t ["b"] /height: 'high' cannot be converted to number""",
+        "      t b/height: 'high' cannot be converted to number",
         "Nothing was changed.",
         "To go on and lose these values:",
         f"  sharelite contract --url {server.url} push {file} --yes",
@@ -110,9 +111,27 @@ def test_push_names_the_rows_that_violate_the_contract(server: Serving, tmp_path
     for options in ((), ("--yes",), ("--dry-run",)):
         stopped = run(server, "push", file, *options)
         assert stopped.exit_code == 1
-        assert """      t ["k"] /a: """ in stopped.output
+        assert "      t k/a: " in stopped.output and "project upgraded" not in stopped.output
     told = json.loads(run(server, "push", file, "--json").output)
-    assert told["projects"][0]["errors"][0]["key"] == ["k"]
+    assert (told["pushed"], told["projects"][0]["errors"][0]["key"]) == (False, ["k"])
+
+
+def test_push_lists_what_changes_and_the_rows_of_a_removed_table(server: Serving, tmp_path: Path) -> None:  # C51, W14
+    before = one_table({"a": TEXT, "b": TEXT})
+    before["properties"]["old"] = one_table({})["properties"]["t"]
+    good(run(server, "push", write(tmp_path, "less", before)))
+    project(server, "less", ["i", "old", ["k"], {}])
+    after = one_table({"c": {**TEXT, "x-sql": {"renamedFrom": "a"}}, "d": TEXT})
+    assert run(server, "push", write(tmp_path, "less", after)).output.splitlines()[1:9] == [
+        "  rename t.a to c",
+        "  remove t.b",
+        "  add t.d",
+        "  remove table old",
+        "1 project would lose values:",
+        "  less",
+        "    old: 1 row cannot be kept",
+        "      old k: the row cannot be kept",
+    ]
 
 
 def test_the_message_of_a_rejected_contract_is_printed(server: Serving, tmp_path: Path) -> None:  # C27

@@ -150,7 +150,7 @@ def test_a_destructive_upgrade_needs_the_flag(tmp_path: Path) -> None:  # C51
 
     async def scenario(project: Project, ann: Client) -> None:
         await project.mutate(ann.mutation(insert("note", "a", size=5)))
-        assert (await project.upgrade(narrower, "ann", dry_run=True)).losses == ("note.size: 1 value would be lost",)
+        assert (await project.upgrade(narrower, "ann", dry_run=True)).losses == ("note.size: 1 value cannot be kept",)
         with pytest.raises(Rejected, match="size"):
             await project.upgrade(narrower, "ann")
         assert project.version == 2

@@ -102,10 +102,10 @@ def test_columns_stand_in_the_order_of_the_contract(after: tuple[str, ...]) -> N
 
 
 LOSING: dict[str, tuple[dict[str, Any], dict[str, Any], str]] = {
-    "a table less": (changed(t({}), u=OTHER), t({}), "u: 1 row would be lost"),
-    "a property less": (t({"a": TXT}), t({}), "t.a: 1 value would be lost"),
+    "a table less": (changed(t({}), u=OTHER), t({}), "u: 1 row cannot be kept"),
+    "a property less": (t({"a": TXT}), t({}), "t.a: 1 value cannot be kept"),
     "another type": (t({"a": TXT}), t({"a": INT}), "t.a: 1 value cannot be converted to integer"),
-    "now a single row": (t({}), changed(t({}), t=SINGLE), "t: 1 row would be lost"),
+    "now a single row": (t({}), changed(t({}), t=SINGLE), "t: 1 row cannot be kept"),
 }
 
 
