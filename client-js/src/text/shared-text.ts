@@ -176,7 +176,7 @@ export class OpenText implements SharedText {
     };
     replica.applied.add(id);
     try {
-      if (this.store.status.connection !== 'closed') this.undo.replica(this.path);
+      if (this.store.status.connection !== 'closed' && !this.unsent.follows(this.path)) this.undo.replica(this.path);
       this.exclusively(() => (draft ? draft.transact(insert) : this.store.transact(insert, { tag: this.options.tag ?? ('text' as Tag) })));
       replica.first = undefined;
     } catch (error) {

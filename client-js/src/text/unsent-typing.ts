@@ -54,6 +54,11 @@ export class UnsentTyping {
     this.check();
   }
 
+  /** Whether the replica for undo is up to date, because the text has unanswered updates. */
+  follows(path: string): boolean {
+    return this.texts.has(path);
+  }
+
   /** Lists a text as a write of its property. Without a `reason`, the state of the text explains it. */
   list({ table, key, node, path }: LeafPlace, value: string, id: string, reason = this.reasonAt(path)): void {
     this.internals.drafts.host.rejected.add({ changes: [['u', table.name, encodeKey(key), { [node.column]: value }]] }, reason, id);
