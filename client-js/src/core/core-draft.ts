@@ -96,9 +96,9 @@ export class CoreDraft {
       const [op, table, key, now] = intent;
       const types = tables.get(table)?.types;
       const gone = types && op !== 'd' ? Object.keys(now).filter((column) => !types.has(column)) : [];
-      if (types === undefined || key.length !== tables.get(table)!.key.length) return this.setAside(intent, new CannotApply('invalid', `there is no table ${table} with this key`, table, key));
+      if (types === undefined || key.length !== tables.get(table)!.key.length) return this.setAside(intent, new CannotApply('invalid', `there is no table ${table} with this key`, table));
       if (gone.length === 0) return [];
-      const error = new CannotApply('invalid', `${table} no longer has ${gone.join(', ')}`, table, key);
+      const error = new CannotApply('invalid', `${table} has no ${gone.join(', ')}`, table, key);
       const operation: Operation = ['u', table, key, pick(now!, gone)];
       this.aside.push({ operation, error, base: this.baseOf(intent, gone) });
       this.net.release(intent, gone);
@@ -258,8 +258,9 @@ export function asideOf(change: Change, saved = false): Aside {
 /** Splits a failed update or an invalid insert into its properties, which may apply separately, unless the row is gone. */
 export function apart({ operation, error }: Failure): Operation[] {
   const [op, table, key, now] = operation;
-  const { code } = error as CannotApply;
-  if (op === 'd' || (op === 'u' ? code === 'not_found' : code !== 'invalid')) return [operation];
+  // An error without a key is about the table.
+  const { code, key: about } = error as CannotApply;
+  if (op === 'd' || (op === 'u' ? code === 'not_found' : code !== 'invalid' || !about)) return [operation];
   const updates = Object.keys(now).map((column): Operation => ['u', table, key, pick(now, [column])]);
   return op === 'u' ? updates : [[op, table, key, row()], ...updates];
 }

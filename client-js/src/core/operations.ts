@@ -73,14 +73,14 @@ export class Operations {
 
   private table(name: string, key: Key): TableInfo {
     const table = this.tables.get(name);
-    if (table === undefined) throw new CannotApply('invalid', `there is no table ${name}`, name, key);
+    if (table === undefined) throw new CannotApply('invalid', `there is no table ${name}`, name);
     if (key.length === table.key.length) return table;
-    throw new CannotApply('invalid', `the key of ${name} has ${table.key.length} parts, not ${key.length}`, name, key);
+    throw new CannotApply('invalid', `the key of ${name} has ${table.key.length} parts, not ${key.length}`, name);
   }
 
   private insert(table: TableInfo, key: Key, now: Row): void {
-    const known = this.columnsOf(table, key, now);
     if (this.exists(table, key)) throw new CannotApply('exists', `${table.name} ${keyText(key)} already exists`, table.name, key);
+    const known = this.columnsOf(table, key, now);
     this.references?.checkParents(table.name, key);
     const cells = properties(table).map((column) => (known.includes(column) ? (now[column] ?? null) : null));
     this.db.run(insertSql(table), [...key, ...cells]);
