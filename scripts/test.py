@@ -38,10 +38,12 @@ PORTABLE = (
     "tests/unit/cluster/test_poller.py",
     "tests/unit/storage/test_backup_stores.py",
     "tests/compat/test_any_platform.py",
+    "tests/compat/test_open_files.py",
     "tests/http/test_backup_restore.py",
     "tests/http/test_driver.py",
     "tests/http/test_forks.py",
     "tests/http/test_imports.py",
+    "tests/http/test_shared_text.py",
     "tests/cluster/test_divergence.py",
     "tests/crash/test_damaged_files.py",
 )

@@ -13,6 +13,8 @@ from hypothesis import is_hypothesis_test, settings
 from xdist.scheduler import LoadGroupScheduling
 from xdist.workermanage import WorkerController
 
+from sharelite.platforms import system
+
 LONG = bool(os.environ.get("SHARELITE_LONG"))
 MEMORY = Path("/dev/shm")
 #: Bytes. More than a whole run uses at any time.
@@ -22,6 +24,8 @@ ROOM = 4 << 30
 # (tests/support/faulty_disk.py). Hence test files are in memory. TMPDIR passes the folder to child processes.
 if "TMPDIR" not in os.environ and MEMORY.is_dir() and shutil.disk_usage(MEMORY).free > ROOM:
     tempfile.tempdir = os.environ["TMPDIR"] = str(MEMORY)
+
+system.allow_open_files(10_000)  # macOS allows 256 by default, and servers also run in the process of the tests
 
 # Normal runs always try the same examples; the long run tries new ones.
 settings.register_profile("every run", deadline=None, max_examples=40, derandomize=True, database=None)

@@ -9,7 +9,6 @@ from __future__ import annotations
 
 import time
 from collections.abc import Callable, Iterator
-from contextlib import closing
 from functools import partial
 from hashlib import sha256
 from pathlib import Path
@@ -24,11 +23,11 @@ from ..catalog.project_folders import WHOLE
 from ..config import BackupPolicy
 from ..errors import Damaged, ShareliteError
 from ..model import Base
+from ..platforms import system
 from ..storage.files import Files
 from ..storage.object_store import ObjectNotFound, ObjectStore, ObjectStoreError, in_parallel
 from ..storage.snapshots.chunk_store import ChunkStore
-from ..storage.snapshots.manifest import CHUNK, SnapshotHash
-from ..storage.snapshots.manifest import decode as decode_manifest
+from ..storage.snapshots.manifest import CHUNK, SnapshotHash, read_manifest
 from ..storage.snapshots.snapshot_store import BASE_SNAPSHOT
 from ..sync import digests
 from ..sync.log_recovery import based_on
@@ -124,7 +123,7 @@ class Uploader:
         """Upload all new log entries. `check` raises an exception if the upload was cancelled. Raises ObjectStoreError,
         BackupIndexChanged, Damaged, apsw errors and OSError."""
         address = self._backup.address
-        with closing(self._files.log(Path(task.folder) / "log.db", read_only=True)) as reader:
+        with self._files.reading_log(Path(task.folder)) as reader:
             ((epoch,),) = reader.execute(EPOCH).fetchall()
             end = last_complete_position(reader)
             found = self._find_index(task, str(epoch), _digest_at(reader, 1))
@@ -166,7 +165,7 @@ class Uploader:
         """Mark all projects that the log of this server's catalog deletes, in case the server was killed before it
         reported a deletion. Projects of other servers are not affected."""
         stored = {name.name.split("/")[1] for name in self._backup.names(PROJECTS)}
-        with closing(self._files.log(catalog / "log.db", read_only=True)) as reader:
+        with self._files.reading_log(catalog) as reader:
             for project in stored & deleted(reader):
                 self.delete(project)
 
@@ -213,7 +212,7 @@ class Uploader:
         """The chunks of a base file. Raises Damaged at the end if the hash does not match."""
         path = Path(task.folder) / f"base-{base.hash}.db"
         if base.snapshot and path.with_suffix(BASE_SNAPSHOT).exists():
-            manifest = decode_manifest(path.with_suffix(BASE_SNAPSHOT).read_bytes(), str(path))
+            manifest = read_manifest(path.with_suffix(BASE_SNAPSHOT))
             yield from (self._chunks.read(manifest.chunk(index)) for index in range(manifest.count()))
             return
         hash = SnapshotHash() if base.snapshot else sha256()
@@ -253,7 +252,8 @@ class Uploader:
 
     def _upload_snapshot(self, task: UploadTask, index: BackupIndex) -> BackupIndex:
         """Upload the newest snapshot, if it is missing, and remove old ones from the index."""
-        manifest = None if task.snapshot is None else decode_manifest(Path(task.snapshot).read_bytes(), task.snapshot)
+        with system.using(task.folder):
+            manifest = None if task.snapshot is None else read_manifest(task.snapshot)
         newest = index.snapshots[-1] if index.snapshots else None
         if manifest is not None and manifest.epoch == index.epoch and (newest is None or newest.seq < manifest.seq):
             name, document, known = of_snapshot(manifest), pieces(manifest), set[str]()

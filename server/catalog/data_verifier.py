@@ -19,7 +19,7 @@ from ..errors import Damaged
 from ..storage.files import Files
 from ..storage.project_databases import ProjectDatabases
 from ..storage.snapshots.chunk_store import ChunkStore
-from ..storage.snapshots.manifest import CHUNK, decode, parse_name
+from ..storage.snapshots.manifest import CHUNK, parse_name, read_manifest
 from ..storage.snapshots.snapshot_store import BASE_SNAPSHOT, FOLDER
 from ..sync import digests
 from ..sync.apply_changes import POSITION, describe_file_error
@@ -131,7 +131,7 @@ class Verifier:
         with closing(self._databases(project).log_reader()) as reader:
             known = {snapshot.seq: snapshot.hash for snapshot in published(reader)}
         for path in project.folder.glob(f"base-*{BASE_SNAPSHOT}"):
-            manifest = decode(path.read_bytes(), str(path))
+            manifest = read_manifest(path)
             for index in range(manifest.count()):
                 self._needed[manifest.chunk(index)].append((project.name, 1, manifest.length(index)))
         for path in sorted((project.folder / FOLDER).glob("*")):
@@ -139,7 +139,7 @@ class Verifier:
             if name is None:
                 continue
             try:
-                manifest = decode(path.read_bytes(), str(path))
+                manifest = read_manifest(path)
             except Damaged as problem:
                 self.findings.append(Finding(project.name, str(problem), (name.version,)))
                 continue
@@ -178,7 +178,7 @@ class Verifier:
 
     def _chunks(self) -> None:
         folder = self._data / "chunks"
-        there = {path.name for path in folder.iterdir()} if folder.exists() else set()
+        there = {path.name for path in folder.glob("[!.]*")}
         self.unneeded = len(there - {chunk.hex() for chunk in self._needed})
         self._progress("chunks", len(self._needed))
         with ThreadPoolExecutor(CONCURRENCY) as pool:

@@ -18,6 +18,7 @@ from ..model import Base, MergeSource
 from ..pipeline.interfaces import Replicator
 from ..pipeline.log_rebuild import rebuild_log
 from ..pipeline.write_pipeline import WritePipeline
+from ..platforms import system
 from ..project.open_pipeline import begin, open_pipeline
 from ..project.project import Project
 from ..project.project_interfaces import LeaderAccess
@@ -149,9 +150,10 @@ class ProjectFolders:
         databases = self._databases(project)
         former = restored.with_name(restored.name + FORMER)
         self._files.write(restored / WHOLE, str(time.time_ns() // 1_000_000).encode())
-        if databases.data_path.parent.exists():
-            self._files.move(databases.data_path.parent, former)
-        self._files.move(restored, databases.data_path.parent)
+        with system.replacing(folder := databases.data_path.parent):
+            if folder.exists():
+                self._files.move(folder, former)
+            self._files.move(restored, folder)
         self._files.sync_folder(restored.parent)
         self._files.remove_folder(former)
         self._snapshot_stores.forget(project)
@@ -167,10 +169,11 @@ class ProjectFolders:
         """Delete everything but the log of a closed project. All else can be rebuilt from it."""
         databases = self._databases(project)
         self._files.write(databases.data_path.with_name(LOG_ONLY_MARKER), b"")
-        databases.forget_search()
-        for ending in ("", "-wal", "-shm"):  # data.db first: without its write-ahead log it may be inconsistent
-            self._files.remove(databases.data_path.with_name(databases.data_path.name + ending))
-        self._files.remove_folder(databases.data_path.parent / FOLDER)
+        with system.replacing(databases.data_path.parent):
+            databases.forget_search()
+            for ending in ("", "-wal", "-shm"):  # data.db first: without its write-ahead log it may be inconsistent
+                self._files.remove(databases.data_path.with_name(databases.data_path.name + ending))
+            self._files.remove_folder(databases.data_path.parent / FOLDER)
         self._snapshot_stores.forget(project)
 
     def finish_restores(self) -> None:
@@ -252,14 +255,16 @@ class ProjectFolders:
         because no client was told of the project yet."""
         databases = self._databases(project)
         try:
-            return databases.log_path.exists() and databases.version() > 0
+            with system.using(databases.log_path.parent):
+                return databases.log_path.exists() and databases.version() > 0
         except (Damaged, apsw.Error):
             return False
 
     def remove(self, project: str) -> None:
         """Delete the files of a project, if any. The log goes first: without it, nothing is left to complete."""
-        self._files.remove(self._databases(project).log_path)
-        self._files.remove_folder(self._data / "projects" / project)
+        with system.replacing(folder := self._folder(project)):
+            self._files.remove(folder / "log.db")
+        self._files.remove_folder(folder)
         self._snapshot_stores.forget(project)
 
     def set_aside_files(self, project: str) -> None:
@@ -292,15 +297,16 @@ class ProjectFolders:
         """Rename the files of a closed project. The log goes first: without it, the project counts as missing. If a
         crash interrupts this, the next call renames the rest."""
         databases = self._databases(project)
-        for path in (databases.log_path, databases.data_path):
-            aside = path.with_name(path.name + ending)
-            if path.exists():  # the write-ahead log there belongs to an older file
-                for part in ("-wal", "-shm"):
-                    aside.with_name(aside.name + part).unlink(missing_ok=True)
-            for part in ("", "-wal", "-shm"):  # the database first: without its write-ahead log it lacks commits
-                old = path.with_name(path.name + part)
-                if old.exists():
-                    old.replace(aside.with_name(aside.name + part))
+        with system.replacing(self._folder(project)):
+            for path in (databases.log_path, databases.data_path):
+                aside = path.with_name(path.name + ending)
+                if path.exists():  # the write-ahead log there belongs to an older file
+                    for part in ("-wal", "-shm"):
+                        aside.with_name(aside.name + part).unlink(missing_ok=True)
+                for part in ("", "-wal", "-shm"):  # the database first: without its write-ahead log it lacks commits
+                    old = path.with_name(path.name + part)
+                    if old.exists():
+                        old.replace(aside.with_name(aside.name + part))
         databases.kept.forget()
         databases.forget_search()
         self._files.remove(databases.unfit)
@@ -308,7 +314,7 @@ class ProjectFolders:
     def describe(self, project: str) -> ReplicaFiles:
         """Describe the files of a project, open or not. Raises apsw errors if they cannot be read."""
         databases = self._databases(project)
-        with closing(databases.log_reader()) as log, closing(databases.data("read")) as data:
+        with self._files.reading_log(self._folder(project)) as log, closing(databases.data("read")) as data:
             position = last_position(log)
             row: Any = data.execute(POSITION).fetchone()
             seq, _, _, rows = row
@@ -323,7 +329,8 @@ class ProjectFolders:
         self._accepted.add(project)
 
     def _without_snapshots(self, databases: ProjectDatabases) -> None:
-        self._files.remove_folder(databases.data_path.parent / FOLDER)
+        with system.replacing(databases.data_path.parent):
+            self._files.remove_folder(databases.data_path.parent / FOLDER)
         self._files.sync_folder(databases.data_path.parent)
         self._snapshot_stores.forget(databases.project)
 
@@ -345,15 +352,14 @@ class ProjectFolders:
     def named(self, project: str) -> set[int]:
         """The versions of a project that have a name."""
         try:
-            reader = self._databases(project).log_reader()
+            with self._files.reading_log(self._folder(project)) as reader:
+                return {named_version.version for named_version in listed(reader)}
         except apsw.CantOpenError:  # it was just deleted
             return set()
-        with closing(reader):
-            return {named_version.version for named_version in listed(reader)}
 
     def was_published(self, project: str, version: int, hash: str) -> bool:
         """Whether a snapshot was ever published, according to the log."""
-        with closing(self._databases(project).log_reader()) as reader:
+        with self._files.reading_log(self._folder(project)) as reader:
             return any((snapshot.version, snapshot.hash) == (version, hash) for snapshot in published(reader))
 
     @contextmanager
@@ -386,8 +392,10 @@ class ProjectFolders:
         return Project(pipeline, databases, self._workers, contract, publisher, self._leader, apply_queue)
 
     def _databases(self, project: str) -> ProjectDatabases:
-        folder = self._data / "catalog" if project == CATALOG_ID else self._data / "projects" / project
-        return ProjectDatabases(self._files, folder, project, self._snapshot_stores.chunks)
+        return ProjectDatabases(self._files, self._folder(project), project, self._snapshot_stores.chunks)
+
+    def _folder(self, project: str) -> Path:
+        return self._data / "catalog" if project == CATALOG_ID else self._data / "projects" / project
 
 
 def _check_version(databases: ProjectDatabases, version: int) -> None:

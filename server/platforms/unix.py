@@ -14,7 +14,7 @@ import subprocess
 import sys
 import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from contextlib import AbstractContextManager, contextmanager, suppress
+from contextlib import AbstractContextManager, contextmanager, nullcontext, suppress
 from pathlib import Path
 from typing import NoReturn
 
@@ -68,6 +68,17 @@ def try_lock(handle: int) -> bool:
     except BlockingIOError:
         return False
     return True
+
+
+def using(path: str | Path) -> AbstractContextManager[None]:
+    """Have a file, or files in a folder, open during the block. `replacing` of the same path waits, in any process."""
+    return nullcontext()
+
+
+def replacing(path: str | Path) -> AbstractContextManager[None]:
+    """Replace, move or delete a file or folder during the block. Windows cannot do that to open files, so there it
+    waits for the blocks of `using` to end, and keeps new ones waiting. Do not nest it with a block of the same path."""
+    return nullcontext()
 
 
 def sync(handle: int) -> None:

@@ -12,8 +12,9 @@ import socket
 import subprocess
 import sys
 import time
+import zlib
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from contextlib import contextmanager
+from contextlib import AbstractContextManager, ExitStack, contextmanager, suppress
 from ctypes import wintypes
 from pathlib import Path
 from types import FrameType
@@ -28,6 +29,9 @@ logger = logging.getLogger(__name__)
 PIECE = 1 << 20
 #: Byte of a file that `try_lock` locks. Locked bytes cannot be read by other processes, so it lies behind the content.
 LOCKED = 1 << 30
+#: An empty file beside the paths of `using` and `replacing`. Each name locks one of its bytes.
+LOCKS = ".locks"
+LOCKFILE_EXCLUSIVE_LOCK = 2
 GENERIC_READ, GENERIC_WRITE = 0x80000000, 0x40000000
 FILE_SHARE_ALL = 7
 OPEN_EXISTING, OPEN_ALWAYS = 3, 4
@@ -37,7 +41,7 @@ ERROR_LOCK_VIOLATION, ERROR_HANDLE_EOF = 33, 38
 CLIENT_GONE = (59, 64, 1236, 10053, 10054, 10057)
 BELOW_NORMAL_PRIORITY_CLASS = 0x4000
 JOB_OBJECT_EXTENDED_LIMIT_INFORMATION = 9
-JOB_OBJECT_LIMIT_PROCESS_TIME, JOB_OBJECT_LIMIT_PROCESS_MEMORY = 0x2, 0x100
+JOB_OBJECT_LIMIT_PROCESS_TIME, JOB_OBJECT_LIMIT_PROCESS_MEMORY, JOB_OBJECT_LIMIT_KILL_ON_JOB_CLOSE = 0x2, 0x100, 0x2000
 
 
 class Overlapped(ctypes.Structure):
@@ -71,6 +75,8 @@ for _name in ("ReadFile", "WriteFile"):
         wintypes.HANDLE, wintypes.LPVOID, wintypes.DWORD, wintypes.LPDWORD, ctypes.POINTER(Overlapped)
     )  # fmt: skip
 _kernel.LockFile.argtypes = (wintypes.HANDLE, *(wintypes.DWORD,) * 4)
+_kernel.LockFileEx.argtypes = (wintypes.HANDLE, *(wintypes.DWORD,) * 4, ctypes.POINTER(Overlapped))
+_kernel.UnlockFile.argtypes = _kernel.LockFile.argtypes
 for _name in ("FlushFileBuffers", "CloseHandle"):
     getattr(_kernel, _name).argtypes = (wintypes.HANDLE,)
 _kernel.SetPriorityClass.argtypes = (wintypes.HANDLE, wintypes.DWORD)
@@ -129,6 +135,30 @@ def try_lock(handle: int) -> bool:
     return False
 
 
+def using(path: str | Path) -> AbstractContextManager[None]:
+    return _locked(path, 0)
+
+
+def replacing(path: str | Path) -> AbstractContextManager[None]:
+    return _locked(path, LOCKFILE_EXCLUSIVE_LOCK)
+
+
+@contextmanager
+def _locked(path: str | Path, flags: int) -> Iterator[None]:
+    """Unlike a rename with POSIX semantics, this also works for SQLite's files, for folders and on network shares."""
+    folder, name = os.path.split(path)
+    handle, byte = None, zlib.crc32(name.encode())
+    with suppress(FileNotFoundError, PermissionError):  # a missing or read-only folder, in which nothing is replaced
+        handle = _create(os.path.join(folder, LOCKS), GENERIC_READ, OPEN_ALWAYS)
+    with ExitStack() as stack:
+        if handle is not None:
+            stack.callback(_kernel.CloseHandle, handle)
+            if not _kernel.LockFileEx(handle, flags, 0, 1, 0, ctypes.byref(Overlapped(offset=byte))):
+                raise _problem(path)
+            stack.callback(_kernel.UnlockFile, handle, byte, 0, 1, 0)
+        yield
+
+
 def sync(handle: int) -> None:
     if not _kernel.FlushFileBuffers(msvcrt.get_osfhandle(handle)):
         raise _problem()
@@ -172,8 +202,9 @@ def allow_open_files(wanted: int) -> None: ...
 def limit_resources(
     seconds: int, *, memory: int | None = None, file_size: int | None = None, files: int | None = None
 ) -> None:
-    """Windows has no limits for the size of files and the number of open ones."""
-    limits = JobLimits(process_time=seconds * 10_000_000, flags=JOB_OBJECT_LIMIT_PROCESS_TIME)
+    """Windows has no limits for the size of files and the number of open ones. Children end with this process."""
+    flags = JOB_OBJECT_LIMIT_PROCESS_TIME | JOB_OBJECT_LIMIT_KILL_ON_JOB_CLOSE
+    limits = JobLimits(process_time=seconds * 10_000_000, flags=flags)
     if memory is not None:
         limits.flags |= JOB_OBJECT_LIMIT_PROCESS_MEMORY
         limits.process_memory = memory
@@ -228,7 +259,7 @@ def start_child(
 
 
 def kill(process: subprocess.Popen[bytes], *, new_session: bool) -> None:
-    """The processes of `multiprocessing` notice by themselves that their parent has ended."""
+    """Its own children end with it if it has called `limit_resources`."""
     process.kill()
 
 

@@ -13,7 +13,7 @@ from ..platforms import system
 from ..storage.files import Files
 from ..storage.snapshots.chunk_store import ChunkStore
 from ..storage.snapshots.copy_on_write import Below, CopyOnWrite, PlainFile, altered
-from ..storage.snapshots.manifest import decode
+from ..storage.snapshots.manifest import read_manifest
 from ..storage.snapshots.snapshot_vfs import SnapshotVfsFile
 from ..sync.apply_changes import DatabaseWriter, Mismatch, create
 from ..sync.past_rows import PastState, apply_until
@@ -60,7 +60,7 @@ class PastSnapshotBuilder:
 def _build(task: PastSnapshotTask) -> PastSnapshot:
     files = Files()
     chunks = ChunkStore(files, Path(task.chunks))
-    snapshot = None if task.snapshot is None else decode(Path(task.snapshot).read_bytes(), task.snapshot)
+    snapshot = None if task.snapshot is None else read_manifest(task.snapshot)
     below: Below | None = None if snapshot is None else SnapshotVfsFile(snapshot, chunks)
     if task.base is not None:
         below = PlainFile(Path(task.base))

@@ -6,6 +6,7 @@ A single step of SQLite (`trim`, LIKE, a search with many words) can take hours,
 
 from __future__ import annotations
 
+import os
 import threading
 from collections.abc import Callable
 from pathlib import Path
@@ -15,12 +16,13 @@ import apsw
 from msgspec import Struct
 
 from ..errors import Unavailable
+from ..platforms import system
 from ..schema.tokenizer import register_tokenizer
 from ..sql.statement_runner import StatementRunner
 from ..storage.checksums import VFS
 from ..storage.files import Files
 from ..storage.snapshots.chunk_store import ChunkStore
-from ..storage.snapshots.manifest import decode
+from ..storage.snapshots.manifest import read_manifest
 from ..storage.snapshots.snapshot_vfs import NAME, SingleFileVfs, SnapshotVfsFile
 from ..worker_process import Request, serve
 
@@ -65,7 +67,7 @@ class Reader(NamedTuple):
     def open(cls, source: Source) -> Reader:
         files = Files(source.vfs)
         if source.snapshot is not None:
-            manifest = decode(Path(source.snapshot).read_bytes(), source.snapshot)
+            manifest = read_manifest(source.snapshot)
             vfs = SingleFileVfs(SnapshotVfsFile(manifest, ChunkStore(files, Path(source.chunks))))
             return cls(source, StatementRunner(files.snapshot(vfs.name, NAME), killable=True), vfs)
         connection = files.data(Path(source.data), "read")
@@ -107,24 +109,20 @@ class Queries:
                 reader = next((each for each in reversed(self._idle) if each.source == source), None)
                 if reader is not None:
                     self._idle.remove(reader)
-        reader = reader or Reader.open(source)
-        statements = reader.statements
-        try:
-            if (session or source.search) and not statements.connection.in_transaction:
-                _begin(statements.connection, source)
-            with statements.guard.within(seconds):
-                request.on_cancel(lambda: statements.guard.stop("the query was cancelled"))
-                try:
-                    return function(statements, request.send if streams else None, *arguments)
-                finally:
-                    request.on_cancel(None)
-        finally:
-            with self._lock:  # `end` follows a cancellation, and would not find a session that is kept after it
-                is_kept = session != "" and statements.connection.in_transaction and not request.cancelled
-                if is_kept:
-                    self._sessions[session] = reader
-            if not is_kept:
-                self._release(reader)
+        with system.using(os.path.dirname(source.data)):
+            reader = reader or Reader.open(source)
+            statements = reader.statements
+            try:
+                if (session or source.search) and not statements.connection.in_transaction:
+                    _begin(statements.connection, source)
+                with statements.guard.within(seconds):
+                    request.on_cancel(lambda: statements.guard.stop("the query was cancelled"))
+                    try:
+                        return function(statements, request.send if streams else None, *arguments)
+                    finally:
+                        request.on_cancel(None)
+            finally:
+                self._release(reader, session, request)
 
     def end(self, request: Request | None, session: str) -> None:
         """End an open transaction."""
@@ -141,14 +139,19 @@ class Queries:
         for reader in closing:
             reader.close()
 
-    def _release(self, reader: Reader) -> None:
-        if reader.statements.connection.in_transaction:
+    def _release(self, reader: Reader, session: str = "", request: Request | None = None) -> None:
+        """Keep a reader for the next request, unless this one was cancelled: `end` or `forget` may have run since."""
+        if not session and reader.statements.connection.in_transaction:
             reader.statements.connection.execute("ROLLBACK")
         with self._lock:
-            self._idle.append(reader)
-            old = self._idle.pop(0) if len(self._idle) > MAX_IDLE else None
-        if old is not None:
-            old.close()
+            if request is not None and request.cancelled:
+                reader.close()
+            elif reader.statements.connection.in_transaction:
+                self._sessions[session] = reader
+            else:
+                self._idle.append(reader)
+                if len(self._idle) > MAX_IDLE:
+                    self._idle.pop(0).close()
 
 
 def _begin(connection: apsw.Connection, source: Source) -> None:

@@ -8,9 +8,9 @@ from __future__ import annotations
 import hashlib
 import os
 import shutil
-from collections.abc import Collection
+from collections.abc import Collection, Iterator
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import suppress
+from contextlib import closing, contextmanager, suppress
 from pathlib import Path
 from typing import Literal
 from urllib.parse import quote
@@ -124,6 +124,12 @@ class Files:
         connection = self._open(path, read_only=read_only)
         connection.config(apsw.SQLITE_DBCONFIG_ENABLE_TRIGGER, 0)
         return self._set(connection, path, pragmas, create=not read_only)
+
+    @contextmanager
+    def reading_log(self, folder: Path) -> Iterator[apsw.Connection]:
+        """Read the log of a project that the caller does not hold open, and that may be deleted or replaced."""
+        with system.using(folder), closing(self.log(folder / "log.db", read_only=True)) as reader:
+            yield reader
 
     def search(self, path: Path, data: Path) -> apsw.Connection:
         """Open search indexes with `data.db` attached read-only as schema `data`.
@@ -331,9 +337,10 @@ class Files:
         self.sync_folder(target.parent)
 
     def remove_folder(self, path: Path) -> None:
-        """Remove a folder and its content, if it exists."""
+        """Remove a folder and its content, if it exists. On Windows, this waits for `system.using`."""
         if path.exists():
-            shutil.rmtree(path)
+            with system.replacing(path):
+                shutil.rmtree(path)
             self.sync_folder(path.parent)
 
     def folders(self, path: Path) -> list[str]:

@@ -9,6 +9,7 @@ import time
 from collections.abc import Iterator
 from pathlib import Path
 
+from ..platforms import system
 from .files import Files
 from .object_store import ObjectNotFound, ObjectStore, ObjectStoreError, StoredObject, parse_address
 
@@ -36,7 +37,8 @@ class FolderStore:
 
     def get(self, name: str) -> bytes:
         try:
-            return self._path(name).read_bytes()
+            with system.using(path := self._path(name)):
+                return path.read_bytes()
         except (FileNotFoundError, NotADirectoryError):
             raise ObjectNotFound(name) from None
         except OSError as problem:
@@ -50,7 +52,8 @@ class FolderStore:
             try:
                 self._files.make(temporary, content)
                 self._files.sync(temporary)
-                self._files.move(temporary, path)
+                with system.replacing(path):
+                    self._files.move(temporary, path)
             except BaseException:
                 temporary.unlink(missing_ok=True)
                 raise
@@ -59,7 +62,8 @@ class FolderStore:
 
     def stat(self, name: str) -> StoredObject | None:
         try:
-            state = self._path(name).stat()
+            with system.using(path := self._path(name)):
+                state = path.stat()
         except (FileNotFoundError, NotADirectoryError):
             return None
         except OSError as problem:
@@ -73,12 +77,14 @@ class FolderStore:
             folders[:] = sorted(each for each in folders if each != UNFINISHED)
             for file in sorted(files):
                 name = (Path(folder) / file).relative_to(self._folder).as_posix()
-                if name.startswith(prefix) and (found := self.stat(name)) is not None:
+                # Other names are not objects: .DS_Store of macOS, the locks of Windows.
+                if name.startswith(prefix) and NAME.match(name) and (found := self.stat(name)) is not None:
                     yield found
 
     def delete(self, name: str) -> None:
         try:
-            self._path(name).unlink(missing_ok=True)
+            with system.replacing(path := self._path(name)):
+                path.unlink(missing_ok=True)
         except OSError as problem:
             raise self._error(problem) from problem
 

@@ -14,6 +14,7 @@ import apsw
 
 from ..errors import Damaged
 from ..model import Base
+from ..platforms import system
 from .files import ConnectionKind, Files
 from .snapshots.chunk_store import ChunkStore
 from .snapshots.chunking import Since
@@ -111,9 +112,10 @@ class ProjectDatabases:
             yield connection
             connection.wal_checkpoint(mode=apsw.SQLITE_CHECKPOINT_TRUNCATE)
         self._files.sync(new)
-        for path in (wal, self.log_path.with_name("log.db-shm"), new.with_name("log.db.new-wal")):
-            self._files.unlink(path)
-        self._files.rename(new, self.log_path)
+        with system.replacing(new.parent):
+            for path in (wal, self.log_path.with_name("log.db-shm"), new.with_name("log.db.new-wal")):
+                self._files.unlink(path)
+            self._files.rename(new, self.log_path)
         self._files.sync_folder(new.parent)
 
     def log_reader(self) -> apsw.Connection:

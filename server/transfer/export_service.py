@@ -16,11 +16,13 @@ from typing import TYPE_CHECKING, Any, Literal, NamedTuple
 import apsw
 
 from ..errors import ShareliteError, Unavailable
+from ..platforms import system
 from ..worker_process import WorkerCall, WorkerProcess
 from .transfer_worker import transfer_process
 
 if TYPE_CHECKING:
     from ..project.project import Project
+    from ..sql.statement_runner import StatementRunner
     from ..storage.files import Files
 
 logger = logging.getLogger(__name__)
@@ -68,15 +70,18 @@ class ExportService:
         """
         folder = self._folder / secrets.token_hex(8)
         process = transfer_process(folder)
+
+        def copy(reader: StatementRunner) -> int:
+            with system.using(folder):  # it continues if the request is cancelled
+                return self._copy(reader.connection, folder / "copy.db")
+
         await self._open.acquire()
         try:
             async with self._working:
                 await asyncio.to_thread(self._files.make_folder, folder)
                 if at is not None:
                     await project.history.snapshot(at)
-                version = await project.readers.query(
-                    lambda reader: self._copy(reader.connection, folder / "copy.db"), at
-                )
+                version = await project.readers.query(copy, at)
                 call = await process.request("export", str(folder / "copy.db"), form)
                 left = await _next(call)
         except BaseException:

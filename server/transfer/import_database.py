@@ -7,6 +7,7 @@ import hashlib
 import multiprocessing
 import os
 from collections.abc import Callable, Iterator
+from contextlib import closing
 from pathlib import Path
 from typing import Any
 
@@ -178,11 +179,9 @@ def _pieces(connection: apsw.Connection, path: Path) -> Iterator[_Piece]:
 
 
 def _sum(piece: _Piece) -> int:
-    connection = apsw.Connection(str(piece.path), flags=apsw.SQLITE_OPEN_READONLY)
-    try:
+    flags = apsw.SQLITE_OPEN_READONLY
+    with system.using(piece.path.parent), closing(apsw.Connection(str(piece.path), flags=flags)) as connection:
         return digests.table_digest(connection, piece.shape, "WHERE _rowid_ BETWEEN ? AND ?", (piece.first, piece.last))
-    finally:
-        connection.close()
 
 
 def _sync_and_hash(path: Path) -> tuple[str, int]:

@@ -37,6 +37,7 @@ from ..errors import (
 )
 from ..imported_schema import LeftOut
 from ..names import valid_project_name
+from ..platforms import system
 from ..schema.contract import Contract
 from . import transfer_worker
 
@@ -257,8 +258,9 @@ class ImportService:
     def _save_result(self, found: Import) -> None:
         """Save the result. Keep the file only if the import can be retried, for example after a name conflict or a full
         disk."""
-        for name in ("base.db",) if found.unfinished else ("base.db", "file"):
-            (self._folder / found.id / name).unlink(missing_ok=True)
+        with system.replacing(folder := self._folder / found.id):
+            for name in ("base.db",) if found.unfinished else ("base.db", "file"):
+                (folder / name).unlink(missing_ok=True)
         self._write(found)
 
     def _read(self, name: str) -> Import | None:
@@ -270,7 +272,7 @@ class ImportService:
             return None
 
     def _append(self, found: Import, offset: int, piece: bytes) -> None:
-        with open(self._path(found), "ab") as file:
+        with system.using(self._folder / found.id), open(self._path(found), "ab") as file:
             file.truncate(offset)
             file.write(piece)
 
@@ -284,5 +286,5 @@ class ImportService:
 
 
 def _hash(path: Path) -> str:
-    with open(path, "rb") as file:
+    with system.using(path.parent), open(path, "rb") as file:
         return hashlib.file_digest(file, "sha256").hexdigest()

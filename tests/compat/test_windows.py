@@ -46,9 +46,12 @@ def python_for_windows() -> None:
     windows.main()
 
 
-def test_the_portable_tests_pass(tmp_path: Path) -> None:  # X1, X2, X3
+def test_the_portable_tests_pass(tmp_path: Path) -> None:  # X1, X2, X3, X5
     # With its default folder, pytest would rely on symbolic links, which Wine 8 only pretends to create.
-    run_tests([*windows.WINE, str(windows.PYTHON)], f"--basetemp={windows_path(tmp_path / 'tests')}", *PORTABLE)
+    folder = f"--basetemp={windows_path(tmp_path / 'tests')}"
+    # This test expects a stack overflow to end the process. Wine ends only the thread.
+    overflow = "tests/http/test_shared_text.py::test_hostile_updates_are_deleted_and_the_others_kept"
+    run_tests([*windows.WINE, str(windows.PYTHON)], folder, "--deselect", overflow, *PORTABLE)
 
 
 def test_a_node_in_a_cluster_with_linux_has_the_same_snapshots(tmp_path: Path) -> None:  # X1

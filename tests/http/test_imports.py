@@ -143,7 +143,7 @@ def test_rejected_files_do_not_count_toward_the_limit(tmp_path: Path, sample: by
         for number in range(3):
             assert "not a SQLite database" in rejected(server.http, b"no database", f"no {number}")
         assert imported(server.http, sample, "yes")["state"] == "ready"
-    assert {path.name for path in (tmp_path / "data/imports").rglob("*") if path.is_file()} == {"import.json"}
+    assert {path.name for path in (tmp_path / "data/imports").glob("*/*")} == {"import.json"}
 
 
 def test_an_import_can_be_finished_after_its_name_becomes_free(server: Serving, sample: bytes) -> None:  # J8

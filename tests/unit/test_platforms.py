@@ -10,12 +10,13 @@ import subprocess
 import sys
 import time
 from collections.abc import Iterator
-from contextlib import closing
+from contextlib import closing, suppress
 from pathlib import Path
 
 import pytest
 
 from sharelite.platforms import system
+from tests.support.server_process import PATIENCE
 
 LOCK = """
 import sys
@@ -97,6 +98,23 @@ def test_a_process_limits_itself() -> None:
         "system.release_memory(); system.limit_resources(60, memory=1 << 30, file_size=1 << 20, files=64); print('ok')"
     )
     assert subprocess.run([sys.executable, "-c", code], capture_output=True, text=True).stdout == "ok\n"
+
+
+def test_a_killed_child_takes_its_own_children_along() -> None:
+    grandchild = "import socket, sys; socket.create_connection(('127.0.0.1', sys.argv[1])).recv(1)"
+    code = (
+        "import subprocess, sys; from sharelite.platforms import system; system.limit_resources(60);"
+        f"subprocess.run([sys._base_executable, '-c', {grandchild!r}, sys.argv[1]])"
+    )
+    ours, its = system.socket_pair()
+    with ours, its, socket.create_server(("127.0.0.1", 0)) as listener:
+        listener.settimeout(PATIENCE)
+        port = str(listener.getsockname()[1])
+        with system.start_child(("-c", code, port), its, None, new_session=True) as child:
+            with listener.accept()[0] as connection, suppress(ConnectionResetError):
+                system.kill(child, new_session=True)
+                connection.settimeout(PATIENCE)
+                assert connection.recv(1) == b""
 
 
 def test_the_clock_advances() -> None:

@@ -16,6 +16,7 @@ from typing import Any
 from weakref import WeakValueDictionary
 
 from ...errors import NotFound, Unavailable
+from ...platforms import system
 from ...storage.files import Files
 from ...storage.snapshots.manifest import Manifest, SnapshotHash, decode
 from ...storage.snapshots.snapshot_store import BASE_SNAPSHOT
@@ -159,7 +160,7 @@ def _append(path: Path, piece: bytes) -> None:
 
 
 def _read(path: Path, offset: int) -> tuple[int, bytes]:
-    with path.open("rb") as file:
+    with system.using(path.parent), path.open("rb") as file:
         file.seek(offset)
         return path.stat().st_size, file.read(PIECE_BYTES)
 

@@ -40,7 +40,7 @@ class ChunkBuilder:
                 request.send(None)
 
         one_at_a_time, scan = self._scan(work.path)
-        with one_at_a_time, self._chunks.batch() as batch:
+        with one_at_a_time, system.using(Path(work.path).parent), self._chunks.batch() as batch:
             with WalOverlay(self._files, Path(work.path), work.frames, work.seq, scan) as overlay:
                 if overlay.mark.salts != work.salts:
                     raise Damaged(work.path, "the write-ahead log has started over")

@@ -13,6 +13,7 @@ import threading
 import time
 from collections import OrderedDict
 from collections.abc import Iterable, Iterator
+from contextlib import contextmanager
 from pathlib import Path
 from typing import NamedTuple
 
@@ -28,6 +29,7 @@ YOUNG_SECONDS = 3600.0
 #: Number of chunks whose verification is remembered.
 MAX_VERIFIED = 65_536
 NEW = ".new"
+VERIFY = "`sharelite verify` lists the snapshots"
 
 
 class ChunkStamp(NamedTuple):
@@ -56,23 +58,24 @@ class ChunkStore:
         self._files.make_folder(self.folder)
         return ChunkBatch(self, self._files, everything)
 
-    def handle(self, digest: bytes) -> int:
-        """Open a chunk after verifying its content. The caller closes the file.
+    @contextmanager
+    def _opened(self, digest: bytes) -> Iterator[int]:
+        """Open a chunk and verify its content.
 
         The hash is checked on the first read and whenever the file has changed since. Raises Damaged if the chunk is
         missing or its hash does not match.
         """
         path = f"{self.folder}/{digest.hex()}"
-        try:
-            handle = system.open_file(path)
-        except FileNotFoundError:
-            raise Damaged(path, "a chunk of a snapshot is missing; `sharelite verify` lists the snapshots") from None
-        try:
-            self._check(handle, digest, path)
-        except BaseException:
-            os.close(handle)
-            raise
-        return handle
+        with system.using(path):
+            try:
+                handle = system.open_file(path)
+            except FileNotFoundError:
+                raise Damaged(path, f"a chunk of a snapshot is missing; {VERIFY}") from None
+            try:
+                self._check(handle, digest, path)
+                yield handle
+            finally:
+                os.close(handle)
 
     def read(self, digest: bytes) -> bytes:
         """Read a whole chunk. Raises Damaged."""
@@ -80,29 +83,24 @@ class ChunkStore:
 
     def read_part(self, digest: bytes, offset: int, length: int) -> bytes:
         """Read part of a chunk; shorter at its end. May wait for the disk. Raises Damaged."""
-        handle = self.handle(digest)
-        try:
+        with self._opened(digest) as handle:
             return system.read_at(handle, length, offset)
-        finally:
-            os.close(handle)
 
     def read_cached(self, digest: bytes, offset: int, length: int) -> bytes | None:
         """Like `read_part`, but never waits for the disk. Returns None if the chunk is unverified or not in the page
         cache. Raises Damaged."""
         if digest not in self._checked:
             return None
-        handle = self.handle(digest)
-        try:
+        with self._opened(digest) as handle:
             return system.read_cached(handle, length, offset)
-        finally:
-            os.close(handle)
 
     def missing(self, digests: Iterable[bytes]) -> list[bytes]:
         """Return the chunks that are missing. The others are protected from `sweep` for an hour."""
         missing: list[bytes] = []
         for digest in dict.fromkeys(digests):
             try:
-                _keep(self.path(digest))
+                with system.using(path := self.path(digest)):
+                    _keep(path)
             except FileNotFoundError:
                 missing.append(digest)
         return missing
@@ -116,11 +114,8 @@ class ChunkStore:
         temporary = target.with_name(target.name + ".new")
         with open(temporary, "wb", buffering=0) as written:
             for index in range(manifest.count()):
-                handle = self.handle(manifest.chunk(index))
-                try:
+                with self._opened(manifest.chunk(index)) as handle:
                     system.append(handle, written.fileno())
-                finally:
-                    os.close(handle)
                 if (index + 1) % (WRITEBACK_BYTES // CHUNK) == 0:
                     system.start_writing(written.fileno(), wait=True)
             system.sync(written.fileno())
@@ -145,7 +140,7 @@ class ChunkStore:
             digest = _digest(path.name)
             if digest in wanted or (digest is None and not path.name.endswith(NEW)):
                 continue
-            with self._lock:
+            with system.replacing(path), self._lock:
                 state = path.stat() if path.exists() else None
                 young = state is not None and max(state.st_atime, state.st_mtime) > oldest
                 if not young and not any(batch.everything or digest in batch.digests for batch in self._batches):
@@ -159,8 +154,9 @@ class ChunkStore:
             batch.digests.add(digest)
         path = self.path(digest)
         try:
-            _keep(path)
-            return path.read_bytes() == content
+            with system.using(path):
+                _keep(path)
+                return path.read_bytes() == content
         except FileNotFoundError:
             return False
 
@@ -170,7 +166,7 @@ class ChunkStore:
         if self._checked.get(digest) == stamp:
             return
         if hashlib.sha256(system.read_at(handle, state.st_size, 0)).digest() != digest:
-            raise Damaged(path, "a chunk of a snapshot is damaged; `sharelite verify` lists the snapshots")
+            raise Damaged(path, f"a chunk of a snapshot is damaged; {VERIFY}")
         with self._lock:
             self._checked[digest] = stamp
             if len(self._checked) > MAX_VERIFIED:
@@ -218,7 +214,8 @@ class ChunkBatch:
     def _flush(self) -> None:
         self._files.sync_all(self._waiting.values())
         for digest, path in self._waiting.items():
-            self._files.rename(path, self._chunks.path(digest))
+            with system.replacing(target := self._chunks.path(digest)):  # it is damaged, or another batch was faster
+                self._files.rename(path, target)
         self._waiting.clear()
 
 

@@ -4,12 +4,14 @@ from __future__ import annotations
 
 import hashlib
 import re
+from pathlib import Path
 from typing import Any
 
 import msgspec
 from msgspec import Struct
 
 from ...errors import Damaged
+from ...platforms import system
 
 FORMAT = 1
 #: Size of a chunk in bytes: 16 pages.
@@ -104,6 +106,12 @@ def encode(manifest: Manifest) -> bytes:
     """Serialise a manifest, prefixed with its SHA-256."""
     body = msgspec.msgpack.encode(manifest)
     return hashlib.sha256(body).digest() + body
+
+
+def read_manifest(path: str | Path) -> Manifest:
+    """Read a manifest, which may be retired meanwhile. Raises OSError and Damaged."""
+    with open(system.open_file(path), "rb") as file:
+        return decode(file.read(), str(path))
 
 
 def decode(content: bytes, path: str) -> Manifest:

@@ -17,6 +17,7 @@ from pathlib import Path
 
 from ...config import SnapshotPolicy
 from ...errors import Damaged
+from ...platforms import system
 from ..files import Files
 from .chunk_store import ChunkStore
 from .chunk_worker import ChunkMaker
@@ -246,7 +247,8 @@ class Snapshots:
 
     def _read(self, name: SnapshotName) -> Snapshot | None:
         path = self._folder / str(name)
-        content = self._files.read(path)
+        with system.using(self._folder.parent):
+            content = self._files.read(path)
         if content is None:
             with self._lock:
                 self._names = None
@@ -364,9 +366,10 @@ class SnapshotStores:
             known = dict(self._projects)
         projects = self._files.folders(self._data / "projects") if everywhere else list(known)
         for project in projects:
-            snapshots = known.get(project) or Snapshots(self._files, self._data / "projects" / project, self._cache)
-            if snapshots.retire_old(policy, time.time(), partial(named, project)):
-                self.has_garbage = True
+            with system.using(folder := self._data / "projects" / project):
+                snapshots = known.get(project) or Snapshots(self._files, folder, self._cache)
+                if snapshots.retire_old(policy, time.time(), partial(named, project)):
+                    self.has_garbage = True
 
     def sweep(self) -> int:
         """Remove unreferenced chunks, and return their number. Reads every manifest, so run it on its own thread.
@@ -378,6 +381,7 @@ class SnapshotStores:
 
     def _referenced(self) -> Iterator[bytes]:
         for project in self._files.folders(self._data / "projects"):
-            yield from self.of(project).all_chunks()
+            with system.using(self._data / "projects" / project):
+                yield from self.of(project).all_chunks()
         for snapshot in self._cache.held():
             yield from (snapshot.manifest.chunk(index) for index in range(snapshot.manifest.count()))

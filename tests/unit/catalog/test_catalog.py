@@ -340,6 +340,6 @@ def test_a_project_deleted_while_it_is_replaced_leaves_no_files(tmp_path: Path) 
         shutil.copytree(tmp_path / "projects" / other.id, restored)
         with pytest.raises(NotFound):
             await catalog.replace(record.id, restored, lambda: catalog.delete(record.id, "ben"))
-        assert [folder.name for folder in (tmp_path / "projects").iterdir()] == [other.id]
+        assert Files().folders(tmp_path / "projects") == [other.id]
 
     run(tmp_path, scenario)

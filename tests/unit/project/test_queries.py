@@ -5,11 +5,14 @@ from __future__ import annotations
 import asyncio
 from pathlib import Path
 
+import apsw
 import pytest
 
 from sharelite.errors import Rejected
 from sharelite.project.queries import QueryProcesses
-from sharelite.project.query_process import Source
+from sharelite.project.query_process import Queries, Source
+from sharelite.sql.statement_runner import StatementRunner
+from sharelite.worker_process import CANCEL, Request
 from tests.support.queries import process_id, stuck
 from tests.support.write_pipelines import new_pipeline
 
@@ -35,3 +38,18 @@ def test_a_project_with_stuck_statements_stops_the_reads_of_others_only_once(tmp
             assert await processes() == before
 
     asyncio.run(story())
+
+
+def test_a_cancelled_read_that_outlasts_its_project_closes_its_connection(tmp_path: Path) -> None:  # X5
+    """Otherwise it would answer later reads, even from a project that was restored in place."""
+    new_pipeline(tmp_path).close()
+    queries, request, source = Queries(), Request(1, print), Source(str(tmp_path / "data.db"))
+
+    def close_project(statements: StatementRunner, put: None) -> apsw.Connection:
+        request.control(CANCEL)
+        queries.forget(None, source.data)
+        return statements.connection
+
+    connection = queries.run(request, source, "", 60, False, close_project)
+    with pytest.raises(apsw.ConnectionClosedError):
+        connection.execute("SELECT 1")

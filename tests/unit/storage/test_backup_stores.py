@@ -52,10 +52,11 @@ def test_objects_are_listed_by_prefix(backup: ObjectStore) -> None:  # A1
     assert list(backup.names("chunks/")) == []
 
 
-def test_a_folder_lists_no_incomplete_object(tmp_path: Path) -> None:  # A1
+def test_a_folder_lists_only_complete_objects(tmp_path: Path) -> None:  # A1
     backup = open_backup(str(tmp_path))
     backup.put("a/b", b"one")
     (tmp_path / UNFINISHED / "killed").write_bytes(b"on")
+    (tmp_path / "a/.DS_Store").touch()  # Finder writes it into each folder that it shows
     assert [each.name for each in backup.names("")] == ["a/b"]
     with pytest.raises(ObjectStoreError, match="not a valid object name"):
         backup.get("../secret")
