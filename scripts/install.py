@@ -175,13 +175,15 @@ def digest(files: Iterable[Path], extra: str = "") -> str:
     return summary.hexdigest()
 
 
-def step(name: str, wanted: str, results: Iterable[Path], work: Callable[[], None]) -> None:
+def step(name: str, wanted: str, results: Sequence[Path], work: Callable[[], None]) -> None:
     """Do the work, unless it was done with the same inputs and the results still exist."""
     stamp = STAMPS / name
     if stamp.is_file() and stamp.read_text() == wanted and all(path.exists() for path in results):
         return
     stamp.unlink(missing_ok=True)
     work()
+    for missing in (path for path in results if not path.exists()):  # npm 10 can exit with 0 after network errors
+        sys.exit(f"The step {name} did not create {missing}. Check the network connection, and run this again.")
     stamp.write_text(wanted)
 
 
