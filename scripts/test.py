@@ -51,11 +51,15 @@ SELECTION = () if sys.platform == "linux" else PORTABLE
 PYTEST = Check("pytest", ROOT, (str(BIN / "pytest"), "-n", WORKERS, *PYTEST_OPTIONS, *SELECTION))
 PYTEST_LONG = PYTEST._replace(command=(*PYTEST.command, "-m", "long", "-o", "faulthandler_timeout=7200"))
 FOR_WINDOWS = ("--platform", "win32", "--cache-dir", ".mypy_cache/win32", "--package", "sharelite")
+#: They check the code for all systems, but need uvloop and a symbolic link, which a checkout on Windows lacks.
+MYPY = (
+    Check("mypy", ROOT, (str(BIN / "mypy"), "--platform", "linux")),
+    Check("mypy for Windows", ROOT, (str(BIN / "mypy"), *FOR_WINDOWS)),
+)
 #: Each uses at most one core most of the time. In the order of the report.
 BESIDE_EACH_OTHER = (
     Check("ruff", ROOT, (str(BIN / "ruff"), "check")),
-    Check("mypy", ROOT, (str(BIN / "mypy"), "--platform", "linux")),
-    Check("mypy for Windows", ROOT, (str(BIN / "mypy"), *FOR_WINDOWS)),
+    *(() if sys.platform == "win32" else MYPY),
     Check("tsc", CLIENT, ("npm", "run", "--silent", "typecheck")),
     Check("reference", CLIENT, ("npm", "run", "--silent", "docs")),
     Check("tsc console", ROOT / "console", ("npm", "run", "--silent", "typecheck")),
