@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import mimetypes
 import socket
 import struct
 import subprocess
@@ -25,7 +26,7 @@ from tests.support.backup_stores import backed_up, make_bucket, s3_server, wait_
 from tests.support.cluster_processes import cluster_processes
 from tests.support.raw_client import Window
 from tests.support.server_process import PATIENCE, RunningServer
-from tests.support.server_thread import NOTES
+from tests.support.server_thread import NOTES, Serving
 
 
 @pytest.fixture(scope="module")
@@ -121,6 +122,19 @@ def test_commands_do_not_expand_patterns(tmp_path: Path) -> None:  # X2
     (tmp_path / "team-notes.txt").touch()
     token = command("token", "--key", "keys.json", "--create", "--user", "ada", "--project", "team-*", cwd=tmp_path)
     assert jwt.decode(token.strip(), options={"verify_signature": False})["projects"] == {"team-*": "editor"}
+
+
+def test_file_names_that_windows_forbids_are_not_found(server: RunningServer) -> None:
+    assert {server.ask("GET", f"/client/{name}")[0] for name in ("a*b", "a%3Fb", "con", "C:x")} == {404}
+
+
+def test_the_type_of_a_script_does_not_depend_on_the_system(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    mimetypes.init()
+    monkeypatch.setitem(mimetypes.types_map, ".js", "text/plain")  # as some programs write it to the registry
+    with Serving(tmp_path / "data") as serving:
+        for encoding in ("gzip", "identity"):
+            response = serving.http.get("/client/sharelite.js", headers={"accept-encoding": encoding})
+            assert response.headers["content-type"] == "text/javascript; charset=utf-8"
 
 
 def test_connections_that_are_reset_at_once_do_not_stop_the_server(server: RunningServer) -> None:  # X3

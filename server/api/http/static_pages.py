@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import errno
 import os
 import re
 from pathlib import Path
@@ -24,8 +25,12 @@ from .responses import json_response
 STATIC = Path(__file__).parents[2] / "static"
 #: File names with a content hash, which are immutable.
 HASHED = re.compile(r"[-.][A-Za-z0-9_-]{8,}\.(?:js|css|wasm|woff2|png|svg|jpg|webp)\Z")
-#: Images and fonts are already compressed.
-COMPRESSIBLE = {".bin", ".css", ".html", ".js", ".json", ".svg", ".wasm"}
+#: The files to compress, and their types. Python would ask the registry of Windows, where scripts may be text/plain.
+MEDIA_TYPES = {
+    ".bin": "application/octet-stream", ".css": "text/css; charset=utf-8", ".html": "text/html; charset=utf-8",
+    ".js": "text/javascript; charset=utf-8", ".json": "application/json", ".svg": "image/svg+xml",
+    ".wasm": "application/wasm",
+}  # fmt: skip
 #: Our pages load resources only from this server.
 POLICY = (
     "default-src 'self'; script-src 'self' 'wasm-unsafe-eval'; style-src 'self' 'unsafe-inline'; "
@@ -57,13 +62,19 @@ class BuiltFiles(StaticFiles):
     async def get_response(self, path: str, scope: Scope) -> Response:
         if "\0" in path:
             raise HTTPException(404)
-        response = await super().get_response(path, scope)
-        may_compress = accepts_gzip(Headers(scope=scope))
-        if may_compress and isinstance(response, FileResponse) and Path(response.path).suffix in COMPRESSIBLE:
-            file = Path(response.path)
-            body = await asyncio.to_thread(compressed_file, file, file.stat().st_mtime)
-            headers = {"content-encoding": "gzip", "vary": "Accept-Encoding", "etag": f"W/{response.headers['etag']}"}
-            response = Response(body, response.status_code, headers, response.media_type)
+        try:
+            response = await super().get_response(path, scope)
+        except OSError as problem:
+            if problem.errno in (errno.EINVAL, errno.EBADF):  # Windows has no files named `a*` or `con`
+                raise HTTPException(404) from None
+            raise
+        if isinstance(response, FileResponse) and (file := Path(response.path)).suffix in MEDIA_TYPES:
+            if accepts_gzip(Headers(scope=scope)):
+                body = await asyncio.to_thread(compressed_file, file, file.stat().st_mtime)
+                etag = f"W/{response.headers['etag']}"
+                headers = {"content-encoding": "gzip", "vary": "Accept-Encoding", "etag": etag}
+                response = Response(body, response.status_code, headers)
+            response.headers["content-type"] = MEDIA_TYPES[file.suffix]
         is_immutable = HASHED.search(path) is not None
         response.headers["cache-control"] = "public, max-age=31536000, immutable" if is_immutable else "no-cache"
         response.headers["content-security-policy"] = POLICY
@@ -75,7 +86,7 @@ async def console(request: Request) -> Response:
     page = STATIC / "console" / "index.html"
     if not page.is_file():
         raise ClientNotBuilt("the console")
-    return FileResponse(page, headers={"cache-control": "no-cache", "content-security-policy": POLICY})
+    return FileResponse(page, 200, {"cache-control": "no-cache", "content-security-policy": POLICY}, "text/html")
 
 
 async def healthz(request: Request) -> Response:
