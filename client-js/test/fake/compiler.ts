@@ -1,5 +1,5 @@
 /** A TypeScript language service for files that exist only in memory. They can import the client as `sharelite`. */
-import { join } from 'node:path';
+import { join, sep } from 'node:path';
 import ts from 'typescript';
 
 const source = (path: string): string => join(import.meta.dirname, '../../src', path);
@@ -10,7 +10,9 @@ const OPTIONS: ts.CompilerOptions = {
   paths: { sharelite: [source('index.ts')], 'sharelite/forms/react': [source('forms/react.ts')], 'sharelite/*': [source('*/index.ts')] },
 };
 
-export function languageService(files: ReadonlyMap<string, string>): ts.LanguageService {
+export function languageService(byPath: ReadonlyMap<string, string>): ts.LanguageService {
+  // TypeScript asks for paths with slashes, also on Windows.
+  const files = new Map([...byPath].map(([path, text]) => [path.replaceAll(sep, '/'), text]));
   const read = (path: string): string | undefined => files.get(path) ?? ts.sys.readFile(path);
   return ts.createLanguageService({
     getCompilationSettings: () => OPTIONS,

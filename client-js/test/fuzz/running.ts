@@ -63,7 +63,8 @@ export class RunningServer {
 
   async end(): Promise<void> {
     await this.kill();
-    rmSync(this.folder, { recursive: true, force: true });
+    // The children of a killed server end a moment later, and Windows cannot delete their open files.
+    rmSync(this.folder, { recursive: true, force: true, maxRetries: 10 });
   }
 
   /** `contract`: a document, or the name of a stored one. */
