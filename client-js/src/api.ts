@@ -459,8 +459,9 @@ export interface OpenOptions {
   token?: string | (() => string | Promise<string>);
   /**
    * Keeps the project and the user's edits on this device. Next time, the store opens at once, also without a network,
-   * and downloads only what has changed. Each user has a copy of their own: the subject of the token, or `user` if a
-   * token cannot be had without a network. Default false.
+   * and downloads only what has changed. Each user has a copy of their own. The user is `user`, or the subject of the
+   * token; otherwise the server is asked. To start offline with a cookie login, pass the user's name on the server as
+   * `user`. Default false.
    */
   device?: boolean | { user: string };
   engine?: 'sqlite-wasm' | 'sqljs';

@@ -2,6 +2,7 @@
 import type { DeviceCopy, OpenOptions, UnsentEdit } from '../api.js';
 import { StoreError } from '../errors.js';
 import { mutationOf } from '../store/rejected.js';
+import { Http } from '../sync/http.js';
 import { within } from '../sync/timeouts.js';
 import { platform as world, type Platform } from '../sync/platform.js';
 import { Servers } from '../sync/servers.js';
@@ -14,14 +15,15 @@ const WITHIN = 60_000;
 
 /**
  * Finds what `openStore` has stored on this device for a user: one project, or without `project` all projects of the
- * server. Pass the same `url`, `token` and `device` as to `openStore`, before the token is given up.
+ * server. Pass the same `url`, `token` and `device` as to `openStore`, while the user is still logged in. Rejects if
+ * the server must be asked who that is and does not answer.
  */
 export async function deviceCopy(options: Partial<Pick<OpenOptions, 'url' | 'token' | 'device' | 'project'>>, given: Partial<Platform> = {}): Promise<DeviceCopy> {
   const platform = world(given);
   // Loaded on demand, like in `openStore`.
-  const { channelOf, folderOfUser, ownWorker } = await import('./device.js');
-  const user = await folderOfUser(options.device, new Servers(options.url).base, tokenOf(options.token, platform.timers));
-  if (user === undefined) return { unsent: [], delete: async () => undefined };
+  const { channelOf, folderOf, ownWorker, userOf } = await import('./device.js');
+  const http = new Http(new Servers(options.url), platform.fetch, tokenOf(options.token, platform.timers));
+  const user = folderOf(http.servers.base, await userOf(options.device, http));
   const folder = options.project === undefined ? [user] : [user, options.project];
 
   const ask = async (message: ToDeviceWorker): Promise<FromDeviceWorker> => {

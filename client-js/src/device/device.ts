@@ -1,12 +1,12 @@
 /** The copy of a project on this device, as the page uses it. A worker reads and writes the files. */
 import type { OpenOptions, Outcome } from '../api.js';
 import type { Engine } from '../engine/types.js';
-import { report } from '../errors.js';
+import { StoreError, report } from '../errors.js';
 import { Loaded } from '../store/loaded.js';
 import { idOf, mutationOf } from '../store/rejected.js';
 import type { OpenedProject } from '../store/open-store.js';
 import type { LiveStore } from '../store/store.js';
-import type { Token } from '../sync/http.js';
+import type { Http } from '../sync/http.js';
 import type { Who } from '../sync/server-messages.js';
 import type { Journal, StoredPush } from '../sync/outbox.js';
 import { within } from '../sync/timeouts.js';
@@ -21,20 +21,21 @@ const WITHIN = 10_000;
 
 const MOVED = { code: 'not_found', message: 'this edit belongs to another project that had the same name', errors: [] };
 
-/**
- * Opens the copy that belongs to this user. Returns undefined if the user is not known, or if the browser offers no
- * worker.
- */
-export async function openDevice({ device, project }: OpenOptions, server: string, token: Token, client: string, platform: Platform): Promise<Device | undefined> {
+/** The server's names for clients without a login. Their copy is open to all users of the browser. */
+const WITHOUT_LOGIN = ['local', 'anonymous'];
+
+/** Opens the copy that belongs to this user. Returns undefined if the browser offers no worker. */
+export async function openDevice({ device, project }: OpenOptions, http: Http, client: string, platform: Platform): Promise<Device | undefined> {
   let copy: Device | undefined;
+  const server = http.servers.base;
+  // If the user is not known, only data that needs no login can be shown.
+  const user = await userOf(device, http).catch(() => '');
   try {
-    const user = await folderOfUser(device, server, token);
-    if (user === undefined) return undefined;
-    const folder = [user, project];
+    const folder = [folderOf(server, user), project];
     const port = (platform.deviceWorker ?? ownWorker)();
     // Connected before the files are read, so that nothing is missed in between.
     const windows = new Windows(channelOf(folder, platform), platform);
-    copy = new Device(port, windows);
+    copy = new Device(user, port, windows);
     port.send({ type: 'open', folder });
     [copy.stored] = await within(WITHIN, platform.timers, 'the worker for the device', Promise.all([copy.opened, windows.locks.hold(client)]));
     return copy;
@@ -44,16 +45,13 @@ export async function openDevice({ device, project }: OpenOptions, server: strin
   }
 }
 
-/** The folder with all projects of a user. Undefined if the token does not name the user. */
-export async function folderOfUser(device: OpenOptions['device'], server: string, token: Token): Promise<string | undefined> {
-  const user = typeof device === 'object' ? device.user : await userOf(token);
-  return user === undefined ? undefined : JSON.stringify([server, user]);
-}
+/** The folder with all projects of a user. */
+export const folderOf = (server: string, user: string): string => JSON.stringify([server, user]);
 
-/** Without a token, the server treats all users alike. */
-async function userOf(token: Token): Promise<string | undefined> {
-  const given = await token();
-  return given === undefined ? '' : subjectOf(given);
+/** Empty without a login. Pages cannot read cookies and API keys, so the server is asked about those. */
+export async function userOf(device: OpenOptions['device'], http: Http): Promise<string> {
+  const user = typeof device === 'object' ? device.user : subjectOf(await http.token()) ?? (await http.request('GET', '/me', (response) => response.json() as Promise<Who>)).user;
+  return !user || WITHOUT_LOGIN.includes(user) ? '' : user;
 }
 
 export class Device implements Journal {
@@ -63,6 +61,7 @@ export class Device implements Journal {
   private hear = (message: FromDeviceWorker): void => void this.early.push(message);
 
   constructor(
+    private readonly user: string,
     private readonly port: DeviceWorkerPort,
     private readonly windows: Windows,
   ) {
@@ -73,6 +72,16 @@ export class Device implements Journal {
         this.hear({ type: 'kept', kept: 'memory' });
       };
     });
+  }
+
+  /** Whether the copy may be used with a connection of this user (SPEC S372). */
+  accepts({ user = '' }: Who): boolean {
+    return user === this.user || WITHOUT_LOGIN.includes(user);
+  }
+
+  /** Throws StoreError if the server has answered another user. */
+  mustAccept(who: Who): void {
+    if (!this.accepts(who)) throw new StoreError('foreign_client', `the copy on the device is not that of ${who.user}, who is logged in; open the project again, with \`device: { user: '${who.user}' }\``);
   }
 
   /** The stored project with all commits; undefined if there is none that can be used. */

@@ -37,10 +37,11 @@ export async function openStoreOn(options: OpenOptions, given: Partial<Platform>
   starting.catch(() => undefined);
   const engine = (): Promise<Engine> => within(ENGINE_WITHIN, platform.timers, 'the address of the database engine', starting);
   const client = platform.randomHex(32);
-  const device = options.device ? await (await import('../device/device.js')).openDevice(options, servers.base, token, client, platform) : undefined;
+  const device = options.device ? await (await import('../device/device.js')).openDevice(options, http, client, platform) : undefined;
   try {
     const download = async (id: string): Promise<OpenedProject> => {
       const { bytes, who, loaded: continuation } = await http.file(id);
+      device?.mustAccept(who);
       const loaded = Loaded.load(await engine(), bytes, id);
       device?.storeRights(who);
       device?.storeFile(loaded, bytes, continuation);
@@ -83,6 +84,7 @@ async function startEngine({ engine, wasmUrl }: OpenOptions): Promise<Engine> {
 function hooks(store: LiveStore, reload: Reload, device: Device | undefined): Hooks {
   return {
     position: () => store.position(),
+    accepts: (who) => device?.accepts(who) ?? true,
     welcome: (who) => {
       store.welcome(who);
       device?.storeRights(who);
@@ -153,7 +155,7 @@ class Reload {
   }
 }
 
-const FINAL = new Set(['unauthenticated', 'forbidden', 'not_found']);
+const FINAL = new Set(['unauthenticated', 'forbidden', 'not_found', 'foreign_client']);
 
 function statusError(error: Error, otherwise: string): NonNullable<Status['error']> {
   return { code: error instanceof StoreError ? error.code : otherwise, message: error.message };

@@ -22,9 +22,9 @@ export class Http {
   loaded: string | undefined;
 
   constructor(
-    private readonly servers: Servers,
+    readonly servers: Servers,
     private readonly fetch: Fetch,
-    private readonly token: Token,
+    readonly token: Token,
   ) {}
 
   /** The id of the project that the options refer to. */

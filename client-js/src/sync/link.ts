@@ -21,6 +21,8 @@ import { expiryOf } from './token.js';
 export interface Hooks {
   /** The position at which the changefeed should continue. */
   position(): { cursor: number; digest: string; epoch: string; contract: string };
+  /** Whether the local rows and edits may be used by this user. */
+  accepts(who: Who): boolean;
   /** The authenticated user and their rights, after connecting and whenever they change. */
   welcome(who: Who): void;
   /** `digest`: digest of the server's log after these commits. `text`: the message that contained them. */
@@ -194,7 +196,7 @@ export class Link {
     if (welcome.epoch !== epoch) throw new StoreError('reset', 'the log of the project was replaced');
     if (welcome.version < cursor) throw new StoreError('reset', `the server is at version ${welcome.version}, behind the ${cursor} that it sent before`);
     const { user, role, edits = [] } = welcome.who;
-    if (this.editor !== undefined && this.editor !== user) {
+    if ((this.editor ?? user) !== user || !this.hooks.accepts(welcome.who)) {
       // Otherwise, the unsent edits of one user would be sent in the name of another one.
       this.goodbye = { type: 'goodbye', code: 'foreign_client', message: 'another user has logged in; load the page again', retryAfter: 0 };
       return this.lost();

@@ -16,7 +16,7 @@ export function expiryOf(token: string | undefined): number | undefined {
 }
 
 /** The user of a JWT; undefined if it names none or is not a JWT. */
-export function subjectOf(token: string): string | undefined {
+export function subjectOf(token: string | undefined): string | undefined {
   const { sub } = claimsOf(token);
   return typeof sub === 'string' ? sub : undefined;
 }

@@ -246,6 +246,7 @@ export class FakeServer {
     this.requests.push(`${init.method} ${path}`);
     if (!this.reachable) throw new TypeError('fetch failed');
     if (path === `/v1/projects/${this.project}/db`) return new Response(this.core.exportConfirmed().slice().buffer, { headers: this.rights });
+    if (path === '/v1/me') return new Response(this.rights['sharelite-rights']);
     if (path === '/v1/projects' && init.method === 'GET')
       return Response.json({ projects: [{ id: this.project, name: 'My scene' }].filter(({ name }) => name.toLowerCase() === searchParams.get('name')?.toLowerCase()) });
     if (path === `/v1/projects/${this.project}/mutations`) return this.mutations(JSON.parse(init.body as string) as Message);

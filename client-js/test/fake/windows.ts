@@ -24,7 +24,7 @@ export class Setting {
 
   async open(options: Partial<OpenOptions> = {}): Promise<Window> {
     const { kill, freeze, resume, ...window } = this.device.window(this.server.platform.socket);
-    const store = await openStoreOn({ url: 'http://fake', project: PROJECT, device: true, ...options }, { ...this.server.platform, ...window });
+    const store = await openStoreOn({ url: 'http://fake', project: PROJECT, device: { user: 'ben' }, ...options }, { ...this.server.platform, ...window });
     await this.rest();
     return {
       store,
@@ -40,7 +40,7 @@ export class Setting {
   }
 
   copy(options: Partial<OpenOptions> = {}): Promise<DeviceCopy> {
-    return deviceCopy({ url: 'http://fake', ...options }, { ...this.server.platform, ...this.device.window() });
+    return deviceCopy({ url: 'http://fake', device: { user: 'ben' }, ...options }, { ...this.server.platform, ...this.device.window() });
   }
 
   /** Returns the error, if any. Open windows get time to close their files. */

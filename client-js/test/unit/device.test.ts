@@ -92,18 +92,62 @@ describe('a project on the device', () => {
   it('belongs to one user (S372)', async () => {
     const here = new Setting();
     const token = (sub: string): string => `.${btoa(JSON.stringify({ sub }))}.`;
-    const first = await here.open({ token: token('ben') });
+    const first = await here.open({ device: true, token: token('ben') });
     await here.goOffline();
     first.store.set(X, 5);
     await here.rest();
     await first.kill();
-    await expect(here.open({ token: token('eve') })).rejects.toMatchObject({ code: 'unreachable' });
-    await expect(here.open({ token: 'of another kind' })).rejects.toMatchObject({ code: 'unreachable' });
-    for (const options of [{ token: token('ben') }, { device: { user: 'ben' }, token: () => Promise.reject(new Error('no network')) }]) {
+    await expect(here.open({ device: true, token: token('eve') })).rejects.toMatchObject({ code: 'unreachable' });
+    await expect(here.open({ device: true, token: 'of another kind' })).rejects.toMatchObject({ code: 'unreachable' });
+    for (const options of [{ device: true, token: token('ben') }, { device: { user: 'ben' }, token: () => Promise.reject(new Error('no network')) }]) {
       const { store, kill } = await here.open(options);
       expect(store.get(X)).toBe(5);
       await kill();
     }
+  });
+
+  it.each([{}, { token: 'an API key' }])('belongs to the user that the server names, if the page does not (S372)', async (login) => {
+    const here = new Setting();
+    const open = (user: string): Promise<Window> => ((here.server.welcomeMore = { user }), here.open({ device: true, ...login }));
+    const first = await open('ben');
+    first.store.draft([], { name: 'panel' }).set(X, 5);
+    await here.server.clock.advance(1000);
+    const other = await open('eve');
+    expect([other.store.drafts, other.store.status.kept, here.downloads]).toEqual([[], 'device', 2]);
+    await Promise.all([first.kill(), other.kill()]);
+    expect([(await open('ben')).store.get(X), here.downloads]).toEqual([5, 2]);
+    await here.goOffline();
+    await expect(open('eve')).rejects.toMatchObject({ code: 'unreachable' });
+    await expect(here.copy({ device: true, ...login })).rejects.toMatchObject({ code: 'unreachable' });
+  });
+
+  it.each(['local', 'anonymous'])('opens offline for all users if it was loaded without a login, as %s (S372)', async (user) => {
+    const here = new Setting();
+    here.server.welcomeMore = { user };
+    await (await here.open({ device: true })).kill();
+    await here.goOffline();
+    const { store } = await here.open({ device: true });
+    here.server.welcomeMore = { user: 'ben' };
+    here.server.commit([['u', 'annotation', ['a1'], { name: 'Not public any more' }]]);
+    await here.goOnline();
+    expect([store.get('annotation/a1/name'), store.status.error?.code]).toEqual(['One', 'foreign_client']);
+  });
+
+  it('sends no edits in the name of another user (S372)', async () => {
+    const here = new Setting();
+    await (await here.open()).kill();
+    await here.goOffline();
+    const { store } = await here.open();
+    store.set(X, 5);
+    here.server.welcomeMore = { user: 'eve' };
+    await here.goOnline();
+    expect([here.server.pushes, store.status]).toMatchObject([[], { pending: 1, user: 'ben', error: { code: 'foreign_client' } }]);
+  });
+
+  it('stores nothing that was sent to another user (S372)', async () => {
+    const here = new Setting();
+    await expect(here.open({ device: { user: 'everyone' } })).rejects.toThrow("`device: { user: 'ben' }`");
+    expect(here.device.names.filter((name) => name.startsWith('image'))).toEqual([]);
   });
 
   it('is downloaded again if it is damaged, and edits are kept (S373)', async () => {
@@ -639,7 +683,7 @@ describe('the copy of a user', () => {
 
   it('lists rejected edits as JSON, and is deleted with all projects (S390)', async () => {
     const here = new Setting();
-    const ben = { token: token('ben') };
+    const ben = { device: true, token: token('ben') };
     const { store, kill } = await here.open(ben);
     await (await here.open({ ...ben, project: 'name:my scene' })).kill();
     here.server.rejectionOf = () => 'invalid';
@@ -648,7 +692,7 @@ describe('the copy of a user', () => {
     store.set(X, 5);
     await here.rest();
     await kill();
-    const eve = await here.copy({ token: token('eve') });
+    const eve = await here.copy({ device: true, token: token('eve') });
     await eve.delete();
     const copy = await here.copy(ben);
     expect([eve.unsent, copy.unsent]).toEqual([[], [
