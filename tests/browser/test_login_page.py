@@ -72,6 +72,28 @@ def test_users_log_in_and_have_their_roles(tmp_path: Path, open_window: Open) ->
         assert (status["user"], status["role"]) == ("ben", "reader")
 
 
+def test_users_of_one_browser_have_their_own_copies_on_the_device(tmp_path: Path, open_window: Open) -> None:  # S372
+    script = """async () => {
+      const { openStore } = await import('/client/sharelite.js');
+      window.store = await openStore({ project: 'name:Hello', device: true });
+      return [store.status.user, store.status.kept, store.drafts.length];
+    }"""
+
+    def visit(page: Page, user: str, password: str) -> Any:
+        page.goto(f"{server.url}/login")
+        log_in(page, user, password)
+        page.wait_for_function("() => document.forms[0].onsubmit")
+        return page.evaluate(script)
+
+    with LoginServer(tmp_path / "data") as server:
+        ada = open_window(f"{server.url}/login")
+        assert visit(ada, "ada", "lovelace") == ["ada", "device", 0]
+        ada.evaluate("() => store.draft([], { name: 'note' }).transact((t) => t.insert('todo', { title: 'secret' }))")
+        later = ada.context.new_page()
+        assert visit(later, "ben", "franklin") == ["ben", "device", 0]
+        assert visit(later, "ada", "lovelace") == ["ada", "device", 1]
+
+
 def test_a_page_gets_its_tokens_from_a_login_service(tmp_path: Path, open_window: Open) -> None:  # P1
     owner, ada = tokens(tmp_path)
     with RunningServer(tmp_path / "data", "--keys", str(tmp_path / "keys.json")) as server:
