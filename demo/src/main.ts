@@ -5,17 +5,17 @@ import './style.css';
 
 /**
  * Building the page keeps the processor busy, so the project's file is requested first, but the page does not wait
- * longer than this.
+ * longer than this. On later visits, the project is usually on the device.
  */
-const PATIENCE_MS = 150;
+const PATIENCE_MS = navigator.serviceWorker?.controller ? 0 : 150;
 
 const address = new URLSearchParams(location.search);
 const project = projectIn(address);
 let goOn = (): void => undefined;
-const page = new Promise<void>((resolve) => { goOn = resolve; }).then(() => import('./app/page'));
-setTimeout(goOn, PATIENCE_MS);
+const downloading = new Promise<void>((resolve) => { goOn = resolve; });
+const page = Promise.race([downloading, new Promise((resolve) => setTimeout(resolve, PATIENCE_MS))]).then(() => import('./app/page'));
 const opened = openFromAddress(address, goOn);
 opened.then(({ store }) => window.addEventListener('pagehide', (event) => { if (!event.persisted) store.close(); }), () => undefined); // App shows the error
 if (import.meta.env.PROD && 'serviceWorker' in navigator) // browsers have it for HTTPS and this machine only
   void page.then(() => navigator.serviceWorker.register('service-worker.js')).catch((error: unknown) => console.warn('The demo will not start offline:', error));
-void page.then(({ show }) => show(opened, project, address.has('panel')));
+void page.then(({ show }) => show(opened, downloading, project, address.has('panel')));

@@ -27,7 +27,8 @@ import { wordsCell } from './words';
 
 const PATIENCE_MS = 400;
 
-export interface Opening { store: Promise<Opened>; assets: Promise<Assets>; address: string }
+/** `downloading` never resolves if the project is read from the device. */
+export interface Opening { store: Promise<Opened>; downloading: Promise<void>; assets: Promise<Assets>; address: string }
 
 export function App({ opening: first }: { opening: Opening }): ReactElement {
   const [opening, setOpening] = useState(first);
@@ -89,9 +90,9 @@ async function start(host: HTMLElement, opening: Opening, toasts: ToastList, end
   const globe = bareGlobe(host, themeCell.get());
   const prepared = prepare(globe, opening.assets);
   prepared.catch(() => undefined); // the error surfaces when it is awaited below
-  // Do not leave the page empty for long. But if the project is about to arrive, drawing a frame now would only delay
-  // it.
-  const patience = setTimeout(() => void prepared.then(() => globe.stage.open(), () => undefined), PATIENCE_MS);
+  // Do not leave the page empty during a long download. But if the project is about to arrive, drawing a frame now
+  // would only delay it.
+  const patience = setTimeout(() => void Promise.all([prepared, opening.downloading]).then(() => globe.stage.open(), () => undefined), PATIENCE_MS);
   ends.push(() => clearTimeout(patience), () => globe.stage.dispose());
   // A canvas is not redrawn when a font arrives. If loading fails, the system font is used.
   const letters = document.fonts.load("13px 'Inter Variable'", 'Aāạ').catch(() => []);

@@ -7,10 +7,10 @@ import { PanelWindow } from './PanelWindow';
 import './themes';
 import { Guard } from './Waiting';
 
-export function show(opened: Promise<Opened>, project: string, panel: boolean): void {
+export function show(opened: Promise<Opened>, downloading: Promise<void>, project: string, panel: boolean): void {
   const root = createRoot(document.getElementById('root')!);
   if (panel) {
     document.body.dataset.panel = '';
     root.render(<Guard><PanelWindow opening={opened} address={project} /></Guard>);
-  } else root.render(<Guard><App opening={{ store: opened, assets: loadAssets(), address: project }} /></Guard>);
+  } else root.render(<Guard><App opening={{ store: opened, downloading, assets: loadAssets(), address: project }} /></Guard>);
 }
