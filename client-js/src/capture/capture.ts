@@ -53,11 +53,11 @@ export class Capture {
   private changes(lines: readonly Value[][]): Change[] {
     const changes: Change[] = [];
     for (const [t, op, c, oldType, old, newType, now, ...key] of lines) {
-      const table = this.tables[Number(t)]!;
+      const table = this.tables[Number(t)]!, column = table.columns[Number(c)]!;
       const line = { op: op as LogOp, table, key: key.slice(0, table.key.length) as Key };
       if (op === 'I') changes.push(['i', table.name, line.key, row()]);
       else if (op === 'D') changes.push(['d', table.name, line.key, null, row()]);
-      else addCell(changes, line, table.columns[Number(c)]!, typed(table, c!, newType!, now!), typed(table, c!, oldType!, old!));
+      else addCell(changes, line, column, typed(table, column, newType!, now!), typed(table, column, oldType!, old!));
     }
     return changes;
   }
@@ -87,12 +87,12 @@ function setProperty(change: Extract<Change, ['u', ...unknown[]]>, column: strin
   change[4][column] = old;
 }
 
-function typed(table: TableInfo, c: Value, type: Value, value: Value): Cell {
+/** `type`: the result of `typeof()` in SQL. */
+export function typed(table: TableInfo, column: string, type: Value, value: Value): Cell {
   if (type !== 'real') return value;
   if (!Number.isFinite(value)) throw new RangeError(`${String(value)} cannot be stored; write null or a finite number`);
-  const name = table.columns[Number(c)]!;
   const number = value === 0 ? 0 : (value as number);
-  return table.types.get(name) === 'ANY' ? real(number) : number;
+  return table.types.get(column) === 'ANY' ? real(number) : number;
 }
 
 function sameKey(a: Key, b: Key): boolean {

@@ -1,12 +1,11 @@
 /** SQL statements that read a table of the contract, cached after their first use. */
 import { memo } from '../memo.js';
-import { quoted } from '../capture/quote-sql.js';
+import { allEqual, quoted } from '../capture/quote-sql.js';
 import type { Leaf, Table } from './model.js';
 
-/** `"a" = ? AND "b" = ?` for the first key columns. */
+/** `"a"=? AND "b"=?` for the first key columns. */
 export function where(table: Table, columns = table.key.length): string {
-  if (columns === 0) return 'TRUE';
-  return table.key.slice(0, columns).map((column) => `${quoted(column)} = ?`).join(' AND ');
+  return allEqual(table.key.slice(0, columns));
 }
 
 /** Reads whole rows by the first `given` key columns, each parent's list in order. */

@@ -91,30 +91,30 @@ export class CoreDraft {
   }
 
   /** Removes changes of tables and columns that no longer exist. */
-  sift(tables: ReadonlyMap<string, TableInfo>): Failure[] {
-    return this.net.intents().flatMap((intent) => {
+  sift(tables: ReadonlyMap<string, TableInfo>): void {
+    for (const intent of this.net.intents()) {
       const [op, table, key, now] = intent;
-      const types = tables.get(table)?.types;
-      const gone = types && op !== 'd' ? Object.keys(now).filter((column) => !types.has(column)) : [];
-      if (types === undefined || key.length !== tables.get(table)!.key.length) return this.setAside(intent, new CannotApply('invalid', `there is no table ${table} with this key`, table));
-      if (gone.length === 0) return [];
+      const info = tables.get(table);
+      if (key.length !== info?.key.length) {
+        this.setAside(intent, new CannotApply('invalid', `there is no table ${table} with this key`, table));
+        continue;
+      }
+      const gone = op === 'd' ? [] : Object.keys(now).filter((column) => !info.types.has(column));
+      if (gone.length === 0) continue;
       const error = new CannotApply('invalid', `${table} has no ${gone.join(', ')}`, table, key);
-      const operation: Operation = ['u', table, key, pick(now!, gone)];
-      this.aside.push({ operation, error, base: this.baseOf(intent, gone) });
+      this.aside.push({ operation: ['u', table, key, pick(now!, gone)], error, base: this.baseOf(intent, gone) });
       this.net.release(intent, gone);
       this.stamp++;
-      return [{ operation, error }];
-    });
+    }
   }
 
-  setAside(operation: Operation, error: Error): Failure {
+  setAside(operation: Operation, error: Error): void {
     const columns = operation[0] === 'u' ? Object.keys(operation[3]) : [];
     this.aside.push({ operation, error, base: this.baseOf(operation, columns) });
     if (operation[0] === 'u') this.net.release(operation, columns);
     else this.net.forget(operation);
     this.forgetBases(operation);
     this.stamp++;
-    return { operation, error };
   }
 
   /** New edits replace those that were set aside at the same place. */

@@ -50,7 +50,7 @@ export class Edits {
     const happened = this.verified(this.capture.drain());
     const changes = net(happened);
     this.references.check(changes);
-    const edited = { changes, touched: touch(new Map(), happened), dropped: [] };
+    const edited = { changes, touched: touch(new Map(), happened) };
     check?.(edited);
     return edited;
   }

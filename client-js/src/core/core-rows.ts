@@ -1,19 +1,17 @@
 /** Reads rows and compares them with captured changes. */
-import { quoted } from '../capture/quote-sql.js';
-import { sameCell } from '../capture/capture.js';
-import { real, row } from '../capture/wire.js';
-import type { Value } from '../api.js';
+import { allEqual, quoted } from '../capture/quote-sql.js';
+import { sameCell, typed } from '../capture/capture.js';
+import { row } from '../capture/wire.js';
 import type { Db } from '../engine/types.js';
 import { idOf, net, pick } from './net-changes.js';
 import { properties } from './write-statements.js';
-import type { Cell, Change, Key, Row, TableInfo } from './core-types.js';
+import type { Change, Key, Row, TableInfo } from './core-types.js';
 
 /** The properties of a row without NULLs; undefined if the row does not exist. */
 export function readRow(db: Db, table: TableInfo, key: Key): Row | undefined {
   const columns = properties(table);
   const cells = columns.flatMap((column) => [`typeof(${quoted(column)})`, quoted(column)]);
-  const where = table.key.map((column) => `${quoted(column)}=?`).join(' AND ');
-  const found = db.get(`SELECT ${['1', ...cells].join(',')} FROM main.${quoted(table.name)} WHERE ${where}`, key);
+  const found = db.get(`SELECT ${['1', ...cells].join(',')} FROM main.${quoted(table.name)} WHERE ${allEqual(table.key)}`, key);
   if (found === undefined) return undefined;
   const pairs = columns.map((column, i) => [column, typed(table, column, found[2 * i + 1]!, found[2 * i + 2]!)] as const);
   return row(pairs.filter(([, cell]) => cell !== null));
@@ -59,10 +57,4 @@ export function difference(table: string, key: Key, before: Row | undefined, aft
   const columns = [...new Set([...Object.keys(before), ...Object.keys(after)])];
   const changed = columns.filter((column) => !sameCell(before[column] ?? null, after[column] ?? null));
   return changed.length === 0 ? undefined : ['u', table, key, pick(after, changed), pick(before, changed)];
-}
-
-function typed(table: TableInfo, column: string, type: Value, value: Value): Cell {
-  if (type !== 'real') return value;
-  const number = value === 0 ? 0 : (value as number);
-  return table.types.get(column) === 'ANY' ? real(number) : number;
 }

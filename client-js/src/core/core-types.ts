@@ -67,19 +67,10 @@ export type Clients = Pick<ReadonlySet<string>, 'has'>;
  */
 export type Touched = Map<string, Map<string, Set<string> | 'row'>>;
 
-/** An operation that no longer applied and was removed from its draft. */
-export interface Dropped {
-  draft: DraftId;
-  operation: Operation;
-  error: Error;
-}
-
 /** The result of an edit: at most one net change per row, empty if nothing differs. */
 export interface Edited {
   changes: Change[];
   touched: Touched;
-  /** Operations of drafts above the edit that no longer apply. */
-  dropped: Dropped[];
 }
 
 /** The result of a rebase. */
@@ -87,9 +78,6 @@ export interface Rebased {
   touched: Touched;
   /** Tables have changed, so everything must be read again. */
   schema: boolean;
-  /** Pending mutations that currently do not apply here. They stay until the server answers. */
-  failing: MutationId[];
-  dropped: Dropped[];
 }
 
 export type DraftId = number;

@@ -160,12 +160,11 @@ export class Core {
   /** Returns the error that `saveDraft` would throw now. Changes nothing. */
   validateDraft(id: DraftId, check: Check, parent?: DraftId): unknown {
     const fine = new Error('it could be saved');
-    const draft = this.stack.draft(id);
     try {
-      this.stack.without(draft, () => this.stack.attempt((writer) => writer.applyAll(draft.net.changes()), (edited) => {
+      this.saveDraft(id, (edited) => {
         check(edited);
         throw fine;
-      }), parent === undefined ? 0 : this.stack.indexOf(parent) + 1);
+      }, parent === undefined ? 0 : this.stack.indexOf(parent) + 1);
     } catch (error) {
       if (error !== fine) return error;
     }
@@ -185,9 +184,9 @@ export class Core {
    * Moves the draft's changes into the state above pending mutations and returns them for sending. If there are any,
    * call `pend` next. If `check` throws, the draft stays open.
    */
-  saveDraft(id: DraftId, check?: Check): Edited {
+  saveDraft(id: DraftId, check?: Check, draftsBelow = 0): Edited {
     const draft = this.stack.draft(id);
-    return this.stack.without(draft, () => this.stack.attempt((writer) => writer.applyAll(draft.net.changes()), check), 0);
+    return this.stack.without(draft, () => this.stack.attempt((writer) => writer.applyAll(draft.net.changes()), check), draftsBelow);
   }
 
   /** Takes over the pending mutations and drafts of a previous core after its database was reloaded. */
@@ -195,13 +194,11 @@ export class Core {
     this.stack.layers = previous.stack.layers;
     this.stack.drafts = previous.stack.drafts;
     this.nextDraft = previous.nextDraft;
-    const sifted = this.stack.follow(this.renames());
+    this.stack.follow(this.renames());
     for (const draft of this.stack.drafts) draft.meetAll();
-    const rebased = this.stack.rebase(() => {
+    return this.stack.rebase(() => {
       if (previous.stack.edits.capture.ready) this.stack.edits.capture.install();
     });
-    rebased.dropped.unshift(...sifted);
-    return rebased;
   }
 
   /** A row in its current state. During an edit, this is the state below the drafts above it. */

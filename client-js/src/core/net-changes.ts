@@ -45,14 +45,12 @@ export class Net {
    * parent have left before the old one is deleted.
    */
   changes(): Change[] {
-    const made = [...this.entries.values()].map(toChange).filter((change) => change !== undefined);
-    return [...made.filter((change) => change[0] !== 'd'), ...made.filter((change) => change[0] === 'd')];
+    return deletesLast([...this.entries.values()].map(toChange).filter((change) => change !== undefined));
   }
 
   /** Like `changes`, but includes properties that are currently equal to the values below. */
   intents(): Change[] {
-    const made = [...this.entries.values()].map((entry) => toIntent(entry));
-    return [...made.filter((change) => change[0] !== 'd'), ...made.filter((change) => change[0] === 'd')];
+    return deletesLast([...this.entries.values()].map(toIntent));
   }
 
   /**
@@ -95,6 +93,10 @@ export class Net {
     if (effect?.[0] === 'd') entry.old = row(Object.entries(effect[4]));
     else this.entries.delete(id);
   }
+}
+
+function deletesLast(changes: Change[]): Change[] {
+  return [...changes.filter((change) => change[0] !== 'd'), ...changes.filter((change) => change[0] === 'd')];
 }
 
 function oldCell(effect: Change | undefined, column: string, now: Row): Cell {

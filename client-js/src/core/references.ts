@@ -1,7 +1,7 @@
 /**
  * Checks references between tables for the rows that an edit touched, because the server would reject dangling ones.
  */
-import { quoted } from '../capture/quote-sql.js';
+import { allEqual, quoted } from '../capture/quote-sql.js';
 import { keyText, row } from '../capture/wire.js';
 import type { Db } from '../engine/types.js';
 import { memo } from '../memo.js';
@@ -84,8 +84,7 @@ export class References {
 
   /** Empty if the row does not exist. */
   private valuesNow(name: string, key: Key, columns: readonly string[]): Cell[] {
-    const where = this.tables.get(name)!.key.map(equals).join(' AND ');
-    return this.db.get(`SELECT ${columns.map(quoted).join(',')} FROM main.${quoted(name)} WHERE ${where}`, key) ?? [];
+    return this.db.get(`SELECT ${columns.map(quoted).join(',')} FROM main.${quoted(name)} WHERE ${allEqual(this.tables.get(name)!.key)}`, key) ?? [];
   }
 
   /** The values of a row before it is deleted. */
@@ -95,7 +94,7 @@ export class References {
   }
 
   private exists(name: string, columns: readonly string[], values: readonly Cell[]): boolean {
-    return this.db.get(`SELECT 1 FROM main.${quoted(name)} WHERE ${columns.map(equals).join(' AND ')}`, values) !== undefined;
+    return this.db.get(`SELECT 1 FROM main.${quoted(name)} WHERE ${allEqual(columns)}`, values) !== undefined;
   }
 
   private read(table: TableInfo): Reference[] {
@@ -113,10 +112,6 @@ export class References {
     memo(this.outgoing, reference.table, (): Reference[] => []).push(reference);
     memo(this.incoming, reference.target, (): Reference[] => []).push(reference);
   }
-}
-
-function equals(column: string): string {
-  return `${quoted(column)}=?`;
 }
 
 function count(text: unknown, pattern: RegExp): number {

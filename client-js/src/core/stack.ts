@@ -7,7 +7,7 @@ import type { Db } from '../engine/types.js';
 import { apart, type CoreDraft } from './core-draft.js';
 import { Edits } from './core-edits.js';
 import { merge, touch } from './touched.js';
-import type { Check, DraftId, Dropped, Edited, MutationId, Operation, Rebased, Rename, TableInfo, Touched, Writer } from './core-types.js';
+import type { Check, DraftId, Edited, MutationId, Operation, Rebased, Rename, TableInfo, Touched, Writer } from './core-types.js';
 
 export interface Pending {
   id: MutationId;
@@ -17,6 +17,7 @@ export interface Pending {
   order: number;
   /** The rows that it currently changes, possibly together with those of the following mutations. */
   touched: Touched;
+  /** It does not apply to the current rows, but stays until the server answers. */
   failing: boolean;
 }
 
@@ -42,14 +43,14 @@ export class Stack {
     this.tables = tables;
     this.edits = new Edits(this.db, tables);
     if (captured) this.edits.capture.install();
-    this.untold.dropped.push(...this.follow(rename));
+    this.follow(rename);
   }
 
   /** Translates mutations and drafts, and removes changes of tables and columns that no longer exist from drafts. */
-  follow(rename: Rename): Dropped[] {
+  follow(rename: Rename): void {
     for (const layer of this.layers) layer.operations = layer.operations.map(rename);
     this.drafts = this.drafts.map((draft) => draft.renamed(rename));
-    return this.drafts.flatMap((draft) => draft.sift(this.tables).map((failure) => ({ draft: draft.id, ...failure })));
+    for (const draft of this.drafts) draft.sift(this.tables);
   }
 
   /** Opens a draft on top of all others. */
@@ -73,7 +74,6 @@ export class Stack {
     this.db.run('ROLLBACK');
     try {
       below();
-      rebased.dropped.push(...this.told().dropped);
       this.layers = this.layers.filter((layer) => !done.some((id) => isSameId(id, layer.id)));
     } catch (error) {
       this.untold = rebased;
@@ -87,7 +87,6 @@ export class Stack {
   private reapply(rebased: Rebased, drafts = this.drafts.length): void {
     this.begin();
     this.standing = 0;
-    rebased.failing = [];
     for (let at = 0; at < this.layers.length; ) at += this.reapplyRun(at, rebased);
     this.restore(0, rebased, drafts);
   }
@@ -124,7 +123,6 @@ export class Stack {
       if (failures.length === 0) touch(layer.touched, effects);
       return failures.length === 0;
     });
-    if (layer.failing) rebased.failing.push(layer.id);
     merge(rebased.touched, layer.touched);
   }
 
@@ -133,8 +131,7 @@ export class Stack {
     const whole = this.edits.again(draft.net.intents());
     const parts = this.edits.again(whole.failures.flatMap(apart));
     const effects = [...whole.effects, ...parts.effects];
-    const failed = parts.failures.map(({ operation, error }) => ({ draft: draft.id, ...draft.setAside(operation, error) }));
-    rebased.dropped.push(...failed);
+    for (const { operation, error } of parts.failures) draft.setAside(operation, error);
     draft.refresh(draft.net.intents(), effects);
     this.takeUp(draft);
     merge(rebased.touched, draft.touched);
@@ -177,7 +174,7 @@ export class Stack {
     try {
       const edited = action();
       merge(rebased.touched, edited.touched);
-      return { changes: edited.changes, touched: rebased.touched, dropped: rebased.dropped };
+      return { changes: edited.changes, touched: rebased.touched };
     } catch (error) {
       this.untold = rebased;
       throw error;
@@ -248,6 +245,6 @@ export class Stack {
   }
 }
 
-export function emptyRebase(): Rebased {
-  return { touched: new Map(), schema: false, failing: [], dropped: [] };
+function emptyRebase(): Rebased {
+  return { touched: new Map(), schema: false };
 }

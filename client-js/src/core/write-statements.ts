@@ -1,6 +1,6 @@
 /** SQL statements that write rows. All values are bound. */
 import { memo } from '../memo.js';
-import { quoted } from '../capture/quote-sql.js';
+import { allEqual, quoted } from '../capture/quote-sql.js';
 import type { TableInfo } from './core-types.js';
 
 export function insertSql(table: TableInfo): string {
@@ -11,16 +11,16 @@ export function insertSql(table: TableInfo): string {
 export function updateSql(table: TableInfo, columns: readonly string[]): string {
   return once(table, `u${columns.join('\0')}`, () => {
     const set = columns.map((column) => `${quoted(column)}=?`).join(',');
-    return `UPDATE main.${quoted(table.name)} SET ${set} WHERE ${whereKey(table)}`;
+    return `UPDATE main.${quoted(table.name)} SET ${set} WHERE ${allEqual(table.key)}`;
   });
 }
 
 export function deleteSql(table: TableInfo): string {
-  return `DELETE FROM main.${quoted(table.name)} WHERE ${whereKey(table)}`;
+  return `DELETE FROM main.${quoted(table.name)} WHERE ${allEqual(table.key)}`;
 }
 
 export function existsSql(table: TableInfo): string {
-  return `SELECT 1 FROM main.${quoted(table.name)} WHERE ${whereKey(table)}`;
+  return `SELECT 1 FROM main.${quoted(table.name)} WHERE ${allEqual(table.key)}`;
 }
 
 /** A condition that a column has exactly the bound value. For ANY columns, the type must be bound as well. */
@@ -40,8 +40,4 @@ const texts = new WeakMap<TableInfo, Map<string, string>>();
 /** Caches the SQL text, because a rebase needs the same few statements hundreds of times. */
 export function once(table: TableInfo, name: string, make: () => string): string {
   return memo(memo(texts, table, () => new Map<string, string>()), name, make);
-}
-
-function whereKey(table: TableInfo): string {
-  return table.key.map((column) => `${quoted(column)}=?`).join(' AND ');
 }

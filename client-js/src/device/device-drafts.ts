@@ -7,7 +7,7 @@ import type { Draft, ValidationError, Rejection } from '../api.js';
 import { guarded } from '../reactive/reactive.js';
 import { LocalDraft, type DraftState } from '../store/draft.js';
 import type { Drafts } from '../store/drafts.js';
-import { internalsOf, type Nearby } from '../store/internals.js';
+import type { Nearby } from '../store/internals.js';
 import { Pace } from '../store/pace.js';
 import { onLeaving } from '../store/page.js';
 import { closing, isNewer, type Shared } from '../store/shared.js';
@@ -19,6 +19,8 @@ export const DRAFTS = 'drafts';
 export const ASK = 'ask';
 /** Milliseconds. */
 const FRAME = 16;
+/** A little less than a frame, because input is not quite regular. */
+const SEND_EVERY = 14;
 const STORE_EVERY = 333;
 
 /** The state of a draft, as other windows and later pages get it. */
@@ -36,7 +38,7 @@ export type StoredDraft = Pick<DraftNews, 'shared' | 'state'> & Partial<DraftNew
 
 /** `stored`: the open drafts on the device. `record` stores a new state. */
 export function followDrafts(store: LiveStore, nearby: Nearby, stored: readonly DraftNews[], record: (draft: StoredDraft) => void): void {
-  const { drafts, timers } = internalsOf(store);
+  const { localDrafts: drafts, platform: { timers } } = store;
   const own = new WindowDrafts(drafts, timers, nearby, store.status.client, record);
   own.restore(stored);
   const stop = onLeaving(() => own.flush());
@@ -65,7 +67,7 @@ class WindowDrafts {
     private readonly client: string,
     private readonly record: (draft: StoredDraft) => void,
   ) {
-    this.sending = new Pace(timers, FRAME, () => takeAll(this.unsent, (draft) => this.tell(draft)));
+    this.sending = new Pace(timers, SEND_EVERY, () => takeAll(this.unsent, (draft) => this.tell(draft)));
     this.storing = new Pace(timers, STORE_EVERY, () => takeAll(this.unstored, (draft) => isKept(draft) && record(this.newsOf(draft))));
     this.showing = new Pace(timers, 0, () => this.showAll());
     drafts.changed.add(() => this.findNew());
@@ -119,7 +121,8 @@ class WindowDrafts {
 
   private passOn(draft: LocalDraft): void {
     this.unsent.add(draft);
-    this.sending.soon();
+    // After the rest of the edit.
+    queueMicrotask(() => this.unsent.size > 0 && this.sending.nowOrSoon(FRAME));
     this.storeSoon(draft);
   }
 

@@ -10,13 +10,6 @@ export class SqlError extends Error {
   ) {
     super(`${reason} in: ${sql.length > 300 ? `${sql.slice(0, 300)}...` : sql}`);
   }
-
-  /**
-   * Whether a constraint of the schema failed (unique, reference, not null, type), as opposed to an error in the SQL.
-   */
-  get constraint(): boolean {
-    return /constraint failed|cannot store/i.test(this.reason);
-  }
 }
 
 /**

@@ -57,7 +57,6 @@ export async function sqliteWasm(options: EngineOptions = {}): Promise<Engine> {
   const sqlite3 = await loadSqlite3(options);
   return {
     name: 'sqlite-wasm',
-    caps: { bigint: 'native', fts5: true },
     open: (bytes) => settle(new WasmDb(sqlite3, new sqlite3.oo1.DB(':memory:'), bytes)),
   };
 }

@@ -18,7 +18,6 @@ export async function sqljs(options: EngineOptions = {}): Promise<Engine> {
   });
   return {
     name: 'sqljs',
-    caps: { bigint: 'text', fts5: false },
     open: (bytes) => settle(new SqlJsDb(library, bytes)),
   };
 }

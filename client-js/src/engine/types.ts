@@ -45,14 +45,8 @@ export interface Db {
   close(): void;
 }
 
-export interface Capabilities {
-  bigint: 'native' | 'text';
-  fts5: boolean;
-}
-
 export interface Engine {
   readonly name: 'sqlite-wasm' | 'sqljs';
-  readonly caps: Capabilities;
   /** Opens a copy of a database file in memory, or an empty database. */
   open(bytes?: Uint8Array): Db;
 }

@@ -25,8 +25,8 @@ export interface DraftInternals {
   begin(scope: readonly string[], options: DraftOptions, parent?: LocalDraft): LocalDraft;
   refill(changes: readonly WireChange[]): DraftId;
   state(draft: LocalDraft): DraftState;
-  /** Returns the paths that changed. */
-  edit(draft: LocalDraft, fn: (t: Transaction) => void): string[];
+  /** Returns a function for the paths that changed. */
+  edit(draft: LocalDraft, fn: (t: Transaction) => void): () => string[];
   cancel(draft: LocalDraft): void;
   save(draft: LocalDraft, options: WriteOptions): Sent | undefined;
   saveInto(draft: LocalDraft, parent: LocalDraft): void;
@@ -97,7 +97,7 @@ export class LocalDraft implements Draft {
     const rejected = this.internals.unfit(this, path, value);
     if (rejected === undefined) {
       this.transact((t) => t.set(path, value));
-      this.fits([this.internals.normal(path)]);
+      this.fits(() => [this.internals.normal(path)]);
     } else {
       // Removes the last valid input: the beginning of a number ("1" of "12") is a different number.
       this.internals.revert(this, path);
@@ -114,7 +114,7 @@ export class LocalDraft implements Draft {
   revert(path = ''): void {
     this.mustBeOpen();
     this.internals.revert(this, path);
-    this.fits([this.internals.normal(path)]);
+    this.fits(() => [this.internals.normal(path)]);
   }
 
   resolve(path: string, which: 'mine' | 'theirs'): void {
@@ -173,7 +173,9 @@ export class LocalDraft implements Draft {
   }
 
   /** Values at and below these places are valid again. */
-  private fits(paths: readonly string[]): void {
+  private fits(places: () => readonly string[]): void {
+    if (this.unfit.size === 0) return;
+    const paths = places();
     const gone = [...this.unfit.keys()].filter((known) => paths.some((path) => path === '' || `${known}/`.startsWith(`${path}/`)));
     for (const known of gone) this.unfit.delete(known);
     if (gone.length > 0) this.callbacks.emit();

@@ -54,7 +54,7 @@ export class Drafts implements DraftInternals {
     this.host.mayWrite();
     const outer = parent?.scope ?? [];
     const paths = (scope.length > 0 ? scope : outer).map((path) => this.host.loaded.place(path).path);
-    if (outer.length > 0) this.rejectOutside(outer, paths);
+    this.rejectOutside(outer, paths);
     return this.added(new LocalDraft(this, this.core.openDraft(), paths, options, parent));
   }
 
@@ -92,13 +92,13 @@ export class Drafts implements DraftInternals {
     return { ...(name === undefined ? {} : { name }), ...(shared === undefined ? {} : { shared }), scope: [...scope], changes };
   }
 
-  edit(draft: LocalDraft, fn: (t: Transaction) => void): string[] {
+  edit(draft: LocalDraft, fn: (t: Transaction) => void): () => string[] {
     this.host.mayWrite();
     const { core: id, scope } = draft;
     const inScope: Check = ({ changes }) => this.rejectOutside(scope, changes.flatMap((change) => this.places(change).map(({ path }) => path)));
     const { changes } = this.host.step(() => this.core.editDraft(id, (writer) => this.host.body(writer).run(fn), scope.length > 0 ? inScope : undefined));
     this.edited.emit(draft);
-    return changedPaths(this.contract, changes);
+    return () => changedPaths(this.contract, changes);
   }
 
   cancel(draft: LocalDraft): void {
@@ -173,7 +173,7 @@ export class Drafts implements DraftInternals {
   unfit({ scope }: LocalDraft, path: string, value: Tree): (ValidationError & { path: string }) | undefined {
     const place = this.host.loaded.find(path);
     if (place?.kind !== 'leaf') return undefined;
-    this.rejectOutside(scope.length > 0 ? scope : [''], [place.path]);
+    this.rejectOutside(scope, [place.path]);
     const pointer = pointerOf(place.node.column);
     try {
       storeLeaf(place.node, value, pointer);
@@ -245,8 +245,9 @@ export class Drafts implements DraftInternals {
     return path === '' ? '' : this.host.loaded.place(path).path;
   }
 
-  /** The scope may have the former names of renamed parts. */
+  /** An empty scope is the whole project. A scope may have the former names of renamed parts. */
   private rejectOutside(scope: readonly string[], paths: readonly string[]): void {
+    if (scope.length === 0) return;
     const now = scope.map((path) => this.host.loaded.find(path)?.path ?? path);
     const outside = paths.find((path) => !now.some((within) => isWithin(path, within)));
     if (outside !== undefined) throw invalid(`${outside} is not in this draft, which is of ${now.join(', ')}`);

@@ -8,6 +8,7 @@ import type { StoredPush } from '../sync/outbox.js';
 import type { Timers } from '../sync/platform.js';
 import type { Drafts } from './drafts.js';
 import type { Loaded } from './loaded.js';
+import type { LiveStore } from './store.js';
 
 /** A mutation of this store that was just added to the outbox. */
 export interface AddedMutation {
@@ -59,13 +60,31 @@ export const INTERNALS = Symbol('sharelite: internals');
 
 /** The property at a path; undefined if there is none or the store was not created by this package. */
 export function leafAt(store: Store, path: string): Leaf | undefined {
-  const place = (store as Partial<Record<typeof INTERNALS, StoreInternals>>)[INTERNALS]?.loaded.find(path);
+  const place = liveStore(store)?.loaded.find(path);
   return place?.kind === 'leaf' ? place.node : undefined;
 }
 
 /** Throws StoreError for a store that was not created by this package or runs in another thread. */
 export function internalsOf(store: Store): StoreInternals {
-  const internals = (store as Partial<Record<typeof INTERNALS, StoreInternals>>)[INTERNALS];
-  if (internals === undefined) throw new StoreError('invalid', 'this requires a store that openStore opened in the same thread');
-  return internals;
+  const live = liveStore(store);
+  if (live === undefined) throw new StoreError('invalid', 'this requires a store that openStore opened in the same thread');
+  // Created here instead of in the store, so that bundlers remove it together with its users.
+  return {
+    get loaded() { return live.loaded; },
+    timers: live.platform.timers,
+    drafts: live.localDrafts,
+    reactive: live.subscriptions.reactive,
+    pending: () => live.outbox.stored,
+    onCommits: (callback) => live.onCommits.add(callback),
+    mutate: (options, edit) => live.writing.write('undo', options, (check) => live.loaded.core.edit(edit, check)),
+    onWritten: (callback) => live.writing.onWritten.add(callback),
+    onOwn: (callback) => live.onOwn.add(callback),
+    onRestored: (callback) => live.onRestored.add(callback),
+    since: (version, act) => live.since(version, act),
+    nearby: live.nearby,
+  };
+}
+
+function liveStore(store: Store): LiveStore | undefined {
+  return (store as Partial<LiveStore>)[INTERNALS];
 }

@@ -4,6 +4,7 @@
  */
 import type { OpenOptions, Status, Store } from '../api.js';
 import type { Device } from '../device/device.js';
+import { sqliteWasm } from '../engine/sqlite-wasm.js';
 import type { Engine } from '../engine/types.js';
 import { StoreError, report } from '../errors.js';
 import { Backoff } from '../sync/backoff.js';
@@ -78,7 +79,7 @@ async function mustStillBe(project: string, options: OpenOptions, http: Http, st
 async function startEngine({ engine, wasmUrl }: OpenOptions): Promise<Engine> {
   const options = wasmUrl === undefined ? {} : { wasmUrl };
   if (engine === 'sqljs') return (await import('../engine/sqljs.js')).sqljs(options);
-  return (await import('../engine/sqlite-wasm.js')).sqliteWasm(options);
+  return sqliteWasm(options);
 }
 
 function hooks(store: LiveStore, reload: Reload, device: Device | undefined): Hooks {

@@ -12,20 +12,27 @@ export class Pace {
     private readonly act: () => void,
   ) {}
 
-  soon(): void {
-    this.stop ??= this.timers.after(Math.max(0, this.last + this.interval - this.timers.elapsed()), () => this.now());
+  soon(wait = Math.max(0, this.last + this.interval - this.timers.elapsed())): void {
+    this.stop ??= this.timers.after(wait, () => this.now());
   }
 
-  /** Avoids the timer if it can, because timers are slow in hidden windows. */
-  nowOrSoon(): void {
+  /**
+   * Avoids the timer if it can, because timers are slow in hidden windows. If calls keep coming, a longer `wait`
+   * lets the next call act before the timer, so that the thread need not wake up in between.
+   */
+  nowOrSoon(wait?: number): void {
     if (this.timers.elapsed() >= this.last + this.interval) this.now();
-    else this.soon();
+    else this.soon(wait);
   }
 
   now(): void {
-    this.stop?.();
-    this.stop = undefined;
+    this.cancel();
     this.last = this.timers.elapsed();
     this.act();
+  }
+
+  cancel(): void {
+    this.stop?.();
+    this.stop = undefined;
   }
 }

@@ -4,6 +4,7 @@ import type { Clients } from '../core/core-types.js';
 import type { Timers } from '../sync/platform.js';
 import { mustFit } from '../sync/text.js';
 import { Callbacks } from './callbacks.js';
+import { Pace } from './pace.js';
 
 type Peers = Presence['peers'];
 
@@ -15,25 +16,23 @@ export class PresenceBoard implements Presence {
   peers: Peers = new Map();
   private readonly callbacks = new Callbacks<[Peers]>();
   private mine: Tree | undefined;
-  private waiting: (() => void) | undefined;
-  private last = -Infinity;
+  private readonly pace: Pace;
 
   constructor(
-    private readonly timers: Timers,
+    timers: Timers,
     /** The ids of this client and of the user's other windows. */
     private readonly own: Clients,
     /** Sends a message if the store is connected. */
-    private readonly say: (message: Record<string, unknown>) => boolean,
+    say: (message: Record<string, unknown>) => boolean,
     private readonly limit: () => number,
-  ) {}
+  ) {
+    this.pace = new Pace(timers, PACE, () => say({ type: 'presence', state: this.mine }));
+  }
 
   set(state: Tree): void {
     mustFit('presence', state, this.limit());
     this.mine = state;
-    if (this.waiting !== undefined) return;
-    const wait = this.last + PACE - this.timers.elapsed();
-    if (wait <= 0) this.send();
-    else this.waiting = this.timers.after(wait, () => this.send());
+    this.pace.nowOrSoon();
   }
 
   subscribe(callback: (peers: Peers) => void): Unsubscribe {
@@ -43,7 +42,7 @@ export class PresenceBoard implements Presence {
   /** After a reconnect, the server sends all peers again and does not know our state. */
   greeted(): void {
     this.replace();
-    if (this.mine !== undefined) this.send();
+    if (this.mine !== undefined) this.pace.now();
   }
 
   received(states: Record<string, Tree>, users: Record<string, Sender>): void {
@@ -56,14 +55,8 @@ export class PresenceBoard implements Presence {
   }
 
   close(): void {
-    this.waiting?.();
+    this.pace.cancel();
     this.callbacks.clear();
-  }
-
-  private send(): void {
-    this.waiting = undefined;
-    this.last = this.timers.elapsed();
-    this.say({ type: 'presence', state: this.mine });
   }
 
   /** Without a connection, no peers are shown. */

@@ -9,7 +9,7 @@ import type {
   Draft, DraftOptions, Outcome, Sender, Sent, Status, Store, SubscribeOptions, Tree, Transaction, Unsubscribe, Value, WriteOptions,
 } from '../api.js';
 import { keyText } from '../capture/wire.js';
-import type { Check, ServerCommit, Edited, Rebased, Writer } from '../core/core-types.js';
+import type { Check, ServerCommit, Edited, Rebased } from '../core/core-types.js';
 import { placed } from '../paths/error-paths.js';
 import { changedPaths } from '../paths/build-paths.js';
 import type { About } from '../reactive/reactive.js';
@@ -21,7 +21,7 @@ import type { Platform } from '../sync/platform.js';
 import { mustFit } from '../sync/text.js';
 import { memo } from '../memo.js';
 import { Callbacks } from './callbacks.js';
-import { INTERNALS, type StoreInternals, type Nearby } from './internals.js';
+import { INTERNALS, type Nearby } from './internals.js';
 import { Drafts, type DraftHost } from './drafts.js';
 import type { Loaded } from './loaded.js';
 import { PresenceBoard } from './presence.js';
@@ -38,15 +38,15 @@ type Query = { sql: string; params?: Value[] };
 
 export class LiveStore implements Store {
   readonly presence: PresenceBoard;
-  private readonly subscriptions: Subscriptions;
+  readonly subscriptions: Subscriptions;
   private readonly onStatus = new Callbacks<[Status]>();
   private readonly onRejected = new Callbacks<[RejectedOutcome]>();
   private readonly onContract = new Callbacks<[string]>();
-  private readonly onCommits = new Callbacks<[ServerCommit[]]>();
-  private readonly onOwn = new Callbacks<[ServerCommit]>();
-  private readonly onRestored = new Callbacks<[ServerCommit]>();
-  private readonly writing: WritePath;
-  private readonly localDrafts: Drafts;
+  readonly onCommits = new Callbacks<[ServerCommit[]]>();
+  readonly onOwn = new Callbacks<[ServerCommit]>();
+  readonly onRestored = new Callbacks<[ServerCommit]>();
+  readonly writing: WritePath;
+  readonly localDrafts: Drafts;
   private readonly topics = new Map<string, Callbacks<[data: unknown, from: string, by: Sender]>>();
   readonly rejected: Rejected;
   /** Actions that wait until the changefeed has reached a version. */
@@ -58,10 +58,10 @@ export class LiveStore implements Store {
   nearby: Nearby | undefined;
 
   constructor(
-    private loaded: Loaded,
+    public loaded: Loaded,
     private readonly engine: string,
     readonly outbox: Outbox,
-    private readonly platform: Platform,
+    readonly platform: Platform,
     who: Who,
   ) {
     this.told = { connection: 'connecting', kept: 'memory', ...who };
@@ -244,24 +244,9 @@ export class LiveStore implements Store {
     };
   }
 
-  // Interface for undo, shared drafts and similar modules.
-
-  get [INTERNALS](): StoreInternals {
-    const store = this;
-    return {
-      get loaded() { return store.loaded; },
-      timers: this.platform.timers,
-      drafts: this.localDrafts,
-      reactive: this.subscriptions.reactive,
-      pending: () => this.outbox.stored,
-      onCommits: (callback) => this.onCommits.add(callback),
-      mutate: (options, edit) => this.writing.write('undo', options, (check) => this.loaded.core.edit((writer: Writer) => edit(writer), check)),
-      onWritten: (callback) => this.writing.onWritten.add(callback),
-      onOwn: (callback) => this.onOwn.add(callback),
-      onRestored: (callback) => this.onRestored.add(callback),
-      since: (version, act) => this.since(version, act),
-      nearby: this.nearby,
-    };
+  /** Marks the stores of this package for `internalsOf`. */
+  get [INTERNALS](): LiveStore {
+    return this;
   }
 
   // Called by the copy on the device.
@@ -399,7 +384,7 @@ export class LiveStore implements Store {
   }
 
   /** Calls `act` as soon as the changefeed has reached a version. */
-  private since(version: number, act: () => void): void {
+  since(version: number, act: () => void): void {
     this.early.push({ version, act });
     this.settleEarly();
   }

@@ -13,7 +13,6 @@ export interface Welcome {
   project: string;
   epoch: string;
   version: number;
-  contractHash: string;
   limits: Limits;
   who: Who;
 }
@@ -64,7 +63,7 @@ const READERS: Record<string, (json: Json) => FromServer> = {
     if (json.protocol !== 1) throw new WireError(`the server speaks protocol ${String(json.protocol)}, this client 1`);
     return {
       type: 'welcome', project: text(json, 'project'), epoch: text(json, 'epoch'), version: whole(json, 'version'),
-      contractHash: text(json, 'contract_hash'), limits: limits(json.limits), who: identity(json),
+      limits: limits(json.limits), who: identity(json),
     };
   },
   rights: (json) => ({ type: 'rights', who: identity(json) }),

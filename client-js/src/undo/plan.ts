@@ -4,7 +4,7 @@
  */
 import type { Expectation, Store, Value } from '../api.js';
 import { sameCell } from '../capture/capture.js';
-import { quoted } from '../capture/quote-sql.js';
+import { allEqual, quoted } from '../capture/quote-sql.js';
 import { keyText, row } from '../capture/wire.js';
 import type { Contract } from '../contract/model.js';
 import { idOf } from '../core/net-changes.js';
@@ -144,7 +144,7 @@ function planDelete(made: UndoPlan, rows: ConfirmedRows, change: Extract<Change,
 function referrers({ db, tables, references }: ConfirmedRows, table: string, key: Key, row: Row): [table: string, key: Key][] {
   return (references.incoming.get(table) ?? []).flatMap((reference) => {
     const values = references.valuesBefore(table, key, row, reference.targetColumns);
-    const where = reference.columns.map((column) => `${quoted(column)}=?`).join(' AND ');
+    const where = allEqual(reference.columns);
     const keys = tables.get(reference.table)!.key.map(quoted).join(',');
     return db.all(`SELECT ${keys} FROM main.${quoted(reference.table)} WHERE ${where}`, values).map((found): [string, Key] => [reference.table, found]);
   });

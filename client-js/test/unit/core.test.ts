@@ -11,6 +11,8 @@ const id = (counter: number): MutationId => [ME, counter];
 const commit = (v: number, changes: Change[], mutation?: MutationId): ServerCommit => ({ v, kind: 'edit', changes, ...(mutation && { id: mutation }) });
 const move = (x: number, old: number, key = 'a'): Change => ['u', 'node', [key], { x }, { x: old }];
 
+const failing = ({ stack }: Core): unknown[] => stack.layers.filter((layer) => layer.failing).map((layer) => layer.id);
+
 describe.each(ENGINES)('the core on $name', (engine) => {
   const SEED = ["INSERT INTO node(id, x, y, code) VALUES('a', 1, 1, 1), ('b', 2, 2, 2)", "INSERT INTO \"node.points\" VALUES('a', 'p', 'V', 5)"];
 
@@ -69,7 +71,8 @@ describe.each(ENGINES)('the core on $name', (engine) => {
     const edit = (): unknown => core.edit((writer) => writer.sql("INSERT OR ROLLBACK INTO node(id, code) VALUES('c', 1)"));
     expect(edit).toThrow('UNIQUE');
     expect(x()).toBe(7);
-    expect(core.receive([commit(2, [move(3, 1)])]).failing).toEqual([]);
+    core.receive([commit(2, [move(3, 1)])]);
+    expect(failing(core)).toEqual([]);
   });
 
   it.each([
@@ -153,7 +156,8 @@ describe.each(ENGINES)('the core on $name', (engine) => {
     const db = engine.open(projectFile(engine, ["INSERT INTO node(id, name, code) VALUES('a', 'N', 1), ('b', 'B', 2)"], tables));
     const core = new Core(db);
     pending(core, 1, [['u', 'node', ['a'], { code: 2, name: 'M' }], ['u', 'node', ['b'], { code: 1 }], ['i', 'node', ['c'], { name: 'N' }], ['i', 'node.points', ['c', 'p'], {}]]);
-    expect(core.receive([commit(2, [['i', 'link', [1], {}]])]).failing).toEqual([]);
+    core.receive([commit(2, [['i', 'link', [1], {}]])]);
+    expect(failing(core)).toEqual([]);
     expect(db.all('SELECT id, name, code FROM node ORDER BY id')).toEqual([['a', 'M', 2], ['b', 'B', 1], ['c', 'N', null]]);
   });
 
@@ -185,7 +189,8 @@ describe.each(ENGINES)('the core on $name', (engine) => {
     const { core, x } = opened();
     pending(core, 1, [['u', 'node', ['b'], { x: 7 }]]);
     const gone: Change = ['d', 'node', ['b'], null, { x: 2, y: 2, code: 2 }];
-    expect(core.receive([commit(2, [gone])]).failing).toEqual([id(1)]);
+    core.receive([commit(2, [gone])]);
+    expect(failing(core)).toEqual([id(1)]);
     expect(x('b')).toBe(undefined);
     core.receive([commit(3, [['i', 'node', ['b'], { x: 3 }]])]);
     expect(x('b')).toBe(7);
@@ -265,7 +270,7 @@ describe.each(ENGINES)('the core on $name', (engine) => {
     const steps = ['ALTER TABLE node DROP COLUMN name', 'ALTER TABLE node ADD COLUMN z REAL', 'CREATE TABLE settings(_id INTEGER PRIMARY KEY, dark INTEGER) STRICT'];
     const schema: ServerCommit = { v: 2, kind: 'schema', contract: { title: 't' }, contract_hash: 'h', steps, changes: [['i', 'settings', [1], {}]] };
     const rebased = core.receive([schema]);
-    expect([rebased.schema, rebased.failing]).toEqual([true, [id(2)]]);
+    expect([rebased.schema, failing(core)]).toEqual([true, [id(2)]]);
     expect(core.edit((writer) => writer.apply(['u', 'settings', [1], { dark: 1 }])).changes).toHaveLength(1);
     expect(db.get("SELECT x, z FROM node WHERE id='a'")).toEqual([7, null]);
     expect(db.get('SELECT contract_hash, contract FROM _sharelite WHERE id=2')).toEqual(['h', '{"title":"t"}']);

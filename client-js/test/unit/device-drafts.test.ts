@@ -26,8 +26,9 @@ class DraftSetting extends Setting {
   }
 
   /** Lets a frame pass in all windows. */
-  async frame(): Promise<void> {
-    await this.server.clock.advance(20);
+  async frame(ms = 20): Promise<void> {
+    await this.rest();
+    await this.server.clock.advance(ms);
     await this.rest();
   }
 }
@@ -50,6 +51,20 @@ it('appears in all windows in the next frame and is not sent to the server (S400
   await here.frame();
   expect([seen, here.server.version, two.store.status.pending]).toEqual([[5, 9], 2, 0]);
   expect(only(two)).toMatchObject({ name: 'properties', scope: [A1], changes: [X], conflicts: [], state: 'open' });
+});
+
+it('is sent with every second update of a slider at 120 Hz, and with the last one (S400)', async () => {
+  const here = new Desk();
+  const [one, two] = await here.two();
+  const seen: unknown[] = [];
+  two.store.subscribe(X, (x) => seen.push(x));
+  const draft = one.store.draft();
+  for (let x = 1; x <= 6; x++) {
+    draft.set(X, x);
+    await here.frame(1000 / 120);
+  }
+  await here.frame();
+  expect(seen).toEqual([1, 3, 5, 6]);
 });
 
 it('can be edited in any window and is saved as one undo step (S401)', async () => {

@@ -91,8 +91,8 @@ describe.each(ENGINES)('drafts on $name', (engine) => {
   it('drop edits that no longer apply, and report them (S11)', () => {
     const { core, draft, write } = opened();
     write(draft, set('a', { x: 7 }), set('b', { x: 8 }));
-    const { dropped } = core.receive([commit(2, ['d', 'node', ['b'], null, { x: 2, y: 2, code: 2 }])]);
-    expect(dropped.map(({ operation, error }) => [operation[2], error.message])).toEqual([[['b'], 'there is no node ["b"]']]);
+    core.receive([commit(2, ['d', 'node', ['b'], null, { x: 2, y: 2, code: 2 }])]);
+    expect(core.draft(draft).aside.map(({ operation, error }) => [operation[2], error.message])).toEqual([[['b'], 'there is no node ["b"]']]);
     expect(core.saveDraft(draft).changes).toEqual([['u', 'node', ['a'], { x: 7 }, { x: 1 }]]);
   });
 

@@ -4,7 +4,7 @@ import { build, type Rolldown } from 'vite';
 import { expect, it } from 'vitest';
 
 const LIMIT = 48 * 1024;
-const DEVICE = 7 * 1024;
+const CORE = 43 * 1024;
 const BINDING = 4 * 1024;
 
 async function chunksOf(entry: string, external: (string | RegExp)[]): Promise<Rolldown.OutputChunk[]> {
@@ -15,7 +15,8 @@ async function chunksOf(entry: string, external: (string | RegExp)[]): Promise<R
       write: false,
       target: 'es2022',
       lib: { entry: fileURLToPath(new URL(entry, import.meta.url)), formats: ['es'], fileName: 'client' },
-      rolldownOptions: { external, output: { minify: true } },
+      // Like the build of a page. That of a library keeps annotations, and moves shared modules to chunks of their own.
+      rolldownOptions: { external, preserveEntrySignatures: 'allow-extension', output: { minify: true, comments: false } },
     },
   })) as Rolldown.RolldownOutput[];
   return output.flatMap((part) => part.output).filter((part) => part.type === 'chunk');
@@ -25,18 +26,14 @@ function zipped(chunks: Rolldown.OutputChunk[]): number {
   return chunks.reduce((sum, chunk) => sum + gzipSync(chunk.code).length, 0);
 }
 
-it(`the compressed store has at most ${LIMIT / 1024} KiB without its engine, and the device adds at most ${DEVICE / 1024} KiB (S15)`, async () => {
-  const chunks = await chunksOf('../size/open.ts', [/sqlite-wasm$/, 'sql.js']);
-  // A page loads the adapter of one engine; the default one is the larger.
-  const loaded = chunks.filter((chunk) => !chunk.fileName.includes('sqljs'));
-  expect(loaded.length).toBe(chunks.length - 1);
-  const device = zipped(loaded.filter((chunk) => chunk.isDynamicEntry && chunk.name === 'device'));
-  const size = zipped(loaded) - device;
-  console.info(`client without engine: ${size} bytes gzipped, and ${device} more with \`device\``);
-  expect(device).toBeGreaterThan(1000);
-  expect(device).toBeLessThanOrEqual(DEVICE);
-  expect(size).toBeGreaterThan(10_000);
-  expect(size).toBeLessThanOrEqual(LIMIT);
+it(`the compressed store has at most ${LIMIT / 1024} KiB with \`device\`, without its engine and worker (S15)`, async () => {
+  const chunks = await chunksOf('../size/open.ts', [/@sqlite\.org\/sqlite-wasm$/, 'sql.js']);
+  const [core, device] = ['open', 'device'].map((name) => zipped(chunks.filter((chunk) => chunk.name === name)));
+  console.info(`client without engine: ${core} bytes gzipped, and ${device} more with \`device\``);
+  // The adapter of sql.js is loaded only with that engine.
+  expect(chunks.map((chunk) => chunk.name).sort()).toEqual(['device', 'open', 'sqljs']);
+  expect(core).toBeLessThanOrEqual(CORE);
+  expect(core! + device!).toBeLessThanOrEqual(LIMIT);
 });
 
 it.each(['react', 'vue', 'svelte'])(`the binding for %s has at most ${BINDING / 1024} KiB (S15)`, async (framework) => {
