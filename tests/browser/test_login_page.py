@@ -88,7 +88,7 @@ def test_users_of_one_browser_have_their_own_copies_on_the_device(tmp_path: Path
     with LoginServer(tmp_path / "data") as server:
         ada = open_window(f"{server.url}/login")
         assert visit(ada, "ada", "lovelace") == ["ada", "device", 0]
-        ada.evaluate("() => store.draft([], { name: 'note' }).transact((t) => t.insert('todo', { title: 'secret' }))")
+        ada.evaluate("() => store.draft([], { name: 'a' }).transact((t) => t.insert('todo', { id: 'a', title: 'A' }))")
         later = ada.context.new_page()
         assert visit(later, "ben", "franklin") == ["ben", "device", 0]
         assert visit(later, "ada", "lovelace") == ["ada", "device", 1]

@@ -12,6 +12,7 @@ import { UndoButtons } from './Keys';
 import { followedSelection } from './selection';
 import { themeCell } from './themes';
 import { Toasts, ToastList } from './Toasts';
+import { StatusPill } from './TopBar';
 import { Ended, Waiting } from './Waiting';
 import { useWords, wordsCell } from './words';
 
@@ -28,10 +29,13 @@ export function PanelWindow({ opening, address }: { opening: Promise<Opened>; ad
     <div className="panel-window" data-theme={theme.name}>
       {panel ? (
         <PanelProvider value={panel}>
-          <header className="topbar"><b>{words.following}</b><span className="spacer" />{panel.history && <UndoButtons history={panel.history} />}</header>
+          <header className="topbar">
+            <b>{words.following}</b><span className="spacer" />
+            {panel.history && <><UndoButtons history={panel.history} /><StatusPill /></>}
+          </header>
+          <Rejected />
           <Panel />
           <Ended />
-          <Rejected />
         </PanelProvider>
       ) : <Waiting failure={failure} />}
       <Toasts list={toasts} />

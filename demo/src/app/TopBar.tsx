@@ -67,7 +67,7 @@ function Faces(): ReactElement {
   );
 }
 
-function StatusPill(): ReactElement {
+export function StatusPill(): ReactElement {
   const status = useStatus();
   const words = useWords();
   return (
@@ -76,6 +76,7 @@ function StatusPill(): ReactElement {
       <i /><b>{words.connection[status.connection]}</b>
       <span>v{status.version.toLocaleString(words.language)}</span>
       {status.pending > 0 && <em>{words.waiting(status.pending)}</em>}
+      {status.kept === 'session' && status.pending > 0 && <em>{words.forSession}</em>}
       {status.kept === 'memory' && <em title={words.inMemoryHint} data-testid="in-memory">{words.inMemory}</em>}
     </span>
   );
