@@ -62,7 +62,7 @@ def test_a_new_window_shows_the_selection_of_the_other_windows(windows: UserWind
     windows.world.select(f"city:{windows.world.city(0)}")
     windows.second.page.evaluate("() => sessionStorage.clear()")
     windows.reload()
-    windows.open_panel()
+    expect(windows.open_panel().get_by_test_id("status")).to_have_attribute("data-connection", "online")
     windows.show(row)
     windows.close_panel()
 
