@@ -1,10 +1,10 @@
 /** Does the work in advance that would make a user's first edit slow (SPEC S417). */
 import type { Key } from '../api.js';
 import { quoted } from '../capture/quote-sql.js';
+import type { Check, Edited } from '../core/core-types.js';
 import { attempt, invalid } from '../errors.js';
 import { changedPaths } from '../paths/build-paths.js';
 import type { Loaded } from './loaded.js';
-import { pushBody } from './push.js';
 import type { WritePath } from './writing.js';
 
 /**
@@ -12,7 +12,7 @@ import type { WritePath } from './writing.js';
  * client and of SQLite at its first call.
  */
 export function warmUp(loaded: Loaded, writing: WritePath): void {
-  const { core, db, contract, rules } = loaded;
+  const { core, db, contract } = loaded;
   core.prepareCapture();
   for (const table of core.tables.values()) {
     const column = table.columns.find((name) => !table.key.includes(name));
@@ -20,11 +20,10 @@ export function warmUp(loaded: Loaded, writing: WritePath): void {
     if (typeof value !== 'string' && typeof value !== 'number') continue;
     const [path] = changedPaths(contract, [['u', table.name, key as Key, { [column!]: value }, {}]]);
     const other = typeof value === 'string' ? `${value}1` : value + 1;
-    const dryRun = (): unknown => core.edit((writer) => writing.body(writer).run((t) => t.set(path!, other)), ({ changes, touched }) => {
-      pushBody(contract.hash, changes, core.tables, {});
-      rules.check(db, touched);
+    const dryRun = (check: Check): Edited => core.edit((writer) => writing.body(writer).run((t) => t.set(path!, other)), (edited) => {
+      check(edited);
       throw invalid('a dry run is always rolled back');
     });
-    return void attempt(() => writing.guarded(dryRun), true);
+    return void attempt(() => writing.write('local', {}, dryRun), true);
   }
 }
