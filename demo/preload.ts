@@ -9,7 +9,7 @@ import type { HtmlTagDescriptor, Plugin, Rolldown } from 'vite';
 type Bundle = Rolldown.OutputBundle;
 
 /** By the name of its source: the copy on the device, the engine that is loaded if the address names none, and the page. */
-const SOON = /device\/device|@sqlite\.org\/sqlite-wasm|src\/app\/page\./;
+const SOON = /device\/device|engine\/sqlite-wasm-browser|src\/app\/page\./;
 const FETCHED = /\.wasm$|\.png$|\.bin$/;
 /** Those that names of places are written in, see App.tsx. */
 const LETTERS = /inter-(latin|latin-ext|vietnamese)-wght/;
