@@ -11,7 +11,7 @@ export const pastOverlays = new WeakMap<Drafts, DraftId | undefined>();
  * this user: they are neither stored nor sent.
  */
 export function overlay({ host }: Drafts, id: DraftId | undefined, changes: readonly Change[]): DraftId | undefined {
-  host.mustNotBeWriting();
+  host.writing.mustNotBeWriting();
   const { core } = host.loaded;
   let made: DraftId | undefined;
   if (id === undefined && changes.length === 0) return undefined;

@@ -8,7 +8,7 @@ import { pointerOf, storeLeaf } from '../contract/trees-to-rows.js';
 import { CannotApply } from '../core/core-errors.js';
 import { asideOf } from '../core/core-draft.js';
 import { pick } from '../core/net-changes.js';
-import type { Cell, Change, Check, DraftId, Edited, Key, Operation, Rebased, Touched, Writer } from '../core/core-types.js';
+import type { Cell, Change, Check, DraftId, Key, Operation, Rebased, Touched } from '../core/core-types.js';
 import { StoreError, invalid } from '../errors.js';
 import { placed } from '../paths/error-paths.js';
 import { keySegment } from '../paths/key.js';
@@ -18,24 +18,19 @@ import { LocalDraft, type DraftInternals, type DraftState } from './draft.js';
 import type { Loaded } from './loaded.js';
 import type { Rejected } from './rejected.js';
 import type { Rights } from './rights.js';
-import { closing, type Shared } from './shared.js';
-import type { TransactionBody } from './transaction.js';
+import { closing } from './shared.js';
 import { asStoreError } from './transaction.js';
+import type { WritePath } from './writing.js';
 
 /** What drafts need from their store. */
 export interface DraftHost {
   readonly loaded: Loaded;
   readonly closed: boolean;
   readonly rights: Rights;
-  /** Throws StoreError if the user may not write now. */
-  mayWrite(): void;
-  mustNotBeWriting(): void;
+  readonly writing: WritePath;
   /** Runs an operation of the core and notifies subscribers of the rows that it touched. */
   step<T extends Pick<Rebased, 'touched'>>(fn: () => T, origin?: 'draft' | 'remote'): T;
-  /** `draft`: the one that this closes. */
-  save(edit: (check: Check) => Edited, options: WriteOptions, draft: Shared | undefined): Sent | undefined;
   readonly rejected: Rejected;
-  body(writer: Writer): TransactionBody;
 }
 
 export class Drafts implements DraftInternals {
@@ -51,7 +46,7 @@ export class Drafts implements DraftInternals {
   constructor(readonly host: DraftHost) {}
 
   begin(scope: readonly string[], options: DraftOptions, parent?: LocalDraft): LocalDraft {
-    this.host.mayWrite();
+    this.host.writing.mayWrite();
     const outer = parent?.scope ?? [];
     const paths = (scope.length > 0 ? scope : outer).map((path) => this.host.loaded.place(path).path);
     this.rejectOutside(outer, paths);
@@ -60,7 +55,7 @@ export class Drafts implements DraftInternals {
 
   /** Applies the content of a draft to the current rows. `into`: an open draft, whose content is replaced. */
   refill(changes: readonly WireChange[], into?: DraftId): DraftId {
-    this.host.mayWrite();
+    this.host.writing.mayWrite();
     const asides = changes.map((change) => asideOf(renamed(this.contract, decodeChange(change))));
     let id = 0;
     this.host.step(() => {
@@ -93,40 +88,40 @@ export class Drafts implements DraftInternals {
   }
 
   edit(draft: LocalDraft, fn: (t: Transaction) => void): () => string[] {
-    this.host.mayWrite();
+    this.host.writing.mayWrite();
     const { core: id, scope } = draft;
     const inScope: Check = ({ changes }) => this.rejectOutside(scope, changes.flatMap((change) => this.places(change).map(({ path }) => path)));
-    const { changes } = this.host.step(() => this.core.editDraft(id, (writer) => this.host.body(writer).run(fn), scope.length > 0 ? inScope : undefined));
+    const { changes } = this.host.step(() => this.core.editDraft(id, (writer) => this.host.writing.body(writer).run(fn), scope.length > 0 ? inScope : undefined));
     this.edited.emit(draft);
     return () => changedPaths(this.contract, changes);
   }
 
   cancel(draft: LocalDraft): void {
     if (this.host.closed) return;
-    this.host.mustNotBeWriting();
+    this.host.writing.mustNotBeWriting();
     this.closed(draft);
     this.host.step(() => this.core.cancelDraft(draft.core));
     this.changed.emit();
   }
 
   save(draft: LocalDraft, options: WriteOptions): Sent | undefined {
-    this.host.mayWrite();
+    this.host.writing.mayWrite();
     const { aside } = this.core.draft(draft.core), lost = this.lost(draft);
     const errors = lost.map(({ path, code, message }) => ({ path, code, message }));
     const [{ code, message } = { code: '', message: '' }] = lost;
     if (lost.length > 0 && options.missing === 'reject') throw new StoreError(code, message, errors);
-    const sent = this.host.save((check) => {
+    const sent = this.host.writing.write('draft', { missing: 'skip', ...options }, (check) => {
       const edited = this.core.saveDraft(draft.core, check);
       this.closed(draft);
       return edited;
-    }, { missing: 'skip', ...options }, draft.shared && closing(draft.shared));
+    }, draft.shared && closing(draft.shared))?.sent;
     if (lost.length > 0) this.host.rejected.lost(aside, { code, message, errors });
     this.changed.emit();
     return sent;
   }
 
   saveInto(draft: LocalDraft, parent: LocalDraft): void {
-    this.host.mayWrite();
+    this.host.writing.mayWrite();
     this.host.step(() => {
       const edited = this.core.saveInto(draft.core, parent.core);
       this.closed(draft);
@@ -160,7 +155,7 @@ export class Drafts implements DraftInternals {
 
   /** The validation errors that saving the draft now would cause. */
   errors({ core: id, parent }: LocalDraft): ValidationError[] {
-    this.host.mustNotBeWriting();
+    this.host.writing.mustNotBeWriting();
     const { rights, loaded: { db, rules } } = this.host;
     const check: Check = ({ changes, touched }) => (rights.check(changes), rules.check(db, touched));
     const error = asStoreError(this.core.validateDraft(id, check, parent?.core));
@@ -185,7 +180,7 @@ export class Drafts implements DraftInternals {
   }
 
   revert(draft: LocalDraft, path: string): void {
-    this.host.mayWrite();
+    this.host.writing.mayWrite();
     const { core: id } = draft;
     const at = this.normal(path);
     const isReverted = (operation: Operation): boolean => this.places(operation).every((place) => isWithin(place.path, at));

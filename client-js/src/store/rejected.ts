@@ -3,22 +3,22 @@ import type { Draft, DraftOptions, Expectation, Key, MutationId, Rejection, Reje
 import { decodeChange, decodeKey, encodeChange, type Json, type WireChange } from '../capture/wire.js';
 import type { Contract } from '../contract/model.js';
 import type { Aside } from '../core/core-draft.js';
-import type { Operation } from '../core/core-types.js';
+import type { Check, Edited, Operation } from '../core/core-types.js';
 import { StoreError, invalid } from '../errors.js';
+import type { Platform } from '../sync/platform.js';
 import { Callbacks } from './callbacks.js';
-import { cellPath, shown } from './drafts.js';
+import { cellPath, shown, type Drafts } from './drafts.js';
 import type { Loaded } from './loaded.js';
+import type { WritePath } from './writing.js';
 
 /** A decoded mutation message without its type and id. */
 export type Mutation = RejectedEdit['mutation'];
 
 export interface RejectedHost {
   readonly loaded: Loaded;
-  now(): number;
-  randomHex(digits: number): string;
-  write(operations: readonly Operation[], options: WriteOptions): Sent;
-  call(name: string, args: Record<string, unknown>): Sent;
-  draft(changes: readonly WireChange[], options: DraftOptions): Draft;
+  readonly platform: Platform;
+  readonly writing: WritePath;
+  readonly localDrafts: Drafts;
 }
 
 const CHANGES = { i: 'inserted', u: 'updated', d: 'deleted' } as const;
@@ -35,7 +35,9 @@ export class Rejected implements RejectedEdits {
     const options: WriteOptions = {
       ...(tag === undefined ? {} : { tag }), ...(missing === undefined ? {} : { missing }), ...(expect === undefined ? {} : { expect: expect.map(expectationOf) }),
     };
-    const sent = call === undefined ? this.host.write(changes.map(operationOf), options) : this.host.call(call, args);
+    const { loaded, writing } = this.host;
+    const edit = (check: Check): Edited => loaded.core.edit((writer) => writer.applyAll(changes.map(operationOf).map(loaded.present)), check);
+    const sent = call === undefined ? writing.write('local', options, edit)?.sent ?? writing.nothing() : writing.call(call, args);
     this.drop(id);
     return sent;
   }
@@ -43,7 +45,7 @@ export class Rejected implements RejectedEdits {
   edit(id: string, options: DraftOptions = {}): Draft {
     const { mutation: { changes } } = this.find(id);
     if (changes === undefined) throw invalid('a call of a server function cannot be edited as a draft');
-    const draft = this.host.draft(changes.map(([op, table, key, now = null]) => [op, table, key, now, {}]), options);
+    const draft = this.host.localDrafts.again(changes.map(([op, table, key, now = null]) => [op, table, key, now, {}]), options);
     this.drop(id);
     return draft;
   }
@@ -72,10 +74,10 @@ export class Rejected implements RejectedEdits {
     this.callbacks.clear();
   }
 
-  add(mutation: Mutation, reason: Rejection, id: string = this.host.randomHex(32)): void {
+  add(mutation: Mutation, reason: Rejection, id: string = this.host.platform.randomHex(32)): void {
     const { contract } = this.host.loaded;
     const edit: RejectedEdit = {
-      id, at: this.host.now(), reason, mutation, changes: (mutation.changes ?? []).map((change) => changeOf(contract, operationOf(change))),
+      id, at: this.host.platform.timers.now(), reason, mutation, changes: (mutation.changes ?? []).map((change) => changeOf(contract, operationOf(change))),
       ...(mutation.tag === undefined ? {} : { tag: mutation.tag }),
     };
     this.show([...this.list.filter((one) => one.id !== id), plain(edit)]);

@@ -9,7 +9,7 @@ import type {
   Draft, DraftOptions, Outcome, Sender, Sent, Status, Store, SubscribeOptions, Tree, Transaction, Unsubscribe, Value, WriteOptions,
 } from '../api.js';
 import { keyText } from '../capture/wire.js';
-import type { Check, ServerCommit, Edited, Rebased } from '../core/core-types.js';
+import type { ServerCommit, Rebased } from '../core/core-types.js';
 import { placed } from '../paths/error-paths.js';
 import { changedPaths } from '../paths/build-paths.js';
 import type { About } from '../reactive/reactive.js';
@@ -22,16 +22,16 @@ import { mustFit } from '../sync/text.js';
 import { memo } from '../memo.js';
 import { Callbacks } from './callbacks.js';
 import { INTERNALS, type Nearby } from './internals.js';
-import { Drafts, type DraftHost } from './drafts.js';
+import { Drafts } from './drafts.js';
 import type { Loaded } from './loaded.js';
 import { PresenceBoard } from './presence.js';
 import { query, rejectWriting } from './queries.js';
 import { aboutBatch, hitsOf, isOf } from './change-origin.js';
-import { Rejected, idOf, mutationOf, operationOf, type RejectedHost } from './rejected.js';
+import { Rejected, idOf, mutationOf, operationOf } from './rejected.js';
 import { Rights } from './rights.js';
 import { asStoreError } from './transaction.js';
 import { warmUp } from './warm-up.js';
-import { WritePath, type WritingHost } from './writing.js';
+import { WritePath } from './writing.js';
 
 type RejectedOutcome = Extract<Outcome, { kind: 'rejected' }>;
 type Query = { sql: string; params?: Value[] };
@@ -66,9 +66,9 @@ export class LiveStore implements Store {
   ) {
     this.told = { connection: 'connecting', kept: 'memory', ...who };
     this.subscriptions = new Subscriptions(() => this.loaded, (fn) => platform.frame(fn));
-    this.writing = new WritePath(this.writingHost(), outbox);
-    this.rejected = new Rejected(this.rejectedHost());
-    this.localDrafts = new Drafts(this.draftHost());
+    this.writing = new WritePath(this, outbox);
+    this.rejected = new Rejected(this);
+    this.localDrafts = new Drafts(this);
     const say = (message: Record<string, unknown>): boolean => this.link.say(message);
     this.presence = new PresenceBoard(platform.timers, outbox.own, say, () => this.link.limits.presence);
     platform.idle(() => void (this.canWrite() && warmUp(this.loaded, this.writing)));
@@ -191,57 +191,19 @@ export class LiveStore implements Store {
 
   // Interfaces for the store's own parts.
 
-  private get rights(): Rights {
+  get rights(): Rights {
     return new Rights(this.loaded, this.told);
   }
 
-  private writingHost(): WritingHost {
-    const store = this;
-    return {
-      get loaded() { return store.loaded; },
-      get closed() { return store.closed; },
-      get rights() { return store.rights; },
-      added: () => {
-        this.link.flush();
-        if (this.onStatus.size > 0) this.onStatus.emit(this.status);
-      },
-      tell: (edited, source) => this.tell(edited, () => source),
-      randomHex: (digits) => this.platform.randomHex(digits),
-    };
+  added(): void {
+    this.link.flush();
+    if (this.onStatus.size > 0) this.onStatus.emit(this.status);
   }
 
-  private draftHost(): DraftHost {
-    const store = this;
-    return {
-      get loaded() { return store.loaded; },
-      get closed() { return store.closed; },
-      get rights() { return store.rights; },
-      mayWrite: () => this.writing.mayWrite({}),
-      mustNotBeWriting: () => this.writing.mustNotBeWriting(),
-      step: (fn, origin = 'draft') => {
-        const stepped = this.writing.guarded(fn);
-        this.tell(stepped, () => ({ origin }));
-        return stepped;
-      },
-      save: (edit, options, draft) => this.writing.write('draft', options, edit, draft)?.sent,
-      rejected: this.rejected,
-      body: (writer) => this.writing.body(writer),
-    };
-  }
-
-  private rejectedHost(): RejectedHost {
-    const store = this;
-    return {
-      get loaded() { return store.loaded; },
-      now: () => this.platform.timers.now(),
-      randomHex: (digits) => this.platform.randomHex(digits),
-      write: (operations, options) => {
-        const edit = (check: Check): Edited => this.loaded.core.edit((writer) => writer.applyAll(operations.map(this.loaded.present)), check);
-        return this.writing.write('local', options, edit)?.sent ?? this.writing.nothing();
-      },
-      call: (name, args) => this.writing.call(name, args),
-      draft: (changes, options) => this.localDrafts.again(changes, options),
-    };
+  step<T extends Pick<Rebased, 'touched'>>(fn: () => T, origin: 'draft' | 'remote' = 'draft'): T {
+    const stepped = this.writing.guarded(fn);
+    this.tell(stepped, () => ({ origin }));
+    return stepped;
   }
 
   /** Marks the stores of this package for `internalsOf`. */
@@ -401,7 +363,7 @@ export class LiveStore implements Store {
     this.rejected.skipped(mutationOf(push), id, (table, key) => this.loaded.core.row(table, key) === undefined);
   }
 
-  private tell({ touched }: Pick<Rebased, 'touched'>, about: About): void {
+  tell({ touched }: Pick<Rebased, 'touched'>, about: About): void {
     this.subscriptions.notify(hitsOf(touched), about);
     this.localDrafts.look(touched);
   }

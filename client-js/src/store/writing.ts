@@ -2,11 +2,13 @@
  * The write path of the client: applies one edit at a time, validates it and adds it to the outbox before subscribers
  * are called.
  */
-import type { ChangeInfo, Outcome, Sent, WriteOptions } from '../api.js';
+import type { Outcome, Sent, WriteOptions } from '../api.js';
 import type { Change, Check, Edited, Writer } from '../core/core-types.js';
 import { StoreError, invalid } from '../errors.js';
 import { placed } from '../paths/error-paths.js';
+import type { About } from '../reactive/reactive.js';
 import type { Outbox } from '../sync/outbox.js';
+import type { Platform } from '../sync/platform.js';
 import { textOf } from '../sync/text.js';
 import { Callbacks } from './callbacks.js';
 import type { AddedMutation } from './internals.js';
@@ -21,11 +23,11 @@ export interface WritingHost {
   readonly loaded: Loaded;
   readonly closed: boolean;
   readonly rights: Rights;
+  readonly platform: Pick<Platform, 'randomHex'>;
   /** The outbox has a new mutation to send. */
   added(): void;
   /** Notifies subscribers of an edit. */
-  tell(edited: Edited, source: Omit<ChangeInfo, 'paths'>): void;
-  randomHex(digits: number): string;
+  tell(edited: Edited, about: About): void;
 }
 
 export class WritePath {
@@ -55,12 +57,12 @@ export class WritePath {
     const source = { origin, ...(options.tag === undefined ? {} : { tag: options.tag }) };
     const sent = body === undefined ? undefined : this.send(body, changes, options, origin === 'undo', draft);
     if (sent !== undefined) this.onWritten.emit({ ...source, id: sent.id, changes });
-    this.host.tell(edited, source);
+    this.host.tell(edited, () => source);
     return sent && { sent, changes };
   }
 
   call(name: string, args: Record<string, unknown>): Sent {
-    this.mayWrite({});
+    this.mayWrite();
     const sent = this.outbox.add(textOf({ call: name, args }));
     this.host.added();
     return sent;
@@ -73,7 +75,7 @@ export class WritePath {
   }
 
   body(writer: Writer): TransactionBody {
-    return new TransactionBody(this.host.loaded, writer, () => this.host.randomHex(16));
+    return new TransactionBody(this.host.loaded, writer, () => this.host.platform.randomHex(16));
   }
 
   /** Runs an edit and prevents nested ones. Converts errors to StoreError with the path of each validation error. */
@@ -88,7 +90,7 @@ export class WritePath {
     }
   }
 
-  mayWrite(options: WriteOptions): void {
+  mayWrite(options: WriteOptions = {}): void {
     this.mustNotBeWriting();
     if (!this.host.rights.any) throw new StoreError('forbidden', 'this requires the role editor; you are a reader');
     rejectOptions(options);

@@ -54,7 +54,7 @@ it('appears in all windows in the next frame and is not sent to the server (S400
 });
 
 it('is sent with every second update of a slider at 120 Hz, and with the last one (S400)', async () => {
-  const here = new Desk();
+  const here = new DraftSetting();
   const [one, two] = await here.two();
   const seen: unknown[] = [];
   two.store.subscribe(X, (x) => seen.push(x));
