@@ -84,12 +84,13 @@ export function withStoredLists(contract: Contract, rows: ConfirmedRows, change:
 export function plan(changes: readonly Change[], rows: ConfirmedRows, except: ReadonlySet<string>): UndoPlan {
   const made: UndoPlan = { operations: [], expect: [], stays: [] };
   const deleted = new Set(changes.filter((change) => change[0] === 'd' && !except.has(idOf(change))).map(idOf));
+  const updated = new Map<string, Row>();
   for (const change of changes) {
     if (except.has(idOf(change))) made.stays.push({ change, reason: 'rejected' });
     else if (rows.tables.get(change[1])?.key.length !== change[2].length) made.stays.push({ change, reason: 'unknown' });
-    else if (change[0] === 'u') planUpdate(made, rows, change);
+    else if (change[0] === 'u') updated.set(idOf(change), planUpdate(made, rows, change));
     else if (change[0] === 'i') planInsert(made, rows, change);
-    else if (!isTextUpdate(change[1])) planDelete(made, rows, change, deleted);
+    else if (!isTextUpdate(change[1])) planDelete(made, rows, change, deleted, updated);
     else if (!changes.some((other) => deletesText(other, change))) made.stays.push({ change, reason: 'changed' });
   }
   return made;
@@ -99,19 +100,21 @@ function deletesText([op, table, key]: Change, update: Change): boolean {
   return op === 'd' && update[1].startsWith(`${table}.`) && keyText(key) === keyText(update[2].slice(0, -1));
 }
 
-function planUpdate(made: UndoPlan, rows: ConfirmedRows, change: Extract<Change, ['u', ...unknown[]]>): void {
+/** Returns the values that will be written. */
+function planUpdate(made: UndoPlan, rows: ConfirmedRows, change: Extract<Change, ['u', ...unknown[]]>): Row {
   const [, table, key, back, left] = change;
   const present = rows.row(table, key);
   const because = (columns: string[], reason: Reason): void => {
     if (columns.length > 0) made.stays.push({ change: ['u', table, key, pick(back, columns), pick(left, columns)], reason });
   };
   const columns = Object.keys(back);
-  if (present === undefined) return because(columns, 'gone');
-  const mine = columns.filter((column) => sameCell(present[column] ?? null, left[column] ?? null));
-  because(columns.filter((column) => !mine.includes(column)), 'changed');
-  if (mine.length === 0) return;
-  made.operations.push(['u', table, key, pick(back, mine)]);
-  made.expect.push(holds(table, key, pick(left, mine)));
+  const mine = columns.filter((column) => present !== undefined && sameCell(present[column] ?? null, left[column] ?? null));
+  because(columns.filter((column) => !mine.includes(column)), present === undefined ? 'gone' : 'changed');
+  if (mine.length > 0) {
+    made.operations.push(['u', table, key, pick(back, mine)]);
+    made.expect.push(holds(table, key, pick(left, mine)));
+  }
+  return pick(back, mine);
 }
 
 function planInsert(made: UndoPlan, rows: ConfirmedRows, change: Extract<Change, ['i', ...unknown[]]>): void {
@@ -120,15 +123,21 @@ function planInsert(made: UndoPlan, rows: ConfirmedRows, change: Extract<Change,
   made.operations.push(['i', table, key, back]);
 }
 
-/** An inserted row is deleted only if it has not changed since and no rows of other users refer to it. */
-function planDelete(made: UndoPlan, rows: ConfirmedRows, change: Extract<Change, ['d', ...unknown[]]>, deleted: Set<string>): void {
+/**
+ * An inserted row is deleted only if it has not changed since and no rows of other users refer to it. `updated`: the
+ * values that are written before.
+ */
+function planDelete(made: UndoPlan, rows: ConfirmedRows, change: Extract<Change, ['d', ...unknown[]]>, deleted: Set<string>, updated: ReadonlyMap<string, Row>): void {
   const [, table, key, , left] = change;
   const present = rows.row(table, key);
   if (present === undefined) return void made.stays.push({ change, reason: 'gone' });
   const { types } = rows.tables.get(table)!;
   const columns = [...new Set([...Object.keys(present), ...Object.keys(left)])].filter((column) => types.has(column));
   const mine = columns.every((column) => sameCell(present[column] ?? null, left[column] ?? null));
-  const used = (): boolean => referrers(rows, table, key, present).some((user) => !isTextUpdate(user[0]) && !deleted.has(idOf(['d', ...user, null, {}])));
+  const used = (): boolean => referrers(rows, table, key, present).some(([name, own, reference]) => {
+    const id = idOf(['d', name, own]);
+    return !isTextUpdate(name) && !deleted.has(id) && !reference.some((column) => updated.get(id)?.[column] !== undefined);
+  });
   if (!mine || used()) {
     deleted.delete(idOf(change));
     return void made.stays.push({ change, reason: mine ? 'used' : 'changed' });
@@ -141,12 +150,12 @@ function planDelete(made: UndoPlan, rows: ConfirmedRows, change: Extract<Change,
  * The rows that refer to this row or to rows of its nested lists. Deleting it would change or delete them, or fail
  * because of them.
  */
-function referrers({ db, tables, references }: ConfirmedRows, table: string, key: Key, row: Row): [table: string, key: Key][] {
+function referrers({ db, tables, references }: ConfirmedRows, table: string, key: Key, row: Row): [table: string, key: Key, columns: string[]][] {
   return (references.incoming.get(table) ?? []).flatMap((reference) => {
     const values = references.valuesBefore(table, key, row, reference.targetColumns);
     const where = allEqual(reference.columns);
     const keys = tables.get(reference.table)!.key.map(quoted).join(',');
-    return db.all(`SELECT ${keys} FROM main.${quoted(reference.table)} WHERE ${where}`, values).map((found): [string, Key] => [reference.table, found]);
+    return db.all(`SELECT ${keys} FROM main.${quoted(reference.table)} WHERE ${where}`, values).map((found): [string, Key, string[]] => [reference.table, found, reference.columns]);
   });
 }
 
