@@ -6,8 +6,8 @@ Everything is derived from the log. Event loop's thread; the log is read on a re
 from __future__ import annotations
 
 import asyncio
-from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
-from contextlib import asynccontextmanager
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterator, Sequence
+from contextlib import asynccontextmanager, contextmanager
 from functools import partial
 from typing import TYPE_CHECKING, Any, NamedTuple
 
@@ -158,6 +158,24 @@ class History:
         async with self._showing, self._building:  # waiting must not occupy a reader thread
             return await self._project.readers.run(self._publisher.past_snapshots.snapshot, version)
 
+    async def contract(self, version: int | None) -> Contract:
+        """Return the contract of a version (None: the current one). Raises what `snapshot` raises."""
+        if version is None:
+            return self._project.contract
+        await self.snapshot(version)
+        return await self._project.readers.run(self._contract_at, version)
+
+    def _contract_at(self, version: int) -> Contract:
+        with self._open_snapshot(version) as snapshot:
+            return Contract.parse(document(snapshot))
+
+    @contextmanager
+    def _open_snapshot(self, version: int) -> Iterator[apsw.Connection]:
+        with self._publisher.open_snapshot(version) as snapshot:
+            if snapshot is None:
+                raise Unavailable("the snapshot of a version was just deleted; try again")
+            yield snapshot
+
     @asynccontextmanager
     async def fork(self, version: int | None) -> AsyncIterator[ForkSource]:
         """Provide a version as the basis of another project. Its chunks are kept until the `with` block ends; then the
@@ -183,9 +201,7 @@ class History:
             await self.snapshot(version)
 
         def work() -> list[Change]:
-            with self._publisher.open_snapshot(start) as before, self._publisher.open_snapshot(end) as after:
-                if before is None or after is None:
-                    raise Unavailable("the snapshot of a version was just deleted; try again")
+            with self._open_snapshot(start) as before, self._open_snapshot(end) as after:
                 former, present = (Contract.parse(document(each)) for each in (before, after))
                 earlier = earlier_tables(former, present)
                 return [inverse(change) for change in changes_back_to(after, before, earlier)]
@@ -315,9 +331,7 @@ class History:
 
         def compared(statements: StatementRunner) -> RollbackPlan:
             now = statements.connection
-            with consistent_read(statements) as base, self._publisher.open_snapshot(snapshot.manifest.version) as then:
-                if then is None:
-                    raise Unavailable("the snapshot of the version was just deleted; try again")
+            with consistent_read(statements) as base, self._open_snapshot(snapshot.manifest.version) as then:
                 former = Contract.parse(document(then))
                 earlier = earlier_tables(former, present)
                 errors = [

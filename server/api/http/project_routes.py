@@ -22,7 +22,7 @@ from ...sync.wire_format import decode_push
 from . import error_responses, request_body
 from .api_route import ProjectCall, RouteCall
 from .backend import Backend, backend
-from .request_body import Version
+from .request_body import Version, VersionQuery
 from .responses import json_response
 from .wire_types import MutationId
 
@@ -236,19 +236,20 @@ async def delete_project(call: ProjectCall) -> None:
     logger.info("project deleted", extra={"project": call.record.id, "user": call.user})
 
 
-async def get_contract(call: ProjectCall) -> ProjectContract:
-    """Get the contract of a project.
+async def get_contract(call: ProjectCall, query: VersionQuery) -> ProjectContract:
+    """Get the contract of a project, or of an earlier version.
 
     It may be older than the newest version of the contract with this name.
     """
     async with call.project() as project:
-        return ProjectContract(call.record.contract, project.contract.hash, project.contract.document)
+        contract = await project.history.contract(query.version)
+    return ProjectContract(call.record.contract, contract.hash, contract.document)
 
 
-async def list_tables(call: ProjectCall) -> TableList:
+async def list_tables(call: ProjectCall, query: VersionQuery) -> TableList:
     """List the tables of a project with their keys and references."""
     async with call.project() as project:
-        contract = project.contract
+        contract = await project.history.contract(query.version)
     tables = []
     for table in contract.tables.values():
         references = [TableReference(link.columns, link.table, link.target) for link in table.links]
