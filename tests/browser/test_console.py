@@ -9,7 +9,7 @@ from contextlib import closing
 from pathlib import Path
 
 import pytest
-from playwright.sync_api import Route, expect
+from playwright.sync_api import Page, Route, expect
 
 from tests.browser.conftest import PATIENCE, Open
 from tests.support.in_process_cluster import in_process_cluster
@@ -38,6 +38,36 @@ def write(server: RunningServer, project: str, **texts: str) -> str:
         changes = {"changes": [["s", "note", [id], {"text": text}]]}
         assert server.ask("POST", f"/v1/projects/{project}/mutations", changes)[0] == 200
     return project
+
+
+class HeldRequest:
+    """Delays the first request to a URL that has this text in its body and, if one is given, this method."""
+
+    def __init__(self, page: Page, url: str, text: str = "", method: str = "") -> None:
+        self._page = page
+        self._held: list[Route] = []
+
+        def intercept(route: Route) -> None:
+            request = route.request
+            if not self._held and text in (request.post_data or "") and method in request.method:
+                self._held.append(route)
+            else:
+                route.continue_()
+
+        page.route(url, intercept)
+
+    def wait(self) -> None:
+        while not self._held:
+            self._page.wait_for_event("request")
+
+    def release(self) -> None:
+        """Send the request, and return when the page has had time to draw the response."""
+        with self._page.expect_response(lambda response: response.request == self._held[0].request):
+            self._held[0].continue_()
+        self._page.evaluate(
+            "async () => { for (let frame = 0; frame < 5; frame++) await new Promise(requestAnimationFrame); }"
+        )
+        self._page.unroute_all(behavior="wait")
 
 
 def test_the_console_names_restores_and_forks_a_version(server: RunningServer, open_window: Open) -> None:  # H18
@@ -99,7 +129,7 @@ def test_the_console_creates_a_filtered_copy(server: RunningServer, open_window:
     page.get_by_label("Only rows where").fill("id = 'a'")
     submit(page)
     expect(column(page, "id")).to_have_text(["a"])
-    expect(page.locator(".sync")).to_have_text("Online")
+    expect(page.locator("main header")).to_contain_text("Filtered copy")
     expect(button(page, "Add row")).to_have_count(0)
     follow(page, "Projects")
     expect(page.get_by_role("row", name="Bridge (filtered)")).to_contain_text("filtered copy of Bridge")
@@ -158,20 +188,68 @@ def test_the_list_keeps_the_focus_and_the_filter(server: RunningServer, open_win
 
 def test_a_late_error_does_not_appear_in_another_dialog(server: RunningServer, open_window: Open) -> None:  # W41
     page = open_window(server.url)
-    held: list[Route] = []
-    page.route("**/v1/projects", lambda route: held.append(route) if route.request.post_data else route.continue_())
+    held = HeldRequest(page, "**/v1/projects", "a/b")
     button(page, "New project").click()
     page.get_by_label("Name", exact=True).fill("a/b")
     page.keyboard.press("Enter")
-    while not held:
-        page.wait_for_event("request")
+    held.wait()
     button(page, "Cancel").click()
     button(page, "New project").click()
-    held[0].continue_()
+    held.release()
     expect(page.locator(".toast")).to_contain_text("the name is")
     expect(button(page, "Create")).to_be_enabled()
     expect(page.locator("dialog [role=alert]")).to_have_count(0)
-    page.unroute_all(behavior="wait")
+
+
+def test_a_late_history_does_not_appear_in_another_project(server: RunningServer, open_window: Open) -> None:  # W41
+    slow = write(server, server.create("Slow", NOTES), a="one", b="two")
+    write(server, server.create("Fast", NOTES), c="three")
+    page = open_window(server.url)
+    held = HeldRequest(page, f"**/{slow}/history?*")
+    follow(page, "Slow", "History")
+    held.wait()
+    follow(page, "Projects", "Fast", "History")
+    expect(page.locator("ins")).to_have_text(["three"])
+    held.release()
+    assert page.locator(".commits li code").all_inner_texts() == ["v2", "v1"]
+
+
+def test_a_merge_has_the_source_whose_preview_is_shown(server: RunningServer, open_window: Open) -> None:  # W41
+    origin = server.create("Origin", NOTES)
+    slow, fast = (server.ask("POST", "/v1/projects", {"name": name, "from": {"project": origin}})[1] for name in "SF")
+    write(server, slow["id"], a="one", b="two")
+    write(server, fast["id"], c="three")
+    page = open_window(f"{server.url}/#/projects/{origin}/history")
+    held = HeldRequest(page, "**/merge", slow["id"])
+    button(page, "Merge").click()
+    source, preview = page.locator("dialog").get_by_label("From"), page.locator("dialog").get_by_role("status")
+    source.select_option("S")
+    held.wait()
+    expect(page.locator("dialog .primary")).to_be_disabled()
+    source.select_option("F")
+    expect(preview).to_have_text("note: 1 inserted")
+    held.release()
+    assert preview.inner_text() == "note: 1 inserted"
+    submit(page)
+    expect(page.locator("ins")).to_have_text(["three"])
+
+
+def test_a_late_deletion_does_not_close_the_dialog_of_another_project(
+    server: RunningServer, open_window: Open
+) -> None:  # W41
+    slow = server.create("Slow", NOTES)
+    server.create("Other", NOTES)
+    page = open_window(f"{server.url}/#/projects/{slow}/settings")
+    held = HeldRequest(page, f"**/v1/projects/{slow}", method="DELETE")
+    button(page, "Delete").click()
+    page.get_by_label("Type its name").fill("Slow")
+    page.keyboard.press("Enter")
+    held.wait()
+    button(page, "Cancel").click()
+    follow(page, "Projects", "Other", "Settings")
+    button(page, "Delete").click()
+    held.release()
+    assert page.get_by_role("dialog", name="Delete “Other”?").locator(".primary").is_disabled()
 
 
 def test_a_new_project_gets_its_tables_from_sql(server: RunningServer, open_window: Open) -> None:  # Q17, N3, N7
@@ -223,7 +301,7 @@ def test_the_console_shows_a_node_that_is_cut_off(open_window: Open, tmp_path: P
 def test_an_edit_is_sent_when_a_lost_server_is_back(server: RunningServer, open_window: Open) -> None:  # W18, N2
     project = write(server, server.create("Pier", NOTES), a="one")
     page = open_window(f"{server.url}/#/projects/{project}")
-    page.locator("[aria-readonly=false]").wait_for()
+    page.locator("[aria-readonly=false]").first.wait_for()
     server.kill()
     edit(page, "note/a/text", "two")
     follow(page, "Projects")

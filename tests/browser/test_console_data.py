@@ -5,11 +5,12 @@ from __future__ import annotations
 import time
 from collections.abc import Iterator
 from dataclasses import dataclass
+from pathlib import Path
 from typing import Any
 
 import httpx
 import pytest
-from playwright.sync_api import Page, expect
+from playwright.sync_api import Locator, Page, expect
 
 from sharelite.app import create_app
 from sharelite.auth import Identity
@@ -82,7 +83,7 @@ class Project:
         return page
 
     def open(self, user: str = "ed") -> Page:
-        """The table of books, once the project is loaded for editing."""
+        """The table of books, once the store is connected."""
         page = self.sign_in(user)
         expect(page.locator(".sync")).to_have_text("Online")
         page.locator("[data-path]").first.wait_for()
@@ -258,8 +259,8 @@ def test_versions_are_compared_and_rows_restored(library: Project) -> None:  # N
 @pytest.mark.parametrize(
     ("user", "editable", "actions"),
     [
-        ("olga", 4, {"Add row", "Merge", "Roll back", "Fork", "Rename", "Delete", "New project"}),
-        ("ed", 4, {"Add row", "Merge", "Roll back"}),
+        ("olga", 5, {"Add row", "Merge", "Roll back", "Fork", "Rename", "Delete", "New project"}),
+        ("ed", 5, {"Add row", "Merge", "Roll back"}),
         ("pat", 1, set()),
         ("rita", 0, set()),
     ],
@@ -311,6 +312,89 @@ def test_unusual_keys_and_values_are_kept_apart(server: Serving, open_window: Op
     assert project.sql(f"SELECT id FROM book WHERE count = {2**63 - 1}") == [["x"]]
     page.get_by_label("Search book").fill("0%")
     expect(column(page, "text")).to_have_text(["50%"])
+
+
+def test_a_key_is_changed_with_its_lists_and_references(library: Project) -> None:  # N10
+    page = library.open()
+    edit(page, "book/a/id", "b")
+    expect(page.get_by_role("alert")).to_be_visible()
+    page.keyboard.press("Escape")
+    edit(page, "book/a/id", "z")
+    expect(column(page, "id")).to_have_text(["b", "c", "z"])
+    follow(page, "author")
+    edit(page, "author/ja/id", "austen")
+    library.wait_for(4)
+    assert library.sql("SELECT id FROM book WHERE author = 'austen' ORDER BY id") == [["c"], ["z"]]
+    assert library.sql('SELECT "_parent.id" FROM "book.parts"') == [["z"], ["z"]]
+
+
+def test_a_reference_is_validated_against_rows_that_are_not_shown(library: Project) -> None:  # N2, N5
+    page = library.open()
+    edit(page, "book/a/author", "nobody")
+    expect(page.get_by_role("alert")).to_contain_text("does not exist")
+    page.keyboard.press("Escape")
+    button(row(page, "book/a"), "Open row").click()
+    page.get_by_label("author").fill("lu")
+    submit(page)
+    library.wait_for(3)
+    assert library.sql("SELECT author FROM book WHERE id = 'a'") == [["lu"]]
+
+
+def test_binary_values_are_uploaded_and_downloaded(server: Serving, open_window: Open) -> None:  # N10
+    books = table("id", id=TEXT, cover={**TEXT, "contentEncoding": "base64"})
+    project = Project(server, open_window, server.project(contract={"type": "object", "properties": {"book": books}}))
+    project.sql("INSERT INTO book(id, cover) VALUES ('a', zeroblob(100000))")
+    page, picture = project.open(), b"\x89PNG" + bytes(range(256))
+
+    def upload(within: Locator) -> None:
+        with page.expect_file_chooser() as choosing:
+            button(within, "Upload cover").click()
+        choosing.value.set_files({"name": "cover.png", "mimeType": "image/png", "buffer": picture})
+
+    expect(cell(page, "book/a/cover")).to_have_text("98 KB")
+    upload(row(page, "book/a"))
+    expect(cell(page, "book/a/cover")).to_have_text("260 B")
+    with page.expect_download() as downloading:
+        cell(page, "book/a/cover").press("Enter")
+    assert downloading.value.suggested_filename == "book-a-cover.png"
+    assert Path(downloading.value.path()).read_bytes() == picture
+    button(page, "Undo").click()
+    expect(cell(page, "book/a/cover")).to_have_text("98 KB")
+
+    for opener in (button(page, "Open row"), button(page, "Add row")):
+        opener.click()
+        upload(page.locator("dialog"))
+        expect(page.locator("dialog .binary")).to_have_text("260 B")
+        submit(page)
+    expect(column(page, "cover")).to_have_text(["260 B", "260 B"])
+
+
+def test_history_from_before_a_rename_is_browsed_and_restored(server: Serving, open_window: Open) -> None:  # N6, N9
+    def push(**tables: Any) -> None:
+        assert server.http.put("/v1/contracts/shelf", json={"type": "object", "properties": tables}).status_code == 201
+
+    push(novel=table("id", id=TEXT, name=TEXT, parts=table(heading=TEXT)))
+    created = server.http.post("/v1/projects", json={"name": "Renamed", "contract": "shelf"})
+    project = Project(server, open_window, created.json()["id"])
+    project.sql(
+        "INSERT INTO novel VALUES ('a', 'Emma')", """INSERT INTO "novel.parts" VALUES ('a', 'x', 'a0', 'One')"""
+    )
+    project.sql("UPDATE novel SET name = 'Emma II'", 'DELETE FROM "novel.parts"')
+    books = table("id", id=TEXT, title={**TEXT, "x-sql": {"renamedFrom": "name"}}, parts=table(heading=TEXT))
+    push(book={**books, "x-sql": {"renamedFrom": "novel"}})
+    page = project.open()
+    button(page, "Open row").click()
+    button(page, "History").click()
+    expect(page.locator("dialog ins")).to_have_text(["Emma II", "Emma"])
+
+    page.goto(f"{server.url}/#/projects/{project.id}/history?version=3")
+    button(page.get_by_label("novel / a"), "Restore row to v2").click()
+    project.wait_for(5)
+    assert project.sql('SELECT title, heading FROM book, "book.parts"') == [["Emma", "One"]]
+    follow(page, "Browse", "novel")
+    expect(column(page, "name")).to_have_text(["Emma II"])
+    button(page, "Back to the current version").click()
+    expect(column(page, "title")).to_have_text(["Emma"])
 
 
 PAGES = {
@@ -367,7 +451,9 @@ def test_the_routes_of_the_console_respect_access(library: Project) -> None:  # 
 
 
 @pytest.mark.long
-def test_a_million_rows_are_browsed_on_the_server_and_then_edited(server: Serving, open_window: Open) -> None:  # N1, N5
+def test_a_million_rows_are_browsed_and_edited_without_loading_them(
+    server: Serving, open_window: Open
+) -> None:  # N1, N5
     books = table("id", id={"type": "integer"}, title=TITLE, stock=STOCK)
     project = Project(server, open_window, server.project(contract={"type": "object", "properties": {"book": books}}))
     for start in range(0, 1_000_000, 10_000):
@@ -387,10 +473,24 @@ def test_a_million_rows_are_browsed_on_the_server_and_then_edited(server: Servin
     expect(column(page, "id")).to_have_text(["654321"], timeout=5 * PATIENCE)  # the first search builds the index
     project.sql("UPDATE book SET title = 'Reprint of v654321' WHERE id = 654321")
     expect(column(page, "title")).to_have_text(["Reprint of v654321"])
-    assert not page.evaluate("performance.getEntriesByType('resource').some(({ name }) => name.endsWith('/db'))")
 
-    page.get_by_role("button", name="Load for editing").click()
-    expect(page.locator(".sync")).to_have_text("Online", timeout=5 * PATIENCE)
+    edit(page, "book/654321/stock", "-1")
+    expect(page.get_by_role("alert")).to_contain_text("at least 0")
+    page.keyboard.press("Escape")
     edit(page, "book/654321/stock", "5")
     expect(page.locator(".count")).to_have_text("0 rows")
     assert project.sql("SELECT stock FROM book WHERE id = 654321") == [[5]]
+    button(page, "Undo").click()
+    page.get_by_label("Select row").check()
+    button(page, "Delete 1 row").click()
+    button(page, "Add row").click()
+    page.get_by_label("title").fill("Index of v654321")
+    page.get_by_label("stock").fill("321")
+    submit(page)
+    expect(column(page, "id")).to_have_text(["1000001"])
+    button(page, "Undo").click()
+    button(page, "Undo").click()
+    expect(column(page, "id")).to_have_text(["654321"])
+    assert project.sql("SELECT count(*) FROM book") == [[1_000_000]]
+    received = "performance.getEntriesByType('resource').filter(({ name }) => name.includes('/v1/'))"
+    assert page.evaluate(f"{received}.reduce((sum, entry) => sum + entry.decodedBodySize, 0)") < 1_000_000

@@ -270,7 +270,7 @@ export class LiveStore implements Store {
 
   commits(commits: ServerCommit[], digest: string): void {
     const { own } = this.outbox;
-    const rebased = this.loaded.core.receive(commits, [], own);
+    const rebased = this.loaded.core.receive(this.platform.select?.(commits) ?? commits, [], own);
     this.loaded.core.position.digest = digest;
     this.onCommits.emit(commits);
     for (const commit of commits) {

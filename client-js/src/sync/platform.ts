@@ -1,5 +1,6 @@
 /** What the client needs from its environment. Tests and Node can replace each part. */
 import { toHex } from '../capture/base64.js';
+import type { ServerCommit } from '../core/core-types.js';
 import type { DeviceWorkerPort } from '../device/device-messages.js';
 import type { Channel } from '../device/windows.js';
 import { patient, type Fetch } from './timeouts.js';
@@ -58,6 +59,11 @@ export interface Platform {
   channel?: (name: string) => Channel;
   /** Tells when another window has ended. Default: `navigator.locks`. */
   locks?: Pick<LockManager, 'request'>;
+  /**
+   * Chooses the changes to apply, for a store that has only some rows (`partial/`).
+   * @internal
+   */
+  select?: (commits: ServerCommit[]) => ServerCommit[];
 }
 
 export const timers: Timers = { now: () => Date.now(), elapsed: () => performance.now(), random: Math.random, after };

@@ -87,13 +87,17 @@ export async function runSql(project: string, statements: Statement[], at?: numb
   return { version, results: results.map(({ columns = [], rows = [], ms = 0, affected }) => ({ columns, rows: rows.map(decode), ms, affected })) };
 }
 
+export function saveFile(content: Blob, name: string): void {
+  const link = document.createElement('a');
+  link.href = URL.createObjectURL(content);
+  link.download = name;
+  link.click();
+  setTimeout(() => URL.revokeObjectURL(link.href), 60_000);
+}
+
 /** Saves a file of a project as `NAME-VERSION.EXTENSION`. A link could not send the token. */
 export async function download(project: ProjectInfo, path: string, extension: string): Promise<void> {
   const response = await request('GET', `v1/projects/${project.id}/${path}`, undefined, { timeout: LONG_MS });
-  const link = document.createElement('a');
-  link.href = URL.createObjectURL(await response.blob());
   const isArchive = response.headers.get('Content-Type')?.includes('zip');
-  link.download = `${project.name}-${response.headers.get('Sharelite-Version')}.${extension}${isArchive ? '.zip' : ''}`;
-  link.click();
-  setTimeout(() => URL.revokeObjectURL(link.href), 60_000);
+  saveFile(await response.blob(), `${project.name}-${response.headers.get('Sharelite-Version')}.${extension}${isArchive ? '.zip' : ''}`);
 }

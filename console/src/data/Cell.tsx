@@ -1,55 +1,65 @@
 import { useRef, useState, type KeyboardEvent } from 'react';
-import type { Store, Tree } from 'sharelite';
+import type { Tree, Value } from 'sharelite';
 import type { ErrorLike } from 'sharelite/zh';
-import type { Leaf, Table } from '../app/clientInternals';
-import { fieldError, formatBytes } from '../app/text';
+import type { Leaf, PartialStore, Table } from '../app/clientInternals';
+import { fieldError, t } from '../app/text';
 import { useProject } from '../project/context';
-import { attempt } from '../ui/messages';
-import { Input, isEditable, useReference } from './Input';
+import { attempt, notify, notifyError } from '../ui/messages';
+import { Binary, isBinary, sizeOf } from './Binary';
+import { changeKey, setProperty } from './editing';
+import { Input, useReference } from './Input';
 import { equalTo, rowsHref, type Row } from './rows';
 import { fromText, isBoolean, propertyPath, toText } from './values';
 
-interface Props { table: Table; leaf: Leaf; row: Row; value: Tree | undefined; store: Store | undefined; at: number | undefined }
+interface Props { table: Table; leaf: Leaf; row: Row; value: Tree | undefined; partial: PartialStore | undefined; at: number | undefined }
 
-export function Cell({ table, leaf, row, value, store, at }: Props) {
-  const { project } = useProject();
+export function Cell({ table, leaf, row, value, partial, at }: Props) {
+  const { project, schema, isEditor } = useProject();
   const reference = useReference(table, leaf);
   const cell = useRef<HTMLTableCellElement>(null);
   const [edit, setEdit] = useState<{ before: string; text: string; error?: string }>();
-  /** Moving the focus back to the cell must not save the input. */
+  /** While it is set, moving the focus must not save the input. */
   const isClosing = useRef(false);
-  const path = propertyPath(row.path, leaf);
-  const canEdit = store !== undefined && isEditable(table, leaf, value) && store.canWrite(path);
-  const canType = canEdit && !isBoolean(leaf);
+  const isKey = table.key.includes(leaf.column), hasBytes = isBinary(leaf, value);
+  const canEdit = partial !== undefined && leaf.schema.readOnly !== true && (isKey ? isEditor && !hasBytes : partial.store.canWrite(propertyPath(row.path, leaf)));
+  const isCheckbox = canEdit && isBoolean(leaf) && !isKey, canType = canEdit && !isCheckbox && !hasBytes;
 
-  const begin = () => {
-    isClosing.current = false;
-    if (canType && !edit) setEdit({ before: toText(value, leaf), text: toText(value, leaf) });
+  const write = async (next: Tree) => {
+    if (!partial) throw new Error(t('The contract is changing. Try again.'));
+    if (!isKey) return setProperty(partial, table, row.key, leaf, next);
+    await changeKey(project.id, schema, table, row.key, leaf.column, next as Value);
+    notify(t('Changed the key and all references to it. To undo this, enter the old key.'));
   };
-  const save = (): boolean => {
+  const begin = () => {
+    if (!canType || edit) return;
+    isClosing.current = false;
+    setEdit({ before: toText(value, leaf), text: toText(value, leaf) });
+  };
+  const save = async () => {
+    if (isClosing.current) return;
+    isClosing.current = true;
     try {
-      if (!store) return false;
-      if (edit!.text !== edit!.before) store.set(path, fromText(edit!.text, leaf));
-      setEdit(undefined);
-      return true;
+      if (edit!.text !== edit!.before) await write(fromText(edit!.text, leaf));
+      close();
     } catch (error) {
       const { code, message, errors } = error as ErrorLike;
-      setEdit({ ...edit!, error: fieldError({ code, message, ...errors?.[0] }) });
-      return false;
+      isClosing.current = false;
+      if (cell.current) setEdit({ ...edit!, error: fieldError({ code, message, ...errors?.[0] }) });
+      else notifyError(error as ErrorLike);
     }
   };
   const close = () => {
     isClosing.current = true;
-    cell.current!.focus();
+    if (cell.current?.contains(document.activeElement)) cell.current.focus();
     setEdit(undefined);
   };
   const onKeyDown = (event: KeyboardEvent) => {
     // Enter also confirms the characters of an input method. Safari reports that only with the key code.
     if (event.nativeEvent.isComposing || event.keyCode === 229) return;
     if (edit && event.key === 'Escape') close();
-    else if (edit && event.key === 'Enter' && !event.shiftKey) { if (save()) close(); }
+    else if (edit && event.key === 'Enter' && !event.shiftKey) void save();
     else if (!edit && canType && (event.key === 'Enter' || event.key === 'F2')) begin();
-    else if (!edit && canEdit && event.key === 'Delete') attempt(() => store.set(path, null));
+    else if (!edit && canEdit && !isKey && event.key === 'Delete') attempt(() => write(null));
     else return;
     event.preventDefault();
   };
@@ -57,12 +67,13 @@ export function Cell({ table, leaf, row, value, store, at }: Props) {
   const target = reference?.columns.map((column) => (column === leaf.column ? value : row.cells.get(column)));
   return (
     <td ref={cell} data-column={leaf.column} className={edit && 'editing'} aria-readonly={!canEdit} onDoubleClick={begin} onKeyDown={onKeyDown}>
-      {isBoolean(leaf) && canEdit ? <input type="checkbox" tabIndex={-1} aria-label={leaf.column} checked={value === true} onChange={() => attempt(() => store.set(path, store.get(path) !== true))} />
+      {hasBytes ? <Binary table={table} leaf={leaf} size={sizeOf(value)} stored={{ key: row.key, at }} onUpload={canEdit ? write : undefined} tabIndex={-1} />
+        : isCheckbox ? <input type="checkbox" tabIndex={-1} aria-label={leaf.column} checked={value === true} onChange={() => attempt(() => write(value !== true))} />
         : reference && target?.every((part) => part !== null && part !== undefined) ? <a className="chip" tabIndex={-1} href={rowsHref(project.id, reference.table, equalTo(reference.target, target), at)}>{toText(value)} →</a>
-        : <ValueText value={leaf.type === 'BLOB' && typeof value === 'number' ? formatBytes(value) : value} leaf={leaf} />}
+        : <ValueText value={value} leaf={leaf} />}
       {edit && (
         <div className="cell-editor">
-          <Input table={table} leaf={leaf} text={edit.text} error={edit.error} aria-label={leaf.column} autoFocus onText={(text) => setEdit({ before: edit.before, text })} onBlur={() => isClosing.current || save()} />
+          <Input table={table} leaf={leaf} text={edit.text} error={edit.error} aria-label={leaf.column} autoFocus onText={(text) => setEdit({ before: edit.before, text })} onBlur={save} />
           {edit.error && <small className="error" role="alert">{edit.error}</small>}
         </div>
       )}

@@ -1,5 +1,5 @@
 import { useEffect, useRef, useState } from 'react';
-import type { Table } from '../app/clientInternals';
+import { tableOf, type Table } from '../app/clientInternals';
 import { href, route, setQuery } from '../app/route';
 import { t } from '../app/text';
 import { useProject, type Schema } from '../project/context';
@@ -12,26 +12,31 @@ import { TableView } from './TableView';
 export const topTables = (schema: Schema): Table[] => [...schema.tables.values()].filter(({ parent }) => !parent);
 
 export function currentTable(schema: Schema, name: string | undefined): Table | undefined {
-  return name === undefined ? topTables(schema).find(({ singleton }) => !singleton) ?? topTables(schema)[0] : schema.tables.get(name);
+  return name === undefined ? topTables(schema).find(({ singleton }) => !singleton) ?? topTables(schema)[0] : tableOf(schema, name);
 }
 
 export function DataPage() {
   const { project, schema } = useProject();
   const { query } = route.use();
   const table = currentTable(schema, query.table), filters = parseFilters(query.filter);
+  const at = Number(query.at) || undefined;
+  const past = at && <p className="notice warning row spread">{t('You are viewing version {n}. It is read-only.', { n: at })}<button onClick={() => setQuery({ at: undefined })}>{t('Back to the current version')}</button></p>;
   if (!table) {
     return (
-      <Empty icon="table" title={query.table ? t('There is no table “{name}”', { name: query.table }) : t('No tables yet')}>
-        {project.role === 'owner' && !query.table && <a href={href(`projects/${project.id}/sql`)}>{t('Create a table with SQL')}</a>}
-      </Empty>
+      <>
+        {past}
+        <Empty icon="table" title={query.table ? t('There is no table “{name}”', { name: query.table }) : t('No tables yet')}>
+          {project.role === 'owner' && !query.table && !at && <a href={href(`projects/${project.id}/sql`)}>{t('Create a table with SQL')}</a>}
+        </Empty>
+      </>
     );
   }
   if (!filters) return <ErrorMessage error={{ message: t('The filter in this link is damaged. Select a table to start again.') }} />;
-  const view: View = { filters, page: Math.max(0, Number(query.page) | 0), search: query.search, sort: query.sort, isDescending: query.order === 'desc', at: Number(query.at) || undefined };
+  const view: View = { filters, page: Math.max(0, Number(query.page) | 0), search: query.search, sort: query.sort, isDescending: query.order === 'desc', at };
   const setFilters = (next: Filter[]) => setQuery({ filter: next.length > 0 ? JSON.stringify(next) : undefined, page: 0 });
   return (
     <>
-      {view.at && <p className="notice warning row spread">{t('You are viewing version {n}. It is read-only.', { n: view.at })}<button onClick={() => setQuery({ at: undefined })}>{t('Back to the current version')}</button></p>}
+      {past}
       <TableView key={`${table.name} ${view.at}`} table={table} parent={[]} view={view} onChange={({ page, sort, isDescending }) => setQuery({ page, sort, order: isDescending ? 'desc' : undefined })}>
         <Search table={table.name} value={view.search ?? ''} />
         <DialogButton title={t('Filter')} label={<><Icon name="filter" /><span className="wide-only">{t('Filter')}</span></>}><FilterForm table={table} onAdd={(filter) => setFilters([...filters, filter])} /></DialogButton>

@@ -11,11 +11,6 @@ export function useReference(table: Table, leaf: Leaf): Reference | undefined {
   return useProject().schema.info.get(table.name)?.references.find(({ columns }) => columns.includes(leaf.column));
 }
 
-/** Whether a property of an existing row can be edited as text. */
-export function isEditable(table: Table, leaf: Leaf, value: Tree | undefined): boolean {
-  return !table.key.includes(leaf.column) && leaf.schema.readOnly !== true && leaf.type !== 'BLOB' && !(value instanceof Uint8Array);
-}
-
 export interface InputProps extends HTMLAttributes<HTMLElement> {
   table: Table;
   leaf: Leaf;

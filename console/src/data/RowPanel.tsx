@@ -1,73 +1,110 @@
 /** The form of a row, generated from the contract. */
-import { Fragment, useId, useLayoutEffect, useState, type ReactNode } from 'react';
-import { newId, StoreError, type Key, type Store, type Tree, type ValidationError } from 'sharelite';
+import { Fragment, useEffect, useId, useLayoutEffect, useMemo, useRef, useState, type ReactNode } from 'react';
+import { newId, StoreError, type Key, type Tree, type ValidationError } from 'sharelite';
+import type { Field as BoundField } from 'sharelite/forms';
 import { useField } from 'sharelite/forms/react';
 import { DraftProvider, StoreProvider, useDraft, useRow } from 'sharelite/react';
-import { listPath, pointerOf, quoted, type Branch, type Leaf, type Table } from '../app/clientInternals';
-import { fieldError, formatBytes, t } from '../app/text';
+import { runSql } from '../app/api';
+import { listPath, pointerOf, quoted, type Branch, type Leaf, type PartialStore, type Table } from '../app/clientInternals';
+import { fieldError, t } from '../app/text';
 import { RowHistory } from '../history/changes';
 import { useProject } from '../project/context';
 import { Switcher } from '../ui/controls';
 import { Dialog, Form } from '../ui/Dialog';
-import { ErrorMessage, notify } from '../ui/messages';
-import { Input, isEditable, type InputProps } from './Input';
-import { cellValue, equalTo, rowsHref, type Row } from './rows';
+import { attempt, ErrorMessage, notify } from '../ui/messages';
+import { Binary, isBinary, sizeOf } from './Binary';
+import { insertsOf, updateOf, useLoadedRows } from './editing';
+import { Input, type InputProps } from './Input';
+import { cellValue, equalTo, rowsHref, whereKey, type Row } from './rows';
 import { fromText, inDisplayOrder, parseJson, propertyPath, toText, typeName } from './values';
 
-export function RowPanel({ table, row, store, onClose }: { table: Table; row: Row; store: Store | undefined; onClose: () => void }) {
+interface RowProps { table: Table; row: Row }
+
+export function RowPanel({ table, row, partial, at, onClose }: RowProps & { partial: PartialStore | undefined; at: number | undefined; onClose: () => void }) {
   const [tab, setTab] = useState<'Properties' | 'History'>('Properties');
-  const canEdit = store && table.root.leaves.some((leaf) => store.canWrite(propertyPath(row.path, leaf)));
-  const links = <Backlinks table={table} row={row} onFollow={onClose} />;
+  const loadError = useLoadedRows(partial, table, useMemo(() => [row.key], [row.id]));
+  // The form keeps its draft while the store loads the row again.
+  const [editor, setEditor] = useState<PartialStore>();
+  if (!editor && partial?.has(table.name, row.key) && table.root.leaves.some((leaf) => partial.store.canWrite(propertyPath(row.path, leaf)))) setEditor(partial);
+  const links = <Backlinks table={table} row={row} at={at} onFollow={onClose} />;
   return (
     <Dialog className="panel" title={table.singleton ? table.name : `${table.name} / ${row.key.join(', ')}`} onClose={onClose}>
       <Switcher options={['Properties', 'History']} value={tab} onChange={setTab} />
+      <ErrorMessage error={loadError} />
       <div className="tab" hidden={tab !== 'Properties'}>
-        {canEdit ? <StoreProvider store={store}><EditForm table={table} row={row}>{links}</EditForm></StoreProvider>
-          : <div className="fields"><Fields table={table} branch={table.root} render={(leaf) => <StoredField table={table} leaf={leaf} row={row} />} />{links}</div>}
+        {editor ? <StoreProvider store={editor.store}><EditForm table={table} row={row} partial={editor}>{links}</EditForm></StoreProvider>
+          : <div className="fields"><Fields table={table} branch={table.root} render={(leaf) => <StoredField table={table} leaf={leaf} row={row} at={at} />} />{links}</div>}
       </div>
       {tab === 'History' && <div className="fields"><RowHistory table={table} rowKey={row.key} /></div>}
     </Dialog>
   );
 }
 
-function EditForm({ table, row, children }: { table: Table; row: Row; children: ReactNode }) {
+function EditForm({ table, row, partial, children }: RowProps & { partial: PartialStore; children: ReactNode }) {
   const { draft, begin, save } = useDraft(row.path);
-  const exists = useRow(row.path) !== undefined;
+  const isDeleted = useRow(row.path) === undefined && partial.has(table.name, row.key);
+  const [fields] = useState(new Set<BoundField<Tree>>());
   useLayoutEffect(() => void begin(), [begin]);
+  const submit = async () => {
+    // Inputs may still wait for the rows that they refer to.
+    await partial.loadRows(table.name, [row.key]);
+    const [error] = [...fields].flatMap((field) => field.get().errors);
+    if (error) throw new StoreError(error.code ?? 'invalid', error.message, [error]);
+    save({ missing: 'reject' });
+  };
   return (
-    <Form action={t('Save')} disabled={!exists} onSubmit={() => save({ missing: 'reject' })}>
-      {!exists && <ErrorMessage error={{ message: t('This row was deleted. You can restore it from its history.') }} />}
+    <Form action={t('Save')} disabled={isDeleted} onSubmit={submit}>
+      {isDeleted && <ErrorMessage error={{ message: t('This row was deleted. You can restore it from its history.') }} />}
       <DraftProvider draft={draft}>
-        <Fields table={table} branch={table.root} render={(leaf) => (leaf.type === 'BLOB' ? <StoredField table={table} leaf={leaf} row={row} /> : <DraftField table={table} leaf={leaf} path={propertyPath(row.path, leaf)} />)} />
+        <Fields table={table} branch={table.root} render={(leaf) => <DraftField table={table} leaf={leaf} row={row} partial={partial} fields={fields} />} />
       </DraftProvider>
       {children}
     </Form>
   );
 }
 
-function StoredField({ table, leaf, row }: { table: Table; leaf: Leaf; row: Row }) {
+function StoredField({ table, leaf, row, at }: RowProps & { leaf: Leaf; at: number | undefined }) {
   const cell = row.cells.get(leaf.column);
-  const text = leaf.type !== 'BLOB' ? toText(cellValue(leaf, cell), leaf) : typeof cell === 'number' ? formatBytes(cell) : toText(cell);
-  return <Field table={table} leaf={leaf} text={text} readOnly />;
+  const binary = isBinary(leaf, cell) && <Binary table={table} leaf={leaf} size={sizeOf(cell)} stored={{ key: row.key, at }} />;
+  return <Field table={table} leaf={leaf} text={toText(cellValue(leaf, cell), leaf)} binary={binary} readOnly />;
 }
 
-function DraftField({ table, leaf, path }: { table: Table; leaf: Leaf; path: string }) {
-  const [{ value, errors, conflict, readOnly }, field] = useField<Tree>(path);
-  const [typed, setTyped] = useState<{ text: string; error?: string }>();
-  const error = typed?.error ?? fieldError(errors[0]);
-  const onText = (text: string) => {
+function DraftField({ table, leaf, row, partial, fields }: RowProps & { leaf: Leaf; partial: PartialStore; fields: Set<BoundField<Tree>> }) {
+  const [{ value, errors, conflict, drafted, readOnly }, field] = useField<Tree>(propertyPath(row.path, leaf));
+  /** `isWaiting`: for the rows that decide whether the text is valid. */
+  const [typed, setTyped] = useState<{ text: string; error?: string; isWaiting?: boolean }>();
+  const latest = useRef<string>(undefined);
+  useEffect(() => {
+    fields.add(field);
+    return () => void fields.delete(field);
+  }, [fields, field]);
+  const error = typed?.isWaiting ? undefined : typed?.error ?? fieldError(errors[0]);
+  // Without its draft, a field would write into the store.
+  const set = (next: Tree) => fields.has(field) && field.set(next);
+  const onText = (text: string) => attempt(async () => {
+    latest.current = text;
+    let next: Tree;
     try {
-      field.set(fromText(text, leaf));
-      setTyped({ text });
+      next = fromText(text, leaf);
     } catch (failure) {
-      setTyped({ text, error: (failure as Error).message });
+      return setTyped({ text, error: (failure as Error).message });
     }
-  };
+    setTyped({ text, isWaiting: true });
+    await partial.prepare([updateOf(table, row.key, leaf, next)]).finally(() => {
+      if (latest.current !== text) return;
+      set(next);
+      setTyped({ text });
+    });
+  });
+  const isLocked = readOnly || table.key.includes(leaf.column);
+  const binary = isBinary(leaf, value) && (
+    <Binary table={table} leaf={leaf} size={sizeOf(value)} stored={drafted ? undefined : { key: row.key, at: undefined }} onUpload={isLocked ? undefined : set} />
+  );
   return (
-    <Field table={table} leaf={leaf} text={typed?.text ?? toText(value, leaf)} error={error} readOnly={readOnly || !isEditable(table, leaf, value)} onText={onText} onBlur={() => error ?? setTyped(undefined)}>
+    <Field table={table} leaf={leaf} text={typed?.text ?? toText(value, leaf)} error={error} readOnly={isLocked} binary={binary} onText={onText} onBlur={() => error ?? typed?.isWaiting ?? setTyped(undefined)}>
       {conflict && (
         <p className="notice warning row spread" role="status">
-          {t('{user} has changed this to “{value}”.', { user: conflict.by ?? t('Another user'), value: toText(conflict.theirs, leaf) })}
+          {t('{user} has changed this to “{value}”.', { user: conflict.by ?? t('Another user'), value: binary ? '…' : toText(conflict.theirs, leaf) })}
           <button type="button" onClick={() => { field.resolve('theirs'); setTyped(undefined); }}>{t('Use their value')}</button>
         </p>
       )}
@@ -76,30 +113,38 @@ function DraftField({ table, leaf, path }: { table: Table; leaf: Leaf; path: str
 }
 
 /** Not a draft, because a row cannot exist before it has its key. */
-export function NewRowPanel({ table, parent, store, onClose }: { table: Table; parent: Key; store: Store; onClose: () => void }) {
-  const { schema } = useProject();
+export function NewRowPanel({ table, parent, partial, onClose }: { table: Table; parent: Key; partial: PartialStore; onClose: () => void }) {
+  const { project, schema } = useProject(), { store } = partial;
   const isReference = schema.info.get(table.name)!.references.some(({ columns }) => columns.includes(table.own[0]!));
   const generated = table.own.length === 1 && !isReference ? table.root.leaves.find(({ column }) => column === table.own[0]) : undefined;
   // A right such as `comment@author` applies only to rows that name the user.
   const owners = (store.status.edits ?? []).filter((edit) => edit.startsWith(`${table.name}@`)).map((edit) => edit.slice(table.name.length + 1));
   const [texts, setTexts] = useState(() => new Map(owners.map((column) => [column, store.status.user ?? ''])));
+  const [files, setFiles] = useState(new Map<string, Tree>());
   const [errors, setErrors] = useState<ValidationError[]>([]);
   const [lists, setLists] = useState(new Map<Table, string>());
 
-  const insert = () => store.transact((transaction) => {
-    const newKey = ({ column, type }: Leaf) => (type === 'INTEGER' ? transaction.query(`SELECT coalesce(max(${quoted(column)}), 0) + 1 AS id FROM ${quoted(table.name)}`)[0]!.id! : newId());
+  const newKey = async ({ column, type }: Leaf): Promise<Tree> => {
+    if (type !== 'INTEGER') return newId();
+    const sql = `SELECT coalesce(max(${quoted(column)}), 0) + 1 FROM ${quoted(table.name)} ${parent.length > 0 ? whereKey(table, parent) : ''}`;
+    return (await runSql(project.id, [{ sql, params: parent }])).results[0]!.rows[0]![0]!;
+  };
+  const insert = async () => {
+    const key = generated && !texts.get(generated.column) ? await newKey(generated) : undefined;
     const treeOf = (branch: Branch): Record<string, Tree> => Object.fromEntries([...branch.properties].flatMap(([name, node]): [string, Tree][] => {
       if (node.kind === 'branch') return [[name, treeOf(node)]];
       if (node.kind === 'list') return [[name, parseJson(lists.get(node.table) || '[]')]];
       const text = texts.get(node.column);
-      if (node === generated && !text) return [[name, newKey(node)]];
-      return text === undefined ? [] : [[name, fromText(text, node)]];
+      const value = node === generated && key !== undefined ? key : text === undefined ? files.get(node.column) : fromText(text, node);
+      return value === undefined ? [] : [[name, value]];
     }));
-    transaction.insert(listPath(table, parent), treeOf(table.root));
-  });
-  const submit = () => {
+    const tree = treeOf(table.root);
+    await partial.prepare(insertsOf(table, parent, tree));
+    store.transact((transaction) => void transaction.insert(listPath(table, parent), tree));
+  };
+  const submit = async () => {
     try {
-      insert();
+      await insert();
       notify(t('Row added.'));
     } catch (error) {
       if (error instanceof StoreError) setErrors(error.errors);
@@ -110,11 +155,14 @@ export function NewRowPanel({ table, parent, store, onClose }: { table: Table; p
     setTexts(new Map(texts).set(name, text));
     setErrors([]);
   };
+  const binary = (leaf: Leaf) => leaf.type === 'BLOB' && (
+    <Binary table={table} leaf={leaf} size={sizeOf(files.get(leaf.column))} onUpload={(bytes) => setFiles((before) => new Map(before).set(leaf.column, bytes))} />
+  );
   return (
     <Dialog className="panel" title={t('New row in {table}', { table: table.name })} onClose={onClose}>
       <Form action={t('Add row')} onSubmit={submit}>
         <Fields table={table} branch={table.root} render={(leaf) => leaf.column !== table.order && (
-          <Field table={table} leaf={leaf} text={texts.get(leaf.column) ?? toText(leaf.default, leaf)} onText={(text) => setText(leaf.column, text)}
+          <Field table={table} leaf={leaf} text={texts.get(leaf.column) ?? toText(leaf.default, leaf)} binary={binary(leaf)} onText={(text) => setText(leaf.column, text)}
             error={fieldError(errors.find(({ pointer }) => pointer === pointerOf(leaf.column)))}>
             {leaf === generated && <small className="soft">{t('Leave it empty to generate a key.')}</small>}
           </Field>
@@ -140,24 +188,25 @@ function Fields({ table, branch, render }: { table: Table; branch: Branch; rende
   );
 }
 
-function Field({ children, ...input }: InputProps) {
+/** `binary` replaces the input. */
+function Field({ children, binary, ...input }: InputProps & { binary: ReactNode }) {
   const id = useId(), { leaf, error } = input;
   const { title, description } = leaf.schema as { title?: string; description?: string };
   const hints = [title?.toLowerCase() !== leaf.name.toLowerCase() && title, typeName(leaf), leaf.required && t('required')];
   return (
     <div className="field">
       <div className="row spread"><label htmlFor={id}>{leaf.name}</label><small className="soft">{hints.filter(Boolean).join(' · ')}</small></div>
-      <Input {...input} id={id} aria-describedby={`${id}-hint`} />
+      {binary || <Input {...input} id={id} aria-describedby={`${id}-hint`} />}
       <small id={`${id}-hint`} className={error ? 'error' : 'soft'}>{error ?? description}</small>
       {children}
     </div>
   );
 }
 
-function Backlinks({ table, row, onFollow }: { table: Table; row: Row; onFollow: () => void }) {
+function Backlinks({ table, row, at, onFollow }: RowProps & { at: number | undefined; onFollow: () => void }) {
   const { project, schema } = useProject();
   const links = [...schema.info.values()].flatMap(({ name, references }) => references
     .filter((reference) => reference.table === table.name && !reference.columns[0]!.startsWith('_parent.'))
-    .map(({ columns, target }) => ({ label: `${name}.${columns.join(', ')}`, to: rowsHref(project.id, name, equalTo(columns, target.map((column) => row.cells.get(column)))) })));
+    .map(({ columns, target }) => ({ label: `${name}.${columns.join(', ')}`, to: rowsHref(project.id, name, equalTo(columns, target.map((column) => row.cells.get(column))), at) })));
   return links.length > 0 && <p className="row"><span className="soft">{t('Referenced by')}</span>{links.map(({ label, to }) => <a key={label} className="chip" href={to} onClick={onFollow}>{label} →</a>)}</p>;
 }

@@ -1,5 +1,5 @@
-import { Fragment, useLayoutEffect, useReducer, useState, useSyncExternalStore, type ReactNode } from 'react';
-import type { Key, Store } from 'sharelite';
+import { Fragment, useMemo, useState, type ReactNode } from 'react';
+import type { Key } from 'sharelite';
 import { listPath, valueAt, type Leaf, type Table } from '../app/clientInternals';
 import { t } from '../app/text';
 import { useProject } from '../project/context';
@@ -7,12 +7,15 @@ import { DialogButton } from '../ui/Dialog';
 import { Icon, IconButton } from '../ui/Icon';
 import { attempt, ErrorMessage, Loading, notify } from '../ui/messages';
 import { Cell } from './Cell';
+import { deleteRows, useEditableStore, useLoadedRows } from './editing';
 import { Grid } from './Grid';
 import { NewRowPanel, RowPanel } from './RowPanel';
 import { cellValue, equalTo, hasPath, MAX_MATCHES, PAGE, rowsHref, useRows, type Row, type View } from './rows';
 import { inDisplayOrder, typeName } from './values';
 
 const DEFAULT_COLUMNS = 16;
+/** Rows with more binary data than this are not loaded into the store before they are edited. */
+const LARGE_BYTES = 64 * 1024;
 
 interface Props {
   table: Table;
@@ -26,9 +29,11 @@ interface Props {
 
 /** One page of a table or nested list, with its toolbar. */
 export function TableView({ table, parent, view, onChange, children }: Props) {
-  const { project } = useProject();
-  const store = useEditableStore(table, view.at);
+  const { project, schema } = useProject();
+  const partial = useEditableStore(schema, table, view.at), store = partial?.store;
   const { rows: { data, error, isPlaceholderData }, count } = useRows(table, view);
+  const isLarge = ({ cells }: Row) => table.root.leaves.some(({ type, column }) => type === 'BLOB' && Number(cells.get(column)) > LARGE_BYTES);
+  const loadError = useLoadedRows(partial, table, useMemo(() => (data?.rows ?? []).filter((row) => !isLarge(row)).map(({ key }) => key), [data]));
   const [chosenColumns, setChosenColumns] = useState<string[]>();
   const [selection, setSelection] = useState<string[]>([]);
   const [expanded, setExpanded] = useState<string[]>([]);
@@ -37,23 +42,24 @@ export function TableView({ table, parent, view, onChange, children }: Props) {
   const leaves = inDisplayOrder(table, table.root.leaves);
   const columns = chosenColumns ?? leaves.map(({ column }) => column).filter((column) => column !== table.order).slice(0, DEFAULT_COLUMNS);
   const shown = leaves.filter(({ column }) => columns.includes(column));
-  const storeFor = (key: Key) => (hasPath(table, key) ? store : undefined);
+  const storeFor = (key: Key) => (hasPath(table, key) ? partial : undefined);
   // The store also has the edits that the server has not confirmed yet.
   const isCurrent = store && data && (store.status.version >= data.version || store.status.pending > 0);
   const rows = (data?.rows ?? []).flatMap((row) => {
-    const local = storeFor(row.key), tree = local?.get(row.path);
-    if (local && !tree && isCurrent) return [];
+    const local = storeFor(row.key), isLoaded = local?.has(table.name, row.key);
+    const tree = isLoaded && !isLarge(row) ? store!.get(row.path) : undefined;
+    if (isLoaded && !isLarge(row) && !tree && isCurrent) return [];
     const read = (leaf: Leaf) => (leaf.type === 'BLOB' ? row.cells.get(leaf.column) : tree && isCurrent ? valueAt(tree, leaf.column) : cellValue(leaf, row.cells.get(leaf.column)));
-    return [{ ...row, read, store: tree ? local : undefined }];
+    return [{ ...row, read, partial: tree || isLarge(row) ? local : undefined }];
   });
-  const deletable = table.singleton ? [] : rows.filter((row) => row.store?.canWrite(row.path));
+  const deletable = table.singleton ? [] : rows.filter((row) => row.partial?.store.canWrite(row.path));
   const selected = deletable.filter(({ id }) => selection.includes(id));
   /** Set if the rows of all lists of a nested table are shown together. */
   const parentTable = parent.length === 0 ? table.parent : undefined;
-  const canAdd = !table.singleton && !parentTable && storeFor(parent)?.canWrite(listPath(table, parent));
+  const canAdd = !table.singleton && !parentTable && storeFor(parent)?.store.canWrite(listPath(table, parent));
 
-  const deleteSelected = () => attempt(() => {
-    store!.transact((transaction) => selected.forEach(({ path }) => transaction.delete(path)));
+  const deleteSelected = () => attempt(async () => {
+    await deleteRows(partial!, table, selected.map(({ key }) => key));
     setSelection([]);
     notify(t('Deleted {n} row. You can undo this.|Deleted {n} rows. You can undo this.', { n: selected.length }));
   });
@@ -75,7 +81,7 @@ export function TableView({ table, parent, view, onChange, children }: Props) {
         </DialogButton>
         {canAdd && <button className={table.parent ? undefined : 'primary'} title={t('Add row')} onClick={() => setPanel('new')}><Icon name="plus" /><span className="wide-only">{t('Add row')}</span></button>}
       </div>
-      <ErrorMessage error={error ?? count.error} />
+      <ErrorMessage error={error ?? count.error ?? loadError} />
       <div className="scroll" aria-busy={isPlaceholderData}>
         <Grid label={table.name}>
           <thead>
@@ -115,7 +121,7 @@ export function TableView({ table, parent, view, onChange, children }: Props) {
                         </button>
                       </td>
                     ))}
-                    {shown.map((leaf) => <Cell key={leaf.column} table={table} leaf={leaf} row={row} value={row.read(leaf)} store={row.store} at={view.at} />)}
+                    {shown.map((leaf) => <Cell key={leaf.column} table={table} leaf={leaf} row={row} value={row.read(leaf)} partial={row.partial} at={view.at} />)}
                   </tr>
                   {lists.filter(({ path }) => expanded.includes(path)).map(({ child, path }) => (
                     <tr key={path} className="nested"><td colSpan={(parentTable ? 3 : 2) + lists.length + shown.length}><NestedList table={child} parent={row.key} at={view.at} /></td></tr>
@@ -135,25 +141,13 @@ export function TableView({ table, parent, view, onChange, children }: Props) {
         </span>
         {(view.page > 0 || data?.hasMore) && <Pager page={view.page} count={count.data} hasMore={data?.hasMore ?? false} onChange={(page) => onChange({ ...view, page })} />}
       </footer>
-      {panel === 'new' ? store && <NewRowPanel table={table} parent={parent} store={store} onClose={() => setPanel(undefined)} />
-        : panel && <RowPanel table={table} row={rows.find(({ id }) => id === panel.id) ?? panel} store={storeFor(panel.key)} onClose={() => setPanel(undefined)} />}
+      {panel === 'new' ? partial && <NewRowPanel table={table} parent={parent} partial={partial} onClose={() => setPanel(undefined)} />
+        : panel && <RowPanel table={table} row={rows.find(({ id }) => id === panel.id) ?? panel} partial={storeFor(panel.key)} at={view.at} onClose={() => setPanel(undefined)} />}
     </section>
   );
 }
 
 const toggled = (list: string[], item: string): string[] => (list.includes(item) ? list.filter((other) => other !== item) : [...list, item]);
-
-/** The store, if it has the version and the contract that are shown. Renders again when rows of the table change in it. */
-function useEditableStore(table: Table, at: number | undefined): Store | undefined {
-  const { store: loaded, schema } = useProject();
-  const hash = useSyncExternalStore((onChange) => loaded?.on('contract', onChange) ?? (() => undefined), () => loaded?.contract.hash);
-  const store = !at && hash === schema.hash ? loaded : undefined;
-  const [, render] = useReducer((count: number) => count + 1, 0);
-  let top = table;
-  while (top.parent) top = top.parent;
-  useLayoutEffect(() => (top.singleton ? store?.subscribe(top.name, render, { when: 'frame' }) : store?.subscribe({ rows: top.name }, render, { when: 'frame' })), [store, top]);
-  return store;
-}
 
 function NestedList({ table, parent, at }: { table: Table; parent: Key; at: number | undefined }) {
   const [view, setView] = useState<View>({ filters: equalTo(table.key, parent), page: 0, at });

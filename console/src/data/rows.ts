@@ -26,6 +26,9 @@ export function hasPath(table: Table, key: Key): boolean {
   return !key.some((part, index) => table.types.get(table.key[index]!) === 'ANY' && typeof part === 'string' && /^(0|-?[1-9]\d*)$/.test(part));
 }
 
+/** The condition for the rows whose key begins with `key`. */
+export const whereKey = (table: Table, key: Key): string => `WHERE ${key.map((_, index) => `${quoted(table.key[index]!)} = ?`).join(' AND ')}`;
+
 export const equalTo = (columns: string[], values: (Tree | undefined)[]): Filter[] => values.map((value, index) => [columns[index]!, '=', String(value)]);
 
 export function rowsHref(project: string, table: string, filters: Filter[], at?: number): string {
@@ -84,8 +87,7 @@ export function useRows(table: Table, { filters, page, search = '', sort, isDesc
   };
 
   const readPage = async () => {
-    // An earlier version may have other columns.
-    const columns = at ? ['*'] : table.columns.map((name) => `${table.types.get(name) === 'BLOB' ? `length(${column(name)})` : column(name)} AS ${quoted(name)}`);
+    const columns = table.columns.map((name) => `${table.types.get(name) === 'BLOB' ? `length(${column(name)})` : column(name)} AS ${quoted(name)}`);
     const lengths = table.children.map(({ table: child }, index) => {
       const isChild = table.key.map((name, part) => `c.${quoted(child.key[part]!)} = ${column(name)}`).join(' AND ');
       return `(SELECT count(*) FROM ${quoted(child.name)} AS c WHERE ${isChild}) AS _length${index}`;

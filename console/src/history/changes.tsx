@@ -1,12 +1,14 @@
 /** Commits and what they changed, property by property. */
 import { useInfiniteQuery, useMutation } from '@tanstack/react-query';
+import { useMemo } from 'react';
 import type { Commit, Key, RowDifference, Value } from 'sharelite';
 import { useProjects } from '../app/api';
-import { rowPath, showLeaf, type Table } from '../app/clientInternals';
+import { rowPath, showLeaf, tableOf, type Table } from '../app/clientInternals';
 import { formatTime, t } from '../app/text';
 import { ValueText } from '../data/Cell';
+import { useEditableStore, useLoadedRows } from '../data/editing';
 import { equalTo, hasPath, rowsHref } from '../data/rows';
-import { liveKey, useProject } from '../project/context';
+import { liveKey, useProject, useSchema, type Schema } from '../project/context';
 import { Avatar, More } from '../ui/controls';
 import { ErrorMessage, notify } from '../ui/messages';
 import { restoreRow } from './restoreRow';
@@ -38,13 +40,13 @@ export function Diff({ from, to }: { from: number; to: number }) {
     <>
       {rows?.length === 0 && <p className="soft">{t('No rows differ.')}</p>}
       {rows?.map((row, index) => {
-        const table = schema.tables.get(row.table), name = `${row.table} / ${row.key.join(', ')}`;
+        const table = tableOf(schema, row.table), name = `${row.table} / ${row.key.join(', ')}`;
         return (
           <section key={index} className="card change" aria-label={name}>
             <header className="row">
               <span className={`badge ${TONES[row.change]}`}>{t(row.change)}</span>
-              <code className="grow">{table && row.change !== 'deleted' ? <a href={rowsHref(project.id, row.table, equalTo(table.key, row.key))}>{name}</a> : name}</code>
-              {table && row.change !== 'inserted' && <RestoreButton table={table} rowKey={row.key} version={from} />}
+              <code className="grow">{table && row.change !== 'deleted' ? <a href={rowsHref(project.id, table.name, equalTo(table.key, row.key))}>{name}</a> : name}</code>
+              {row.change !== 'inserted' && <RestoreButton tableName={row.table} rowKey={row.key} version={from} />}
             </header>
             <Properties table={table} row={row} authors={Math.abs(to - from) > 1 ? row.by : undefined} />
           </section>
@@ -55,9 +57,23 @@ export function Diff({ from, to }: { from: number; to: number }) {
   );
 }
 
+/** The names under which the history has the rows of a table. */
+function namesOf({ name, parent, formerNames }: Table): string[] {
+  if (!parent) return [name, ...formerNames];
+  const path = name.slice(parent.name.length);
+  return namesOf(parent).flatMap((above) => [path, ...formerNames.map((former) => path.replace(/[^.]+$/, former))].map((own) => above + own));
+}
+
 export function RowHistory({ table, rowKey }: { table: Table; rowKey: Key }) {
-  const { project, history } = useProject();
-  const query = useInfiniteQuery({ queryKey: liveKey(project.id, 'row', rowPath(table, rowKey)), queryFn: ({ pageParam }) => history.row(table.name, rowKey, { from: pageParam }), ...PAGED });
+  const { project, schema, history } = useProject();
+  const names = namesOf(table).filter((name) => tableOf(schema, name) === table);
+  const queryFn = async ({ pageParam }: { pageParam: number | undefined }) => {
+    const pages = await Promise.all(names.map((name) => history.row(name, rowKey, { from: pageParam })));
+    // Versions before the newest end of a page are incomplete; the next page has them.
+    const next = Math.max(0, ...pages.map((page) => page.next ?? 0));
+    return { items: pages.flatMap(({ items }) => items).filter(({ version }) => version >= next).sort((a, b) => b.version - a.version), next: next || undefined };
+  };
+  const query = useInfiniteQuery({ queryKey: liveKey(project.id, 'row', rowPath(table, rowKey), names), queryFn, ...PAGED });
   const commits = query.data?.pages.flatMap(({ items }) => items);
   return (
     <>
@@ -66,7 +82,7 @@ export function RowHistory({ table, rowKey }: { table: Table; rowKey: Key }) {
         <section key={`${commit.version} ${commit.change}`} className="card change" aria-label={t('Version {n}', { n: commit.version })}>
           <header className="row">
             <CommitLine commit={commit} /><span className={`badge ${TONES[commit.change]}`}>{t(commit.change)}</span>
-            {commit.change !== 'inserted' && <RestoreButton table={table} rowKey={rowKey} version={commit.version - 1} />}
+            {commit.change !== 'inserted' && <RestoreButton tableName={table.name} rowKey={rowKey} version={commit.version - 1} />}
           </header>
           <Properties table={table} row={commit} />
         </section>
@@ -99,10 +115,20 @@ function Properties({ table, row, authors }: { table: Table | undefined; row: Pi
   );
 }
 
-function RestoreButton({ table, rowKey, version }: { table: Table; rowKey: Key; version: number }) {
-  const { store } = useProject();
-  const { mutate, isPending, error } = useMutation({ mutationFn: () => restoreRow(store!, table, rowKey, version), onSuccess: () => notify(t('Row restored. You can undo this.')) });
-  return hasPath(table, rowKey) && store?.canWrite(rowPath(table, rowKey)) && (
-    <><button aria-busy={isPending} onClick={() => isPending || mutate()}>{t('Restore row to v{version}', { version: String(version) })}</button><ErrorMessage error={error} /></>
+/** `tableName`: a present or former name. */
+function RestoreButton({ tableName, rowKey, version }: { tableName: string; rowKey: Key; version: number }) {
+  const { project } = useProject();
+  const schema = useSchema(project.id).data, table = schema && tableOf(schema, tableName);
+  return table && !table.text && table.key.length === rowKey.length && hasPath(table, rowKey) && <RestoreRow schema={schema} table={table} rowKey={rowKey} version={version} />;
+}
+
+function RestoreRow({ schema, table, rowKey, version }: { schema: Schema; table: Table; rowKey: Key; version: number }) {
+  const partial = useEditableStore(schema, table);
+  // A right such as `comment@author` depends on the values of the row.
+  const hasOwnRows = partial?.store.status.edits?.some((edit) => edit.includes('@'));
+  const loadError = useLoadedRows(hasOwnRows ? partial : undefined, table, useMemo(() => [rowKey], [rowKey]));
+  const { mutate, isPending, error } = useMutation({ mutationFn: () => restoreRow(partial!, schema, table, rowKey, version), onSuccess: () => notify(t('Row restored. You can undo this.')) });
+  return partial?.store.canWrite(rowPath(table, rowKey)) && (
+    <><button aria-busy={isPending} onClick={() => isPending || mutate()}>{t('Restore row to v{version}', { version: String(version) })}</button><ErrorMessage error={error ?? loadError} /></>
   );
 }

@@ -1,11 +1,12 @@
-import { useEffect, useMemo, useState } from 'react';
+import { useEffect, useMemo } from 'react';
 import { createHistory } from 'sharelite';
-import { RejectedEditList, StoreProvider, SyncStatus, useStatus, useStore, useUndo } from 'sharelite/react';
+import { RejectedEditList, StoreProvider, SyncStatus, useStatus, useUndo } from 'sharelite/react';
 import { access, usePolled, type ProjectInfo } from '../app/api';
+import type { PartialStore } from '../app/clientInternals';
 import { href, route } from '../app/route';
 import { PageError } from '../app/SignIn';
 import { language } from '../app/state';
-import { formatBytes, t } from '../app/text';
+import { t } from '../app/text';
 import { ContractPage } from '../contract/ContractPage';
 import { currentTable, DataPage, topTables } from '../data/DataPage';
 import { FeedPage } from '../history/FeedPage';
@@ -14,11 +15,8 @@ import { SqlPage } from '../sql/SqlPage';
 import { Avatars } from '../ui/controls';
 import { Icon, IconButton } from '../ui/Icon';
 import { attempt, ErrorBoundary, ErrorMessage, Loading, notify } from '../ui/messages';
-import { ProjectContext, useLiveQueries, useOpenStore, useSchema } from './context';
+import { ProjectContext, useLiveQueries, usePartialStore, useSchema } from './context';
 import { SettingsPage } from './SettingsPage';
-
-/** Larger projects are loaded into the browser only if the user asks for it. */
-const AUTO_LOAD_BYTES = 32 * 1024 * 1024;
 
 const SECTIONS = [
   { name: 'data', label: 'Data', icon: 'table', Page: DataPage },
@@ -39,9 +37,9 @@ function Project({ project, error }: { project: ProjectInfo; error: Error | null
   const { id, size } = project;
   const { path, query } = route.use();
   const section = SECTIONS.find(({ name }) => name === path[2]) ?? SECTIONS[0];
-  const { data: schema, error: schemaError } = useSchema(id);
-  const [loads, setLoads] = useState(size !== null && size <= AUTO_LOAD_BYTES ? 1 : 0);
-  const { store, error: storeError } = useOpenStore(id, loads);
+  const { data: schema, error: schemaError } = useSchema(id, section.name === 'data' ? Number(query.at) || undefined : undefined);
+  const { partial, error: storeError } = usePartialStore(id, size !== null && !project.follows);
+  const store = partial?.store;
   const history = useMemo(() => createHistory(access(id)), [id]);
   // Queries that failed while the server was away run again when it is back.
   useLiveQueries(id, error ? null : project.version, store);
@@ -70,14 +68,12 @@ function Project({ project, error }: { project: ProjectInfo; error: Error | null
           {project.follows && <span className="badge">{t('Filtered copy')}</span>}
           <span className="soft grow">{project.contract === 'annotation' && <a href={`demo/?project=${id}`} target="_blank" rel="noopener">{t('Open demo')}</a>}</span>
           <Avatars users={project.users} />
-          {store ? <StoreProvider store={store}><SyncStatus className="sync soft" language={clientLanguage} /><UndoButtons /></StoreProvider>
-            : loads > 0 && !storeError ? <span className="soft">{t('Loading…')}</span>
-            : size !== null && !project.follows && <button onClick={() => setLoads(loads + 1)}>{t('Load for editing ({size})', { size: formatBytes(size) })}</button>}
+          {partial && <StoreProvider store={partial.store}><SyncStatus className="sync soft" language={clientLanguage} /><UndoButtons partial={partial} /></StoreProvider>}
         </header>
         <ErrorMessage error={error ?? (project.problem ? { message: project.problem } : schemaError ?? storeError)} />
         {store && <StoreProvider store={store}><RejectedEditList className="notice bad" language={clientLanguage} /></StoreProvider>}
         {!section.Page ? <SettingsPage project={project} schema={schema} />
-          : schema ? <ProjectContext value={{ project, schema, history, store, isEditor }}><ErrorBoundary key={`${section.name} ${query.table}`}><section.Page /></ErrorBoundary></ProjectContext>
+          : schema ? <ProjectContext value={{ project, schema, history, partial, isEditor }}><ErrorBoundary key={`${section.name} ${query.table}`}><section.Page /></ErrorBoundary></ProjectContext>
           : !schemaError && <Loading />}
       </main>
     </div>
@@ -89,13 +85,17 @@ function Rights({ project }: { project: ProjectInfo }) {
   return <span className="badge">{role === 'reader' && edits.length > 0 ? t('can edit {parts}', { parts: edits.join(', ') }) : t(project.role)}</span>;
 }
 
-function UndoButtons() {
-  const canWrite = useStore().canWrite();
+function UndoButtons({ partial }: { partial: PartialStore }) {
+  const isOnline = useStatus().connection === 'online';
+  const canWrite = partial.store.canWrite();
   const { canUndo, canRedo, manager } = useUndo();
   const report = (left: { path: string }[]) => {
     if (left.length > 0) notify(t('Kept because of later changes: {paths}', { paths: left.slice(0, 5).map(({ path }) => path).join(', ') }));
   };
-  const run = (step: 'undo' | 'redo') => attempt(() => report(manager[step]().left));
+  const run = (step: 'undo' | 'redo') => isOnline && attempt(async () => {
+    await partial.prepareUndo();
+    report(manager[step]().left);
+  });
   useEffect(() => manager.subscribe(report), [manager]);
   useEffect(() => {
     const onKeyDown = (event: KeyboardEvent) => {
@@ -109,8 +109,8 @@ function UndoButtons() {
   });
   return canWrite && (
     <span>
-      <IconButton icon="undo" label={t('Undo')} disabled={!canUndo} onClick={() => run('undo')} />
-      <IconButton icon="redo" label={t('Redo')} disabled={!canRedo} onClick={() => run('redo')} />
+      <IconButton icon="undo" label={t('Undo')} disabled={!canUndo || !isOnline} onClick={() => run('undo')} />
+      <IconButton icon="redo" label={t('Redo')} disabled={!canRedo || !isOnline} onClick={() => run('redo')} />
     </span>
   );
 }

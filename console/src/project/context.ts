@@ -1,12 +1,12 @@
 /**
  * The open project. The server filters, sorts and counts rows, so a project of any size opens at once. Edits go through
- * a store like those of any other client, with its validation, rights and undo.
+ * a store like those of any other client, with its validation, rights and undo. It loads only the rows that it needs.
  */
-import { useQuery } from '@tanstack/react-query';
+import { queryOptions, useQuery } from '@tanstack/react-query';
 import { createContext, useContext, useEffect, useMemo, useRef, useState } from 'react';
-import { openStore, type History, type Store } from 'sharelite';
+import type { History, Store } from 'sharelite';
 import { access, json, queries, type ProjectInfo } from '../app/api';
-import { readContract, type Contract } from '../app/clientInternals';
+import { openPartialStore, readContract, type Contract, type PartialStore } from '../app/clientInternals';
 import { notifyError } from '../ui/messages';
 
 export interface Reference { columns: string[]; table: string; target: string[] }
@@ -15,10 +15,11 @@ export interface Schema extends Contract { info: Map<string, TableInfo> }
 
 interface OpenProject {
   project: ProjectInfo;
+  /** Of the version that is shown. */
   schema: Schema;
   history: History;
-  /** Undefined until the project is loaded into the browser. */
-  store: Store | undefined;
+  /** Undefined while it opens, and for filtered copies. */
+  partial: PartialStore | undefined;
   /** Whether the user may change all of the content. */
   isEditor: boolean;
 }
@@ -29,33 +30,52 @@ export const useProject = (): OpenProject => useContext(ProjectContext)!;
 /** The key of a query that runs again after each commit. */
 export const liveKey = (project: string, ...rest: unknown[]): unknown[] => ['live', project, ...rest];
 
-export function useSchema(id: string) {
-  const queryKey = liveKey(id, 'schema');
+/** `at`: an earlier version. */
+export function schemaQuery(id: string, at?: number) {
+  const queryKey = at ? ['schema', id, at] : liveKey(id, 'schema'), version = at ? `?version=${at}` : '';
   const queryFn = async (): Promise<Schema> => {
-    const { contract, tables } = await json<{ contract: string; tables: TableInfo[] }>('GET', `v1/projects/${id}/tables`);
+    const { contract, tables } = await json<{ contract: string; tables: TableInfo[] }>('GET', `v1/projects/${id}/tables${version}`);
     const known = queries.getQueryData<Schema>(queryKey);
     if (known?.hash === contract) return known;
-    const { document, hash } = await json<Store['contract']>('GET', `v1/projects/${id}/contract`);
+    const { document, hash } = await json<Store['contract']>('GET', `v1/projects/${id}/contract${version}`);
     if (hash !== contract) return queryFn();
     const model = readContract(document, hash);
     // A shared text is shown and edited as a string, not as its Yjs updates.
     return { ...model, tables: new Map([...model.tables].filter(([, table]) => !table.text)), info: new Map(tables.map((table) => [table.name, table])) };
   };
-  return useQuery({ queryKey, queryFn, structuralSharing: false });
+  return queryOptions({ queryKey, queryFn, structuralSharing: false });
 }
 
-/** Loads a project into the browser if `attempt` is not 0, and again whenever it changes. */
-export function useOpenStore(id: string, attempt: number): { store?: Store; error?: Error } {
+export const useSchema = (id: string, at?: number) => useQuery(schemaQuery(id, at));
+
+const RETRY_MS = 2000;
+
+/** Opens a store for the project while `isWanted`, and tries again after errors. */
+export function usePartialStore(id: string, isWanted: boolean): { partial?: PartialStore; error?: Error } {
   const [state, setState] = useState({});
   useEffect(() => {
-    if (attempt === 0) return undefined;
-    setState({});
-    const opening = openStore(access(id)).then((store) => {
-      setState({ store });
-      return protectEdits(store);
-    }, (error: unknown) => setState({ error }));
-    return () => void opening.then((close) => close?.());
-  }, [id, attempt]);
+    if (!isWanted) return undefined;
+    let isOpen = true;
+    const open = async (): Promise<(() => void) | undefined> => {
+      while (isOpen) {
+        try {
+          const partial = await openPartialStore(access(id));
+          if (isOpen) setState({ partial });
+          return protectEdits(partial.store);
+        } catch (error) {
+          if (isOpen) setState({ error });
+          await new Promise((resolve) => setTimeout(resolve, RETRY_MS));
+        }
+      }
+      return undefined;
+    };
+    const opening = open();
+    return () => {
+      isOpen = false;
+      setState({});
+      void opening.then((close) => close?.());
+    };
+  }, [id, isWanted]);
   return state;
 }
 

@@ -30,12 +30,8 @@ export const notify = (text: string): void => toast.set({ text, isError: false }
 export const notifyError = (error: ErrorLike): void => toast.set({ text: errorText(error), isError: true });
 
 /** Runs an action that has no place of its own for an error. */
-export function attempt(action: () => void): void {
-  try {
-    action();
-  } catch (error) {
-    notifyError(error as Error);
-  }
+export function attempt(action: () => Promise<unknown>): void {
+  action().catch(notifyError);
 }
 
 /** The latest notification. An error stays until it is closed. */

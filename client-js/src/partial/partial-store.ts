@@ -1,0 +1,241 @@
+/**
+ * An ordinary store that starts without rows and loads only those that are about to be edited (SPEC N5). The console
+ * uses it for projects of any size. It is not part of the public API: reads and subscriptions see only loaded rows.
+ */
+import type { Key, OpenOptions, Store } from '../api.js';
+import { decodeKey, decodeValue, keyText, type Json } from '../capture/wire.js';
+import { undoManagerOf } from '../bindings/source.js';
+import { quoted } from '../capture/quote-sql.js';
+import { readContract } from '../contract/read-contract.js';
+import { applyConfirmed } from '../core/apply-commits.js';
+import type { Change, Operation, ServerCommit } from '../core/core-types.js';
+import { reversed } from '../core/net-changes.js';
+import { writeVersion } from '../core/position.js';
+import { insertSql } from '../core/write-statements.js';
+import type { Engine } from '../engine/types.js';
+import { StoreError } from '../errors.js';
+import { internalsOf } from '../store/internals.js';
+import { Loaded } from '../store/loaded.js';
+import { openStoreOn } from '../store/open-store.js';
+import type { LiveStore } from '../store/store.js';
+import { Http } from '../sync/http.js';
+import { platform as world, type Platform } from '../sync/platform.js';
+import { Servers } from '../sync/servers.js';
+import { tokenOf } from '../sync/token.js';
+import { nestedRows, relatedRows, statementsFor, withParents, type Lookup } from './lookups.js';
+
+/** `project`: an id. */
+type Options = Pick<OpenOptions, 'url' | 'project' | 'token'>;
+interface SqlResults { version: number; results: { rows: Json[][] }[] }
+type Request = <T>(path: string, body?: unknown) => Promise<{ body: T; headers: Headers }>;
+
+/** With more rows than this, the store starts again without rows as soon as no edit needs them. */
+const MAX_ROWS = 20_000;
+
+const rowId = (table: string, key: Key): string => table + keyText(key);
+
+export async function openPartialStore(options: Options, given: Partial<Platform> = {}): Promise<PartialStore> {
+  const { fetch, timers } = world(given);
+  const http = new Http(new Servers(options.url), fetch, tokenOf(options.token, timers));
+  const request: Request = (path, body) => http.request(
+    body === undefined ? 'GET' : 'POST',
+    `/projects/${options.project}/${path}`,
+    async (response) => ({ body: (await response.json()) as never, headers: response.headers }),
+    JSON.stringify(body) ?? null,
+  );
+  const engine = await (await import('../engine/sqlite-wasm.js')).sqliteWasm();
+  // The user's rights arrive with the websocket's `welcome`.
+  const download = async () => new Response(await emptyFile(engine, options.project, request), { headers: { 'sharelite-rights': '{"role":"reader"}' } });
+  const store = await openStoreOn(options, {
+    ...given,
+    fetch: (url, init) => (url.endsWith('/db') ? download() : fetch(url, init)),
+    select: (commits) => partial.select(commits),
+  });
+  const partial: PartialStore = new PartialStore(store, engine, request);
+  return partial;
+}
+
+/** The project's database without rows, at a current position of its changefeed. */
+async function emptyFile(engine: Engine, project: string, request: Request): Promise<Uint8Array<ArrayBuffer>> {
+  const schema = await request<SqlResults>('sql', { statements: ["SELECT tbl_name, sql FROM sqlite_schema WHERE type IN ('table', 'index') AND sql NOT NULL ORDER BY type DESC"] });
+  const contract = await request<Store['contract']>('contract');
+  const feed = await request<{ commits: Pick<ServerCommit, 'v' | 'kind'>[]; digest: string }>(`commits?after=${schema.body.version}&limit=1`);
+  const { commits: [next], digest } = feed.body, { document, hash } = contract.body;
+  if (next?.kind === 'schema') return emptyFile(engine, project, request);
+  const { tables } = readContract(document, hash);
+  const db = engine.open();
+  try {
+    for (const [table, sql] of schema.body.results[0]!.rows as string[][]) {
+      // Loaded rows may refer to rows that are not loaded. The core applies commits without checking references if
+      // the schema does not defer them.
+      if (tables.has(table!) || table === '_sharelite') db.exec(sql!.replaceAll(' DEFERRABLE INITIALLY DEFERRED', ''));
+    }
+    db.run('INSERT INTO _sharelite(id, project, epoch, log_digest) VALUES (1, ?, ?, unhex(?))', [project, feed.headers.get('sharelite-epoch'), digest]);
+    db.run('INSERT INTO _sharelite(id, contract_hash, contract) VALUES (2, ?, ?)', [hash, JSON.stringify(document)]);
+    writeVersion(db, next?.v ?? schema.body.version);
+    return new Uint8Array(db.export());
+  } finally {
+    db.close();
+  }
+}
+
+export class PartialStore {
+  /** Changes when the store has started again without rows, after a change of the contract, a reset or `MAX_ROWS`. */
+  generation = 0;
+  private loaded: Loaded;
+  /** The rows that are kept up to date, including those that have been deleted since. */
+  private known = new Set<string>();
+  /** The changes that would undo this client's commits. */
+  private undoable: Change[] = [];
+  /** The commits that have arrived while rows are being fetched. */
+  private arrived: ServerCommit[] | undefined;
+  private queue: Promise<unknown> = Promise.resolve();
+
+  constructor(readonly store: Store, private readonly engine: Engine, private readonly request: Request) {
+    const internals = internalsOf(store);
+    this.loaded = internals.loaded;
+    store.on('status', () => {
+      if (this.loaded === internals.loaded) return;
+      this.loaded = internals.loaded;
+      this.generation++;
+      this.known = new Set();
+      // The skipped commits may have been this client's, with cascades that its steps do not contain.
+      this.undoable = [];
+      undoManagerOf(store).clear();
+    });
+  }
+
+  /** Whether the store knows the state of a row. */
+  has(table: string, key: Key): boolean {
+    return this.known.has(rowId(table, key));
+  }
+
+  /** Loads rows by their keys. All loads finish in the order in which they began. */
+  loadRows(table: string, keys: readonly Key[]): Promise<void> {
+    return this.enqueue(() => this.fetch(keys.flatMap((key) => withParents(this.table(table), key))));
+  }
+
+  /**
+   * Loads what the store needs to apply and validate operations. Write as soon as this resolves. `withLists`: also all
+   * items of the nested lists of the first operation's row.
+   */
+  prepare(operations: readonly Operation[], withLists = false): Promise<void> {
+    return this.enqueue(async () => {
+      await this.fetch(operations.flatMap(([, table, key]) => withParents(this.table(table), key)));
+      const lists = withLists ? nestedRows(this.table(operations[0]![1]), operations[0]![2]) : [];
+      await this.fetch([...lists, ...relatedRows(this.loaded, operations)]);
+    });
+  }
+
+  /** Like `prepare` for the next undo or redo. Only the server's commit says what a mutation has changed by cascades. */
+  async prepareUndo(): Promise<void> {
+    await this.until(() => this.store.status.pending === 0);
+    await this.prepare(this.undoable);
+  }
+
+  /** The changes of known rows. Throws for a change of the contract, so that the store loads its file again. */
+  select(commits: ServerCommit[]): ServerCommit[] {
+    return commits.map((commit) => {
+      if (commit.steps !== undefined) throw new StoreError('reset', 'the contract has changed');
+      this.arrived?.push(commit);
+      const isOwn = commit.id?.[0] === this.store.status.client;
+      const changes = commit.changes.filter((change) => {
+        const id = rowId(change[1], change[2]), isKnown = this.known.has(id);
+        if (!isOwn) return isKnown;
+        this.undoable.push(reversed(change));
+        if (change[0] !== 'u') this.known.add(id);
+        return isKnown || change[0] === 'i';
+      });
+      return { ...commit, changes };
+    });
+  }
+
+  private table(name: string) {
+    const table = this.loaded.contract.tables.get(name);
+    if (table === undefined) throw new StoreError('contract_changed', `the contract no longer has a table ${name}`);
+    return table;
+  }
+
+  private enqueue(load: () => Promise<void>): Promise<void> {
+    const done = this.queue.then(async () => {
+      if (this.known.size > MAX_ROWS && this.store.status.pending === 0 && this.store.drafts.length === 0) this.forgetRows();
+      for (let generation; generation !== this.generation; ) {
+        generation = this.generation;
+        await load();
+      }
+    });
+    // The caller gets the error; later loads run regardless.
+    this.queue = Promise.allSettled([done]);
+    return done;
+  }
+
+  private async fetch(lookups: readonly Lookup[]): Promise<void> {
+    const isKnown = ({ table, columns, values }: Lookup) => String(columns) === String(this.table(table).key) && this.has(table, values as Key);
+    const statements = statementsFor(this.loaded, lookups.filter((lookup) => !isKnown(lookup)));
+    if (statements.length === 0) return;
+    const { generation } = this, begun = this.store.status.version;
+    const arrived: ServerCommit[] = (this.arrived = []);
+    try {
+      const { version, results } = (await this.request<SqlResults>('sql', { statements: statements.map(({ sql, params }) => ({ sql, params })) })).body;
+      if (version < begun && generation === this.generation) throw new StoreError('unavailable', `the server answered with version ${version}, behind the ${begun} that it sent before; try again`);
+      await this.until(() => this.store.status.version >= version || generation !== this.generation);
+      if (generation === this.generation) this.add(results.map(({ rows }, at) => [statements[at]!.table, rows]), arrived.filter(({ v }) => v > version));
+    } finally {
+      this.arrived = undefined;
+    }
+  }
+
+  /** Adds the rows that are new here, and applies the commits to them that the store has received since they were read. */
+  private add(found: [table: string, rows: Json[][]][], later: readonly ServerCommit[]): void {
+    const { tables } = this.loaded.core, added = new Map<string, [sql: string, row: Json[]]>();
+    for (const [name, rows] of found) {
+      const table = tables.get(name)!, sql = insertSql(table);
+      for (const row of rows) {
+        const id = rowId(name, decodeKey(row.slice(0, table.key.length)));
+        if (!this.known.has(id)) added.set(id, [sql, row]);
+      }
+    }
+    if (added.size > 0) this.rewrite((db) => {
+      for (const [sql, row] of added.values()) db.run(sql, row.map(decodeValue));
+      for (const { v, changes } of later) applyConfirmed(db, tables, v, changes.filter(([, table, key]) => added.has(rowId(table, key))));
+      for (const id of added.keys()) this.known.add(id);
+    });
+  }
+
+  private forgetRows(): void {
+    this.rewrite((db) => {
+      for (const table of this.loaded.core.tables.keys()) db.run(`DELETE FROM ${quoted(table)}`);
+      this.known.clear();
+      this.generation++;
+    });
+  }
+
+  /** Changes the confirmed rows. Like a reload, this keeps pending mutations and drafts, and notifies subscribers. */
+  private rewrite(change: (db: Loaded['db']) => void): void {
+    const { core, project } = this.loaded;
+    const db = this.engine.open(core.exportConfirmed());
+    try {
+      db.exec('PRAGMA foreign_keys=OFF');
+      change(db);
+      this.loaded = Loaded.load(this.engine, db.export(), project);
+    } finally {
+      db.close();
+    }
+    this.loaded.core.position.digest = core.position.digest;
+    (this.store as LiveStore).replace(this.loaded);
+  }
+
+  /** Rejects if the store is closed first. */
+  private until(isReady: () => boolean): Promise<void> {
+    return new Promise((resolve, reject) => {
+      const check = (): void => {
+        if (this.store.status.connection === 'closed') reject(new StoreError('closed', 'the store is closed'));
+        else if (isReady()) resolve();
+        else return;
+        unsubscribe();
+      };
+      const unsubscribe = this.store.on('status', check);
+      check();
+    });
+  }
+}
