@@ -6,8 +6,9 @@ RUN := @sh scripts/python.sh
 install:      ## Python environment, browser client and demo, ready to serve
 	$(RUN) scripts/install.py
 
-demo: install ## the scene editor on real data; prints its address
-	@.venv/bin/sharelite demo
+demo:         ## the scene editor on real data; prints its address, and builds the documentation meanwhile
+	$(RUN) scripts/install.py --without-docs
+	@nice sh scripts/python.sh scripts/install.py > /dev/null & exec .venv/bin/sharelite demo
 
 cluster: install ## three nodes of one cluster on this machine, each with the demo; prints their addresses
 	@.venv/bin/python scripts/cluster.py

@@ -38,18 +38,19 @@ def main() -> None:
     options = argparse.ArgumentParser(description=__doc__.splitlines()[0])
     options.add_argument("--for-tests", action="store_true", help="also a browser and an nginx for the browser tests")
     options.add_argument("--newest", action="store_true", help="the newest Python packages, noted in constraints.txt")
+    options.add_argument("--without-docs", action="store_true", help="do not build the site at /docs")
     arguments = options.parse_args()
     os.chdir(ROOT)
     STAMPS.mkdir(exist_ok=True)
-    python_environment("test" if arguments.for_tests or arguments.newest else "demo", arguments.newest)
-    node = node_version()
-    node_package(ROOT / "client-js", node)
+    node, purpose = node_version(), "test" if arguments.for_tests or arguments.newest else "demo"
     with ThreadPoolExecutor(2) as pool:
-        site, console = pool.submit(documentation), pool.submit(node_package, ROOT / "console", node)
-        node_package(ROOT / "demo", node)
-        places()
-        site.result()
-        console.result()
+        python = pool.submit(python_environment, purpose, arguments.newest)
+        node_package(ROOT / "client-js", node, with_dev=True)
+        python.result()
+        others = [pool.submit(node_package, ROOT / name, node, purpose == "test") for name in ("demo", "console")]
+        others += [pool.submit(work) for work in ([places] if arguments.without_docs else [documentation, places])]
+        for each in others:
+            each.result()
     if arguments.for_tests and sys.platform == "linux":  # other systems run fewer tests: scripts/test.py
         for found in ("browser", "nginx", "iproute", "strace", "faketime"):
             subprocess.run([VENV_PYTHON, f"scripts/{found}.py"], check=True)
@@ -121,14 +122,15 @@ def node_version() -> str:
     return found
 
 
-def node_package(folder: Path, node: str) -> None:
-    """Install and build a package, and copy the result to where the server finds it."""
+def node_package(folder: Path, node: str, with_dev: bool) -> None:
+    """Install and build a package, and copy the result to where the server finds it. `with_dev`: also its
+    devDependencies, which the demo and the console need only for checks."""
     name, locks = folder.name, [folder / "package.json", folder / "package-lock.json"]
-    install = ["npm", "ci", "--no-audit", "--no-fund", "--loglevel=error"]
+    install = ["npm", "ci", "--no-audit", "--no-fund", "--loglevel=error", "--include=dev" if with_dev else "--omit=dev"]
     step(
         f"{name}-packages",
         digest(locks, f"{node} {platform.machine()} {ROOT}"),
-        [folder / "node_modules/.package-lock.json"],
+        [folder / "node_modules/.package-lock.json", *([folder / "node_modules/typescript"] if with_dev else [])],
         lambda: run(install, f"installing the packages of {name}", folder),
     )
     target = STATIC / ("client" if name == "client-js" else name)
@@ -195,7 +197,7 @@ def run(command: Sequence[str | Path], what: str, folder: Path = ROOT) -> None:
 
 def failed(command: Sequence[str | Path], what: str, folder: Path = ROOT) -> subprocess.CompletedProcess[str] | None:
     """Run a command and print how long it took. Returns the result if it failed."""
-    print(f"{what} ...", flush=True)
+    print(f"{what} ...\n", end="", flush=True)  # one write, because several threads print
     begun = time.monotonic()
     done = subprocess.run(
         [shutil.which(str(command[0])) or command[0], *command[1:]],  # on Windows, npm is npm.cmd
@@ -206,7 +208,8 @@ def failed(command: Sequence[str | Path], what: str, folder: Path = ROOT) -> sub
         encoding="utf-8",
         errors="replace",
     )
-    print(f"{what}: {'failed' if done.returncode else 'done'} in {time.monotonic() - begun:.0f} s", flush=True)
+    outcome = "failed" if done.returncode else "done"
+    print(f"{what}: {outcome} in {time.monotonic() - begun:.0f} s\n", end="", flush=True)
     return done if done.returncode else None
 
 
