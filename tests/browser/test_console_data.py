@@ -321,6 +321,7 @@ def test_a_key_is_changed_with_its_lists_and_references(library: Project) -> Non
     page.keyboard.press("Escape")
     edit(page, "book/a/id", "z")
     expect(column(page, "id")).to_have_text(["b", "c", "z"])
+    expect(cell(page, "book/b/id")).to_be_focused()
     follow(page, "author")
     edit(page, "author/ja/id", "austen")
     library.wait_for(4)
@@ -447,6 +448,9 @@ def test_the_routes_of_the_console_respect_access(library: Project) -> None:  # 
     assert book in http.get(f"{path}/tables").json()["tables"]
     published = http.get(f"{path}/snapshot").json()
     assert published["hash"] in [snapshot["hash"] for snapshot in http.get(f"{path}/snapshots").json()["snapshots"]]
+    earlier = http.get(f"{path}/contract", params={"version": 1}).json()
+    assert earlier["hash"] == http.get(f"{path}/tables", params={"version": 1}).json()["contract"]
+    assert http.get(f"{path}/contract", params={"version": 3}).json()["error"]["code"] == "version_gone"
     assert {httpx.get(f"{library.server.url}{path}/{name}").status_code for name in ("tables", "snapshots")} == {401}
 
 

@@ -27,7 +27,7 @@ export function App() {
           <a href="#/" aria-current={page !== 'server'}>{t('Projects')}</a>
           <a href="#/server" aria-current={page === 'server'}>{t('Server')}</a>
           <a href={isChinese ? 'docs/zh/' : 'docs/'}>{t('Docs')}</a>
-          <a className="wide-only" href="openapi.json">API</a>
+          <a className="wide-only" href={isChinese ? 'docs/zh/http.html' : 'docs/http.html'}>API</a>
           <a className="wide-only" href="demo/">{t('Demo')}</a>
         </nav>
         <Connection />

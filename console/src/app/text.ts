@@ -23,6 +23,8 @@ export function errorText({ message, code, errors = [] }: ErrorLike): string {
   return code === undefined || code === 'invalid' || translated.includes(message) ? translated : `${translated}\n${english}`;
 }
 
+export const formatList = (items: string[]): string => items.join(language.get() === 'zh' ? '，' : ', ');
+
 export function formatBytes(count: number): string {
   const units = ['B', 'KB', 'MB', 'GB', 'TB'];
   const power = count < 1024 ? 0 : Math.min(units.length - 1, Math.floor(Math.log2(count) / 10));

@@ -16,7 +16,11 @@ export function Grid({ label, children }: { label: string; children: ReactNode }
     const cell = (target as Element).closest<HTMLTableCellElement>('td, th');
     return cell && rows().includes(cell.parentElement as HTMLTableRowElement) ? cell : undefined;
   };
+  // Read before the rows change: a deletion or a new key removes the cell that has the focus.
+  const focused = current.current?.contains(document.activeElement) ? current.current : undefined;
+  const [rowIndex, cellIndex] = focused ? [rows().indexOf(focused.parentElement as HTMLTableRowElement), focused.cellIndex] : [];
   useLayoutEffect(() => {
+    if (focused && !focused.isConnected) nearest(nearest(rows(), rowIndex!).cells, cellIndex!).focus();
     const cells = rows().flatMap((row) => [...row.cells]);
     if (!current.current?.isConnected) current.current = cells[0];
     for (const cell of cells) cell.setAttribute('tabindex', cell === current.current ? '0' : '-1');

@@ -3,7 +3,7 @@ import { useEffect, useState } from 'react';
 import type { MergeOptions, NamedVersion, RolledBack } from 'sharelite';
 import { download, queries, usePolled, useProjects, useUser } from '../app/api';
 import { href, route, setQuery } from '../app/route';
-import { t } from '../app/text';
+import { formatList, t } from '../app/text';
 import { liveKey, useProject } from '../project/context';
 import { openProject } from '../projects/ProjectList';
 import { ActionButton, More } from '../ui/controls';
@@ -85,7 +85,7 @@ function Version({ version, from, newest, names }: { version: number; from: numb
 
 function rowCounts({ rows }: Pick<RolledBack, 'rows'>): string {
   const kinds = ['inserted', 'updated', 'deleted'] as const;
-  return Object.entries(rows).map(([table, counts]) => `${table}: ${kinds.filter((kind) => counts[kind] > 0).map((kind) => t(`{n} ${kind}`, { n: counts[kind] })).join(', ')}`).join('; ');
+  return Object.entries(rows).map(([table, counts]) => `${table}: ${formatList(kinds.filter((kind) => counts[kind] > 0).map((kind) => t(`{n} ${kind}`, { n: counts[kind] })))}`).join('; ');
 }
 
 /** Previews are dry runs on the server. They run once each time that a dialog asks for them. */

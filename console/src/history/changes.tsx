@@ -4,7 +4,7 @@ import { useMemo } from 'react';
 import type { Commit, Key, RowDifference, Value } from 'sharelite';
 import { useProjects } from '../app/api';
 import { rowPath, showLeaf, tableOf, type Table } from '../app/clientInternals';
-import { formatTime, t } from '../app/text';
+import { formatList, formatTime, t } from '../app/text';
 import { ValueText } from '../data/Cell';
 import { useEditableStore, useLoadedRows } from '../data/editing';
 import { equalTo, hasPath, rowsHref } from '../data/rows';
@@ -21,7 +21,7 @@ export function CommitLine({ commit: { by, at, version } }: { commit: Commit }) 
 }
 
 export function CommitSummary({ commit: { version, kind, tag, restored, source, rows } }: { commit: Commit & { rows: Record<string, number> } }) {
-  const counts = Object.entries(rows).map(([table, n]) => t('{n} row of {table}|{n} rows of {table}', { n, table })).join(', ');
+  const counts = formatList(Object.entries(rows).map(([table, n]) => t('{n} row of {table}|{n} rows of {table}', { n, table })));
   const text = restored !== undefined ? t('restored version {n}', { n: restored }) : version === 1 ? t('created the project') : kind === 'schema' ? t('changed the contract') : counts || t('No changes');
   return <span>{kind === 'merge' && source && <MergeSource {...source} />}{text} {tag && <span className="badge">{tag}</span>}</span>;
 }

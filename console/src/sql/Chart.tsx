@@ -15,6 +15,9 @@ export function Chart({ columns, rows, kind }: { columns: string[]; rows: Value[
   if (series.length === 0) return <p className="loading soft">{t('For a chart, select labels in the first column and numbers in the others.')}</p>;
   const ticks = ticksFor(series.flatMap(({ points }) => points.map(({ value }) => value)));
   const band = (WIDTH - LEFT) / rows.length, bar = Math.min(56, (band * 0.8) / series.length);
+  const labels = rows.map(([label]) => toText(label).slice(0, 12));
+  // Chinese characters are twice as wide as the others.
+  const labelWidth = Math.max(...labels.map((label) => label.replace(/[^\0-\u2e7f]/g, '..').length)) * 7 + 12;
   const x = (index: number) => LEFT + band * (index + 0.5);
   const y = (value: number) => TOP + ((HEIGHT - TOP - BOTTOM) * (ticks.at(-1)! - value)) / (ticks.at(-1)! - ticks[0]!);
   return (
@@ -26,7 +29,7 @@ export function Chart({ columns, rows, kind }: { columns: string[]; rows: Value[
             <text x={LEFT - 8} y={y(tick) + 4} textAnchor="end">{tick.toLocaleString(language.get(), { notation: 'compact' })}</text>
           </g>
         ))}
-        {rows.map(([label], index) => index % Math.ceil(rows.length / 10) === 0 && <text key={index} x={x(index)} y={HEIGHT - 8} textAnchor="middle">{toText(label).slice(0, 12)}</text>)}
+        {labels.map((label, index) => index % Math.ceil(labelWidth / band) === 0 && <text key={index} x={x(index)} y={HEIGHT - 8} textAnchor="middle">{label}</text>)}
         {series.map(({ name, points }, number) => (
           <g key={number} fill={COLORS[number]}>
             {kind === 'Line chart' && <polyline fill="none" stroke={COLORS[number]} strokeWidth={2} points={points.map(({ index, value }) => `${x(index)},${y(value)}`).join(' ')} />}
