@@ -7,9 +7,11 @@ import { properties } from '../core/write-statements.js';
 import { memo } from '../memo.js';
 import type { Loaded } from '../store/loaded.js';
 
-/** The rows of a table that have these values: the last `limit` of their list, or all if it is negative. */
+/** The rows of a table that have these values: the last `limit` of their list. */
 export interface Lookup { table: string; columns: readonly string[]; values: readonly Cell[]; limit: number }
 
+/** No limit, as SQLite writes it. */
+const ALL = -1;
 const LOOKUPS_PER_STATEMENT = 500;
 const UNIQUE_COLUMNS = `SELECT json_group_array(info.name) FROM pragma_index_list(?) AS list, pragma_index_info(list.name) AS info
   WHERE list."unique" GROUP BY list.name HAVING count(*) = count(info.name)`;
@@ -19,12 +21,12 @@ const below = ({ name, key }: Table, prefix: Key, limit: number): Lookup => ({ t
 
 /** A row and the rows that contain it. */
 export function withParents(table: Table, key: Key): Lookup[] {
-  return [below(table, key, 1), ...(table.parent ? withParents(table.parent, key.slice(0, -table.own.length)) : [])];
+  return [below(table, key, ALL), ...(table.parent ? withParents(table.parent, key.slice(0, -table.own.length)) : [])];
 }
 
 /** The items of all nested lists of a row. */
 export function nestedRows(table: Table, key: Key): Lookup[] {
-  return table.children.flatMap((list) => [below(list.table, key, -1), ...nestedRows(list.table, key)]);
+  return table.children.flatMap((list) => [below(list.table, key, ALL), ...nestedRows(list.table, key)]);
 }
 
 /** The other rows on which it depends whether operations are valid. The store must have their own rows already. */
@@ -42,11 +44,11 @@ export function relatedRows({ contract, core, db }: Loaded, operations: readonly
       return isWritten && !values.includes(null) ? [{ table: other, columns, values, limit }] : [];
     };
     const unique = memo(uniques, name, () => db.all(UNIQUE_COLUMNS, [name]).map(([columns]) => JSON.parse(String(columns)) as string[]));
-    const needsSiblings = op === 'd' ? table.minimum > 0 : op !== 'u' && (table.minimum > 0 || table.order !== undefined);
+    const needsSiblings = op !== 'u' && (table.minimum > 0 || (op !== 'd' && table.order !== undefined && !(table.order in cells)));
     return [
       ...references.flatMap((each) => (each.target === name && op !== 'i' ? find(each.table, each.columns, each.targetColumns, enough) : [])),
-      ...references.flatMap((each) => (each.table === name && op !== 'd' ? find(each.target, each.targetColumns, each.columns, 1) : [])),
-      ...(op === 'd' ? [] : unique.flatMap((columns) => find(name, columns, columns, 1))),
+      ...references.flatMap((each) => (each.table === name && op !== 'd' ? find(each.target, each.targetColumns, each.columns, ALL) : [])),
+      ...(op === 'd' ? [] : unique.flatMap((columns) => find(name, columns, columns, ALL))),
       ...(needsSiblings ? [below(table, key.slice(0, -table.own.length), table.minimum + enough)] : []),
       // Lengths are validated only in mutations that insert or delete rows.
       ...table.children.flatMap((list) => (list.table.minimum > 0 && op === 'u' && operations.length > 1 ? [below(list.table, key, list.table.minimum)] : [])),
@@ -58,21 +60,23 @@ export function relatedRows({ contract, core, db }: Loaded, operations: readonly
 export function statementsFor({ contract, core }: Loaded, lookups: readonly Lookup[]): { table: string; sql: string; params: Json[] }[] {
   const groups = new Map<string, { lookup: Lookup; wanted: Map<string, Json[]> }>();
   for (const lookup of lookups) {
-    const values = lookup.columns.length > 0 ? lookup.values.map((value) => encodeValue(value)) : [null];
+    const values = lookup.values.map((value) => encodeValue(value));
     memo(groups, JSON.stringify([lookup.table, lookup.columns, lookup.limit]), () => ({ lookup, wanted: new Map<string, Json[]>() })).wanted.set(JSON.stringify(values), values);
   }
   return [...groups.values()].flatMap(({ lookup: { table, columns, limit }, wanted }) => {
     const stored = core.tables.get(table)!, { order } = contract.tables.get(table)!;
-    const list = (alias: string, names: readonly string[]): string => names.map((name) => `${alias}.${quoted(name)}`).join();
-    const matches = columns.map((column, at) => `f.${quoted(column)} = v.column${at + 1}`).join(' AND ') || 'TRUE';
-    const last = order === undefined ? '' : `ORDER BY f.${quoted(order)} DESC`;
-    const found = `SELECT ${list('f', stored.key)} FROM ${quoted(table)} AS f WHERE ${matches} ${last} LIMIT ${limit}`;
+    const select = (alias: string): string => [...stored.key, ...properties(stored)].map((name) => `${alias}.${quoted(name)} AS ${quoted(name)}`).join();
+    const matches = (value: (at: number) => string): string => columns.map((column, at) => `t.${quoted(column)} = ${value(at)}`).join(' AND ') || 'TRUE';
+    const last = order === undefined || limit === ALL ? '' : `ORDER BY t.${quoted(order)} DESC`;
     const all = [...wanted.values()];
+    // A window would sort the whole list.
+    if (all.length === 1) return [{ table, sql: `SELECT ${select('t')} FROM ${quoted(table)} AS t WHERE ${matches(() => '?')} ${last} LIMIT ${limit}`, params: all[0]! }];
     return Array.from({ length: Math.ceil(all.length / LOOKUPS_PER_STATEMENT) }, (_, at) => {
       const some = all.slice(at * LOOKUPS_PER_STATEMENT, (at + 1) * LOOKUPS_PER_STATEMENT);
       const given = some.map((values) => `(${values.map(() => '?').join()})`).join();
-      const sql = `SELECT ${list('t', [...stored.key, ...properties(stored)])} FROM (VALUES ${given}) AS v CROSS JOIN ${quoted(table)} AS t
-        WHERE (${list('t', stored.key)}) IN (${found})`;
+      const from = `FROM (VALUES ${given}) AS v CROSS JOIN ${quoted(table)} AS t WHERE ${matches((part) => `v.column${part + 1}`)}`;
+      const place = `row_number() OVER (PARTITION BY ${columns.map((column) => `t.${quoted(column)}`).join()} ${last})`;
+      const sql = limit === ALL ? `SELECT ${select('t')} ${from}` : `SELECT ${select('n')} FROM (SELECT ${select('t')}, ${place} AS _place ${from}) AS n WHERE _place <= ${limit}`;
       return { table, sql, params: some.flat() };
     });
   });

@@ -23,11 +23,14 @@ import { platform as world, type Platform } from '../sync/platform.js';
 import { Servers } from '../sync/servers.js';
 import { tokenOf } from '../sync/token.js';
 import { nestedRows, relatedRows, statementsFor, withParents, type Lookup } from './lookups.js';
+import { NDJSON, readSqlLines, type SqlRows } from './sql-lines.js';
 
 /** `project`: an id. */
 type Options = Pick<OpenOptions, 'url' | 'project' | 'token'>;
-interface SqlResults { version: number; results: { rows: Json[][] }[] }
-type Request = <T>(path: string, body?: unknown) => Promise<{ body: T; headers: Headers }>;
+interface Server {
+  get<T>(path: string): Promise<{ body: T; headers: Headers }>;
+  read(statements: { sql: string; params?: Json[] }[]): Promise<SqlRows>;
+}
 
 /** With more rows than this, the store starts again without rows as soon as no edit needs them. */
 const MAX_ROWS = 20_000;
@@ -36,43 +39,46 @@ const rowId = (table: string, key: Key): string => table + keyText(key);
 
 export async function openPartialStore(options: Options, given: Partial<Platform> = {}): Promise<PartialStore> {
   const { fetch, timers } = world(given);
-  const http = new Http(new Servers(options.url), fetch, tokenOf(options.token, timers));
-  const request: Request = (path, body) => http.request(
-    body === undefined ? 'GET' : 'POST',
-    `/projects/${options.project}/${path}`,
-    async (response) => ({ body: (await response.json()) as never, headers: response.headers }),
-    JSON.stringify(body) ?? null,
-  );
+  const server = serverOf(options, fetch, timers);
   const engine = await (await import('../engine/sqlite-wasm.js')).sqliteWasm();
   // The user's rights arrive with the websocket's `welcome`.
-  const download = async () => new Response(await emptyFile(engine, options.project, request), { headers: { 'sharelite-rights': '{"role":"reader"}' } });
+  const download = async () => new Response(await emptyFile(engine, options.project, server), { headers: { 'sharelite-rights': '{"role":"reader"}' } });
   const store = await openStoreOn(options, {
     ...given,
     fetch: (url, init) => (url.endsWith('/db') ? download() : fetch(url, init)),
     select: (commits) => partial.select(commits),
   });
-  const partial: PartialStore = new PartialStore(store, engine, request);
+  const partial: PartialStore = new PartialStore(store, engine, server);
   return partial;
 }
 
+function serverOf({ url, project, token }: Options, fetch: Platform['fetch'], timers: Platform['timers']): Server {
+  const accepting = (type: string) => new Http(new Servers(url), (address, init) => fetch(address, { ...init, headers: { ...init?.headers, Accept: type } }), tokenOf(token, timers));
+  const json = accepting('application/json'), lines = accepting(NDJSON);
+  return {
+    get: (path) => json.request('GET', `/projects/${project}/${path}`, async (response) => ({ body: (await response.json()) as never, headers: response.headers })),
+    read: (statements) => lines.request('POST', `/projects/${project}/sql`, (response) => readSqlLines(response, statements.length), JSON.stringify({ statements })),
+  };
+}
+
 /** The project's database without rows, at a current position of its changefeed. */
-async function emptyFile(engine: Engine, project: string, request: Request): Promise<Uint8Array<ArrayBuffer>> {
-  const schema = await request<SqlResults>('sql', { statements: ["SELECT tbl_name, sql FROM sqlite_schema WHERE type IN ('table', 'index') AND sql NOT NULL ORDER BY type DESC"] });
-  const contract = await request<Store['contract']>('contract');
-  const feed = await request<{ commits: Pick<ServerCommit, 'v' | 'kind'>[]; digest: string }>(`commits?after=${schema.body.version}&limit=1`);
+async function emptyFile(engine: Engine, project: string, server: Server): Promise<Uint8Array<ArrayBuffer>> {
+  const schema = await server.read([{ sql: "SELECT tbl_name, sql FROM sqlite_schema WHERE type IN ('table', 'index') AND sql NOT NULL ORDER BY type DESC" }]);
+  const contract = await server.get<Store['contract']>('contract');
+  const feed = await server.get<{ commits: Pick<ServerCommit, 'v' | 'kind'>[]; digest: string }>(`commits?after=${schema.version}&limit=1`);
   const { commits: [next], digest } = feed.body, { document, hash } = contract.body;
-  if (next?.kind === 'schema') return emptyFile(engine, project, request);
+  if (next?.kind === 'schema') return emptyFile(engine, project, server);
   const { tables } = readContract(document, hash);
   const db = engine.open();
   try {
-    for (const [table, sql] of schema.body.results[0]!.rows as string[][]) {
+    for (const [table, sql] of schema.rows[0] as string[][]) {
       // Loaded rows may refer to rows that are not loaded. The core applies commits without checking references if
       // the schema does not defer them.
       if (tables.has(table!) || table === '_sharelite') db.exec(sql!.replaceAll(' DEFERRABLE INITIALLY DEFERRED', ''));
     }
     db.run('INSERT INTO _sharelite(id, project, epoch, log_digest) VALUES (1, ?, ?, unhex(?))', [project, feed.headers.get('sharelite-epoch'), digest]);
     db.run('INSERT INTO _sharelite(id, contract_hash, contract) VALUES (2, ?, ?)', [hash, JSON.stringify(document)]);
-    writeVersion(db, next?.v ?? schema.body.version);
+    writeVersion(db, next?.v ?? schema.version);
     return new Uint8Array(db.export());
   } finally {
     db.close();
@@ -91,7 +97,7 @@ export class PartialStore {
   private arrived: ServerCommit[] | undefined;
   private queue: Promise<unknown> = Promise.resolve();
 
-  constructor(readonly store: Store, private readonly engine: Engine, private readonly request: Request) {
+  constructor(readonly store: Store, private readonly engine: Engine, private readonly server: Server) {
     const internals = internalsOf(store);
     this.loaded = internals.loaded;
     store.on('status', () => {
@@ -176,10 +182,10 @@ export class PartialStore {
     const { generation } = this, begun = this.store.status.version;
     const arrived: ServerCommit[] = (this.arrived = []);
     try {
-      const { version, results } = (await this.request<SqlResults>('sql', { statements: statements.map(({ sql, params }) => ({ sql, params })) })).body;
+      const { version, rows } = await this.server.read(statements.map(({ sql, params }) => ({ sql, params })));
       if (version < begun && generation === this.generation) throw new StoreError('unavailable', `the server answered with version ${version}, behind the ${begun} that it sent before; try again`);
       await this.until(() => this.store.status.version >= version || generation !== this.generation);
-      if (generation === this.generation) this.add(results.map(({ rows }, at) => [statements[at]!.table, rows]), arrived.filter(({ v }) => v > version));
+      if (generation === this.generation) this.add(statements.map(({ table }, at) => [table, rows[at]!]), arrived.filter(({ v }) => v > version));
     } finally {
       this.arrived = undefined;
     }

@@ -83,9 +83,16 @@ it('validates references, unique values and lengths with rows that it has not se
   expect((await store.transact((t) => t.delete('shelf/s/boards/p')).confirmed).kind).toBe('committed');
   expect(() => store.transact((t) => t.delete('shelf/s/boards/q'))).toThrow('at least 2');
 
-  await partial.prepare([['i', 'book.parts', ['a', 'n'], {}]]);
+  await partial.prepare([['i', 'book.parts', ['a', 'n'], {}], ['i', 'book.parts', ['b', 'n'], {}]]);
   await store.transact((t) => t.insert('book/a/parts', { id: 'n' })).confirmed;
   expect((await rows('SELECT id FROM "book.parts" ORDER BY _order, id')).join('')).toBe('pqrsn');
+});
+
+it('loads rows that exceed the limit of a JSON response (N5)', async () => {
+  const { partial, store, write } = await library();
+  for (const id of ['a', 'b', 'x1']) await write(`UPDATE book SET title = hex(zeroblob(3000000)) WHERE id = '${id}'`);
+  await partial.loadRows('book', [['a'], ['b'], ['x1']]);
+  expect(await store.query('SELECT sum(length(title)) AS n FROM book')).toEqual([{ n: 18_000_000 }]);
 });
 
 it('undoes and redoes a deletion with cascades to rows that it never had (N5, U3)', async () => {

@@ -1,7 +1,7 @@
 /** Requests to the server. /openapi.json describes the responses. */
 import { QueryClient, useQuery } from '@tanstack/react-query';
 import type { ValidationError, Value } from 'sharelite';
-import { decodeValue, encodeValue, Real } from './clientInternals';
+import { decodeValue, encodeValue, NDJSON, readSqlLines, Real } from './clientInternals';
 import { token } from './state';
 import { t } from './text';
 
@@ -43,8 +43,8 @@ export class ServerError extends Error {
 
 export const statusOf = (error: Error | null): number | undefined => (error instanceof ServerError ? error.status : undefined);
 
-export async function request(method: string, path: string, body?: unknown, { bearer = token.get(), timeout = method === 'GET' ? READ_MS : LONG_MS } = {}): Promise<Response> {
-  const headers = new Headers(bearer ? { Authorization: `Bearer ${bearer}` } : {});
+export async function request(method: string, path: string, body?: unknown, { bearer = token.get(), timeout = method === 'GET' ? READ_MS : LONG_MS, accept = '*/*' } = {}): Promise<Response> {
+  const headers = new Headers({ Accept: accept, ...(bearer && { Authorization: `Bearer ${bearer}` }) });
   if (body !== undefined) headers.set('Content-Type', body instanceof Blob ? 'application/octet-stream' : 'application/json');
   const options = { method, headers, signal: AbortSignal.timeout(timeout), body: body instanceof Blob ? body : JSON.stringify(body) };
   const response = await fetch(SERVER + path, options).catch(() => Promise.reject(new ServerError(0, t('The server does not answer.'))));
@@ -85,6 +85,13 @@ export async function runSql(project: string, statements: Statement[], at?: numb
   const { version, results } = await json<{ version: number; results: Partial<SqlResult>[] }>('POST', `v1/projects/${project}/sql`, body);
   const decode = (row: unknown[]) => row.map(decodeValue).map((cell) => (cell instanceof Real ? cell.value : cell));
   return { version, results: results.map(({ columns = [], rows = [], ms = 0, affected }) => ({ columns, rows: rows.map(decode), ms, affected })) };
+}
+
+/** The first value that a query returns, however large it is. */
+export async function readValue(project: string, { sql, params = [] }: Statement, at?: number): Promise<unknown> {
+  const body = { statements: [{ sql, params: params.map((value) => encodeValue(value)) }], at };
+  const { rows } = await readSqlLines(await request('POST', `v1/projects/${project}/sql`, body, { accept: NDJSON }), 1);
+  return decodeValue(rows[0]![0]?.[0] ?? null);
 }
 
 export function saveFile(content: Blob, name: string): void {

@@ -11,5 +11,6 @@ export { pointerOf } from '../../../client-js/dist/contract/trees-to-rows.js';
 export type { Operation } from '../../../client-js/dist/core/core-types.js';
 export { Real } from '../../../client-js/dist/engine/types.js';
 export { openPartialStore, type PartialStore } from '../../../client-js/dist/partial/partial-store.js';
+export { NDJSON, readSqlLines } from '../../../client-js/dist/partial/sql-lines.js';
 export { listPath, names, rowPath } from '../../../client-js/dist/paths/build-paths.js';
 export { valueAt } from '../../../client-js/dist/paths/list-position.js';

@@ -1,6 +1,6 @@
 import { useRef } from 'react';
 import type { Key, Tree } from 'sharelite';
-import { runSql, saveFile } from '../app/api';
+import { readValue, saveFile } from '../app/api';
 import { quoted, toBase64, type Leaf, type Table } from '../app/clientInternals';
 import { formatBytes, t } from '../app/text';
 import { useProject } from '../project/context';
@@ -36,8 +36,7 @@ export function Binary({ table, leaf, size, stored, onUpload, tabIndex }: Props)
   const { project } = useProject();
   const picker = useRef<HTMLInputElement>(null);
   const download = async ({ key, at }: NonNullable<Props['stored']>) => {
-    const { results } = await runSql(project.id, [{ sql: `SELECT ${quoted(leaf.column)} ${fromTable(table)} ${whereKey(table, key)}`, params: key }], at);
-    const bytes = results[0]!.rows[0]?.[0];
+    const bytes = await readValue(project.id, { sql: `SELECT ${quoted(leaf.column)} ${fromTable(table)} ${whereKey(table, key)}`, params: key }, at);
     if (!(bytes instanceof Uint8Array)) throw new Error(t('The server does not have this value.'));
     const start = String.fromCharCode(...bytes.subarray(0, 4));
     const extension = Object.entries(EXTENSIONS).find(([, signature]) => start.startsWith(signature))?.[0] ?? 'bin';
