@@ -126,7 +126,14 @@ def node_package(folder: Path, node: str, with_dev: bool) -> None:
     """Install and build a package, and copy the result to where the server finds it. `with_dev`: also its
     devDependencies, which the demo and the console need only for checks."""
     name, locks = folder.name, [folder / "package.json", folder / "package-lock.json"]
-    install = ["npm", "ci", "--no-audit", "--no-fund", "--loglevel=error", "--include=dev" if with_dev else "--omit=dev"]
+    install = [
+        "npm",
+        "ci",
+        "--no-audit",
+        "--no-fund",
+        "--loglevel=error",
+        "--include=dev" if with_dev else "--omit=dev",
+    ]
     step(
         f"{name}-packages",
         digest(locks, f"{node} {platform.machine()} {ROOT}"),
