@@ -39,13 +39,13 @@ def one_run(bench: Bench) -> tuple[int, int]:
     try:
         with Serving(bench.data()) as server, server.open(server.project()) as ws:
             ws.push("row")
-            ws.hear()
+            ws.receive()
             found = []
             for number in range(10):
                 counted.clear()
                 changes = [["u", "note", ["row"], {"text": str(number)}]]
-                ws.say("push", id=[ws.client, number + 2], changes=changes)
-                ws.hear()
+                ws.send("push", id=[ws.client, number + 2], changes=changes)
+                ws.receive()
                 time.sleep(REST_SECONDS)
                 found.append((len(counted), len(set(counted))))
     finally:

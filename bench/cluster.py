@@ -14,8 +14,8 @@ from contextlib import contextmanager
 import uvloop
 
 from tests.support.cluster_processes import ClusterProcesses, NodeProcess, cluster_processes, node_address
-from tests.support.cluster_workload import settled
-from tests.support.server_process import PATIENCE, RunningServer
+from tests.support.cluster_workload import wait_until_settled
+from tests.support.server_process import TIMEOUT, RunningServer
 from tests.support.server_thread import NOTES
 
 from . import common
@@ -87,12 +87,12 @@ def throughputs(bench: Bench, cluster: ClusterProcesses, alone: RunningServer) -
 
 
 def recovery(cluster: ClusterProcesses) -> list[Figure]:
-    settled(cluster)
+    wait_until_settled(cluster)
     time.sleep(SNAPSHOT_TAKEN_SECONDS)
     idle = idle_share(cluster)
     project = common.project(cluster.leader(), "troubles")
     lost = [failover(cluster, project) for _ in range(FAILOVERS)]
-    settled(cluster)
+    wait_until_settled(cluster)
     away = absence(cluster, project)
     return [
         Figure("cluster: idle node, the busiest of three", "% of a core", (idle,), at_most=3),
@@ -107,7 +107,7 @@ def joining(cluster: ClusterProcesses, megabytes: int) -> list[Figure]:
     project = common.project(leader, "joining")
     for number in range(megabytes // IN_ONE_PROJECT_MB):
         fill(leader, f"full {number}", IN_ONE_PROJECT_MB)
-    settled(cluster)
+    wait_until_settled(cluster)
     with SteadyWriter(leader, project).writing() as alone:
         time.sleep(ALONE_SECONDS)
     with SteadyWriter(leader, project).writing() as steady:
@@ -129,7 +129,7 @@ def joining(cluster: ClusterProcesses, megabytes: int) -> list[Figure]:
 def follower_with(cluster: ClusterProcesses, project: str) -> NodeProcess:
     leader = cluster.leader()
     follower = next(node for node in cluster.nodes.values() if node is not leader)
-    follower.comes(f"/v1/projects/{project}")
+    follower.wait_for_path(f"/v1/projects/{project}")
     return follower
 
 
@@ -174,7 +174,7 @@ def failover(cluster: ClusterProcesses, project: str) -> float:
         time.sleep(PAUSE)
     took = time.perf_counter() - start
     leader.start()
-    settled(cluster)
+    wait_until_settled(cluster)
     return took
 
 
@@ -192,7 +192,7 @@ def absence(cluster: ClusterProcesses, project: str) -> float:
 
 def level(leader: NodeProcess, node: NodeProcess, project: str) -> None:
     """Wait until a node has the leader's current version."""
-    target, deadline = version(leader, project), time.monotonic() + PATIENCE
+    target, deadline = version(leader, project), time.monotonic() + TIMEOUT
     while version(node, project) < target:
         assert time.monotonic() < deadline, f"node {node.name} did not catch up"
         time.sleep(POLL_SECONDS)  # Polling more often would take much of a core.

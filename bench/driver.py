@@ -27,7 +27,7 @@ AT_ONCE = 6_000
 READ = "SELECT * FROM item WHERE id = ?"
 ALL = "SELECT id, c0, c1, c2, c3 FROM item LIMIT ?"
 #: Seconds, for a busy server.
-PATIENCE = 60.0
+TIMEOUT = 60.0
 
 
 def measure(bench: Bench) -> list[Figure]:
@@ -53,7 +53,7 @@ def measure(bench: Bench) -> list[Figure]:
 def run(bench: Bench) -> dict[str, float]:
     with RunningServer(bench.data()) as server:
         url = f"sharelite://127.0.0.1:{server.port}/{common.project(server, 'driver')}"
-        return measure_with(lambda: sharelite.connect(url, timeout=PATIENCE, autocommit=True))
+        return measure_with(lambda: sharelite.connect(url, timeout=TIMEOUT, autocommit=True))
 
 
 def run_sqlite3(bench: Bench) -> dict[str, float]:
@@ -68,7 +68,7 @@ def run_sqlite3(bench: Bench) -> dict[str, float]:
 
 
 def plain(path: Path) -> sqlite3.Connection:
-    connection = sqlite3.connect(path, timeout=PATIENCE, isolation_level=None, check_same_thread=False)
+    connection = sqlite3.connect(path, timeout=TIMEOUT, isolation_level=None, check_same_thread=False)
     connection.execute("PRAGMA journal_mode=WAL")
     connection.execute("PRAGMA synchronous=FULL")
     return connection

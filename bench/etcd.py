@@ -21,7 +21,7 @@ from .figure import Bench, Figure, quantile
 
 NODES = ("a", "b", "c")
 WRITES, IN_FLIGHT = 2000, 64
-PATIENCE = 30.0
+TIMEOUT = 30.0
 VALUE = b"x" * 100
 
 DATA, HEADERS, SETTINGS, PING, WINDOW = 0, 1, 4, 6, 8
@@ -163,10 +163,10 @@ def frame(kind: int, flags: int, stream: int, body: bytes) -> bytes:
 
 
 def connected(port: int) -> socket.socket:
-    deadline = time.monotonic() + PATIENCE
+    deadline = time.monotonic() + TIMEOUT
     while True:
         try:
-            return socket.create_connection(("127.0.0.1", port), timeout=PATIENCE)
+            return socket.create_connection(("127.0.0.1", port), timeout=TIMEOUT)
         except ConnectionRefusedError:
             assert time.monotonic() < deadline, "etcd is not listening"
             time.sleep(0.05)

@@ -17,7 +17,7 @@ import httpx
 import pyproj
 
 from sharelite.transfer import transfer_worker
-from tests.support.import_export import PATIENCE, upload
+from tests.support.import_export import TIMEOUT, upload
 from tests.support.server_process import RunningServer
 
 from .figure import Bench, Figure
@@ -32,7 +32,7 @@ KINDS = ("box", "line", "label", "sphere")
 def measure(bench: Bench) -> list[Figure]:
     proj = Path(pyproj.datadir.get_data_dir()) / "proj.db"
     big = large(bench.folder / "large.db")
-    with RunningServer(bench.data()) as server, httpx.Client(base_url=server.url, timeout=PATIENCE) as http:
+    with RunningServer(bench.data()) as server, httpx.Client(base_url=server.url, timeout=TIMEOUT) as http:
         small_imports = tuple(imported(http, proj.read_bytes(), f"proj {run}")[1] for run in range(bench.runs))
         project, _ = imported(http, big.read_bytes(), "large")
         exports = {

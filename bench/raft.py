@@ -16,7 +16,7 @@ from sharelite.cluster.raft.journal import Sizes
 from sharelite.cluster.raft.message_guard import RaftTiming
 from sharelite.cluster.raft.raft_client import RaftClient
 from sharelite.cluster.raft_port import Proposal, RaftRole
-from tests.support.raft_processes import PATIENCE, RealCluster
+from tests.support.raft_processes import TIMEOUT, RealCluster
 
 from .common import cpu_seconds
 from .figure import Bench, Figure, quantile
@@ -67,7 +67,7 @@ class Serving:
 
     def __exit__(self, *_: object) -> None:
         self._mine.send(None)
-        self._process.join(PATIENCE)
+        self._process.join(TIMEOUT)
         if self._process.is_alive():
             self._process.kill()
 
@@ -101,7 +101,7 @@ def serve(pipe: Connection, cluster: RealCluster, place: int) -> None:
 
 
 def leading(nodes: list[Serving]) -> Serving:
-    deadline = time.monotonic() + PATIENCE
+    deadline = time.monotonic() + TIMEOUT
     while time.monotonic() < deadline:
         for node in nodes:
             if node.call(leads):
@@ -137,7 +137,7 @@ def sequence(handle: RaftClient) -> list[float]:
 
 
 def check(future: Future[Proposal]) -> None:
-    assert future.result(PATIENCE) == "committed"
+    assert future.result(TIMEOUT) == "committed"
 
 
 def idle_share(handle: RaftClient) -> float:

@@ -25,7 +25,7 @@ from sharelite.errors import ShareliteError
 
 ROOT = Path(__file__).resolve().parent.parent
 NODES = {"a": 8081, "b": 8082, "c": 8083}
-PATIENCE = 60.0
+TIMEOUT = 60.0
 
 
 def main(folder: Path) -> None:
@@ -74,7 +74,7 @@ def start(folder: Path, name: str) -> subprocess.Popen[bytes]:
 
 
 def until_there(path: str, name: str, process: subprocess.Popen[bytes], folder: Path) -> None:
-    deadline = time.monotonic() + PATIENCE
+    deadline = time.monotonic() + TIMEOUT
     while time.monotonic() < deadline and process.poll() is None:
         try:
             urllib.request.urlopen(f"http://127.0.0.1:{NODES[name]}{path}", timeout=5).close()

@@ -26,7 +26,7 @@ PICTURES = ROOT / "demo/pictures"
 ANIMATION = "together"
 COLORS = 128
 WIDE, LOW = ViewportSize(width=1360, height=820), ViewportSize(width=1100, height=640)
-PATIENCE = 120_000
+TIMEOUT = 120_000
 
 
 class Stage:
@@ -37,7 +37,7 @@ class Stage:
 
     def enter(self, name: str, size: ViewportSize = WIDE, *, theme: str = "dark", lang: str = "en") -> Scene:
         context = self.browser.new_context(viewport=size, reduced_motion="reduce")
-        context.set_default_timeout(PATIENCE)
+        context.set_default_timeout(TIMEOUT)
         context.add_init_script(f"localStorage.setItem('sharelite-demo-theme', '{theme}')")
         page = context.new_page()
         page.goto(f"{self.url}/demo/?user={name}&lang={lang}")
@@ -136,7 +136,7 @@ def panel_of(scene: Scene) -> Page:
 def console(stage: Stage) -> Page:
     """The console with a nested list."""
     page = stage.browser.new_context(viewport=LOW).new_page()
-    page.set_default_timeout(PATIENCE)
+    page.set_default_timeout(TIMEOUT)
     page.goto(stage.url)
     follow(page, "World", "route")
     page.locator("button.chip").nth(2).click()

@@ -7,13 +7,13 @@ import './style.css';
  * Building the page keeps the processor busy, so the project's file is requested first, but the page does not wait
  * longer than this. On later visits, the project is usually on the device.
  */
-const PATIENCE_MS = navigator.serviceWorker?.controller ? 0 : 150;
+const TIMEOUT_MS = navigator.serviceWorker?.controller ? 0 : 150;
 
 const address = new URLSearchParams(location.search);
 const project = projectIn(address);
 let goOn = (): void => undefined;
 const downloading = new Promise<void>((resolve) => { goOn = resolve; });
-const page = Promise.race([downloading, new Promise((resolve) => setTimeout(resolve, PATIENCE_MS))]).then(() => import('./app/page'));
+const page = Promise.race([downloading, new Promise((resolve) => setTimeout(resolve, TIMEOUT_MS))]).then(() => import('./app/page'));
 const opened = openFromAddress(address, goOn);
 opened.then(({ store }) => window.addEventListener('pagehide', (event) => { if (!event.persisted) store.close(); }), () => undefined); // App shows the error
 if (import.meta.env.PROD && 'serviceWorker' in navigator) // browsers have it for HTTPS and this machine only

@@ -9,9 +9,9 @@ import { NetworkOnly } from 'workbox-strategies';
 
 /** All built files, see vite.config.ts. */
 declare const FILES: PrecacheEntry[];
-const PATIENCE_SECONDS = 2;
+const TIMEOUT_SECONDS = 2;
 
 const kept = new PrecacheFallbackPlugin({ fallbackURL: 'index.html' });
-registerRoute(new NavigationRoute(new NetworkOnly({ networkTimeoutSeconds: PATIENCE_SECONDS, plugins: [kept] })));
+registerRoute(new NavigationRoute(new NetworkOnly({ networkTimeoutSeconds: TIMEOUT_SECONDS, plugins: [kept] })));
 precacheAndRoute(FILES);
 cleanupOutdatedCaches();

@@ -22,7 +22,7 @@ ENGINES = ("sqlite-wasm", "sqljs")
 #: Normal runs cover that engine in test_hello_example, test_dropped_files and test_console_import.
 ENGINES_OF_MAPS = ("sqlite-wasm", pytest.param("sqljs", marks=pytest.mark.long))
 #: Default timeout in milliseconds, for a busy machine without a GPU.
-PATIENCE = 60_000
+TIMEOUT = 60_000
 Open = Callable[[str], Page]
 
 
@@ -75,7 +75,7 @@ def opening(chromium: Browser) -> Iterator[Open]:
         contexts.append(context)
         context.add_init_script("delete Crypto.prototype.randomUUID")  # as on pages without HTTPS
         page = context.new_page()
-        page.set_default_timeout(PATIENCE)
+        page.set_default_timeout(TIMEOUT)
         page.on("pageerror", lambda error: faults.append(f"{address}: {error}"))
         page.goto(address)
         return page

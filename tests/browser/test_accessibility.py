@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 from playwright.sync_api import Page, expect
 
-from tests.browser.conftest import PATIENCE, Open
+from tests.browser.conftest import TIMEOUT, Open
 from tests.support.scene_editor import Scene
 from tests.support.server_process import ROOT, RunningServer
 
@@ -35,7 +35,7 @@ def serious(page: Page, where: str) -> list[tuple[str, str, list[str]]]:
 def test_no_panel_has_serious_accessibility_violations(
     theme: str, language: str, demo: RunningServer, open_window: Open
 ) -> None:
-    expect.set_options(timeout=PATIENCE)
+    expect.set_options(timeout=TIMEOUT)
     scene = Scene(open_window(f"{demo.url}/demo/?user=Ada&lang={language}"))
     page = scene.page
     if scene.find("theme").get_attribute("data-theme") != theme:
@@ -91,7 +91,7 @@ def tab_to(page: Page, test_id: str) -> None:
 
 
 def test_search_edit_save_and_undo_work_with_the_keyboard(demo: RunningServer, open_window: Open) -> None:
-    expect.set_options(timeout=PATIENCE)
+    expect.set_options(timeout=TIMEOUT)
     scene = Scene(open_window(f"{demo.url}/demo/?user=Ada&lang=en"))
     page = scene.page
     tab_to(page, "search")

@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 from playwright.sync_api import Page, Route, expect
 
-from tests.browser.conftest import PATIENCE, Open
+from tests.browser.conftest import TIMEOUT, Open
 from tests.support.in_process_cluster import in_process_cluster
 from tests.support.server_process import RunningServer
 from tests.support.server_thread import NOTES
@@ -20,7 +20,7 @@ from tests.support.web_console import button, column, edit, follow, run_sql, sub
 
 @pytest.fixture(scope="module")
 def server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[RunningServer]:
-    expect.set_options(timeout=PATIENCE)
+    expect.set_options(timeout=TIMEOUT)
     folder = tmp_path_factory.mktemp("console")
     with RunningServer(folder / "data", "--backup", str(folder / "backup")) as running:
         yield running

@@ -14,7 +14,7 @@ from playwright.sync_api import Locator, Page, expect
 
 from sharelite.app import create_app
 from sharelite.auth import Identity
-from tests.browser.conftest import PATIENCE, Open
+from tests.browser.conftest import TIMEOUT, Open
 from tests.browser.test_accessibility import serious
 from tests.support.server_thread import TEXT, Serving
 from tests.support.web_console import add_filter, button, cell, column, edit, follow, row, run_sql, submit
@@ -58,7 +58,7 @@ async def authenticate(token: str | None, connection: object) -> Identity | None
 
 @pytest.fixture(scope="module")
 def server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Serving]:
-    expect.set_options(timeout=PATIENCE)
+    expect.set_options(timeout=TIMEOUT)
     data = tmp_path_factory.mktemp("console") / "data"
     with Serving(data, create_app(data, authenticate=authenticate), token="olga") as serving:
         yield serving
@@ -90,7 +90,7 @@ class Project:
         return page
 
     def wait_for(self, version: int) -> None:
-        deadline = time.monotonic() + PATIENCE / 1000
+        deadline = time.monotonic() + TIMEOUT / 1000
         while self.server.http.get(f"/v1/projects/{self.id}").json()["version"] < version:
             assert time.monotonic() < deadline
             time.sleep(0.02)
@@ -474,7 +474,7 @@ def test_a_million_rows_are_browsed_and_edited_without_loading_them(
     add_filter(page, "stock", "=", "321")
     expect(page.locator(".count")).to_have_text("1,000 rows")
     page.get_by_label("Search book").fill("v654321")
-    expect(column(page, "id")).to_have_text(["654321"], timeout=5 * PATIENCE)  # the first search builds the index
+    expect(column(page, "id")).to_have_text(["654321"], timeout=5 * TIMEOUT)  # the first search builds the index
     project.sql("UPDATE book SET title = 'Reprint of v654321' WHERE id = 654321")
     expect(column(page, "title")).to_have_text(["Reprint of v654321"])
 

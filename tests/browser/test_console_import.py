@@ -12,7 +12,7 @@ import pyproj
 import pytest
 from playwright.sync_api import Page, expect
 
-from tests.browser.conftest import PATIENCE, Open
+from tests.browser.conftest import TIMEOUT, Open
 from tests.support.foreign_databases import SAMPLE, small
 from tests.support.import_export import content
 from tests.support.server_process import RunningServer
@@ -56,7 +56,7 @@ def drop(page: Page, name: str, content: bytes) -> None:
 def test_proj_db_is_imported_edited_in_two_windows_and_exported(
     server: RunningServer, open_window: Open, tmp_path: Path
 ) -> None:  # J12, J19
-    expect.set_options(timeout=PATIENCE)
+    expect.set_options(timeout=TIMEOUT)
     ada, bob = open_window(server.url), open_window(server.url)
     ada.locator("[type=file]").set_input_files(PROJ)
     expect(ada.locator(".import [role=status]")).to_contain_text("37 tables · 74,568 rows")
@@ -86,7 +86,7 @@ def test_proj_db_is_imported_edited_in_two_windows_and_exported(
 def test_a_dropped_database_is_imported_and_other_files_are_rejected(
     server: RunningServer, open_window: Open, tmp_path: Path
 ) -> None:  # J19
-    expect.set_options(timeout=PATIENCE)
+    expect.set_options(timeout=TIMEOUT)
     page = open_window(server.url)
     drop(page, "sample.sqlite", small(tmp_path / "sample.db", SAMPLE))
     expect(page.locator(".projects a", has_text="sample")).to_be_visible()
@@ -97,7 +97,7 @@ def test_a_dropped_database_is_imported_and_other_files_are_rejected(
 
 
 def test_each_form_of_an_export_is_downloaded(server: RunningServer, open_window: Open, tmp_path: Path) -> None:  # J19
-    expect.set_options(timeout=PATIENCE)
+    expect.set_options(timeout=TIMEOUT)
     page = open_window(server.url)
     drop(
         page, "forms.db", small(tmp_path / "forms.db", "CREATE TABLE t(a INTEGER PRIMARY KEY); INSERT INTO t VALUES(7)")

@@ -12,7 +12,7 @@ import pytest
 from playwright.sync_api import Page, Playwright, sync_playwright
 
 from scripts.browser import FLAGS, find
-from tests.browser.conftest import PATIENCE
+from tests.browser.conftest import TIMEOUT
 from tests.support.server_process import ROOT, RunningServer
 from tests.support.static_file_host import files
 
@@ -42,7 +42,7 @@ class Device:
         flags = [*FLAGS, "--host-resolver-rules=MAP app.example 127.0.0.1"]
         context = self._playwright.chromium.launch_persistent_context(self._profile, executable_path=find(), args=flags)
         page = context.pages[0]
-        page.set_default_timeout(PATIENCE)
+        page.set_default_timeout(TIMEOUT)
         page.goto(self._address)
         page.wait_for_function("() => window.store")
         yield page
@@ -50,7 +50,7 @@ class Device:
 
     def another_window(self, page: Page) -> Page:
         other = page.context.new_page()
-        other.set_default_timeout(PATIENCE)
+        other.set_default_timeout(TIMEOUT)
         other.goto(self._address)
         other.wait_for_function("() => window.store")
         return other

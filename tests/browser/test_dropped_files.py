@@ -8,7 +8,7 @@ from typing import Any
 
 from playwright.sync_api import Page, expect
 
-from tests.browser.conftest import PATIENCE, Open
+from tests.browser.conftest import TIMEOUT, Open
 from tests.browser.test_console_import import DROP
 from tests.support.foreign_databases import SAMPLE, rows, small
 from tests.support.server_process import RunningServer
@@ -40,7 +40,7 @@ def newest(server: RunningServer, version: int) -> Any:
 
 
 def test_dropped_geojson_is_imported_as_one_commit(demo: RunningServer, open_window: Open) -> None:  # J20
-    expect.set_options(timeout=PATIENCE)
+    expect.set_options(timeout=TIMEOUT)
     page = open_window(f"{demo.url}/demo/?engine=sqljs&user=Ada")
     status = page.get_by_test_id("status")
     expect(status).to_have_attribute("data-connection", "online")
@@ -69,7 +69,7 @@ def test_the_scene_is_downloaded_as_a_plain_database(
 def test_dropped_files_are_imported_by_their_type(
     demo: RunningServer, open_window: Open, tmp_path: Path
 ) -> None:  # J20
-    expect.set_options(timeout=PATIENCE)
+    expect.set_options(timeout=TIMEOUT)
     page = open_window(f"{demo.url}/demo/?engine=sqljs&user=Bob")
     expect(page.get_by_test_id("status")).to_have_attribute("data-connection", "online")
     drop(page, "harbour.db", small(tmp_path / "harbour.db", SAMPLE))

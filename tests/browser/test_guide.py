@@ -16,7 +16,7 @@ from typing import Any
 import pytest
 from playwright.sync_api import Page, expect
 
-from tests.browser.conftest import PATIENCE, Open
+from tests.browser.conftest import TIMEOUT, Open
 from tests.support.server_process import ROOT, RunningServer
 
 PIECE = re.compile(r"^```\w+ ([\w./]+)\n(.*?)^```$", re.MULTILINE | re.DOTALL)
@@ -56,7 +56,7 @@ def server(tmp_path: Path) -> Iterator[RunningServer]:
 
 @pytest.fixture
 def windows(server: RunningServer, open_window: Open) -> tuple[Page, Page]:
-    expect.set_options(timeout=PATIENCE)
+    expect.set_options(timeout=TIMEOUT)
     ada, bob = (open_window(f"{server.url}/notes/") for _ in range(2))
     for page in (ada, bob):
         expect(page.locator("#status")).to_contain_text("online")
@@ -138,7 +138,7 @@ def old(server: RunningServer, method: str, path: str, body: Any = None) -> Any:
 
 
 def test_the_guide_migrates_a_rest_editor_panel_by_panel(moved: RunningServer, open_window: Open) -> None:
-    expect.set_options(timeout=PATIENCE)
+    expect.set_options(timeout=TIMEOUT)
     ada, bob = (open_window(f"{moved.url}/plan/") for _ in range(2))
     expect(ada.locator("li")).to_have_text(["North gate", "South gate"])
     assert old(moved, "PATCH", "/api/labels/north", {"text": "Main gate"}) == {"version": 3}

@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 from playwright.sync_api import Page, expect
 
-from tests.browser.conftest import ENGINES, PATIENCE, Open
+from tests.browser.conftest import ENGINES, TIMEOUT, Open
 from tests.support.server_process import ROOT, ExampleServer
 
 
@@ -37,7 +37,7 @@ def add(page: Page, title: str) -> None:
 
 @pytest.mark.parametrize("engine", ENGINES)
 def test_two_windows_share_a_list(engine: str, tmp_path: Path, open_window: Open) -> None:
-    expect.set_options(timeout=PATIENCE)
+    expect.set_options(timeout=TIMEOUT)
     with SERVERS[engine](tmp_path / "data") as server:
         ada, bob = (open_window(f"{server.url}/examples/hello.html") for _ in range(2))
         for page in (ada, bob):

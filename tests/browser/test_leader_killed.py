@@ -11,7 +11,7 @@ from sharelite.cli.demo import BATCH, CONTRACT, PROJECT
 from sharelite.cli.demo_data import Cities, batches, operations
 from tests.browser.conftest import Open
 from tests.support.cluster_processes import ClusterProcesses, cluster_processes
-from tests.support.cluster_workload import settled
+from tests.support.cluster_workload import wait_until_settled
 from tests.support.scene_editor import Scene
 from tests.support.server_process import ROOT
 
@@ -20,7 +20,7 @@ from tests.support.server_process import ROOT
 def cluster(tmp_path: Path) -> Iterator[ClusterProcesses]:
     with cluster_processes(tmp_path, "--contracts", str(ROOT / "contracts")) as made:
         leader = made.leader()
-        leader.comes(f"/v1/contracts/{CONTRACT}")
+        leader.wait_for_path(f"/v1/contracts/{CONTRACT}")
         project = leader.create(PROJECT, CONTRACT)
         for part in batches(list(operations(Cities(300))), BATCH):
             rows = [[each.op, each.table, list(each.key), dict(each.values)] for each in part]
@@ -47,4 +47,4 @@ def test_a_window_keeps_editing_while_the_leader_is_killed_and_no_edit_is_lost(
     ada.up_to(version + len(sizes))
     assert ada.version == version + len(sizes), "each slider let go is one commit, even across leaders"
     leader.start()
-    settled(cluster)
+    wait_until_settled(cluster)

@@ -12,7 +12,7 @@ from typing import Any
 
 from playwright.sync_api import Page, expect
 
-from tests.browser.conftest import PATIENCE, Open
+from tests.browser.conftest import TIMEOUT, Open
 from tests.support.server_process import ROOT, ExampleServer, RunningServer
 
 PAGE = (ROOT / "docs/login.md").read_text()
@@ -57,7 +57,7 @@ def test_the_page_shows_the_example() -> None:
 
 
 def test_users_log_in_and_have_their_roles(tmp_path: Path, open_window: Open) -> None:  # P12
-    expect.set_options(timeout=PATIENCE)
+    expect.set_options(timeout=TIMEOUT)
     with LoginServer(tmp_path / "data") as server:
         assert server.ask("GET", "/v1/projects")[0] == 401
         ada, ben = (open_window(f"{server.url}/login") for _ in range(2))

@@ -8,14 +8,14 @@ from collections.abc import Iterator
 import pytest
 from playwright.sync_api import Browser, Page, expect
 
-from tests.browser.conftest import PATIENCE, opening
+from tests.browser.conftest import TIMEOUT, opening
 from tests.support.scene_editor import Scene
 from tests.support.server_process import RunningServer
 
 
 @pytest.fixture(scope="module")
 def window(chromium: Browser, demo: RunningServer) -> Iterator[Scene]:
-    expect.set_options(timeout=PATIENCE)
+    expect.set_options(timeout=TIMEOUT)
     with opening(chromium) as open_one:
         yield Scene(open_one(f"{demo.url}/demo/?user=Ada"))
 
@@ -118,7 +118,7 @@ def test_a_panel_in_its_own_window_follows_the_selection_and_edits_the_scene(win
     with window.page.expect_popup() as opened:
         window.find("own-window").click()
     panel: Page = opened.value
-    panel.set_default_timeout(PATIENCE)
+    panel.set_default_timeout(TIMEOUT)
     expect(panel.get_by_test_id("panel")).to_have_attribute("data-row", f"annotation/{city}")
     panel.get_by_test_id("slider:icon.size").fill("27")
     window.shows(city, "size", 27)

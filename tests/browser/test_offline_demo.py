@@ -6,14 +6,14 @@ from pathlib import Path
 
 from playwright.sync_api import Browser
 
-from tests.browser.conftest import PATIENCE
+from tests.browser.conftest import TIMEOUT
 from tests.support.scene_editor import Scene
 from tests.support.server_process import RunningServer
 
 
 def test_the_demo_starts_without_a_server(chromium: Browser, tmp_path: Path) -> None:  # S371, S390
     context = chromium.new_context(viewport={"width": 1100, "height": 640}, reduced_motion="reduce")
-    context.set_default_timeout(PATIENCE)
+    context.set_default_timeout(TIMEOUT)
 
     def opened() -> Scene:
         page = context.new_page()

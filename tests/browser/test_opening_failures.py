@@ -12,11 +12,11 @@ from typing import Any
 import pytest
 from playwright.sync_api import Page, expect
 
-from tests.browser.conftest import PATIENCE, Open
+from tests.browser.conftest import TIMEOUT, Open
 from tests.support.scene_editor import Scene
 from tests.support.server_process import ROOT, RunningServer
 
-expect.set_options(timeout=PATIENCE)
+expect.set_options(timeout=TIMEOUT)
 POINTS: list[list[Any]] = [
     ["i", "route.points", ["r", name], {"_order": name, "lon": 1, "lat": at}] for at, name in enumerate(("a0", "a1"))
 ]

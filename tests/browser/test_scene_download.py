@@ -7,7 +7,7 @@ from typing import Any
 
 from playwright.sync_api import Browser
 
-from tests.browser.conftest import PATIENCE
+from tests.browser.conftest import TIMEOUT
 from tests.support.scene_editor import Scene
 from tests.support.server_process import RunningServer
 
@@ -27,7 +27,7 @@ ENTRIES = "() => performance.getEntriesByType('resource').map((entry) => [entry.
 
 def test_resources_are_preloaded_and_requested_once(chromium: Browser, demo: RunningServer) -> None:  # S106
     page = chromium.new_context().new_page()
-    page.set_default_timeout(PATIENCE)
+    page.set_default_timeout(TIMEOUT)
     asked: Counter[str] = Counter()
     page.on("request", lambda request: asked.update([request.url]))
     page.goto(f"{demo.url}/demo/")
@@ -50,12 +50,12 @@ def test_remote_changes_during_startup_are_kept(chromium: Browser, demo: Running
 
     city = sql("SELECT id FROM annotation ORDER BY population LIMIT 1")["rows"][0][0]
     page = chromium.new_context(reduced_motion="reduce").new_page()
-    page.set_default_timeout(PATIENCE)
+    page.set_default_timeout(TIMEOUT)
     page.add_init_script(HELD)
     page.goto(f"{demo.url}/demo/")
     page.get_by_test_id("ready").wait_for()
     sql(f"""UPDATE annotation SET "icon.size"=21, name='Elsewhere' WHERE id='{city}'""")
-    for _ in range(PATIENCE // 50):  # `wait_for_function` itself needs frames.
+    for _ in range(TIMEOUT // 50):  # `wait_for_function` itself needs frames.
         if page.evaluate("(id) => window.__scene.drawn(id).size", city) == 21:
             break
         page.wait_for_timeout(50)
@@ -69,7 +69,7 @@ def test_remote_changes_during_startup_are_kept(chromium: Browser, demo: Running
 
 def test_a_telephone_shows_the_whole_globe(chromium: Browser, demo: RunningServer) -> None:
     page = chromium.new_context(viewport={"width": 390, "height": 800}, reduced_motion="reduce").new_page()
-    page.set_default_timeout(PATIENCE)
+    page.set_default_timeout(TIMEOUT)
     page.goto(f"{demo.url}/demo/")
     edges = Scene(page).ask("() => [-45, 90].map((lon) => window.__scene.projectPlace(lon, 30))")
     assert all(edge["visible"] and 0 < edge["x"] < 390 for edge in edges), edges
@@ -78,7 +78,7 @@ def test_a_telephone_shows_the_whole_globe(chromium: Browser, demo: RunningServe
 
 def test_a_browser_without_webgl_gets_an_explanation(chromium: Browser, demo: RunningServer) -> None:
     page = chromium.new_context().new_page()
-    page.set_default_timeout(PATIENCE)
+    page.set_default_timeout(TIMEOUT)
     page.add_init_script("HTMLCanvasElement.prototype.getContext = () => null")
     page.goto(f"{demo.url}/demo/")
     told = page.get_by_test_id("failed").inner_text()

@@ -9,7 +9,7 @@ from dataclasses import dataclass
 import pytest
 from playwright.sync_api import Browser, Page, expect
 
-from tests.browser.conftest import PATIENCE, opening
+from tests.browser.conftest import TIMEOUT, opening
 from tests.support.scene_editor import Scene
 from tests.support.server_process import RunningServer
 
@@ -26,7 +26,7 @@ class UserWindows:
         with self.world.page.expect_popup() as opened:
             self.world.find("own-window").click()
         self.panel = opened.value
-        self.panel.set_default_timeout(PATIENCE)
+        self.panel.set_default_timeout(TIMEOUT)
         return self.panel
 
     def close_panel(self) -> None:
@@ -48,11 +48,11 @@ class UserWindows:
 
 @pytest.fixture(scope="module")
 def windows(chromium: Browser, demo: RunningServer) -> Iterator[UserWindows]:
-    expect.set_options(timeout=PATIENCE)
+    expect.set_options(timeout=TIMEOUT)
     with opening(chromium) as open_one:
         page = open_one(f"{demo.url}/demo/?user=Ada&lang=en")
         other = page.context.new_page()
-        other.set_default_timeout(PATIENCE)
+        other.set_default_timeout(TIMEOUT)
         other.goto(page.url)
         yield UserWindows(Scene(page), Scene(other))
 

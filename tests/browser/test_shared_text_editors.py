@@ -9,7 +9,7 @@ from collections.abc import Iterator
 import pytest
 from playwright.sync_api import Page, expect
 
-from tests.browser.conftest import PATIENCE, Open
+from tests.browser.conftest import TIMEOUT, Open
 from tests.support.console_pages import FENCE, ROOT
 from tests.support.http_project import Plan
 from tests.support.server_thread import Serving
@@ -39,7 +39,7 @@ def plan(server: Serving) -> Plan:
 
 @pytest.fixture
 def pages(server: Serving, plan: Plan, script: str, open_window: Open) -> list[Page]:
-    expect.set_options(timeout=PATIENCE)
+    expect.set_options(timeout=TIMEOUT)
     pages = [open_window(f"{server.url}/readyz#{plan.id}") for _ in range(2)]
     for page in pages:
         page.route("**/page.js", lambda route: route.fulfill(body=script, content_type="text/javascript"))

@@ -10,7 +10,7 @@ from typing import Any
 import pytest
 from playwright.sync_api import Browser, Page, expect
 
-from tests.browser.conftest import ENGINES_OF_MAPS, PATIENCE, opening
+from tests.browser.conftest import ENGINES_OF_MAPS, TIMEOUT, opening
 from tests.support.scene_editor import Scene
 from tests.support.server_process import RunningServer
 
@@ -47,20 +47,20 @@ def server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[RunningServer]:
 
 @pytest.fixture(scope="module", params=ENGINES_OF_MAPS)
 def pair(request: pytest.FixtureRequest, chromium: Browser, server: RunningServer) -> Iterator[Pair]:
-    expect.set_options(timeout=PATIENCE)
+    expect.set_options(timeout=TIMEOUT)
     with opening(chromium) as open_one:
 
         def arrive(name: str) -> Person:
             address = f"{server.url}/demo/?engine={request.param}&user={name}"
             page = open_one(address)
             other = page.context.new_page()
-            other.set_default_timeout(PATIENCE)
+            other.set_default_timeout(TIMEOUT)
             other.goto(address)
             world, second = Scene(page), Scene(other)
             world.select(f"city:{world.city(0)}")
             with page.expect_popup() as opened:
                 world.find("own-window").click()
-            opened.value.set_default_timeout(PATIENCE)
+            opened.value.set_default_timeout(TIMEOUT)
             return Person(world, second, opened.value)
 
         yield arrive("Ada"), arrive("Bob")

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from playwright.sync_api import Page, expect
 
-from tests.browser.conftest import PATIENCE, Open
+from tests.browser.conftest import TIMEOUT, Open
 from tests.support.scene_editor import Scene
 from tests.support.server_process import RunningServer
 
@@ -171,7 +171,7 @@ def here(page: Page, field: str, *names: str) -> None:
 def test_a_field_shows_which_user_edits_it_in_a_separate_panel_window(
     windows: tuple[Scene, Scene],
 ) -> None:
-    expect.set_options(timeout=PATIENCE)
+    expect.set_options(timeout=TIMEOUT)
     ada, bob = windows
     city = ada.city(6)
     for window in windows:
@@ -179,7 +179,7 @@ def test_a_field_shows_which_user_edits_it_in_a_separate_panel_window(
     with ada.page.expect_popup() as opened:
         ada.find("own-window").click()
     panel = opened.value
-    panel.set_default_timeout(PATIENCE)
+    panel.set_default_timeout(TIMEOUT)
     panel.get_by_test_id("slider:icon.size").focus()
     here(bob.page, "icon.size", "Ada")
     here(ada.page, "icon.size")

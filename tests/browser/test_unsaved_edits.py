@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from playwright.sync_api import Browser, expect
 
-from tests.browser.conftest import PATIENCE, Open
+from tests.browser.conftest import TIMEOUT, Open
 from tests.support.scene_editor import Scene
 from tests.support.server_process import RunningServer
 
@@ -21,7 +21,7 @@ for (const name of ['locks', 'storage', 'serviceWorker']) Object.defineProperty(
 def test_text_typed_into_a_deleted_place_can_be_saved_after_undo(
     demo: RunningServer, open_window: Open
 ) -> None:  # S244
-    expect.set_options(timeout=PATIENCE)
+    expect.set_options(timeout=TIMEOUT)
     ada, bob = (Scene(open_window(f"{demo.url}/demo/?user={name}&lang=en")) for name in ("Ada", "Bob"))
     city = ada.city(3)
     for window in (ada, bob):
@@ -44,11 +44,11 @@ def test_text_typed_into_a_deleted_place_can_be_saved_after_undo(
 def test_without_browser_storage_the_page_opens_with_a_warning(
     demo: RunningServer, chromium: Browser
 ) -> None:  # S241, S246
-    expect.set_options(timeout=PATIENCE)
+    expect.set_options(timeout=TIMEOUT)
     context = chromium.new_context(viewport={"width": 1100, "height": 640}, reduced_motion="reduce")
     context.add_init_script(WITHOUT_STORAGE)
     page = context.new_page()
-    page.set_default_timeout(PATIENCE)
+    page.set_default_timeout(TIMEOUT)
     page.goto(f"{demo.url}/demo/?lang=en")
     ada = Scene(page)
     expect(ada.find("in-memory")).to_be_visible()

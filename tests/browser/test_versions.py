@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from playwright.sync_api import expect
 
-from tests.browser.conftest import PATIENCE, Open
+from tests.browser.conftest import TIMEOUT, Open
 from tests.support.scene_editor import Scene
 from tests.support.server_process import RunningServer
 
@@ -12,7 +12,7 @@ from tests.support.server_process import RunningServer
 def test_previewing_a_version_is_local_and_restoring_it_is_shared(
     demo: RunningServer, open_window: Open
 ) -> None:  # H10
-    expect.set_options(timeout=PATIENCE)
+    expect.set_options(timeout=TIMEOUT)
     ada, bob = (Scene(open_window(f"{demo.url}/demo/?user={name}&lang=en")) for name in ("Ada", "Bob"))
     city = ada.city(11)
     ada.select(f"city:{city}")

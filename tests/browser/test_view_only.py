@@ -5,14 +5,14 @@ from __future__ import annotations
 import pytest
 from playwright.sync_api import Browser, expect
 
-from tests.browser.conftest import PATIENCE, Open, opening
+from tests.browser.conftest import TIMEOUT, Open, opening
 from tests.support.scene_editor import Scene
 from tests.support.server_process import RunningServer
 
 
 @pytest.fixture
 def view(demo: RunningServer, open_window: Open) -> Scene:
-    expect.set_options(timeout=PATIENCE)
+    expect.set_options(timeout=TIMEOUT)
     return Scene(open_window(f"{demo.url}/demo/?view"))
 
 

@@ -13,7 +13,7 @@ from typing import Any
 import pytest
 from playwright.sync_api import Browser, Page
 
-from tests.browser.conftest import PATIENCE, opening
+from tests.browser.conftest import TIMEOUT, opening
 from tests.support import large_project
 from tests.support.nginx_proxy import caching
 from tests.support.server_process import ROOT, RunningServer
@@ -108,7 +108,7 @@ def test_a_published_folder_is_readable_without_the_server(chromium: Browser, tm
             rows = [["i", "note", [f"n{n}"], {"text": f"{n} " + "x" * 2000}] for n in range(first, first + 2000)]
             assert server.ask("POST", f"/v1/projects/{project}/mutations", {"changes": rows})[0] == 200
         command = [sys.executable, "-m", "sharelite", "publish", "Harbour plan", str(tmp_path / "public"), "--viewer"]
-        subprocess.run([*command, "--url", server.url], check=True, capture_output=True, timeout=PATIENCE)
+        subprocess.run([*command, "--url", server.url], check=True, capture_output=True, timeout=TIMEOUT)
     with files(client=tmp_path / "public/client", public=tmp_path / "public") as host, opening(chromium) as open_one:
         page = open_one(host.url)
         opened = open_viewer(page, "/public/")
@@ -124,7 +124,7 @@ def test_the_viewer_example_of_the_guide_works(page: Page, host: FileHost) -> No
     samples = re.findall(r"^```js\n(.*?)^```$", (ROOT / "docs/projects.md").read_text(), re.MULTILINE | re.DOTALL)
     (sample,) = (sample for sample in samples if "openViewer" in sample)
     # The console also reports that the host has no favicon.
-    with page.expect_console_message(lambda message: message.type == "log", timeout=PATIENCE) as told:
+    with page.expect_console_message(lambda message: message.type == "log", timeout=TIMEOUT) as told:
         page.add_script_tag(type="module", content=sample.replace("https://files.example/large/", "/published/"))
     size = next(host.folders["published"].glob("*.db")).stat().st_size
     assert told.value.text == f"node 0001234, 20 children: {host.sent} of {size} bytes"

@@ -16,7 +16,7 @@ from sharelite.catalog.project_folders import ProjectFolders
 from sharelite.storage.project_summaries import ProjectSummary
 from tests.support.in_process_cluster import InProcessCluster, in_process_cluster
 from tests.support.replicas import gone, texts, write
-from tests.support.server_thread import NOTES, PATIENCE
+from tests.support.server_thread import NOTES, TIMEOUT
 
 
 @pytest.fixture(scope="module")
@@ -49,7 +49,7 @@ def test_a_slow_request_body_times_out_at_any_node(
     limits = structs.replace(backend.settings.limits, body_seconds=0.2)
     monkeypatch.setattr(backend, "settings", structs.replace(backend.settings, limits=limits))
     head = b"POST /v1/projects HTTP/1.1\r\nhost: localhost\r\ncontent-length: 1000\r\n\r\n{"
-    with socket.create_connection(("127.0.0.1", cluster["b"].port), timeout=PATIENCE) as wire:
+    with socket.create_connection(("127.0.0.1", cluster["b"].port), timeout=TIMEOUT) as wire:
         wire.sendall(head)
         assert wire.recv(1000).startswith(b"HTTP/1.1 408 ")
 
@@ -72,10 +72,10 @@ def test_a_client_on_a_follower_gets_its_own_commit_in_its_feed(cluster: InProce
     project = cluster.project()
     with cluster["b"].open(project) as ben, cluster["c"].open(project) as cleo:
         ben.push("n", text="from ben")
-        assert ben.hear()["commits"][0]["id"] == [ben.client, 1]
-        assert cleo.hear()["commits"][0]["changes"][0][1:3] == ["note", ["n"]]
-        ben.say("push", id=[ben.client, 2], changes=[["i", "note", ["n"], {}]])
-        rejected = ben.hear()
+        assert ben.receive()["commits"][0]["id"] == [ben.client, 1]
+        assert cleo.receive()["commits"][0]["changes"][0][1:3] == ["note", ["n"]]
+        ben.send("push", id=[ben.client, 2], changes=[["i", "note", ["n"], {}]])
+        rejected = ben.receive()
         assert (rejected["type"], rejected["code"], rejected["version"]) == ("rejected", "exists", 2)
 
 
@@ -92,7 +92,7 @@ def test_many_pushes_of_one_client_on_a_follower_keep_their_order(cluster: InPro
             ben.push("n", text=str(number))
         seen: list[int] = []
         while len(seen) < 100:
-            seen += [commit["id"][1] for commit in ben.hear()["commits"]]
+            seen += [commit["id"][1] for commit in ben.receive()["commits"]]
         assert seen == list(range(1, 101))
 
 
@@ -100,7 +100,7 @@ def test_deleting_a_project_disconnects_clients_on_every_node(cluster: InProcess
     project = cluster.project("b")
     with cluster["c"].open(project) as cleo:
         assert cluster["b"].http.delete(f"/v1/projects/{project}").status_code == 204
-        assert cleo.hear()["type"] == "goodbye"
+        assert cleo.receive()["type"] == "goodbye"
     for node in "abc":
         gone(cluster, node, project)
 
@@ -166,7 +166,7 @@ def test_a_client_that_switches_nodes_is_not_reset(cluster: InProcessCluster) ->
         threading.Timer(0.3, proceed).start()
         with cluster["b"].open(project, cursor=version) as cleo:
             assert cleo.welcome["version"] == version
-        assert ben.hear()["commits"][0]["v"] == version
+        assert ben.receive()["commits"][0]["v"] == version
 
 
 def test_acknowledged_writes_are_readable_right_after_an_election(tmp_path: Path) -> None:  # K59

@@ -39,7 +39,7 @@ from tests.support.in_process_cluster import InProcessCluster, in_process_cluste
 from tests.support.in_process_workers import InProcessChunkMaker, workers_on
 from tests.support.memory_cluster import MemoryCluster
 from tests.support.pipeline_internals import PipelineInternals
-from tests.support.replicas import away, eventually, gone, settled, spoil, texts, trim, write
+from tests.support.replicas import away, corrupt, eventually, gone, texts, trim, wait_until_settled, write
 from tests.support.write_pipelines import row_digest
 
 
@@ -399,7 +399,7 @@ def test_copied_rows_with_a_wrong_digest_are_rejected(cluster: InProcessCluster,
     created = ["one", *long(cluster, project)]
     write(cluster, "a", project, "one", row="first", counter=31)
     texts(cluster, "c", project, "?level=strict")
-    spoil(cluster, "c", project, log=False)
+    corrupt(cluster, "c", project, log=False)
     wiped(cluster, "b")
     assert sorted(texts(cluster, "b", project, "?level=strict")) == sorted(created)
     assert row_digest(cluster.folder / "a/projects" / project) == row_digest(cluster.folder / "b/projects" / project)
@@ -423,10 +423,10 @@ def test_a_long_diverged_project_is_copied_again(cluster: InProcessCluster, copi
     created = long(cluster, project)
     write(cluster, "a", project, "one", row="first", counter=31)
     texts(cluster, "c", project, "?level=strict")
-    spoil(cluster, "c", project, log=True)
+    corrupt(cluster, "c", project, log=True)
     write(cluster, "a", project, "two", row="m", counter=32)
     eventually(lambda: copied == [project])
-    settled(cluster, "c", project)
+    wait_until_settled(cluster, "c", project)
     assert texts(cluster, "c", project) == [*created, "one", "two"]
     same_everywhere(cluster, project)
 
@@ -505,7 +505,7 @@ def test_a_broken_replica_is_fetched_again_while_its_node_keeps_running(cluster:
     assert texts(cluster, "c", other, f"?at_least={version}") == ["three"]
     assert texts(cluster, "b", project, "?level=strict") == ["one", "two"]
     eventually(lambda: opened.failure is not None)
-    settled(cluster, "c", project)
+    wait_until_settled(cluster, "c", project)
     assert texts(cluster, "c", project) == ["one", "two"]
 
 

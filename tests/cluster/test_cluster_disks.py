@@ -13,8 +13,8 @@ from pathlib import Path
 import pytest
 
 from tests.support.cluster_processes import ClusterProcesses, NodeProcess, cluster_processes
-from tests.support.cluster_workload import Story, settled
-from tests.support.server_process import PATIENCE
+from tests.support.cluster_workload import Workload, wait_until_settled
+from tests.support.server_process import TIMEOUT
 
 RECOVERY_SECONDS = 20.0
 
@@ -56,7 +56,7 @@ def fill(node: NodeProcess) -> Path:
 
 def rejects(node: NodeProcess) -> None:
     """Wait until a node has exited or is no longer ready."""
-    deadline, pause = time.monotonic() + PATIENCE, threading.Event()
+    deadline, pause = time.monotonic() + TIMEOUT, threading.Event()
     while node.alive and node.ask("GET", "/readyz")[0] == 200:
         assert time.monotonic() < deadline
         pause.wait(0.05)
@@ -64,7 +64,7 @@ def rejects(node: NodeProcess) -> None:
 
 @pytest.mark.parametrize("who", ["leader", "follower"])
 def test_a_node_with_a_full_disk_stops_no_other_and_recovers(small: ClusterProcesses, who: str) -> None:  # K83
-    workload = Story(small, patience=1.0)
+    workload = Workload(small, patience=1.0)
     with workload.running():
         workload.until_acked(20)
         leader = small.leader()
@@ -75,7 +75,7 @@ def test_a_node_with_a_full_disk_stops_no_other_and_recovers(small: ClusterProce
         ballast.unlink()
         if not full.alive:
             full.start()
-        settled(small)
+        wait_until_settled(small)
         workload.until_acked(20)
     workload.check()
     small.stop()
@@ -102,7 +102,7 @@ def files(node: NodeProcess, project: str, what: str) -> list[Path]:
     return [path for path in (node.data / "projects" / project).glob(f"{what}.db*") if not path.name.endswith("-shm")]
 
 
-def restart_damaged(cluster: ClusterProcesses, workload: Story, what: str) -> NodeProcess:
+def restart_damaged(cluster: ClusterProcesses, workload: Workload, what: str) -> NodeProcess:
     """Restart a follower on damaged files."""
     leader = cluster.leader()
     victim = next(node for node in cluster.nodes.values() if node is not leader)
@@ -116,18 +116,18 @@ def restart_damaged(cluster: ClusterProcesses, workload: Story, what: str) -> No
 
 @pytest.mark.parametrize("what", ["log", "data"])
 def test_a_project_with_flipped_bits_is_rebuilt(cluster: ClusterProcesses, what: str) -> None:  # K84
-    workload = Story(cluster, patience=2.0)
+    workload = Workload(cluster, patience=2.0)
     with workload.running():
         workload.until_acked(100)
         restart_damaged(cluster, workload, what).wait()
-        settled(cluster)
+        wait_until_settled(cluster)
         workload.until_acked(20)
     workload.check()
     cluster.stop()
     workload.check_files()
 
 
-def damage_while_running(cluster: ClusterProcesses, workload: Story, what: str) -> NodeProcess:
+def damage_while_running(cluster: ClusterProcesses, workload: Workload, what: str) -> NodeProcess:
     """Damage the files of a running follower."""
     leader = cluster.leader()
     victim = next(node for node in cluster.nodes.values() if node is not leader)
@@ -138,25 +138,25 @@ def damage_while_running(cluster: ClusterProcesses, workload: Story, what: str) 
 
 
 def test_flipped_bits_in_a_follower_log_are_detected_on_read(cluster: ClusterProcesses) -> None:  # K84
-    workload = Story(cluster, patience=2.0)
+    workload = Workload(cluster, patience=2.0)
     with workload.running():
         workload.until_acked(100)
         victim = damage_while_running(cluster, workload, "log")
-        victim.comes(f"/v1/projects/{workload.project}/commits?after=0&limit=1000")
-        settled(cluster)
+        victim.wait_for_path(f"/v1/projects/{workload.project}/commits?after=0&limit=1000")
+        wait_until_settled(cluster)
     workload.check()
     cluster.stop()
     workload.check_files()
 
 
 def test_flipped_bits_in_a_follower_database_are_repaired_at_its_next_start(cluster: ClusterProcesses) -> None:  # K84
-    workload = Story(cluster, patience=2.0)
+    workload = Workload(cluster, patience=2.0)
     with workload.running():
         workload.until_acked(100)
         victim = damage_while_running(cluster, workload, "data")
         victim.stop()
         victim.start()
-        settled(cluster)
+        wait_until_settled(cluster)
         workload.until_acked(20)
     workload.check()
     cluster.stop()
@@ -164,11 +164,11 @@ def test_flipped_bits_in_a_follower_database_are_repaired_at_its_next_start(clus
 
 
 def test_a_node_with_flipped_bits_in_its_journal_does_not_start(cluster: ClusterProcesses) -> None:  # K84
-    workload = Story(cluster, patience=2.0)
+    workload = Workload(cluster, patience=2.0)
     with workload.running():
         workload.until_acked(100)
         victim = restart_damaged(cluster, workload, "journal")
-        assert victim.process is not None and victim.process.wait(PATIENCE) != 0
+        assert victim.process is not None and victim.process.wait(TIMEOUT) != 0
         assert re.search(r"raft/\S+\.journal: the record at \d+ (was synced and )?is damaged", victim.log.read_text())
         del cluster.nodes[victim.name]
         workload.until_acked(20)

@@ -19,8 +19,8 @@ import pytest
 
 from sharelite.dbapi import LEGACY_TRANSACTION_CONTROL, OperationalError, OutcomeUnknown, connect
 from tests.support.cluster_processes import ClusterProcesses, cluster_processes, look
-from tests.support.cluster_workload import position, settled
-from tests.support.server_process import PATIENCE
+from tests.support.cluster_workload import position, wait_until_settled
+from tests.support.server_process import TIMEOUT
 
 TABLES = (
     "CREATE TABLE account(id INTEGER PRIMARY KEY, sum INTEGER NOT NULL)",
@@ -47,7 +47,7 @@ class TransferClient(threading.Thread):
         super().__init__(name=f"teller-{seed}")
         self.rng, self.stop = random.Random(seed), stop
         self.rng.shuffle(hosts)
-        self.connection = connect(f"sharelite://{','.join(hosts)}/{project}", timeout=PATIENCE)
+        self.connection = connect(f"sharelite://{','.join(hosts)}/{project}", timeout=TIMEOUT)
         self.outcomes: dict[str, str] = {}
         self.failure: BaseException | None = None
 
@@ -104,8 +104,8 @@ def bank(cluster: ClusterProcesses, hosts: list[str]) -> str:
     assert status == 201, answer
     project = str(answer["id"])
     for node in cluster.running():
-        node.comes(f"/v1/projects/{project}")
-    with connect(f"sharelite://{hosts[-1]}/{project}", timeout=PATIENCE) as created:
+        node.wait_for_path(f"/v1/projects/{project}")
+    with connect(f"sharelite://{hosts[-1]}/{project}", timeout=TIMEOUT) as created:
         for sql in TABLES:
             created.execute(sql)
         created.executemany(
@@ -136,11 +136,11 @@ def run_transfers(cluster: ClusterProcesses, rounds: int, seed: int) -> None:
         cluster[name].kill()
         pause.wait(rng.uniform(0.0, 1.0))
         cluster[name].start()
-        settled(cluster)
+        wait_until_settled(cluster)
     pause.wait(1)
     stop.set()
     for client in clients:
-        client.join(2 * PATIENCE)
+        client.join(2 * TIMEOUT)
         assert not client.is_alive()
         if client.failure is not None:
             raise client.failure
@@ -187,7 +187,7 @@ def test_a_transaction_with_random_values_is_one_version_and_identical_on_every_
     project = bank(cluster, hosts)
     # Another node created the tables. `version` of a new connection is that of its own node, which may lag behind.
     before = commits(cluster, "a", project, 0)[-1]["v"]
-    with connect(f"sharelite://{hosts[0]}/{project}", timeout=PATIENCE) as ann:
+    with connect(f"sharelite://{hosts[0]}/{project}", timeout=TIMEOUT) as ann:
         ann.executemany(MARK, [(str(number), number % ACCOUNTS) for number in range(20)])
         ann.execute("DELETE FROM mark WHERE id IN (SELECT id FROM mark ORDER BY random() LIMIT 5)")
         ann.execute("INSERT OR REPLACE INTO mark SELECT id, account, random(), at FROM mark ORDER BY random() LIMIT 5")
@@ -199,7 +199,7 @@ def test_a_transaction_with_random_values_is_one_version_and_identical_on_every_
     for name in cluster.nodes:
         cluster[name].kill()
     cluster.start()
-    settled(cluster)
+    wait_until_settled(cluster)
     assert {name: commits(cluster, name, project, before) for name in cluster.nodes} == feeds
     kept = [json.dumps(rows(cluster, name, project, "SELECT * FROM mark ORDER BY id")) for name in cluster.nodes]
     assert len(set(kept)) == 1
@@ -249,7 +249,7 @@ def test_a_replaced_leader_does_not_decide_the_outcome_of_a_lost_response(cluste
     project = node.ask("POST", "/v1/projects", {"name": "counter"})[1]["id"]
     proxy, frozen = LossyProxy(node.port), old.raft_pid()
     hosts = f"127.0.0.1:{proxy.port},127.0.0.1:{old.port}"
-    with connect(f"sharelite://{hosts}/{project}", timeout=PATIENCE, autocommit=True) as connection:
+    with connect(f"sharelite://{hosts}/{project}", timeout=TIMEOUT, autocommit=True) as connection:
         connection.execute("CREATE TABLE item(id TEXT PRIMARY KEY, n INTEGER)")
         connection.execute("INSERT INTO item VALUES ('counter', 1)")
         os.kill(frozen, signal.SIGSTOP)

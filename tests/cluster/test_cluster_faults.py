@@ -16,7 +16,7 @@ import pytest
 
 from sharelite.storage.snapshots.manifest import parse_name
 from tests.support.cluster_processes import ClusterProcesses, cluster_processes
-from tests.support.cluster_workload import Story, settled
+from tests.support.cluster_workload import Workload, wait_until_settled
 from tests.support.linearizability import INFINITE, Operation, linearizable
 
 ROUNDS = 10
@@ -26,7 +26,7 @@ RECOVERY_SECONDS = 5.0
 #: Longer than any timeout of a node for messages from others.
 ALONE_SECONDS = 12.0
 #: Background activity while nodes are killed.
-Background = Callable[[Story], AbstractContextManager[object]]
+Background = Callable[[Workload], AbstractContextManager[object]]
 
 
 @pytest.fixture
@@ -43,7 +43,7 @@ def victims(cluster: ClusterProcesses, kind: str, rng: random.Random) -> list[st
 
 
 def rounds(cluster: ClusterProcesses, count: int, seed: int, background: Background = nullcontext) -> None:
-    rng, workload = random.Random(seed), Story(cluster)
+    rng, workload = random.Random(seed), Workload(cluster)
     with workload.running(), background(workload):
         for number in range(count):
             workload.until_acked(20)
@@ -58,7 +58,7 @@ def rounds(cluster: ClusterProcesses, count: int, seed: int, background: Backgro
                 cluster[name].begin()
             for name in down:
                 cluster[name].wait()
-            settled(cluster)
+            wait_until_settled(cluster)
             workload.until_acked(1, RECOVERY_SECONDS)
     workload.check()
     cluster.stop()
@@ -70,7 +70,7 @@ def test_killed_nodes_lose_no_acknowledged_write(cluster: ClusterProcesses) -> N
 
 
 @contextmanager
-def snapshots_wanted(workload: Story) -> Iterator[None]:
+def snapshots_wanted(workload: Workload) -> Iterator[None]:
     """Request the current database from one node after the other."""
     stop, rng = threading.Event(), random.Random(6)
 
@@ -115,7 +115,7 @@ def test_wrong_clocks_lose_no_acknowledged_write(tmp_path: Path) -> None:  # K25
 
 
 @contextmanager
-def clocks_set(workload: Story) -> Iterator[None]:
+def clocks_set(workload: Workload) -> Iterator[None]:
     """Set the time of day of two nodes back and forth every second."""
     stop, jumps = threading.Event(), product(("+40d", "-40d", "+0s"), "bc")
 
@@ -149,7 +149,7 @@ def test_jumping_clocks_lose_no_acknowledged_write(tmp_path: Path) -> None:  # K
 
 
 def test_a_paused_leader_is_replaced_and_serves_no_stale_read(cluster: ClusterProcesses) -> None:  # K65
-    workload = Story(cluster, patience=2.0)
+    workload = Workload(cluster, patience=2.0)
     with workload.running():
         workload.until_acked(20)
         leader = cluster.leader()
@@ -160,13 +160,13 @@ def test_a_paused_leader_is_replaced_and_serves_no_stale_read(cluster: ClusterPr
         finally:
             leader.send(signal.SIGCONT)
         workload.until_acked(20)
-        settled(cluster)
+        wait_until_settled(cluster)
     workload.check()
 
 
 def pause_nodes(cluster: ClusterProcesses, rounds: int, most: float, seed: int) -> None:
     """Pause leaders and followers alternately (SIGSTOP), then let them continue."""
-    rng, workload = random.Random(seed), Story(cluster, patience=2.0)
+    rng, workload = random.Random(seed), Workload(cluster, patience=2.0)
     with workload.running():
         for turn in range(rounds):
             (name,) = victims(cluster, ("follower", "leader")[turn % 2], rng)
@@ -177,7 +177,7 @@ def pause_nodes(cluster: ClusterProcesses, rounds: int, most: float, seed: int) 
             finally:
                 cluster[name].send(signal.SIGCONT)
             workload.until_acked(10)
-            settled(cluster)
+            wait_until_settled(cluster)
     workload.check()
     cluster.stop()
     workload.check_files()
@@ -194,7 +194,7 @@ def test_long_paused_nodes_lose_no_acknowledged_write(cluster: ClusterProcesses)
 
 def test_a_client_ahead_of_a_restarted_node_is_not_reset(cluster: ClusterProcesses) -> None:  # K69
     """One node misses the last commits, and is alone for a while when the cluster restarts."""
-    workload = Story(cluster, patience=2.0)
+    workload = Workload(cluster, patience=2.0)
     with workload.running():
         workload.until_acked(10)
         leader = cluster.leader()
@@ -209,14 +209,14 @@ def test_a_client_ahead_of_a_restarted_node_is_not_reset(cluster: ClusterProcess
         threading.Event().wait(ALONE_SECONDS)
         for node in others:
             node.begin()
-        settled(cluster)
+        wait_until_settled(cluster)
         workload.until_acked(5)
     workload.check()
 
 
 def test_five_nodes_work_without_two(tmp_path: Path) -> None:  # K64
     with cluster_processes(tmp_path, names="abcde") as five:
-        workload = Story(five)
+        workload = Workload(five)
         with workload.running():
             workload.until_acked(20)
             down = victims(five, "two", random.Random(5))
@@ -224,21 +224,21 @@ def test_five_nodes_work_without_two(tmp_path: Path) -> None:  # K64
                 five[name].kill()
             assert workload.until_acked(10) < 25
             five.start(*down)
-            settled(five)
+            wait_until_settled(five)
         workload.check()
         five.stop()
         workload.check_files()
 
 
 def test_a_rolling_restart_fails_no_client_that_retries(cluster: ClusterProcesses) -> None:  # K66
-    workload = Story(cluster)
+    workload = Workload(cluster)
     with workload.running():
         for name in "abc":
             workload.until_acked(10)
             assert cluster[name].ended_well()
             workload.until_acked(5)
             cluster.start(name)
-            settled(cluster)
+            wait_until_settled(cluster)
     workload.check()
 
 

@@ -14,8 +14,8 @@ from pathlib import Path
 import pytest
 
 from tests.support.cluster_processes import ClusterProcesses, NodeProcess, cluster_processes, look, node_address
-from tests.support.cluster_workload import Story, settled
-from tests.support.server_process import PATIENCE
+from tests.support.cluster_workload import Workload, wait_until_settled
+from tests.support.server_process import TIMEOUT
 
 
 @pytest.fixture
@@ -26,7 +26,7 @@ def cluster(tmp_path: Path) -> Iterator[ClusterProcesses]:
 
 @pytest.mark.parametrize("acked", [1, 30])
 def test_a_wiped_node_rejoins_as_a_new_member(cluster: ClusterProcesses, acked: int) -> None:  # K62, K67
-    workload = Story(cluster)
+    workload = Workload(cluster)
     with workload.running():
         workload.until_acked(acked)
         leader = cluster.leader().name
@@ -35,10 +35,10 @@ def test_a_wiped_node_rejoins_as_a_new_member(cluster: ClusterProcesses, acked: 
         shutil.rmtree(cluster[victim].data)
         workload.until_acked(10)
         cluster.start(victim)
-        settled(cluster)
+        wait_until_settled(cluster)
         cluster[victim].stop()
         cluster.start(victim)  # It is a member by now.
-        settled(cluster)
+        wait_until_settled(cluster)
         workload.until_acked(10)
     workload.check()
     assert json.loads((cluster[victim].data / "node.json").read_text())["incarnation"] == 2
@@ -53,15 +53,15 @@ def ready(node: NodeProcess) -> bool:
         return False
 
 
-def restored(cluster: ClusterProcesses, workload: Story, victim: NodeProcess) -> bool:
+def restored(cluster: ClusterProcesses, workload: Workload, victim: NodeProcess) -> bool:
     """Start a node with files from before later acknowledged writes. Returns whether it exited because of that; a
     leader elected in the meantime may not know what the node had acknowledged."""
     victim.kill()
     older = shutil.copytree(victim.data, victim.data.with_name("older"), dirs_exist_ok=True)
     cluster.start(victim.name)
-    settled(cluster)
+    wait_until_settled(cluster)
     workload.until_acked(20)
-    settled(cluster)
+    wait_until_settled(cluster)
     victim.kill()
     shutil.rmtree(victim.data)
     older.rename(victim.data)
@@ -73,17 +73,17 @@ def restored(cluster: ClusterProcesses, workload: Story, victim: NodeProcess) ->
 
 
 def test_a_node_restored_from_an_older_copy_loses_no_data(cluster: ClusterProcesses) -> None:  # K23, K67
-    workload = Story(cluster)
+    workload = Workload(cluster)
     with workload.running():
         workload.until_acked(20)
         victim = cluster[next(name for name in "abc" if name != cluster.leader().name)]
         while not restored(cluster, workload, victim):
-            settled(cluster)
+            wait_until_settled(cluster)
         assert "this node acknowledged entry" in victim.log.read_text()
         workload.until_acked(10)
         shutil.rmtree(victim.data / "raft")
         cluster.start(victim.name)
-        settled(cluster)
+        wait_until_settled(cluster)
         workload.until_acked(10)
     workload.check()
     cluster.stop()
@@ -91,20 +91,20 @@ def test_a_node_restored_from_an_older_copy_loses_no_data(cluster: ClusterProces
 
 
 def test_a_node_joins_and_another_leaves_during_writes(cluster: ClusterProcesses) -> None:  # K67
-    workload = Story(cluster)
+    workload = Workload(cluster)
     with workload.running():
         workload.until_acked(30)
         cluster.addresses["d"] = node_address()
         cluster.nodes["d"] = cluster.made("d", joins=True)
         cluster.start("d")
-        settled(cluster)
+        wait_until_settled(cluster)
         assert {each["node"] for each in members(cluster)} == set("abcd")
         leader = cluster.leader().name
         leaves = next(name for name in "abc" if name != leader)
         assert cluster["d"].ask("POST", "/v1/cluster", {"remove": leaves})[0] == 200
         cluster[leaves].stop()
         del cluster.nodes[leaves]
-        settled(cluster)
+        wait_until_settled(cluster)
         assert {each["node"] for each in members(cluster)} == set("abcd") - {leaves}
         workload.until_acked(10)
         removed(cluster, "d")
@@ -128,7 +128,7 @@ def removed(cluster: ClusterProcesses, name: str) -> None:
 
 
 def reports_removal(gone: NodeProcess) -> None:
-    deadline, status, pause = time.monotonic() + PATIENCE, "", threading.Event()
+    deadline, status, pause = time.monotonic() + TIMEOUT, "", threading.Event()
     while "removed from its cluster" not in status:
         assert time.monotonic() < deadline, status
         pause.wait(0.1)
@@ -145,7 +145,7 @@ def members(cluster: ClusterProcesses) -> list[dict[str, object]]:
 
 def test_leadership_can_be_transferred_to_a_given_node_from_any_node(cluster: ClusterProcesses) -> None:  # K66
     for via in ("leader", "heir", "third"):
-        settled(cluster)
+        wait_until_settled(cluster)
         leader = cluster.leader().name
         successor, third = sorted(set("abc") - {leader})
         place = {"leader": leader, "heir": successor, "third": third}[via]
@@ -156,7 +156,7 @@ def test_leadership_can_be_transferred_to_a_given_node_from_any_node(cluster: Cl
 
 def test_invalid_membership_changes_are_rejected_with_a_reason(cluster: ClusterProcesses) -> None:  # K17, K66
     leader = cluster.leader().name
-    settled(cluster)
+    wait_until_settled(cluster)
     for place in "abc":
         for body, why in (
             ({"transfer": "z"}, "no member z; the cluster has a, b, c"),

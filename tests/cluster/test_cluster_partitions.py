@@ -15,9 +15,9 @@ from pathlib import Path
 import pytest
 
 from tests.support.cluster_processes import ClusterProcesses, cluster_processes, look
-from tests.support.cluster_workload import Story, settled
+from tests.support.cluster_workload import Workload, wait_until_settled
 from tests.support.network_namespaces import Network, network
-from tests.support.server_process import PATIENCE
+from tests.support.server_process import TIMEOUT
 from tests.support.server_thread import NOTES
 
 #: Seconds that a cut lasts, and seconds within which the cluster must accept writes again (5 on an idle machine).
@@ -71,7 +71,7 @@ def cluster(tmp_path: Path, wires: Network) -> Iterator[ClusterProcesses]:
         yield created
 
 
-def isolate_leader(wires: Network, cluster: ClusterProcesses, workload: Story, seconds: float) -> None:
+def isolate_leader(wires: Network, cluster: ClusterProcesses, workload: Workload, seconds: float) -> None:
     """The leader is isolated; the others soon elect a new one."""
     leader = cluster.leader().name
     wires.part(leader, others(cluster, leader))
@@ -80,7 +80,7 @@ def isolate_leader(wires: Network, cluster: ClusterProcesses, workload: Story, s
     pause.wait(seconds)
 
 
-def isolate_all(wires: Network, cluster: ClusterProcesses, workload: Story, seconds: float) -> None:
+def isolate_all(wires: Network, cluster: ClusterProcesses, workload: Workload, seconds: float) -> None:
     leader = cluster.leader().name
     wires.part(*cluster.nodes)
     replaced(cluster, leader, leaderless=True)
@@ -88,7 +88,7 @@ def isolate_all(wires: Network, cluster: ClusterProcesses, workload: Story, seco
     pause.wait(seconds)
 
 
-def leader_cannot_send(wires: Network, cluster: ClusterProcesses, workload: Story, seconds: float) -> None:
+def leader_cannot_send(wires: Network, cluster: ClusterProcesses, workload: Workload, seconds: float) -> None:
     leader = cluster.leader().name
     wires.cut(leader, *others(cluster, leader))
     replaced(cluster, leader)
@@ -96,7 +96,7 @@ def leader_cannot_send(wires: Network, cluster: ClusterProcesses, workload: Stor
     pause.wait(seconds)
 
 
-def leader_cannot_receive(wires: Network, cluster: ClusterProcesses, workload: Story, seconds: float) -> None:
+def leader_cannot_receive(wires: Network, cluster: ClusterProcesses, workload: Workload, seconds: float) -> None:
     """The others still receive the leader's messages, so they elect a new one only if it steps down."""
     leader = cluster.leader().name
     for other in others(cluster, leader):
@@ -106,14 +106,14 @@ def leader_cannot_receive(wires: Network, cluster: ClusterProcesses, workload: S
     pause.wait(seconds)
 
 
-def one_way_between_two(wires: Network, cluster: ClusterProcesses, workload: Story, seconds: float) -> None:
+def one_way_between_two(wires: Network, cluster: ClusterProcesses, workload: Workload, seconds: float) -> None:
     leader = cluster.leader().name
     wires.cut(leader, others(cluster, leader)[0])
     assert workload.until_acked(10) < RECOVERY_SECONDS
     pause.wait(seconds)
 
 
-def flapping(wires: Network, cluster: ClusterProcesses, workload: Story, seconds: float) -> None:
+def flapping(wires: Network, cluster: ClusterProcesses, workload: Workload, seconds: float) -> None:
     rng = random.Random(7)
     for _ in range(int(seconds / FLAP / 2)):
         name = rng.choice(list(cluster.nodes))
@@ -123,7 +123,7 @@ def flapping(wires: Network, cluster: ClusterProcesses, workload: Story, seconds
         pause.wait(FLAP)
 
 
-Cut = Callable[[Network, ClusterProcesses, Story, float], None]
+Cut = Callable[[Network, ClusterProcesses, Workload, float], None]
 CUTS: tuple[Cut, ...] = (
     isolate_leader, isolate_all, leader_cannot_send, leader_cannot_receive, one_way_between_two, flapping,
 )  # fmt: skip
@@ -131,7 +131,7 @@ CUTS: tuple[Cut, ...] = (
 
 def replaced(cluster: ClusterProcesses, leader: str, at: Sequence[str] = (), leaderless: bool = False) -> None:
     """Wait until the nodes `at` (default: all others) have a new leader; with `leaderless`, until they have none."""
-    deadline = time.monotonic() + PATIENCE
+    deadline = time.monotonic() + TIMEOUT
     while True:
         statuses = [look(cluster[other]) for other in at or others(cluster, leader)]
         leads = {None if each is None else each["leads"] for each in statuses}
@@ -146,19 +146,19 @@ def others(cluster: ClusterProcesses, name: str) -> str:
 
 
 def cut_and_heal(wires: Network, cluster: ClusterProcesses, cuts: Sequence[Cut], seconds: float) -> None:
-    workload = Story(cluster, patience=1.5)
+    workload = Workload(cluster, patience=1.5)
     with workload.running():
         for cut in cuts:
             cut(wires, cluster, workload, seconds)
             wires.heal()
             assert workload.until_acked(5) < RECOVERY_SECONDS
-            settled(cluster)
+            wait_until_settled(cluster)
     workload.check()
     cluster.stop()
     workload.check_files()
 
 
-def two_and_three(wires: Network, cluster: ClusterProcesses, workload: Story, seconds: float) -> None:
+def two_and_three(wires: Network, cluster: ClusterProcesses, workload: Workload, seconds: float) -> None:
     """The leader is on the minority side, where no write is acknowledged any more."""
     leader = cluster.leader().name
     rest = others(cluster, leader)
@@ -168,7 +168,7 @@ def two_and_three(wires: Network, cluster: ClusterProcesses, workload: Story, se
     pause.wait(seconds)
 
 
-def three_and_two(wires: Network, cluster: ClusterProcesses, workload: Story, seconds: float) -> None:
+def three_and_two(wires: Network, cluster: ClusterProcesses, workload: Workload, seconds: float) -> None:
     """The leader is on the majority side and keeps leading."""
     leader = cluster.leader().name
     rest = others(cluster, leader)
@@ -178,7 +178,7 @@ def three_and_two(wires: Network, cluster: ClusterProcesses, workload: Story, se
     pause.wait(seconds)
 
 
-def two_one_two(wires: Network, cluster: ClusterProcesses, workload: Story, seconds: float) -> None:
+def two_one_two(wires: Network, cluster: ClusterProcesses, workload: Workload, seconds: float) -> None:
     """Two cuts at once: no side has a majority."""
     leader = cluster.leader().name
     rest = others(cluster, leader)
@@ -187,7 +187,7 @@ def two_one_two(wires: Network, cluster: ClusterProcesses, workload: Story, seco
     pause.wait(seconds)
 
 
-def ring(wires: Network, cluster: ClusterProcesses, workload: Story, seconds: float) -> None:
+def ring(wires: Network, cluster: ClusterProcesses, workload: Workload, seconds: float) -> None:
     """Each node reaches only its two neighbours."""
     names = "".join(cluster.nodes)
     for place, name in enumerate(names):
@@ -231,7 +231,7 @@ def test_the_driver_continues_at_another_host_if_its_own_loses_the_network(wires
     with cluster_processes(tmp_path, *names, network=wires) as cluster, ExitStack() as relays:
         leader = cluster.leader()
         project, (lost, near) = leader.create("plan", NOTES), tuple(others(cluster, leader.name))
-        cluster[lost].comes(f"/v1/projects/{project}")
+        cluster[lost].wait_for_path(f"/v1/projects/{project}")
         for name in (lost, near):
             relay = subprocess.Popen([*wires.inside(name), sys.executable, "-c", RELAY, wires.address(name)])
             relays.enter_context(relay)
@@ -249,7 +249,7 @@ def test_the_driver_continues_at_another_host_if_its_own_loses_the_network(wires
 
 def backlog(wires: Network, cluster: ClusterProcesses, megabytes: int) -> None:
     """An isolated leader has entries that it could not commit, and lacks a large backlog from the others."""
-    workload = Story(cluster, patience=1.5)
+    workload = Workload(cluster, patience=1.5)
     leader = cluster.leader().name
     with workload.running():
         workload.until_acked(10)
@@ -268,9 +268,9 @@ def backlog(wires: Network, cluster: ClusterProcesses, megabytes: int) -> None:
     workload.check_files()
 
 
-def level(cluster: ClusterProcesses, workload: Story, name: str) -> None:
+def level(cluster: ClusterProcesses, workload: Workload, name: str) -> None:
     """Wait until a node is up to date, which a strict read proves."""
-    cluster[name].comes(f"/v1/projects/{workload.project}?level=strict")
+    cluster[name].wait_for_path(f"/v1/projects/{workload.project}?level=strict")
 
 
 def test_an_isolated_leader_catches_up_with_a_large_backlog(wires: Network, cluster: ClusterProcesses) -> None:  # K81

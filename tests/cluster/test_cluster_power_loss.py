@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 
 from tests.support.cluster_processes import ClusterProcesses, NodeProcess, cluster_processes
-from tests.support.cluster_workload import Story, settled
+from tests.support.cluster_workload import Workload, wait_until_settled
 
 #: Bytes. SQLite checkpoints, and hence syncs, only larger write-ahead logs, so a smaller one may be entirely unsynced.
 UNSYNCED = 900 * 4120
@@ -34,7 +34,7 @@ def cut(node: NodeProcess, rng: random.Random) -> None:
 
 @pytest.mark.parametrize("seed", range(2))
 def test_acknowledged_writes_survive_a_power_loss_of_all_nodes(cluster: ClusterProcesses, seed: int) -> None:  # K85
-    rng, workload = random.Random(seed), Story(cluster, patience=2.0)
+    rng, workload = random.Random(seed), Workload(cluster, patience=2.0)
     with workload.running():
         for _ in range(2):
             workload.until_acked(15)
@@ -43,7 +43,7 @@ def test_acknowledged_writes_survive_a_power_loss_of_all_nodes(cluster: ClusterP
             for node in cluster.nodes.values():
                 cut(node, rng)
             cluster.start()
-            settled(cluster)
+            wait_until_settled(cluster)
         workload.until_acked(5)
     workload.check()
     cluster.stop()

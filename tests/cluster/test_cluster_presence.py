@@ -11,7 +11,7 @@ from sharelite.config import Limits
 from sharelite.sync.presence import PresenceFeed
 from sharelite.sync.session_messages import Sender
 from tests.support.in_process_cluster import InProcessCluster, in_process_cluster
-from tests.support.server_thread import Talk
+from tests.support.server_thread import LiveSocket
 
 #: Without keys, every client is an owner.
 LOCAL = {"user": "local", "role": "owner"}
@@ -23,8 +23,8 @@ def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[InProcessClust
         yield created
 
 
-def receive(ws: Talk, kind: str) -> dict[str, Any]:
-    while (message := ws.hear())["type"] != kind:
+def receive(ws: LiveSocket, kind: str) -> dict[str, Any]:
+    while (message := ws.receive())["type"] != kind:
         pass
     return message
 
@@ -33,7 +33,7 @@ def test_presence_is_seen_on_every_node_and_ends_with_its_owner(cluster: InProce
     project = cluster.project()
     with cluster["b"].open(project) as ben:
         with cluster["c"].open(project) as cleo:
-            cleo.say("presence", state={"x": 1})
+            cleo.send("presence", state={"x": 1})
             assert receive(ben, "presence")["peers"] == {cleo.client: {"x": 1}}
         assert receive(ben, "presence")["peers"] == {cleo.client: None}
 
@@ -41,8 +41,8 @@ def test_presence_is_seen_on_every_node_and_ends_with_its_owner(cluster: InProce
 def test_new_clients_see_the_users_of_other_nodes(cluster: InProcessCluster) -> None:  # K63
     project = cluster.project()
     with cluster["b"].open(project) as ben:
-        ben.say("presence", state="here")
-        ben.say("ping")
+        ben.send("presence", state="here")
+        ben.send("ping")
         receive(ben, "pong")
         with cluster["c"].open(project) as cleo:
             received = receive(cleo, "presence")
@@ -52,7 +52,7 @@ def test_new_clients_see_the_users_of_other_nodes(cluster: InProcessCluster) -> 
 def test_a_signal_reaches_the_clients_of_every_node(cluster: InProcessCluster) -> None:  # K63
     project = cluster.project()
     with cluster["a"].open(project) as ann, cluster["b"].open(project) as ben, cluster["c"].open(project) as cleo:
-        ben.say("signal", topic="look", data=[1, 2])
+        ben.send("signal", topic="look", data=[1, 2])
         for other in (ann, cleo):
             received = receive(other, "signal")
             assert (received["from"], received["by"], received["data"]) == (ben.client, LOCAL, [1, 2])

@@ -14,8 +14,8 @@ import pytest
 import sharelite
 from sharelite.dbapi import Connection, OperationalError, connect
 from tests.support.cluster_processes import ClusterProcesses, NodeProcess, cluster_processes
-from tests.support.cluster_workload import settled
-from tests.support.server_process import PATIENCE
+from tests.support.cluster_workload import wait_until_settled
+from tests.support.server_process import TIMEOUT
 
 INSERT = "INSERT INTO item(id, part) VALUES (?, ?)"
 COUNT = "SELECT count(*), count(DISTINCT id) FROM item"
@@ -37,10 +37,10 @@ def project(cluster: ClusterProcesses) -> str:
     assert status == 201, answer
     created = str(answer["id"])
     for node in cluster.running():
-        node.comes(f"/v1/projects/{created}")
-    with connect(url(cluster, created), timeout=PATIENCE) as ann:
+        node.wait_for_path(f"/v1/projects/{created}")
+    with connect(url(cluster, created), timeout=TIMEOUT) as ann:
         ann.execute("CREATE TABLE item(id INTEGER PRIMARY KEY, part TEXT)")
-    settled(cluster)
+    wait_until_settled(cluster)
     return created
 
 
@@ -64,7 +64,7 @@ def when_written(cluster: ClusterProcesses, project: str, killed: str) -> thread
     """Kill a node as soon as the first rows exist."""
 
     def run() -> None:
-        with connect(url(cluster, project, *[name for name in "abc" if name != killed]), timeout=PATIENCE) as bob:
+        with connect(url(cluster, project, *[name for name in "abc" if name != killed]), timeout=TIMEOUT) as bob:
             while bob.execute(COUNT).fetchone() == (0, 0):
                 threading.Event().wait(0.005)
         cluster[killed].kill()
@@ -81,10 +81,10 @@ def test_a_bulk_insert_survives_the_loss_of_the_leader_without_duplicates(
 ) -> None:  # D6, D7
     leader = cluster.leader().name
     first = leader if at == "leader" else followers(cluster)[0]
-    ann = connect(url(cluster, project, first), timeout=PATIENCE, autocommit=True)
+    ann = connect(url(cluster, project, first), timeout=TIMEOUT, autocommit=True)
     killer = when_written(cluster, project, leader)
     done = ann.executemany(INSERT, ((number, "x" * 50) for number in range(40_000)))
-    killer.join(PATIENCE)
+    killer.join(TIMEOUT)
     assert not cluster[leader].alive
     assert done.rowcount in (40_000, -1)  # -1: the count was lost with a response.
     assert ann.execute(COUNT).fetchone() == (40_000, 40_000)
@@ -93,7 +93,7 @@ def test_a_bulk_insert_survives_the_loss_of_the_leader_without_duplicates(
 
 def test_a_transaction_lost_with_the_leader_can_be_repeated(cluster: ClusterProcesses, project: str) -> None:  # D6, Q21
     leader = cluster.leader()
-    ann = connect(url(cluster, project, followers(cluster)[0]), timeout=PATIENCE)
+    ann = connect(url(cluster, project, followers(cluster)[0]), timeout=TIMEOUT)
 
     def sets() -> Iterator[tuple[int, str]]:
         for number in range(3000):
@@ -116,7 +116,7 @@ def test_a_connection_keeps_its_statements_and_writes_at_another_node(
     cluster: ClusterProcesses, project: str
 ) -> None:  # D6, D8, D18, Q22
     other = secrets.token_hex(8)
-    ann = connect(url(cluster, project, *followers(cluster)), timeout=PATIENCE, autocommit=True)
+    ann = connect(url(cluster, project, *followers(cluster)), timeout=TIMEOUT, autocommit=True)
     ann.execute("HA CREATE DB ?", (other,))
     ann.execute("HA USE ?; CREATE TABLE item(id INTEGER PRIMARY KEY, part TEXT)", (other,))
     for number in range(3):
@@ -132,7 +132,7 @@ def test_a_connection_keeps_its_statements_and_writes_at_another_node(
         assert used(cluster, ann) is not was and ann.execute("SELECT max(id) FROM item").fetchone() == (100 + number,)
         ann.execute("DELETE FROM item WHERE id >= 100")
         was.start()
-        settled(cluster)
+        wait_until_settled(cluster)
     ann.execute(f"CREATE TABLE made_by_{cluster.leader().name}(id INTEGER PRIMARY KEY)")
     ann.close()
 
@@ -141,7 +141,7 @@ def test_a_feed_delivers_each_commit_once_while_nodes_are_killed(
     cluster: ClusterProcesses, project: str
 ) -> None:  # D10
     leader, (mine, third) = cluster.leader().name, followers(cluster)
-    ann = connect(url(cluster, project, third), timeout=PATIENCE, autocommit=True)
+    ann = connect(url(cluster, project, third), timeout=TIMEOUT, autocommit=True)
     after = ann.version
 
     def write() -> None:
@@ -150,7 +150,7 @@ def test_a_feed_delivers_each_commit_once_while_nodes_are_killed(
                 cluster[mine].kill()
             if number == 100:
                 cluster[mine].start()
-                settled(cluster)
+                wait_until_settled(cluster)
                 cluster[leader].kill()
             ann.execute(INSERT, (number, "x"))
 
@@ -159,7 +159,7 @@ def test_a_feed_delivers_each_commit_once_while_nodes_are_killed(
         async with aclosing(sharelite.feed(url(cluster, project, mine, leader), after=after)) as commits:
             writing = asyncio.create_task(asyncio.to_thread(write))
             while len(received) < 150:
-                commit = await asyncio.wait_for(anext(commits), 2 * PATIENCE)
+                commit = await asyncio.wait_for(anext(commits), 2 * TIMEOUT)
                 received.append((commit.version, commit.changes[0].key[0]))
             await writing
         return received

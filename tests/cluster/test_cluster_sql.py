@@ -15,7 +15,7 @@ import sharelite
 from sharelite.dbapi import Connection, OperationalError, ProgrammingError, connect
 from sharelite.sql.transaction_lease import LeaseTerms
 from tests.support.in_process_cluster import InProcessCluster, in_process_cluster
-from tests.support.server_thread import PATIENCE
+from tests.support.server_thread import TIMEOUT
 from tests.support.sql_websocket import sql_socket
 from tests.unit.project.test_search import trees
 
@@ -39,7 +39,7 @@ def led_by_a(cluster: InProcessCluster) -> Iterator[None]:
 
 def until(condition: Callable[[], bool]) -> None:
     pause = threading.Event()
-    for _ in range(int(PATIENCE * 100)):
+    for _ in range(int(TIMEOUT * 100)):
         if condition():
             return
         pause.wait(0.01)
@@ -47,7 +47,7 @@ def until(condition: Callable[[], bool]) -> None:
 
 
 def at(cluster: InProcessCluster, node: str, project: str, **options: Any) -> Connection:
-    return connect(f"sharelite://127.0.0.1:{cluster[node].port}/{project}", timeout=PATIENCE, **options)
+    return connect(f"sharelite://127.0.0.1:{cluster[node].port}/{project}", timeout=TIMEOUT, **options)
 
 
 def sql_project(cluster: InProcessCluster) -> str:
@@ -179,7 +179,7 @@ def test_a_commit_interrupted_by_a_leader_change_can_be_retried(cluster: InProce
     until(lambda: bool(cluster.memory._held))
     cluster.memory.elect("c")
     cluster.memory.release()
-    committing.join(PATIENCE)
+    committing.join(TIMEOUT)
     assert not committing.is_alive()
     code = outcomes[0]
     rows = at(cluster, "c", project).execute(ALL).fetchall()
@@ -262,7 +262,7 @@ def test_a_feed_that_switches_nodes_waits_for_a_lagging_node(cluster: InProcessC
             async with aclosing(sharelite.feed(url, after=ann.version)) as commits:
                 pending = asyncio.ensure_future(anext(commits))
                 await asyncio.to_thread(ann.execute, INSERT, ("b", "two"))
-                first = await asyncio.wait_for(pending, PATIENCE)
+                first = await asyncio.wait_for(pending, TIMEOUT)
             with pytest.raises(OperationalError) as ahead:
                 await anext(sharelite.feed(url, after=ann.version + 1))
             return [first.version, ahead.value.code == "reset"]

@@ -14,8 +14,8 @@ import pytest
 
 from scripts.strace import find
 from tests.support.cluster_processes import ClusterProcesses, NodeProcess, cluster_processes
-from tests.support.cluster_workload import Story, settled
-from tests.support.server_process import PATIENCE
+from tests.support.cluster_workload import Workload, wait_until_settled
+from tests.support.server_process import TIMEOUT
 from tests.support.server_thread import NOTES
 
 #: Injection requires the permission to trace processes, which not every test machine grants.
@@ -46,7 +46,7 @@ def cannot_sync(pid: int, when: str) -> Iterator[None]:
         yield
     finally:
         tracer.terminate()
-        tracer.communicate(timeout=PATIENCE)
+        tracer.communicate(timeout=TIMEOUT)
 
 
 def chosen(cluster: ClusterProcesses, who: str) -> NodeProcess:
@@ -56,7 +56,7 @@ def chosen(cluster: ClusterProcesses, who: str) -> NodeProcess:
 
 def ended(node: NodeProcess) -> None:
     """Wait until the node has exited, and check that it logged the reason."""
-    assert node.process is not None and node.process.wait(PATIENCE) == 1
+    assert node.process is not None and node.process.wait(TIMEOUT) == 1
     output = node.log.read_text()
     assert "this cluster node has stopped" in output and ("Input/output error" in output or "IOError" in output), output
 
@@ -67,7 +67,7 @@ def test_a_node_whose_journal_cannot_be_synced_exits_without_data_loss(
     cluster: ClusterProcesses, who: str, when: str
 ) -> None:
     # K11, K88
-    workload = Story(cluster, patience=1.0)
+    workload = Workload(cluster, patience=1.0)
     with workload.running():
         workload.until_acked(20)
         node = chosen(cluster, who)
@@ -75,7 +75,7 @@ def test_a_node_whose_journal_cannot_be_synced_exits_without_data_loss(
             ended(node)
         assert workload.until_acked(10) < RECOVERY_SECONDS
         node.start()
-        settled(cluster)
+        wait_until_settled(cluster)
         workload.until_acked(10)
     workload.check()
     cluster.stop()
@@ -86,7 +86,7 @@ def test_a_node_whose_journal_cannot_be_synced_exits_without_data_loss(
 def test_a_node_whose_projects_cannot_be_synced_exits_without_data_loss(
     cluster: ClusterProcesses, when: str
 ) -> None:  # K88
-    workload = Story(cluster, patience=1.0)
+    workload = Workload(cluster, patience=1.0)
     with workload.running():
         workload.until_acked(20)
         node = chosen(cluster, "follower")
@@ -96,8 +96,8 @@ def test_a_node_whose_projects_cannot_be_synced_exits_without_data_loss(
             ended(node)
         assert workload.until_acked(10) < RECOVERY_SECONDS
         node.start()
-        settled(cluster)
-        node.comes(f"/v1/projects/{created}?level=strict")
+        wait_until_settled(cluster)
+        node.wait_for_path(f"/v1/projects/{created}?level=strict")
         workload.until_acked(10)
     workload.check()
     cluster.stop()

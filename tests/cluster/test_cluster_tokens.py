@@ -131,8 +131,8 @@ def test_a_token_is_renewed_at_a_follower(secured: ClusterWithKeys) -> None:  # 
     project, node = secured.project, secured.followers[0]
     with secured.cluster[node].open(project, secured.make("eve", {project: "reader"})) as ws:
         ws.push("e", text="x")
-        assert ws.hear()["code"] == "forbidden"
-        ws.say("auth", token=secured.make("eve", {project: "editor"}))
-        assert ws.hear()["type"] == "rights"
-        ws.say("push", id=[ws.client, 2], acked=1, changes=[["i", "note", ["e"], {}]])
-        assert ws.hear()["commits"][0]["by"] == "eve"
+        assert ws.receive()["code"] == "forbidden"
+        ws.send("auth", token=secured.make("eve", {project: "editor"}))
+        assert ws.receive()["type"] == "rights"
+        ws.send("push", id=[ws.client, 2], acked=1, changes=[["i", "note", ["e"], {}]])
+        assert ws.receive()["commits"][0]["by"] == "eve"

@@ -17,7 +17,7 @@ from tests.support.import_export import imported
 from tests.support.in_process_cluster import InProcessCluster, in_process_cluster
 from tests.support.memory_cluster import MemoryCluster
 from tests.support.pipeline_internals import PipelineInternals
-from tests.support.replicas import doubts, eventually, opened, settled, spoil, texts, write
+from tests.support.replicas import corrupt, eventually, opened, pending_comparisons, texts, wait_until_settled, write
 from tests.support.server_thread import NOTES
 from tests.support.write_pipelines import row_digest
 
@@ -69,9 +69,9 @@ def test_a_follower_with_wrong_rows_rebuilds_them_from_its_log(cluster: InProces
     project = cluster.project()
     write(cluster, "a", project, "one")
     texts(cluster, "c", project, "?level=strict")
-    spoil(cluster, "c", project, log=False)
+    corrupt(cluster, "c", project, log=False)
     write(cluster, "a", project, "two", row="m", counter=2)
-    settled(cluster, "c", project)
+    wait_until_settled(cluster, "c", project)
 
 
 @pytest.mark.parametrize("node", "bc")
@@ -79,10 +79,10 @@ def test_a_follower_with_a_wrong_log_fetches_it_again(cluster: InProcessCluster,
     project = cluster.project()
     write(cluster, "a", project, "one")
     texts(cluster, node, project, "?level=strict")
-    spoil(cluster, node, project, log=True)
+    corrupt(cluster, node, project, log=True)
     write(cluster, "a", project, "two", row="m", counter=2)
     eventually(lambda: (cluster.folder / node / "projects" / project / "log.db.diverged").exists())
-    settled(cluster, node, project)
+    wait_until_settled(cluster, node, project)
     assert texts(cluster, node, project) == ["one", "two"]
     assert row_digest(cluster.folder / node / "projects" / project) == row_digest(
         cluster.folder / "a/projects" / project
@@ -101,11 +101,11 @@ def test_a_repaired_node_searches_the_correct_rows(cluster: InProcessCluster) ->
 
     write(cluster, "a", project, "one")
     texts(cluster, "c", project, "?level=strict")
-    spoil(cluster, "c", project, log=True)
+    corrupt(cluster, "c", project, log=True)
     assert found("bad") == 1
     write(cluster, "a", project, "two", row="m", counter=2)
     eventually(lambda: (cluster.folder / "c" / "projects" / project / "log.db.diverged").exists())
-    settled(cluster, "c", project)
+    wait_until_settled(cluster, "c", project)
     assert (found("bad"), found("one"), found("two")) == (0, 1, 1)
 
 
@@ -115,11 +115,11 @@ def test_a_diverged_leader_steps_down_and_fetches_the_project(cluster: InProcess
     (leader,) = [node for node in "abc" if cluster.node(node).cluster.leading]
     for node in set("abc") - {leader}:
         texts(cluster, node, project, "?level=strict")
-    spoil(cluster, leader, project, log=True)
+    corrupt(cluster, leader, project, log=True)
     write(cluster, leader, project, "two", row="m", counter=2)
     eventually(lambda: (cluster.folder / leader / "projects" / project / "log.db.diverged").exists())
     eventually(lambda: not cluster.node(leader).cluster.leading)
-    settled(cluster, leader, project)
+    wait_until_settled(cluster, leader, project)
     assert texts(cluster, leader, project) == ["one", "two"]
     assert write(cluster, leader, project, "three", row="k", counter=3) == 4
 
@@ -131,7 +131,7 @@ def test_a_log_without_a_synced_entry_is_detected_and_fetched(cluster: InProcess
     PipelineInternals(cluster.run("c", opened(cluster, "c", project))).forget_version(2)
     write(cluster, "a", project, "two", row="m", counter=2)
     eventually(lambda: (cluster.folder / "c" / "projects" / project / "log.db.diverged").exists())
-    settled(cluster, "c", project)
+    wait_until_settled(cluster, "c", project)
     assert texts(cluster, "c", project) == ["one", "two"]
 
 
@@ -140,7 +140,7 @@ def test_a_project_without_a_majority_is_unavailable_on_every_node(cluster: InPr
     write(cluster, "a", project, "one")
     for node in "bc":
         texts(cluster, node, project, "?level=strict")
-        spoil(cluster, node, project, log=True)
+        corrupt(cluster, node, project, log=True)
     PipelineInternals(cluster.run("c", opened(cluster, "c", project))).damage_log((b"bad", b"odd"))
     write(cluster, "a", project, "two", row="m", counter=2)
     for node in "abc":
@@ -153,7 +153,7 @@ def test_a_project_without_a_majority_is_unavailable_on_every_node(cluster: InPr
     answer = choose(cluster, "c", project, "a")
     assert answer.status_code == 200, answer.text
     for node in "bc":
-        settled(cluster, node, project)
+        wait_until_settled(cluster, node, project)
     for node in "abc":
         eventually(lambda node=node: cluster[node].http.get("/readyz").status_code == 200)  # type: ignore[misc]
         assert texts(cluster, node, project, "?level=strict") == ["one", "two"]
@@ -212,10 +212,10 @@ def test_nodes_that_have_left_do_not_count(tmp_path: Path) -> None:  # K70
                 cluster.serving.pop(node).stop()
             wrong = next(node for node in cluster.serving if node != first)
             texts(cluster, wrong, project, "?level=strict")
-            spoil(cluster, wrong, project, log=True)
+            corrupt(cluster, wrong, project, log=True)
             write(cluster, first, project, "two", row="m", counter=2)
             eventually(lambda: (cluster.folder / wrong / "projects" / project / "log.db.diverged").exists())
-            eventually(lambda: cluster.run(wrong, doubts(cluster.node(wrong).divergence)) == 0)
+            eventually(lambda: cluster.run(wrong, pending_comparisons(cluster.node(wrong).divergence)) == 0)
             assert texts(cluster, wrong, project, "?level=strict") == ["one", "two"]
             cluster.serving.pop(next(node for node in cluster.serving if node not in (first, wrong))).stop()
             sample = small(tmp_path / "sample.db", SAMPLE)

@@ -23,18 +23,18 @@ from tests.cluster.test_divergence import word
 from tests.support.in_process_cluster import InProcessCluster, in_process_cluster
 from tests.support.memory_cluster import MemoryCluster
 from tests.support.pipeline_internals import PipelineInternals
-from tests.support.replicas import eventually, opened, settled, texts, write
+from tests.support.replicas import eventually, opened, texts, wait_until_settled, write
 from tests.support.write_pipelines import databases, new_pipeline, publisher
 
 #: The row fills a page except for its last bytes, which are unused.
 LONG = "x" * 4100
 #: Create snapshots only on request.
-SELDOM = SnapshotPolicy(quiet=1e6, every=1e6, behind=1e6)
+NO_AUTOMATIC_SNAPSHOTS = SnapshotPolicy(quiet=1e6, every=1e6, behind=1e6)
 
 
 @pytest.fixture
 def cluster(tmp_path: Path) -> Iterator[InProcessCluster]:
-    with in_process_cluster(tmp_path, snapshots=SELDOM) as created:
+    with in_process_cluster(tmp_path, snapshots=NO_AUTOMATIC_SNAPSHOTS) as created:
         yield created
 
 
@@ -138,7 +138,7 @@ def test_a_follower_with_a_different_byte_fetches_the_project_again(cluster: InP
     write(cluster, "a", project, "one", row="n", counter=2)
     assert publish(cluster, project) == 200
     eventually(lambda: (cluster.folder / node / "projects" / project / "log.db.diverged").exists())
-    settled(cluster, node, project)
+    wait_until_settled(cluster, node, project)
     write(cluster, "a", project, "two", row="n", counter=3)
     assert publish(cluster, project) == 200
     assert_same_snapshot(cluster, project, "two")
@@ -154,7 +154,7 @@ def test_a_snapshot_reveals_a_damaged_page_of_a_follower(cluster: InProcessClust
     write(cluster, "a", project, "one", row="n", counter=2)
     assert publish(cluster, project) == 200
     eventually(lambda: (cluster.folder / node / "projects" / project / "log.db.diverged").exists())
-    settled(cluster, node, project)
+    wait_until_settled(cluster, node, project)
     write(cluster, "a", project, "two", row="n", counter=3)
     assert publish(cluster, project) == 200
     assert_same_snapshot(cluster, project, "two")
@@ -166,7 +166,7 @@ def test_a_leader_with_a_different_byte_publishes_no_snapshot(cluster: InProcess
     write(cluster, "a", project, "one", row="n", counter=2)
     assert publish(cluster, project) == 503
     eventually(lambda: (cluster.folder / node / "projects" / project / "log.db.diverged").exists())
-    settled(cluster, node, project)
+    wait_until_settled(cluster, node, project)
     eventually(lambda: publish(cluster, project) == 200)
     assert_same_snapshot(cluster, project, "one")
 

@@ -13,7 +13,7 @@ import pytest
 from sharelite.cluster.replication.catch_up import PAGE_BYTES
 from tests.support.in_process_cluster import InProcessCluster, in_process_cluster
 from tests.support.pipeline_internals import PipelineInternals
-from tests.support.replicas import away, eventually, hold_back, opened, settled, spoil, texts, trim, write
+from tests.support.replicas import away, corrupt, eventually, hold_back, opened, texts, trim, wait_until_settled, write
 
 
 @pytest.fixture
@@ -48,7 +48,7 @@ def test_a_node_killed_during_a_repair_never_serves_a_partial_project(
     node, folder, killed = followers(cluster)[0], cluster.folder, tmp_path / "killed"
     texts(cluster, node, project, "?level=strict")
     trim(cluster, *"abc")
-    spoil(cluster, node, project, log=True)
+    corrupt(cluster, node, project, log=True)
     with hold_back(cluster, "log", lambda content: content[0] == project and content[1] >= 3 * pages) as waits:
         write(cluster, "a", project, "last", row="r4", counter=4)
         assert waits.wait(60)
@@ -62,7 +62,7 @@ def test_a_node_killed_during_a_repair_never_serves_a_partial_project(
         assert "is being copied from other nodes" in cluster[node].http.get("/readyz").text
     eventually(lambda: status(cluster, node, project) == 200)
     assert rows(cluster, node, project) == ["o", "x", "y", "l"]
-    settled(cluster, node, project)
+    wait_until_settled(cluster, node, project)
 
 
 def test_a_project_whose_files_are_missing_is_fetched_at_its_next_use(cluster: InProcessCluster) -> None:  # K289

@@ -10,14 +10,14 @@ from typing import Any
 import pytest
 
 from sharelite.cluster.replication import peer_snapshots
-from tests.cluster.test_identical_snapshots import SELDOM
+from tests.cluster.test_identical_snapshots import NO_AUTOMATIC_SNAPSHOTS
 from tests.support.in_process_cluster import InProcessCluster, in_process_cluster
 from tests.support.replicas import away, eventually, texts, write
 
 
 @pytest.fixture
 def cluster(tmp_path: Path) -> Iterator[InProcessCluster]:
-    with in_process_cluster(tmp_path, snapshots=SELDOM) as created:
+    with in_process_cluster(tmp_path, snapshots=NO_AUTOMATIC_SNAPSHOTS) as created:
         yield created
 
 

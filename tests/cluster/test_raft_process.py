@@ -23,7 +23,7 @@ from sharelite.cluster.raft.process_pipe import Setup
 from sharelite.cluster.raft.raft_client import RaftClient
 from sharelite.cluster.raft_port import RECORD_LIMIT, Member, MembershipRejected, Proposal, RaftNotLeader, RaftPort
 from sharelite.errors import TooLarge, Unavailable
-from tests.support.raft_processes import KEY, PATIENCE, RealCluster, Told
+from tests.support.raft_processes import KEY, TIMEOUT, RealCluster, RecordingOwner
 
 
 @pytest.fixture
@@ -40,9 +40,9 @@ def test_all_nodes_receive_the_same_records(cluster: RealCluster) -> None:  # K1
     leader = cluster.leader()
     sent = [b"%d" % number for number in range(500)]
     done = [cluster.handles[leader].propose(payload) for payload in sent]
-    assert [future.result(PATIENCE) for future in done] == ["committed"] * 500
+    assert [future.result(TIMEOUT) for future in done] == ["committed"] * 500
     assert cluster.told[leader].payloads == sent
-    assert cluster.handles[other(cluster, leader)].propose(b"no").result(PATIENCE) == "not_leader"
+    assert cluster.handles[other(cluster, leader)].propose(b"no").result(TIMEOUT) == "not_leader"
     cluster.level(sent[-1])
     assert {tuple(owner.payloads) for owner in cluster.told.values()} == {tuple(sent)}
 
@@ -75,7 +75,7 @@ def test_a_restarted_node_receives_the_trim_first(cluster: RealCluster) -> None:
         cluster.write(payload)
     upto = cluster.told[leader].records[1][0]
     cluster.handles[leader].trim(upto, b"manifest of b")
-    assert cluster.handles[leader].status().result(PATIENCE).trimmed == upto
+    assert cluster.handles[leader].status().result(TIMEOUT).trimmed == upto
     cluster.handles[leader].stop()
     again = cluster.start(leader)
     again.wait(lambda: b"c" in again.payloads)
@@ -86,12 +86,12 @@ def test_a_late_node_gets_the_manifest_and_later_records(cluster: RealCluster) -
     leader = cluster.leader()
     for _ in range(7):  # Several segments, so that old ones are deleted.
         done = [cluster.handles[leader].propose(os.urandom(1000)) for _ in range(100)]
-        assert {future.result(PATIENCE) for future in done} == {"committed"}
+        assert {future.result(TIMEOUT) for future in done} == {"committed"}
     upto = cluster.told[leader].records[-1][0]
     cluster.handles[leader].trim(upto, b"so far")
-    assert cluster.handles[leader].status().result(PATIENCE).first > 2
+    assert cluster.handles[leader].status().result(TIMEOUT).first > 2
     late = cluster.join()
-    cluster.handles[leader].add(cluster.members[late]).result(PATIENCE)
+    cluster.handles[leader].add(cluster.members[late]).result(TIMEOUT)
     cluster.write(b"after")
     cluster.level(b"after", late)
     assert cluster.told[late].manifests == [(upto, b"so far")]
@@ -103,14 +103,14 @@ def test_members_are_changed_one_at_a_time(cluster: RealCluster) -> None:  # K17
     handle = cluster.handles[leader]
     out = other(cluster, leader)
     with pytest.raises(MembershipRejected):
-        handle.remove(cluster.members[leader].node).result(PATIENCE)
+        handle.remove(cluster.members[leader].node).result(TIMEOUT)
     with pytest.raises(MembershipRejected):
-        handle.add(cluster.members[out]).result(PATIENCE)
+        handle.add(cluster.members[out]).result(TIMEOUT)
     with pytest.raises(RaftNotLeader):
-        cluster.handles[out].remove(cluster.members[leader].node).result(PATIENCE)
-    handle.remove(cluster.members[out].node).result(PATIENCE)
+        cluster.handles[out].remove(cluster.members[leader].node).result(TIMEOUT)
+    handle.remove(cluster.members[out].node).result(TIMEOUT)
     cluster.handles.pop(out).stop()
-    assert len(handle.status().result(PATIENCE).members) == 2
+    assert len(handle.status().result(TIMEOUT).members) == 2
     cluster.write(b"with two")
 
 
@@ -122,9 +122,9 @@ def test_a_wiped_raft_node_rejoins_as_a_new_member(cluster: RealCluster) -> None
     cluster.handles.pop(wiped).stop()
     back = cluster.join(incarnation=2, node=cluster.members[wiped].node)
     with pytest.raises(MembershipRejected, match="remove it first"):
-        handle.add(cluster.members[back]).result(PATIENCE)
-    handle.remove(cluster.members[wiped].node).result(PATIENCE)
-    handle.add(cluster.members[back]).result(PATIENCE)
+        handle.add(cluster.members[back]).result(TIMEOUT)
+    handle.remove(cluster.members[wiped].node).result(TIMEOUT)
+    handle.add(cluster.members[back]).result(TIMEOUT)
     cluster.write(b"after")
     cluster.level(b"after", back)
     assert cluster.told[back].payloads == [b"before", b"after"]
@@ -142,7 +142,7 @@ def test_a_node_with_rolled_back_files_does_not_participate(cluster: RealCluster
     cluster.write(b"the others go on")
 
 
-def rolled_back(cluster: RealCluster, node: int, attempt: bytes) -> tuple[Told, bytes]:
+def rolled_back(cluster: RealCluster, node: int, attempt: bytes) -> tuple[RecordingOwner, bytes]:
     """Start a node with files from before a write that it has acknowledged. Returns the owner and that write.
 
     Each attempt needs a unique payload, because a restarted node receives all records again."""
@@ -168,7 +168,7 @@ def test_a_journal_of_a_former_incarnation_is_rejected(cluster: RealCluster) -> 
     member = cluster.members[victim]
     setup = cluster.setup(victim)
     again = RaftClient(Setup(setup.folder, "cluster", Member(member.node, 2, member.address), (), KEY))
-    owner = Told()
+    owner = RecordingOwner()
     again.start(owner)
     owner.wait(lambda: owner.failure is not None)
     assert owner.failure is not None and "belongs to node" in owner.failure
@@ -179,12 +179,12 @@ def test_a_leadership_transfer_loses_no_write(cluster: RealCluster) -> None:  # 
     leader = cluster.leader()
     successor = other(cluster, leader)
     cluster.write(b"before")
-    cluster.handles[leader].transfer(cluster.members[successor].node).result(PATIENCE)
-    assert cluster.handles[leader].propose(b"no").result(PATIENCE) == "not_leader"
+    cluster.handles[leader].transfer(cluster.members[successor].node).result(TIMEOUT)
+    assert cluster.handles[leader].propose(b"no").result(TIMEOUT) == "not_leader"
     cluster.told[successor].wait(lambda: cluster.handles[successor].role.leader)
     cluster.write(b"after")
     with pytest.raises(MembershipRejected):
-        cluster.handles[successor].transfer("nobody").result(PATIENCE)
+        cluster.handles[successor].transfer("nobody").result(TIMEOUT)
 
 
 def test_status_requests_do_not_disturb_proposals(cluster: RealCluster) -> None:  # K1
@@ -203,8 +203,8 @@ def test_status_requests_do_not_disturb_proposals(cluster: RealCluster) -> None:
     for thread in threads:
         thread.start()
     for thread in threads:
-        thread.join(PATIENCE)
-    assert {future.result(PATIENCE) for futures in found for future in futures} == {"committed"}
+        thread.join(TIMEOUT)
+    assert {future.result(TIMEOUT) for futures in found for future in futures} == {"committed"}
     for name in range(4):
         mine = [payload for payload in owner.payloads if payload.startswith(b"%d." % name)]
         assert mine == [b"%d.%d" % (name, number) for number in range(200)]
@@ -215,9 +215,9 @@ def test_only_the_leader_answers_read_barriers(cluster: RealCluster) -> None:  #
     cluster.write(b"x")
     newest = cluster.told[leader].records[-1][0]
     for strict in (False, True):
-        assert cluster.handles[leader].read_barrier(strict).result(PATIENCE) >= newest
+        assert cluster.handles[leader].read_barrier(strict).result(TIMEOUT) >= newest
         with pytest.raises(RaftNotLeader):
-            cluster.handles[other(cluster, leader)].read_barrier(strict).result(PATIENCE)
+            cluster.handles[other(cluster, leader)].read_barrier(strict).result(TIMEOUT)
 
 
 def test_a_leader_without_a_majority_answers_no_read_barrier(cluster: RealCluster) -> None:  # K6
@@ -228,13 +228,13 @@ def test_a_leader_without_a_majority_answers_no_read_barrier(cluster: RealCluste
     handle = cluster.handles[leader]
     barrier, write = handle.read_barrier(True), handle.propose(b"never known")
     with pytest.raises(RaftNotLeader):
-        barrier.result(PATIENCE)
-    assert write.result(PATIENCE) in ("unknown", "not_leader")
+        barrier.result(TIMEOUT)
+    assert write.result(TIMEOUT) in ("unknown", "not_leader")
     assert not handle.role.leader
 
 
 def test_an_owner_that_raises_ends_its_port(tmp_path: Path) -> None:  # K7
-    class FailingOwner(Told):
+    class FailingOwner(RecordingOwner):
         def on_record(self, index: int, term: int, payload: bytes) -> None:
             raise ValueError("poison")
 
@@ -244,10 +244,10 @@ def test_an_owner_that_raises_ends_its_port(tmp_path: Path) -> None:  # K7
         handle, owner = RaftClient(cluster.setup(0)), FailingOwner()
         handle.start(owner)
         owner.wait(lambda: handle.role.leader)
-        assert handle.propose(b"x").result(PATIENCE) == "unknown"
+        assert handle.propose(b"x").result(TIMEOUT) == "unknown"
         owner.wait(lambda: owner.failure is not None)
         with pytest.raises(Unavailable):
-            handle.status().result(PATIENCE)
+            handle.status().result(TIMEOUT)
         handle.stop()
 
 
@@ -261,7 +261,10 @@ def test_a_used_port_and_a_damaged_journal_are_reported(tmp_path: Path) -> None:
     with RealCluster(tmp_path, nodes=1) as cluster:
         for _ in range(30):
             cluster.write(b"x" * 100)
-        second, owner = RaftClient(msgspec.structs.replace(cluster.setup(0), folder=tmp_path / "another")), Told()
+        second, owner = (
+            RaftClient(msgspec.structs.replace(cluster.setup(0), folder=tmp_path / "another")),
+            RecordingOwner(),
+        )
         second.start(owner)
         owner.wait(lambda: owner.failure is not None)
         assert owner.failure is not None and "in use" in owner.failure
@@ -303,7 +306,7 @@ def test_the_raft_process_dies_with_its_parent(tmp_path: Path) -> None:  # K20
     with parent, open(f"/proc/{int(parent.stdout.readline())}/stat") as stat:
         parent.kill()
         gone = threading.Event()
-        for _ in range(int(PATIENCE * 20)):
+        for _ in range(int(TIMEOUT * 20)):
             try:
                 stat.seek(0)
                 if stat.read().split()[2] == "Z":
@@ -326,7 +329,7 @@ def test_a_raft_process_that_hangs_does_not_prevent_the_stop(
         handle.stop()
         assert cluster.told[0].failure is None
         with pytest.raises(Unavailable, match="stopped"):
-            handle.status().result(PATIENCE)
+            handle.status().result(TIMEOUT)
 
 
 def test_a_leader_with_a_paused_server_process_steps_down(tmp_path: Path) -> None:  # K22
@@ -335,7 +338,7 @@ def test_a_leader_with_a_paused_server_process_steps_down(tmp_path: Path) -> Non
         blocked = threading.Event()
 
         def block(index: int, term: int, payload: bytes) -> None:
-            blocked.wait(PATIENCE)
+            blocked.wait(TIMEOUT)
 
         cluster.told[first].on_record = block  # type: ignore[method-assign]
         stuck = cluster.handles.pop(first)
@@ -357,7 +360,7 @@ def test_a_leader_with_a_full_disk_stops_and_the_others_continue(tmp_path: Path)
         lost = full.propose(b"no room")
         cluster.told[first].wait(lambda: cluster.told[first].failure is not None)
         assert "cannot write" in (cluster.told[first].failure or "")
-        assert lost.result(PATIENCE) in ("unknown", "committed")
+        assert lost.result(TIMEOUT) in ("unknown", "committed")
         cluster.write(b"after")
         again = cluster.start(first)
         cluster.level(b"after", first)
@@ -376,8 +379,8 @@ def test_a_paused_leader_is_replaced_and_notified(tmp_path: Path) -> None:  # K6
         cluster.write(b"meanwhile")
         os.kill(paused.pid, signal.SIGCONT)
         with pytest.raises(RaftNotLeader):
-            stale.result(PATIENCE)
-        assert lost.result(PATIENCE) in ("not_leader", "unknown")
+            stale.result(TIMEOUT)
+        assert lost.result(TIMEOUT) in ("not_leader", "unknown")
         cluster.level(b"meanwhile", first)
         cluster.handles[first] = paused
 
@@ -405,7 +408,7 @@ class Writer(threading.Thread):
         for handle in list(self._cluster.handles.values()):
             if handle.role.leader:
                 future: Future[Proposal] = handle.propose(payload)
-                return future.result(PATIENCE)
+                return future.result(TIMEOUT)
         return "not_leader"
 
 
@@ -433,7 +436,7 @@ def kill_rounds(cluster: RealCluster, rounds: int, rng: random.Random) -> None:
     for writer in writers:
         writer.stopping.set()
     for writer in writers:
-        writer.join(PATIENCE)
+        writer.join(TIMEOUT)
     cluster.write(b"the end")
     cluster.level(b"the end")
     owner = [one.payloads for one in cluster.told.values()]

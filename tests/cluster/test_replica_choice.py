@@ -16,7 +16,7 @@ from sharelite.cluster.replication import divergence
 from tests.cluster.test_catch_up import same_everywhere, wiped
 from tests.support.in_process_cluster import InProcessCluster, in_process_cluster
 from tests.support.pipeline_internals import PipelineInternals
-from tests.support.replicas import eventually, opened, settled, texts, write
+from tests.support.replicas import eventually, opened, texts, wait_until_settled, write
 
 
 @pytest.fixture
@@ -38,7 +38,7 @@ def served(cluster: InProcessCluster, project: str) -> None:
     for node in "abc":
         eventually(lambda node=node: cluster[node].http.get(path).status_code == 200)  # type: ignore[misc]
     for node in "abc":
-        settled(cluster, node, project)
+        wait_until_settled(cluster, node, project)
 
 
 def test_a_replica_with_unlogged_changes_can_be_chosen(cluster: InProcessCluster) -> None:  # K72

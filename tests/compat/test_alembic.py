@@ -14,7 +14,7 @@ from alembic.config import Config
 from alembic.util import CommandError
 from sqlalchemy import create_engine, exc, inspect, text
 
-from tests.support.server_thread import NOTES, PATIENCE, Serving
+from tests.support.server_thread import NOTES, TIMEOUT, Serving
 
 ENV = """
 from alembic import context
@@ -109,7 +109,7 @@ def environment(folder: Path, server: Serving, project: str, output: Any = None)
 
 
 def address(server: Serving, project: str) -> str:
-    return f"sharelite://127.0.0.1:{server.port}/{project}?timeout={PATIENCE}"
+    return f"sharelite://127.0.0.1:{server.port}/{project}?timeout={TIMEOUT}"
 
 
 def kinds(server: Serving, project: str) -> list[str]:

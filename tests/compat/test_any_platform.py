@@ -25,7 +25,7 @@ from sharelite.storage.folder_store import open_backup
 from tests.support.backup_stores import backed_up, make_bucket, s3_server, wait_for
 from tests.support.cluster_processes import cluster_processes
 from tests.support.raw_client import Window
-from tests.support.server_process import PATIENCE, RunningServer
+from tests.support.server_process import TIMEOUT, RunningServer
 from tests.support.server_thread import NOTES, Serving
 
 
@@ -57,7 +57,7 @@ def command(*arguments: object, cwd: Path | None = None) -> str:
 
 def sql(server: RunningServer, project: str, text: str, **options: object) -> Any:
     response = httpx.post(
-        f"{server.url}/v1/projects/{project}/sql", json={"statements": [{"sql": text}], **options}, timeout=PATIENCE
+        f"{server.url}/v1/projects/{project}/sql", json={"statements": [{"sql": text}], **options}, timeout=TIMEOUT
     )
     assert response.status_code == 200, response.text
     return response.json()["results"][0].get("rows")
@@ -65,8 +65,8 @@ def sql(server: RunningServer, project: str, text: str, **options: object) -> An
 
 def snapshot(server: RunningServer, project: str, version: int) -> bytes:
     path = f"/v1/projects/{project}/snapshot?version={version}"
-    url = wait_for(lambda: server.ask("GET", path)[1].get("url"), PATIENCE)
-    return httpx.get(server.url + url, timeout=PATIENCE).raise_for_status().content
+    url = wait_for(lambda: server.ask("GET", path)[1].get("url"), TIMEOUT)
+    return httpx.get(server.url + url, timeout=TIMEOUT).raise_for_status().content
 
 
 def test_two_editors_lose_nothing_when_the_server_is_killed(server: RunningServer) -> None:  # X1
@@ -82,7 +82,7 @@ def test_two_editors_lose_nothing_when_the_server_is_killed(server: RunningServe
 
     with ThreadPoolExecutor() as pool, Window(server, project) as ann, Window(server, project) as bob:
         writers = pool.map(write, (ann, bob))
-        wait_for(lambda: len(acknowledged) > 50, PATIENCE)
+        wait_for(lambda: len(acknowledged) > 50, TIMEOUT)
         server.kill()
         list(writers)
     server.start()
@@ -105,8 +105,8 @@ def test_a_file_is_imported_changed_exported_and_deleted(server: RunningServer, 
         with closing(apsw.Connection(str(folder / name))) as file:
             assert file.execute("SELECT * FROM town").fetchall() == [("东京", 15)]
 
-    httpx.delete(f"{server.url}/v1/projects/{project}", timeout=PATIENCE).raise_for_status()
-    wait_for(lambda: not (server.data / "projects" / project).exists(), PATIENCE)
+    httpx.delete(f"{server.url}/v1/projects/{project}", timeout=TIMEOUT).raise_for_status()
+    wait_for(lambda: not (server.data / "projects" / project).exists(), TIMEOUT)
 
 
 def test_search_works_in_any_folder(server: RunningServer) -> None:  # X2
@@ -159,7 +159,7 @@ def test_a_server_is_restored_from_its_backup(backup: str, folder: Path, tmp_pat
         project = lost.create("项目", NOTES)
         sql(lost, project, "INSERT INTO note(id, text) VALUES ('a', '牛奶')")
         store = open_backup(backup)
-        wait_for(lambda: (index := backed_up(store, project)) and index.version == 2, PATIENCE)
+        wait_for(lambda: (index := backed_up(store, project)) and index.version == 2, TIMEOUT)
     command("restore", folder / project, "--backup", backup)
     with Server(folder / project) as restored:
         assert sql(restored, project, "SELECT text FROM note") == [["牛奶"]]
@@ -172,9 +172,9 @@ def test_three_nodes_survive_the_loss_of_their_leader(tmp_path: Path) -> None:  
 
     with cluster_processes(tmp_path) as cluster:
         project = cluster.leader().create("plan", NOTES)
-        wait_for(lambda: insert(1), PATIENCE)
+        wait_for(lambda: insert(1), TIMEOUT)
         killed = cluster.leader()
         killed.kill()
-        wait_for(lambda: insert(2), PATIENCE)
+        wait_for(lambda: insert(2), TIMEOUT)
         killed.start()
-        wait_for(lambda: sql(killed, project, "SELECT id FROM note ORDER BY id") == [["1"], ["2"]], PATIENCE)
+        wait_for(lambda: sql(killed, project, "SELECT id FROM note ORDER BY id") == [["1"], ["2"]], TIMEOUT)

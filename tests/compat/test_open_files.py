@@ -18,7 +18,7 @@ from sharelite.platforms import system
 from sharelite.storage.files import Files
 from sharelite.storage.folder_store import FolderStore
 from sharelite.storage.snapshots.chunk_store import ChunkStore
-from tests.support.server_process import PATIENCE
+from tests.support.server_process import TIMEOUT
 from tests.support.write_pipelines import SCENE
 from tests.unit.catalog.test_catalog import run
 
@@ -83,14 +83,14 @@ def test_a_project_is_deleted_while_it_is_uploaded(tmp_path: Path) -> None:  # X
             uploading.set()
             wait([deleted], HOLD)
 
-    async def story(catalog: Catalog) -> None:
+    async def scenario(catalog: Catalog) -> None:
         project = (await catalog.create("Rome", SCENE, "ann")).id
         uploader = Uploader(SlowStore(tmp_path / "backup"), Files(), tmp_path, BackupPolicy())
         with ThreadPoolExecutor() as pool:
             upload = pool.submit(uploader.upload, UploadTask(project, str(tmp_path / "projects" / project), "Rome"))
-            assert await asyncio.to_thread(uploading.wait, PATIENCE), upload
+            assert await asyncio.to_thread(uploading.wait, TIMEOUT), upload
             await catalog.delete(project, "ann")
             deleted.set_result(None)
         assert Files().folders(tmp_path / "projects") == []
 
-    run(tmp_path, story)
+    run(tmp_path, scenario)

@@ -39,7 +39,7 @@ from sqlalchemy.orm import DeclarativeBase, Mapped, Session, mapped_column
 
 from sharelite.dbapi.sqlalchemy_dialect import address
 from tests.support.server_process import RunningServer
-from tests.support.server_thread import NOTES, PATIENCE, Serving
+from tests.support.server_thread import NOTES, TIMEOUT, Serving
 
 NOTE = table("note", column("id"), column("text"))
 
@@ -52,7 +52,7 @@ def server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Serving]:
 
 def made(server: Serving, **body: Any) -> str:
     answer = server.http.post("/v1/projects", json={"name": secrets.token_hex(8), **body})
-    return f"sharelite://127.0.0.1:{server.port}/{answer.json()['id']}?timeout={PATIENCE}"
+    return f"sharelite://127.0.0.1:{server.port}/{answer.json()['id']}?timeout={TIMEOUT}"
 
 
 @pytest.fixture
@@ -133,7 +133,7 @@ def test_a_transaction_is_one_commit_and_savepoints_roll_back(notes: Engine) -> 
 def test_immediate_transactions_avoid_write_conflicts(notes: Engine) -> None:  # D14
     other = notes.execution_options(isolation_level="AUTOCOMMIT")
 
-    def story(engine: Engine) -> None:
+    def scenario(engine: Engine) -> None:
         with engine.begin() as connection:
             count = connection.scalar(select(func.count()).select_from(NOTE))
             if engine is notes:
@@ -142,12 +142,12 @@ def test_immediate_transactions_avoid_write_conflicts(notes: Engine) -> None:  #
             connection.execute(insert(NOTE).values(id=f"n{count}"))
 
     with pytest.raises(exc.OperationalError, match="run the transaction again"):
-        story(notes)
-    story(notes.execution_options(sharelite_begin="immediate"))
+        scenario(notes)
+    scenario(notes.execution_options(sharelite_begin="immediate"))
     with pytest.raises(exc.OperationalError):
-        story(notes.execution_options(sharelite_begin="read_only"))
+        scenario(notes.execution_options(sharelite_begin="read_only"))
     with pytest.raises(exc.ArgumentError, match="deferred, immediate, read_only"):
-        story(notes.execution_options(sharelite_begin="soon"))
+        scenario(notes.execution_options(sharelite_begin="soon"))
 
 
 def test_pooled_connections_reset_their_options(notes: Engine) -> None:  # D14
@@ -192,7 +192,7 @@ def test_returning_and_on_conflict_work(notes: Engine) -> None:  # D12
 
 def test_the_pool_reconnects(tmp_path: Path) -> None:  # D16
     with RunningServer(tmp_path / "data") as server:
-        url = f"sharelite://127.0.0.1:{server.port}/{server.create('pool', NOTES)}?timeout={PATIENCE}"
+        url = f"sharelite://127.0.0.1:{server.port}/{server.create('pool', NOTES)}?timeout={TIMEOUT}"
         engine = create_engine(url, pool_pre_ping=True)
         with engine.begin() as connection:
             connection.execute(insert(NOTE).values(id="a"))

@@ -15,7 +15,7 @@ import pytest
 import sharelite
 import sharelite.dbapi
 from sharelite.dbapi import Connection, connect
-from tests.support.server_thread import PATIENCE, Serving
+from tests.support.server_thread import TIMEOUT, Serving
 from tests.support.write_pipelines import SCENE
 
 LEFT_OUT = Path(__file__).resolve().parents[2] / "server" / "dbapi" / "README.md"
@@ -76,7 +76,7 @@ def offered(place: str, connection: Connection) -> set[str]:
 
 @pytest.mark.parametrize("place", NEWEST)
 def test_every_name_of_sqlite3_exists_or_is_listed_as_missing(url: str, place: str) -> None:  # D9
-    connection = connect(url, timeout=PATIENCE)
+    connection = connect(url, timeout=TIMEOUT)
     said = {name.removeprefix(f"{place}.") for name in left_out() if (f"{place}." in name) == bool(place)}
     ours, newest = offered(place, connection), set(NEWEST[place].split())
     assert newest - ours == said & newest and not said - newest
@@ -229,7 +229,7 @@ OTHERWISE = {("OperationalError", "ProgrammingError"), ("InterfaceError", "Progr
 
 @pytest.mark.parametrize("play", PLAYS)
 def test_the_driver_behaves_like_sqlite3(url: str, play: str) -> None:  # D9
-    theirs, ours = sqlite3.connect(":memory:"), connect(url, timeout=PATIENCE)
+    theirs, ours = sqlite3.connect(":memory:"), connect(url, timeout=TIMEOUT)
     theirs.execute("CREATE TABLE note(id TEXT PRIMARY KEY, text TEXT)")
     try:
         expected = PLAYS[play](sqlite3, theirs)
@@ -245,7 +245,7 @@ def test_the_driver_behaves_like_sqlite3(url: str, play: str) -> None:  # D9
 
 
 def test_sqlite3_can_read_a_dump(url: str) -> None:  # D9
-    ours = connect(url, timeout=PATIENCE, autocommit=True)
+    ours = connect(url, timeout=TIMEOUT, autocommit=True)
     ours.row_factory = sharelite.Row
     note(ours).execute("UPDATE note SET text = ? WHERE id = 'a'", ('it\'s; \n"x"',))
     ours.execute("INSERT INTO note(id, any) VALUES ('d', 'x'), ('e', 1.5), ('f', 9007199254740993)")

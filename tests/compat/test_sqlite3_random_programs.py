@@ -13,7 +13,7 @@ import pytest
 import sharelite
 from sharelite.dbapi import Connection, connect
 from sharelite.sql.transaction_lease import LeaseTerms
-from tests.support.server_thread import PATIENCE, Serving
+from tests.support.server_thread import TIMEOUT, Serving
 
 STEPS = 60
 TABLES = [
@@ -203,14 +203,14 @@ def same(theirs: Any, ours: Any) -> bool:
 @pytest.fixture(scope="module")
 def server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Serving]:
     with pytest.MonkeyPatch.context() as patch:
-        patch.setattr("sharelite.project.interactive_transactions.WRITING", LeaseTerms(PATIENCE, 10 * PATIENCE))
+        patch.setattr("sharelite.project.interactive_transactions.WRITING", LeaseTerms(TIMEOUT, 10 * TIMEOUT))
         with Serving(tmp_path_factory.mktemp("differential") / "data") as serving:
             yield serving
 
 
 def both(server: Serving) -> tuple[sqlite3.Connection, Connection]:
     made = server.http.post("/v1/projects", json={"name": secrets.token_hex(8)}).json()["id"]
-    theirs, ours = sqlite3.connect(":memory:"), connect(f"sharelite://127.0.0.1:{server.port}/{made}", timeout=PATIENCE)
+    theirs, ours = sqlite3.connect(":memory:"), connect(f"sharelite://127.0.0.1:{server.port}/{made}", timeout=TIMEOUT)
     theirs.execute("PRAGMA foreign_keys = ON")
     theirs.execute("PRAGMA recursive_triggers = ON")
     for sql in TABLES:

@@ -20,7 +20,7 @@ from tests.support.backup_stores import wait_for
 from tests.support.cluster_processes import NodeProcess
 from tests.support.emulated_servers import check_mixed_cluster, run_tests
 from tests.support.free_ports import free_port
-from tests.support.server_process import PATIENCE, ROOT, RunningServer
+from tests.support.server_process import ROOT, TIMEOUT, RunningServer
 from tests.support.server_thread import NOTES
 
 pytestmark = pytest.mark.long
@@ -59,14 +59,14 @@ def test_a_node_in_a_cluster_with_linux_has_the_same_snapshots(tmp_path: Path) -
 
 
 def test_two_browsers_continue_after_the_server_was_killed(tmp_path: Path) -> None:  # X1
-    expect.set_options(timeout=PATIENCE * 1000)
+    expect.set_options(timeout=TIMEOUT * 1000)
     contracts = windows_path(ROOT / "contracts")
     with WindowsServer(tmp_path / "数据", "--contracts", contracts) as server, sync_playwright() as playwright:
         server.create("Hello", "todo")
         browser = playwright.chromium.launch(executable_path=find(), args=list(FLAGS))
         ada, bob = browser.new_page(), browser.new_page()
         for page in (ada, bob):
-            page.set_default_timeout(PATIENCE * 1000)
+            page.set_default_timeout(TIMEOUT * 1000)
             page.context.grant_permissions(["local-network-access"])  # a routed page does not count as local
             page.route("**/hello.html", lambda route: route.fulfill(path=ROOT / "examples/hello.html"))
             page.goto(f"{server.url}/examples/hello.html")
@@ -87,18 +87,18 @@ def test_the_demo_starts_and_ctrl_c_stops_it(tmp_path: Path) -> None:  # X4
         assert [server.ask("GET", page)[0] for page in ("/", "/demo/")] == [200, 200]
         assert server.process
         server.process.send_signal(signal.SIGINT)  # Wine turns it into CTRL_C_EVENT
-        assert server.process.wait(PATIENCE) == 0
+        assert server.process.wait(TIMEOUT) == 0
     assert "Traceback" not in server.log.read_text()
 
 
 def wine(*command: str) -> None:
-    subprocess.run([*windows.WINE, *command], stdin=subprocess.DEVNULL, check=True, timeout=PATIENCE)
+    subprocess.run([*windows.WINE, *command], stdin=subprocess.DEVNULL, check=True, timeout=TIMEOUT)
 
 
 def power_off() -> None:
     """Kill all processes of this checkout's Wine."""
     for option in ("--kill", "--wait"):
-        subprocess.run([*windows.ENVIRONMENT, "wineserver", option], timeout=PATIENCE)
+        subprocess.run([*windows.ENVIRONMENT, "wineserver", option], timeout=TIMEOUT)
 
 
 def test_a_service_starts_at_boot_and_stops_on_request(tmp_path: Path) -> None:  # X4
@@ -116,12 +116,12 @@ def test_a_service_starts_at_boot_and_stops_on_request(tmp_path: Path) -> None: 
     # Wine boots for its first program, and shuts down when the last one has ended.
     session = subprocess.Popen([*windows.WINE, "cmd"], stdin=subprocess.PIPE)
     try:
-        with httpx.Client(base_url=f"http://127.0.0.1:{port}", timeout=PATIENCE) as http:
-            wait_for(is_ready, PATIENCE)
+        with httpx.Client(base_url=f"http://127.0.0.1:{port}", timeout=TIMEOUT) as http:
+            wait_for(is_ready, TIMEOUT)
             http.post("/v1/projects", json={"name": "plan", "contract": NOTES}).raise_for_status()
             http.get("/v1/projects/name:plan/export?format=csv").raise_for_status()  # needs child processes
             wine("sc", "stop", "Sharelite")
-            wait_for(lambda: "The service has stopped." in log.read_text(), PATIENCE)
+            wait_for(lambda: "The service has stopped." in log.read_text(), TIMEOUT)
             assert not is_ready() and "Traceback" not in log.read_text()
     finally:
         wine("sc", "delete", "Sharelite")

@@ -74,7 +74,7 @@ class TwoVersions:
                 self.project = getattr(self, "project", "") or server.project("Plan")
                 with server.open(self.project) as ws:
                     ws.push("a", text=f"of version {version}")
-                    ws.hear()
+                    ws.receive()
                 assert server.http.get(f"/v1/projects/{self.project}/db").status_code == 200
             shutil.copytree(folder / "data", folder / f"at{version}")
 

@@ -15,7 +15,7 @@ from sharelite.errors import Damaged
 from sharelite.pipeline.log_rebuild import rebuild_log
 from sharelite.storage.checksums import PAGE_SIZE
 from tests.support.http_project import Sql
-from tests.support.server_process import PATIENCE
+from tests.support.server_process import TIMEOUT
 from tests.support.server_thread import Serving
 from tests.support.write_pipelines import Client, databases, insert, new_pipeline, reopened, rows
 from tests.unit.project.test_search import TEXT as STRING
@@ -73,7 +73,7 @@ def of(server: Serving, id: str) -> Sql:
 
 def answered(sql: Sql, *statements: str) -> list[list[object]]:
     """The rows of the last statement. Retries while the project is `unavailable`."""
-    until = time.monotonic() + PATIENCE
+    until = time.monotonic() + TIMEOUT
     while (answer := sql.post(*statements)).status_code != 200:
         assert answer.json()["error"]["code"] == "unavailable", answer.text
         assert time.monotonic() < until, answer.text
@@ -105,7 +105,7 @@ def test_a_damaged_page_is_not_copied_into_a_snapshot(tmp_path: Path) -> None:  
     id, folder = project(tmp_path / "data")
     harm(folder / "data.db", flipped)
     with Serving(tmp_path / "data") as server:
-        until = time.monotonic() + PATIENCE
+        until = time.monotonic() + TIMEOUT
         while (answer := server.http.get(f"/v1/projects/{id}/db")).status_code != 200:
             assert time.monotonic() < until, answer.text
             time.sleep(0.05)

@@ -9,7 +9,7 @@ from collections.abc import Callable, Iterator
 import pytest
 
 from sharelite.dbapi import Connection, OperationalError, connect
-from tests.support.server_process import PATIENCE, RunningServer
+from tests.support.server_process import TIMEOUT, RunningServer
 from tests.support.write_pipelines import SCENE
 
 INSERT = "INSERT INTO note(id, text) VALUES (?, ?)"
@@ -33,7 +33,7 @@ def server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[RunningServer]:
 
 @pytest.fixture
 def ann(server: RunningServer) -> Iterator[Connection]:
-    connection = connect(f"sharelite://127.0.0.1:{server.port}/plan", timeout=PATIENCE)
+    connection = connect(f"sharelite://127.0.0.1:{server.port}/plan", timeout=TIMEOUT)
     yield connection
     connection.close()
 
@@ -89,5 +89,5 @@ def test_the_driver_reports_the_true_outcome_if_the_server_is_killed_during_a_co
         except OperationalError as problem:
             assert problem.code == "lease_expired", problem.code
             outcome[name] = 0
-        starter.join(PATIENCE)
+        starter.join(TIMEOUT)
     assert {name: found(ann, name) for name in outcome} == outcome

@@ -14,7 +14,7 @@ from sharelite.catalog.catalog import Catalog
 from sharelite.errors import ShareliteError
 from sharelite.model import Edit, Mutation, Operation
 from sharelite.storage.snapshots.snapshot_store import SnapshotStores
-from tests.crash.test_project_deletion import Story, folders, run
+from tests.crash.test_project_deletion import Scenario, folders, run
 from tests.support.faulty_disk import FaultyFiles, Steps
 from tests.support.write_pipelines import SCENE, insert, update
 from tests.unit.project.test_history_random import State, state
@@ -40,7 +40,7 @@ def before(tmp_path_factory: pytest.TempPathFactory) -> Path:
     return data
 
 
-def history_scenario(steps: Steps, at: int) -> Story:
+def history_scenario(steps: Steps, at: int) -> Scenario:
     """Name a version, restore one, fork. Counting starts once the project is open."""
 
     async def scenario(catalog: Catalog, snapshot_stores: SnapshotStores) -> None:

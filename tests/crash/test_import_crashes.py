@@ -12,7 +12,7 @@ import pytest
 
 from tests.conftest import LONG
 from tests.support.foreign_databases import SAMPLE, made, small
-from tests.support.import_export import imported, send, settled
+from tests.support.import_export import imported, send, wait_for_import
 from tests.support.server_process import ROOT, RunningServer
 from tests.support.server_thread import Serving
 from tests.unit.transfer.test_database_import import built
@@ -99,7 +99,7 @@ def test_concurrent_imports_of_one_name_create_one_project(tmp_path: Path) -> No
         for name in names:
             send(server.http, name, content)
             server.http.post(f"/v1/imports/{name}/finish", json={}).raise_for_status()
-        ended = [settled(server.http, name) for name in names]
+        ended = [wait_for_import(server.http, name) for name in names]
         assert sorted(each["state"] for each in ended) == ["failed", "ready"]
         assert "'Rome' already" in next(each["problem"] for each in ended if each["problem"])
         assert len(server.http.get("/v1/projects").json()["projects"]) == 1

@@ -15,7 +15,7 @@ from sharelite.model import Mutation, Outcome
 from sharelite.storage.project_databases import ProjectDatabases
 from sharelite.sync import project_log as logs
 from tests.support.pipeline_internals import PipelineInternals
-from tests.support.recording_disk import DiskFiles, Remains, put, snapshot
+from tests.support.recording_disk import DiskFiles, DiskState, put, snapshot
 from tests.support.write_pipelines import (
     PROJECT,
     Client,
@@ -104,7 +104,7 @@ def _assert_intact(folder: Path, pipeline: Any) -> None:
 @pytest.mark.parametrize("part", [0, *[pytest.param(part, marks=pytest.mark.long) for part in range(1, 20)]])
 def test_a_power_loss_loses_no_acknowledged_mutation(workload: Workload, part: int, tmp_path: Path) -> None:  # L1
     rng = random.Random(part)
-    remains, done = Remains(), 0
+    remains, done = DiskState(), 0
     for moment in sorted(rng.randint(workload.started, len(workload.disk.steps)) for _ in range(250)):
         remains.take(workload.disk.steps[done:moment])
         done = moment

@@ -25,7 +25,7 @@ from tests.support.faulty_disk import FaultyFiles, Steps
 from tests.support.in_process_workers import InProcessChunkMaker, workers_on
 from tests.support.write_pipelines import SCENE, insert
 
-Story = Callable[[Catalog, SnapshotStores], Awaitable[Any]]
+Scenario = Callable[[Catalog, SnapshotStores], Awaitable[Any]]
 
 
 class StepwiseRemoval(FaultyFiles):
@@ -38,7 +38,7 @@ class StepwiseRemoval(FaultyFiles):
         super().remove_folder(path)
 
 
-def run(folder: Path, scenario: Story, custom_files: Files | None = None) -> Any:
+def run(folder: Path, scenario: Scenario, custom_files: Files | None = None) -> Any:
     async def main() -> Any:
         pool, files = ThreadPoolExecutor(4), custom_files or Files()
         snapshot_stores = SnapshotStores(files, folder, InProcessChunkMaker())
@@ -102,7 +102,7 @@ def before(tmp_path_factory: pytest.TempPathFactory) -> Path:
     return data
 
 
-def deleting(steps: Steps, at: int) -> Story:
+def deleting(steps: Steps, at: int) -> Scenario:
     """Counting starts once the catalog is open."""
 
     async def scenario(catalog: Catalog, snapshot_stores: SnapshotStores) -> None:

@@ -21,14 +21,14 @@ from tests.support.recording_disk import DiskFiles
 from tests.support.recording_disk import put as lay
 from tests.support.recording_disk import snapshot as power_cut
 from tests.support.write_pipelines import Client, put
-from tests.unit.storage.test_snapshots import Story, finish, hash_of, opened, story
+from tests.unit.storage.test_snapshots import PublishingProject, finish, hash_of, opened, publishing_project
 
 
 @pytest.fixture
 def edited_project(tmp_path: Path) -> Path:
     """A project with a snapshot and later edits, some of them already checkpointed."""
     folder = tmp_path / "before"
-    with story(folder) as here:
+    with publishing_project(folder) as here:
         here.write(0, 60, any="x" * 20_000)
         here.publish()
         here.write(5, 3)
@@ -37,8 +37,8 @@ def edited_project(tmp_path: Path) -> Path:
     return folder
 
 
-def again(folder: Path, files: FaultyFiles | None = None) -> Story:
-    here = Story(folder, make=False, seam=files)
+def again(folder: Path, files: FaultyFiles | None = None) -> PublishingProject:
+    here = PublishingProject(folder, make=False, files=files)
     here.ann = Client(here.pipeline, name="c" * 32)
     return here
 
@@ -58,7 +58,7 @@ def in_a_child(folder: Path, step: int) -> bool:
     return os.WIFSIGNALED(os.waitpid(child, 0)[1])
 
 
-def right(here: Story, folder: Path) -> None:
+def right(here: PublishingProject, folder: Path) -> None:
     """The newest snapshot is intact, and so are the next two, which hash only the changed pages."""
     newest = here.publisher.snapshots.newest()
     assert newest is not None
@@ -132,7 +132,7 @@ def test_a_power_loss_at_any_moment_leaves_only_intact_snapshots(tmp_path: Path,
     rng = random.Random(seed)
     files = DiskFiles(f"snapshots-{seed}-{id(rng)}")
     snapshots: list[tuple[int, Snapshot]] = []
-    with story(tmp_path / "lived", seam=files) as here:
+    with publishing_project(tmp_path / "lived", files=files) as here:
         here.write(0, 60, any="x" * 20_000)
         started = len(files.disk.steps)
         for turn in range(12):
@@ -160,7 +160,7 @@ def test_a_power_loss_at_any_moment_leaves_only_intact_snapshots(tmp_path: Path,
 def test_a_snapshot_without_a_log_entry_survives_a_power_loss(tmp_path: Path) -> None:  # I14, K74
     """The snapshot of a follower, whose URL has been published."""
     files = DiskFiles(f"snapshots-{tmp_path.name}")
-    with story(tmp_path / "lived", seam=files) as here:
+    with publishing_project(tmp_path / "lived", files=files) as here:
         here.write(0, 60)
         with closing(here.publisher.ready()) as pinned:
             here.publisher.pin_current(pinned)
@@ -175,13 +175,13 @@ def test_a_snapshot_without_a_log_entry_survives_a_power_loss(tmp_path: Path) ->
         after.pipeline.close()
 
 
-def first_chunk(here: Story, snapshot: Snapshot, index: int = 1) -> Path:
+def first_chunk(here: PublishingProject, snapshot: Snapshot, index: int = 1) -> Path:
     return here.publisher.chunks.path(snapshot.manifest.chunk(index))
 
 
 @pytest.mark.parametrize("damage", ["lost", "flipped", "swapped", "short"])
 def test_a_damaged_chunk_is_rebuilt_and_never_served(tmp_path: Path, damage: str) -> None:  # I17
-    with story(tmp_path) as here:
+    with publishing_project(tmp_path) as here:
         here.write(0, 100, any="x" * 1500)
         snapshot = here.publish()
         here.content(snapshot)
@@ -202,7 +202,7 @@ def test_a_damaged_chunk_is_rebuilt_and_never_served(tmp_path: Path, damage: str
 
 
 def test_a_damaged_manifest_causes_a_full_rehash(tmp_path: Path) -> None:  # I17
-    with story(tmp_path) as here:
+    with publishing_project(tmp_path) as here:
         here.write(0, 30)
         here.publish()
         (path,) = [file for file in (tmp_path / "snapshots").iterdir() if file.name != "changed"]
@@ -217,7 +217,7 @@ def test_a_damaged_manifest_causes_a_full_rehash(tmp_path: Path) -> None:  # I17
 
 
 def test_a_chunk_is_kept_while_any_snapshot_uses_it(tmp_path: Path) -> None:  # I12
-    with story(tmp_path) as here:
+    with publishing_project(tmp_path) as here:
         here.write(0, 100, any="x" * 1500)
         first = here.publish()
         here.write(3, 1)
@@ -236,7 +236,7 @@ def test_a_chunk_is_kept_while_any_snapshot_uses_it(tmp_path: Path) -> None:  # 
 
 
 def test_chunks_of_an_open_batch_are_not_deleted(tmp_path: Path) -> None:  # I12
-    with story(tmp_path) as here:
+    with publishing_project(tmp_path) as here:
         here.write(0, 10)
         here.publish()
         chunks = here.publisher.chunks
@@ -281,7 +281,7 @@ def test_the_oldest_unread_snapshots_above_the_limit_are_deleted() -> None:  # I
 
 
 def test_reading_a_snapshot_delays_its_deletion(tmp_path: Path) -> None:  # I11
-    with story(tmp_path) as here:
+    with publishing_project(tmp_path) as here:
         here.write(0, 1)
         first = here.publish()
         here.write(1, 1)

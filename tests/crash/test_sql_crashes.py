@@ -27,7 +27,7 @@ from sharelite.sync.apply_changes import ChangeWriter
 from sharelite.sync.open_transaction import OpenTransaction
 from sharelite.sync.stored_tables import read_tables
 from tests.support.server_process import RunningServer
-from tests.support.server_thread import PATIENCE
+from tests.support.server_thread import TIMEOUT
 from tests.support.sql_websocket import Rejection, SqlSocket, sql_socket
 from tests.support.write_pipelines import SCENE, new_pipeline, one, rows
 
@@ -74,7 +74,7 @@ class Follower:
 
     def follow(self, version: int) -> None:
         while self.version < version:
-            message = json.loads(self._socket.recv(PATIENCE))
+            message = json.loads(self._socket.recv(TIMEOUT))
             for commit in message.get("commits", ()):
                 assert commit["v"] == self.version + 1
                 for change in wire_format.decode_commit(json.dumps(commit).encode()).changes:

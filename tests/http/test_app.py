@@ -28,7 +28,7 @@ from sharelite.logs import JsonLines
 from sharelite.storage.directory_lock import DirectoryInUse
 from sharelite.tokens import issue, load_keys
 from tests.support.pipeline_internals import PipelineInternals
-from tests.support.server_thread import NOTES, Serving, Talk, location
+from tests.support.server_thread import NOTES, LiveSocket, Serving, location
 
 SECRET = base64.urlsafe_b64encode(b"k" * 32).decode()
 
@@ -122,9 +122,9 @@ def test_a_pattern_of_names_opens_no_project_by_its_id(tmp_path: Path) -> None: 
         ben = server.make("ben", dict.fromkeys(patterns, "owner"))
         assert [server.status("GET", f"/v1/projects/{project}", token) for token in (ben, None)] == [404, 401]
         with connect(server.address(project), compression=None) as socket:
-            ws = Talk(socket)
-            ws.say("hello", protocol=1, client=ws.client, token=ben)
-            assert ws.hear()["code"] == "not_found"
+            ws = LiveSocket(socket)
+            ws.send("hello", protocol=1, client=ws.client, token=ben)
+            assert ws.receive()["code"] == "not_found"
 
 
 def test_no_project_is_named_like_an_id(secured: ServerWithKeys) -> None:  # P230
@@ -218,28 +218,28 @@ def test_a_renewed_token_can_add_the_right_to_write(secured: ServerWithKeys) -> 
     with secured.open(project, secured.make("ada", {project: "reader"})) as ws:
         assert ws.welcome["role"] == "reader"
         ws.push("a", text="x")
-        assert (ws.hear()["code"], ws.counter) == ("forbidden", 1)
-        ws.say("auth", token=secured.make("ada", {project: "editor"}))
-        assert ws.hear() == {"type": "rights", "role": "editor", "edits": []}
-        ws.say("push", id=[ws.client, 2], acked=1, changes=[["i", "note", ["a"], {}]])
-        assert ws.hear()["commits"][0]["by"] == "ada"
+        assert (ws.receive()["code"], ws.counter) == ("forbidden", 1)
+        ws.send("auth", token=secured.make("ada", {project: "editor"}))
+        assert ws.receive() == {"type": "rights", "role": "editor", "edits": []}
+        ws.send("push", id=[ws.client, 2], acked=1, changes=[["i", "note", ["a"], {}]])
+        assert ws.receive()["commits"][0]["by"] == "ada"
 
 
 def test_a_reader_cannot_use_the_client_id_of_an_editor(secured: ServerWithKeys) -> None:  # P4
     project = secured.project()
     with secured.open(project) as editor, secured.open(project, secured.make("eve", {project: "reader"})) as reader:
-        reader.say("push", id=[editor.client, 1], changes=[])
-        assert reader.hear()["code"] == "forbidden"
+        reader.send("push", id=[editor.client, 1], changes=[])
+        assert reader.receive()["code"] == "forbidden"
         editor.push("a", text="x")
-        assert editor.hear()["commits"][0]["id"] == [editor.client, 1]
+        assert editor.receive()["commits"][0]["id"] == [editor.client, 1]
 
 
 def test_a_reader_gets_an_answer_to_each_of_many_pushes(secured: ServerWithKeys) -> None:  # P4, W7
     project = secured.project()
     with secured.open(project, secured.make("eve", {project: "reader"})) as reader:
         for counter in range(1, 1001):
-            reader.say("push", id=[reader.client, counter], changes=[])
-        assert [reader.hear()["id"][1] for _ in range(1000)] == list(range(1, 1001))
+            reader.send("push", id=[reader.client, counter], changes=[])
+        assert [reader.receive()["id"][1] for _ in range(1000)] == list(range(1, 1001))
 
 
 def test_a_rejected_mutation_of_a_reader_includes_the_version(secured: ServerWithKeys) -> None:  # P4, W11
@@ -252,8 +252,8 @@ def test_a_rejected_mutation_of_a_reader_includes_the_version(secured: ServerWit
 def test_a_renewed_token_without_access_ends_the_connection(secured: ServerWithKeys) -> None:  # P5
     project = secured.project()
     with secured.open(project, secured.make("ada", {project: "editor"})) as ws:
-        ws.say("auth", token=secured.make("ada", {"other": "editor"}))
-        assert (ws.hear()["code"], ws.closed()) == ("not_found", 1008)
+        ws.send("auth", token=secured.make("ada", {"other": "editor"}))
+        assert (ws.receive()["code"], ws.closed()) == ("not_found", 1008)
 
 
 def test_another_user_cannot_take_over_a_connected_client(secured: ServerWithKeys) -> None:  # P8
@@ -270,37 +270,37 @@ def test_a_reader_cannot_keep_an_editor_out_by_using_its_client_id(secured: Serv
         assert secured.http.post(f"/v1/projects/{project}/mutations", json=body).status_code == 200
         with secured.open(project, client=eve.client) as editor:
             assert editor.welcome["type"] == "welcome"
-            assert (eve.hear()["code"], eve.closed()) == ("replaced", 1008)
+            assert (eve.receive()["code"], eve.closed()) == ("replaced", 1008)
 
 
 def test_an_editor_does_not_inherit_the_presence_of_a_reader(secured: ServerWithKeys) -> None:  # P8
     project = secured.project()
     with secured.open(project) as ada, secured.open(project, secured.make("eve", {project: "reader"})) as eve:
-        eve.say("presence", state={"cursor": 1})
-        assert ada.hear()["peers"] == {eve.client: {"cursor": 1}}
+        eve.send("presence", state={"cursor": 1})
+        assert ada.receive()["peers"] == {eve.client: {"cursor": 1}}
         with secured.open(project, client=eve.client):
-            assert ada.hear()["peers"] == {eve.client: None}
+            assert ada.receive()["peers"] == {eve.client: None}
 
 
 def test_another_editor_cannot_push_with_the_id_of_a_connected_client(secured: ServerWithKeys) -> None:  # P8
     project = secured.project()
     with secured.open(project) as ada, secured.open(project, secured.make("eve", {project: "editor"})) as eve:
-        eve.say("push", id=[ada.client, 1], changes=[])
-        assert eve.hear()["code"] == "foreign_client"
+        eve.send("push", id=[ada.client, 1], changes=[])
+        assert eve.receive()["code"] == "foreign_client"
         ada.push("a", text="x")
-        assert ada.hear()["commits"][0]["id"] == [ada.client, 1]
+        assert ada.receive()["commits"][0]["id"] == [ada.client, 1]
 
 
 def test_the_client_id_of_a_reader_who_becomes_an_editor_is_reserved(secured: ServerWithKeys) -> None:  # P8
     project = secured.project()
     eve = secured.make("eve", {project: "editor"})
     with secured.open(project, secured.make("ada", {project: "reader"})) as ada, secured.open(project, eve) as other:
-        ada.say("auth", token=secured.make("ada", {project: "editor"}))
-        assert ada.hear()["role"] == "editor"
-        other.say("push", id=[ada.client, 1], changes=[])
-        assert other.hear()["code"] == "foreign_client"
+        ada.send("auth", token=secured.make("ada", {project: "editor"}))
+        assert ada.receive()["role"] == "editor"
+        other.send("push", id=[ada.client, 1], changes=[])
+        assert other.receive()["code"] == "foreign_client"
         ada.push("a", text="x")
-        assert ada.hear()["commits"][0]["by"] == "ada"
+        assert ada.receive()["commits"][0]["by"] == "ada"
 
 
 def test_public_projects_are_readable_without_a_token(tmp_path: Path) -> None:  # P9
@@ -483,10 +483,10 @@ def test_data_survives_a_restart(tmp_path: Path) -> None:  # W22
         project = server.project("kept")
         with server.open(project) as ws:
             ws.push("a", text="kept")
-            assert ws.hear()["type"] == "commits"
+            assert ws.receive()["type"] == "commits"
     with Serving(tmp_path / "data") as server:
         with server.open(project, cursor=1, epoch=ws.welcome["epoch"]) as ws:
-            assert ws.hear()["commits"][0]["changes"][0][2] == ["a"]
+            assert ws.receive()["commits"][0]["changes"][0][2] == ["a"]
 
 
 def test_shutdown_tells_clients_when_to_reconnect(tmp_path: Path) -> None:  # W9
@@ -501,7 +501,7 @@ def test_shutdown_tells_clients_when_to_reconnect(tmp_path: Path) -> None:  # W9
             lines = stream.iter_lines()
             assert next(lines).startswith("id: 1@")
             server._server.should_exit = True
-            message = ws.hear()
+            message = ws.receive()
             assert (message["code"], ws.closed()) == ("restart", 1012)
             assert 0 < message["retry_after"] < 60
             assert [line for line in lines if line.startswith("id")] == []
@@ -519,9 +519,9 @@ def test_a_client_that_loses_read_access_gets_no_more_commits(tmp_path: Path, ch
             lines = stream.iter_lines()
             assert next(lines).startswith("id: 1@")
             server.http.patch(f"/v1/projects/{project}", json=change)
-            assert (ws.hear()["code"], ws.closed()) == ("unauthenticated", 1008)
+            assert (ws.receive()["code"], ws.closed()) == ("unauthenticated", 1008)
             owner.push("n1", text="a secret")
-            assert owner.hear()["type"] == "commits"
+            assert owner.receive()["type"] == "commits"
             rest = list(lines)
             assert "data: unauthenticated" in rest and not any("secret" in line for line in rest)
 
@@ -534,9 +534,9 @@ def test_visitors_with_different_addresses_do_not_share_limits(tmp_path: Path) -
             answers = []
             with ExitStack() as stack:
                 for source in ("127.0.0.1", "127.0.0.1", "127.0.0.2"):
-                    ws = Talk(stack.enter_context(connect(address, source_address=(source, 0))))
-                    ws.say("hello", protocol=1, client=ws.client)
-                    answers.append(ws.hear()["type"])
+                    ws = LiveSocket(stack.enter_context(connect(address, source_address=(source, 0))))
+                    ws.send("hello", protocol=1, client=ws.client)
+                    answers.append(ws.receive()["type"])
             assert answers == ["welcome", "goodbye", "welcome"]
 
 
@@ -544,8 +544,8 @@ def test_a_client_cannot_claim_to_be_another_sender(tmp_path: Path) -> None:  # 
     with ServerWithKeys(tmp_path, public=["show-*"]) as server:
         project = server.project("show-1")
         with server.open(project) as owner, anonymous(server, project) as visitor:
-            visitor.say("signal", topic="sharelite draft", data=1, by={"user": "root", "role": "owner"})
-            assert owner.hear()["by"] == {"user": "anonymous", "role": "reader"}
+            visitor.send("signal", topic="sharelite draft", data=1, by={"user": "root", "role": "owner"})
+            assert owner.receive()["by"] == {"user": "anonymous", "role": "reader"}
 
 
 def test_access_lost_by_a_partly_failed_change_ends_the_connection(
@@ -559,7 +559,7 @@ def test_access_lost_by_a_partly_failed_change_ends_the_connection(
     with secured.open(project, secured.make("ada", {"team-*": "reader"})) as ada:
         change = {"name": "private plan", "public": False}
         assert secured.http.patch(f"/v1/projects/{project}", json=change).status_code == 503
-        assert (ada.hear()["code"], ada.closed()) == ("not_found", 1008)
+        assert (ada.receive()["code"], ada.closed()) == ("not_found", 1008)
 
 
 def test_access_lost_during_the_handshake_ends_the_connection(tmp_path: Path) -> None:  # P13
@@ -575,16 +575,16 @@ def test_access_lost_during_the_handshake_ends_the_connection(tmp_path: Path) ->
 
         backend.catalog.upgrade_contract = withdrawn_meanwhile
         with connect(server.address(project), compression=None) as socket:
-            ws = Talk(socket)
-            ws.say("hello", protocol=1, client=ws.client, cursor=None)
-            assert (ws.hear()["code"], ws.closed()) == ("unauthenticated", 1008)
+            ws = LiveSocket(socket)
+            ws.send("hello", protocol=1, client=ws.client, cursor=None)
+            assert (ws.receive()["code"], ws.closed()) == ("unauthenticated", 1008)
 
 
 @contextmanager
-def anonymous(server: ServerWithKeys, project: str) -> Iterator[Talk]:
+def anonymous(server: ServerWithKeys, project: str) -> Iterator[LiveSocket]:
     """A websocket without a token, connected as a reader."""
     with connect(server.address(project), compression=None) as socket:
-        ws = Talk(socket)
-        ws.say("hello", protocol=1, client=ws.client, cursor=None)
-        assert ws.hear()["role"] == "reader"
+        ws = LiveSocket(socket)
+        ws.send("hello", protocol=1, client=ws.client, cursor=None)
+        assert ws.receive()["role"] == "reader"
         yield ws

@@ -28,7 +28,7 @@ from tests.support.backup_stores import backed_up, reached, wait_for
 from tests.support.foreign_databases import small
 from tests.support.http_project import Plan, error
 from tests.support.import_export import imported
-from tests.support.server_thread import PATIENCE, Serving, Talk
+from tests.support.server_thread import TIMEOUT, LiveSocket, Serving
 
 FAST_BACKUP = BackupPolicy(quiet=0.05, every=1.0)
 SNAPSHOTS = SnapshotPolicy(quiet=0.05, every=0.0)
@@ -54,12 +54,12 @@ def server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Serving]:
         yield serving
 
 
-def written(server: Serving, project: str) -> Talk:
+def written(server: Serving, project: str) -> LiveSocket:
     """Write the rows one, two and three, each as a version. Returns the client."""
     with server.open(project) as ws:
         for text in ("one", "two", "three"):
             ws.push(text, text=text)
-            ws.at = ws.hear()["commits"][-1]["at"]
+            ws.at = ws.receive()["commits"][-1]["at"]
     return ws
 
 
@@ -86,11 +86,11 @@ def test_a_project_is_restored_in_place_and_its_clients_continue(server: Serving
     with server.open(project) as ws:
         answer = restore(server, project="Plan", version=3, replace=True)
         assert (answer.status_code, answer.json()["version"]) == (200, 3), answer.text
-        assert ws.hear()["code"] == "unavailable"
+        assert ws.receive()["code"] == "unavailable"
     assert texts(server, project) == {"one": "one", "two": "two"}
     with server.open(project, cursor=4, epoch=epoch) as again:
         assert again.welcome["epoch"] != epoch
-        assert again.hear()["type"] == "reset"
+        assert again.receive()["type"] == "reset"
     backup = open_backup(str(server.app.settings.backup))
     there = wait_for(lambda: (found := backed_up(backup, project)) and found.epoch != epoch and found)
     assert (there.epoch, [former.epoch for former in there.former]) == (again.welcome["epoch"], [epoch])
@@ -117,13 +117,13 @@ def test_a_feed_ends_when_its_project_is_restored(server: Serving) -> None:  # W
         lines = stream.iter_lines()
         last = [next(line for line in lines if line.startswith("id: ")) for _ in range(4)][-1].removeprefix("id: ")
         program = pool.submit(asyncio.run, follow())
-        assert following.wait(PATIENCE)
+        assert following.wait(TIMEOUT)
         start = time.monotonic()
         assert restore(server, project=project, version=2, replace=True).status_code == 200
         assert time.monotonic() - start < GRACE_SECONDS, "the restore must not wait for clients"
         assert [line for line in lines if line][-2:] == ["event: goodbye", "data: reset"]
         with pytest.raises(dbapi.OperationalError) as ended:
-            program.result(PATIENCE)
+            program.result(TIMEOUT)
         assert ended.value.code == "reset" and "from version 4" in str(ended.value)
     for text in ("four", "five", "six"):
         Plan.there(server, project).do(["i", "note", [text], {}])
@@ -137,7 +137,7 @@ def test_a_feed_ends_when_its_project_is_restored(server: Serving) -> None:  # W
 def test_a_driver_connection_starts_over_after_a_restore(server: Serving) -> None:  # D10
     project = server.project()
     written(server, project)
-    with dbapi.connect(f"sharelite://127.0.0.1:{server.port}/{project}", timeout=PATIENCE) as connection:
+    with dbapi.connect(f"sharelite://127.0.0.1:{server.port}/{project}", timeout=TIMEOUT) as connection:
         connection.execute("SELECT 1")
         assert restore(server, project=project, version=2, replace=True).status_code == 200
         connection.begin()
@@ -222,12 +222,12 @@ def test_an_unacknowledged_mutation_is_applied_once_after_a_restore(server: Serv
     with server.open(project, client=client) as again:
         again.counter = 1
         again.push("two", text="two")  # The log has it, so it is acknowledged but not applied again.
-        assert again.hear()["type"] == "no_op"
+        assert again.receive()["type"] == "no_op"
         again.push("three", text="three")  # Only the old log had it.
-        assert again.hear()["commits"][0]["v"] == 4
+        assert again.receive()["commits"][0]["v"] == 4
         again.counter = 7
         again.push("four", text="four")
-        assert again.hear()["code"] == "out_of_order"
+        assert again.receive()["code"] == "out_of_order"
     assert set(texts(server, project)) == {"one", "two", "three"}
 
 

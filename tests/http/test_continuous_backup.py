@@ -47,7 +47,7 @@ def backup_of(server: Serving) -> ObjectStore:
 def note(server: Serving, project: str, text: str) -> None:
     with server.open(project) as ws:
         ws.push("a", text=text)
-        assert ws.hear()["type"] == "commits"
+        assert ws.receive()["type"] == "commits"
 
 
 def test_commits_and_snapshots_are_backed_up_automatically(server: Serving) -> None:  # A2

@@ -22,7 +22,7 @@ from sharelite.sql.row_spool import MEMORY_BYTES, Spool
 from sharelite.sql.transaction_lease import LeaseTerms
 from tests.http.test_sql import CLIENT
 from tests.support.http_project import Sql
-from tests.support.server_thread import PATIENCE, Serving
+from tests.support.server_thread import TIMEOUT, Serving
 from tests.support.sql_websocket import Rejection, sql_socket
 
 #: Names that could end a quoted name, a string, a comment, a statement or a path.
@@ -81,7 +81,7 @@ def test_names_cannot_inject_sql(own: Sql, name: str) -> None:  # Q7, Q17, D11
         own.server, own.project, "--mode", "csv", script=f".schema {table}\n.tables\nSELECT * FROM {table};\n"
     )
     assert f"CREATE TABLE {table}" in output and "NOT NULL" in output
-    with sharelite.connect(f"sharelite://127.0.0.1:{own.server.port}/{own.project}", timeout=PATIENCE) as ours:
+    with sharelite.connect(f"sharelite://127.0.0.1:{own.server.port}/{own.project}", timeout=TIMEOUT) as ours:
         assert any(line.startswith(f"INSERT INTO {table} VALUES(") for line in ours.iterdump())
         assert ours.execute(f"SELECT {column} FROM {table}").description[0][0] == name + "c"  # type: ignore[index]
     ours.close()
@@ -94,7 +94,7 @@ def test_names_cannot_inject_sql(own: Sql, name: str) -> None:  # Q7, Q17, D11
 @pytest.mark.parametrize("name", EVIL)
 def test_any_project_name_either_works_or_is_rejected(server: Serving, name: str) -> None:  # D18
     name = f"{secrets.token_hex(4)} {name}"
-    with sharelite.connect(f"sharelite://127.0.0.1:{server.port}/{Sql(server).project}", timeout=PATIENCE) as ours:
+    with sharelite.connect(f"sharelite://127.0.0.1:{server.port}/{Sql(server).project}", timeout=TIMEOUT) as ours:
         if set(name) & set('/\\"*<>?|`'):
             with pytest.raises(sharelite.IntegrityError, match="the name"):
                 ours.execute("HA CREATE DB ?", (name,))
@@ -110,7 +110,7 @@ def test_any_project_name_either_works_or_is_rejected(server: Serving, name: str
 @pytest.mark.parametrize("name", ["..", ".", "", " ", "../../etc", "a" * 300, "a\0b", "a\nb"])
 def test_names_that_look_like_paths_are_rejected(server: Serving, name: str) -> None:  # D18
     before = server.http.get("/v1/projects").json()
-    with sharelite.connect(f"sharelite://127.0.0.1:{server.port}/{Sql(server).project}", timeout=PATIENCE) as ours:
+    with sharelite.connect(f"sharelite://127.0.0.1:{server.port}/{Sql(server).project}", timeout=TIMEOUT) as ours:
         with pytest.raises(sharelite.DatabaseError, match="name"):
             ours.execute("HA CREATE DB ?", (name,))
         assert ours.execute("SELECT 1").fetchall() == [(1,)]
@@ -146,7 +146,7 @@ def test_unique_values_can_be_swapped(own: Sql) -> None:  # Q4
     version = own.version()
     with own.server.open(own.project) as ws:
         own.run("UPDATE seat SET place = -place", "UPDATE seat SET place = (-place) % 3 + 1")
-        (received,) = ws.hear()["commits"]
+        (received,) = ws.receive()["commits"]
     assert own.rows("SELECT place FROM seat ORDER BY id") == [[2], [3], [1]]
     assert [received] == own.commits(version)
     own.run("REPLACE INTO seat VALUES (9, 2)", "INSERT OR IGNORE INTO seat VALUES (10, 2)")
@@ -155,7 +155,7 @@ def test_unique_values_can_be_swapped(own: Sql) -> None:  # Q4
 
 def test_a_write_can_be_retried_after_a_full_disk(sql: Sql, monkeypatch: pytest.MonkeyPatch) -> None:  # Q3
     body = {"statements": ["INSERT INTO note(id) VALUES ('a')"], "id": [CLIENT, 1]}
-    monkeypatch.setattr("sharelite.project.interactive_transactions.WRITING", LeaseTerms(PATIENCE, PATIENCE))
+    monkeypatch.setattr("sharelite.project.interactive_transactions.WRITING", LeaseTerms(TIMEOUT, TIMEOUT))
     with monkeypatch.context() as full, sql_socket(sql.server, sql.project) as ann:
         ann.ask("begin")
         ann.run("INSERT INTO note(id) VALUES ('b')")

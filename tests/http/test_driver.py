@@ -27,7 +27,7 @@ from sharelite.dbapi.driver_statements import control, statements
 from sharelite.dbapi.project_url import parse
 from sharelite.dbapi.sql_socket import SocketLost, SqlSocket
 from tests.support.server_process import RunningServer
-from tests.support.server_thread import PATIENCE, Serving
+from tests.support.server_thread import TIMEOUT, Serving
 from tests.support.write_pipelines import SCENE
 
 INSERT = "INSERT INTO note(id, text) VALUES (?, ?)"
@@ -47,14 +47,14 @@ def url(server: Serving) -> str:
 
 @pytest.fixture
 def ann(url: str) -> Iterator[Connection]:
-    connection = connect(url, timeout=PATIENCE)
+    connection = connect(url, timeout=TIMEOUT)
     yield connection
     connection.close()
 
 
 @pytest.fixture
 def bob(url: str) -> Iterator[Connection]:
-    connection = connect(url, timeout=PATIENCE, autocommit=True)
+    connection = connect(url, timeout=TIMEOUT, autocommit=True)
     yield connection
     connection.close()
 
@@ -237,7 +237,7 @@ def test_a_read_only_transaction_commits_during_other_writes(ann: Connection, ur
 
 @pytest.mark.parametrize("sql", ["SELECT count(*) FROM n", "INSERT INTO note(id) SELECT max(i) FROM n"])
 def test_closing_a_connection_interrupts_its_running_statement(url: str, ann: Connection, sql: str) -> None:  # D6
-    bob = connect(url, timeout=PATIENCE, autocommit=True)
+    bob = connect(url, timeout=TIMEOUT, autocommit=True)
     endless = "WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n) "
     with ThreadPoolExecutor() as threads:
         running = threads.submit(bob.execute, endless + sql)
@@ -247,7 +247,7 @@ def test_closing_a_connection_interrupts_its_running_statement(url: str, ann: Co
         bob.close()
         kind = sharelite.ConnectionLost if sql.startswith("SELECT") else sharelite.OutcomeUnknown
         with pytest.raises(kind, match="closed"):
-            running.result(PATIENCE)
+            running.result(TIMEOUT)
     assert bob._line.wire is None and ids(ann) == []
 
 
@@ -385,7 +385,7 @@ def made(server: RunningServer) -> str:
 
 def test_a_killed_server_ends_the_transaction_but_not_the_connection(tmp_path: Path) -> None:  # D6
     with RunningServer(tmp_path / "data") as server:
-        ann = connect(made(server), timeout=PATIENCE)
+        ann = connect(made(server), timeout=TIMEOUT)
         ann.execute(INSERT, ("a", "x"))
         ann.commit()
         ann.execute(INSERT, ("b", "x"))
@@ -408,7 +408,7 @@ def test_a_killed_server_ends_the_transaction_but_not_the_connection(tmp_path: P
 
 def test_reads_and_autocommit_writes_survive_a_restart(tmp_path: Path) -> None:  # D6
     with RunningServer(tmp_path / "data") as server:
-        ann = connect(made(server), timeout=PATIENCE, autocommit=True)
+        ann = connect(made(server), timeout=TIMEOUT, autocommit=True)
         ann.execute(INSERT, ("a", "x"))
         for name in "bc":
             server.kill()
@@ -430,7 +430,7 @@ def test_reads_and_autocommit_writes_survive_a_restart(tmp_path: Path) -> None: 
         with pytest.raises(sharelite.ConnectionLost):
             ann.execute(INSERT, ("e", "x"))
         server.start()
-        ann._line.timeout = PATIENCE
+        ann._line.timeout = TIMEOUT
         assert ids(ann) == ["a", "b", "c", "d"]
         ann.close()
 

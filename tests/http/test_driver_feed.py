@@ -16,7 +16,7 @@ from sharelite.model import Base, Change, Commit, MergeSource, MutationId
 from sharelite.sync.wire_format import encode_commit
 from tests.http.test_driver import made
 from tests.support.server_process import RunningServer
-from tests.support.server_thread import PATIENCE
+from tests.support.server_thread import TIMEOUT
 
 
 def summarize(commit: Commit) -> tuple[int, list[tuple[object, ...]]]:
@@ -24,13 +24,13 @@ def summarize(commit: Commit) -> tuple[int, list[tuple[object, ...]]]:
 
 
 async def some(commits: AsyncGenerator[Commit], count: int) -> list[tuple[int, list[tuple[object, ...]]]]:
-    return [summarize(await asyncio.wait_for(anext(commits), PATIENCE)) for _ in range(count)]
+    return [summarize(await asyncio.wait_for(anext(commits), TIMEOUT)) for _ in range(count)]
 
 
 def test_a_feed_survives_a_restart(tmp_path: Path) -> None:  # D10
     with RunningServer(tmp_path / "data") as server:
         url = made(server)
-        ann = sharelite.connect(url, timeout=PATIENCE, autocommit=True)
+        ann = sharelite.connect(url, timeout=TIMEOUT, autocommit=True)
 
         async def scenario() -> None:
             ann.execute("INSERT INTO note(id, size) VALUES ('a', 1)")
@@ -68,7 +68,7 @@ def test_feed_commits_equal_the_log() -> None:  # D10
 def test_a_feed_starts_at_the_current_version_by_default(tmp_path: Path) -> None:  # D10
     with RunningServer(tmp_path / "data") as server:
         url = made(server)
-        ann = sharelite.connect(url, timeout=PATIENCE, autocommit=True)
+        ann = sharelite.connect(url, timeout=TIMEOUT, autocommit=True)
         ann.execute("INSERT INTO note(id) VALUES ('a')")
 
         async def scenario() -> None:

@@ -16,7 +16,7 @@ import pytest
 from sharelite.dbapi import Connection, IntegrityError, OperationalError, connect
 from sharelite.dbapi.sql_socket import SocketLost, SqlSocket
 from tests.support.in_process_cluster import in_process_cluster
-from tests.support.server_thread import PATIENCE, Serving
+from tests.support.server_thread import TIMEOUT, Serving
 
 INSERT = "INSERT INTO note(id, text) VALUES (?, ?)"
 STEPS: dict[str, Callable[[Connection, str], object]] = {
@@ -50,14 +50,14 @@ def urls(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactor
 
 @pytest.fixture
 def ann(urls: Urls) -> Iterator[Connection]:
-    connection = connect(urls[0], timeout=PATIENCE)
+    connection = connect(urls[0], timeout=TIMEOUT)
     yield connection
     connection.close()
 
 
 @pytest.fixture
 def bob(urls: Urls) -> Iterator[Connection]:
-    connection = connect(urls[1], timeout=PATIENCE, autocommit=True)
+    connection = connect(urls[1], timeout=TIMEOUT, autocommit=True)
     yield connection
     connection.close()
 
@@ -74,7 +74,7 @@ def cut_before(connection: Connection) -> None:
     cut(wire)
 
 
-def cut_behind(connection: Connection) -> None:
+def lose_next_response(connection: Connection) -> None:
     """The server receives the next request, but its response is lost."""
     wire = connection._line.wire
     assert wire is not None
@@ -90,7 +90,7 @@ def cut_behind(connection: Connection) -> None:
 
 
 @pytest.mark.parametrize("step", STEPS)
-@pytest.mark.parametrize("where", [cut_before, cut_behind])
+@pytest.mark.parametrize("where", [cut_before, lose_next_response])
 def test_a_transaction_is_atomic_if_the_connection_is_lost_at_any_step(
     ann: Connection, bob: Connection, step: str, where: Callable[[Connection], None]
 ) -> None:  # D6, Q12, Q13, Q21
@@ -105,7 +105,7 @@ def test_a_transaction_is_atomic_if_the_connection_is_lost_at_any_step(
         assert problem.code in ("unavailable", "lease_expired"), (problem.code, str(problem))
         outcome = "nothing"
         ann.rollback()
-    assert outcome == ("there" if step == "begin" or (step, where) == ("commit", cut_behind) else "nothing")
+    assert outcome == ("there" if step == "begin" or (step, where) == ("commit", lose_next_response) else "nothing")
     found = "SELECT count(*) FROM note WHERE id LIKE ?"
     bob.execute(INSERT, (f"bob {name}", None))
     assert ann.execute(found, (f"{name}-%",)).fetchone() == (19 if outcome == "there" else 0,)
@@ -117,7 +117,7 @@ def test_a_transaction_is_atomic_if_the_connection_is_lost_at_any_step(
 def test_a_rejection_whose_answer_was_lost_is_reported_as_such(urls: Urls, bob: Connection) -> None:  # D6
     name = secrets.token_hex(4)
     bob.execute(INSERT, (name, "x"))
-    cut_behind(bob)
+    lose_next_response(bob)
     with pytest.raises(IntegrityError) as rejected:
         bob.execute(INSERT, (name, "y"))
     assert rejected.value.code == "exists"
@@ -142,7 +142,7 @@ def test_a_lost_connection_interrupts_its_statement_and_releases_the_lock(
     running.start()
     threading.Event().wait(0.3)
     cut(wire)
-    running.join(PATIENCE)
+    running.join(TIMEOUT)
     bob.execute(INSERT, ("bob in the middle", None))
     assert len(failed) == 1
     ann.rollback()

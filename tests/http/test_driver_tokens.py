@@ -26,8 +26,8 @@ from sharelite.auth import LEEWAY_SECONDS
 from sharelite.sql.transaction_lease import LeaseTerms
 from sharelite.tokens import issue, load_keys
 from tests.http.test_app import key_file
-from tests.http.test_driver_lost_connection import cut_behind
-from tests.support.server_thread import PATIENCE, Serving
+from tests.http.test_driver_lost_connection import lose_next_response
+from tests.support.server_thread import TIMEOUT, Serving
 from tests.support.write_pipelines import SCENE
 
 INSERT = "INSERT INTO note(id, text) VALUES (?, ?)"
@@ -118,12 +118,12 @@ def behind_tls(port: int, pem: Path) -> Iterator[int]:
 
     thread = threading.Thread(target=asyncio.run, args=(front(),))
     thread.start()
-    assert ready.wait(PATIENCE)
+    assert ready.wait(TIMEOUT)
     try:
         yield at[0]
     finally:
         stop.set()
-        thread.join(PATIENCE)
+        thread.join(TIMEOUT)
 
 
 @pytest.fixture(scope="module")
@@ -137,7 +137,7 @@ def test_a_certificate_file_is_enough_for_tls(server: Serving, tmp_path: Path) -
     pem = certificate(tmp_path / "ca file.pem")
     with behind_tls(server.port, pem) as port:
         url = f"sharelites://127.0.0.1:{port}/plan?ca={str(pem).replace(' ', '%20')}"
-        with sharelite.connect(url, timeout=PATIENCE) as ann:
+        with sharelite.connect(url, timeout=TIMEOUT) as ann:
             ann.execute(INSERT, ("tls", "x"))
         assert ann.execute("SELECT text FROM note WHERE id='tls'").fetchall() == [("x",)]
         assert ann.contract()["properties"]
@@ -170,8 +170,8 @@ def test_an_untrusted_certificate_is_rejected_at_once(server: Serving, tmp_path:
         ):
             started = time.monotonic()
             with pytest.raises(sharelite.Untrusted) as found:
-                sharelite.connect(f"sharelites://token@{address}", timeout=10 * PATIENCE)
-            assert time.monotonic() - started < PATIENCE and found.value.code == "untrusted"
+                sharelite.connect(f"sharelites://token@{address}", timeout=10 * TIMEOUT)
+            assert time.monotonic() - started < TIMEOUT and found.value.code == "untrusted"
             assert "token@" not in str(found.value) and "127.0.0.1" in str(found.value)
 
         async def follow() -> None:
@@ -196,7 +196,7 @@ def test_an_invalid_or_insufficient_token_is_reported_at_once(tmp_path: Path) ->
         started = time.monotonic()
         for token in (f"{late}@", f"{owner[:-3]}abc@", ""):
             with pytest.raises(sharelite.OperationalError) as found:
-                sharelite.connect(f"sharelite://{token}{host}/plan", timeout=10 * PATIENCE)
+                sharelite.connect(f"sharelite://{token}{host}/plan", timeout=10 * TIMEOUT)
             assert found.value.code == "unauthenticated"
         reader = sharelite.connect(f"sharelite://{issue(key, 'main', 'bob', {'plan': 'reader'}, 600)}@{host}/plan")
         with pytest.raises(sharelite.OperationalError) as rejected:
@@ -205,7 +205,7 @@ def test_an_invalid_or_insufficient_token_is_reported_at_once(tmp_path: Path) ->
         with pytest.raises(sharelite.OperationalError):
             reader.commit()
         assert reader.execute("SELECT count(*) FROM note").fetchone() == (0,)
-        assert time.monotonic() - started < PATIENCE
+        assert time.monotonic() - started < TIMEOUT
         reader.close()
 
 
@@ -215,9 +215,9 @@ def test_a_lost_answer_is_not_replaced_by_the_rejection_of_an_expired_token(tmp_
     with Serving(tmp_path / "data", keys=path, token=owner) as guarded:
         assert guarded.http.post("/v1/projects", json={"name": "plan", "contract": SCENE}).status_code == 201
         url, tokens = f"sharelite://127.0.0.1:{guarded.port}/plan", [owner]
-        ann = sharelite.connect(url, timeout=PATIENCE, token=lambda: tokens.pop() if tokens else "expired")
+        ann = sharelite.connect(url, timeout=TIMEOUT, token=lambda: tokens.pop() if tokens else "expired")
         ann.execute(INSERT, ("a", "x"))
-        cut_behind(ann)
+        lose_next_response(ann)
         with pytest.raises(sharelite.OutcomeUnknown, match="valid token"):
             ann.commit()
         bob = sharelite.connect(url, token=owner)
@@ -237,8 +237,8 @@ def test_an_expired_token_is_renewed_by_the_callback(tmp_path: Path, monkeypatch
         assert guarded.http.post("/v1/projects", json={"name": "plan", "contract": SCENE}).status_code == 201
         url = f"sharelite://old@127.0.0.1:{guarded.port}/plan"
         present = [created(300)]
-        ann = sharelite.connect(url, timeout=PATIENCE, token=lambda: present[-1])
-        bob = sharelite.connect(url, timeout=PATIENCE, token=present[-1])
+        ann = sharelite.connect(url, timeout=TIMEOUT, token=lambda: present[-1])
+        bob = sharelite.connect(url, timeout=TIMEOUT, token=present[-1])
         ann.execute(INSERT, ("a", "lost"))
         for module in ("api.websocket.sql_connection", "api.http.commit_routes"):  # 300 s left now means expired
             monkeypatch.setattr(f"sharelite.{module}.LEEWAY_SECONDS", -400)
@@ -258,7 +258,7 @@ def test_an_expired_token_is_renewed_by_the_callback(tmp_path: Path, monkeypatch
         async def first() -> int:
             given = [present[1], present[0]]
             async with aclosing(sharelite.feed(url, after=1, token=lambda: given.pop() if given else "")) as commits:
-                return (await asyncio.wait_for(anext(commits), PATIENCE)).version
+                return (await asyncio.wait_for(anext(commits), TIMEOUT)).version
 
         assert asyncio.run(first()) == 2
         engine = sqlalchemy.create_engine(url, connect_args={"token": lambda: present[-1]})
@@ -271,11 +271,11 @@ def test_an_expired_token_is_renewed_by_the_callback(tmp_path: Path, monkeypatch
 
 def test_after_a_fork_each_process_has_a_connection_of_its_own(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     # D22
-    monkeypatch.setattr("sharelite.project.interactive_transactions.WRITING", LeaseTerms(PATIENCE, PATIENCE))
+    monkeypatch.setattr("sharelite.project.interactive_transactions.WRITING", LeaseTerms(TIMEOUT, TIMEOUT))
     with Serving(tmp_path / "data") as server:
         project = server.http.post("/v1/projects", json={"name": "plan", "contract": SCENE}).json()["id"]
         words = [sys.executable, "-c", FORKS, f"sharelite://127.0.0.1:{server.port}/{project}"]
-        done = subprocess.run(words, capture_output=True, text=True, timeout=PATIENCE)
+        done = subprocess.run(words, capture_output=True, text=True, timeout=TIMEOUT)
     assert done.stdout.splitlines() == [
         "child: the transaction has ended (it belongs to the parent process); call rollback()",
         "child: (7,)",

@@ -111,8 +111,8 @@ def test_a_websocket_reports_and_enforces_edit_rights(server: Serving, plan: str
     with server.open(plan, token="eva") as ws:
         assert (ws.welcome["role"], ws.welcome["edits"]) == ("reader", EDITS["eva"])
         for counter, (text, key) in enumerate((("mine", "e"), ("not mine", "k")), 1):
-            ws.say("push", id=[ws.client, counter], changes=[["u", "comment", [key], {"text": text + "!"}]])
-            answer = ws.hear()
+            ws.send("push", id=[ws.client, counter], changes=[["u", "comment", [key], {"text": text + "!"}]])
+            answer = ws.receive()
             assert answer["type"] == ("commits" if key == "e" else "rejected")
         assert answer["code"] == "forbidden"
     with server.open(plan, token="boss") as ws:

@@ -12,7 +12,7 @@ from typing import Any
 import pytest
 
 from tests.support.raw_client import Window
-from tests.support.server_process import PATIENCE, RunningServer
+from tests.support.server_process import TIMEOUT, RunningServer
 from tests.support.sql_websocket import Rejection, SqlSocket, sql_socket
 
 pytestmark = pytest.mark.long
@@ -146,7 +146,7 @@ def test_repeated_requests_succeed_and_leak_no_files(
         for n in range(1, REPETITIONS[request_once]):
             request_once(user, n)
 
-        deadline = time.monotonic() + PATIENCE
+        deadline = time.monotonic() + TIMEOUT
         while open_files(server) > limit:
             assert time.monotonic() < deadline, f"{open_files(server) - limit} more files are open than allowed"
             time.sleep(0.1)

@@ -21,7 +21,7 @@ from sharelite.schema.contract_filter import TableFilter, filtered_contract
 from sharelite.storage.checksums import PAGE_SIZE
 from tests.support.http_project import Plan, error
 from tests.support.server_process import RunningServer
-from tests.support.server_thread import PATIENCE, TEXT, Serving
+from tests.support.server_thread import TEXT, TIMEOUT, Serving
 
 ROOT = Path(__file__).resolve().parents[2]
 NUMBER = {"type": "number"}
@@ -80,7 +80,7 @@ def filtered(server: Serving, origin: Plan, only: Any = ONLY, **more: Any) -> Pl
 
 
 def until(found: Callable[[], Any], expected: Any) -> None:
-    deadline = time.monotonic() + PATIENCE
+    deadline = time.monotonic() + TIMEOUT
     while (last := found()) != expected:
         assert time.monotonic() < deadline, last
         time.sleep(0.01)
@@ -413,11 +413,11 @@ def test_loaded_clients_keep_their_feed_of_a_filtered_copy(server: Serving) -> N
     origin.do(["u", "item", ["a"], {"public": False}])
     until(lambda: part.rows(ITEMS), [])
     with server.open(part.id, cursor=before, loaded=loaded) as ws:
-        assert ws.hear()["commits"][0]["changes"][0][:3] == ["d", "item", ["a"]]
+        assert ws.receive()["commits"][0]["changes"][0][:3] == ["d", "item", ["a"]]
     forged = f"{before}.{loaded.partition('.')[2][::-1]}"
     for header in (None, "", forged, loaded.replace(str(before), "1", 1)):
         with server.open(part.id, cursor=before, loaded=header) as ws:
-            assert ws.hear()["type"] == "reset"
+            assert ws.receive()["type"] == "reset"
 
 
 def test_removed_rows_stay_hidden_after_a_restart(tmp_path: Path) -> None:  # E230

@@ -12,7 +12,7 @@ import pytest
 
 from sharelite.config import Limits
 from tests.support.foreign_databases import SAMPLE, small
-from tests.support.import_export import imported, rejected, send, settled, upload
+from tests.support.import_export import imported, rejected, send, upload, wait_for_import
 from tests.support.server_thread import Serving, location
 
 OCTETS = {"content-type": "application/octet-stream"}
@@ -40,8 +40,8 @@ def test_an_imported_project_can_be_edited(server: Serving, sample: bytes) -> No
     assert found["report"]["rows"]["layer"] == 3 and found["received"] == len(sample)
     with server.open(found["project"]) as ws:
         ws.counter = 1
-        ws.say("push", id=[ws.client, 1], changes=[["u", "shape-v2", [1], {"Total": 9.5}]])
-        commit = ws.hear()["commits"][0]
+        ws.send("push", id=[ws.client, 1], changes=[["u", "shape-v2", [1], {"Total": 9.5}]])
+        commit = ws.receive()["commits"][0]
     assert (commit["v"], commit["changes"]) == (2, [["u", "shape-v2", [1], {"Total": 9.5}, {"Total": 2.5}]])
 
 
@@ -72,7 +72,7 @@ def test_a_misplaced_part_names_the_expected_offset(server: Serving, sample: byt
     at = server.http.get(f"/v1/imports/{name}").json()["received"]
     send(server.http, name, sample, at)
     server.http.post(f"/v1/imports/{name}/finish", json={}).raise_for_status()
-    assert settled(server.http, name)["state"] == "ready"
+    assert wait_for_import(server.http, name)["state"] == "ready"
 
 
 def test_an_upload_larger_than_announced_is_rejected(server: Serving) -> None:  # J8
@@ -88,7 +88,7 @@ def test_an_upload_with_a_wrong_hash_is_rejected(server: Serving, sample: bytes)
     name = begin_import(server, "changed", len(sample))
     send(server.http, name, sample)
     server.http.post(f"/v1/imports/{name}/finish", json={"hash": "0" * 64}).raise_for_status()
-    assert "damaged during the upload" in settled(server.http, name)["problem"]
+    assert "damaged during the upload" in wait_for_import(server.http, name)["problem"]
 
 
 def test_used_names_and_oversized_files_are_rejected_before_the_upload(server: Serving) -> None:  # J8
@@ -113,7 +113,7 @@ def test_an_empty_file_is_rejected(server: Serving) -> None:  # J7
 def test_finishing_an_import_twice_creates_one_project(server: Serving, sample: bytes) -> None:  # J9
     name = upload(server.http, sample, "twice")["id"]
     assert server.http.post(f"/v1/imports/{name}/finish", json={}).status_code == 202
-    settled(server.http, name)
+    wait_for_import(server.http, name)
     assert server.http.post(f"/v1/imports/{name}/finish", json={}).json()["state"] == "ready"
     named = server.http.get("/v1/projects", params={"name": "twice"}).json()["projects"]
     assert len(named) == 1
@@ -127,7 +127,7 @@ def test_an_upload_resumes_after_a_restart(tmp_path: Path, sample: bytes) -> Non
         assert second.http.get(f"/v1/imports/{name}").json()["received"] == 9000
         send(second.http, name, sample, 9000)
         second.http.post(f"/v1/imports/{name}/finish", json={}).raise_for_status()
-        assert settled(second.http, name)["state"] == "ready"
+        assert wait_for_import(second.http, name)["state"] == "ready"
 
 
 def test_unfinished_imports_per_user_are_limited(tmp_path: Path) -> None:  # J8
@@ -152,7 +152,7 @@ def test_an_import_can_be_finished_after_its_name_becomes_free(server: Serving, 
     send(server.http, name, sample)
     for state in ("failed", "ready"):
         server.http.post(f"/v1/imports/{name}/finish", json={}).raise_for_status()
-        assert settled(server.http, name)["state"] == state
+        assert wait_for_import(server.http, name)["state"] == state
         server.http.delete(f"/v1/projects/{project}")
 
 

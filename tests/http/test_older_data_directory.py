@@ -12,7 +12,7 @@ from typing import Any, NamedTuple
 import pytest
 
 import sharelite
-from tests.support.server_thread import Serving, Talk
+from tests.support.server_thread import LiveSocket, Serving
 
 
 class ClientState(NamedTuple):
@@ -39,9 +39,9 @@ def events(server: Serving, project: str) -> list[str]:
         return [next(ids) for _ in range(version)]
 
 
-def push(ws: Talk, counter: int, **more: Any) -> dict[str, Any]:
-    ws.say("push", id=[ws.client, counter], changes=[["i", "note", [f"n{counter}"], {}]], **more)
-    return ws.hear()
+def push(ws: LiveSocket, counter: int, **more: Any) -> dict[str, Any]:
+    ws.send("push", id=[ws.client, counter], changes=[["i", "note", [f"n{counter}"], {}]], **more)
+    return ws.receive()
 
 
 @pytest.fixture
@@ -66,7 +66,7 @@ def restored(tmp_path: Path) -> Callable[[Callable[[Serving, str], Any]], tuple[
 
 def observe(server: Serving, project: str) -> ClientState:
     with server.open(project, cursor=0) as ws:
-        message = ws.hear()
+        message = ws.receive()
     event = events(server, project)[-1]
     hello = {"cursor": message["commits"][-1]["v"], "digest": message["digest"], "epoch": ws.welcome["epoch"]}
     return ClientState(hello["cursor"], message["digest"], event, hello)
@@ -77,7 +77,7 @@ def test_a_cursor_of_a_lost_version_is_reset(restored: Any) -> None:  # W200
     with serving as server:
         note(server, project, "new 1", "new 2", "new 3", "new 4")
         with server.open(project, **seen.hello) as ws:
-            assert ws.hear()["type"] == "reset"
+            assert ws.receive()["type"] == "reset"
         address = f"/v1/projects/{project}/commits"
         page = server.http.get(address, params={"after": seen.version, "digest": seen.digest})
         live = server.http.get(address, headers={"accept": "text/event-stream", "last-event-id": seen.event})
@@ -91,7 +91,7 @@ def test_a_cursor_from_before_the_copy_stays_valid(restored: Any) -> None:  # W2
         assert events(server, project)[:2] == known[:2]
         version, epoch, digest = known[1].split("@")
         with server.open(project, cursor=int(version), epoch=epoch, digest=digest) as ws:
-            assert ws.hear()["commits"][0]["changes"][0][2] == ["new"]
+            assert ws.receive()["commits"][0]["changes"][0][2] == ["new"]
 
 
 def test_every_version_of_an_entry_has_its_digest(tmp_path: Path) -> None:  # W200
@@ -100,14 +100,14 @@ def test_every_version_of_an_entry_has_its_digest(tmp_path: Path) -> None:  # W2
         with server.open(project) as ws:
             for _ in range(50):
                 ws.push("n", text=str(_))  # Several of them share an entry.
-            while ws.hear()["commits"][-1]["v"] < 51:
+            while ws.receive()["commits"][-1]["v"] < 51:
                 pass
         server.http.head(f"/v1/projects/{project}/db")  # Entries without commits follow.
         for event in events(server, project):
             version, _, digest = event.split("@")
             with server.open(project, cursor=int(version), digest=digest) as ws:
                 ws.push("after", text=event)
-                assert ws.hear()["type"] == "commits"
+                assert ws.receive()["type"] == "commits"
 
 
 def test_a_feed_reports_lost_commits(restored: Any) -> None:  # D200

@@ -11,7 +11,7 @@ from typing import NamedTuple
 import pytest
 
 from tests.support.nginx_proxy import plain
-from tests.support.server_thread import PATIENCE, Serving
+from tests.support.server_thread import TIMEOUT, Serving
 
 
 class RangeCase(NamedTuple):
@@ -68,7 +68,7 @@ def server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Serving]:
 def ask(port: int, url: str, case: RangeCase) -> tuple[int, bytes]:
     """Status and complete body; (0, nothing) if the connection was closed while the request was still being sent."""
     answer = b""
-    with socket.create_connection(("127.0.0.1", port), PATIENCE) as wire, suppress(ConnectionError):
+    with socket.create_connection(("127.0.0.1", port), TIMEOUT) as wire, suppress(ConnectionError):
         head = f" {url} HTTP/1.1\r\nhost: 127.0.0.1:{port}\r\nconnection: close\r\n".encode()
         wire.sendall(case.method + head + case.headers + b"\r\n")
         while piece := wire.recv(1 << 20):

@@ -124,7 +124,7 @@ def test_the_project_list_can_be_filtered_by_name(server: Serving) -> None:  # W
 def test_clients_of_a_deleted_project_are_notified(server: Serving, project: str) -> None:  # W10
     with server.open(project) as ws:
         assert server.http.delete(f"/v1/projects/{project}").status_code == 204
-        assert (ws.hear()["code"], ws.closed()) == ("not_found", 1008)
+        assert (ws.receive()["code"], ws.closed()) == ("not_found", 1008)
 
 
 def test_connected_clients_do_not_delay_a_deletion(server: Serving, project: str) -> None:  # W10
@@ -136,7 +136,7 @@ def test_connected_clients_do_not_delay_a_deletion(server: Serving, project: str
         assert server.http.delete(f"/v1/projects/{project}").status_code == 204
         assert time.monotonic() - start < GRACE_SECONDS
         assert [line for line in lines if line][-2:] == ["event: goodbye", "data: not_found"]
-        message = driver.hear()
+        message = driver.receive()
         assert (message["type"], message["code"]) == ("goodbye", "not_found")
 
 

@@ -20,7 +20,7 @@ from sharelite.names import BEING_IMPORTED
 from tests.support.http_project import Plan, error
 from tests.support.import_export import exported
 from tests.support.in_process_cluster import in_process_cluster
-from tests.support.server_thread import PATIENCE, Serving
+from tests.support.server_thread import TIMEOUT, Serving
 
 UPDATES = "note.body._updates"
 
@@ -47,7 +47,7 @@ def typed(*words: str) -> list[list[Any]]:
 
 
 def wait_for(plan: Plan, value: str, column: str = "body") -> None:
-    end = time.monotonic() + PATIENCE
+    end = time.monotonic() + TIMEOUT
     while (found := plan.rows(f"SELECT {column} FROM note")) != [[value]]:
         assert time.monotonic() < end, found
         time.sleep(0.05)

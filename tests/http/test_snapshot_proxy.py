@@ -17,7 +17,7 @@ import pytest
 from scripts.nginx import find
 from sharelite.auth import Identity
 from tests.support.free_ports import free_port
-from tests.support.server_thread import PATIENCE, Serving
+from tests.support.server_thread import TIMEOUT, Serving
 
 CONFIGURATION = """
 daemon off; master_process off; worker_processes 1; pid {folder}/nginx.pid; error_log {folder}/error.log warn;
@@ -57,7 +57,7 @@ def proxied(folder: Path, upstream: int) -> Iterator[str]:
     configuration.write_text(CONFIGURATION.format(folder=folder, port=port, upstream=upstream))
     process = subprocess.Popen([nginx, "-c", str(configuration), "-p", str(folder), "-e", str(folder / "error.log")])
     try:
-        deadline = time.monotonic() + PATIENCE
+        deadline = time.monotonic() + TIMEOUT
         while True:
             try:
                 socket.create_connection(("127.0.0.1", port), 1).close()
@@ -67,7 +67,7 @@ def proxied(folder: Path, upstream: int) -> Iterator[str]:
         yield f"http://127.0.0.1:{port}"
     finally:
         process.terminate()
-        process.wait(PATIENCE)
+        process.wait(TIMEOUT)
 
 
 class ProxiedProject:
@@ -85,7 +85,7 @@ class ProxiedProject:
         return snapshot
 
     def get(self, url: str, **headers: str) -> httpx.Response:
-        return httpx.get(self.proxy + url, headers={"accept-encoding": "gzip", **headers}, timeout=PATIENCE)
+        return httpx.get(self.proxy + url, headers={"accept-encoding": "gzip", **headers}, timeout=TIMEOUT)
 
 
 @pytest.fixture(scope="module")

@@ -159,7 +159,7 @@ def test_an_id_has_one_effect_and_one_answer(sql: Sql) -> None:  # Q4
 def test_sql_writes_appear_in_the_feed_as_row_values(sql: Sql) -> None:  # Q4
     with sql.server.open(sql.project) as ws:
         sql.run("INSERT INTO note(id, text, size) VALUES ('a', datetime('now'), abs(random() % 100))")
-        ((_, table, key, row),) = ws.hear()["commits"][0]["changes"]
+        ((_, table, key, row),) = ws.receive()["commits"][0]["changes"]
     assert (table, key) == ("note", ["a"])
     assert sql.rows("SELECT text, size FROM note") == [[row["text"], row["size"]]]
 

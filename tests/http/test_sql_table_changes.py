@@ -232,7 +232,7 @@ def test_concurrent_table_changes_both_succeed(sql: Sql) -> None:  # Q17
     with sql_socket(sql.server, sql.project) as ann, sql_socket(sql.server, sql.project) as bob:
         for each, name in ((ann, "a"), (bob, "b")):
             each.send("sql", statements=[f"CREATE TABLE {name}(id INTEGER PRIMARY KEY)"])
-        assert {ann.hear()["type"], bob.hear()["type"]} == {"answer"}
+        assert {ann.receive()["type"], bob.receive()["type"]} == {"answer"}
         assert ann.run("SELECT count(*) FROM a, b") == [[0]]
 
 
@@ -249,9 +249,9 @@ def test_a_stored_trigger_runs_once_for_every_kind_of_write(sql: Sql) -> None:  
     sql.run(*AUDIT)
     with sql.server.open(sql.project) as ws:
         sql.run("INSERT INTO item(name) VALUES ('by sql')")
-        by_sql = ws.hear()["commits"][0]["changes"]
-        ws.say("push", id=[ws.client, 1], changes=[["i", "item", [7], {"name": "by a browser"}]])
-        by_push = ws.hear()["commits"][0]["changes"]
+        by_sql = ws.receive()["commits"][0]["changes"]
+        ws.send("push", id=[ws.client, 1], changes=[["i", "item", [7], {"name": "by a browser"}]])
+        by_push = ws.receive()["commits"][0]["changes"]
     assert [change[1] for change in by_sql] == [change[1] for change in by_push] == ["item", "audit"]
     found = sql.rows("SELECT what, at FROM audit ORDER BY id")
     assert found == [[change[3]["what"], change[3]["at"]] for change in (by_sql[1], by_push[1])]

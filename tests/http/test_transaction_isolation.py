@@ -13,7 +13,7 @@ from pathlib import Path
 import pytest
 
 from sharelite.sql.transaction_lease import LeaseTerms
-from tests.support.server_thread import PATIENCE, Serving
+from tests.support.server_thread import TIMEOUT, Serving
 from tests.support.sql_websocket import Rejection, SqlSocket, sql_socket
 
 TEST = {
@@ -68,7 +68,7 @@ class BlockedStatement:
         self._thread.start()
 
     def done(self) -> None:
-        self._thread.join(PATIENCE)
+        self._thread.join(TIMEOUT)
         assert not self._thread.is_alive()
 
 
@@ -171,7 +171,7 @@ def test_p4_no_update_is_lost(two: tuple[SqlSocket, SqlSocket]) -> None:  # Q10
     thread = threading.Thread(target=update)
     thread.start()
     one.commit()
-    thread.join(PATIENCE)
+    thread.join(TIMEOUT)
     assert waiting == ["conflict"]
 
 

@@ -14,7 +14,7 @@ from websockets.sync.client import connect
 
 from sharelite.sql.transaction_lease import READING, Lease, LeaseTerms
 from tests.support.http_project import error
-from tests.support.server_thread import PATIENCE, Serving, location
+from tests.support.server_thread import TIMEOUT, Serving, location
 from tests.support.sql_websocket import Rejection, SqlSocket, sql_socket
 from tests.support.write_pipelines import SCENE
 
@@ -61,7 +61,7 @@ def test_a_transaction_is_one_commit(server: Serving, project: str) -> None:  # 
         ann.run("UPDATE note SET size = 3 WHERE id = 'a'")
         assert (ids(ann), ids(bob)) == (["a"], [])
         answer = ann.commit(tag="two steps")
-        (commit,) = ws.hear()["commits"]
+        (commit,) = ws.receive()["commits"]
         assert answer["changed"] and (commit["v"], commit["tag"], commit["kind"]) == (
             answer["version"],
             "two steps",
@@ -265,7 +265,7 @@ def test_an_idle_transaction_is_rolled_back(
         ann.begin()
         ann.run(INSERT, "a")
         ws.push("b", text="waits for the turn")
-        assert ws.hear()["commits"][0]["v"] == 2
+        assert ws.receive()["commits"][0]["v"] == 2
         failed = fails(ann, INSERT, "c")
         assert (failed.code, failed.transaction) == ("lease_expired", "gone") and "0.2 s" in failed.message
         ann.rollback()
@@ -374,7 +374,7 @@ def test_transactions_that_wait_for_each_other_do_not_deadlock(server: Serving, 
         with sql_socket(server, project) as one:
             one.begin()
             ids(one)
-            barrier.wait(PATIENCE)
+            barrier.wait(TIMEOUT)
             try:
                 one.run(INSERT, name)
                 one.commit()
@@ -387,7 +387,7 @@ def test_transactions_that_wait_for_each_other_do_not_deadlock(server: Serving, 
     for thread in threads:
         thread.start()
     for thread in threads:
-        thread.join(PATIENCE)
+        thread.join(TIMEOUT)
     assert sorted(found) == ["committed", "conflict"]
 
 
@@ -409,12 +409,12 @@ def test_pushes_are_applied_between_transactions(server: Serving, project: str) 
         with server.open(project) as ws:
             for number in range(20):
                 ws.push(f"push {number}")
-                while not any(commit.get("id") == [ws.client, ws.counter] for commit in ws.hear()["commits"]):
+                while not any(commit.get("id") == [ws.client, ws.counter] for commit in ws.receive()["commits"]):
                     pass
     finally:
         stop.set()
         for writer in writers:
-            writer.join(PATIENCE)
+            writer.join(TIMEOUT)
 
 
 def test_a_transaction_over_http_from_begin_to_commit(server: Serving, project: str) -> None:  # Q15
@@ -452,7 +452,7 @@ def test_a_rollback_over_http_interrupts_the_running_statement(server: Serving, 
     while not transaction._busy:
         threading.Event().wait(0.01)
     assert server.http.delete(address).status_code == 204
-    running.join(PATIENCE)
+    running.join(TIMEOUT)
     (answer,) = answers
     assert answer.json()["transaction"] == "gone" and "rolled back" in answer.text
 
@@ -474,7 +474,7 @@ def test_a_project_that_is_deleted_ends_its_transactions(server: Serving) -> Non
         ann.begin("immediate")
         ann.run(INSERT, "a")
         assert server.http.delete(f"/v1/projects/{project}").status_code == 204
-        assert ann.hear()["type"] == "goodbye"
+        assert ann.receive()["type"] == "goodbye"
 
 
 def test_a_server_shutdown_ends_its_transactions(tmp_path: Path) -> None:  # Q13
@@ -526,7 +526,7 @@ def test_many_rows_are_sent_in_parts_before_the_response(server: Serving, projec
 def test_a_first_message_other_than_hello_ends_the_connection(server: Serving, project: str, first: Any) -> None:  # Q16
     with connect(f"ws://127.0.0.1:{server.port}/v1/projects/{project}/sql") as socket:
         socket.send(first)
-        assert '"goodbye"' in str(socket.recv(PATIENCE))
+        assert '"goodbye"' in str(socket.recv(TIMEOUT))
 
 
 def test_an_unknown_message_is_an_error_and_the_connection_continues(server: Serving, project: str) -> None:  # Q16

@@ -21,7 +21,7 @@ from bench.raw import Frames, hello, push, text_frame, upgrade
 from sharelite.cli import http_server
 from sharelite.config import Limits
 from tests.support.pipeline_internals import PipelineInternals
-from tests.support.server_thread import PATIENCE, Serving, Talk
+from tests.support.server_thread import TIMEOUT, LiveSocket, Serving
 
 #: Without keys, every client is an owner.
 LOCAL = {"user": "local", "role": "owner"}
@@ -38,11 +38,11 @@ def project(server: Serving) -> str:
     return server.project()
 
 
-def versions(ws: Talk, until: int) -> list[int]:
+def versions(ws: LiveSocket, until: int) -> list[int]:
     """The versions of the received commits, up to `until`."""
     found: list[int] = []
     while not found or found[-1] < until:
-        message = ws.hear()
+        message = ws.receive()
         assert message["type"] == "commits", message
         found += [commit["v"] for commit in message["commits"]]
     return found
@@ -54,14 +54,14 @@ def store(server: Serving, project: str, text: str) -> int:
 
 
 def raw(server: Serving) -> socket.socket:
-    return socket.create_connection(("127.0.0.1", server.port), timeout=PATIENCE)
+    return socket.create_connection(("127.0.0.1", server.port), timeout=TIMEOUT)
 
 
 def small_window(server: Serving) -> socket.socket:
     """A connection whose receive buffer cannot grow, so that the kernel does not hold a whole response."""
     wire = socket.socket()
     wire.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 65536)
-    wire.settimeout(PATIENCE)
+    wire.settimeout(TIMEOUT)
     wire.connect(("127.0.0.1", server.port))
     return wire
 
@@ -102,12 +102,12 @@ def test_each_of_many_concurrent_pushes_gets_one_response(server: Serving, proje
         for number in range(600):
             if number % 3 == 2:
                 ws.counter += 1
-                ws.say("push", id=[ws.client, ws.counter], changes=[["u", "note", ["nobody"], {"text": "x"}]])
+                ws.send("push", id=[ws.client, ws.counter], changes=[["u", "note", ["nobody"], {"text": "x"}]])
             else:
                 ws.push(f"n{number % 3}", text=str(number))
         answers: list[int] = []
         while len(answers) < 600:
-            message = ws.hear()
+            message = ws.receive()
             ids = [commit["id"] for commit in message["commits"]] if message["type"] == "commits" else [message["id"]]
             answers += [counter for _, counter in ids]
         assert sorted(answers) == list(range(1, 601))
@@ -118,9 +118,9 @@ def test_a_push_with_a_lone_surrogate_is_rejected_and_the_next_one_accepted(
 ) -> None:  # W31
     with server.open(project) as ws:
         ws.counter = 1
-        ws.say("push", id=[ws.client, 1], changes=[], tag="renamed to \ud83d")
+        ws.send("push", id=[ws.client, 1], changes=[], tag="renamed to \ud83d")
         ws.push("next", text="x")
-        rejected, commits = ws.hear(), ws.hear()
+        rejected, commits = ws.receive(), ws.receive()
     assert (rejected["type"], rejected["id"][1], rejected["code"]) == ("rejected", 1, "invalid")
     assert commits["commits"][0]["id"][1] == 2
 
@@ -141,28 +141,28 @@ def test_server_stops_reading_from_a_client_that_does_not_read_responses(server:
 def test_presence_and_signals_reach_other_clients(server: Serving, project: str) -> None:  # W8
     with server.open(project) as ada:
         with server.open(project) as bob:
-            bob.say("presence", state={"cursor": [1, 2]})
-            assert ada.hear() == {
+            bob.send("presence", state={"cursor": [1, 2]})
+            assert ada.receive() == {
                 "type": "presence", "peers": {bob.client: {"cursor": [1, 2]}}, "users": {bob.client: LOCAL},
             }  # fmt: skip
-            bob.say("signal", topic="ping", data=7)
-            assert ada.hear() == {"type": "signal", "from": bob.client, "by": LOCAL, "topic": "ping", "data": 7}
-        assert ada.hear()["peers"] == {bob.client: None}
+            bob.send("signal", topic="ping", data=7)
+            assert ada.receive() == {"type": "signal", "from": bob.client, "by": LOCAL, "topic": "ping", "data": 7}
+        assert ada.receive()["peers"] == {bob.client: None}
     assert server.http.get(f"/v1/projects/{project}/commits").json()["version"] == 1
 
 
 def test_a_reconnecting_client_replaces_its_older_socket(server: Serving, project: str) -> None:  # W2
     with server.open(project) as older:
         with server.open(project, client=older.client) as newer:
-            assert (older.hear()["code"], older.closed()) == ("replaced", 1008)
+            assert (older.receive()["code"], older.closed()) == ("replaced", 1008)
             newer.push("a", text="x")
-            assert newer.hear()["type"] == "commits"
+            assert newer.receive()["type"] == "commits"
 
 
 def test_a_reset_names_the_snapshot_to_continue_from(server: Serving, project: str) -> None:  # W3, I10
     snapshot = server.http.get(f"/v1/projects/{project}/snapshot").json()
     with server.open(project, cursor=99) as ws:
-        named = ws.hear()["snapshot"]
+        named = ws.receive()["snapshot"]
         assert (named["version"], named["hash"]) == (snapshot["version"], snapshot["hash"])
         content = server.http.get(named["url"]).content
         assert len(content) == snapshot["size"]
@@ -170,27 +170,27 @@ def test_a_reset_names_the_snapshot_to_continue_from(server: Serving, project: s
 
 def test_the_socket_accepts_another_hello_after_a_reset(server: Serving, project: str) -> None:  # W3
     with server.open(project, cursor=1, epoch="f" * 32) as ws:
-        assert ws.hear()["type"] == "reset"
+        assert ws.receive()["type"] == "reset"
         ws.push("a", text="x")
-        assert ws.hear()["type"] == "no_op"
-        ws.say("hello", protocol=1, client=ws.client, cursor=1, epoch=ws.welcome["epoch"])
-        assert ws.hear()["type"] == "welcome"
+        assert ws.receive()["type"] == "no_op"
+        ws.send("hello", protocol=1, client=ws.client, cursor=1, epoch=ws.welcome["epoch"])
+        assert ws.receive()["type"] == "welcome"
         assert versions(ws, 2) == [2]
 
 
 def test_a_new_token_after_a_reset_does_not_restart_the_feed(server: Serving, project: str) -> None:  # F1, P5
     with server.open(project, cursor=99) as ws:
-        assert ws.hear()["type"] == "reset"
-        ws.say("auth", token="new")
-        ws.say("ping")
-        assert ws.hear()["type"] == "pong"
+        assert ws.receive()["type"] == "reset"
+        ws.send("auth", token="new")
+        ws.send("ping")
+        assert ws.receive()["type"] == "pong"
 
 
 def test_a_large_commit_is_sent_in_parts(server: Serving, project: str) -> None:  # F6
     with server.open(project) as ws:
         store(server, project, "ä" * 700_000)
-        first = ws.hear()
-        rest = [ws.hear() for _ in range(first["of"] - 1)]
+        first = ws.receive()
+        rest = [ws.receive() for _ in range(first["of"] - 1)]
         commit = json.loads("".join(part["data"] for part in [first, *rest]))
         assert (commit["v"], len(commit["changes"][0][3]["text"])) == (2, 700_000)
         ws.push("a", text="goes on")
@@ -224,8 +224,8 @@ def test_a_client_that_never_reads_is_disconnected_without_delaying_others(tmp_p
             assert versions(ws, last) == list(range(2, last + 1))
             while count(server, "sharelite_goodbyes_total", code="slow") == 0:
                 pass
-            ws.say("ping")
-            assert ws.hear()["type"] == "pong"
+            ws.send("ping")
+            assert ws.receive()["type"] == "pong"
 
 
 def test_a_client_without_hello_is_disconnected(tmp_path: Path) -> None:  # W2
@@ -256,7 +256,7 @@ def test_a_flood_of_messages_ends_only_its_own_connection(server: Serving, proje
             pass
         received = read_all(wire, code.to_bytes(2, "big"))
         ws.push("a", text="x")
-        assert ws.hear()["type"] == "commits"
+        assert ws.receive()["type"] == "commits"
         assert received == b"" or code.to_bytes(2, "big") in received
 
 
@@ -369,15 +369,15 @@ def test_a_handshake_begun_before_a_project_stopped_does_not_affect_new_clients(
 
         catalog.upgrade_contract = delayed
         with connect(server.address(project)) as socket:
-            late = Talk(socket)
-            late.say("hello", protocol=1, client=late.client, cursor=None)
+            late = LiveSocket(socket)
+            late.send("hello", protocol=1, client=late.client, cursor=None)
             while catalog.upgrade_contract is delayed:
                 time.sleep(0.01)
             PipelineInternals(catalog.opened()[0]).break_log()
             server.http.post(f"/v1/projects/{project}/mutations", json={"changes": [["i", "note", ["a"], {}]]})
             with server.open(project) as ada:
                 stopped.set()
-                assert late.hear()["code"] == "unavailable"
+                assert late.receive()["code"] == "unavailable"
                 version = store(server, project, "x")
                 assert versions(ada, version) == [version]
 
@@ -392,7 +392,7 @@ def test_clients_of_a_stopped_project_are_disconnected_and_can_resume(tmp_path: 
             PipelineInternals(opened).break_log()
             ws.push("b", text="y")
             for each in (ws, other):
-                while (message := each.hear())["type"] != "goodbye":
+                while (message := each.receive())["type"] != "goodbye":
                     assert message["code"] == "unknown"
                 assert (message["code"], each.closed()) == ("unavailable", 1013) and message["retry_after"] > 0
         hello = {"client": ws.client, "cursor": 2, "epoch": ws.welcome["epoch"]}

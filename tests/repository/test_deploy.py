@@ -24,7 +24,7 @@ from scripts.cross_install import install_conda_packages
 from scripts.install import BIN, ROOT, STAMPS, debian_package, step
 from sharelite.cluster.cluster_config import new_key
 from tests.support.backup_stores import wait_for
-from tests.support.server_process import PATIENCE
+from tests.support.server_process import TIMEOUT
 from tests.support.server_thread import NOTES
 
 TOOLS = STAMPS / "deploy"
@@ -83,8 +83,8 @@ class Containers:
             with suppress(httpx.HTTPError):
                 return http.request(method, url, json=body, headers=headers).raise_for_status().json()
 
-        with httpx.Client(timeout=PATIENCE) as http:
-            return wait_for(attempt, PATIENCE)
+        with httpx.Client(timeout=TIMEOUT) as http:
+            return wait_for(attempt, TIMEOUT)
 
 
 @pytest.fixture
@@ -119,7 +119,7 @@ def compose_up(containers: Containers, file: str, *order: str) -> Any:
         mounts = {volume["target"]: volume["source"] for volume in service["volumes"]}
         containers.start(name, command, mounts, **service.get("environment", {}))
         if "restart" not in service:
-            assert containers.processes[name].wait(2 * PATIENCE) == 0
+            assert containers.processes[name].wait(2 * TIMEOUT) == 0
     return services
 
 
@@ -139,7 +139,7 @@ def test_compose_starts_three_nodes_with_a_backup(containers: Containers) -> Non
     assert containers.request("node-b", "POST", "/v1/projects/name:plan/mutations", token, change)["version"] == 2
     environment = services["node-b"]["environment"]
     backup = containers.translate(environment["SHARELITE_BACKUP"], {})
-    wait_for(lambda: "plan" in run("sharelite", "backup", "status", backup, **environment), PATIENCE)
+    wait_for(lambda: "plan" in run("sharelite", "backup", "status", backup, **environment), TIMEOUT)
     run("sharelite", "backup", "verify", backup, **environment)
 
 

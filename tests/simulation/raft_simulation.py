@@ -84,7 +84,7 @@ class Plan(NamedTuple):
         )
 
 
-class Watched(Journal):
+class WatchedJournal(Journal):
     """A journal that reports truncations before they happen."""
 
     on_cut: Callable[[int], None]
@@ -190,7 +190,7 @@ class World:
         seed: int,
         plan: Plan | None = None,
         node_class: type[RaftNode] = RaftNode,
-        journal_class: type[Watched] = Watched,
+        journal_class: type[WatchedJournal] = WatchedJournal,
         honest: bool = True,
         drift: float = DRIFT,
     ) -> None:

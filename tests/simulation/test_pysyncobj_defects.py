@@ -31,7 +31,7 @@ from sharelite.cluster.raft_port import Member
 from sharelite.errors import Damaged
 from tests.simulation.raft_simulation import FOLDER, NullPoller, clock
 from tests.support.memory_disk import MemoryDisk
-from tests.support.raft_processes import PATIENCE, RealCluster
+from tests.support.raft_processes import TIMEOUT, RealCluster
 
 #: The library does not close files that it reads.
 pytestmark = pytest.mark.filterwarnings("ignore::pytest.PytestUnraisableExceptionWarning")
@@ -357,7 +357,7 @@ def test_t8_a_callback_that_raises_does_not_apply_twice(time: Time, tmp_path: Pa
         cluster.write(b"first")
         future = cluster.handles[0].propose(b"once")
         future.add_done_callback(raises)
-        assert future.result(PATIENCE) == "committed"
+        assert future.result(TIMEOUT) == "committed"
         cluster.write(b"last")
         assert cluster.told[0].payloads.count(b"once") == 1
 

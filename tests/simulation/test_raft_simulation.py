@@ -10,7 +10,7 @@ import pytest
 
 from sharelite.cluster.raft.message_guard import Message, MessageGuard, merged
 from sharelite.cluster.raft.raft_node import RaftNode
-from tests.simulation.raft_simulation import DRIFT, Plan, Violation, Watched, World
+from tests.simulation.raft_simulation import DRIFT, Plan, Violation, WatchedJournal, World
 
 SEEDS, PARTS = 200, 4
 
@@ -105,7 +105,7 @@ class LeaseWithoutSilence(MessageGuard):
         return False
 
 
-class ForgetsVotes(Watched):
+class ForgetsVotes(WatchedJournal):
     def set_vote(self, term: int, vote: str | None) -> None:
         self.term, self.vote = term, vote
 
@@ -125,7 +125,7 @@ MUTANTS: list[tuple[type[MessageGuard], dict[str, Any]]] = [
 
 def noticed(
     node_class: type[RaftNode],
-    journal_class: type[Watched] = Watched,
+    journal_class: type[WatchedJournal] = WatchedJournal,
     honest: bool = True,
     drift: float = DRIFT,
     **plan: Any,

@@ -14,7 +14,7 @@ from moto.server import ThreadedMotoServer
 from sharelite.backup.backup_layout import BackupIndex, decode, of_project
 from sharelite.storage.object_store import ObjectNotFound, ObjectStore
 
-PATIENCE = 30.0
+TIMEOUT = 30.0
 CREDENTIALS = {"AWS_ACCESS_KEY_ID": "testing", "AWS_SECRET_ACCESS_KEY": "testing"}
 
 
@@ -50,7 +50,7 @@ def make_bucket(endpoint: str, name: str) -> str:
     """Create a bucket. Returns the address of a backup in it."""
     request = urllib.request.Request(f"{endpoint}/{name}", method="PUT")
     request.add_header("authorization", "AWS4-HMAC-SHA256 Credential=testing/20260101/us-east-1/s3/aws4_request")
-    urllib.request.urlopen(request, timeout=PATIENCE).close()
+    urllib.request.urlopen(request, timeout=TIMEOUT).close()
     return f"s3://{name}/backups/one?endpoint={endpoint}"
 
 
@@ -74,7 +74,7 @@ def reached(backup: ObjectStore, project: str, version: int, snapshot: int = 0) 
     return index
 
 
-def wait_for(found: Callable[[], Any], patience: float = PATIENCE) -> Any:
+def wait_for(found: Callable[[], Any], patience: float = TIMEOUT) -> Any:
     """Call `found` until it returns something truthy, and return that."""
     deadline = time.monotonic() + patience
     while time.monotonic() < deadline:

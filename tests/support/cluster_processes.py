@@ -19,7 +19,7 @@ from scripts import faketime
 from sharelite.cluster.cluster_config import ClusterConfig, NodeAddress, new_key, text
 from tests.support.free_ports import free_ports
 from tests.support.network_namespaces import Network
-from tests.support.server_process import PATIENCE, RunningServer
+from tests.support.server_process import TIMEOUT, RunningServer
 
 
 class NodeProcess(RunningServer):
@@ -42,7 +42,7 @@ class NodeProcess(RunningServer):
             return socket.create_connection(("127.0.0.1", self.port), timeout)
         return self._network.dial(self.name, self.port, timeout)
 
-    def connection(self, timeout: float = PATIENCE) -> http.client.HTTPConnection:
+    def connection(self, timeout: float = TIMEOUT) -> http.client.HTTPConnection:
         return Dialled(self, timeout)
 
     def begin(self) -> None:
@@ -53,7 +53,7 @@ class NodeProcess(RunningServer):
                 stderr=log,
             )  # fmt: skip
 
-    def wait(self, seconds: float = PATIENCE) -> None:
+    def wait(self, seconds: float = TIMEOUT) -> None:
         self._wait_until_ready(seconds)
 
     @property
@@ -66,9 +66,9 @@ class NodeProcess(RunningServer):
         assert self.process is not None
         return self.process.returncode == 0
 
-    def comes(self, path: str) -> None:
+    def wait_for_path(self, path: str) -> None:
         """Wait until GET of this path succeeds, for example until a new leader has created the resource."""
-        deadline = time.monotonic() + PATIENCE
+        deadline = time.monotonic() + TIMEOUT
         pause = threading.Event()
         while (status := self.ask("GET", path)[0]) != 200:
             assert time.monotonic() < deadline, f"{path}: still {status}"
@@ -153,7 +153,7 @@ class ClusterProcesses:
 
     def leader(self) -> NodeProcess:
         """The leader according to the running nodes. Waits until there is one."""
-        deadline = time.monotonic() + PATIENCE
+        deadline = time.monotonic() + TIMEOUT
         pause = threading.Event()
         while time.monotonic() < deadline:
             for node in self.running():

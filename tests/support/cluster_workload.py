@@ -21,7 +21,7 @@ from websockets.sync.client import connect
 
 from tests.support.cluster_processes import ClusterProcesses, NodeProcess, look
 from tests.support.linearizability import INFINITE, Operation, linearizable
-from tests.support.server_process import PATIENCE
+from tests.support.server_process import TIMEOUT
 from tests.support.server_thread import NOTES
 
 #: Errors after which a client resends the same bytes: the mutation was not processed, or its outcome is unknown.
@@ -40,36 +40,36 @@ class Writer(threading.Thread):
     It resends a mutation with the same id until it is answered, even after the workload stops: none stays in flight.
     """
 
-    def __init__(self, workload: Story, seed: int) -> None:
+    def __init__(self, workload: Workload, seed: int) -> None:
         super().__init__(name=f"writer-{seed}")
-        self.story, self.chance = workload, random.Random(seed)
+        self.scenario, self.chance = workload, random.Random(seed)
         self.client, self.counter = secrets.token_hex(16), 0
         self.acked: dict[int, int] = {}
         self.history: list[tuple[str, Operation]] = []
         self.slowest = 0.0
 
     def run(self) -> None:
-        while not self.story.over.is_set():
+        while not self.scenario.over.is_set():
             if self.chance.random() < 0.3:
                 self.read(f"shared-{self.chance.randrange(ROWS)}")
             else:
                 self.write()
-            self.story.over.wait(PAUSE)
+            self.scenario.over.wait(PAUSE)
 
     def write(self) -> None:
         self.counter += 1
         value, shared = f"{self.name}-{self.counter}", f"shared-{self.chance.randrange(ROWS)}"
         changes = [["i", "note", [value], {"text": "x"}], ["s", "note", [shared], {"text": value}]]
         called, version = time.monotonic(), None
-        while version is None and not self.story.given_up.is_set():
-            status, answer = self.story.ask(
+        while version is None and not self.scenario.given_up.is_set():
+            status, answer = self.scenario.ask(
                 self.chance, "mutations", {"id": [self.client, self.counter], "changes": changes}
             )
             if status == 200:
                 version = int(answer["version"])
             else:
                 assert status == 0 or answer["error"]["code"] in RETRY_CODES, answer
-                self.story.given_up.wait(0.01)
+                self.scenario.given_up.wait(0.01)
         returned = time.monotonic() if version is not None else INFINITE
         if version is not None:
             self.acked[self.counter] = version
@@ -82,44 +82,44 @@ class Writer(threading.Thread):
             "level": "linearizable",
         }
         called = time.monotonic()
-        status, answer = self.story.ask(self.chance, "sql", request)
+        status, answer = self.scenario.ask(self.chance, "sql", request)
         if status == 200:
             found = answer["results"][0]["rows"]
             operation = Operation(called, time.monotonic(), "read", found[0][0] if found else None)
             self.history.append((row, operation))
         else:
-            self.story.over.wait(0.01)
+            self.scenario.over.wait(0.01)
 
 
 class Listener(threading.Thread):
     """Follows the feed at one node. After a lost connection it resumes from its cursor."""
 
-    def __init__(self, workload: Story, place: str) -> None:
+    def __init__(self, workload: Workload, place: str) -> None:
         super().__init__(name=f"listener at {place}", daemon=True)
-        self.story, self.place, self.version = workload, place, 1
+        self.scenario, self.place, self.version = workload, place, 1
         self.faults: list[str] = []
 
     def run(self) -> None:
         while not self.over():
             try:
-                self.listen(self.story.cluster.nodes[self.place])
+                self.listen(self.scenario.cluster.nodes[self.place])
             except (OSError, WebSocketException, TimeoutError):
-                self.story.given_up.wait(0.1)
+                self.scenario.given_up.wait(0.1)
             except KeyError:
                 return  # The node has left the cluster.
 
     def over(self) -> bool:
-        return self.story.given_up.is_set() or self.version == self.story.last or bool(self.faults)
+        return self.scenario.given_up.is_set() or self.version == self.scenario.last or bool(self.faults)
 
     def listen(self, node: NodeProcess) -> None:
-        address = f"ws://127.0.0.1:{node.port}/v1/projects/{self.story.project}/live"
+        address = f"ws://127.0.0.1:{node.port}/v1/projects/{self.scenario.project}/live"
         with connect(address, sock=node.dial(3.0), compression=None, max_size=None, open_timeout=10) as socket:
             socket.send(json.dumps({"type": "hello", "protocol": 1, "client": CLIENT, "cursor": self.version}))
             while not self.over():
                 with suppress(TimeoutError):
-                    self.hear(json.loads(socket.recv(0.5)))
+                    self.receive(json.loads(socket.recv(0.5)))
 
-    def hear(self, message: dict[str, Any]) -> None:
+    def receive(self, message: dict[str, Any]) -> None:
         if message["type"] == "goodbye":
             raise OSError("the node closes")
         if message["type"] == "reset" or message.get("reset"):
@@ -130,7 +130,7 @@ class Listener(threading.Thread):
             self.version = commit["v"]
 
 
-class Story:
+class Workload:
     """A project in a cluster, with its writers and listeners."""
 
     def __init__(self, cluster: ClusterProcesses, writers: int = 4, patience: float = 20.0) -> None:
@@ -138,7 +138,7 @@ class Story:
         self.cluster, self.patience = cluster, patience
         self.project = cluster.leader().create(f"story {secrets.token_hex(4)}", NOTES)
         for node in cluster.running():
-            node.comes(f"/v1/projects/{self.project}")
+            node.wait_for_path(f"/v1/projects/{self.project}")
         self.over, self.given_up = threading.Event(), threading.Event()
         #: The version at which listeners are complete; set once it is known.
         self.last: int | None = None
@@ -172,12 +172,12 @@ class Story:
         finally:
             self.over.set()
             for writer in self.writers:
-                writer.join(PATIENCE)
+                writer.join(TIMEOUT)
 
     def acked(self) -> int:
         return sum(len(writer.acked) for writer in self.writers)
 
-    def until_acked(self, more: int, seconds: float = PATIENCE) -> float:
+    def until_acked(self, more: int, seconds: float = TIMEOUT) -> float:
         """Wait for this many more acknowledged writes. Returns the seconds that it took."""
         started, target = time.monotonic(), self.acked() + more
         pause = threading.Event()
@@ -222,7 +222,7 @@ class Story:
         self.last = last
         for listener in self.listeners:
             if listener.place in self.cluster.nodes:
-                listener.join(PATIENCE)
+                listener.join(TIMEOUT)
                 assert listener.version == last and not listener.faults, (
                     listener.name, listener.version, last, listener.faults,
                 )  # fmt: skip
@@ -258,7 +258,7 @@ def position(data: Path, project: str) -> tuple[Any, ...]:
     return tuple(row)
 
 
-def settled(cluster: ClusterProcesses, seconds: float = PATIENCE) -> None:
+def wait_until_settled(cluster: ClusterProcesses, seconds: float = TIMEOUT) -> None:
     """Wait until every node runs and follows the same leader."""
     deadline, pause = time.monotonic() + seconds, threading.Event()
     while time.monotonic() < deadline:

@@ -12,7 +12,7 @@ from sharelite.cluster.cluster_config import ClusterConfig
 from tests.compat.test_any_platform import snapshot, sql
 from tests.support.backup_stores import wait_for
 from tests.support.cluster_processes import ClusterProcesses, NodeProcess
-from tests.support.server_process import PATIENCE, ROOT
+from tests.support.server_process import ROOT, TIMEOUT
 from tests.support.server_thread import NOTES
 
 
@@ -42,12 +42,12 @@ def check_mixed_cluster(folder: Path, emulated: type[NodeProcess]) -> None:
         cluster.start()
         project = cluster.leader().create("plan", NOTES)
         for name in "acb":
-            wait_for(partial(leads, name), PATIENCE)
+            wait_for(partial(leads, name), TIMEOUT)
             numbers = "WITH RECURSIVE n(i) AS (VALUES (1) UNION ALL SELECT i + 1 FROM n WHERE i < 500)"
             rows = f"SELECT '{name}' || i, '牛奶' || (i / 7.0) FROM n"
             sql(cluster[name], project, f"{numbers} INSERT INTO note(id, text) {rows}")
         for version in (2, 3, 4):
-            wait_for(partial(agree, version), PATIENCE)
+            wait_for(partial(agree, version), TIMEOUT)
         assert list(folder.rglob("*.diverged")) == [], "no node had to copy the files of another"
     finally:
         cluster.stop()

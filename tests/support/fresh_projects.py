@@ -15,7 +15,7 @@ from typing import TypeVar
 from tests.support.server_process import ROOT
 
 #: Seconds, for installations and builds on a busy machine.
-PATIENCE = 1200
+TIMEOUT = 1200
 ENVIRONMENT = {
     **{name: value for name, value in os.environ.items() if name not in ("FORCE_COLOR", "PYTHONPATH", "VIRTUAL_ENV")},
     "NO_COLOR": "1",
@@ -42,7 +42,7 @@ def write_samples(folder: Path, url: str) -> None:
 def run(commands: str, folder: Path, status: int = 0) -> str:
     """Run shell commands, check their exit status and return their output."""
     done = subprocess.run(
-        ["sh", "-ec", commands], cwd=folder, env=ENVIRONMENT, input="", capture_output=True, text=True, timeout=PATIENCE
+        ["sh", "-ec", commands], cwd=folder, env=ENVIRONMENT, input="", capture_output=True, text=True, timeout=TIMEOUT
     )
     assert done.returncode == status, f"{commands}\n{done.stdout}{done.stderr}"
     return done.stdout + done.stderr
@@ -77,7 +77,7 @@ def serving(command: str, folder: Path) -> Iterator[str]:
 
     with process:
         try:
-            yield wait_for(address, PATIENCE)[1]
+            yield wait_for(address, TIMEOUT)[1]
         finally:
             with suppress(ProcessLookupError):
                 os.killpg(process.pid, signal.SIGKILL)

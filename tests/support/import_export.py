@@ -10,7 +10,7 @@ from typing import Any
 import apsw
 import httpx
 
-PATIENCE = 120.0
+TIMEOUT = 120.0
 PIECE = 1 << 20
 
 
@@ -32,9 +32,9 @@ def send(http: httpx.Client, name: str, content: bytes, start: int = 0, piece: i
         http.put(f"/v1/imports/{name}?offset={offset}", content=part, headers=headers).raise_for_status()
 
 
-def settled(http: httpx.Client, name: str) -> dict[str, Any]:
+def wait_for_import(http: httpx.Client, name: str) -> dict[str, Any]:
     """The import, once it is neither receiving nor working."""
-    for _ in range(int(PATIENCE * 50)):
+    for _ in range(int(TIMEOUT * 50)):
         found: dict[str, Any] = http.get(f"/v1/imports/{name}").raise_for_status().json()
         if found["state"] in ("ready", "failed"):
             return found
@@ -44,19 +44,19 @@ def settled(http: httpx.Client, name: str) -> dict[str, Any]:
 
 def imported(http: httpx.Client, content: bytes, name: str) -> dict[str, Any]:
     """Import a file as a project. Returns the finished import."""
-    found = settled(http, upload(http, content, name)["id"])
+    found = wait_for_import(http, upload(http, content, name)["id"])
     assert found["state"] == "ready", found["problem"]
     return found
 
 
 def rejected(http: httpx.Client, content: bytes, name: str) -> str:
-    found = settled(http, upload(http, content, name)["id"])
+    found = wait_for_import(http, upload(http, content, name)["id"])
     assert found["state"] == "failed", found
     return str(found["problem"])
 
 
 def exported(http: httpx.Client, project: str, form: str) -> bytes:
-    answer = http.get(f"/v1/projects/{project}/export", params={"format": form}, timeout=PATIENCE)
+    answer = http.get(f"/v1/projects/{project}/export", params={"format": form}, timeout=TIMEOUT)
     return answer.raise_for_status().content
 
 

@@ -15,7 +15,7 @@ from sharelite.cluster.cluster_config import ClusterConfig, NodeAddress
 from sharelite.cluster.replication.cluster_node import ClusterNode
 from tests.support.free_ports import free_port
 from tests.support.memory_cluster import MemoryCluster
-from tests.support.server_thread import NOTES, PATIENCE, Serving
+from tests.support.server_thread import NOTES, TIMEOUT, Serving
 
 KEY = bytes(range(32))
 
@@ -46,13 +46,13 @@ class InProcessCluster:
             thread.start()
             starting.append(thread)
         for thread in starting:
-            thread.join(PATIENCE)
+            thread.join(TIMEOUT)
             assert not thread.is_alive()
 
     def run(self, name: str, work: Any) -> Any:
         """Run a coroutine on the event loop of a node."""
         node = self.node(name)
-        return asyncio.run_coroutine_threadsafe(work, node._loop).result(PATIENCE)
+        return asyncio.run_coroutine_threadsafe(work, node._loop).result(TIMEOUT)
 
     def node(self, name: str) -> ClusterNode:
         found = self.serving[name].app.state.backend.node
@@ -62,7 +62,7 @@ class InProcessCluster:
     def project(self, at: str = "a", contract: dict[str, Any] = NOTES) -> str:
         """Create a project, of notes by default, at one node and wait until all nodes know it."""
         created = self[at].project(contract=contract)
-        deadline = time.monotonic() + PATIENCE
+        deadline = time.monotonic() + TIMEOUT
         for serving in self.serving.values():
             while serving.http.get(f"/v1/projects/{created}").status_code != 200:
                 assert time.monotonic() < deadline

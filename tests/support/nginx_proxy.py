@@ -12,7 +12,7 @@ from pathlib import Path
 
 from scripts import nginx
 from tests.support.free_ports import free_port
-from tests.support.server_process import PATIENCE
+from tests.support.server_process import TIMEOUT
 
 #: Caches slices of 64 KiB under the URL without its signature, and removes `Authorization`.
 CONFIGURATION = """
@@ -87,11 +87,11 @@ def _running(text: str, upstream: str, folder: Path) -> Iterator[str]:
         yield f"http://127.0.0.1:{port}"
     finally:
         process.terminate()
-        process.wait(PATIENCE)
+        process.wait(TIMEOUT)
 
 
 def answers(port: int, process: subprocess.Popen[bytes]) -> None:
-    deadline = time.monotonic() + PATIENCE
+    deadline = time.monotonic() + TIMEOUT
     while time.monotonic() < deadline and process.poll() is None:
         try:
             socket.create_connection(("127.0.0.1", port), 1).close()

@@ -18,13 +18,13 @@ from sharelite.cluster.raft_port import Member, RaftRole
 from tests.support.free_ports import free_port, free_ports
 
 KEY = bytes(range(32))
-PATIENCE = 60.0
+TIMEOUT = 60.0
 SMALL = Sizes(segment=256 << 10, grow=64 << 10, cache=1 << 20, keep=64 << 10)
 #: Seconds, for a busy machine.
 STEADY = RaftTiming(heartbeat=0.1, election=1.0)
 
 
-class Told:
+class RecordingOwner:
     """An owner that stores what it receives, and lets tests wait for it."""
 
     def __init__(self) -> None:
@@ -55,7 +55,7 @@ class Told:
             self.failure = why
             self.changed.notify_all()
 
-    def wait(self, until: Callable[[], Any], seconds: float = PATIENCE) -> None:
+    def wait(self, until: Callable[[], Any], seconds: float = TIMEOUT) -> None:
         with self.changed:
             assert self.changed.wait_for(until, seconds), self.described()
 
@@ -78,7 +78,7 @@ class RealCluster:
         self.founders = tuple(Member(f"n{place}", 1, f"127.0.0.1:{port}") for place, port in enumerate(ports))
         self.members = dict(enumerate(self.founders))
         self.handles: dict[int, RaftClient] = {}
-        self.told: dict[int, Told] = {}
+        self.told: dict[int, RecordingOwner] = {}
 
     def __enter__(self) -> RealCluster:
         for place in self.members:
@@ -95,9 +95,9 @@ class RealCluster:
         given: dict[str, Any] = {"key": KEY, "timing": self._timing, "sizes": self._sizes, "founders": founders} | more
         return Setup(self.folder / f"{member.id}", "cluster", member, **given)
 
-    def start(self, place: int, **more: Any) -> Told:
+    def start(self, place: int, **more: Any) -> RecordingOwner:
         self.handles[place] = RaftClient(self.setup(place, **more))
-        owner = self.told[place] = Told()
+        owner = self.told[place] = RecordingOwner()
         self.handles[place].start(owner)
         return owner
 
@@ -115,7 +115,7 @@ class RealCluster:
         self.start(place)
         return place
 
-    def leader(self, seconds: float = PATIENCE) -> int:
+    def leader(self, seconds: float = TIMEOUT) -> int:
         """The node that leads. Waits until there is one."""
         deadline = time.monotonic() + seconds
         while time.monotonic() < deadline:
@@ -125,7 +125,7 @@ class RealCluster:
             threading.Event().wait(0.01)
         raise AssertionError(f"no leader was elected: {[owner.described() for owner in self.told.values()]}")
 
-    def write(self, payload: bytes, seconds: float = PATIENCE) -> None:
+    def write(self, payload: bytes, seconds: float = TIMEOUT) -> None:
         """Propose to the current leader until the record is acknowledged. It may end up in the log several times."""
         deadline = time.monotonic() + seconds
         while time.monotonic() < deadline:

@@ -11,7 +11,7 @@ from typing import Any
 from websockets.exceptions import ConnectionClosed
 from websockets.sync.client import connect
 
-from tests.support.server_process import PATIENCE, RunningServer
+from tests.support.server_process import TIMEOUT, RunningServer
 
 ANSWERS = {"no_op", "rejected", "goodbye"}
 
@@ -25,8 +25,8 @@ class Window:
         self._open = ExitStack()
         self.socket = self._open.enter_context(connect(address, max_size=None, compression=None))
         hello = {"type": "hello", "protocol": 1, "client": self.client, "cursor": None}
-        self.say({**hello, "token": token} if token else hello)
-        self.welcome = self.hear()
+        self.send({**hello, "token": token} if token else hello)
+        self.welcome = self.receive()
 
     def __enter__(self) -> Window:
         return self
@@ -36,12 +36,12 @@ class Window:
     ) -> None:
         self._open.close()
 
-    def say(self, message: object) -> None:
+    def send(self, message: object) -> None:
         self.socket.send(message if isinstance(message, str | bytes) else json.dumps(message))
 
-    def hear(self) -> Any:
+    def receive(self) -> Any:
         """The next message."""
-        return json.loads(self.socket.recv(PATIENCE))
+        return json.loads(self.socket.recv(TIMEOUT))
 
     def push(self, changes: object, counter: int | None = None, **more: object) -> dict[str, Any]:
         """Send a push. Returns the response: the message with its commit, `no_op`, `rejected` or `goodbye`."""
@@ -49,12 +49,12 @@ class Window:
             counter = self.counter = self.counter + 1
         text = changes if isinstance(changes, str) else json.dumps(changes)
         rest = "".join(f",{json.dumps(name)}:{json.dumps(value)}" for name, value in more.items())
-        self.say(f'{{"type":"push","id":["{self.client}",{counter}],"changes":{text}{rest}}}')
+        self.send(f'{{"type":"push","id":["{self.client}",{counter}],"changes":{text}{rest}}}')
         return self.answer(counter)
 
     def answer(self, counter: int) -> dict[str, Any]:
         while True:
-            message: dict[str, Any] = self.hear()
+            message: dict[str, Any] = self.receive()
             mine = [self.client, counter]
             if message["type"] == "commits" and any(commit.get("id") == mine for commit in message["commits"]):
                 return message
@@ -65,6 +65,6 @@ class Window:
         """Read to the end. Returns the server's close code."""
         try:
             while True:
-                self.socket.recv(PATIENCE)
+                self.socket.recv(TIMEOUT)
         except ConnectionClosed as closed:
             return closed.rcvd.code if closed.rcvd else 1006

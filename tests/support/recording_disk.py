@@ -172,7 +172,7 @@ def _rename(names: dict[str, str], changes: list[tuple[str, str | None]]) -> Non
             names[path] = file
 
 
-class Remains:
+class DiskState:
     """The content of a disk after the steps so far: what is durable, and what may be lost."""
 
     def __init__(self) -> None:
@@ -214,7 +214,7 @@ class Remains:
 
 def snapshot(steps: Iterable[Step], rng: random.Random) -> dict[str, bytes]:
     """The files as the disk may hold them if power is lost right after these steps."""
-    remains = Remains()
+    remains = DiskState()
     remains.take(steps)
     return remains.after_power_loss(rng)
 

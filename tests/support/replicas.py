@@ -48,15 +48,15 @@ def eventually(condition: Callable[[], bool]) -> None:
         time.sleep(0.02)
 
 
-async def doubts(divergence: Divergence) -> int:
+async def pending_comparisons(divergence: Divergence) -> int:
     return len(divergence._comparisons) + divergence.differing
 
 
-def settled(cluster: InProcessCluster, node: str, project: str) -> None:
+def wait_until_settled(cluster: InProcessCluster, node: str, project: str) -> None:
     """Wait until a node has nothing to repair and its project equals that of another node."""
     other = "b" if node != "b" else "a"
     divergence = cluster.node(node).divergence
-    eventually(lambda: cluster.run(node, doubts(divergence)) == 0)
+    eventually(lambda: cluster.run(node, pending_comparisons(divergence)) == 0)
     for each in (node, other):
         answer = cluster[each].http.get(f"/v1/projects/{project}?level=strict")
         assert answer.status_code == 200, answer.text
@@ -77,7 +77,7 @@ async def opened(cluster: InProcessCluster, node: str, project: str) -> Project:
         return found
 
 
-def spoil(cluster: InProcessCluster, node: str, project: str, *, log: bool) -> None:
+def corrupt(cluster: InProcessCluster, node: str, project: str, *, log: bool) -> None:
     """Change a value in the database of a running replica; with `log`, also in the log that could restore it."""
     pipeline = PipelineInternals(cluster.run(node, opened(cluster, node, project)))
     pipeline.damage_rows("UPDATE note SET text='bad' WHERE text='one'")

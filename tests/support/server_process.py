@@ -18,7 +18,7 @@ from tests.support.free_ports import free_port
 
 ROOT = Path(__file__).resolve().parents[2]
 #: Seconds. Generous, for a machine under load; successful runs never wait this long.
-PATIENCE = 120.0
+TIMEOUT = 120.0
 
 
 class RunningServer:
@@ -80,9 +80,9 @@ class RunningServer:
     def _end(self, how: Callable[[subprocess.Popen[bytes]], None]) -> None:
         if self.process and self.process.poll() is None:
             how(self.process)
-            self.process.wait(PATIENCE)
+            self.process.wait(TIMEOUT)
 
-    def _wait_until_ready(self, seconds: float = PATIENCE) -> None:
+    def _wait_until_ready(self, seconds: float = TIMEOUT) -> None:
         """Poll /readyz until it succeeds. If the server exits instead, fail with its log."""
         assert self.process
         deadline = time.monotonic() + seconds
@@ -99,7 +99,7 @@ class RunningServer:
             return connection.getresponse().status == 200
         return False
 
-    def connection(self, timeout: float = PATIENCE) -> http.client.HTTPConnection:
+    def connection(self, timeout: float = TIMEOUT) -> http.client.HTTPConnection:
         """A connection to the server; it opens on first use."""
         return http.client.HTTPConnection("127.0.0.1", self.port, timeout=timeout)
 

@@ -21,7 +21,7 @@ from sharelite.cli.http_server import HttpServer, configured, run_now
 from sharelite.cli.serve import bound
 from sharelite.platforms import system
 
-PATIENCE = 60.0
+TIMEOUT = 60.0
 TEXT = {"type": "string"}
 NOTES: dict[str, Any] = {
     "type": "object",
@@ -44,16 +44,16 @@ class Serving:
         self.url = f"http://127.0.0.1:{self.port}"
         self.token = token
         headers = {"authorization": f"Bearer {token}"} if token else {}
-        self.http = httpx.Client(base_url=self.url, headers=headers, timeout=PATIENCE)
+        self.http = httpx.Client(base_url=self.url, headers=headers, timeout=TIMEOUT)
         self._ready = threading.Event()
         self._problem: BaseException | None = None
         self._thread = threading.Thread(target=self._run, name="server")
 
     def __enter__(self) -> Self:
         self._thread.start()
-        assert self._ready.wait(PATIENCE)
+        assert self._ready.wait(TIMEOUT)
         if self._problem is not None:
-            self._thread.join(PATIENCE)
+            self._thread.join(TIMEOUT)
             self._listener.close()
             self.http.close()
             raise self._problem
@@ -67,7 +67,7 @@ class Serving:
     def stop(self) -> None:
         self.http.close()
         self._server.should_exit = True
-        self._thread.join(PATIENCE)
+        self._thread.join(TIMEOUT)
         assert not self._thread.is_alive()
 
     @property
@@ -89,14 +89,14 @@ class Serving:
         return f"ws://127.0.0.1:{self.port}/v1/projects/{project}/live"
 
     @contextmanager
-    def open(self, project: str, token: str = "", **hello: Any) -> Iterator[Talk]:
+    def open(self, project: str, token: str = "", **hello: Any) -> Iterator[LiveSocket]:
         """A websocket that has received its welcome."""
         with connect(self.address(project), compression=None, max_size=None) as socket:
-            ws = Talk(socket)
+            ws = LiveSocket(socket)
             members = {"protocol": 1, "client": ws.client, "cursor": None, **hello}
             token = token or self.token
-            ws.say("hello", **members, **({"token": token} if token else {}))
-            ws.welcome = ws.hear()
+            ws.send("hello", **members, **({"token": token} if token else {}))
+            ws.welcome = ws.receive()
             ws.client = members["client"]
             yield ws
 
@@ -122,7 +122,7 @@ def location(answer: httpx.Response) -> str:
     return str(answer.url.join(answer.headers["location"]))
 
 
-class Talk:
+class LiveSocket:
     """One websocket, message by message."""
 
     def __init__(self, socket: ClientConnection) -> None:
@@ -131,22 +131,22 @@ class Talk:
         #: When the last received commit was made; set only by tests that measure latency.
         self.at = 0
 
-    def say(self, type: str, **members: Any) -> None:
+    def send(self, type: str, **members: Any) -> None:
         self.socket.send(json.dumps({"type": type, **members}))
 
-    def hear(self) -> dict[str, Any]:
-        message: dict[str, Any] = json.loads(self.socket.recv(PATIENCE))
+    def receive(self) -> dict[str, Any]:
+        message: dict[str, Any] = json.loads(self.socket.recv(TIMEOUT))
         return message
 
     def closed(self) -> int:
         """Read to the end. Returns the server's close code."""
         try:
             while True:
-                self.socket.recv(PATIENCE)
+                self.socket.recv(TIMEOUT)
         except ConnectionClosed as closed:
             return closed.rcvd.code if closed.rcvd else 1006
 
     def push(self, id: str, **row: Any) -> None:
         """Send a mutation that sets a note."""
         self.counter += 1
-        self.say("push", id=[self.client, self.counter], changes=[["s", "note", [id], row]])
+        self.send("push", id=[self.client, self.counter], changes=[["s", "note", [id], row]])

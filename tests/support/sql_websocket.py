@@ -10,7 +10,7 @@ from typing import Any
 from websockets.sync.client import ClientConnection, connect
 
 from tests.support.server_process import RunningServer
-from tests.support.server_thread import PATIENCE, Serving
+from tests.support.server_thread import TIMEOUT, Serving
 
 
 class Rejection(Exception):
@@ -34,15 +34,15 @@ class SqlSocket:
         self._n += 1
         self.socket.send(json.dumps({"type": type, "n": self._n, **members}))
 
-    def hear(self) -> dict[str, Any]:
-        message: dict[str, Any] = json.loads(self.socket.recv(PATIENCE))
+    def receive(self) -> dict[str, Any]:
+        message: dict[str, Any] = json.loads(self.socket.recv(TIMEOUT))
         return message
 
     def ask(self, type: str, **members: Any) -> dict[str, Any]:
         """The response, including the rows that were sent before it. Raises Rejection."""
         self.send(type, **members)
         before: dict[int, list[Any]] = {}
-        while (message := self.hear())["type"] == "rows":
+        while (message := self.receive())["type"] == "rows":
             before.setdefault(message["statement"], []).extend(message["rows"])
         assert message["n"] == self._n, message
         if message["type"] == "error":
@@ -73,6 +73,6 @@ def sql_socket(server: Serving | RunningServer, project: str) -> Iterator[SqlSoc
         opened = SqlSocket(socket)
         token = {"token": server.token} if isinstance(server, Serving) and server.token else {}
         socket.send(json.dumps({"type": "hello", "protocol": 1, **token}))
-        opened.welcome = opened.hear()
+        opened.welcome = opened.receive()
         assert opened.welcome["type"] == "welcome", opened.welcome
         yield opened

@@ -15,7 +15,7 @@ from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 from fcntl import ioctl
 
-PATIENCE = 60.0
+TIMEOUT = 60.0
 #: Escape sequences that move the cursor or set colours; removed from the shown text.
 ESCAPES = re.compile(r"\x1b(?:\[[0-9;?]*[A-Za-z]|[=>78]|\([AB0])")
 
@@ -28,7 +28,7 @@ class Terminal:
 
     def keys(self, text: str) -> None:
         """Send keys once the program reads them itself; before that, the terminal would process them."""
-        end = time.monotonic() + PATIENCE
+        end = time.monotonic() + TIMEOUT
         while termios.tcgetattr(self._file)[3] & termios.ICANON:
             assert time.monotonic() < end, f"the program is not reading keys; its output: {self._shown!r}"
             time.sleep(0.01)
@@ -40,7 +40,7 @@ class Terminal:
 
     def until(self, pattern: str) -> str:
         """Wait for the pattern. Returns the output up to the end of its first match."""
-        end = time.monotonic() + PATIENCE
+        end = time.monotonic() + TIMEOUT
         while (found := re.search(pattern, self._shown)) is None:
             assert time.monotonic() < end, f"no {pattern!r} in {self._shown!r}"
             if not select.select([self._file], [], [], 1.0)[0]:

@@ -24,7 +24,7 @@ from websockets.sync.server import ServerConnection, serve
 
 from scripts.browser import FLAGS, find
 from scripts.other_browsers import firefox, webkit
-from tests.support.server_process import PATIENCE, ROOT
+from tests.support.server_process import ROOT, TIMEOUT
 from tests.support.static_file_host import files
 
 FIREFOX_PREFERENCES = {
@@ -46,7 +46,7 @@ SPIN = "for (const end = performance.now() + 150; performance.now() < end; );"
 
 
 def wait_until(condition: Callable[[], object], describe: Callable[[], object]) -> None:
-    deadline = time.monotonic() + PATIENCE
+    deadline = time.monotonic() + TIMEOUT
     while not condition():
         assert time.monotonic() < deadline, describe()
         time.sleep(0.05)
@@ -61,7 +61,7 @@ class Window:
     def run(self, script: str) -> Any:
         """Evaluate JavaScript and return the awaited result."""
         self._control.send(script)
-        answer = json.loads(self._control.recv(PATIENCE))
+        answer = json.loads(self._control.recv(TIMEOUT))
         assert "error" not in answer, answer["error"]
         return answer["value"]
 
@@ -159,7 +159,7 @@ class BrowserProcess:
             for pid in descendants(self._process.pid):
                 with suppress(ProcessLookupError):
                     os.kill(pid, signal.SIGKILL)
-        self._process.wait(PATIENCE)
+        self._process.wait(TIMEOUT)
 
     def open(self, build: str = "app") -> Window:
         """A new window. The build `next` has another format on the device than `app`."""
@@ -182,7 +182,7 @@ class BrowserProcess:
     def _accept(self) -> Window:
         """The page of the last address. Browsers may also load killed pages again."""
         while True:
-            page = self._pages.get(timeout=PATIENCE)
+            page = self._pages.get(timeout=TIMEOUT)
             if page.request is not None and page.request.path == f"/{self._opened}":
                 return Window(page, self._process.pid)
 

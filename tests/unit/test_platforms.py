@@ -16,7 +16,7 @@ from pathlib import Path
 import pytest
 
 from sharelite.platforms import system
-from tests.support.server_process import PATIENCE
+from tests.support.server_process import TIMEOUT
 
 LOCK = """
 import sys
@@ -108,12 +108,12 @@ def test_a_killed_child_takes_its_own_children_along() -> None:
     )
     ours, its = system.socket_pair()
     with ours, its, socket.create_server(("127.0.0.1", 0)) as listener:
-        listener.settimeout(PATIENCE)
+        listener.settimeout(TIMEOUT)
         port = str(listener.getsockname()[1])
         with system.start_child(("-c", code, port), its, None, new_session=True) as child:
             with listener.accept()[0] as connection, suppress(ConnectionResetError):
                 system.kill(child, new_session=True)
-                connection.settimeout(PATIENCE)
+                connection.settimeout(TIMEOUT)
                 assert connection.recv(1) == b""
 
 

@@ -33,7 +33,7 @@ export type News = { project?: string; client?: string } & (
 export type Channel = Pick<BroadcastChannel, 'postMessage' | 'onmessage' | 'close'>;
 
 /** Milliseconds that another window gets to send its mutations. Afterwards this one sends them too. */
-const PATIENCE = 5_000;
+const TIMEOUT = 5_000;
 
 export class Windows {
   readonly locks: WindowLocks;
@@ -125,7 +125,7 @@ export class Windows {
     const due = store.outbox.elsewhere;
     if (this.waiting || due.length === 0 || store.status.connection !== 'online') return;
     this.waiting = true;
-    this.platform.timers.after(PATIENCE, () => {
+    this.platform.timers.after(TIMEOUT, () => {
       this.waiting = false;
       if (store.status.connection === 'online') store.takeOver(due);
       this.takeOverLater(store);

@@ -49,7 +49,7 @@ const WELCOME_WITHIN = 15_000;
 /** Milliseconds of silence before a ping, and the initial time limit for its answer. */
 const PING_AFTER = 5_000;
 const PONG_WITHIN = 5_000;
-const LONGEST_PATIENCE = 40_000;
+const LONGEST_TIMEOUT = 40_000;
 /** If a timer fires later than this, the page was asleep or busy, and the silence says nothing about the server. */
 const LATE = 500;
 const RENEW_BEFORE = 30_000;
@@ -272,7 +272,7 @@ export class Link {
       const isLate = this.platform.timers.elapsed() - asked > this.patience + LATE;
       if (this.heard >= asked) return this.watch();
       if (isLate || (this.socket?.bufferedAmount ?? 0) < unsent) return this.ping();
-      this.patience = Math.min(2 * this.patience, LONGEST_PATIENCE);
+      this.patience = Math.min(2 * this.patience, LONGEST_TIMEOUT);
       this.lost();
     });
   }

@@ -9,7 +9,7 @@ export type Fetch = (url: string, init?: RequestInit, patience?: number) => Prom
 
 /** Milliseconds that the database engine may take to load and start. */
 export const ENGINE_WITHIN = 120_000;
-const PATIENCE = 60_000;
+const TIMEOUT = 60_000;
 /** Additional milliseconds for each character of the request, for the slowest upload that a server accepts. */
 const SENDING = 0.1;
 
@@ -23,7 +23,7 @@ export function within<T>(ms: number, { after }: Pick<Timers, 'after'>, what: st
 
 /** Wraps `fetch` so that it fails if the server stops sending data. */
 export function patient(fetch: (url: string, init?: RequestInit) => Promise<Response>, timers: Pick<Timers, 'after'>): Fetch {
-  return async (url, init = {}, patience = PATIENCE + SENDING * (typeof init.body === 'string' ? init.body.length : 0)) => {
+  return async (url, init = {}, patience = TIMEOUT + SENDING * (typeof init.body === 'string' ? init.body.length : 0)) => {
     const stop = new AbortController();
     const soon = <T>(promise: Promise<T>): Promise<T> => within(patience, timers, new URL(url, 'http://here').host, promise).catch((error: unknown) => {
       stop.abort(error);

@@ -7,7 +7,7 @@ import { patient } from '../sync/timeouts.js';
 import { timers } from '../sync/platform.js';
 
 /** Milliseconds that a server may take for one part. */
-const PATIENCE = 30_000;
+const TIMEOUT = 30_000;
 
 const patiently = patient((url, init) => fetch(url, init), timers);
 
@@ -16,7 +16,7 @@ export const transport: Transport = (url, headers) => {
   const request = new XMLHttpRequest();
   request.open('GET', url, false);
   request.responseType = 'arraybuffer';
-  request.timeout = PATIENCE;
+  request.timeout = TIMEOUT;
   for (const [name, value] of Object.entries(headers)) request.setRequestHeader(name, value);
   try {
     request.send();
@@ -28,7 +28,7 @@ export const transport: Transport = (url, headers) => {
 
 export const ask: Ask = async (url, headers, most) => {
   try {
-    const response = await patiently(url, { headers }, PATIENCE);
+    const response = await patiently(url, { headers }, TIMEOUT);
     return { status: response.status, header: (name) => response.headers.get(name), body: await bodyOf(response, most) };
   } catch (error) {
     throw error instanceof StoreError ? error : unreachable(url, error);

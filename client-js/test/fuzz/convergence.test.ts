@@ -46,13 +46,13 @@ function step({ store, drafts }: Member, random: Random): void {
   drafts.splice(0, drafts.length, ...drafts.filter((one) => one.open));
 }
 
-const PATIENCE = 60_000;
+const TIMEOUT = 60_000;
 
 /** Resolves when the store's status matches. On a timeout the status shows what is stuck. */
 function until(store: Store, holds: () => boolean): Promise<void> {
   return new Promise((resolve, reject) => {
     const stuck = (): void => reject(new Error(`nothing moves any more: ${JSON.stringify(store.status)}`));
-    const patience = setTimeout(stuck, PATIENCE);
+    const patience = setTimeout(stuck, TIMEOUT);
     const look = (): void => {
       if (!holds()) return;
       clearTimeout(patience);

@@ -9,7 +9,7 @@ import { fileURLToPath } from 'node:url';
 const PROGRAM = process.platform === 'win32' ? 'Scripts/sharelite.exe' : 'bin/sharelite';
 const INSTALLED = fileURLToPath(new URL(`../../../.venv/${PROGRAM}`, import.meta.url));
 const COMMAND = process.env['SHARELITE'] ?? (existsSync(INSTALLED) ? INSTALLED : 'sharelite');
-const PATIENCE = 60_000;
+const TIMEOUT = 60_000;
 
 export class RunningServer {
   url = '';
@@ -89,7 +89,7 @@ export class RunningServer {
   }
 
   private async ready(): Promise<void> {
-    const deadline = Date.now() + PATIENCE;
+    const deadline = Date.now() + TIMEOUT;
     while (Date.now() < deadline && this.process?.exitCode === null) {
       const answered = await fetch(`${this.url}/readyz`).then((response) => response.ok, () => false);
       if (answered) return;

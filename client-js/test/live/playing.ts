@@ -12,14 +12,14 @@ import type { RunningServer } from '../fuzz/running.js';
 
 export const STEPS = 160;
 const KILLED = 60, BACK = 70;
-const PATIENCE = 60_000;
+const TIMEOUT = 60_000;
 const BEFORE = contractWith({ extra: { type: 'integer' } });
 const AFTER = contractWith({ other: { type: 'integer' } });
 
 /** Resolves when the store's status matches. */
 export function until(store: Store, holds: () => boolean): Promise<void> {
   return new Promise((resolve, reject) => {
-    const patience = setTimeout(() => reject(new Error(`nothing moves any more: ${JSON.stringify(store.status)}`)), PATIENCE);
+    const patience = setTimeout(() => reject(new Error(`nothing moves any more: ${JSON.stringify(store.status)}`)), TIMEOUT);
     const look = (): void => {
       if (!holds()) return;
       clearTimeout(patience);

@@ -48,7 +48,7 @@ CONTRACT: dict[str, Any] = {
 }
 
 
-class Street:
+class Target:
     """The server, the attacked project and its neighbour."""
 
     def __init__(self, server: RunningServer) -> None:
@@ -73,6 +73,6 @@ class Street:
 
 
 @pytest.fixture(scope="module")
-def street(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Street]:
-    with RunningServer(tmp_path_factory.mktemp("street") / "data") as server:
-        yield Street(server)
+def target(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Target]:
+    with RunningServer(tmp_path_factory.mktemp("target") / "data") as server:
+        yield Target(server)

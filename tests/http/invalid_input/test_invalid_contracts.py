@@ -9,7 +9,7 @@ from typing import Any
 
 import pytest
 
-from tests.http.invalid_input.conftest import Street
+from tests.http.invalid_input.conftest import Target
 
 
 def contract(**properties: Any) -> dict[str, Any]:
@@ -51,32 +51,32 @@ REJECTED: dict[str, tuple[Any, str]] = {
 }
 
 
-def create(street: Street, document: Any) -> tuple[int, Any]:
-    return street.server.ask("POST", "/v1/projects", {"name": secrets.token_hex(8), "contract": document})
+def create(target: Target, document: Any) -> tuple[int, Any]:
+    return target.server.ask("POST", "/v1/projects", {"name": secrets.token_hex(8), "contract": document})
 
 
 @pytest.mark.parametrize("case", REJECTED)
-def test_a_bad_contract_is_rejected_with_its_location(street: Street, case: str) -> None:
+def test_a_bad_contract_is_rejected_with_its_location(target: Target, case: str) -> None:
     document, pointer = REJECTED[case]
-    status, answer = create(street, document)
+    status, answer = create(target, document)
     assert 400 <= status < 500, answer
     error = answer["error"]
     places = [each.get("pointer", "") for each in error["errors"]] or [""]
     assert error["message"] and any(place.startswith(pointer) for place in places), error
-    assert street.neighbour_is_undisturbed()
+    assert target.neighbour_is_undisturbed()
 
 
 @pytest.mark.parametrize("levels", [10_000, 100_000])
-def test_an_endlessly_nested_contract_is_rejected(street: Street, levels: int) -> None:
+def test_an_endlessly_nested_contract_is_rejected(target: Target, levels: int) -> None:
     body = b'{"name":"deep","contract":' + b'{"properties":{"a":' * levels + b"{}" + b"}}" * levels + b"}"
-    status, answer = street.server.ask("POST", "/v1/projects", body)
+    status, answer = target.server.ask("POST", "/v1/projects", body)
     assert 400 <= status < 500 and answer["error"]["message"]
-    assert street.neighbour_is_undisturbed()
+    assert target.neighbour_is_undisturbed()
 
 
-def test_a_contract_of_50_mb_is_rejected_by_its_size(street: Street) -> None:
+def test_a_contract_of_50_mb_is_rejected_by_its_size(target: Target) -> None:
     body = b'{"name":"big","contract":{"description":"' + b"x" * 50_000_000 + b'"}}'
-    status, answer = street.server.ask("POST", "/v1/projects", body)
+    status, answer = target.server.ask("POST", "/v1/projects", body)
     assert (status, answer["error"]["code"]) == (413, "too_large")
 
 
@@ -87,21 +87,21 @@ def listener() -> Iterator[socket.socket]:
         yield server
 
 
-def test_a_remote_reference_is_rejected_and_never_fetched(street: Street, listener: socket.socket) -> None:
+def test_a_remote_reference_is_rejected_and_never_fetched(target: Target, listener: socket.socket) -> None:
     address = f"http://127.0.0.1:{listener.getsockname()[1]}/schema.json"
-    status, answer = create(street, contract(a={"$ref": address}))
+    status, answer = create(target, contract(a={"$ref": address}))
     assert 400 <= status < 500
     assert any(each["pointer"].endswith("/a/$ref") for each in answer["error"]["errors"]), answer
     with pytest.raises(TimeoutError):
         listener.accept()
 
 
-def test_a_pattern_with_exponential_backtracking_is_harmless(street: Street) -> None:
-    status, created = create(street, contract(a={"type": "string", "pattern": "^(a+)+$"}))
+def test_a_pattern_with_exponential_backtracking_is_harmless(target: Target) -> None:
+    status, created = create(target, contract(a={"type": "string", "pattern": "^(a+)+$"}))
     if status == 201:
-        with street.window(created["id"]) as window:
+        with target.window(created["id"]) as window:
             answer = window.push([["i", "t", ["x"], {"a": "a" * 40 + "!"}]])
             assert (answer["type"], answer["code"]) == ("rejected", "invalid")
     else:
         assert any(each["pointer"].endswith("/a/pattern") for each in created["error"]["errors"]), created
-    assert street.neighbour_is_undisturbed()
+    assert target.neighbour_is_undisturbed()

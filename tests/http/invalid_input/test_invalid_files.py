@@ -13,9 +13,9 @@ import pytest
 
 from sharelite.errors import FileRejected
 from sharelite.transfer.transfer_worker import infer
-from tests.http.invalid_input.conftest import Street
+from tests.http.invalid_input.conftest import Target
 from tests.support.foreign_databases import made, rows
-from tests.support.import_export import PATIENCE, exported, settled, upload
+from tests.support.import_export import TIMEOUT, exported, upload, wait_for_import
 
 PAGE = 4096
 PLAIN = "CREATE TABLE t(id INTEGER PRIMARY KEY, a TEXT); INSERT INTO t VALUES(1, 'one'), (2, 'two');"
@@ -74,19 +74,19 @@ CASES = {
 
 
 @pytest.fixture(scope="module")
-def http(street: Street) -> Iterator[httpx.Client]:
-    with httpx.Client(base_url=street.server.url, timeout=PATIENCE) as client:
+def http(target: Target) -> Iterator[httpx.Client]:
+    with httpx.Client(base_url=target.server.url, timeout=TIMEOUT) as client:
         yield client
 
 
 @pytest.mark.parametrize("case", CASES)
 def test_a_malicious_file_is_reduced_to_plain_rows_or_rejected(
-    street: Street, http: httpx.Client, tmp_path: Path, case: str
+    target: Target, http: httpx.Client, tmp_path: Path, case: str
 ) -> None:  # J1, J7
     sql, change, why = CASES[case]
     content = bytearray(made(tmp_path / "bad.db", sql).read_bytes())
     change(content)
-    found = settled(http, upload(http, bytes(content), case)["id"])
+    found = wait_for_import(http, upload(http, bytes(content), case)["id"])
     if why:
         assert found["state"] == "failed" and why in found["problem"], found
     else:
@@ -94,14 +94,14 @@ def test_a_malicious_file_is_reduced_to_plain_rows_or_rejected(
         (tmp_path / "out.db").write_bytes(exported(http, found["project"], "db"))
         assert rows(tmp_path / "out.db", "SELECT a FROM t ORDER BY id") == [("one",), ("two",)]
         assert rows(tmp_path / "out.db", "SELECT name FROM sqlite_schema WHERE type IN ('trigger', 'view')") == []
-    assert street.neighbour_is_undisturbed()
+    assert target.neighbour_is_undisturbed()
 
 
-def test_rejected_files_leave_no_project_and_no_sqlite_file(street: Street) -> None:  # J7
-    listed = street.server.ask("GET", "/v1/projects")[1]["projects"]
-    folders = {path.name for path in (street.server.data / "projects").iterdir()}
+def test_rejected_files_leave_no_project_and_no_sqlite_file(target: Target) -> None:  # J7
+    listed = target.server.ask("GET", "/v1/projects")[1]["projects"]
+    folders = {path.name for path in (target.server.data / "projects").iterdir()}
     assert folders == {project["id"] for project in listed}
-    imports = [path.name for path in (street.server.data / "imports").rglob("*")]
+    imports = [path.name for path in (target.server.data / "imports").rglob("*")]
     assert imports and not [name for name in imports if name.endswith(("-wal", "-shm", "-journal"))]
 
 

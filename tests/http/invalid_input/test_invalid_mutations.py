@@ -6,7 +6,7 @@ import secrets
 
 import pytest
 
-from tests.http.invalid_input.conftest import Street
+from tests.http.invalid_input.conftest import Target
 
 NEW = ["i", "node", ["new"]]
 TAKEN = [
@@ -74,50 +74,50 @@ ACCEPTED = {
 
 
 @pytest.fixture(scope="module", autouse=True)
-def taken(street: Street) -> None:
-    with street.window() as window:
+def taken(target: Target) -> None:
+    with target.window() as window:
         assert window.push(TAKEN)["type"] == "commits"
 
 
 @pytest.mark.parametrize("case", REJECTED)
-def test_an_invalid_mutation_is_rejected_with_reason_and_location(street: Street, case: str) -> None:
+def test_an_invalid_mutation_is_rejected_with_reason_and_location(target: Target, case: str) -> None:
     changes, code, table, pointer = REJECTED[case]
-    rows = street.rows()
-    with street.window() as window:
+    rows = target.rows()
+    with target.window() as window:
         answer = window.push(changes)
         assert (answer["type"], answer["code"]) == ("rejected", code), answer
         first = answer["errors"][0]
         assert (first.get("table"), pointer and first.get("pointer")) == (table, pointer), answer
         assert answer["message"] and window.push([["d", "node", ["nobody"]]])["type"] == "no_op"
-    assert street.rows() == rows and street.neighbour_is_undisturbed()
+    assert target.rows() == rows and target.neighbour_is_undisturbed()
 
 
 @pytest.mark.parametrize("case", UNREADABLE)
-def test_an_unreadable_message_is_reported(street: Street, case: str) -> None:
-    rows = street.rows()
-    with street.window() as window:
+def test_an_unreadable_message_is_reported(target: Target, case: str) -> None:
+    rows = target.rows()
+    with target.window() as window:
         answer = window.push(UNREADABLE[case])
         assert (answer["type"], answer["code"]) in {("rejected", "invalid"), ("goodbye", "bad_request")}, answer
         assert answer["message"]
-    assert street.rows() == rows and street.neighbour_is_undisturbed()
+    assert target.rows() == rows and target.neighbour_is_undisturbed()
 
 
 @pytest.mark.parametrize("case", ACCEPTED)
-def test_unusual_but_valid_values_are_accepted(street: Street, case: str) -> None:
-    with street.window() as window:
+def test_unusual_but_valid_values_are_accepted(target: Target, case: str) -> None:
+    with target.window() as window:
         assert window.push(ACCEPTED[case])["type"] == "commits"
 
 
-def test_deleting_a_parent_deletes_its_subtree_in_one_commit(street: Street) -> None:
-    with street.window() as window:
+def test_deleting_a_parent_deletes_its_subtree_in_one_commit(target: Target) -> None:
+    with target.window() as window:
         chain = [["i", "node", [f"c{n}"], {"name": "c", **({"parent": f"c{n - 1}"} if n else {})}] for n in range(50)]
         assert window.push(chain)["type"] == "commits"
         commit = window.push([["d", "node", ["c0"]]])["commits"][-1]
         assert sorted(change[2][0] for change in commit["changes"]) == sorted(f"c{n}" for n in range(50))
 
 
-def test_a_reused_id_with_another_body_is_rejected(street: Street) -> None:
-    with street.window() as window:
+def test_a_reused_id_with_another_body_is_rejected(target: Target) -> None:
+    with target.window() as window:
         first = window.push([["s", "node", ["twice"], {"name": "once"}]])["commits"][-1]
         again = window.push([["s", "node", ["twice"], {"name": "once"}]], counter=1)
         assert (again["type"], again["version"]) == ("no_op", first["v"])
@@ -125,14 +125,14 @@ def test_a_reused_id_with_another_body_is_rejected(street: Street) -> None:
         assert (other["type"], other["code"]) == ("rejected", "id_reused")
 
 
-def test_a_repeated_mutation_gets_the_same_rejection(street: Street) -> None:
-    with street.window() as window:
+def test_a_repeated_mutation_gets_the_same_rejection(target: Target) -> None:
+    with target.window() as window:
         bad = [["i", "node", ["new"], {"name": 7}]]
         assert window.push(bad) == window.push(bad, counter=1)
 
 
-def test_a_gap_in_the_counters_is_rejected_and_nothing_is_recorded(street: Street) -> None:
-    with street.window() as window:
+def test_a_gap_in_the_counters_is_rejected_and_nothing_is_recorded(target: Target) -> None:
+    with target.window() as window:
         early = window.push([["s", "node", ["early"], {"name": "early"}]], counter=2)
         assert (early["type"], early["code"]) == ("rejected", "out_of_order")
         assert window.push([["d", "node", ["nobody"]]], counter=1)["type"] == "no_op"
@@ -140,28 +140,28 @@ def test_a_gap_in_the_counters_is_rejected_and_nothing_is_recorded(street: Stree
 
 
 @pytest.mark.parametrize("id", [["short", 1], ["A" * 32, 1], ["a" * 32, 0], ["a" * 32, 1.5], ["a" * 32], "a", 7, None])
-def test_an_invalid_id_ends_the_connection_with_a_reason(street: Street, id: object) -> None:
-    with street.window() as window:
-        window.say({"type": "push", "id": id, "changes": []})
-        answer = window.hear()
+def test_an_invalid_id_ends_the_connection_with_a_reason(target: Target, id: object) -> None:
+    with target.window() as window:
+        window.send({"type": "push", "id": id, "changes": []})
+        answer = window.receive()
         assert (answer["type"], answer["code"]) == ("goodbye", "bad_request") and "id" in answer["message"]
 
 
-def test_a_mutation_with_too_many_operations_is_rejected(street: Street) -> None:
+def test_a_mutation_with_too_many_operations_is_rejected(target: Target) -> None:
     body = {"id": [secrets.token_hex(16), 1], "changes": [["d", "node", ["nobody"]]] * 200_001}
-    status, answer = street.server.ask("POST", f"/v1/projects/{street.project}/mutations", body)
+    status, answer = target.server.ask("POST", f"/v1/projects/{target.project}/mutations", body)
     assert (status, answer["error"]["code"]) == (413, "too_large") and "200,000" in answer["error"]["message"]
 
 
-def test_a_mutation_of_33_mib_is_rejected_by_its_size(street: Street) -> None:
+def test_a_mutation_of_33_mib_is_rejected_by_its_size(target: Target) -> None:
     body = b'{"changes":[["i","node",["big"],{"name":"' + b"x" * (33 << 20) + b'"}]]}'
-    status, answer = street.server.ask("POST", f"/v1/projects/{street.project}/mutations", body)
+    status, answer = target.server.ask("POST", f"/v1/projects/{target.project}/mutations", body)
     assert (status, answer["error"]["code"]) == (413, "too_large")
-    assert street.neighbour_is_undisturbed()
+    assert target.neighbour_is_undisturbed()
 
 
-def test_a_push_above_one_mebibyte_ends_the_connection(street: Street) -> None:
-    with street.window() as window:
-        window.say('{"type":"push","changes":"' + "x" * (1 << 20) + '"}')
+def test_a_push_above_one_mebibyte_ends_the_connection(target: Target) -> None:
+    with target.window() as window:
+        window.send('{"type":"push","changes":"' + "x" * (1 << 20) + '"}')
         assert window.close_code() == 1009
-    assert street.neighbour_is_undisturbed()
+    assert target.neighbour_is_undisturbed()

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from tests.http.invalid_input.conftest import CONTRACT, Street
+from tests.http.invalid_input.conftest import CONTRACT, Target
 
 NAMES = {
     "nothing": "",
@@ -49,37 +49,37 @@ BODIES = {
 
 
 @pytest.mark.parametrize("case", NAMES)
-def test_an_invalid_name_is_rejected_with_a_reason(street: Street, case: str) -> None:
-    status, answer = street.server.ask("POST", "/v1/projects", {"name": NAMES[case], "contract": CONTRACT})
+def test_an_invalid_name_is_rejected_with_a_reason(target: Target, case: str) -> None:
+    status, answer = target.server.ask("POST", "/v1/projects", {"name": NAMES[case], "contract": CONTRACT})
     assert status in (400, 422) and answer["error"]["code"] in ("invalid", "bad_request"), answer
-    assert answer["error"]["message"] and street.neighbour_is_undisturbed()
+    assert answer["error"]["message"] and target.neighbour_is_undisturbed()
 
 
 @pytest.mark.parametrize("name", ["Abused", "ABUSED", "\uff41bused", "abused"])
-def test_a_name_that_looks_like_an_existing_one_is_rejected(street: Street, name: str) -> None:
-    status, answer = street.server.ask("POST", "/v1/projects", {"name": name, "contract": CONTRACT})
+def test_a_name_that_looks_like_an_existing_one_is_rejected(target: Target, name: str) -> None:
+    status, answer = target.server.ask("POST", "/v1/projects", {"name": name, "contract": CONTRACT})
     assert (status, answer["error"]["code"]) == (409, "already_exists"), answer
 
 
 @pytest.mark.parametrize("path", PATHS, ids=range(len(PATHS)))
-def test_path_traversal_is_impossible(street: Street, path: str) -> None:
-    status, answer = street.server.ask("GET", path)
+def test_path_traversal_is_impossible(target: Target, path: str) -> None:
+    status, answer = target.server.ask("GET", path)
     assert status in (400, 404, 405, 414), (status, answer)
     assert b"root:" not in answer if isinstance(answer, bytes) else answer["error"]["message"]
 
 
 @pytest.mark.parametrize("case", BODIES)
-def test_an_invalid_body_is_a_bad_request(street: Street, case: str) -> None:
-    status, answer = street.server.ask("POST", "/v1/projects", BODIES[case])
+def test_an_invalid_body_is_a_bad_request(target: Target, case: str) -> None:
+    status, answer = target.server.ask("POST", "/v1/projects", BODIES[case])
     assert status in (400, 422) and answer["error"]["message"], (status, answer)
 
 
 @pytest.mark.parametrize("host", ["evil.example", "127.0.0.1.evil.example", ""])
-def test_a_server_on_loopback_accepts_only_its_own_host_names(street: Street, host: str) -> None:
-    status, _ = street.server.ask("GET", "/v1/projects", headers={"Host": host})
+def test_a_server_on_loopback_accepts_only_its_own_host_names(target: Target, host: str) -> None:
+    status, _ = target.server.ask("GET", "/v1/projects", headers={"Host": host})
     assert status in (400, 403, 421)
 
 
-def test_invalid_names_leave_no_files(street: Street) -> None:
-    folders = {path.name for path in (street.server.data / "projects").iterdir()}
-    assert folders == {street.project, street.neighbour}
+def test_invalid_names_leave_no_files(target: Target) -> None:
+    folders = {path.name for path in (target.server.data / "projects").iterdir()}
+    assert folders == {target.project, target.neighbour}

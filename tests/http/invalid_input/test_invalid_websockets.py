@@ -11,9 +11,9 @@ from websockets.exceptions import InvalidStatus
 from websockets.sync.client import connect
 
 from bench.raw import Frames, text_frame, upgrade
-from tests.http.invalid_input.conftest import Street
+from tests.http.invalid_input.conftest import Target
 from tests.support.raw_client import Window
-from tests.support.server_process import PATIENCE
+from tests.support.server_process import TIMEOUT
 
 CLIENT = "c" * 32
 HELLO = f'{{"type":"hello","protocol":1,"client":"{CLIENT}","cursor":null}}'
@@ -52,14 +52,14 @@ RAW = {
 }
 
 
-def url(street: Street) -> str:
-    return f"ws://127.0.0.1:{street.server.port}/v1/projects/{street.project}/live"
+def url(target: Target) -> str:
+    return f"ws://127.0.0.1:{target.server.port}/v1/projects/{target.project}/live"
 
 
-def upgraded(street: Street) -> socket.socket:
+def upgraded(target: Target) -> socket.socket:
     """A socket after the websocket handshake, before the first message."""
-    raw = socket.create_connection(("127.0.0.1", street.server.port), timeout=PATIENCE)
-    raw.sendall(upgrade(street.server.port, street.project))
+    raw = socket.create_connection(("127.0.0.1", target.server.port), timeout=TIMEOUT)
+    raw.sendall(upgrade(target.server.port, target.project))
     answer = b""
     while b"\r\n\r\n" not in answer:
         answer += raw.recv(4096)
@@ -78,35 +78,35 @@ def is_closed_by_server(raw: socket.socket) -> bool:
 
 
 @pytest.mark.parametrize("case", FIRST)
-def test_a_first_message_other_than_hello_gets_goodbye(street: Street, case: str) -> None:
+def test_a_first_message_other_than_hello_gets_goodbye(target: Target, case: str) -> None:
     message, code = FIRST[case]
-    with connect(url(street), max_size=None) as raw:
+    with connect(url(target), max_size=None) as raw:
         raw.send(message)
-        answer = raw.recv(PATIENCE)
+        answer = raw.recv(TIMEOUT)
         assert f'"type":"goodbye","code":"{code}"' in str(answer), answer
-    assert street.neighbour_is_undisturbed()
+    assert target.neighbour_is_undisturbed()
 
 
 @pytest.mark.parametrize("case", LATER)
-def test_an_invalid_message_ends_the_connection(street: Street, case: str) -> None:
+def test_an_invalid_message_ends_the_connection(target: Target, case: str) -> None:
     message, code = LATER[case]
-    with street.window() as window:
-        window.say(message)
-        answer = window.hear()
+    with target.window() as window:
+        window.send(message)
+        answer = window.receive()
         assert (answer["type"], answer["code"]) == ("goodbye", code), answer
-    assert street.neighbour_is_undisturbed()
+    assert target.neighbour_is_undisturbed()
 
 
 @pytest.mark.parametrize("case", RAW)
-def test_invalid_websocket_frames_end_the_connection(street: Street, case: str) -> None:
-    with upgraded(street) as raw:
+def test_invalid_websocket_frames_end_the_connection(target: Target, case: str) -> None:
+    with upgraded(target) as raw:
         raw.sendall(RAW[case])
         assert is_closed_by_server(raw)
-    assert street.neighbour_is_undisturbed()
+    assert target.neighbour_is_undisturbed()
 
 
-def test_fragmented_messages_are_limited_to_a_mebibyte(street: Street) -> None:
-    with upgraded(street) as raw:
+def test_fragmented_messages_are_limited_to_a_mebibyte(target: Target) -> None:
+    with upgraded(target) as raw:
         fragment = b"\xfe" + (60_000).to_bytes(2, "big") + b"\0\0\0\0" + b" " * 60_000
         sent = 0
         with pytest.raises(ConnectionError):
@@ -114,16 +114,16 @@ def test_fragmented_messages_are_limited_to_a_mebibyte(street: Street) -> None:
                 raw.sendall((b"\x01" if number == 0 else b"\x00") + fragment)
                 sent += 60_000
         assert sent < 30_000_000
-    assert street.neighbour_is_undisturbed()
+    assert target.neighbour_is_undisturbed()
 
 
-def test_a_connection_without_hello_is_closed(street: Street) -> None:
-    with connect(url(street)) as raw:
-        assert '"code":"no_hello"' in str(raw.recv(PATIENCE))
+def test_a_connection_without_hello_is_closed(target: Target) -> None:
+    with connect(url(target)) as raw:
+        assert '"code":"no_hello"' in str(raw.recv(TIMEOUT))
 
 
-def test_a_flood_of_messages_ends_the_connection(street: Street) -> None:
-    with upgraded(street) as raw:
+def test_a_flood_of_messages_ends_the_connection(target: Target) -> None:
+    with upgraded(target) as raw:
         raw.sendall(text_frame(HELLO.encode()))
         ping = text_frame(b'{"type":"ping"}') * 1000
         frames, received = Frames(), b""
@@ -136,52 +136,52 @@ def test_a_flood_of_messages_ends_the_connection(street: Street) -> None:
         except ConnectionError:
             pass
         assert b'"code":"rate_limited"' in received
-    assert street.neighbour_is_undisturbed()
+    assert target.neighbour_is_undisturbed()
 
 
-def test_a_client_that_never_reads_uses_bounded_memory(street: Street) -> None:
-    before = memory_mib(street)
-    with socket.socket() as non_reader, street.window() as writer:
+def test_a_client_that_never_reads_uses_bounded_memory(target: Target) -> None:
+    before = memory_mib(target)
+    with socket.socket() as non_reader, target.window() as writer:
         non_reader.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 4096)
-        non_reader.connect(("127.0.0.1", street.server.port))
-        non_reader.sendall(upgrade(street.server.port, street.project) + text_frame(HELLO.encode()))
+        non_reader.connect(("127.0.0.1", target.server.port))
+        non_reader.sendall(upgrade(target.server.port, target.project) + text_frame(HELLO.encode()))
         for number in range(100, 200):
             answer = writer.push([["s", "node", ["long"], {"name": "x", "note": f"{number}" * 50_000}]])
             assert answer["type"] == "commits"
-        assert memory_mib(street) - before < 60
-    assert street.neighbour_is_undisturbed()
+        assert memory_mib(target) - before < 60
+    assert target.neighbour_is_undisturbed()
 
 
-def test_500_silent_connections_do_not_slow_down_others(street: Street) -> None:
+def test_500_silent_connections_do_not_slow_down_others(target: Target) -> None:
     with ExitStack() as stack:
         for _ in range(500):
-            stack.enter_context(socket.create_connection(("127.0.0.1", street.server.port), timeout=PATIENCE))
-        assert street.neighbour_is_undisturbed()
+            stack.enter_context(socket.create_connection(("127.0.0.1", target.server.port), timeout=TIMEOUT))
+        assert target.neighbour_is_undisturbed()
 
 
 @pytest.mark.parametrize("origin", ["http://evil.example", "null", "http://127.0.0.1.evil.example", "file://"])
-def test_pages_of_other_origins_cannot_connect(street: Street, origin: str) -> None:
-    with pytest.raises(InvalidStatus) as rejected, connect(url(street), additional_headers={"Origin": origin}):
+def test_pages_of_other_origins_cannot_connect(target: Target, origin: str) -> None:
+    with pytest.raises(InvalidStatus) as rejected, connect(url(target), additional_headers={"Origin": origin}):
         pass
     assert rejected.value.response.status_code == 403
 
 
-def test_pages_of_the_same_origin_can_connect(street: Street) -> None:
-    with connect(url(street), additional_headers={"Origin": street.server.url}) as raw:
+def test_pages_of_the_same_origin_can_connect(target: Target) -> None:
+    with connect(url(target), additional_headers={"Origin": target.server.url}) as raw:
         raw.send(HELLO)
-        assert '"type":"welcome"' in str(raw.recv(PATIENCE))
+        assert '"type":"welcome"' in str(raw.recv(TIMEOUT))
 
 
 @pytest.mark.parametrize("project", ["0" * 32, "..", "%2e%2e%2fetc", "a%00b", "x" * 300])
-def test_an_unknown_project_gets_404(street: Street, project: str) -> None:
+def test_an_unknown_project_gets_404(target: Target, project: str) -> None:
     with pytest.raises((InvalidStatus, AssertionError)) as rejected:
-        with Window(street.server, project) as window:
+        with Window(target.server, project) as window:
             assert window.welcome["type"] == "welcome", window.welcome
     assert any(word in str(rejected.value) for word in ("404", "403", "not_found"))
 
 
-def test_headers_of_8_mib_are_rejected(street: Street) -> None:
-    with socket.create_connection(("127.0.0.1", street.server.port), timeout=PATIENCE) as raw:
+def test_headers_of_8_mib_are_rejected(target: Target) -> None:
+    with socket.create_connection(("127.0.0.1", target.server.port), timeout=TIMEOUT) as raw:
         answer = b""
         try:
             raw.sendall(b"GET /healthz HTTP/1.1\r\nHost: 127.0.0.1\r\nX-Large: " + b"x" * (8 << 20) + b"\r\n\r\n")
@@ -189,9 +189,9 @@ def test_headers_of_8_mib_are_rejected(street: Street) -> None:
         except ConnectionError:
             pass
         assert b" 200 " not in answer.split(b"\r\n")[0]
-    assert street.neighbour_is_undisturbed()
+    assert target.neighbour_is_undisturbed()
 
 
-def memory_mib(street: Street) -> int:
-    ps = subprocess.run(["ps", "-o", "rss=", "-p", str(street.server.pid)], capture_output=True, check=True)
+def memory_mib(target: Target) -> int:
+    ps = subprocess.run(["ps", "-o", "rss=", "-p", str(target.server.pid)], capture_output=True, check=True)
     return int(ps.stdout) // 1024

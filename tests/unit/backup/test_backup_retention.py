@@ -124,7 +124,7 @@ def kept(tmp_path_factory: pytest.TempPathFactory) -> Iterator[tuple[Path, str, 
         for version in (2, 3):
             with server.open(project) as ws:
                 ws.push("a", text=f"of version {version}")
-                ws.hear()
+                ws.receive()
             there = reached(open_backup(str(folder / "kept")), project, version, snapshot=version)
     yield folder / "kept", project, there
 

@@ -23,7 +23,7 @@ from sharelite.cli.serve import bound, listening, raise_file_limit
 from sharelite.errors import ShareliteError
 from tests.support.foreign_databases import made
 from tests.support.free_ports import free_port
-from tests.support.server_process import PATIENCE, RunningServer
+from tests.support.server_process import TIMEOUT, RunningServer
 from tests.support.server_thread import NOTES, Serving
 
 
@@ -54,7 +54,7 @@ def test_a_server_starts_at_its_printed_url_and_stops_cleanly(tmp_path: Path) ->
         assert f"at {server.url}" in server.log.read_text()
         assert server.process
         server.process.send_signal(signal.SIGTERM)
-        assert server.process.wait(PATIENCE) == 0
+        assert server.process.wait(TIMEOUT) == 0
     log = server.log.read_text()
     assert "Traceback" not in log
     assert "Authentication is disabled: every client has owner access." in log
@@ -251,7 +251,7 @@ def test_a_killed_server_leaves_no_lock(tmp_path: Path) -> None:  # W22
     with RunningServer(tmp_path / "data") as server:
         project = server.create("kept", NOTES)
         os.kill(server.pid, signal.SIGKILL)
-        assert server.process and server.process.wait(PATIENCE)
+        assert server.process and server.process.wait(TIMEOUT)
         server.start()
         assert httpx.get(f"{server.url}/v1/projects/{project}").json()["name"] == "kept"
 

@@ -33,7 +33,7 @@ from sharelite.cluster.raft.transport import Transport
 from sharelite.cluster.raft_port import Member
 from tests.support.raft_processes import KEY, RealCluster
 
-PATIENCE = 60.0
+TIMEOUT = 60.0
 ANN, BOB = Member("ann", 1, "127.0.0.1:1"), Member("bob", 1, "127.0.0.1:2")
 
 
@@ -144,7 +144,7 @@ def endpoints() -> Iterator[Callable[..., Endpoint]]:
         one.transport.close()
 
 
-def turn(endpoints: list[Endpoint], until: Callable[[], Any], seconds: float = PATIENCE) -> None:
+def turn(endpoints: list[Endpoint], until: Callable[[], Any], seconds: float = TIMEOUT) -> None:
     deadline = time.monotonic() + seconds
     while not until():
         assert time.monotonic() < deadline, "the condition was not met in time"
@@ -267,7 +267,7 @@ def send_raw(cluster: RealCluster, sent: bytes) -> int:
     """Send bytes to the Raft port. Returns the number of bytes received before it closes the connection."""
     host, port = cluster.members[0].address.split(":")
     answered = 0
-    with socket.create_connection((host, int(port)), timeout=PATIENCE) as sock:
+    with socket.create_connection((host, int(port)), timeout=TIMEOUT) as sock:
         with suppress(ConnectionResetError, BrokenPipeError):
             sock.sendall(sent)
             while data := sock.recv(4096):
@@ -297,9 +297,9 @@ def test_an_unauthenticated_connection_is_closed_soon(single_node: RealCluster, 
 
 def test_many_unauthenticated_connections_replace_each_other(single_node: RealCluster) -> None:  # K16
     host, port = single_node.members[0].address.split(":")
-    connections = [socket.create_connection((host, int(port)), timeout=PATIENCE) for _ in range(100)]
+    connections = [socket.create_connection((host, int(port)), timeout=TIMEOUT) for _ in range(100)]
     try:
-        connections[0].settimeout(PATIENCE)
+        connections[0].settimeout(TIMEOUT)
         assert connections[0].recv(1) == b""
         single_node.write(b"undisturbed")
     finally:
@@ -310,7 +310,7 @@ def test_many_unauthenticated_connections_replace_each_other(single_node: RealCl
 def test_the_port_listens_only_at_its_configured_address(single_node: RealCluster) -> None:  # K16
     _, port = single_node.members[0].address.split(":")
     with pytest.raises(OSError):
-        socket.create_connection(("127.0.0.2", int(port)), timeout=PATIENCE)
+        socket.create_connection(("127.0.0.2", int(port)), timeout=TIMEOUT)
 
 
 def test_plain_pysyncobj_executes_unauthenticated_code(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -327,11 +327,11 @@ def test_plain_pysyncobj_executes_unauthenticated_code(tmp_path: Path, monkeypat
     def attack() -> None:
         with socket.create_connection(("127.0.0.1", port)) as sock:
             sock.sendall(ATTACKS["pickle"])
-            done.wait(PATIENCE)
+            done.wait(TIMEOUT)
 
     thread = threading.Thread(target=attack)
     thread.start()
-    deadline = time.monotonic() + PATIENCE
+    deadline = time.monotonic() + TIMEOUT
     while not Path("executed").exists() and time.monotonic() < deadline:
         stock.doTick(0.05)
     done.set()

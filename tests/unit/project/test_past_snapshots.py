@@ -8,11 +8,11 @@ import pytest
 
 from sharelite.errors import Damaged, Rejected, Unavailable
 from sharelite.project import past_snapshots
-from tests.unit.storage.test_snapshots import hash_of, story
+from tests.unit.storage.test_snapshots import hash_of, publishing_project
 
 
 def test_a_past_version_has_its_original_bytes(tmp_path: Path) -> None:  # H11
-    with story(tmp_path / "here") as here:
+    with publishing_project(tmp_path / "here") as here:
         here.write(0, 20)
         then, whole = here.pipeline.position, hash_of(here.files, here.pipeline.position.seq)
         here.write(0, 20)
@@ -20,7 +20,7 @@ def test_a_past_version_has_its_original_bytes(tmp_path: Path) -> None:  # H11
 
 
 def test_a_project_that_closes_does_not_wait_for_a_past_version(tmp_path: Path) -> None:  # H11
-    with story(tmp_path / "here") as here:
+    with publishing_project(tmp_path / "here") as here:
         here.write(0, 20)
         here.publisher.abandoned.set()
         with pytest.raises(Unavailable, match="is being closed"):
@@ -29,7 +29,7 @@ def test_a_project_that_closes_does_not_wait_for_a_past_version(tmp_path: Path) 
 
 def test_a_past_version_that_takes_too_long_is_rejected(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:  # H11
     monkeypatch.setattr(past_snapshots, "SECONDS", 0)
-    with story(tmp_path / "here") as here:
+    with publishing_project(tmp_path / "here") as here:
         here.write(0, 20)
         with pytest.raises(Rejected) as rejected:
             here.publisher.past_snapshots.snapshot(1)
@@ -37,7 +37,7 @@ def test_a_past_version_that_takes_too_long_is_rejected(tmp_path: Path, monkeypa
 
 
 def test_damage_found_by_the_process_is_reported_as_damage(tmp_path: Path) -> None:  # H11
-    with story(tmp_path / "here") as here:
+    with publishing_project(tmp_path / "here") as here:
         here.write(0, 20)
         snapshot = here.publish()
         here.write(0, 20)

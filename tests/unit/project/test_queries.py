@@ -21,7 +21,7 @@ def test_a_project_with_stuck_statements_stops_the_reads_of_others_only_once(tmp
     new_pipeline(tmp_path).close()
     mine, *others = [Source(f"{tmp_path}/{'./' * number}data.db") for number in range(9)]
 
-    async def story() -> None:
+    async def scenario() -> None:
         async with QueryProcesses() as queries:
 
             async def run_stuck() -> None:
@@ -37,7 +37,7 @@ def test_a_project_with_stuck_statements_stops_the_reads_of_others_only_once(tmp
             await run_stuck()
             assert await processes() == before
 
-    asyncio.run(story())
+    asyncio.run(scenario())
 
 
 def test_a_cancelled_read_that_outlasts_its_project_closes_its_connection(tmp_path: Path) -> None:  # X5

@@ -20,10 +20,10 @@ from sharelite.storage.snapshots.chunk_process import ChunkBuilder
 from sharelite.storage.snapshots.chunk_worker import ChunkWorker
 from sharelite.storage.snapshots.chunking import ChunkTask
 from sharelite.worker_process import CANCEL, Cancelled, Request
-from tests.unit.storage.test_snapshots import Story, finish, hash_of, opened, story
+from tests.unit.storage.test_snapshots import PublishingProject, finish, hash_of, opened, publishing_project
 
 STRIDES = [3, pytest.param(1, marks=pytest.mark.long)]
-PATIENCE = 60.0
+TIMEOUT = 60.0
 
 
 @pytest.fixture
@@ -32,7 +32,7 @@ def chunk_worker(tmp_path: Path) -> Iterator[ChunkWorker]:
         yield chunk_worker
 
 
-def right(here: Story, folder: Path) -> None:
+def right(here: PublishingProject, folder: Path) -> None:
     """The next snapshot equals one that hashes everything again, and it is a valid database."""
     here.write(3, 2)
     pinned = here.begin()
@@ -45,7 +45,7 @@ def right(here: Story, folder: Path) -> None:
 
 
 def test_the_chunk_process_creates_identical_snapshots(tmp_path: Path, chunk_worker: ChunkWorker) -> None:  # I21
-    with story(tmp_path / "here", chunk_maker=chunk_worker) as here:
+    with publishing_project(tmp_path / "here", chunk_maker=chunk_worker) as here:
         here.write(0, 60, any="x" * 20_000)
         here.publish()
         first = chunk_worker.pid
@@ -57,7 +57,7 @@ def test_the_chunk_process_creates_identical_snapshots(tmp_path: Path, chunk_wor
 
 
 def test_the_chunk_process_has_a_lower_priority(tmp_path: Path, chunk_worker: ChunkWorker) -> None:  # I21
-    with story(tmp_path / "here", chunk_maker=chunk_worker) as here:
+    with publishing_project(tmp_path / "here", chunk_maker=chunk_worker) as here:
         here.publish()
         assert chunk_worker.pid is not None
         mine, its = (os.getpriority(os.PRIO_PROCESS, process) for process in (0, chunk_worker.pid))
@@ -77,7 +77,7 @@ def test_an_interrupted_snapshot_is_not_published(
     tmp_path: Path, fault: str, message: str, stride: int
 ) -> None:  # I21, I15
     step, broken = 1, True
-    with story(tmp_path / "here") as here:
+    with publishing_project(tmp_path / "here") as here:
         here.write(0, 20, any="x" * 20_000)
         here.publish()
         while broken:
@@ -98,7 +98,7 @@ def test_an_interrupted_snapshot_is_not_published(
 
 
 def test_a_killed_chunk_process_is_replaced(tmp_path: Path, chunk_worker: ChunkWorker) -> None:  # I21
-    with story(tmp_path / "here", chunk_maker=chunk_worker) as here:
+    with publishing_project(tmp_path / "here", chunk_maker=chunk_worker) as here:
         here.write(0, 20)
         here.publish()
         first = chunk_worker.pid
@@ -110,8 +110,8 @@ def test_a_killed_chunk_process_is_replaced(tmp_path: Path, chunk_worker: ChunkW
 
 def test_a_hanging_chunk_process_is_killed(tmp_path: Path) -> None:  # I21
     with (
-        closing(ChunkWorker(tmp_path / "here" / "chunks", silence=PATIENCE)) as chunk_worker,
-        story(tmp_path / "here", chunk_maker=chunk_worker) as here,
+        closing(ChunkWorker(tmp_path / "here" / "chunks", silence=TIMEOUT)) as chunk_worker,
+        publishing_project(tmp_path / "here", chunk_maker=chunk_worker) as here,
     ):
         here.write(0, 20)
         here.publish()
@@ -121,14 +121,14 @@ def test_a_hanging_chunk_process_is_killed(tmp_path: Path) -> None:  # I21
         here.write(3, 2)
         with pytest.raises(NotPublished, match="did not respond"):
             here.publish()
-        chunk_worker.silence = PATIENCE
+        chunk_worker.silence = TIMEOUT
         right(here, tmp_path)
 
 
 def test_closing_a_project_cancels_its_snapshot(tmp_path: Path) -> None:  # I21
     with (
         closing(ChunkWorker(tmp_path / "here" / "chunks", "tests.support.endless_process")) as chunk_worker,
-        story(tmp_path / "here", chunk_maker=chunk_worker) as here,
+        publishing_project(tmp_path / "here", chunk_maker=chunk_worker) as here,
     ):
         here.write(0, 20)
         threading.Timer(0.3, here.publisher.abandoned.set).start()
@@ -137,7 +137,7 @@ def test_closing_a_project_cancels_its_snapshot(tmp_path: Path) -> None:  # I21
 
 
 def test_cancelled_snapshots_are_not_created(tmp_path: Path) -> None:  # I21
-    with story(tmp_path / "here") as here:
+    with publishing_project(tmp_path / "here") as here:
         here.write(0, 20)
         pinned = here.begin()
         mark = pinned.overlay.mark
@@ -153,7 +153,7 @@ def test_cancelled_snapshots_are_not_created(tmp_path: Path) -> None:  # I21
 def ended(child: subprocess.Popen[bytes]) -> None:
     """Wait until the process and its child have exited: both hold the other end of stderr."""
     assert child.stderr is not None
-    late = threading.Timer(PATIENCE, child.stderr.close)
+    late = threading.Timer(TIMEOUT, child.stderr.close)
     late.start()
     child.stderr.read()
     assert late.is_alive(), "another caller is still waiting"
@@ -188,13 +188,13 @@ def test_the_chunk_process_ends_with_the_server_or_when_idle(tmp_path: Path, how
         else:
             wait_for_end(pid)
             server.stdin.close()
-            assert server.wait(PATIENCE) == 0
+            assert server.wait(TIMEOUT) == 0
 
 
 def wait_for_end(pid: int) -> None:
     """Wait for a process that is not our child; its parent reaps it."""
     over = threading.Event()
-    for _ in range(int(PATIENCE / 0.05)):
+    for _ in range(int(TIMEOUT / 0.05)):
         try:
             os.kill(pid, 0)
         except ProcessLookupError:
@@ -204,7 +204,7 @@ def wait_for_end(pid: int) -> None:
 
 
 def test_chunks_in_use_by_another_process_are_not_deleted(tmp_path: Path) -> None:  # I12
-    with story(tmp_path / "here") as here:
+    with publishing_project(tmp_path / "here") as here:
         here.write(0, 10)
         snapshot = here.publish()
         chunks, snapshots = here.publisher.chunks, here.publisher.snapshots

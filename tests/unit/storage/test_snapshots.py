@@ -49,15 +49,15 @@ from tests.support.write_pipelines import (
 )
 
 
-class Story:
+class PublishingProject:
     """A project and its snapshot publisher, opened and closed as by a server."""
 
     def __init__(
-        self, folder: Path, make: bool = True, seam: Files | None = None, chunk_maker: ChunkMaker | None = None
+        self, folder: Path, make: bool = True, files: Files | None = None, chunk_maker: ChunkMaker | None = None
     ) -> None:
         folder.mkdir(exist_ok=True)
         self._written = 0 if make else 1000
-        self.folder, self.files = folder, ProjectDatabases(seam or Files(), folder, PROJECT)
+        self.folder, self.files = folder, ProjectDatabases(files or Files(), folder, PROJECT)
         if make:
             self.pipeline = new_pipeline(folder, files=self.files)
         else:
@@ -107,10 +107,10 @@ def content(publisher: Publisher, snapshot: Snapshot) -> bytes:
 
 
 @contextmanager
-def story(
-    folder: Path, make: bool = True, seam: Files | None = None, chunk_maker: ChunkMaker | None = None
-) -> Iterator[Story]:
-    instance = Story(folder, make, seam, chunk_maker)
+def publishing_project(
+    folder: Path, make: bool = True, files: Files | None = None, chunk_maker: ChunkMaker | None = None
+) -> Iterator[PublishingProject]:
+    instance = PublishingProject(folder, make, files, chunk_maker)
     try:
         yield instance
     finally:
@@ -128,7 +128,7 @@ def opened(path: Path, snapshot: bytes) -> Iterator[apsw.Connection]:
 
 
 def test_a_snapshot_is_a_plain_file_of_one_version(tmp_path: Path) -> None:  # I1
-    with story(tmp_path) as here:
+    with publishing_project(tmp_path) as here:
         here.write(0, 50)
         snapshot = here.publish()
         here.write(50, 50)
@@ -140,7 +140,7 @@ def test_a_snapshot_is_a_plain_file_of_one_version(tmp_path: Path) -> None:  # I
 
 
 def test_the_hash_of_a_snapshot_is_that_of_its_chunks(tmp_path: Path) -> None:  # I3
-    with story(tmp_path) as here:
+    with publishing_project(tmp_path) as here:
         here.write(0, 200)
         snapshot = here.publish()
         whole = here.content(snapshot)
@@ -160,7 +160,7 @@ def test_a_chunk_that_is_protected_again_is_not_hashed_again(tmp_path: Path) -> 
 
 
 def test_only_changed_chunks_are_hashed_again(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:  # I4
-    with story(tmp_path) as here:
+    with publishing_project(tmp_path) as here:
         for start in range(0, 1000, 100):
             here.write(start, 100, any="x" * 1000)
         first = here.publish()
@@ -184,7 +184,7 @@ def test_only_changed_chunks_are_hashed_again(tmp_path: Path, monkeypatch: pytes
 def test_starting_a_snapshot_does_not_read_the_write_ahead_log(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:  # I20
-    with story(tmp_path) as here:
+    with publishing_project(tmp_path) as here:
         here.publish()
         for start in range(0, 500, 100):
             here.write(start, 100, any="x" * 4000)
@@ -204,7 +204,7 @@ def test_starting_a_snapshot_does_not_read_the_write_ahead_log(
 
 
 def test_a_snapshot_reads_each_wal_frame_once(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:  # I20
-    with story(tmp_path) as here:
+    with publishing_project(tmp_path) as here:
         here.write(0, 300, any="x" * 4000)
         here.publish()
         read: list[int] = []
@@ -235,7 +235,7 @@ def test_a_file_is_assembled_from_chunks_with_and_without_block_sharing(
         monkeypatch.delattr(os, "copy_file_range")
     else:
         monkeypatch.setattr(os, "copy_file_range", share)
-    with story(tmp_path) as here:
+    with publishing_project(tmp_path) as here:
         here.write(0, 60, any="x" * 20_000)
         snapshot = here.publish()
         here.publisher.chunks.assemble(snapshot.manifest, tmp_path / "fork.db")
@@ -251,7 +251,7 @@ def test_a_large_copy_is_written_back_gradually(tmp_path: Path, monkeypatch: pyt
             sizes.append(os.fstat(handle).st_size)
 
     monkeypatch.setattr(system, "start_writing", spy)
-    with story(tmp_path) as here:
+    with publishing_project(tmp_path) as here:
         here.write(0, 300, any="x" * 20_000)
         snapshot = here.publish()
         here.publisher.chunks.assemble(snapshot.manifest, tmp_path / "fork.db")
@@ -277,7 +277,7 @@ class CountingFiles(Files):
 
 def test_commits_do_not_wait_for_snapshot_files(tmp_path: Path) -> None:  # I22
     files = CountingFiles()
-    with story(tmp_path, seam=files) as here:
+    with publishing_project(tmp_path, files=files) as here:
         here.write(0, 50)
         here.publish()
         pinned = here.publisher.ready()
@@ -292,7 +292,7 @@ def test_commits_do_not_wait_for_snapshot_files(tmp_path: Path) -> None:  # I22
 
 
 def test_a_snapshot_of_a_replaced_database_is_not_published(tmp_path: Path) -> None:  # I16
-    with story(tmp_path) as here:
+    with publishing_project(tmp_path) as here:
         here.write(0, 5)
         pinned = here.publisher.ready()
         here.files.generation += 1
@@ -308,7 +308,7 @@ def test_a_snapshot_of_a_replaced_database_is_not_published(tmp_path: Path) -> N
 
 
 def test_a_truncated_or_foreign_write_ahead_log_is_not_published(tmp_path: Path) -> None:  # I14
-    with story(tmp_path) as here:
+    with publishing_project(tmp_path) as here:
         here.write(0, 20)
         wal = tmp_path / "data.db-wal"
         for damage in ("short", "other"):
@@ -322,7 +322,7 @@ def test_a_truncated_or_foreign_write_ahead_log_is_not_published(tmp_path: Path)
 
 
 def test_changed_pages_are_listed(tmp_path: Path) -> None:  # I9
-    with story(tmp_path) as here:
+    with publishing_project(tmp_path) as here:
         for start in range(0, 2000, 200):
             here.write(start, 200)
         first, before = (snapshot := here.publish()), here.content(snapshot)
@@ -401,7 +401,7 @@ def hash_of(files: ProjectDatabases, seq: int) -> str:
 
 def random_history(folder: Path, rng: random.Random) -> dict[int, str]:
     """A project with all kinds of edits, snapshots and checkpoints. Returns the hashes of its snapshots by seq."""
-    with story(folder) as here:
+    with publishing_project(folder) as here:
         for turn in range(40):
             here.write(rng.randrange(60), rng.randrange(1, 12))
             here.ann.do(put("layer", f"l{turn}", title=f"t{turn}"), delete("note", f"n{rng.randrange(60)}"))
