@@ -14,8 +14,8 @@ export const openViewer: OpenViewer = (options) =>
 
 function portOf({ worker = ownWorker }: ViewerOptions): Port {
   const made = worker();
-  const port: Port = { send: (letter) => made.postMessage(letter), heard: () => undefined, broken: () => undefined, close: () => made.terminate() };
-  made.onmessage = ({ data }) => port.heard(data);
+  const port: Port = { send: (letter) => made.postMessage(letter), onMessage: () => undefined, broken: () => undefined, close: () => made.terminate() };
+  made.onmessage = ({ data }) => port.onMessage(data);
   made.onerror = (event) => port.broken(event.message || 'its script could not be loaded');
   made.onmessageerror = () => port.broken('it said what could not be read');
   return port;

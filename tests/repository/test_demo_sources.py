@@ -22,7 +22,7 @@ SPOKEN = re.compile(
 )
 #: Placeholders and names of keys.
 NO_WORDS = re.compile(r"\$\{[^}]*\}|\((?:Ctrl|Shift|\+|[A-Z])+\)")
-SAID = re.compile(r"\b(?:say|new Error)\((?:'([^']*)'|`([^`]*)`)")
+SAID = re.compile(r"\b(?:notify|new Error)\((?:'([^']*)'|`([^`]*)`)")
 
 
 def code(path: Path) -> str:
@@ -65,7 +65,7 @@ PROGRAMMERS = {"app/context.tsx": ["PanelProvider is missing", "only available i
         ('<a title="Save it">', "Save it"),
         ("<b>Save it</b>", "Save it"),
         ("<b aria-label={`Save ${name}`}>", "Save ${name}"),
-        ("say(`Saved ${name}`)", "Saved ${name}"),
+        ("notify(`Saved ${name}`)", "Saved ${name}"),
         ("<p>\n  Save <b>", "Save"),
     ],
 )

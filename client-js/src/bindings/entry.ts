@@ -35,7 +35,7 @@ export function entryAt(store: Store, path: string, write: WriteValue): Entry {
   let typed: (FieldInput & { stored: Tree | undefined }) | undefined;
   /** The stored value when typing began; undefined if the user is not typing. */
   let before: { value: Tree | undefined } | undefined;
-  let tell = (): void => undefined;
+  let notify = (): void => undefined;
   /** While true, changes of the store are not announced separately. */
   let writing = false;
   const read = (): FieldInput => {
@@ -47,7 +47,7 @@ export function entryAt(store: Store, path: string, write: WriteValue): Entry {
   const left = (): void => {
     before = undefined;
     if (typed?.errors.length === 0) typed = undefined;
-    tell();
+    notify();
   };
   const begin = (): { value: Tree | undefined } => {
     if (typeof document !== 'undefined') document.addEventListener('focusout', left, { once: true });
@@ -81,14 +81,14 @@ export function entryAt(store: Store, path: string, write: WriteValue): Entry {
     } finally {
       writing = false;
     }
-    tell();
+    notify();
     return sent;
   };
-  const watch = (told: (entered: FieldInput) => void): (() => void) => {
-    tell = () => told(read());
-    const leave = stored.follow(() => writing || tell());
+  const watch = (listener: (entered: FieldInput) => void): (() => void) => {
+    notify = () => listener(read());
+    const leave = stored.follow(() => writing || notify());
     return () => {
-      tell = () => undefined;
+      notify = () => undefined;
       leave();
     };
   };

@@ -12,12 +12,12 @@ export interface ObservableValue<T> {
   /** Returns the same object as long as the value is equal. */
   get: () => T;
   /** Calls back after each change. */
-  follow: (told: () => void) => Unsubscribe;
+  follow: (listener: () => void) => Unsubscribe;
 }
 
 /** The tree at a path; undefined if the contract has no such place or the store is closed. */
 export function pathSource(store: Store, path: string): ObservableValue<Tree | undefined> {
-  return source(() => attempt(() => store.get(path)), (tell) => attempt(() => store.subscribe(path, tell)) ?? (() => undefined), sameTree);
+  return source(() => attempt(() => store.get(path)), (notify) => attempt(() => store.subscribe(path, notify)) ?? (() => undefined), sameTree);
 }
 
 /**
@@ -26,9 +26,9 @@ export function pathSource(store: Store, path: string): ObservableValue<Tree | u
  */
 export function querySource(store: Store, sql: string, params: Value[]): ObservableValue<QueryRows> {
   let newest: QueryRows = [];
-  const watch = (tell: (rows: QueryRows) => void): Unsubscribe => {
+  const watch = (notify: (rows: QueryRows) => void): Unsubscribe => {
     // Calls back immediately with the rows.
-    const subscribe = (): Unsubscribe | undefined => attempt(() => store.subscribe({ sql, params }, (rows) => tell((newest = rows))));
+    const subscribe = (): Unsubscribe | undefined => attempt(() => store.subscribe({ sql, params }, (rows) => notify((newest = rows))));
     let leave = subscribe();
     const stop = store.on('contract', () => void (leave ??= subscribe()));
     return () => (stop(), leave?.());
@@ -37,19 +37,19 @@ export function querySource(store: Store, sql: string, params: Value[]): Observa
 }
 
 export function statusSource(store: Store): ObservableValue<Status> {
-  return source(() => store.status, (tell) => store.on('status', tell), sameTree);
+  return source(() => store.status, (notify) => store.on('status', notify), sameTree);
 }
 
 export function rejectedSource({ rejected }: Store): ObservableValue<readonly RejectedEdit[]> {
-  return source(() => rejected.list, (tell) => rejected.subscribe(() => tell(rejected.list)), Object.is);
+  return source(() => rejected.list, (notify) => rejected.subscribe(() => notify(rejected.list)), Object.is);
 }
 
 export function peersSource(store: Store): ObservableValue<Presence['peers']> {
-  return source(() => store.presence.peers, (tell) => store.presence.subscribe(tell), Object.is);
+  return source(() => store.presence.peers, (notify) => store.presence.subscribe(notify), Object.is);
 }
 
 export function contractSource(store: Store): ObservableValue<Store['contract']> {
-  return source(() => store.contract, (tell) => store.on('contract', () => tell(store.contract)), (a, b) => a.hash === b.hash);
+  return source(() => store.contract, (notify) => store.on('contract', () => notify(store.contract)), (a, b) => a.hash === b.hash);
 }
 
 /** The undo state that buttons show. */
@@ -57,7 +57,7 @@ export type UndoState = Pick<UndoManager, 'canUndo' | 'canRedo' | 'undoTag' | 'r
 
 export function undoSource(undo: UndoManager): ObservableValue<UndoState> {
   const read = (): UndoState => ({ canUndo: undo.canUndo, canRedo: undo.canRedo, undoTag: undo.undoTag, redoTag: undo.redoTag });
-  return source(read, (tell) => undo.subscribe(() => tell(read())), sameTree);
+  return source(read, (notify) => undo.subscribe(() => notify(read())), sameTree);
 }
 
 /** The state of a draft that panels show. */
@@ -77,7 +77,7 @@ export function draftSource(draft: Draft | undefined): ObservableValue<DraftSumm
     const { state, changes, conflicts, lost, errors } = draft;
     return { state, changes, conflicts, lost, errors };
   };
-  return source(read, (tell) => draft.subscribe(() => tell(read())), sameTree);
+  return source(read, (notify) => draft.subscribe(() => notify(read())), sameTree);
 }
 
 const managers = new WeakMap<Store, UndoManager>();
@@ -99,20 +99,20 @@ const GRACE = 2000;
  * Shares one subscription among all subscribers. It starts with the first read, so no change is missed and nothing is
  * read twice.
  */
-export function source<T>(read: () => T, watch: (tell: (value: T) => void) => Unsubscribe, same: (a: T, b: T) => boolean): ObservableValue<T> {
+export function source<T>(read: () => T, watch: (notify: (value: T) => void) => Unsubscribe, same: (a: T, b: T) => boolean): ObservableValue<T> {
   const followers = new Set<() => void>();
   let known: { value: T } | undefined;
   let stop: Unsubscribe | undefined;
   let grace: ReturnType<typeof setTimeout> | undefined;
-  const tell = (value: T): void => {
+  const notify = (value: T): void => {
     if (known !== undefined && same(known.value, value)) return;
     known = { value };
     for (const follower of [...followers]) follower();
   };
   const start = (): void => {
     if (stop !== undefined) return;
-    stop = watch(tell);
-    tell(read());
+    stop = watch(notify);
+    notify(read());
   };
   /** Subscribers that return before this time find the same objects, for example when a component is mounted again. */
   const endIn = (ms: number): void => {
@@ -129,9 +129,9 @@ export function source<T>(read: () => T, watch: (tell: (value: T) => void) => Un
       start();
       return known!.value;
     },
-    follow: (told) => {
+    follow: (listener) => {
       // The same function may be passed twice; each subscription ends separately.
-      const follower = (): void => told();
+      const follower = (): void => listener();
       followers.add(follower);
       start();
       return () => void (followers.delete(follower) && followers.size === 0 && endIn(0));

@@ -121,11 +121,11 @@ export function propertiesOf(schema: Schema): [string, Schema][] {
 const SCALARS = new Set(['string', 'integer', 'number', 'boolean']);
 
 export function leafOf(name: string, column: string, schema: Schema, required: boolean): Leaf {
-  const said = new Set([schema.type ?? []].flat() as string[]);
+  const declaredTypes = new Set([schema.type ?? []].flat() as string[]);
   // Without a `type`, a JSON null cannot be told apart from a missing value.
-  const nullable = said.delete('null');
-  const scalar = said.size > 0 && [...said].every((kind) => SCALARS.has(kind));
-  const kinds = sqlOf(schema).any ? ANYTHING : scalar ? said : new Set<string>();
+  const nullable = declaredTypes.delete('null');
+  const scalar = declaredTypes.size > 0 && [...declaredTypes].every((kind) => SCALARS.has(kind));
+  const kinds = sqlOf(schema).any ? ANYTHING : scalar ? declaredTypes : new Set<string>();
   const [type, form] = typeOf(kinds, schema);
   const value = schema.default === undefined ? undefined : freeze(schema.default as Tree);
   return { kind: 'leaf', name, column, type, form, kinds, schema, required, nullable, default: value === null ? undefined : value, index: -1, retyped: false };

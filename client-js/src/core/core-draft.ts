@@ -91,7 +91,7 @@ export class CoreDraft {
   }
 
   /** Removes changes of tables and columns that no longer exist. */
-  sift(tables: ReadonlyMap<string, TableInfo>): void {
+  dropMissing(tables: ReadonlyMap<string, TableInfo>): void {
     for (const intent of this.net.intents()) {
       const [op, table, key, now] = intent;
       const info = tables.get(table);

@@ -10,7 +10,7 @@ import { guardStatement } from './guard.js';
 import { idOf, net } from './net-changes.js';
 import { type Failure, Operations } from './operations.js';
 import { References } from './references.js';
-import { difference, readRow, tellWhatHappened } from './core-rows.js';
+import { difference, readRow, actualChanges } from './core-rows.js';
 import { touch } from './touched.js';
 import type { Change, Check, Edited, Operation, Row, TableInfo, Writer } from './core-types.js';
 
@@ -91,9 +91,9 @@ export class Edits {
    * own table. In that case, the rows are compared before and after, and exactly that difference is applied instead.
    */
   private verified(happened: Change[]): Change[] {
-    if (!this.ranSql || tellWhatHappened(this.db, this.tables, happened)) return happened;
+    if (!this.ranSql || actualChanges(this.db, this.tables, happened)) return happened;
     const restated = this.restated(happened);
-    if (tellWhatHappened(this.db, this.tables, restated)) return restated;
+    if (actualChanges(this.db, this.tables, restated)) return restated;
     throw new CannotApply('failed', 'this SQL changes keys and references in a way that cannot be recorded as row changes');
   }
 

@@ -18,7 +18,7 @@ export function readRow(db: Db, table: TableInfo, key: Key): Row | undefined {
 }
 
 /** Whether the changes are consistent with each other, row by row, and lead to the current rows. */
-export function tellWhatHappened(db: Db, tables: ReadonlyMap<string, TableInfo>, changes: readonly Change[]): boolean {
+export function actualChanges(db: Db, tables: ReadonlyMap<string, TableInfo>, changes: readonly Change[]): boolean {
   return follow(changes) && endIn(db, tables, net(changes));
 }
 

@@ -159,14 +159,14 @@ export class Core {
 
   /** Returns the error that `saveDraft` would throw now. Changes nothing. */
   validateDraft(id: DraftId, check: Check, parent?: DraftId): unknown {
-    const fine = new Error('it could be saved');
+    const valid = new Error('it could be saved');
     try {
       this.saveDraft(id, (edited) => {
         check(edited);
-        throw fine;
+        throw valid;
       }, parent === undefined ? 0 : this.stack.indexOf(parent) + 1);
     } catch (error) {
-      if (error !== fine) return error;
+      if (error !== valid) return error;
     }
     return undefined;
   }
@@ -214,7 +214,7 @@ export class Core {
   /** The confirmed rows as a database file. */
   exportConfirmed(): Uint8Array {
     let bytes = new Uint8Array();
-    this.stack.untold = this.stack.rebase(() => {
+    this.stack.unreported = this.stack.rebase(() => {
       bytes = new Uint8Array(this.db.export());
     });
     return bytes;
@@ -226,7 +226,7 @@ export class Core {
 
   /** Capture triggers are created on demand, so read-only users do not pay for them. */
   prepareCapture(): void {
-    if (!this.stack.edits.capture.ready) this.stack.untold = this.stack.rebase(() => this.stack.edits.capture.install());
+    if (!this.stack.edits.capture.ready) this.stack.unreported = this.stack.rebase(() => this.stack.edits.capture.install());
   }
 
   private confirm(commits: readonly ServerCommit[]): void {

@@ -28,7 +28,7 @@ export class Stack {
   /** Number of drafts that are currently applied; the others are about to be applied again. */
   private standing = 0;
   /** Effects of an operation that threw. The next operation reports them. */
-  untold = emptyRebase();
+  unreported = emptyRebase();
 
   constructor(
     private readonly db: Db,
@@ -50,7 +50,7 @@ export class Stack {
   follow(rename: Rename): void {
     for (const layer of this.layers) layer.operations = layer.operations.map(rename);
     this.drafts = this.drafts.map((draft) => draft.renamed(rename));
-    for (const draft of this.drafts) draft.sift(this.tables);
+    for (const draft of this.drafts) draft.dropMissing(this.tables);
   }
 
   /** Opens a draft on top of all others. */
@@ -69,14 +69,14 @@ export class Stack {
 
   /** Rolls back everything above the confirmed rows, runs `below`, and applies everything again. */
   rebase(below: () => void, done: readonly MutationId[] = []): Rebased {
-    const rebased = this.told();
+    const rebased = this.takeUnreported();
     for (const layer of [...this.layers, ...this.drafts]) merge(rebased.touched, layer.touched);
     this.db.run('ROLLBACK');
     try {
       below();
       this.layers = this.layers.filter((layer) => !done.some((id) => isSameId(id, layer.id)));
     } catch (error) {
-      this.untold = rebased;
+      this.unreported = rebased;
       throw error;
     } finally {
       this.reapply(rebased);
@@ -176,7 +176,7 @@ export class Stack {
       merge(rebased.touched, edited.touched);
       return { changes: edited.changes, touched: rebased.touched };
     } catch (error) {
-      this.untold = rebased;
+      this.unreported = rebased;
       throw error;
     } finally {
       this.restore(index, rebased);
@@ -184,7 +184,7 @@ export class Stack {
   }
 
   unwind(index: number): Rebased {
-    const rebased = this.told();
+    const rebased = this.takeUnreported();
     for (const draft of this.drafts.slice(index)) merge(rebased.touched, draft.touched);
     this.drafts[index]?.end.forEach((sql) => this.db.run(sql));
     this.standing = Math.min(index, this.drafts.length);
@@ -228,10 +228,10 @@ export class Stack {
     }
   }
 
-  private told(): Rebased {
-    const told = this.untold;
-    this.untold = emptyRebase();
-    return told;
+  private takeUnreported(): Rebased {
+    const takeUnreported = this.unreported;
+    this.unreported = emptyRebase();
+    return takeUnreported;
   }
 
   draft(id: DraftId): CoreDraft {

@@ -8,7 +8,7 @@ import { platform as world, type Platform } from '../sync/platform.js';
 import { Servers } from '../sync/servers.js';
 import { tokenOf } from '../sync/token.js';
 import type { FromDeviceWorker, StoredEdits, ToDeviceWorker } from './device-messages.js';
-import type { News } from './windows.js';
+import type { WindowMessage } from './windows.js';
 
 /** Milliseconds that the worker may take to read or delete all projects. */
 const WITHIN = 60_000;
@@ -29,17 +29,17 @@ export async function deviceCopy(options: Partial<Pick<OpenOptions, 'url' | 'tok
   const ask = async (message: ToDeviceWorker): Promise<FromDeviceWorker> => {
     const port = (platform.deviceWorker ?? ownWorker)();
     const answer = new Promise<FromDeviceWorker>((resolve) => {
-      port.heard = resolve;
+      port.onMessage = resolve;
       port.broken = () => resolve({ type: 'failed', message: 'its worker did not start' });
     });
     port.send(message);
-    const heard = await within(WITHIN, platform.timers, 'the worker for the device', answer).finally(() => port.send({ type: 'close' }));
-    if (heard.type === 'failed') throw new StoreError('unavailable', `the copy on the device cannot be read: ${heard.message}`);
-    return heard;
+    const reply = await within(WITHIN, platform.timers, 'the worker for the device', answer).finally(() => port.send({ type: 'close' }));
+    if (reply.type === 'failed') throw new StoreError('unavailable', `the copy on the device cannot be read: ${reply.message}`);
+    return reply;
   };
   const find = async (): Promise<StoredEdits[]> => {
-    const heard = await ask({ type: 'find', folder });
-    return heard.type === 'found' ? heard.projects : [];
+    const reply = await ask({ type: 'find', folder });
+    return reply.type === 'found' ? reply.projects : [];
   };
 
   return {
@@ -47,11 +47,11 @@ export async function deviceCopy(options: Partial<Pick<OpenOptions, 'url' | 'tok
     delete: async () => {
       for (const { project } of await find()) {
         const channel = channelOf([user, project], platform);
-        channel.postMessage({ type: 'forget' } satisfies News);
+        channel.postMessage({ type: 'forget' } satisfies WindowMessage);
         channel.close();
       }
-      const heard = await ask({ type: 'delete', folder });
-      if (heard.type !== 'deleted' || !heard.complete) throw new StoreError('unavailable', 'another window still uses the copy on the device; close it, then delete the copy again');
+      const reply = await ask({ type: 'delete', folder });
+      if (reply.type !== 'deleted' || !reply.complete) throw new StoreError('unavailable', 'another window still uses the copy on the device; close it, then delete the copy again');
     },
   };
 }

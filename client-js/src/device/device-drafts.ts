@@ -7,7 +7,7 @@ import type { Draft, ValidationError, Rejection } from '../api.js';
 import { guarded } from '../reactive/reactive.js';
 import { LocalDraft, type DraftState } from '../store/draft.js';
 import type { Drafts } from '../store/drafts.js';
-import type { Nearby } from '../store/internals.js';
+import type { WindowChannel } from '../store/internals.js';
 import { Pace } from '../store/pace.js';
 import { onLeaving } from '../store/page.js';
 import { closing, isNewer, type Shared } from '../store/shared.js';
@@ -24,7 +24,7 @@ const SEND_EVERY = 14;
 const STORE_EVERY = 333;
 
 /** The state of a draft, as other windows and later pages get it. */
-export interface DraftNews extends DraftState {
+export interface DraftMessage extends DraftState {
   shared: Shared;
   state: Draft['state'];
   /** The id of the draft in which this one is nested. */
@@ -34,12 +34,12 @@ export interface DraftNews extends DraftState {
 }
 
 /** A closed draft has no content. */
-export type StoredDraft = Pick<DraftNews, 'shared' | 'state'> & Partial<DraftNews>;
+export type StoredDraft = Pick<DraftMessage, 'shared' | 'state'> & Partial<DraftMessage>;
 
 /** `stored`: the open drafts on the device. `record` stores a new state. */
-export function followDrafts(store: LiveStore, nearby: Nearby, stored: readonly DraftNews[], record: (draft: StoredDraft) => void): void {
+export function followDrafts(store: LiveStore, channel: WindowChannel, stored: readonly DraftMessage[], record: (draft: StoredDraft) => void): void {
   const { localDrafts: drafts, platform: { timers } } = store;
-  const own = new WindowDrafts(drafts, timers, nearby, store.status.client, record);
+  const own = new WindowDrafts(drafts, timers, channel, store.status.client, record);
   own.restore(stored);
   const stop = onLeaving(() => own.flush());
   drafts.leaving.add(() => {
@@ -52,10 +52,10 @@ class WindowDrafts {
   /** Also closed ones, so that a message that is late does not open them again. */
   private readonly known = new Map<string, LocalDraft>();
   /** The states that the other windows know. */
-  private readonly told = new WeakMap<LocalDraft, Draft['state']>();
+  private readonly sentStates = new WeakMap<LocalDraft, Draft['state']>();
   private readonly unsent = new Set<LocalDraft>();
   private readonly unstored = new Set<LocalDraft>();
-  private readonly unshown = new Map<LocalDraft, DraftNews>();
+  private readonly unshown = new Map<LocalDraft, DraftMessage>();
   private readonly sending: Pace;
   private readonly storing: Pace;
   private readonly showing: Pace;
@@ -63,24 +63,24 @@ class WindowDrafts {
   constructor(
     private readonly drafts: Drafts,
     timers: Timers,
-    private readonly nearby: Nearby,
+    private readonly channel: WindowChannel,
     private readonly client: string,
     private readonly record: (draft: StoredDraft) => void,
   ) {
-    this.sending = new Pace(timers, SEND_EVERY, () => takeAll(this.unsent, (draft) => this.tell(draft)));
-    this.storing = new Pace(timers, STORE_EVERY, () => takeAll(this.unstored, (draft) => isKept(draft) && record(this.newsOf(draft))));
+    this.sending = new Pace(timers, SEND_EVERY, () => takeAll(this.unsent, (draft) => this.broadcast(draft)));
+    this.storing = new Pace(timers, STORE_EVERY, () => takeAll(this.unstored, (draft) => isKept(draft) && record(this.messageOf(draft))));
     this.showing = new Pace(timers, 0, () => this.showAll());
     drafts.changed.add(() => this.findNew());
     drafts.edited.add((draft) => {
       this.count(draft);
       this.passOn(draft);
     });
-    nearby.hear(DRAFTS, (data) => this.hear(data as DraftNews | typeof ASK));
+    channel.listen(DRAFTS, (data) => this.receive(data as DraftMessage | typeof ASK));
   }
 
   /** Opens the drafts of earlier pages. */
-  restore(stored: readonly DraftNews[]): void {
-    for (const news of stored) guarded(() => this.show(news, this.drafts.find(news)));
+  restore(stored: readonly DraftMessage[]): void {
+    for (const message of stored) guarded(() => this.show(message, this.drafts.find(message)));
   }
 
   /** Sends and stores all changes now. */
@@ -100,10 +100,10 @@ class WindowDrafts {
 
   private follow(draft: LocalDraft): void {
     this.known.set(draft.shared!.id, draft);
-    this.told.set(draft, draft.state);
+    this.sentStates.set(draft, draft.state);
     draft.subscribe(() => {
-      if (this.told.get(draft) === draft.state) return;
-      this.told.set(draft, draft.state);
+      if (this.sentStates.get(draft) === draft.state) return;
+      this.sentStates.set(draft, draft.state);
       this.count(draft);
       // A nested draft that was saved is part of the outer one, which must arrive first.
       for (const due of [this.unsent, this.unstored]) {
@@ -131,11 +131,11 @@ class WindowDrafts {
     this.storing.soon();
   }
 
-  private tell(draft: LocalDraft): void {
-    if (!this.drafts.host.closed) this.nearby.tell(DRAFTS, this.newsOf(draft));
+  private broadcast(draft: LocalDraft): void {
+    if (!this.drafts.host.closed) this.channel.broadcast(DRAFTS, this.messageOf(draft));
   }
 
-  private newsOf(draft: LocalDraft): DraftNews {
+  private messageOf(draft: LocalDraft): DraftMessage {
     const { shared, unfit, rejection, parent } = draft;
     // If this window is closed before the server has answered, the others are not told the outcome.
     const state = draft.state === 'sending' ? 'saved' : draft.state;
@@ -143,39 +143,39 @@ class WindowDrafts {
     return { ...content, shared: shared!, state, parent: parent?.shared!.id, unfit: [...unfit], rejection };
   }
 
-  private hear(news: DraftNews | typeof ASK): void {
-    if (news === ASK) {
+  private receive(message: DraftMessage | typeof ASK): void {
+    if (message === ASK) {
       this.showing.now();
-      return this.drafts.open.forEach((draft) => this.tell(draft));
+      return this.drafts.open.forEach((draft) => this.broadcast(draft));
     }
-    const isOpen = news.state === 'open';
-    const draft = this.known.get(news.shared.id) ?? (isOpen ? this.drafts.find(news) : undefined);
+    const isOpen = message.state === 'open';
+    const draft = this.known.get(message.shared.id) ?? (isOpen ? this.drafts.find(message) : undefined);
     // A slow window skips content that is already outdated.
     if (isOpen && draft?.open) {
       const waiting = this.unshown.get(draft);
-      if (waiting === undefined || isNewer(news.shared, waiting.shared)) this.unshown.set(draft, news);
+      if (waiting === undefined || isNewer(message.shared, waiting.shared)) this.unshown.set(draft, message);
       return this.showing.soon();
     }
     this.showing.now();
-    this.show(news, draft);
+    this.show(message, draft);
   }
 
   private showAll(): void {
     const due = [...this.unshown];
     this.unshown.clear();
-    if (!this.drafts.host.closed) for (const [draft, news] of due) this.show(news, draft);
+    if (!this.drafts.host.closed) for (const [draft, message] of due) this.show(message, draft);
   }
 
-  private show(news: DraftNews, known: LocalDraft | undefined): void {
-    if (known !== undefined) this.unite(known, news.shared);
-    if (known !== undefined && !isNewer(news.shared, known.shared!)) {
-      if (isNewer(known.shared!, news.shared)) this.tell(known);
+  private show(message: DraftMessage, known: LocalDraft | undefined): void {
+    if (known !== undefined) this.unite(known, message.shared);
+    if (known !== undefined && !isNewer(message.shared, known.shared!)) {
+      if (isNewer(known.shared!, message.shared)) this.broadcast(known);
       return;
     }
-    const draft = known ?? this.added(news);
+    const draft = known ?? this.added(message);
     if (draft === undefined) return;
-    draft.shared = { ...news.shared, id: draft.shared!.id };
-    this.take(draft, news);
+    draft.shared = { ...message.shared, id: draft.shared!.id };
+    this.take(draft, message);
   }
 
   /** Two windows may have opened a draft with the same name, each under an id of its own. Only one of them stays. */
@@ -189,7 +189,7 @@ class WindowDrafts {
   }
 
   /** Undefined if the draft in which it is nested is closed, or if the user may not write any more. */
-  private added({ shared, scope, name, parent }: DraftNews): LocalDraft | undefined {
+  private added({ shared, scope, name, parent }: DraftMessage): LocalDraft | undefined {
     const outer = parent === undefined ? undefined : this.known.get(parent);
     if ((parent !== undefined && !outer?.open) || !this.drafts.host.rights.any) return undefined;
     const draft = new LocalDraft(this.drafts, 0, scope, name === undefined ? {} : { name }, outer);
@@ -198,9 +198,9 @@ class WindowDrafts {
     return draft;
   }
 
-  private take(draft: LocalDraft, { state, changes, scope, unfit, rejection, saved }: DraftNews): void {
+  private take(draft: LocalDraft, { state, changes, scope, unfit, rejection, saved }: DraftMessage): void {
     const { open } = draft;
-    this.told.set(draft, state);
+    this.sentStates.set(draft, state);
     draft.state = state;
     draft.unfit.clear();
     for (const [path, each] of unfit) draft.unfit.set(path, each);

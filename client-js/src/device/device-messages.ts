@@ -70,7 +70,7 @@ export interface Stored {
 /** The page's connection to the worker. */
 export interface DeviceWorkerPort {
   send(message: ToDeviceWorker, transfer?: Transferable[]): void;
-  heard: (message: FromDeviceWorker) => void;
+  onMessage: (message: FromDeviceWorker) => void;
   /** Called when the worker has failed and will not answer any more. */
   broken: () => void;
 }

@@ -58,12 +58,12 @@ export class DeviceStore {
 
   constructor(
     private readonly world: DeviceStoreWorld,
-    private readonly tell: (message: FromDeviceWorker, transfer?: Transferable[]) => void,
+    private readonly send: (message: FromDeviceWorker, transfer?: Transferable[]) => void,
   ) {
     this.window = world.randomHex(16);
   }
 
-  hear(message: ToDeviceWorker): void {
+  receive(message: ToDeviceWorker): void {
     if (message.type === 'record') return this.append(message.text);
     this.queue(() => this.take(message));
   }
@@ -92,7 +92,7 @@ export class DeviceStore {
     await this.holdLock();
     const kept = await this.openFiles(path);
     const stored = await this.stored(kept);
-    this.tell({ type: 'opened', stored }, stored.image === undefined ? [] : [stored.image.bytes.buffer]);
+    this.send({ type: 'opened', stored }, stored.image === undefined ? [] : [stored.image.bytes.buffer]);
   }
 
   /**
@@ -177,7 +177,7 @@ export class DeviceStore {
       await this.restate();
       // If the download of a newer file fails, this asks again when the log has twice the size.
       this.longSize = this.logSize;
-      if (this.logSize > most) this.tell({ type: 'long' });
+      if (this.logSize > most) this.send({ type: 'long' });
     } catch {
       await this.makeRoom();
     }
@@ -244,7 +244,7 @@ export class DeviceStore {
     const log = await this.create(this.files, name, bytes);
     this.log?.close();
     [this.log, this.logName, this.logSize, this.longSize] = [log, name, bytes.length, 0];
-    this.tell({ type: 'kept', kept: this.kept });
+    this.send({ type: 'kept', kept: this.kept });
     await this.clean(this.files);
   }
 
@@ -288,7 +288,7 @@ export class DeviceStore {
   private stop(): void {
     const { log } = this;
     this.log = undefined;
-    this.tell({ type: 'kept', kept: 'memory' });
+    this.send({ type: 'kept', kept: 'memory' });
     this.retrying ??= this.world.timers.after(RETRY_AFTER, () => {
       this.retrying = undefined;
       if (this.log === undefined) this.queue(() => this.restate().catch(() => this.stop()));
@@ -310,7 +310,7 @@ export class DeviceStore {
     this.flush();
     this.log?.close();
     this.log = this.files = undefined;
-    this.tell({ type: 'kept', kept: 'memory' });
+    this.send({ type: 'kept', kept: 'memory' });
     try {
       for (const name of (await files?.names()) ?? []) if (windowOf(name) === this.window) await files!.remove(name);
     } catch {
@@ -319,7 +319,7 @@ export class DeviceStore {
   }
 
   private async answer(act: () => Promise<FromDeviceWorker>): Promise<void> {
-    this.tell(await act().catch((error: unknown) => ({ type: 'failed', message: String(error) })));
+    this.send(await act().catch((error: unknown) => ({ type: 'failed', message: String(error) })));
   }
 
   private async find(folder: readonly string[]): Promise<StoredEdits[]> {
@@ -384,7 +384,7 @@ export class DeviceStore {
   private queue(action: () => Promise<void>): void {
     this.work = this.work.then(action).catch((error: unknown) => {
       report(error);
-      this.tell({ type: 'kept', kept: 'memory' });
+      this.send({ type: 'kept', kept: 'memory' });
     });
   }
 }

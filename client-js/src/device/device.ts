@@ -58,7 +58,7 @@ export class Device implements Journal {
   readonly opened: Promise<Stored>;
   stored!: Stored;
   private early: FromDeviceWorker[] = [];
-  private hear = (message: FromDeviceWorker): void => void this.early.push(message);
+  private receive = (message: FromDeviceWorker): void => void this.early.push(message);
 
   constructor(
     private readonly user: string,
@@ -66,10 +66,10 @@ export class Device implements Journal {
     private readonly windows: Windows,
   ) {
     this.opened = new Promise((resolve, reject) => {
-      port.heard = (message) => (message.type === 'opened' ? resolve(message.stored) : this.hear(message));
+      port.onMessage = (message) => (message.type === 'opened' ? resolve(message.stored) : this.receive(message));
       port.broken = () => {
         reject(new Error('the worker has failed'));
-        this.hear({ type: 'kept', kept: 'memory' });
+        this.receive({ type: 'kept', kept: 'memory' });
       };
     });
   }
@@ -120,11 +120,11 @@ export class Device implements Journal {
       store.rejected.add(mutationOf(body), MOVED, idOf(id));
       this.record({ type: 'answered', id });
     }
-    this.hear = (message) => {
+    this.receive = (message) => {
       if (message.type === 'kept') store.keep(message.kept);
       if (message.type === 'long') refresh().catch(report);
     };
-    this.early.splice(0).forEach(this.hear);
+    this.early.splice(0).forEach(this.receive);
     let asked = false, denied: typeof store.status.error;
     store.on('status', ({ connection, pending, error }) => {
       if (connection === 'closed') this.close();
@@ -154,14 +154,14 @@ export class Device implements Journal {
 
   added(push: StoredPush): void {
     this.record({ type: 'push', push });
-    this.windows.tell({ type: 'pushes', pushes: [push] });
+    this.windows.broadcast({ type: 'pushes', pushes: [push] });
   }
 
   answered({ kind, id, version }: Outcome): void {
     // Recorded after the content of a rejected edit, so that a crash in between loses nothing.
     queueMicrotask(() => this.record({ type: 'answered', id }));
     // All windows receive commits from the server.
-    if (kind !== 'committed') this.windows.tell({ type: 'answered', id, version });
+    if (kind !== 'committed') this.windows.broadcast({ type: 'answered', id, version });
   }
 
   /** Ends the worker and the connection to other windows. */
@@ -182,8 +182,8 @@ export function channelOf(folder: readonly string[], { channel = (name) => new B
 
 export function ownWorker(): DeviceWorkerPort {
   const worker = new Worker(new URL('../worker/start-device-worker.js', import.meta.url), { type: 'module', name: 'sharelite device' });
-  const port: DeviceWorkerPort = { send: (message, transfer = []) => worker.postMessage(message, transfer), heard: () => undefined, broken: () => undefined };
-  worker.onmessage = ({ data }) => port.heard(data as FromDeviceWorker);
+  const port: DeviceWorkerPort = { send: (message, transfer = []) => worker.postMessage(message, transfer), onMessage: () => undefined, broken: () => undefined };
+  worker.onmessage = ({ data }) => port.onMessage(data as FromDeviceWorker);
   worker.onerror = () => port.broken();
   return port;
 }

@@ -8,7 +8,7 @@ import type { LiveStore } from '../store/store.js';
 import type { StoredPush } from '../sync/outbox.js';
 import type { Platform } from '../sync/platform.js';
 import type { LogRecord } from './contents.js';
-import { ASK, DRAFTS, followDrafts, type DraftNews } from './device-drafts.js';
+import { ASK, DRAFTS, followDrafts, type DraftMessage } from './device-drafts.js';
 import { recorded, type Stored, type ToDeviceWorker } from './device-messages.js';
 import { SharedConnection, type ConnectionMessage } from './shared-connection.js';
 import { WindowLocks } from './window-locks.js';
@@ -16,7 +16,7 @@ import { WindowLocks } from './window-locks.js';
 type Listed = Extract<LogRecord, { type: 'rejected' | 'dropped' }>;
 
 /** `project`: the id of the sender's project. Without it, the message is for all windows. `client`: the sender's id. */
-export type News = { project?: string; client?: string } & (
+export type WindowMessage = { project?: string; client?: string } & (
   | { type: 'pushes'; pushes: StoredPush[] }
   /** The mutation was rejected or changed nothing. */
   | { type: 'answered'; id: MutationId; version: number }
@@ -38,10 +38,10 @@ const TIMEOUT = 5_000;
 export class Windows {
   readonly locks: WindowLocks;
   private connection!: SharedConnection;
-  private early: News[] = [];
-  private hear = (news: News): void => void this.early.push(news);
+  private early: WindowMessage[] = [];
+  private receive = (message: WindowMessage): void => void this.early.push(message);
   private waiting = false;
-  private sender: Pick<News, 'project' | 'client'> = {};
+  private sender: Pick<WindowMessage, 'project' | 'client'> = {};
   private readonly topics = new Callbacks<[topic: string, data: unknown]>();
 
   constructor(
@@ -49,17 +49,17 @@ export class Windows {
     private readonly platform: Platform,
   ) {
     this.locks = new WindowLocks(platform.locks ?? globalThis.navigator?.locks);
-    channel.onmessage = ({ data }) => this.hear(data as News);
+    channel.onmessage = ({ data }) => this.receive(data as WindowMessage);
     // The answers arrive while the project is read.
-    this.tell({ type: 'topic', topic: DRAFTS, data: ASK });
+    this.broadcast({ type: 'topic', topic: DRAFTS, data: ASK });
   }
 
-  tell(news: News): void {
-    this.channel.postMessage({ ...news, ...this.sender });
+  broadcast(message: WindowMessage): void {
+    this.channel.postMessage({ ...message, ...this.sender });
   }
 
   connect(store: LiveStore): Platform['socket'] {
-    this.connection = new SharedConnection(store, this.platform, (message) => this.tell({ type: 'connection', message }));
+    this.connection = new SharedConnection(store, this.platform, (message) => this.broadcast({ type: 'connection', message }));
     return (url) => this.connection.open(url);
   }
 
@@ -70,52 +70,52 @@ export class Windows {
     const isHere = (one: { project: string } | undefined): boolean => one?.project === project;
     this.sender = { project, client: outbox.client };
     const list = this.followRejected(store, record);
-    store.nearby = {
+    store.channel = {
       clients: outbox.own,
-      tell: (topic, data) => this.tell({ type: 'topic', topic, data }),
-      hear: (topic, callback) => this.topics.add((name, data) => void (name === topic && callback(data))),
+      broadcast: (topic, data) => this.broadcast({ type: 'topic', topic, data }),
+      listen: (topic, callback) => this.topics.add((name, data) => void (name === topic && callback(data))),
       steps: isHere(steps) ? steps!.text : undefined,
       keepSteps: (text) => keep({ type: 'steps', steps: { project, text } }),
     };
-    followDrafts(store, store.nearby, drafts.filter(isHere).map(({ draft }) => draft as DraftNews), (draft) => record({ type: 'draft', project, draft }));
-    this.hear = (news) => {
+    followDrafts(store, store.channel, drafts.filter(isHere).map(({ draft }) => draft as DraftMessage), (draft) => record({ type: 'draft', project, draft }));
+    this.receive = (message) => {
       // Another project may have got the name by which this one was opened.
-      if ((news.project ?? project) !== project) return;
-      const { client } = news;
+      if ((message.project ?? project) !== project) return;
+      const { client } = message;
       if (client !== undefined) {
         outbox.know(client);
         this.locks.watch(client, () => this.connection.windowClosed(client));
       }
-      switch (news.type) {
-        case 'connection': return this.connection.handle(news.message, client!);
+      switch (message.type) {
+        case 'connection': return this.connection.handle(message.message, client!);
         case 'closed': return this.connection.windowClosed(client!);
         case 'pushes':
           // Stored here too, because the other window may have them only in memory.
-          for (const push of store.restore(news.pushes, true)) record({ type: 'push', push });
+          for (const push of store.restore(message.pushes, true)) record({ type: 'push', push });
           break;
-        case 'answered': store.answeredElsewhere(news.id, news.version); break;
-        case 'forget': keep(news); break;
+        case 'answered': store.answeredElsewhere(message.id, message.version); break;
+        case 'forget': keep(message); break;
         case 'topic':
-          this.topics.emit(news.topic, news.data);
-          if (news.data !== ASK) break;
+          this.topics.emit(message.topic, message.data);
+          if (message.data !== ASK) break;
           this.connection.windowOpened();
-          this.tell({ type: 'pushes', pushes: outbox.stored });
-          for (const edit of store.rejected.list) this.tell({ type: 'rejected', edit });
+          this.broadcast({ type: 'pushes', pushes: outbox.stored });
+          for (const edit of store.rejected.list) this.broadcast({ type: 'rejected', edit });
           break;
-        default: list(news);
+        default: list(message);
       }
       this.takeOverLater(store);
     };
-    this.early.splice(0).forEach(this.hear);
+    this.early.splice(0).forEach(this.receive);
     // Their commits may already be in the file that was loaded. Then only the server's answer removes them.
     store.takeOver(outbox.elsewhere);
     // The other windows learn the id of this client before its first edit.
-    this.tell({ type: 'pushes', pushes: [] });
+    this.broadcast({ type: 'pushes', pushes: [] });
     store.on('status', () => this.takeOverLater(store));
   }
 
   close(): void {
-    if (this.sender.client !== undefined) this.tell({ type: 'closed' });
+    if (this.sender.client !== undefined) this.broadcast({ type: 'closed' });
     this.channel.close();
     this.locks.close();
   }
@@ -142,7 +142,7 @@ export class Windows {
       const dropped = [...before].filter((id) => !known.has(id)).map((id): Listed => ({ type: 'dropped', id }));
       for (const listed of [...added, ...dropped]) {
         record(listed);
-        this.tell(listed);
+        this.broadcast(listed);
       }
     });
     return (listed) => {

@@ -40,29 +40,29 @@ export function shareDraft(store: Store, draft: Draft): Unsubscribe {
   const id = draft.shared?.id ?? draft.core;
   let last = -Infinity;
   let waiting: (() => void) | undefined;
-  const say = (): void => {
+  const publish = (): void => {
     waiting?.();
     if (store.status.connection === 'closed') return;
     last = internals.timers.elapsed();
-    waiting = internals.timers.after(AGAIN, say);
-    tell(store, { draft: id, changes: (draft.open ? internals.drafts.state(draft) : draft.lastState).changes });
+    waiting = internals.timers.after(AGAIN, publish);
+    broadcast(store, { draft: id, changes: (draft.open ? internals.drafts.state(draft) : draft.lastState).changes });
   };
   const soon = (): void => {
     if (!draft.open) return void (draft.state === 'sending' ? undefined : stop());
     waiting?.();
-    waiting = internals.timers.after(Math.max(0, last + PACE - internals.timers.elapsed()), say);
+    waiting = internals.timers.after(Math.max(0, last + PACE - internals.timers.elapsed()), publish);
   };
   const leave = draft.subscribe(soon);
   const stop = (): void => {
     leave();
     waiting?.();
-    if (store.status.connection !== 'closed') tell(store, { draft: id, version: store.status.version });
+    if (store.status.connection !== 'closed') broadcast(store, { draft: id, version: store.status.version });
   };
   soon();
   return () => (draft.state === 'sending' ? undefined : stop());
 }
 
-function tell(store: Store, message: Message): void {
+function broadcast(store: Store, message: Message): void {
   try {
     store.signal(TOPIC, message);
   } catch (error) {
@@ -101,7 +101,7 @@ class Shown implements SharedDrafts {
     private readonly internals: StoreInternals,
   ) {
     this.leave = [
-      store.onSignal(TOPIC, (data, from, by) => this.heard(data, from, by)),
+      store.onSignal(TOPIC, (data, from, by) => this.receive(data, from, by)),
       internals.drafts.changed.add(() => this.makeWay()),
       store.presence.subscribe((peers) => this.present(peers)),
       store.on('status', ({ version }) => this.reached(version)),
@@ -127,9 +127,9 @@ class Shown implements SharedDrafts {
    * Any client can send a signal, so changes of rows that the sender may not write are ignored. The others are only
    * shown.
    */
-  private heard(data: unknown, from: string, by: Sender): void {
+  private receive(data: unknown, from: string, by: Sender): void {
     // Windows of the same user have the draft itself.
-    if (this.internals.nearby?.clients.has(from)) return;
+    if (this.internals.channel?.clients.has(from)) return;
     const { draft, changes, version } = (data ?? {}) as Partial<Message>;
     const name = `${from} ${String(draft)}`;
     if (!Array.isArray(changes)) return this.over(name, version);

@@ -98,11 +98,11 @@ class Bound implements BoundForm {
       store.presence.subscribe(() => this.markAll()),
       store.on('status', () => this.allow()),
       store.on('rejected', ({ id, rejection }) => {
-        if (this.draft === undefined && this.ids.delete(id.join())) this.say(rejection.errors);
+        if (this.draft === undefined && this.ids.delete(id.join())) this.showErrors(rejection.errors);
       }),
-      drafted.follow(() => this.say(drafted.get().errors)),
+      drafted.follow(() => this.showErrors(drafted.get().errors)),
     ];
-    this.say(drafted.get().errors);
+    this.showErrors(drafted.get().errors);
   }
 
   save(options?: WriteOptions): Sent | undefined {
@@ -153,7 +153,7 @@ class Bound implements BoundForm {
     const { path, whole } = pathOf(this.row, this.node, address, this.form.values);
     const number = whole === undefined && (typeof value === 'string' || Number.isNaN(value)) && holdsNumbers(this.store, path);
     const written = (number ? numberOf(value as Tree) : copy(whole === undefined ? value : (this.form.getValuesIn(whole) as unknown))) as Tree | undefined;
-    if (this.draft === undefined) this.say([]);
+    if (this.draft === undefined) this.showErrors([]);
     this.typing = number ? address : undefined;
     try {
       if (this.draft?.open) this.draft.set(path, written ?? null);
@@ -193,7 +193,7 @@ class Bound implements BoundForm {
     this.markAll();
   }
 
-  private say(errors: readonly ValidationError[]): void {
+  private showErrors(errors: readonly ValidationError[]): void {
     const before = this.errors;
     this.errors = new Map();
     const value = this.store.get(this.row);

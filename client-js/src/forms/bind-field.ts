@@ -58,7 +58,7 @@ export interface FieldOptions {
    */
   presence?: {
     /** Called with the path of the focused field, or null after it lost the focus. */
-    say: (path: string | null) => void;
+    announce: (path: string | null) => void;
     /** Reads the path from another client's state. */
     field: (state: Tree) => string | undefined;
   };
@@ -96,8 +96,8 @@ function bind(store: Store, place: string, options: FieldOptions): Field {
       readOnly: node === undefined || node.readOnly || !store.canWrite(path),
     };
   };
-  const watch = (tell: (state: FieldState) => void): Unsubscribe => {
-    const again = (): void => tell(read());
+  const watch = (notify: (state: FieldState) => void): Unsubscribe => {
+    const again = (): void => notify(read());
     const leave = [entry, drafted, peers, status].map(({ follow }) => follow(again));
     leave.push(rejected.follow(again), store.on('contract', () => { node = nodeAt(store, path); again(); }));
     node = nodeAt(store, path);
@@ -113,8 +113,8 @@ function bind(store: Store, place: string, options: FieldOptions): Field {
     set,
     reset: () => set(null),
     resolve: (which) => draft?.resolve(path, which),
-    focus: () => presence.say(path),
-    blur: () => presence.say(null),
+    focus: () => presence.announce(path),
+    blur: () => presence.announce(null),
   };
 }
 
@@ -142,14 +142,14 @@ class RejectedOutcome {
     if (this.errors.length > 0 && !sameTree(value, this.shown)) this.forget();
   }
 
-  follow(told: () => void): Unsubscribe {
+  follow(listener: () => void): Unsubscribe {
     return this.store.on('rejected', ({ id, rejection }) => {
       const mine = id.join() === this.id;
       const here = rejection.errors.filter((each) => (mine ? this.touches(each.path) : each.path === this.path));
       if (!mine && here.length === 0) return;
       this.shown = this.read();
       this.errors = (here.length > 0 ? here : [{ message: rejection.message }]).map((each) => ({ ...each, code: each.code ?? rejection.code }));
-      told();
+      listener();
     });
   }
 
@@ -196,7 +196,7 @@ function editorsIn(peers: Presence['peers'], field: (state: Tree) => string | un
 
 function standardPresence(store: Store): NonNullable<FieldOptions['presence']> {
   return {
-    say: (path) => store.presence.set({ field: path }),
+    announce: (path) => store.presence.set({ field: path }),
     field: fieldOf,
   };
 }

@@ -68,11 +68,11 @@ function nodeOf(node: Node): FieldNode {
 }
 
 function objectNode(name: string, schema: Record<string, unknown>, properties: Properties, required: boolean): FieldNode {
-  return { ...said(name, schema), kind: 'object', required, fields: [...properties.values()].map(nodeOf) };
+  return { ...labelsOf(name, schema), kind: 'object', required, fields: [...properties.values()].map(nodeOf) };
 }
 
 function listNode(name: string, { root, own }: Table): FieldNode {
-  return { ...said(name, root.schema), kind: 'list', required: false, fields: [...root.properties.values()].map(nodeOf), key: own };
+  return { ...labelsOf(name, root.schema), kind: 'list', required: false, fields: [...root.properties.values()].map(nodeOf), key: own };
 }
 
 const KINDS: Record<string, FieldNode['kind']> = { string: 'string', integer: 'integer', number: 'number', boolean: 'boolean' };
@@ -82,7 +82,7 @@ function leafNode(leaf: Leaf): FieldNode {
   const [kind] = kinds;
   const number = (word: string): number | undefined => (typeof schema[word] === 'number' ? (schema[word] as number) : undefined);
   return {
-    ...said(leaf.name, schema),
+    ...labelsOf(leaf.name, schema),
     kind: form === 'base64' ? 'bytes' : (kinds.size === 1 ? KINDS[kind!] : undefined) ?? 'json',
     ...present({
       default: leaf.default,
@@ -100,7 +100,7 @@ function leafNode(leaf: Leaf): FieldNode {
   };
 }
 
-function said(name: string, schema: Record<string, unknown>): Pick<FieldNode, 'name' | 'title' | 'description' | 'readOnly' | 'extra'> {
+function labelsOf(name: string, schema: Record<string, unknown>): Pick<FieldNode, 'name' | 'title' | 'description' | 'readOnly' | 'extra'> {
   const { title, description, readOnly } = schema;
   const extra = Object.fromEntries(Object.entries(schema).filter(([word]) => word.startsWith('x-') && word !== 'x-sql'));
   return {

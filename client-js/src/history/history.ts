@@ -50,8 +50,8 @@ class ServerHistory implements History {
   }
 
   async diff(from: number, to?: number, { from: after, limit = 100 }: PageOptions = {}): Promise<Page<RowDifference>> {
-    type Told = { change: WireChange; version: number; last: Record<string, number> };
-    const page = await this.get<{ rows: Told[]; commits: Record<string, Head>; next: number | null }>('diff', { from, to, after, limit });
+    type WireDifference = { change: WireChange; version: number; last: Record<string, number> };
+    const page = await this.get<{ rows: WireDifference[]; commits: Record<string, Head>; next: number | null }>('diff', { from, to, after, limit });
     const who = (version: number): Commit => commitOf(page.commits[version]!);
     const rows = page.rows.map(({ change, version, last }) => ({
       ...changeOf(decodeChange(change)),
@@ -64,13 +64,13 @@ class ServerHistory implements History {
   async row(table: string, key: Value[], { from, limit = 20, property }: PageOptions & { property?: string } = {}): Promise<Page<RowCommit>> {
     const about = { table, key: JSON.stringify(encodeKey(key)), property, before: from, limit };
     const page = await this.get<{ commits: (Head & { changes: WireChange[] })[]; next: number | null }>('history', about);
-    const lives = page.commits.flatMap(({ changes, ...head }) =>
+    const rowChanges = page.commits.flatMap(({ changes, ...head }) =>
       changes.reverse().map((change) => {
         const { change: kind, old, new: next } = changeOf(decodeChange(change));
         return { ...commitOf(head), change: kind, old, new: next };
       }),
     );
-    return pageOf(lives, page.next);
+    return pageOf(rowChanges, page.next);
   }
 
   async fork(name: string, version?: number | string): Promise<string> {

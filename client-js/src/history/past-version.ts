@@ -17,9 +17,9 @@ const AGAIN_AFTER = 300;
  */
 export async function lookBack(store: Store, history: History, version: number): Promise<LookBack> {
   const { drafts, timers } = internalsOf(store);
-  let laid: number | undefined, ended = false, shown = -1, waiting: (() => void) | undefined;
-  const lay = (changes: Change[]): void => {
-    pastOverlays.set(drafts, (laid = overlay(drafts, laid, changes)));
+  let overlayId: number | undefined, ended = false, shown = -1, waiting: (() => void) | undefined;
+  const showChanges = (changes: Change[]): void => {
+    pastOverlays.set(drafts, (overlayId = overlay(drafts, overlayId, changes)));
     drafts.changed.emit();
   };
   const show = async (): Promise<void> => {
@@ -27,7 +27,7 @@ export async function lookBack(store: Store, history: History, version: number):
     const now = store.status.version;
     const changes = await differences(history, now, version);
     if (ended || store.status.connection === 'closed') return;
-    lay(changes);
+    showChanges(changes);
     shown = now;
     later();
   };
@@ -43,7 +43,7 @@ export async function lookBack(store: Store, history: History, version: number):
       ended = true;
       waiting?.();
       leave();
-      if (store.status.connection !== 'closed') lay([]);
+      if (store.status.connection !== 'closed') showChanges([]);
     },
   };
 }

@@ -18,7 +18,7 @@ type Id = string | number | bigint | readonly (string | number | bigint)[];
 /** Describes a change, with the application's own tags. */
 export type Info<TAG extends string> = Omit<ChangeInfo, 'tag'> & { tag?: TAG };
 type Options<TAG extends string> = Omit<WriteOptions, 'tag'> & { tag?: TAG };
-type Told<T, TAG extends string> = (value: T, info: Info<TAG>) => void;
+type Listener<T, TAG extends string> = (value: T, info: Info<TAG>) => void;
 
 /** Dictionaries and lists by name, typed by the contract (`P`) and the application's tags (`TAG`). */
 export class StoreLite<P extends object = Record<string, Tree>, TAG extends string = Tag> {
@@ -91,26 +91,26 @@ export class StoreLite<P extends object = Record<string, Tree>, TAG extends stri
   }
 
   /** Calls back when the dictionary changes. */
-  subscribeDictionary<K extends Names<P, false>>(name: K, callback: Told<P[K], TAG>, options?: SubscribeOptions): Unsubscribe;
+  subscribeDictionary<K extends Names<P, false>>(name: K, callback: Listener<P[K], TAG>, options?: SubscribeOptions): Unsubscribe;
   /** Calls back when one of its properties changes. */
-  subscribeDictionary<K extends Names<P, false>, F extends keyof P[K] & string>(name: K, key: F, callback: Told<P[K][F], TAG>, options?: SubscribeOptions): Unsubscribe;
+  subscribeDictionary<K extends Names<P, false>, F extends keyof P[K] & string>(name: K, key: F, callback: Listener<P[K][F], TAG>, options?: SubscribeOptions): Unsubscribe;
   subscribeDictionary(name: string, ...rest: unknown[]): Unsubscribe {
     const [path, callback, options] = typeof rest[0] === 'string' ? [within(name, rest[0]), rest[1], rest[2]] : [name, rest[0], rest[1]];
     return this.store.subscribe(path, callback as never, options as SubscribeOptions);
   }
 
   /** Calls back with the list when one of its items changes. */
-  subscribeList<K extends Names<P, true>>(name: K, callback: Told<readonly Item<P, K>[], TAG>, options?: SubscribeOptions): Unsubscribe {
+  subscribeList<K extends Names<P, true>>(name: K, callback: Listener<readonly Item<P, K>[], TAG>, options?: SubscribeOptions): Unsubscribe {
     return this.store.subscribe(name, callback as never, options);
   }
 
   /** Calls back with an item when it changes; with undefined when it is deleted. */
-  subscribeListItemById<K extends Names<P, true>>(name: K, id: Id, callback: Told<Item<P, K> | undefined, TAG>, options?: SubscribeOptions): Unsubscribe {
+  subscribeListItemById<K extends Names<P, true>>(name: K, id: Id, callback: Listener<Item<P, K> | undefined, TAG>, options?: SubscribeOptions): Unsubscribe {
     return this.store.subscribe(itemPath(name, id), callback as never, options);
   }
 
   /** Calls back with all of these items that exist when one of them changes. */
-  subscribeListByIds<K extends Names<P, true>>(name: K, ids: readonly Id[], callback: Told<Item<P, K>[], TAG>, options?: SubscribeOptions): Unsubscribe {
+  subscribeListByIds<K extends Names<P, true>>(name: K, ids: readonly Id[], callback: Listener<Item<P, K>[], TAG>, options?: SubscribeOptions): Unsubscribe {
     const leave = ids.map((id) => this.store.subscribe(itemPath(name, id), (_, info) => callback(this.readListByIds(name, ids), info as Info<TAG>), options));
     return () => leave.forEach((one) => one());
   }
@@ -119,7 +119,7 @@ export class StoreLite<P extends object = Record<string, Tree>, TAG extends stri
    * Calls back with the rows immediately, and again when they change. The columns that the query depends on are
    * detected automatically.
    */
-  rawSubscribe(sql: string, callback: Told<Record<string, Value>[], TAG>, params: Value[] = [], options?: SubscribeOptions): Unsubscribe {
+  rawSubscribe(sql: string, callback: Listener<Record<string, Value>[], TAG>, params: Value[] = [], options?: SubscribeOptions): Unsubscribe {
     return this.store.subscribe({ sql, params }, callback as never, options);
   }
 

@@ -5,7 +5,7 @@
 import type { ChangeInfo } from '../api.js';
 import { sameTree } from './difference.js';
 
-type Tell = (value: unknown, info: ChangeInfo) => void;
+type Notify = (value: unknown, info: ChangeInfo) => void;
 
 export class Frames {
   private readonly waiting = new Map<Paced, { value: unknown; info: ChangeInfo }>();
@@ -15,7 +15,7 @@ export class Frames {
   constructor(private readonly frame: (fn: () => void) => unknown) {}
 
   /** `guarded` runs a callback and reports its exceptions. */
-  paced(callback: Tell, guarded: (fn: () => void) => void): Paced {
+  paced(callback: Notify, guarded: (fn: () => void) => void): Paced {
     return new Paced(this, callback, guarded);
   }
 
@@ -41,9 +41,9 @@ export class Frames {
     const due = [...this.waiting.keys()];
     for (const paced of due) {
       // An earlier callback may have removed this one.
-      const news = this.waiting.get(paced);
+      const update = this.waiting.get(paced);
       this.waiting.delete(paced);
-      if (news !== undefined) paced.tell(news.value, news.info);
+      if (update !== undefined) paced.notify(update.value, update.info);
     }
   }
 }
@@ -54,14 +54,14 @@ export class Paced {
 
   constructor(
     private readonly frames: Frames,
-    private readonly callback: Tell,
+    private readonly callback: Notify,
     private readonly guarded: (fn: () => void) => void,
   ) {}
 
   readonly first = (value: unknown): void => void (this.last = value);
-  readonly later: Tell = (value, info) => this.frames.wait(this, value, info);
+  readonly later: Notify = (value, info) => this.frames.wait(this, value, info);
 
-  tell(value: unknown, info: ChangeInfo): void {
+  notify(value: unknown, info: ChangeInfo): void {
     if (this.last !== NOTHING && sameTree(this.last as never, value as never)) return;
     if (this.last !== NOTHING) this.last = value;
     this.guarded(() => this.callback(value, info));

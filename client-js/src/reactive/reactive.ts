@@ -17,7 +17,7 @@ export type About = (hits: readonly TouchedRow[] | undefined) => Omit<ChangeInfo
 
 interface Subscription { callback: Callback; open: boolean }
 interface Observed { watch: Watch; subscriptions: Set<Subscription> }
-interface News { observed: Observed; subscriptions: Subscription[]; value: unknown; info: ChangeInfo }
+interface Notification { observed: Observed; subscriptions: Subscription[]; value: unknown; info: ChangeInfo }
 
 export class Reactive {
   /** Reads a value again or calls a subscriber. The inspector replaces it to measure both. */
@@ -25,7 +25,7 @@ export class Reactive {
   readonly observed = new Map<string, Observed>();
   private readonly byWatch = new Map<Watch, Observed>();
   private readonly scopes = new Scopes();
-  private readonly waiting: News[] = [];
+  private readonly waiting: Notification[] = [];
   private telling = false;
 
   /** `make` is called only if there is no such watch yet. `first` is called with the current value. */
@@ -51,7 +51,7 @@ export class Reactive {
     const struck = new Map<Watch, TouchedRow[]>();
     for (const hit of hits) this.scopes.collect(hit, struck);
     for (const [watch, its] of struck) this.look(watch, db, its, about);
-    this.tell();
+    this.deliverWaiting();
   }
 
   /** Updates everything after a reload or a contract upgrade. `renew` creates each watch again. */
@@ -67,7 +67,7 @@ export class Reactive {
       this.scopes.add(fresh);
       this.look(fresh, db, undefined, about);
     }
-    this.tell();
+    this.deliverWaiting();
   }
 
   clear(): void {
@@ -103,17 +103,17 @@ export class Reactive {
     this.waiting.push({ observed, subscriptions, value: seen.value, info: { ...about(hits), paths: seen.paths } });
   }
 
-  private tell(): void {
+  private deliverWaiting(): void {
     if (this.telling) return;
     this.telling = true;
     try {
-      for (let news = this.waiting.shift(); news !== undefined; news = this.waiting.shift()) this.deliver(news);
+      for (let notification = this.waiting.shift(); notification !== undefined; notification = this.waiting.shift()) this.deliver(notification);
     } finally {
       this.telling = false;
     }
   }
 
-  private deliver({ observed, subscriptions, value, info }: News): void {
+  private deliver({ observed, subscriptions, value, info }: Notification): void {
     for (const subscription of subscriptions)
       if (subscription.open) guarded(() => this.run(observed, 'call', () => subscription.callback(value as never, info)));
   }

@@ -13,9 +13,9 @@ export function createSearch(where: SearchWhere, given: Partial<Platform> = {}):
   const id = once(() => http.project(where));
   return async (text, { table, within, limit, version } = {}) => {
     const asked = { text: text || undefined, table, within: within?.join(','), limit, at_least: version };
-    const said = Object.entries(asked).flatMap(([name, value]) => (value === undefined ? [] : [[name, String(value)]]));
+    const parameters = Object.entries(asked).flatMap(([name, value]) => (value === undefined ? [] : [[name, String(value)]]));
     const project = encodeURIComponent(await id());
-    return http.request('GET', `/projects/${project}/search?${new URLSearchParams(said).toString()}`, read);
+    return http.request('GET', `/projects/${project}/search?${new URLSearchParams(parameters).toString()}`, read);
   };
 }
 

@@ -20,11 +20,11 @@ export interface AddedMutation {
 }
 
 /** The device: what it stores, and messages between the windows in which the same user has opened the project. */
-export interface Nearby {
+export interface WindowChannel {
   /** The ids of this user's windows. */
   readonly clients: Clients;
-  tell(topic: string, data: unknown): void;
-  hear(topic: string, callback: (data: unknown) => void): Unsubscribe;
+  broadcast(topic: string, data: unknown): void;
+  listen(topic: string, callback: (data: unknown) => void): Unsubscribe;
   /** The undo steps that are stored on the device. */
   readonly steps: string | undefined;
   keepSteps(steps: string): void;
@@ -53,7 +53,7 @@ export interface StoreInternals {
   /** Calls `act` as soon as the changefeed has reached a version. */
   since(version: number, act: () => void): void;
   /** Only with `device`. */
-  readonly nearby: Nearby | undefined;
+  readonly channel: WindowChannel | undefined;
 }
 
 export const INTERNALS = Symbol('sharelite: internals');
@@ -81,7 +81,7 @@ export function internalsOf(store: Store): StoreInternals {
     onOwn: (callback) => live.onOwn.add(callback),
     onRestored: (callback) => live.onRestored.add(callback),
     since: (version, act) => live.since(version, act),
-    nearby: live.nearby,
+    channel: live.channel,
   };
 }
 

@@ -23,10 +23,10 @@ export class PresenceBoard implements Presence {
     /** The ids of this client and of the user's other windows. */
     private readonly own: Clients,
     /** Sends a message if the store is connected. */
-    say: (message: Record<string, unknown>) => boolean,
+    sendMessage: (message: Record<string, unknown>) => boolean,
     private readonly limit: () => number,
   ) {
-    this.pace = new Pace(timers, PACE, () => say({ type: 'presence', state: this.mine }));
+    this.pace = new Pace(timers, PACE, () => sendMessage({ type: 'presence', state: this.mine }));
   }
 
   set(state: Tree): void {

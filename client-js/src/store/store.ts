@@ -21,7 +21,7 @@ import type { Platform } from '../sync/platform.js';
 import { mustFit } from '../sync/text.js';
 import { memo } from '../memo.js';
 import { Callbacks } from './callbacks.js';
-import { INTERNALS, type Nearby } from './internals.js';
+import { INTERNALS, type WindowChannel } from './internals.js';
 import { Drafts } from './drafts.js';
 import type { Loaded } from './loaded.js';
 import { PresenceBoard } from './presence.js';
@@ -51,11 +51,11 @@ export class LiveStore implements Store {
   readonly rejected: Rejected;
   /** Actions that wait until the changefeed has reached a version. */
   private early: { version: number; act: () => void }[] = [];
-  private told: Pick<Status, 'connection' | 'error' | 'kept'> & Who;
+  private reported: Pick<Status, 'connection' | 'error' | 'kept'> & Who;
   /** Set by `open.ts`, which creates both objects. */
   link!: Link;
   /** Set if the project is kept on the device. */
-  nearby: Nearby | undefined;
+  channel: WindowChannel | undefined;
 
   constructor(
     public loaded: Loaded,
@@ -64,13 +64,13 @@ export class LiveStore implements Store {
     readonly platform: Platform,
     who: Who,
   ) {
-    this.told = { connection: 'connecting', kept: 'memory', ...who };
+    this.reported = { connection: 'connecting', kept: 'memory', ...who };
     this.subscriptions = new Subscriptions(() => this.loaded, (fn) => platform.frame(fn));
     this.writing = new WritePath(this, outbox);
     this.rejected = new Rejected(this);
     this.localDrafts = new Drafts(this);
-    const say = (message: Record<string, unknown>): boolean => this.link.say(message);
-    this.presence = new PresenceBoard(platform.timers, outbox.own, say, () => this.link.limits.presence);
+    const sendMessage = (message: Record<string, unknown>): boolean => this.link.sendMessage(message);
+    this.presence = new PresenceBoard(platform.timers, outbox.own, sendMessage, () => this.link.limits.presence);
     platform.idle(() => void (this.canWrite() && warmUp(this.loaded, this.writing)));
   }
 
@@ -82,7 +82,7 @@ export class LiveStore implements Store {
 
   get status(): Status {
     const { version } = this.loaded.core;
-    return { ...this.told, version, pending: this.outbox.size, client: this.outbox.client, engine: this.engine };
+    return { ...this.reported, version, pending: this.outbox.size, client: this.outbox.client, engine: this.engine };
   }
 
   get contract(): { hash: string; document: Record<string, unknown> } {
@@ -148,7 +148,7 @@ export class LiveStore implements Store {
     this.writing.mustBeOpen();
     const message = { type: 'signal', topic, data: data ?? null };
     mustFit('signal', message, this.link.limits.signal);
-    this.link.say(message);
+    this.link.sendMessage(message);
   }
 
   onSignal(topic: string, callback: (data: unknown, from: string, by: Sender) => void): Unsubscribe {
@@ -186,13 +186,13 @@ export class LiveStore implements Store {
   }
 
   get closed(): boolean {
-    return this.told.connection === 'closed';
+    return this.reported.connection === 'closed';
   }
 
   // Interfaces for the store's own parts.
 
   get rights(): Rights {
-    return new Rights(this.loaded, this.told);
+    return new Rights(this.loaded, this.reported);
   }
 
   added(): void {
@@ -202,7 +202,7 @@ export class LiveStore implements Store {
 
   step<T extends Pick<Rebased, 'touched'>>(fn: () => T, origin: 'draft' | 'remote' = 'draft'): T {
     const stepped = this.writing.guarded(fn);
-    this.tell(stepped, () => ({ origin }));
+    this.notify(stepped, () => ({ origin }));
     return stepped;
   }
 
@@ -214,8 +214,8 @@ export class LiveStore implements Store {
   // Called by the copy on the device.
 
   keep(kept: Status['kept']): void {
-    if (kept === this.told.kept || this.closed) return;
-    this.told = { ...this.told, kept };
+    if (kept === this.reported.kept || this.closed) return;
+    this.reported = { ...this.reported, kept };
     this.onStatus.emit(this.status);
   }
 
@@ -263,7 +263,7 @@ export class LiveStore implements Store {
   }
 
   welcome(who: Who): void {
-    this.told = { ...this.told, ...who };
+    this.reported = { ...this.reported, ...who };
     this.onStatus.emit(this.status);
     this.presence.greeted();
   }
@@ -312,10 +312,10 @@ export class LiveStore implements Store {
 
   state(connection: Status['connection'], error: Status['error']): void {
     if (this.closed) return;
-    const { error: before, ...rest } = this.told;
+    const { error: before, ...rest } = this.reported;
     // While reconnecting, keep showing the last error.
     const known = error ?? (connection === 'connecting' ? before : undefined);
-    this.told = { ...rest, connection, ...(known === undefined ? {} : { error: known }) };
+    this.reported = { ...rest, connection, ...(known === undefined ? {} : { error: known }) };
     if (connection !== 'online') this.presence.replace();
     this.onStatus.emit(this.status);
   }
@@ -339,7 +339,7 @@ export class LiveStore implements Store {
   }
 
   private rebased(rebased: Rebased, about: About): void {
-    if (!rebased.schema) return this.tell(rebased, about);
+    if (!rebased.schema) return this.notify(rebased, about);
     this.subscriptions.renew(about);
     this.localDrafts.look(new Map());
     this.onContract.emit(this.loaded.contract.hash);
@@ -363,7 +363,7 @@ export class LiveStore implements Store {
     this.rejected.skipped(mutationOf(push), id, (table, key) => this.loaded.core.row(table, key) === undefined);
   }
 
-  tell({ touched }: Pick<Rebased, 'touched'>, about: About): void {
+  notify({ touched }: Pick<Rebased, 'touched'>, about: About): void {
     this.subscriptions.notify(hitsOf(touched), about);
     this.localDrafts.look(touched);
   }

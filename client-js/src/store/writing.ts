@@ -27,7 +27,7 @@ export interface WritingHost {
   /** The outbox has a new mutation to send. */
   added(): void;
   /** Notifies subscribers of an edit. */
-  tell(edited: Edited, about: About): void;
+  notify(edited: Edited, about: About): void;
 }
 
 export class WritePath {
@@ -57,7 +57,7 @@ export class WritePath {
     const source = { origin, ...(options.tag === undefined ? {} : { tag: options.tag }) };
     const sent = body === undefined ? undefined : this.send(body, changes, options, origin === 'undo', draft);
     if (sent !== undefined) this.onWritten.emit({ ...source, id: sent.id, changes });
-    this.host.tell(edited, () => source);
+    this.host.notify(edited, () => source);
     return sent && { sent, changes };
   }
 

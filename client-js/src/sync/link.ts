@@ -62,8 +62,8 @@ export class Link {
   private running = false;
   private incoming: Incoming | undefined;
   private goodbye: Extract<FromServer, { type: 'goodbye' }> | undefined;
-  private heard = 0;
-  private patience = PONG_WITHIN;
+  private lastReceived = 0;
+  private pongTimeout = PONG_WITHIN;
   private tokenWasRejected = false;
   /** The user who could edit through this connection. */
   private editor: string | undefined;
@@ -117,7 +117,7 @@ export class Link {
   }
 
   /** Sends a message if connected. Returns whether it was. */
-  say(message: Record<string, unknown>): boolean {
+  sendMessage(message: Record<string, unknown>): boolean {
     return this.welcomed && this.send(JSON.stringify(message));
   }
 
@@ -160,7 +160,7 @@ export class Link {
   }
 
   private receive(data: unknown): void {
-    this.heard = this.platform.timers.elapsed();
+    this.lastReceived = this.platform.timers.elapsed();
     try {
       const message = readMessage(data);
       if (this.welcomed || BEFORE_WELCOME.has(message.type)) this.take(message, data as string);
@@ -256,7 +256,7 @@ export class Link {
 
   /** Connections can die silently, so the server gets a ping after a period of silence. */
   private watch(): void {
-    const silent = this.platform.timers.elapsed() - this.heard;
+    const silent = this.platform.timers.elapsed() - this.lastReceived;
     if (silent >= PING_AFTER) this.ping();
     else this.alarms.set('watch', PING_AFTER - silent, () => this.watch());
   }
@@ -267,12 +267,12 @@ export class Link {
    */
   private ping(): void {
     const asked = this.platform.timers.elapsed(), unsent = this.socket?.bufferedAmount ?? 0;
-    this.say({ type: 'ping' });
-    this.alarms.set('watch', this.patience, () => {
-      const isLate = this.platform.timers.elapsed() - asked > this.patience + LATE;
-      if (this.heard >= asked) return this.watch();
+    this.sendMessage({ type: 'ping' });
+    this.alarms.set('watch', this.pongTimeout, () => {
+      const isLate = this.platform.timers.elapsed() - asked > this.pongTimeout + LATE;
+      if (this.lastReceived >= asked) return this.watch();
       if (isLate || (this.socket?.bufferedAmount ?? 0) < unsent) return this.ping();
-      this.patience = Math.min(2 * this.patience, LONGEST_TIMEOUT);
+      this.pongTimeout = Math.min(2 * this.pongTimeout, LONGEST_TIMEOUT);
       this.lost();
     });
   }
@@ -292,7 +292,7 @@ export class Link {
   private async renew(): Promise<void> {
     try {
       const token = await this.token();
-      if (token !== undefined && this.say({ type: 'auth', token })) this.renewLater(token);
+      if (token !== undefined && this.sendMessage({ type: 'auth', token })) this.renewLater(token);
     } catch (error) {
       report(error);
     }

@@ -3,7 +3,7 @@ import { toHex } from '../capture/base64.js';
 import type { ServerCommit } from '../core/core-types.js';
 import type { DeviceWorkerPort } from '../device/device-messages.js';
 import type { Channel } from '../device/windows.js';
-import { patient, type Fetch } from './timeouts.js';
+import { withTimeouts, type Fetch } from './timeouts.js';
 
 export type { Fetch } from './timeouts.js';
 
@@ -80,7 +80,7 @@ export function platform(given: Partial<Platform> = {}): Platform {
     offline: on('offline'),
     randomHex,
     ...given,
-    fetch: patient(given.fetch ?? ((url, init) => fetch(url, init)), own),
+    fetch: withTimeouts(given.fetch ?? ((url, init) => fetch(url, init)), own),
   };
 }
 

@@ -119,8 +119,8 @@ export function sender(json: unknown): Sender {
 }
 
 function limits(given: unknown): Limits {
-  const told = isObject(given) ? Object.entries(given).filter(([, limit]) => typeof limit === 'number' && limit > 0) : [];
-  return { ...LIMITS, ...Object.fromEntries(told) };
+  const announced = isObject(given) ? Object.entries(given).filter(([, limit]) => typeof limit === 'number' && limit > 0) : [];
+  return { ...LIMITS, ...Object.fromEntries(announced) };
 }
 
 const ROLES = new Set<unknown>(['reader', 'editor', 'owner']);

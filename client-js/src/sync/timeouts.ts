@@ -5,7 +5,7 @@ import type { Timers } from './platform.js';
 /**
  * Like the platform's `fetch`. `patience`: maximum milliseconds of silence before the response and between its parts.
  */
-export type Fetch = (url: string, init?: RequestInit, patience?: number) => Promise<Response>;
+export type Fetch = (url: string, init?: RequestInit, timeout?: number) => Promise<Response>;
 
 /** Milliseconds that the database engine may take to load and start. */
 export const ENGINE_WITHIN = 120_000;
@@ -22,10 +22,10 @@ export function within<T>(ms: number, { after }: Pick<Timers, 'after'>, what: st
 }
 
 /** Wraps `fetch` so that it fails if the server stops sending data. */
-export function patient(fetch: (url: string, init?: RequestInit) => Promise<Response>, timers: Pick<Timers, 'after'>): Fetch {
-  return async (url, init = {}, patience = TIMEOUT + SENDING * (typeof init.body === 'string' ? init.body.length : 0)) => {
+export function withTimeouts(fetch: (url: string, init?: RequestInit) => Promise<Response>, timers: Pick<Timers, 'after'>): Fetch {
+  return async (url, init = {}, timeout = TIMEOUT + SENDING * (typeof init.body === 'string' ? init.body.length : 0)) => {
     const stop = new AbortController();
-    const soon = <T>(promise: Promise<T>): Promise<T> => within(patience, timers, new URL(url, 'http://here').host, promise).catch((error: unknown) => {
+    const soon = <T>(promise: Promise<T>): Promise<T> => within(timeout, timers, new URL(url, 'http://here').host, promise).catch((error: unknown) => {
       stop.abort(error);
       throw error;
     });

@@ -82,14 +82,14 @@ export class UnsentTyping {
     const waiting = new Map(this.internals.pending().filter(({ undo }) => !undo).map(({ id, body }) => [idOf(id), body]));
     for (const { id, mutation } of rejected.list) if (!this.known.has(id)) this.add(id, mutation);
     for (const [id, body] of waiting) if (!this.known.has(id)) this.add(id, mutationOf(body));
-    const refused = new Set(rejected.list.map(({ id }) => id));
-    this.known = new Set([...refused, ...waiting.keys()]);
+    const rejectedIds = new Set(rejected.list.map(({ id }) => id));
+    this.known = new Set([...rejectedIds, ...waiting.keys()]);
     for (const [path, typing] of this.texts) {
       const replica = textUndoOf(this.store).replica(path);
       this.follow(typing, replica, isRemote);
       const isAnswered = typing.updates.every(({ id }) => !waiting.has(id));
-      if (isAnswered) this.listLetters(typing, replica, refused);
-      for (const { id, state, isAlone } of typing.updates) if (state === 'listed' && isAlone && refused.has(id)) rejected.drop(id);
+      if (isAnswered) this.listLetters(typing, replica, rejectedIds);
+      for (const { id, state, isAlone } of typing.updates) if (state === 'listed' && isAlone && rejectedIds.has(id)) rejected.drop(id);
       typing.updates = typing.updates.filter(({ id, state }) => waiting.has(id) || state === 'unknown');
       if (isAnswered) this.texts.delete(path);
     }
@@ -123,10 +123,10 @@ export class UnsentTyping {
   }
 
   /** Of updates that were never seen in the text, only the letters are known. They follow the present text. */
-  private listLetters({ updates, place }: Typing, { value }: Replica, refused: ReadonlySet<string>): void {
+  private listLetters({ updates, place }: Typing, { value }: Replica, rejectedIds: ReadonlySet<string>): void {
     const { core, present } = this.internals.loaded;
     const isStored = ([, table, key]: Operation): boolean => core.tables.has(table) && core.row(table, key) !== undefined;
-    const lost = updates.filter(({ id, state, insert, isAlone }) => state === 'unknown' && (refused.has(id) ? isAlone : isStored(present(insert))));
+    const lost = updates.filter(({ id, state, insert, isAlone }) => state === 'unknown' && (rejectedIds.has(id) ? isAlone : isStored(present(insert))));
     const letters = lost.map(({ insert }) => lettersOf(insert[3]!.data as Uint8Array)).join('');
     if (letters === '') return;
     this.list(place, value === '' ? letters : `${value}\n${letters}`, `letters ${rowId(lost.at(-1)!)}`);

@@ -24,18 +24,18 @@ Whether a contract is a good one says \`sharelite contract check\` of the server
 
 class UsageError extends Error {}
 
-export function main(words: string[], say: (text: string) => void): void {
+export function main(words: string[], print: (text: string) => void): void {
   const { values, positionals } = parsed(words);
   const [command, ...contracts] = positionals;
-  if (values.help || command === undefined) return say(HELP);
+  if (values.help || command === undefined) return print(HELP);
   if (command !== 'types') throw new UsageError(`there is no command '${command}'; try: sharelite types CONTRACT`);
   if (contracts.length === 0) throw new UsageError('missing contract file, for example: sharelite types contracts/todo.schema.json');
   const files = contracts.flatMap(contractFiles);
-  if (values.output === undefined) return files.forEach((file) => say(shown(file)));
+  if (values.output === undefined) return files.forEach((file) => print(shown(file)));
   if (files.length > 1 && values.output.endsWith('.ts')) throw new UsageError(`${values.output} is one file, and there are ${files.length} contracts; name a folder`);
   for (const file of files) {
     const { output, changed } = writeTypes(file, values.output);
-    say(`${output}: ${changed ? 'written' : 'is up to date'}\n`);
+    print(`${output}: ${changed ? 'written' : 'is up to date'}\n`);
   }
 }
 

@@ -173,8 +173,8 @@ function property(name: string): string {
 }
 
 function* comment(schema: Schema, indent: string): Generator<string> {
-  const said = ['title', 'description'].map((word) => schema[word]).filter((text) => typeof text === 'string');
-  const text = said.join(': ').trim().split(/\s+/u).join(' ').replaceAll('*/', '* /');
+  const texts = ['title', 'description'].map((word) => schema[word]).filter((text) => typeof text === 'string');
+  const text = texts.join(': ').trim().split(/\s+/u).join(' ').replaceAll('*/', '* /');
   const standard = 'default' in schema ? canonical(schema.default) : '';
   const sentence = text && standard && !/[.!?]$/.test(text) ? `${text}.` : text;
   const shown = [sentence, standard && `Default: ${standard}.`].filter(Boolean).join(' ').replaceAll('*/', '* /');

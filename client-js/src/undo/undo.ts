@@ -26,7 +26,7 @@ const TRIES = 5;
 type Side = 'undos' | 'redos';
 
 /** What the windows of a user tell each other, so that they have the same steps. */
-type News =
+type UndoMessage =
   | { type: 'written'; id: MutationId; tag: string | undefined; changes: WireChange[] }
   /** The newest step of `from` was undone or redone. `write`: missing if nothing was left of it. */
   | { type: 'moved'; from: Side; to: Side; write?: { id: MutationId; changes: WireChange[] } }
@@ -62,8 +62,8 @@ class History implements UndoManager {
     private readonly internals: StoreInternals,
     private readonly options: UndoOptions,
   ) {
-    const { nearby, timers } = internals;
-    if (nearby?.steps) this.replace(nearby.steps);
+    const { channel, timers } = internals;
+    if (channel?.steps) this.replace(channel.steps);
     this.storing = new Pace(timers, STORE_EVERY, () => this.keep());
     this.leave = [
       internals.onWritten((written) => this.wrote(written)),
@@ -71,9 +71,9 @@ class History implements UndoManager {
       internals.onRestored((commit) => void (this.restored = commit)),
       store.on('rejected', (outcome) => this.rejected(outcome)),
       store.on('contract', () => this.keepSoon()),
-      ...(nearby ? [nearby.hear(TOPIC, (news) => this.heard(news as News)), onLeaving(() => this.storing.now())] : []),
+      ...(channel ? [channel.listen(TOPIC, (message) => this.receive(message as UndoMessage)), onLeaving(() => this.storing.now())] : []),
     ];
-    this.tell({ type: 'ask' });
+    this.broadcast({ type: 'ask' });
   }
 
   get canUndo(): boolean {
@@ -102,7 +102,7 @@ class History implements UndoManager {
 
   stopCapturing(): void {
     this.growing = false;
-    this.tell({ type: 'mark' });
+    this.broadcast({ type: 'mark' });
   }
 
   adopt(version: number): Promise<boolean> {
@@ -112,7 +112,7 @@ class History implements UndoManager {
         this.stopCapturing();
         this.written({ id: commit.id, origin: 'local', tag: commit.tag ?? commit.kind, changes: net(commit.changes) });
         this.stopCapturing();
-        this.tellSteps();
+        this.broadcastSteps();
       }
       resolve(commit?.id !== undefined);
     }));
@@ -125,7 +125,7 @@ class History implements UndoManager {
       if (this.grouping !== own) return;
       this.grouping = undefined;
       this.growing = false;
-      this.tellSteps();
+      this.broadcastSteps();
     };
   }
 
@@ -136,7 +136,7 @@ class History implements UndoManager {
   clear(): void {
     this.undos = [];
     this.redos = [];
-    this.tellSteps();
+    this.broadcastSteps();
     this.changed();
   }
 
@@ -153,7 +153,7 @@ class History implements UndoManager {
     this[from] = this[from].filter((one) => one !== step);
     this.growing = false;
     const { id, changes } = this[to].at(-1)?.writes[0] ?? {};
-    this.tell({ type: 'moved', from, to, ...(undone.done ? { write: { id: id!, changes: this.encode(changes!) } } : {}) });
+    this.broadcast({ type: 'moved', from, to, ...(undone.done ? { write: { id: id!, changes: this.encode(changes!) } } : {}) });
     this.changed();
     return undone;
   }
@@ -196,41 +196,41 @@ class History implements UndoManager {
   private wrote(written: AddedMutation): void {
     if (written.origin === 'undo' || written.changes.length === 0) return;
     const { id, tag, changes } = written;
-    this.tell({ type: 'written', id, tag, changes: this.encode(changes) });
+    this.broadcast({ type: 'written', id, tag, changes: this.encode(changes) });
     this.written(written);
   }
 
-  private heard(news: News): void {
-    if (news.type === 'ask') return void (this.canUndo || this.canRedo ? this.tellSteps() : undefined);
-    if (news.type === 'written') {
-      const { id, tag } = news;
-      return this.written({ id, origin: 'local', changes: news.changes.map(decodeChange), ...(tag === undefined ? {} : { tag }) });
+  private receive(message: UndoMessage): void {
+    if (message.type === 'ask') return void (this.canUndo || this.canRedo ? this.broadcastSteps() : undefined);
+    if (message.type === 'written') {
+      const { id, tag } = message;
+      return this.written({ id, origin: 'local', changes: message.changes.map(decodeChange), ...(tag === undefined ? {} : { tag }) });
     }
-    if (news.type === 'steps') this.replace(news.text);
-    if (news.type === 'moved') {
-      const step = this[news.from].at(-1);
-      this[news.from] = this[news.from].slice(0, -1);
-      if (step && news.write) this[news.to] = [...this[news.to], this.taken(step, news.write.id, news.write.changes.map(decodeChange))];
+    if (message.type === 'steps') this.replace(message.text);
+    if (message.type === 'moved') {
+      const step = this[message.from].at(-1);
+      this[message.from] = this[message.from].slice(0, -1);
+      if (step && message.write) this[message.to] = [...this[message.to], this.taken(step, message.write.id, message.write.changes.map(decodeChange))];
     }
     this.growing = false;
     this.changed();
   }
 
-  private tell(news: News): void {
-    this.internals.nearby?.tell(TOPIC, news);
+  private broadcast(message: UndoMessage): void {
+    this.internals.channel?.broadcast(TOPIC, message);
   }
 
-  private tellSteps(): void {
-    if (this.internals.nearby) this.tell({ type: 'steps', text: this.encoded });
+  private broadcastSteps(): void {
+    if (this.internals.channel) this.broadcast({ type: 'steps', text: this.encoded });
   }
 
   private keepSoon(): void {
     this.isStored = false;
-    if (this.internals.nearby) this.storing.soon();
+    if (this.internals.channel) this.storing.soon();
   }
 
   private keep(): void {
-    if (!this.isStored) this.internals.nearby?.keepSteps(this.encoded);
+    if (!this.isStored) this.internals.channel?.keepSteps(this.encoded);
     this.isStored = true;
   }
 
@@ -287,11 +287,11 @@ class History implements UndoManager {
       const step = this[side].find((one) => one.of !== undefined && one.writes.some((write) => isSameId(write.id, id)));
       if (step === undefined) continue;
       this.untaken(step, step.of!, side, other, rejection.code);
-      return this.tellSteps();
+      return this.broadcastSteps();
     }
     const empty = forget(this.undos, id);
     this.undos = this.undos.filter((step) => step !== empty);
-    this.tellSteps();
+    this.broadcastSteps();
     this.changed();
   }
 

@@ -28,7 +28,7 @@ export class LazyViewer implements Viewer {
   traffic: Traffic = { bytes: 0, requests: 0 };
   contract!: Store['contract'];
   private paths!: Paths;
-  private told: Pick<Status, 'connection' | 'error'> = { connection: 'connecting' };
+  private reported: Pick<Status, 'connection' | 'error'> = { connection: 'connecting' };
   private readonly places = new Map<string, Known<Tree | undefined>>();
   private readonly queries = new Map<string, Known<QueryRows>>();
   private readonly lists = new Map<string, Callbacks<[undefined, ChangeInfo]>>();
@@ -64,7 +64,7 @@ export class LazyViewer implements Viewer {
   }
 
   get status(): Status {
-    return { ...this.told, version: this.snapshot.version, pending: 0, client: '', role: 'reader', engine: 'sqlite-wasm', kept: 'memory' };
+    return { ...this.reported, version: this.snapshot.version, pending: 0, client: '', role: 'reader', engine: 'sqlite-wasm', kept: 'memory' };
   }
 
   async fetch(path: string, options?: QueryOptions): Promise<Tree | undefined> {
@@ -133,7 +133,7 @@ export class LazyViewer implements Viewer {
   }
 
   get closed(): boolean {
-    return this.told.connection === 'closed';
+    return this.reported.connection === 'closed';
   }
 
   /** Checks for a newer snapshot and announces it. Errors are shown in `status`. */
@@ -176,7 +176,7 @@ export class LazyViewer implements Viewer {
     }
     this.lost = undefined;
     this.newer = undefined;
-    this.told = { connection: 'online' };
+    this.reported = { connection: 'online' };
     this.onStatus.emit(this.status);
     await this.lookAgain();
     return true;
@@ -229,8 +229,8 @@ export class LazyViewer implements Viewer {
   }
 
   private state(connection: Status['connection'], error?: StoreError): void {
-    if (this.closed || (connection === this.told.connection && error?.code === this.told.error?.code)) return;
-    this.told = { connection, ...(error === undefined ? {} : { error: { code: error.code, message: error.message } }) };
+    if (this.closed || (connection === this.reported.connection && error?.code === this.reported.error?.code)) return;
+    this.reported = { connection, ...(error === undefined ? {} : { error: { code: error.code, message: error.message } }) };
     this.onStatus.emit(this.status);
   }
 

@@ -22,8 +22,8 @@ const MOST_PAGE = 65_536;
  * Parses the response of `GET /v1/projects/{p}/snapshot` or a `latest.json`. Throws StoreError `bad_snapshot` with the
  * reason if it is invalid.
  */
-export function readSnapshot(said: unknown, from: string, project?: string): Snapshot {
-  const fields = (typeof said === 'object' && said !== null ? said : {}) as Record<string, unknown>;
+export function readSnapshot(json: unknown, from: string, project?: string): Snapshot {
+  const fields = (typeof json === 'object' && json !== null ? json : {}) as Record<string, unknown>;
   const bad = (what: string): StoreError => new StoreError('bad_snapshot', `${from} does not name a snapshot: ${what}`);
   const { version, size, page_size: pageSize, hash, url, format = 1 } = fields;
   if (format !== 1) throw bad(`unknown format ${String(format)}`);

@@ -61,10 +61,10 @@ export class SnapshotResponses {
   }
 
   private part(wanted: Span, response: RangeResponse): Piece {
-    const said = response.header('content-range');
-    if (said === null) throw this.problem('unreadable', 'this page cannot read Content-Range; expose it and ETag with CORS');
-    const range = /^bytes (\d+)-(\d+)\/(\d+)$/.exec(said);
-    if (range === null) throw this.problem('unreadable', `Content-Range: ${said.slice(0, 100)}`);
+    const contentRange = response.header('content-range');
+    if (contentRange === null) throw this.problem('unreadable', 'this page cannot read Content-Range; expose it and ETag with CORS');
+    const range = /^bytes (\d+)-(\d+)\/(\d+)$/.exec(contentRange);
+    if (range === null) throw this.problem('unreadable', `Content-Range: ${contentRange.slice(0, 100)}`);
     const [from, last, total] = range.slice(1).map(Number) as [number, number, number];
     if (total !== this.snapshot.size) throw this.replaced(`its size changed to ${total} bytes from ${this.snapshot.size}`);
     this.checkTag(response);

@@ -80,16 +80,16 @@ export class SnapshotFileSystem {
 
   private fileMethods(): Record<string, Method> {
     const { capi, wasm } = this.sqlite3;
-    const [fine, never] = [(): number => capi.SQLITE_OK, (): number => capi.SQLITE_READONLY];
+    const [ok, never] = [(): number => capi.SQLITE_OK, (): number => capi.SQLITE_READONLY];
     return {
-      xClose: fine,
+      xClose: ok,
       xRead: (_: Pointer, to: Pointer, length: number, offset: bigint) => this.read(Number(to), length, Number(offset)),
       xWrite: never,
       xTruncate: never,
-      xSync: fine,
+      xSync: ok,
       xFileSize: (_: Pointer, out: Pointer) => (wasm.poke64(out, BigInt(this.file?.size ?? 0)), capi.SQLITE_OK),
-      xLock: fine,
-      xUnlock: fine,
+      xLock: ok,
+      xUnlock: ok,
       xCheckReservedLock: (_: Pointer, out: Pointer) => (wasm.poke32(out, 0), capi.SQLITE_OK),
       xFileControl: () => capi.SQLITE_NOTFOUND,
       xSectorSize: () => 4096,

@@ -1,6 +1,6 @@
 /** Sends requests to the worker and matches its answers. */
 import { StoreError } from '../errors.js';
-import type { Answers, Asked, Letter, Told } from '../worker/worker-messages.js';
+import type { Answers, Asked, Letter, FromViewerWorker } from '../worker/worker-messages.js';
 import type { Traffic } from './traffic.js';
 
 export type Question<O extends Asked['op']> = Extract<Asked, { op: O }>;
@@ -8,7 +8,7 @@ export type Question<O extends Asked['op']> = Extract<Asked, { op: O }>;
 /** The page's connection to a worker. */
 export interface Port {
   send(letter: Letter): void;
-  heard: (told: Told) => void;
+  onMessage: (message: FromViewerWorker) => void;
   /** Called when the worker has failed and will not answer any more. */
   broken: (why: string) => void;
   close(): void;
@@ -35,7 +35,7 @@ export class Calls {
     private readonly port: Port,
     private readonly counted: (total: Traffic) => void,
   ) {
-    port.heard = (told) => this.heard(told);
+    port.onMessage = (message) => this.onMessage(message);
     port.broken = (why) => this.end(new StoreError('internal', `the viewer's worker failed: ${why}`));
   }
 
@@ -58,15 +58,15 @@ export class Calls {
     this.waiting.clear();
   }
 
-  private heard(told: Told): void {
-    const waiting = this.waiting.get(told.id);
+  private onMessage(message: FromViewerWorker): void {
+    const waiting = this.waiting.get(message.id);
     if (waiting === undefined) return;
-    if ('progress' in told) return waiting.listener.progress?.(told.progress);
-    this.waiting.delete(told.id);
-    this.counted(told.total);
-    waiting.listener.traffic?.(told.spent);
-    if ('value' in told) return waiting.resolve(told.value as never);
-    const { code, message, errors } = told.failed;
-    waiting.reject(new StoreError(code, message, errors));
+    if ('progress' in message) return waiting.listener.progress?.(message.progress);
+    this.waiting.delete(message.id);
+    this.counted(message.total);
+    waiting.listener.traffic?.(message.spent);
+    if ('value' in message) return waiting.resolve(message.value as never);
+    const { failed } = message;
+    waiting.reject(new StoreError(failed.code, failed.message, failed.errors));
   }
 }

@@ -3,13 +3,13 @@ import { StoreError } from '../errors.js';
 import { wantsRanges, type Transport } from '../viewer/snapshot-reader.js';
 import type { Ask } from '../viewer/download-rest.js';
 import { withoutQuery } from '../viewer/verify-responses.js';
-import { patient } from '../sync/timeouts.js';
+import { withTimeouts } from '../sync/timeouts.js';
 import { timers } from '../sync/platform.js';
 
 /** Milliseconds that a server may take for one part. */
 const TIMEOUT = 30_000;
 
-const patiently = patient((url, init) => fetch(url, init), timers);
+const fetchWithTimeouts = withTimeouts((url, init) => fetch(url, init), timers);
 
 /** Synchronous requests are only allowed in workers. */
 export const transport: Transport = (url, headers) => {
@@ -28,7 +28,7 @@ export const transport: Transport = (url, headers) => {
 
 export const ask: Ask = async (url, headers, most) => {
   try {
-    const response = await patiently(url, { headers }, TIMEOUT);
+    const response = await fetchWithTimeouts(url, { headers }, TIMEOUT);
     return { status: response.status, header: (name) => response.headers.get(name), body: await bodyOf(response, most) };
   } catch (error) {
     throw error instanceof StoreError ? error : unreachable(url, error);

@@ -24,6 +24,6 @@ const deviceStore = new DeviceStore(
   (message, transfer = []) => scope.postMessage(message, transfer),
 );
 scope.onmessage = ({ data }) => {
-  deviceStore.hear(data);
+  deviceStore.receive(data);
   if (data.type === 'close') void deviceStore.idle.then(() => scope.close());
 };

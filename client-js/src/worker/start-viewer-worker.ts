@@ -1,13 +1,13 @@
 /** The script of the viewer's worker. */
 import { loadSqlite3 } from '../engine/sqlite-wasm.js';
 import { ViewerWorker } from './viewer-worker.js';
-import type { Letter, Told } from './worker-messages.js';
+import type { Letter, FromViewerWorker } from './worker-messages.js';
 import { ask, isUrlValid, transport } from './requests.js';
 
 /** The parts of the worker's global scope that are used. TypeScript's DOM library does not declare them. */
 interface Scope {
   onmessage: ((event: { data: Letter }) => void) | null;
-  postMessage(told: Told, transfer: Transferable[]): void;
+  postMessage(message: FromViewerWorker, transfer: Transferable[]): void;
 }
 const scope = globalThis as unknown as Scope;
 
@@ -20,6 +20,6 @@ const viewerWorker = new ViewerWorker(
     awaited: isUrlValid,
     now: () => performance.now(),
   },
-  (told, transfer) => scope.postMessage(told, transfer),
+  (message, transfer) => scope.postMessage(message, transfer),
 );
-scope.onmessage = ({ data }) => viewerWorker.hear(data);
+scope.onmessage = ({ data }) => viewerWorker.receive(data);

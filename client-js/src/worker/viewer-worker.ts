@@ -18,7 +18,7 @@ import { readPlace } from '../paths/read-tree.js';
 import { query } from '../store/queries.js';
 import { ENGINE_WITHIN, within } from '../sync/timeouts.js';
 import { timers } from '../sync/platform.js';
-import type { Answers, Asked, Letter, OpenedSnapshot, Opening, Told } from './worker-messages.js';
+import type { Answers, Asked, Letter, OpenedSnapshot, Opening, FromViewerWorker } from './worker-messages.js';
 
 /** What the worker needs from its environment. Tests replace it. */
 export interface HostWorld {
@@ -48,7 +48,7 @@ export class ViewerWorker {
   private opening: Opening | undefined;
   private loading: Promise<Sqlite3> | undefined;
   private sqlite3: Sqlite3 | undefined;
-  private canTell = false;
+  private canSend = false;
   private queue: Promise<void> = Promise.resolve();
   private token: string | undefined;
   private looked = 0;
@@ -56,10 +56,10 @@ export class ViewerWorker {
 
   constructor(
     private readonly world: HostWorld,
-    private readonly tell: (told: Told, transfer: Transferable[]) => void,
+    private readonly send: (message: FromViewerWorker, transfer: Transferable[]) => void,
   ) {}
 
-  hear({ id, asked }: Letter): void {
+  receive({ id, asked }: Letter): void {
     const answer = (): Promise<void> => this.answer(id, asked);
     // Loading the rest of a file may take minutes. Other requests are handled in the meantime.
     if (asked.op === 'file') void answer();
@@ -74,9 +74,9 @@ export class ViewerWorker {
     };
     try {
       const value = await this.work(id, asked);
-      this.tell({ id, value, ...cost() }, value instanceof Uint8Array ? [value.buffer as ArrayBuffer] : []);
+      this.send({ id, value, ...cost() }, value instanceof Uint8Array ? [value.buffer as ArrayBuffer] : []);
     } catch (error) {
-      this.tell({ id, failed: failed(error), ...cost() }, []);
+      this.send({ id, failed: failed(error), ...cost() }, []);
     }
   }
 
@@ -88,7 +88,7 @@ export class ViewerWorker {
       case 'address': this.now.reader.url = asked.url; return undefined;
       case 'read': return this.question(asked, ({ db, paths }) => readPlace(db, paths.place(asked.path)));
       case 'query': return this.question(asked, ({ db }) => query(db, asked.sql, asked.params));
-      case 'file': return wholeFile(this.now.reader, this.world.ask, (progress) => this.tell({ id, progress }, []));
+      case 'file': return wholeFile(this.now.reader, this.world.ask, (progress) => this.send({ id, progress }, []));
     }
   }
 
@@ -106,7 +106,7 @@ export class ViewerWorker {
   private async open(opening: Opening): Promise<OpenedSnapshot> {
     this.opening = opening;
     // The page's content security policy may forbid such requests.
-    this.canTell = this.world.awaited(opening.token);
+    this.canSend = this.world.awaited(opening.token);
     const reader = this.reader(opening.snapshot);
     await begin(reader, this.world.ask);
     this.sqlite3 = await within(ENGINE_WITHIN, timers, 'the address of the database engine', this.loading!);
@@ -161,7 +161,7 @@ export class ViewerWorker {
     const shown = this.now;
     shown.reader.meter = new Meter(budget);
     shown.reader.before = () => this.stopIfLeft();
-    this.token = this.canTell ? token : undefined;
+    this.token = this.canSend ? token : undefined;
     try {
       this.stopIfLeft();
       return this.explained(() => fn(shown), 'failed');

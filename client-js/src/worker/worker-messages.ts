@@ -54,7 +54,7 @@ export interface Failed {
   errors: ValidationError[];
 }
 
-export type Told =
+export type FromViewerWorker =
   /** `spent`: traffic of this request; `total`: all traffic so far. */
   | { id: number; value: Answers[keyof Answers]; spent: Traffic; total: Traffic }
   | { id: number; failed: Failed; spent: Traffic; total: Traffic }

@@ -72,11 +72,11 @@ export class FakeDevice {
       randomHex: (digits) => (++this.windows).toString(16).padStart(digits, '0'),
     };
     const port: DeviceWorkerPort = {
-      send: (message) => void setImmediate(() => run(() => deviceStore.hear(structuredClone(message)))),
-      heard: () => undefined,
+      send: (message) => void setImmediate(() => run(() => deviceStore.receive(structuredClone(message)))),
+      onMessage: () => undefined,
       broken: () => undefined,
     };
-    const deviceStore = new DeviceStore(world, (message) => void setImmediate(() => run(() => port.heard(structuredClone(message)))));
+    const deviceStore = new DeviceStore(world, (message) => void setImmediate(() => run(() => port.onMessage(structuredClone(message)))));
     const kill = (): void => {
       alive = false;
       for (const lock of held) this.free(lock);

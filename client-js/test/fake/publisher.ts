@@ -68,12 +68,12 @@ export class Publisher {
   }
 
   private port(): Port {
-    const port: Port = { send: (letter) => void setImmediate(() => host.hear(structuredClone(letter))), heard: () => undefined, broken: () => undefined, close: () => undefined };
+    const port: Port = { send: (letter) => void setImmediate(() => host.receive(structuredClone(letter))), onMessage: () => undefined, broken: () => undefined, close: () => undefined };
     const transport = (url: string, headers: Record<string, string>): RangeResponse => this.serving(url).transport(url, headers);
     const ask = (url: string, headers: Record<string, string>, most: number): Promise<RangeResponse> => this.serving(url).ask(url, headers, most);
     const host = new ViewerWorker(
       { sqlite3: () => loadSqlite3({}), transport, ask, sameOrigin: () => true, awaited: (token) => !this.left.has(token), now: () => performance.now() },
-      (told) => void setImmediate(() => port.heard(structuredClone(told))),
+      (told) => void setImmediate(() => port.onMessage(structuredClone(told))),
     );
     return port;
   }

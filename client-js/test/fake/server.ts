@@ -23,7 +23,7 @@ export class FakeServer {
   readonly clock = new Clock();
   /** Every push received, in order, whether it was accepted or not. */
   readonly pushes: Message[] = [];
-  readonly heard: Message[] = [];
+  readonly received: Message[] = [];
   readonly requests: string[] = [];
   epoch = 'e'.repeat(32);
   /** The log digest at every version. Clients take another digest for that of a different log. */
@@ -97,13 +97,13 @@ export class FakeServer {
   }
 
   /** Send a message to all clients. */
-  say(message: object): void {
+  broadcast(message: object): void {
     for (const peer of this.peers) this.tell(peer, message);
   }
 
   /** Send a goodbye with its reason, then disconnect. */
   async goodbye(code: string, message: string, retryAfter: number | null = null): Promise<void> {
-    this.say({ type: 'goodbye', code, message, retry_after: retryAfter });
+    this.broadcast({ type: 'goodbye', code, message, retry_after: retryAfter });
     await turn();
     await this.drop();
   }
@@ -138,7 +138,7 @@ export class FakeServer {
   }
 
   private receive(peer: Peer, message: Message): void {
-    this.heard.push(message);
+    this.received.push(message);
     if (message.type === 'hello') return this.greet(peer, message);
     if (message.type === 'ping') return this.tell(peer, { type: 'pong' });
     if (message.type === 'signal') for (const other of this.peers) if (other !== peer && other.live) this.tell(other, { ...message, from: peer.client, by: { user: 'ben', role: 'editor' } });

@@ -19,9 +19,9 @@ describe('a project on the device', () => {
     await here.rest();
     await first.kill();
     here.server.commit([['u', 'annotation', ['a1'], { count: 2 }]]);
-    here.server.heard.length = 0;
+    here.server.received.length = 0;
     const { store } = await here.open();
-    expect(here.server.heard[0]).toMatchObject({ type: 'hello', cursor: 3 });
+    expect(here.server.received[0]).toMatchObject({ type: 'hello', cursor: 3 });
     expect([store.get('annotation/a1'), store.status.version, here.downloads]).toMatchObject([{ x: 1, count: 2 }, 4, 1]);
   });
 
@@ -759,7 +759,7 @@ describe('the copy of a user', () => {
 it('is not used if its worker fails (S246)', async () => {
   const here = new Setting();
   const deviceWorker = (): DeviceWorkerPort => {
-    const port: DeviceWorkerPort = { send: () => port.broken(), heard: () => undefined, broken: () => undefined };
+    const port: DeviceWorkerPort = { send: () => port.broken(), onMessage: () => undefined, broken: () => undefined };
     return port;
   };
   const store = await openStoreOn({ url: 'http://fake', project: PROJECT, device: true }, { ...here.server.platform, deviceWorker });

@@ -77,7 +77,7 @@ describe('mutations that were not processed', () => {
     const answers = [store.set(X, 1).confirmed, store.set('annotation/a1/count', 2).confirmed];
     await settled();
     server.censor = (text) => text;
-    server.say({ type: 'rejected', id: [store.status.client, 1], version: 2, code: 'unavailable', message: '', errors: [] });
+    server.broadcast({ type: 'rejected', id: [store.status.client, 1], version: 2, code: 'unavailable', message: '', errors: [] });
     await settled();
     await server.clock.advance(1000);
     await settled();
@@ -190,7 +190,7 @@ describe('a page with delayed timers', () => {
       await settled();
     }
     expect(states).toEqual([]);
-    expect(server.heard.filter((message) => message.type === 'ping')).toHaveLength(5);
+    expect(server.received.filter((message) => message.type === 'ping')).toHaveLength(5);
   });
 });
 
@@ -217,11 +217,11 @@ describe('closing', () => {
     server.censor = (text) => (text.includes('"commits"') ? undefined : text);
     store.subscribe(X, () => store.close());
     server.commit([['u', 'annotation', ['a1'], { x: 3 }]]);
-    server.say({ type: 'reset', reason: 'restored' });
+    server.broadcast({ type: 'reset', reason: 'restored' });
     await settled();
     await server.clock.advance(60_000);
     expect(store.status.connection).toBe('closed');
-    expect(server.heard.filter((message) => message.type === 'hello')).toHaveLength(1);
+    expect(server.received.filter((message) => message.type === 'hello')).toHaveLength(1);
   });
 });
 

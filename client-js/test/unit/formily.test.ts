@@ -110,13 +110,13 @@ describe('a formily form', () => {
     await field.onInput(5);
     expect(field.selfErrors).toEqual([]);
     server.commit([['u', 'annotation', ['a1'], { x: 7 }, { x: 1 }]]);
-    server.say({ type: 'presence', peers: { [ANNA]: { field: 'annotation/a1/x' } }, users: { [ANNA]: { user: 'anna', role: 'editor' } } });
+    server.broadcast({ type: 'presence', peers: { [ANNA]: { field: 'annotation/a1/x' } }, users: { [ANNA]: { user: 'anna', role: 'editor' } } });
     await settled();
     expect(field.data).toMatchObject({ conflict: { theirs: 7, mine: 5 }, editors: [{ user: 'anna' }] });
     bound.resolve('x', 'theirs');
     expect([field.value, field.data.conflict]).toEqual([7, undefined]);
     field.onFocus({} as never);
-    expect(server.heard.at(-1)).toMatchObject({ type: 'presence', state: { field: 'annotation/a1/x' } });
+    expect(server.received.at(-1)).toMatchObject({ type: 'presence', state: { field: 'annotation/a1/x' } });
     bound.close();
     expect(store.drafts).toEqual([]);
   });

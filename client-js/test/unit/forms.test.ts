@@ -91,7 +91,7 @@ describe('a bound field', () => {
     followed(field);
     field.set(-4);
     server.commit([['u', 'annotation', ['a1'], { 'text.font.size': 7 }, { 'text.font.size': null }]]);
-    server.say({ type: 'presence', peers: { [ANNA]: { field: 'annotation/a1/text/font/size' } }, users: { [ANNA]: { role: 'editor' } } });
+    server.broadcast({ type: 'presence', peers: { [ANNA]: { field: 'annotation/a1/text/font/size' } }, users: { [ANNA]: { role: 'editor' } } });
     await settled();
     const path = 'annotation/a1/text/font/size';
     expect(field.get()).toMatchObject({ value: -4, drafted: true, conflict: { path, theirs: 7 }, errors: [{ path }], editors: [{ client: ANNA }] });
@@ -159,10 +159,10 @@ describe('a bound field', () => {
     const { server, store } = await opened();
     const field = bindField(store, 'annotation/a1/x');
     followed(field);
-    server.say({ type: 'presence', peers: { [ANNA]: { field: 'annotation/a1/x' } }, users: { [ANNA]: { user: 'anna', role: 'editor' } } });
+    server.broadcast({ type: 'presence', peers: { [ANNA]: { field: 'annotation/a1/x' } }, users: { [ANNA]: { user: 'anna', role: 'editor' } } });
     await settled();
     expect(field.get().editors).toEqual([{ client: ANNA, user: 'anna' }]);
     field.focus();
-    expect(server.heard.at(-1)).toMatchObject({ type: 'presence', state: { field: 'annotation/a1/x' } });
+    expect(server.received.at(-1)).toMatchObject({ type: 'presence', state: { field: 'annotation/a1/x' } });
   });
 });

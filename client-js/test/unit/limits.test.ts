@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { openStoreOn } from '../../src/store/open-store.js';
-import { patient } from '../../src/sync/timeouts.js';
+import { withTimeouts } from '../../src/sync/timeouts.js';
 import type { Platform } from '../../src/sync/platform.js';
 import { ENGINES } from '../engines.js';
 import { SCENE } from '../fake/contract.js';
@@ -41,7 +41,7 @@ describe('a request without a response', () => {
     const { clock } = started();
     let more!: ReadableStreamDefaultController<Uint8Array>;
     const body = new ReadableStream<Uint8Array>({ start: (controller) => void (more = controller) });
-    const response = await patient(async () => new Response(body), clock.timers)('http://slow/db');
+    const response = await withTimeouts(async () => new Response(body), clock.timers)('http://slow/db');
     const failed = expect(response.arrayBuffer()).rejects.toThrow('slow did not answer within 60 s');
     for (let piece = 0; piece < 5; piece++) {
       more.enqueue(new Uint8Array(10));

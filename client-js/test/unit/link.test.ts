@@ -15,7 +15,7 @@ function started(): FakeServer {
 }
 
 const move = (store: Store, x: number): Promise<Outcome> => store.set('annotation/a1/x', x).confirmed;
-const hellos = (server: FakeServer): unknown[] => server.heard.filter((message) => message.type === 'hello');
+const hellos = (server: FakeServer): unknown[] => server.received.filter((message) => message.type === 'hello');
 
 describe('opening', () => {
   it('loads the file, then sends `hello` with its version (S30)', async () => {
@@ -126,7 +126,7 @@ describe('the link', () => {
     const store = await storeOn(server);
     await server.clock.advance(35_000);
     await settled();
-    expect(server.heard.filter((message) => message.type === 'ping').length).toBeGreaterThan(0);
+    expect(server.received.filter((message) => message.type === 'ping').length).toBeGreaterThan(0);
     expect(store.status.connection).toBe('online');
     server.censor = () => undefined;
     const states: string[] = [];
@@ -217,7 +217,7 @@ describe('the link', () => {
     const before = fetched;
     await server.clock.advance(75_000);
     await settled();
-    expect(server.heard.filter((message) => message.type === 'auth')).toHaveLength(1);
+    expect(server.received.filter((message) => message.type === 'auth')).toHaveLength(1);
     expect(fetched).toBe(before + 1);
     await server.goodbye('unauthenticated', 'a valid token is required');
     await settled();
@@ -241,48 +241,48 @@ describe('the link', () => {
     await server.goodbye('unauthenticated', 'the token has expired; log in again');
     store.set('annotation/a1/x', 9);
     await settled();
-    expect(server.heard.filter((message) => message.type === 'push')).toEqual([]);
+    expect(server.received.filter((message) => message.type === 'push')).toEqual([]);
     expect(store.status).toMatchObject({ connection: 'offline', pending: 1, error: { code: 'foreign_client' } });
   });
 });
 
 describe('a faulty server', () => {
   const LIES: Record<string, (server: FakeServer) => void> = {
-    'a gap': (server) => server.say({ type: 'commits', commits: [{ v: server.version + 2, kind: 'edit', changes: [] }] }),
-    'a version twice': (server) => server.say({ type: 'commits', commits: [{ v: server.version, kind: 'edit', changes: [] }] }),
-    'a row that is not there': (server) => say(server, ['u', 'annotation', ['gone'], { x: 1 }, { x: 0 }]),
-    'other old values': (server) => say(server, ['u', 'annotation', ['a1'], { x: 66 }, { x: 5 }]),
-    'a wrong type': (server) => say(server, ['u', 'annotation', ['a1'], { x: 'sixty-six' }, { x: null }]),
-    'an unknown table': (server) => say(server, ['i', 'nothing', ['a'], {}]),
-    'half of a batch': (server) => say(server, ['u', 'annotation', ['a1'], { x: 66 }, { x: null }], ['d', 'annotation', ['gone'], null, {}]),
-    'no JSON': (server) => server.say('{"type"' as never),
-    'a reset': (server) => server.say({ type: 'reset', reason: 'the cursor is too old', snapshot: null }),
-    'parts out of order': (server) => server.say({ type: 'commits', version: server.version + 1, part: 2, of: 2, data: '{}' }),
-    'a message without end': (server) => server.say({ type: 'signal', from: 'x', topic: 'y', data: 'z'.repeat(2 ** 24) }),
+    'a gap': (server) => server.broadcast({ type: 'commits', commits: [{ v: server.version + 2, kind: 'edit', changes: [] }] }),
+    'a version twice': (server) => server.broadcast({ type: 'commits', commits: [{ v: server.version, kind: 'edit', changes: [] }] }),
+    'a row that is not there': (server) => commit(server, ['u', 'annotation', ['gone'], { x: 1 }, { x: 0 }]),
+    'other old values': (server) => commit(server, ['u', 'annotation', ['a1'], { x: 66 }, { x: 5 }]),
+    'a wrong type': (server) => commit(server, ['u', 'annotation', ['a1'], { x: 'sixty-six' }, { x: null }]),
+    'an unknown table': (server) => commit(server, ['i', 'nothing', ['a'], {}]),
+    'half of a batch': (server) => commit(server, ['u', 'annotation', ['a1'], { x: 66 }, { x: null }], ['d', 'annotation', ['gone'], null, {}]),
+    'no JSON': (server) => server.broadcast('{"type"' as never),
+    'a reset': (server) => server.broadcast({ type: 'reset', reason: 'the cursor is too old', snapshot: null }),
+    'parts out of order': (server) => server.broadcast({ type: 'commits', version: server.version + 1, part: 2, of: 2, data: '{}' }),
+    'a message without end': (server) => server.broadcast({ type: 'signal', from: 'x', topic: 'y', data: 'z'.repeat(2 ** 24) }),
     'a commit without end': (server) => {
-      for (let part = 1; part <= 9; part++) server.say({ type: 'commits', version: server.version + 1, part, of: 100, data: ' '.repeat(2 ** 23) });
+      for (let part = 1; part <= 9; part++) server.broadcast({ type: 'commits', version: server.version + 1, part, of: 100, data: ' '.repeat(2 ** 23) });
     },
     'a version twice in one message': (server) => {
       const commit = { v: server.version + 1, kind: 'edit', changes: [['u', 'annotation', ['a1'], { x: 66 }, { x: null }]] };
-      server.say({ type: 'commits', commits: [commit, commit] });
+      server.broadcast({ type: 'commits', commits: [commit, commit] });
     },
-    'a row of its own that is there already': (server) => say(server, ['i', 'annotation', ['a1'], { name: 'Theirs' }]),
-    'a key of another shape': (server) => say(server, ['u', 'annotation', ['a1', 'b'], { x: 66 }, { x: null }]),
-    'a column that the contract has not': (server) => say(server, ['u', 'annotation', ['a1'], { y_of_another: 66 }, { y_of_another: null }]),
+    'a row of its own that is there already': (server) => commit(server, ['i', 'annotation', ['a1'], { name: 'Theirs' }]),
+    'a key of another shape': (server) => commit(server, ['u', 'annotation', ['a1', 'b'], { x: 66 }, { x: null }]),
+    'a column that the contract has not': (server) => commit(server, ['u', 'annotation', ['a1'], { y_of_another: 66 }, { y_of_another: null }]),
     'half of a message': (server) => {
       server.censor = (text) => (server.censor = (whole) => whole, text.slice(0, text.length / 2));
-      say(server, ['u', 'annotation', ['a1'], { x: 66 }, { x: null }]);
+      commit(server, ['u', 'annotation', ['a1'], { x: 66 }, { x: null }]);
     },
-    'a list': (server) => server.say([1, 2, 3]),
-    'commits that are no list': (server) => server.say({ type: 'commits', commits: { v: server.version + 1 } }),
-    'a rejection of nothing': (server) => server.say({ type: 'rejected', id: 'mine', version: server.version, code: 'invalid', message: '', errors: [] }),
-    'an answer from the future': (server) => server.say({ type: 'no_op', id: ['f'.repeat(32), 1], version: -1 }),
-    'peers that are a text': (server) => server.say({ type: 'presence', peers: 'everybody' }),
-    'another project in the middle': (server) => server.say(welcome(server, { project: 'b'.repeat(32) })),
-    'another log in the middle': (server) => server.say(welcome(server, { epoch: 'b'.repeat(32) })),
-    'a commit that is none': (server) => server.say({ type: 'commits', commits: [{ v: 'three' }] }),
+    'a list': (server) => server.broadcast([1, 2, 3]),
+    'commits that are no list': (server) => server.broadcast({ type: 'commits', commits: { v: server.version + 1 } }),
+    'a rejection of nothing': (server) => server.broadcast({ type: 'rejected', id: 'mine', version: server.version, code: 'invalid', message: '', errors: [] }),
+    'an answer from the future': (server) => server.broadcast({ type: 'no_op', id: ['f'.repeat(32), 1], version: -1 }),
+    'peers that are a text': (server) => server.broadcast({ type: 'presence', peers: 'everybody' }),
+    'another project in the middle': (server) => server.broadcast(welcome(server, { project: 'b'.repeat(32) })),
+    'another log in the middle': (server) => server.broadcast(welcome(server, { epoch: 'b'.repeat(32) })),
+    'a commit that is none': (server) => server.broadcast({ type: 'commits', commits: [{ v: 'three' }] }),
   };
-  const say = (server: FakeServer, ...changes: unknown[]): void => server.say({ type: 'commits', commits: [{ v: server.version + 1, kind: 'edit', changes }] });
+  const commit = (server: FakeServer, ...changes: unknown[]): void => server.broadcast({ type: 'commits', commits: [{ v: server.version + 1, kind: 'edit', changes }] });
   const welcome = ({ version, epoch, document }: FakeServer, lie: object): object =>
     ({ type: 'welcome', protocol: 1, project: PROJECT, version, epoch, contract: document, contract_hash: 'hash-1', snapshot: null, limits: {}, client: 'c', ...lie });
 
@@ -362,7 +362,7 @@ describe('large commits', () => {
       const whole = JSON.stringify(commits[0]);
       const data = [whole.slice(0, 20), whole.slice(20, 40), whole.slice(40)];
       server.censor = (inner) => inner;
-      for (const [at, piece] of data.entries()) server.say({ type: 'commits', version: commits[0]!.v, part: at + 1, of: 3, data: piece });
+      for (const [at, piece] of data.entries()) server.broadcast({ type: 'commits', version: commits[0]!.v, part: at + 1, of: 3, data: piece });
       return undefined;
     };
     server.commit([['u', 'annotation', ['a1'], { name: 'Größe' }]]);

@@ -28,10 +28,10 @@ describe('presence', () => {
     const { server, store } = await opened();
     const seen = vi.fn();
     store.presence.subscribe(seen);
-    server.say({ type: 'presence', peers: { [ANNA]: { at: [1, 2] }, [store.status.client]: { at: [0, 0] } }, users: { [ANNA]: { user: 'anna', role: 'editor' } } });
+    server.broadcast({ type: 'presence', peers: { [ANNA]: { at: [1, 2] }, [store.status.client]: { at: [0, 0] } }, users: { [ANNA]: { user: 'anna', role: 'editor' } } });
     await settled();
     expect([...store.presence.peers]).toEqual([[ANNA, { user: 'anna', role: 'editor', canEdit: true, state: { at: [1, 2] } }]]);
-    server.say({ type: 'presence', peers: { [ANNA]: null } });
+    server.broadcast({ type: 'presence', peers: { [ANNA]: null } });
     await settled();
     expect(store.presence.peers.size).toBe(0);
     expect(seen).toHaveBeenCalledTimes(2);
@@ -39,11 +39,11 @@ describe('presence', () => {
 
   it('is sent at a limited rate, the newest state last, and again after a reconnect (S37)', async () => {
     const { server, store } = await opened();
-    const sent = (): unknown[] => server.heard.filter((message) => message.type === 'presence').map((message) => message.state);
+    const sent = (): unknown[] => server.received.filter((message) => message.type === 'presence').map((message) => message.state);
     for (let i = 0; i < 20; i++) store.presence.set({ i });
     await server.clock.advance(100);
     expect(sent()).toEqual([{ i: 0 }, { i: 19 }]);
-    server.say({ type: 'presence', peers: { [ANNA]: {} }, users: {} });
+    server.broadcast({ type: 'presence', peers: { [ANNA]: {} }, users: {} });
     await settled();
     await server.drop();
     expect(store.presence.peers.size).toBe(0);
@@ -62,11 +62,11 @@ describe('presence', () => {
     server.clock.change = -3_600_000;
     store.presence.set({ i: 1 });
     draft.set('scene/title', 'New');
-    server.heard.length = 0;
+    server.received.length = 0;
     await server.clock.advance(50);
-    expect(server.heard.map(({ type }) => type).sort()).toEqual(['presence', 'signal']);
+    expect(server.received.map(({ type }) => type).sort()).toEqual(['presence', 'signal']);
     await server.clock.advance(6_000);
-    expect(server.heard).toContainEqual({ type: 'ping' });
+    expect(server.received).toContainEqual({ type: 'ping' });
   });
 });
 
@@ -76,14 +76,14 @@ describe('signals', () => {
     const heard = vi.fn();
     const leave = store.onSignal('ping', heard);
     store.onSignal('other', heard);
-    server.say({ type: 'signal', from: ANNA, by: { user: 'anna', role: 'reader' }, topic: 'ping', data: { at: 3 } });
+    server.broadcast({ type: 'signal', from: ANNA, by: { user: 'anna', role: 'reader' }, topic: 'ping', data: { at: 3 } });
     await settled();
     leave();
-    server.say({ type: 'signal', from: ANNA, topic: 'ping', data: null });
+    server.broadcast({ type: 'signal', from: ANNA, topic: 'ping', data: null });
     await settled();
     expect(heard.mock.calls).toEqual([[{ at: 3 }, ANNA, { user: 'anna', role: 'reader', canEdit: false }]]);
     store.signal('ping', { at: 4 });
-    expect(server.heard.at(-1)).toEqual({ type: 'signal', topic: 'ping', data: { at: 4 } });
+    expect(server.received.at(-1)).toEqual({ type: 'signal', topic: 'ping', data: { at: 4 } });
     expect(() => store.signal('ping', 'x'.repeat(20_000))).toThrow(/at most 16384 bytes/);
   });
 });
@@ -136,7 +136,7 @@ describe('the store', () => {
     await server.clock.advance(100_000);
     await settled();
     expect(seen).not.toHaveBeenCalled();
-    expect(server.heard.filter((message) => message.type === 'hello')).toHaveLength(1);
+    expect(server.received.filter((message) => message.type === 'hello')).toHaveLength(1);
     expect(store.status.connection).toBe('closed');
     expect(() => store.get('scene')).toThrow(/closed/);
   });

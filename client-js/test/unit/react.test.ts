@@ -107,7 +107,7 @@ describe('React', () => {
     const { values, element } = drawn(() => [useStatus().connection, useContract().hash, usePresence()] as const);
     await draw(element);
     await act(async () => {
-      server.say({ type: 'presence', peers: { [ANNA]: { at: 'a1' } }, users: {} });
+      server.broadcast({ type: 'presence', peers: { [ANNA]: { at: 'a1' } }, users: {} });
       await settled();
     });
     const [connection, hash, [peers]] = values.at(-1)!;

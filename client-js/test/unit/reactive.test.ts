@@ -124,7 +124,7 @@ describe.each(ENGINES)('subscriptions on $name', (engine) => {
     await settled();
     expect(calls.map(([value]) => value)).toEqual([5]);
     server.censor = (text) => text;
-    server.say({ type: 'rejected', id: sent.id, version: 3, code: 'forbidden', message: 'no', errors: [] });
+    server.broadcast({ type: 'rejected', id: sent.id, version: 3, code: 'forbidden', message: 'no', errors: [] });
     expect(await sent.confirmed).toMatchObject({ kind: 'rejected', rejection: { code: 'forbidden' } });
     expect(calls.at(-1)).toEqual([8, { origin: 'rebase', paths: ['annotation/a1/x'] }]);
     expect(rejected).toHaveBeenCalledOnce();

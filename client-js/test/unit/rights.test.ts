@@ -68,10 +68,10 @@ describe.each(ENGINES)('what a reader may edit, on $name', (engine) => {
     const { server, store } = await storeOf('rita');
     const seen: unknown[] = [];
     store.on('status', ({ edits }) => seen.push(edits));
-    server.say({ type: 'rights', role: 'reader', edits: ['comment'] });
+    server.broadcast({ type: 'rights', role: 'reader', edits: ['comment'] });
     await settled();
     expect([seen.at(-1), store.canWrite('comment/k')]).toEqual([['comment'], true]);
-    server.say({ type: 'rights', role: 'editor', edits: [] });
+    server.broadcast({ type: 'rights', role: 'editor', edits: [] });
     await settled();
     expect(store.canWrite('wall')).toBe(true);
   });
@@ -88,7 +88,7 @@ describe.each(ENGINES)('what a reader may edit, on $name', (engine) => {
     const [height, color] = [form.createField({ name: 'height' }), form.createField({ name: 'color', basePath: 'finish' })];
     for (const field of [height, color]) field.onMount();
     expect([height.pattern, color.pattern]).toEqual(['readOnly', 'editable']);
-    server.say({ type: 'rights', role: 'editor', edits: [] });
+    server.broadcast({ type: 'rights', role: 'editor', edits: [] });
     await settled();
     expect([height.pattern, color.pattern]).toEqual(['editable', 'editable']);
   });

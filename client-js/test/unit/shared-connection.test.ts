@@ -16,7 +16,7 @@ async function pass(here: Setting, ms: number): Promise<void> {
   await here.rest();
 }
 
-const presenceOf = ({ server }: Setting): unknown => server.heard.findLast(({ type }) => type === 'presence')?.['state'];
+const presenceOf = ({ server }: Setting): unknown => server.received.findLast(({ type }) => type === 'presence')?.['state'];
 
 describe('the windows of a user', () => {
   it('send and receive through one connection (S410)', async () => {
@@ -25,7 +25,7 @@ describe('the windows of a user', () => {
     here.server.commit([['u', 'annotation', ['a1'], { count: 7 }]]);
     await pass(here, 60_000);
     for (const { store } of windows) expect([store.get('annotation/a1'), store.status.connection]).toMatchObject([{ x: 3, count: 7 }, 'online']);
-    expect([here.server.connected.length, here.server.heard.filter(({ type }) => type === 'hello').length]).toEqual([1, 3]);
+    expect([here.server.connected.length, here.server.received.filter(({ type }) => type === 'hello').length]).toEqual([1, 3]);
   });
 
   it('end up with one connection if they open at the same time (S410)', async () => {
@@ -68,7 +68,7 @@ describe('the windows of a user', () => {
   it('all learn of changed rights (S412)', async () => {
     const [here, ...windows] = await threeWindows();
     here.server.welcomeMore = { role: 'reader' };
-    here.server.say({ type: 'rights', role: 'reader' });
+    here.server.broadcast({ type: 'rights', role: 'reader' });
     await pass(here, 1000);
     expect([windows.map(({ store }) => store.status.role), here.server.connected.length]).toEqual([['reader', 'reader', 'reader'], 1]);
   });
@@ -107,7 +107,7 @@ describe('the windows of a user', () => {
 
   it('see other users, but not each other (S413)', async () => {
     const [here, ...windows] = await threeWindows();
-    here.server.say({ type: 'presence', peers: { [ANNA]: 1, [here.server.connected[0]!]: 2 } });
+    here.server.broadcast({ type: 'presence', peers: { [ANNA]: 1, [here.server.connected[0]!]: 2 } });
     for (const { store } of [...windows, await here.open()]) expect([...store.presence.peers.keys()]).toEqual([ANNA]);
   });
 

@@ -94,7 +94,7 @@ describe.each(ENGINES)('a shared draft on $name', (engine) => {
     const { server, ben } = await two();
     const shown = showDrafts(ben);
     const says = async (by: object | undefined, ...changes: unknown[]): Promise<unknown[]> => {
-      server.say({ type: 'signal', from: 'c'.repeat(32), by, topic: 'sharelite draft', data: { draft: 1, changes } });
+      server.broadcast({ type: 'signal', from: 'c'.repeat(32), by, topic: 'sharelite draft', data: { draft: 1, changes } });
       await settled();
       return [ben.get(X), ben.get('annotation/a9/name'), shown.paths.size];
     };
@@ -116,11 +116,11 @@ describe.each(ENGINES)('a shared draft on $name', (engine) => {
     const draft = anna.draft();
     shareDraft(anna, draft);
     draft.set(X, 7);
-    server.say({ type: 'presence', peers: { [anna.status.client]: {} }, users: {} });
+    server.broadcast({ type: 'presence', peers: { [anna.status.client]: {} }, users: {} });
     await server.clock.advance(100);
     await settled();
     expect(ben.get(X)).toBe(7);
-    server.say({ type: 'presence', peers: { [anna.status.client]: null }, users: {} });
+    server.broadcast({ type: 'presence', peers: { [anna.status.client]: null }, users: {} });
     await settled();
     expect([ben.get(X), shown.paths.size]).toEqual([0, 0]);
   });

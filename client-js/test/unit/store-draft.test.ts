@@ -71,7 +71,7 @@ describe.each(ENGINES)('a draft on $name', (engine) => {
     draft.set('annotation/a1/x', 5);
     server.commit([['u', 'annotation', ['a1'], { x: 8, count: 2 }]]);
     await settled();
-    server.say({ type: 'reset', reason: 'the cursor is too old', snapshot: null });
+    server.broadcast({ type: 'reset', reason: 'the cursor is too old', snapshot: null });
     await settled();
     await settled();
     expect([store.get('annotation/a1/x'), store.get('annotation/a1/count'), seen.length]).toEqual([5, 2, 1]);

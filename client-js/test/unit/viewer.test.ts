@@ -258,7 +258,7 @@ describe('a viewer', () => {
     const store = await viewer.join({ progress: (bytes) => here.push(bytes) });
     expect(server.requests.filter((request) => request.endsWith('/db'))).toEqual([]);
     await settled();
-    expect(server.heard.find(({ type }) => type === 'hello')).toMatchObject({ cursor: version });
+    expect(server.received.find(({ type }) => type === 'hello')).toMatchObject({ cursor: version });
     expect(store.status).toMatchObject({ version: version + 1, connection: 'online' });
     expect(store.get('annotation/a1/x')).toBe(5);
     expect(here.at(-1)).toBe(publisher.newest.file.length);

@@ -54,7 +54,7 @@ describe('Vue', () => {
   it('shows presence and status until its scope ends (S72)', async () => {
     const { server, store, scope, setup } = await opened();
     const { status, presence, row } = setup(() => ({ status: useStatus(), presence: usePresence(), row: useRow<{ x: number }>('annotation/a1') }));
-    server.say({ type: 'presence', peers: { [ANNA]: { at: 1 } }, users: {} });
+    server.broadcast({ type: 'presence', peers: { [ANNA]: { at: 1 } }, users: {} });
     await settled();
     expect([status.value.connection, [...presence.peers.value.values()]]).toMatchObject(['online', [{ state: { at: 1 } }]]);
     scope.stop();

@@ -25,7 +25,7 @@ import { Past, Versions } from '../versions/Versions';
 import { Ended, reasonOf, Waiting } from './Waiting';
 import { wordsCell } from './words';
 
-const PATIENCE_MS = 400;
+const LOADING_DELAY_MS = 400;
 
 /** `downloading` never resolves if the project is read from the device. */
 export interface Opening { store: Promise<Opened>; downloading: Promise<void>; assets: Promise<Assets>; address: string }
@@ -58,14 +58,14 @@ export function App({ opening: first }: { opening: Opening }): ReactElement {
 }
 
 function Chrome(): ReactElement {
-  const { world, say } = useApp();
+  const { world, notify } = useApp();
   useEffect(() => {
     let here = true;
     // Without a GPU, the first frame blocks the page, so it is drawn after the panels. Labels follow later.
     world.stage.open();
-    drawn().then(() => (here ? world.annotations.openNames() : undefined)).catch((error: unknown) => { if (here) say(reason(error), 'problem'); });
+    drawn().then(() => (here ? world.annotations.openNames() : undefined)).catch((error: unknown) => { if (here) notify(reason(error), 'problem'); });
     return () => { here = false; };
-  }, [world, say]);
+  }, [world, notify]);
   const versions = useCell(versionsCell);
   const theme = useCell(themeCell);
   return (
@@ -92,21 +92,21 @@ async function start(host: HTMLElement, opening: Opening, toasts: ToastList, end
   prepared.catch(() => undefined); // the error surfaces when it is awaited below
   // Do not leave the page empty during a long download. But if the project is about to arrive, drawing a frame now
   // would only delay it.
-  const patience = setTimeout(() => void Promise.all([prepared, opening.downloading]).then(() => globe.stage.open(), () => undefined), PATIENCE_MS);
-  ends.push(() => clearTimeout(patience), () => globe.stage.dispose());
+  const delay = setTimeout(() => void Promise.all([prepared, opening.downloading]).then(() => globe.stage.open(), () => undefined), LOADING_DELAY_MS);
+  ends.push(() => clearTimeout(delay), () => globe.stage.dispose());
   // A canvas is not redrawn when a font arrives. If loading fails, the system font is used.
   const letters = document.fonts.load("13px 'Inter Variable'", 'Aāạ').catch(() => []);
   const { store, viewer, user, project } = await opening.store;
-  clearTimeout(patience);
-  const editing = new Editing(store, (error) => toasts.say(reason(error), 'problem'), !viewer);
+  clearTimeout(delay);
+  const editing = new Editing(store, (error) => toasts.notify(reason(error), 'problem'), !viewer);
   const people = new People(store, user);
   const world = new World(globe.stage, globe.ground, store, editing, people, themeCell);
   ends.push(() => people.close(), () => world.close(), askBeforeLeaving(editing));
   if (!viewer) {
     const shown = showDrafts(store);
-    ends.push(() => shown.stop(), takeDrops(editing, toasts.say));
+    ends.push(() => shown.stop(), takeDrops(editing, toasts.notify));
   }
-  ends.push(store.on('rejected', ({ rejection }) => toasts.say(wordsCell.get().rejected(rejection), 'problem')), expose(world));
+  ends.push(store.on('rejected', ({ rejection }) => toasts.notify(wordsCell.get().rejected(rejection), 'problem')), expose(world));
   const undo = viewer ? undefined : createUndoManager(store);
   if (undo) ends.push(() => undo.close());
   await Promise.all([letters, prepared]);
@@ -118,7 +118,7 @@ async function start(host: HTMLElement, opening: Opening, toasts: ToastList, end
   };
   const selection = selectTogether(world.selection, store, user);
   ends.push(() => selection.stop());
-  return { store, editing, people, world, selection, theme: themeCell, project, address: opening.address, ...(viewer && { viewer }), ...(undo && { history: undo }), joined, say: toasts.say };
+  return { store, editing, people, world, selection, theme: themeCell, project, address: opening.address, ...(viewer && { viewer }), ...(undo && { history: undo }), joined, notify: toasts.notify };
 }
 
 /** Resolves after the next frame. */

@@ -4,7 +4,7 @@ import type { UndoManager } from 'sharelite';
 import { commandsOf, dialogCell, keysOf } from './commands';
 import { usePanel, useReadOnly, useApp, type AppServices } from './context';
 import { ICONS, IconButton } from './IconButton';
-import { leftWords, tell } from './removing';
+import { leftWords, reportSkipped } from './removing';
 import { useWords, type Words } from './words';
 
 const STEPS: Record<string, readonly [number, number]> = { ArrowLeft: [-1, 0], ArrowRight: [1, 0], ArrowUp: [0, -1], ArrowDown: [0, 1] };
@@ -56,12 +56,12 @@ export function UndoButtons({ history }: { history: UndoManager }): ReactElement
   const panel = usePanel();
   const words = useWords();
   const readOnly = useReadOnly();
-  const [undo, redo] = useSyncExternalStore((told) => history.subscribe(told), () => `${history.canUndo},${history.canRedo}`).split(',');
-  useEffect(() => history.subscribe((late) => { if (late.length > 0) panel.say(leftWords(words, late), 'problem'); }), [history, panel, words]);
+  const [undo, redo] = useSyncExternalStore((listener) => history.subscribe(listener), () => `${history.canUndo},${history.canRedo}`).split(',');
+  useEffect(() => history.subscribe((late) => { if (late.length > 0) panel.notify(leftWords(words, late), 'problem'); }), [history, panel, words]);
   return (
     <span className="undo-buttons" role="group" aria-label={words.history}>
-      <IconButton label={words.undo} keys="Ctrl+Z" icon={ICONS.undo} disabled={readOnly || undo === 'false'} onClick={() => tell(panel, words, history.undo())} data-testid="undo" />
-      <IconButton label={words.redo} keys="Ctrl+Shift+Z" icon={ICONS.redo} disabled={readOnly || redo === 'false'} onClick={() => tell(panel, words, history.redo())} data-testid="redo" />
+      <IconButton label={words.undo} keys="Ctrl+Z" icon={ICONS.undo} disabled={readOnly || undo === 'false'} onClick={() => reportSkipped(panel, words, history.undo())} data-testid="undo" />
+      <IconButton label={words.redo} keys="Ctrl+Shift+Z" icon={ICONS.redo} disabled={readOnly || redo === 'false'} onClick={() => reportSkipped(panel, words, history.redo())} data-testid="redo" />
     </span>
   );
 }

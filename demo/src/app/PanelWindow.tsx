@@ -44,12 +44,12 @@ export function PanelWindow({ opening, address }: { opening: Promise<Opened>; ad
 }
 
 function internalsOf({ store, viewer, user }: Opened, address: string, toasts: ToastList): PanelServices {
-  const editing = new Editing(store, (error) => toasts.say(error instanceof Error ? error.message : String(error), 'problem'), !viewer);
+  const editing = new Editing(store, (error) => toasts.notify(error instanceof Error ? error.message : String(error), 'problem'), !viewer);
   const selection = followedSelection(store, user);
   editing.spread = (path) => selection.group.spread(path);
-  store.on('rejected', ({ rejection }) => toasts.say(wordsCell.get().rejected(rejection), 'problem'));
+  store.on('rejected', ({ rejection }) => toasts.notify(wordsCell.get().rejected(rejection), 'problem'));
   if (!viewer) showDrafts(store);
   const people = new People(store, user);
-  selection.selected.watch((selected) => people.say({ selected }));
-  return { store, editing, selection, people, address, ...(viewer ? { viewer } : { history: createUndoManager(store) }), say: toasts.say };
+  selection.selected.watch((selected) => people.publish({ selected }));
+  return { store, editing, selection, people, address, ...(viewer ? { viewer } : { history: createUndoManager(store) }), notify: toasts.notify };
 }

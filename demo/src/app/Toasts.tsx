@@ -5,7 +5,7 @@ import { Cell, useCell } from '../cell';
 export interface Action { label: string; act: () => void }
 export interface Toast { id: number; message: string; kind: 'info' | 'problem'; action?: Action | undefined }
 /** Returns a function that removes the message. Of the messages with an action, only the newest is shown. */
-export type Say = (message: string, kind?: Toast['kind'], action?: Action) => () => void;
+export type Notify = (message: string, kind?: Toast['kind'], action?: Action) => () => void;
 
 /** In milliseconds. Messages with an action stay longer, so that users can reach it, also with the keyboard. */
 const SHOWN_MS = 6000, WITH_ACTION_MS = 20_000, MOST = 4;
@@ -14,7 +14,7 @@ export class ToastList {
   readonly shown = new Cell<Toast[]>([]);
   private next = 1;
 
-  readonly say: Say = (message, kind = 'info', action) => {
+  readonly notify: Notify = (message, kind = 'info', action) => {
     const id = this.next++;
     const others = this.shown.get().filter((toast) => !action || !toast.action);
     this.shown.set([...others, { id, message, kind, action }].slice(-MOST));

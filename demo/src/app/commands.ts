@@ -4,7 +4,7 @@ import { saveFile } from '../saveFile';
 import { DARK, LIGHT } from '../scene/theme';
 import { authorization, signedIn } from '../signIn';
 import type { AppServices } from './context';
-import { remove, tell } from './removing';
+import { remove, reportSkipped } from './removing';
 import { reasonOf } from './Waiting';
 import { otherLanguage, type Words } from './words';
 
@@ -39,8 +39,8 @@ function edits(app: AppServices, words: Words, history: NonNullable<AppServices[
     ? [{ name: words.save, keys: 'Ctrl+S', anywhere: true, run: () => editing.save() }, { name: words.cancel, run: () => editing.cancel() }]
     : [{ name: words.editSession, keys: 'Ctrl+E', run: () => editing.begin() }];
   return [
-    { name: words.undo, keys: 'Ctrl+Z', run: () => tell(app, words, history.undo()) },
-    { name: words.redo, keys: 'Ctrl+Shift+Z', run: () => tell(app, words, history.redo()) },
+    { name: words.undo, keys: 'Ctrl+Z', run: () => reportSkipped(app, words, history.undo()) },
+    { name: words.redo, keys: 'Ctrl+Shift+Z', run: () => reportSkipped(app, words, history.redo()) },
     { name: words.addHere, run: () => addPlace(app, words) },
     ...session,
     { name: words.removeSelected, keys: 'Delete', run: () => remove(app, words, world.group.all()) },
@@ -66,7 +66,7 @@ function views(app: AppServices, words: Words): Command[] {
  * Downloads the scene as a SQLite file; the console offers other formats. Links cannot send a token, so the page
  * fetches the file if it has one.
  */
-export function download({ store, project, say }: AppServices, words: Words): void {
+export function download({ store, project, notify }: AppServices, words: Words): void {
   const address = `../v1/projects/${store.project}/export?format=db`;
   if (!signedIn()) return location.assign(address);
   const save = async (): Promise<void> => {
@@ -74,7 +74,7 @@ export function download({ store, project, say }: AppServices, words: Words): vo
     if (!answer.ok) throw new Error(words.files.status(answer.status));
     saveFile(await answer.blob(), `${project}.db`);
   };
-  save().catch((error: unknown) => say(reasonOf(error, words), 'problem'));
+  save().catch((error: unknown) => notify(reasonOf(error, words), 'problem'));
 }
 
 /** Adds an annotation in the middle of the view. */

@@ -9,7 +9,7 @@ import type { People } from '../scene/people';
 import type { Theme } from '../scene/theme';
 import type { World } from '../scene/world';
 import type { SharedSelection } from './selection';
-import type { Say } from './Toasts';
+import type { Notify } from './Toasts';
 
 /** What a panel needs, in the main window or in its own. */
 export interface PanelServices {
@@ -23,7 +23,7 @@ export interface PanelServices {
   /** Set in the read-only view. */
   viewer?: Viewer;
   people: People;
-  say: Say;
+  notify: Notify;
 }
 
 /** The main window, which also has the map. */

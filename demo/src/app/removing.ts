@@ -21,15 +21,15 @@ export function remove(panel: PanelServices, words: Words, rows: readonly string
 
 /** Shows a message with an undo button while this is the last step. After that, undo would revert another step. */
 export function offerUndo(panel: PanelServices, words: Words, message: string, tag: string): void {
-  const { history, say } = panel;
+  const { history, notify } = panel;
   if (!history) return;
-  const dismiss = say(message, 'info', { label: words.undo, act: () => tell(panel, words, history.undo()) });
+  const dismiss = notify(message, 'info', { label: words.undo, act: () => reportSkipped(panel, words, history.undo()) });
   const stop = history.subscribe(() => { if (history.undoTag !== tag) { dismiss(); stop(); } });
 }
 
 /** Shows what could not be undone, and why. */
-export function tell({ say }: PanelServices, words: Words, { left }: Undone): void {
-  if (left.length > 0) say(leftWords(words, left), 'problem');
+export function reportSkipped({ notify }: PanelServices, words: Words, { left }: Undone): void {
+  if (left.length > 0) notify(leftWords(words, left), 'problem');
 }
 
 export function leftWords(words: Words, left: readonly Left[]): string {

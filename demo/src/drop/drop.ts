@@ -1,6 +1,6 @@
 /** Imports dropped files: GeoJSON into this scene, a SQLite file as a new project. */
 import { newId } from 'sharelite';
-import type { Say } from '../app/Toasts';
+import type { Notify } from '../app/Toasts';
 import { wordsCell, type Words } from '../app/words';
 import type { Editing } from '../scene/editing';
 import { authorization } from '../signIn';
@@ -10,14 +10,14 @@ import { read, type Placed } from './geojson';
 const AT_ONCE = 500;
 
 /** Accepts dropped files until the returned function is called. */
-export function takeDrops(editing: Editing, say: Say): () => void {
+export function takeDrops(editing: Editing, notify: Notify): () => void {
   const stop = new AbortController();
   const on = (type: 'dragover' | 'drop', act: (event: DragEvent) => void): void => window.addEventListener(type, act, { signal: stop.signal });
   on('dragover', (event) => { if (hasFiles(event)) event.preventDefault(); });
   on('drop', (event) => {
     if (!hasFiles(event)) return;
     event.preventDefault();
-    for (const file of event.dataTransfer?.files ?? []) take(file, editing, say, stop.signal).catch((error: unknown) => say(words(error), 'problem'));
+    for (const file of event.dataTransfer?.files ?? []) take(file, editing, notify, stop.signal).catch((error: unknown) => notify(words(error), 'problem'));
   });
   return () => stop.abort();
 }
@@ -26,32 +26,32 @@ function hasFiles(event: DragEvent): boolean {
   return event.dataTransfer?.types.includes('Files') ?? false;
 }
 
-async function take(file: File, editing: Editing, say: Say, signal: AbortSignal): Promise<void> {
+async function take(file: File, editing: Editing, notify: Notify, signal: AbortSignal): Promise<void> {
   const imports = await consoleImports();
-  if (await imports.isDatabase(file)) return makeProject(file, imports, say, signal);
-  if (!/\.(geo)?json$/i.test(file.name)) throw new Error(said().unknown(file.name));
+  if (await imports.isDatabase(file)) return makeProject(file, imports, notify, signal);
+  if (!/\.(geo)?json$/i.test(file.name)) throw new Error(fileWords().unknown(file.name));
   const { rows, skipped } = read(await file.text(), file.name, newId);
   for (let start = 0; start < rows.length; start += AT_ONCE) {
     const some = rows.slice(start, start + AT_ONCE);
     if (!editing.transact((t) => some.forEach(({ list, value }) => t.insert<string>(list, value)))) return;
   }
-  say(said().read(file.name, counted(rows), skipped));
+  notify(fileWords().read(file.name, counted(rows), skipped));
 }
 
 const LISTS = ['annotation', 'route', 'area'] as const;
 
 function counted(rows: Placed[]): string {
   const lists = LISTS.map((list) => [list, rows.filter((row) => row.list === list).length] as const);
-  return lists.filter(([, count]) => count > 0).map(([list, count]) => said()[list](count)).join(said().and) || said().nothing;
+  return lists.filter(([, count]) => count > 0).map(([list, count]) => fileWords()[list](count)).join(fileWords().and) || fileWords().nothing;
 }
 
-async function makeProject(file: File, imports: Imports, say: Say, signal: AbortSignal): Promise<void> {
+async function makeProject(file: File, imports: Imports, notify: Notify, signal: AbortSignal): Promise<void> {
   const name = file.name.replace(/\.[^.]+$/, '') || file.name;
-  say(said().importing(file.name));
+  notify(fileWords().importing(file.name));
   const { report } = await imports.importFile(file, name, ask, () => undefined, signal);
   const tables = Object.keys(report.rows).length;
   const rows = Object.values(report.rows).reduce((sum, count) => sum + count, 0);
-  say(said().imported(name, tables, rows));
+  notify(fileWords().imported(name, tables, rows));
 }
 
 /** Time limit of a request in milliseconds. Uploading a part of a file may take long. */
@@ -67,13 +67,13 @@ async function ask(method: string, path: string, body?: unknown): Promise<Respon
     ...(body === undefined ? {} : { body: bytes ? body : JSON.stringify(body) }),
   });
   if (answer.ok) return answer;
-  const told = (await answer.json()) as { error?: { message?: string } };
-  throw Object.assign(new Error(told.error?.message ?? said().status(answer.status)), { status: answer.status });
+  const failure = (await answer.json()) as { error?: { message?: string } };
+  throw Object.assign(new Error(failure.error?.message ?? fileWords().status(answer.status)), { status: answer.status });
 }
 
 interface Imports {
   isDatabase(file: File): Promise<boolean>;
-  importFile(file: File, name: string, asking: typeof ask, tell: (progress: unknown) => void, signal: AbortSignal): Promise<{ report: { rows: Record<string, number> } }>;
+  importFile(file: File, name: string, asking: typeof ask, onProgress: (progress: unknown) => void, signal: AbortSignal): Promise<{ report: { rows: Record<string, number> } }>;
 }
 
 /** Loads the import module of the server's console. */
@@ -82,5 +82,5 @@ async function consoleImports(): Promise<Imports> {
   return (await import(/* @vite-ignore */ address)) as Imports;
 }
 
-const said = (): Words['files'] => wordsCell.get().files;
+const fileWords = (): Words['files'] => wordsCell.get().files;
 const words = (error: unknown): string => (error instanceof Error ? error.message : String(error));

@@ -85,8 +85,8 @@ export function FieldRow({ state, node, field, name, user, people, children }: R
 
 /** Another user who is at this field. */
 function Here({ person }: { person: Neighbour }): ReactElement {
-  const said = useWords().isHere(person.name);
-  return <b className="here" style={{ background: person.color }} title={said} role="img" aria-label={said} data-testid="here" data-name={person.name}>{person.name.slice(0, 1).toUpperCase()}</b>;
+  const label = useWords().isHere(person.name);
+  return <b className="here" style={{ background: person.color }} title={label} role="img" aria-label={label} data-testid="here" data-name={person.name}>{person.name.slice(0, 1).toUpperCase()}</b>;
 }
 
 /** Another user has changed the same property as this draft. Shows both values and lets the user choose. */

@@ -34,7 +34,7 @@ export function Panel(): ReactElement {
  * it arrives.
  */
 function Selected({ row, filter, setFilter }: { row: string; filter: Filter; setFilter: (filter: Filter) => void }): ReactElement {
-  const { selection, say, viewer } = usePanel();
+  const { selection, notify, viewer } = usePanel();
   const words = useWords();
   // In the read-only view, the row may still be loading, and is never deleted.
   const here = useRow(row) !== undefined || viewer !== undefined;
@@ -42,10 +42,10 @@ function Selected({ row, filter, setFilter }: { row: string; filter: Filter; set
   useEffect(() => {
     if (seen.current && !here) {
       selection.forget();
-      say(words.removed);
+      notify(words.removed);
     }
     seen.current = here;
-  }, [here, selection, say, words]);
+  }, [here, selection, notify, words]);
   if (!here) return <Nothing />;
   return (
     <aside className="panel right" data-testid="panel" data-row={row}>

@@ -58,8 +58,8 @@ export class GroupDrag {
 }
 
 export function moved(lon: number, lat: number): { lon: number; lat: number } {
-  return { lon: fine(wrapDegrees(lon)), lat: fine(Math.max(-89, Math.min(89, lat))) };
+  return { lon: roundDegrees(wrapDegrees(lon)), lat: roundDegrees(Math.max(-89, Math.min(89, lat))) };
 }
 
 /** Rounds to about a metre. */
-export const fine = (degrees: number): number => Math.round(degrees * 1e5) / 1e5;
+export const roundDegrees = (degrees: number): number => Math.round(degrees * 1e5) / 1e5;

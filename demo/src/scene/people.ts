@@ -28,7 +28,7 @@ export class People {
   readonly others = new Cell<Person[]>([]);
   /** How bound fields publish and read the focused field. */
   readonly presence: NonNullable<FieldOptions['presence']> = {
-    say: (path) => this.say({ field: path ?? undefined }),
+    announce: (path) => this.publish({ field: path ?? undefined }),
     field: (state) => fieldIn(state),
   };
   private readonly color: SharedValue<string>;
@@ -41,7 +41,7 @@ export class People {
     const id = `${BROWSER} ${name}`;
     this.color = createSharedValue(store, `color of ${name}`, colorOf(id));
     this.me = { client: store.status.client, id, name, color: this.color.get(), editing: false };
-    this.color.subscribe((color) => { this.say({ color }); this.meet(read(store.presence.peers)); });
+    this.color.subscribe((color) => { this.publish({ color }); this.meet(read(store.presence.peers)); });
     this.stop = store.presence.subscribe((peers) => this.meet(read(peers)));
     this.meet(read(store.presence.peers));
     this.send();
@@ -58,8 +58,8 @@ export class People {
     this.color.close();
   }
 
-  say(news: Partial<Pick<Person, 'at' | 'selected' | 'editing' | 'field' | 'color'>>): void {
-    Object.assign(this.me, news);
+  publish(update: Partial<Pick<Person, 'at' | 'selected' | 'editing' | 'field' | 'color'>>): void {
+    Object.assign(this.me, update);
     this.timer ??= setTimeout(() => this.send(), Math.max(0, EVERY_MS - (performance.now() - this.lastSent)));
   }
 

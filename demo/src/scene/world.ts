@@ -10,7 +10,7 @@ import { AnnotationLayer } from './annotationLayer';
 import { AreaLayer } from './areaLayer';
 import type { Editing } from './editing';
 import { flatten } from './fields';
-import { Group, GroupDrag, MOST, fine, moved } from './group';
+import { Group, GroupDrag, MOST, roundDegrees, moved } from './group';
 import { LayerTable } from './layerTable';
 import { groundLook } from './looks';
 import { Markers, type Mark } from './markers';
@@ -50,9 +50,9 @@ export class World implements Pointing {
     this.gestures = new Gestures(this.stage, this.stage.overlayCanvas, this);
     this.stops.push(
       store.subscribe('scene', () => this.showGround()), theme.watch(() => this.showGround()),
-      this.selected.watch((selected) => { people.say({ selected }); this.annotations.arrange(); }),
+      this.selected.watch((selected) => { people.publish({ selected }); this.annotations.arrange(); }),
       this.hovered.watch(() => this.stage.invalidate()), this.group.rows.watch(() => this.stage.invalidate()),
-      editing.session.watch((session) => people.say({ editing: session !== undefined })),
+      editing.session.watch((session) => people.publish({ editing: session !== undefined })),
     );
     editing.spread = (path) => this.group.spread(path);
     this.showGround();
@@ -92,7 +92,7 @@ export class World implements Pointing {
   // The hovered object.
 
   hover(x: number, y: number, place: Place | undefined): void {
-    this.people.say({ at: place });
+    this.people.publish({ at: place });
     if (this.grabbed) return;
     const path = this.pick(x, y, place);
     this.hovered.set(path && tableOf(path) !== 'area' ? { path, x, y } : undefined);
@@ -100,7 +100,7 @@ export class World implements Pointing {
   }
 
   leave(): void {
-    this.people.say({ at: undefined });
+    this.people.publish({ at: undefined });
     this.hovered.set(undefined);
   }
 
@@ -155,7 +155,7 @@ export class World implements Pointing {
       this.editing.hold();
     }
     if (grabbed.together) return this.dragTogether(grabbed.together, place);
-    const value = { lon: fine(place.lon), lat: fine(place.lat) };
+    const value = { lon: roundDegrees(place.lon), lat: roundDegrees(place.lat) };
     this.editing.set(tableOf(grabbed.path) === 'route' ? grabbed.path : `${grabbed.path}/position`, value);
   }
 

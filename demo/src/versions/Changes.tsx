@@ -9,14 +9,14 @@ import type { Line } from './lines';
 const MOST = 12, PROPERTIES = 3;
 
 export function Changes({ history, line }: { history: History; line: Line }): ReactElement {
-  const { say } = usePanel();
+  const { notify } = usePanel();
   const words = useWords();
   const [found, setFound] = useState<{ items: RowDifference[]; next?: number }>();
   useEffect(() => {
     let here = true;
-    history.diff(line.before, line.version, { limit: MOST }).then((page) => { if (here) setFound(page); }, (error: Error) => say(error.message, 'problem'));
+    history.diff(line.before, line.version, { limit: MOST }).then((page) => { if (here) setFound(page); }, (error: Error) => notify(error.message, 'problem'));
     return () => { here = false; };
-  }, [history, line.before, line.version, say]);
+  }, [history, line.before, line.version, notify]);
   return (
     <ul className="changes" data-testid="changes">
       {found?.items.map((row) => <Changed key={`${row.table} ${row.key.join()}`} row={row} />)}

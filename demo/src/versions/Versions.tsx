@@ -54,7 +54,7 @@ export function Versions(): ReactElement {
 }
 
 /** Reads the history again when there are new commits and the panel is visible. */
-function useLines(history: History, count: number, { say }: AppServices): { lines: Line[]; more: boolean; again: () => void } {
+function useLines(history: History, count: number, { notify }: AppServices): { lines: Line[]; more: boolean; again: () => void } {
   const { version } = useStatus();
   const [read, setRead] = useState<{ lines: Line[]; more: boolean }>({ lines: [], more: false });
   const [asked, ask] = useState(0);
@@ -63,21 +63,21 @@ function useLines(history: History, count: number, { say }: AppServices): { line
     const timer = setTimeout(() => {
       Promise.all([history.commits({ limit: count }), history.namedVersions()]).then(
         ([{ items, next }, namedVersions]) => { if (here) setRead({ lines: linesOf(items, namedVersions), more: next !== undefined }); },
-        (error: Error) => say(error.message, 'problem'));
+        (error: Error) => notify(error.message, 'problem'));
     }, read.lines.length > 0 ? AGAIN_MS : 0);
     return () => { here = false; clearTimeout(timer); };
-  }, [history, count, version, asked, say]);
+  }, [history, count, version, asked, notify]);
   return { ...read, again: () => ask(asked + 1) };
 }
 
 /** Names the version that is shown. */
 function Naming({ history, version, named }: { history: History; version: number | undefined; named: () => void }): ReactElement {
-  const { say } = useApp();
+  const { notify } = useApp();
   const words = useWords();
   const [name, setName] = useState('');
   const submit = (event: FormEvent): void => {
     event.preventDefault();
-    history.name(name, version).then(() => { setName(''); named(); }, (error: Error) => say(error.message, 'problem'));
+    history.name(name, version).then(() => { setName(''); named(); }, (error: Error) => notify(error.message, 'problem'));
   };
   return (
     <form className="panel-tools" onSubmit={submit}>
@@ -88,26 +88,26 @@ function Naming({ history, version, named }: { history: History; version: number
 }
 
 /** Shows a past version on the map; undefined returns to the current one. */
-async function look({ store, editing, say }: AppServices, history: History, version: number | undefined): Promise<void> {
+async function look({ store, editing, notify }: AppServices, history: History, version: number | undefined): Promise<void> {
   try {
     const next = version === undefined ? undefined : await lookBack(store, history, version);
     editing.looking.get()?.stop();
     editing.looking.set(next);
   } catch (error) {
-    say((error as Error).message, 'problem');
+    notify((error as Error).message, 'problem');
   }
 }
 
 /** A bar above the map while a past version is shown, with buttons to return or to restore it. */
 export function Past(): ReactElement | null {
   const app = useApp();
-  const { store, editing, project, say } = app;
+  const { store, editing, project, notify } = app;
   const words = useWords();
   const looking = useCell(editing.looking);
   const [busy, setBusy] = useState(false);
   if (!looking) return null;
   const history = createHistory({ project: store.project });
-  const failed = (error: Error): void => void say(error.message, 'problem');
+  const failed = (error: Error): void => void notify(error.message, 'problem');
   const { version } = looking;
   const leave = (): void => { looking.stop(); editing.looking.set(undefined); };
   const back = (): void => {
@@ -117,13 +117,13 @@ export function Past(): ReactElement | null {
       leave();
       const canUndo = changed && await app.history?.adopt(now);
       if (canUndo) offerUndo(app, words, words.wentBackTo(version), RESTORE);
-      else say(words.wentBackTo(version));
+      else notify(words.wentBackTo(version));
     };
     restore().catch(failed).finally(() => setBusy(false));
   };
   const copy = (): void => {
     const name = words.copyName(project, version);
-    history.fork(name, version).then((id) => say(words.copyMade(name), 'info', { label: words.openIt, act: () => void open(`?project=${id}`) }), failed);
+    history.fork(name, version).then((id) => notify(words.copyMade(name), 'info', { label: words.openIt, act: () => void open(`?project=${id}`) }), failed);
   };
   return (
     <div className="past" role="status" data-testid="past" data-version={version}>

@@ -34,7 +34,7 @@ function Taken({ viewer }: { viewer: Viewer }): ReactElement {
 }
 
 function Newer({ viewer }: { viewer: Viewer }): ReactElement | null {
-  const { say } = useApp();
+  const { notify } = useApp();
   const words = useWords();
   const [newer, setNewer] = useState(viewer.newer);
   const [busy, setBusy] = useState(false);
@@ -47,7 +47,7 @@ function Newer({ viewer }: { viewer: Viewer }): ReactElement | null {
   if (!newer) return null;
   const go = (): void => {
     setBusy(true);
-    viewer.refresh().catch((error: Error) => say(error.message, 'problem')).finally(() => { setBusy(false); setNewer(viewer.newer); });
+    viewer.refresh().catch((error: Error) => notify(error.message, 'problem')).finally(() => { setBusy(false); setNewer(viewer.newer); });
   };
   return <button type="button" className="bar-button" disabled={busy} onClick={go} data-testid="newer">{words.showVersion(newer.version.toLocaleString(words.language))}</button>;
 }
@@ -57,13 +57,13 @@ function Newer({ viewer }: { viewer: Viewer }): ReactElement | null {
  * version.
  */
 function Edit({ viewer }: { viewer: Viewer }): ReactElement {
-  const { say, joined } = useApp();
+  const { notify, joined } = useApp();
   const words = useWords();
   const [share, setShare] = useState<number>();
   const join = (): void => {
     setShare(0);
     viewer.join({ ...deviceAccess(), progress: (here, of) => setShare(Math.floor((here / of) * 100)) })
-      .then(joined, (error: Error) => { say(words.cannotEdit(error.message), 'problem'); setShare(undefined); });
+      .then(joined, (error: Error) => { notify(words.cannotEdit(error.message), 'problem'); setShare(undefined); });
   };
   return (
     <button type="button" className="bar-button" disabled={share !== undefined} onClick={join} title={words.editHint} data-testid="join">
