@@ -38,6 +38,9 @@ ReportProgress = Callable[[str, int, int], None]
 #: Rows per piece of work, small enough to keep all workers busy until the end.
 ROWS_PER_TASK = 50_000
 WORKERS = 2
+#: Smaller files are hashed without workers. On Windows and macOS, starting one takes longer than that work, and its
+#: processor time can count towards the limit of the import.
+PARALLEL_BYTES = 4 << 20
 
 
 class ImportedDatabase(Struct, frozen=True):
@@ -147,7 +150,7 @@ def _summed(path: Path, report_progress: ReportProgress) -> int:
     connection = _open_target(path)
     pieces = list(_pieces(connection, path))
     connection.close()
-    if len(pieces) <= 1 or (os.cpu_count() or 1) == 1:
+    if len(pieces) <= 1 or path.stat().st_size < PARALLEL_BYTES or (os.cpu_count() or 1) == 1:
         return sum(map(_sum, pieces)) % digests.MODULUS
     total = 0
     with multiprocessing.get_context(system.START_METHOD).Pool(WORKERS) as pool:

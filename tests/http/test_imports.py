@@ -5,12 +5,17 @@ from __future__ import annotations
 import json
 import sqlite3
 from collections.abc import Iterator
+from contextlib import closing
 from pathlib import Path
 from typing import Any
 
+import apsw
 import pytest
 
 from sharelite.config import Limits
+from sharelite.sync.digests import database_digest
+from sharelite.sync.stored_tables import read_tables
+from sharelite.transfer.import_database import PARALLEL_BYTES
 from tests.support.foreign_databases import SAMPLE, small
 from tests.support.import_export import imported, rejected, send, upload, wait_for_import
 from tests.support.server_thread import Serving, location
@@ -179,6 +184,18 @@ def test_a_damaged_base_file_is_not_used(tmp_path: Path, sample: bytes) -> None:
     with Serving(tmp_path / "data") as second:
         answer = second.http.get(f"/v1/projects/{project}/db")
         assert (answer.status_code, answer.json()["error"]["code"]) == (500, "damaged")
+
+
+def test_a_file_that_is_hashed_by_several_processes_has_the_right_digest(server: Serving, tmp_path: Path) -> None:  # J8
+    table = "CREATE TABLE {0}(id INTEGER PRIMARY KEY, content BLOB); INSERT INTO {0} VALUES (1, randomblob({1}));"
+    content = small(tmp_path / "large.db", table.format("a", PARALLEL_BYTES) + table.format("b", 10))
+
+    project = imported(server.http, content, "hashed")["project"]
+
+    (tmp_path / "hashed.db").write_bytes(server.http.get(f"/v1/projects/{project}/db").content)
+    with closing(apsw.Connection(str(tmp_path / "hashed.db"))) as connection:
+        stored = connection.execute('SELECT row_digest FROM "_sharelite" WHERE id = 1').get
+        assert int.from_bytes(stored) == database_digest(connection, read_tables(connection).values())
 
 
 def test_clients_load_the_project_and_not_the_imported_file(
