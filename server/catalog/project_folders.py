@@ -210,6 +210,9 @@ class ProjectFolders:
             raise NotFound("log of project", project) if apply_queue is None else FilesNotHere(project)
         if apply_queue is None:
             _check_version(databases, databases.version())  # else recovery would accept an empty log
+        elif first is None and databases.version() == 0:
+            # Lost in a power cut; it will be resent. Opening the files now would store an empty epoch for good.
+            raise FilesNotHere(project)
         self._files.make_folder(databases.data_path.parent)
         if project in self._accepted:
             self._accepted.discard(project)
@@ -218,8 +221,6 @@ class ProjectFolders:
         pipeline = self._new_pipeline(databases, "" if first is None else first.epoch, apply_queue)
         try:
             if apply_queue is not None:
-                if pipeline.position.version == 0 and first is None:  # lost in a power cut; it will be resent
-                    raise FilesNotHere(project)
                 pipeline.catch_up()
                 _check_version(databases, pipeline.position.version)
                 self._files.sync_folder(databases.data_path.parent)

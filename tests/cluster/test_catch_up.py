@@ -7,7 +7,7 @@ import hashlib
 import shutil
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import suppress
+from contextlib import closing, suppress
 from functools import partial
 from pathlib import Path
 from typing import Any
@@ -529,6 +529,8 @@ def test_files_emptied_by_a_power_loss_count_as_damaged_only_if_the_cluster_has_
         apply_queue.put(9, ProposedEntry(project, "e" * 32, b"t" * 16, 5, b"d" * 16, b"", 6, "commits", 6, b""))
         with pytest.raises(Damaged, match="contains no version"):
             folders.open(project, apply_queue)
+    with closing(files.log(tmp_path / "projects" / project / "log.db")) as log:
+        assert log.execute("SELECT epoch FROM identity").get == "e" * 32, "the first attempt did not know the epoch"
 
 
 @pytest.mark.parametrize("renames", range(4))
