@@ -124,6 +124,7 @@ def test_a_service_starts_at_boot_and_stops_on_request(tmp_path: Path) -> None: 
             wait_for(lambda: "The service has stopped." in log.read_text(), TIMEOUT)
             assert not is_ready() and "Traceback" not in log.read_text()
     finally:
-        wine("sc", "delete", "Sharelite")
+        # After `sc delete` and a power-off, Wine may still start the service at its next boot.
+        wine("reg", "delete", r"HKLM\System\CurrentControlSet\Services\Sharelite", "/f")
         power_off()
         session.communicate()
