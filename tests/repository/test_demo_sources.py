@@ -15,7 +15,8 @@ SOURCES = ROOT / "demo/src"
 GLUE = 30
 COMMENT = re.compile(r"/\*.*?\*/|(?<![:'\"])//[^\n]*", re.S)
 #: Text between tags, and text in attributes that users read or hear. The compass's `<b>N</b>` needs no translation.
-BETWEEN_TAGS = re.compile(r"[\w\"'}/]>\s*([^<>{}()=;]*[A-Za-z]{2}[^<>{}()=;]*)<(?=[/\w>])")
+#: `>, name: Type<` is a list of parameters.
+BETWEEN_TAGS = re.compile(r"[\w\"'}/]>(?!, \w+: )\s*([^<>{}()=;]*[A-Za-z]{2}[^<>{}()=;]*)<(?=[/\w>])")
 SPOKEN = re.compile(
     r"\b(?:title|aria-label|placeholder|alt|label)"
     r"=(?:\"([^\"]*[A-Za-z]{2}[^\"]*)\"|{`([^`]*[A-Za-z]{2}[^`]*)`})"
