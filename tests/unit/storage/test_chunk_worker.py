@@ -164,10 +164,10 @@ STANDALONE_SCRIPT = """
 import sys
 from pathlib import Path
 from sharelite.storage.snapshots.chunk_worker import ChunkWorker
-from tests.unit.storage.test_snapshots import Story
+from tests.unit.storage.test_snapshots import PublishingProject
 folder = Path(sys.argv[1])
 chunk_worker = ChunkWorker(folder / "chunks", idle=float(sys.argv[2]))
-here = Story(folder, chunk_maker=chunk_worker)
+here = PublishingProject(folder, chunk_maker=chunk_worker)
 here.write(0, 20)
 here.publish()
 print(chunk_worker.pid, flush=True)
