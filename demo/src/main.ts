@@ -5,9 +5,9 @@ import './style.css';
 
 /**
  * Building the page keeps the processor busy, so the project's file is requested first, but the page does not wait
- * longer than this. On later visits, the project is usually on the device.
+ * longer than this.
  */
-const TIMEOUT_MS = navigator.serviceWorker?.controller ? 0 : 150;
+const TIMEOUT_MS = 150;
 
 const address = new URLSearchParams(location.search);
 const project = projectIn(address);
