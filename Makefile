@@ -28,7 +28,7 @@ test: develop ## every test of every language, after linters and type checkers
 test-long: develop ## the long tests: fuzz, power cuts and kill rounds in full numbers
 	@.venv/bin/python scripts/test.py --long
 
-bench: develop ## one table of figures: gate and measured
+bench: develop ## run all benchmarks and compare the results with their gates
 	@.venv/bin/python -m bench
 
 clean:        ## forgets what was built and installed; data directories stay

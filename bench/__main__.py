@@ -1,8 +1,8 @@
-"""`make bench`: measures every figure and prints one table.
+"""`make bench`: runs all benchmarks and prints one table.
 
-    python -m bench [--runs N] [--seconds S] [--history N] [--full] [--write] [figure ...]
+    python -m bench [--runs N] [--seconds S] [--history N] [--full] [--write] [benchmark ...]
 
-Results replace those in bench/README.md if they were measured with the default thoroughness on a machine of normal
+Results replace those in bench/README.md if they were measured with the default options on a machine of normal
 speed, or with --write.
 """
 
@@ -14,7 +14,7 @@ import os
 import platform
 import sys
 import tempfile
-from collections.abc import Sequence
+from collections.abc import Iterable
 from pathlib import Path
 
 from rich.console import Console
@@ -48,46 +48,37 @@ from . import (
     tokens,
     viewer,
 )
+from .cpu_speed import MIN_SPEED, relative_speed
 from .figure import HEADINGS, Bench, Figure
-from .pace import USUAL, pace
 
-FIGURES = {
-    "sequential": sequential.measure,
-    "calls": calls.measure,
-    "throughput": throughput.measure,
-    "raft": raft.measure,
-    "cluster": cluster.measure,
-    "etcd": etcd.measure,
-    "sql": sql.measure,
-    "sql_http": sql_http.measure,
-    "driver": driver.measure,
-    "fairness": fairness.measure,
-    "fanout": fanout.measure,
-    "history": history.measure,
-    "search": search.measure,
-    "hocuspocus": hocuspocus.measure,
-    "snapshots": snapshots.measure,
-    "tokens": tokens.measure,
-    "idle": idle.measure,
-    "opening": opening.measure,
-    "projects": projects.measure,
-    "browser": browser.measure,
-    "import_export": import_export.measure,
-    "demo": demo.measure,
-    "device": device.measure,
-    "editor": editor.measure,
-    "size": size.measure,
-    "viewer": viewer.measure,
+#: The headings of bench/README.md, and the modules whose results are listed under them.
+SECTIONS = {
+    "Commits": (sequential, throughput, calls, fairness),
+    "Changefeed and connections": (fanout, idle, tokens),
+    "Projects": (opening, projects),
+    "SQL": (sql, sql_http),
+    "Python driver": (driver,),
+    "Search": (search,),
+    "Snapshots and history": (snapshots, history),
+    "Import and export": (import_export,),
+    "Cluster": (cluster, raft),
+    "Browser": (browser, size, demo, device, editor, viewer),
+    "Other systems": (etcd, hocuspocus),
+}
+BENCHMARKS = {
+    module.__name__.removeprefix("bench."): (section, module)
+    for section, modules in SECTIONS.items()
+    for module in modules
 }
 PAGE = Path(__file__).parent / "README.md"
-COLUMNS = (*HEADINGS, "on")
+COLUMNS = (*HEADINGS, "date")
 MARKERS = ("<!-- table -->\n", "<!-- end of table -->")
 
 
 def main() -> int:
     defaults = Bench(Path())
     options = argparse.ArgumentParser(prog="python -m bench", description="Runs Sharelite's benchmarks.")
-    options.add_argument("figures", nargs="*", metavar="figure", help=f"only these: {', '.join(FIGURES)}")
+    options.add_argument("benchmarks", nargs="*", metavar="benchmark", help=f"only these: {', '.join(BENCHMARKS)}")
     options.add_argument("--runs", type=int, default=defaults.runs)
     options.add_argument("--seconds", type=float, default=defaults.seconds, help="length of a throughput run")
     options.add_argument(
@@ -104,45 +95,55 @@ def main() -> int:
     args = options.parse_args()
     requested = (args.runs, args.seconds, args.history, args.projects, args.megabytes, args.full)
     with tempfile.TemporaryDirectory(prefix="sharelite-bench-") as folder:
-        bench, before = Bench(Path(folder), *requested), pace()
-        figures = [figure for name in args.figures or FIGURES for figure in measured(name, bench)]
-    speed = min(before, pace())
-    show(figures, speed)
-    thorough = requested[:-1] == (
+        bench, before = Bench(Path(folder), *requested), relative_speed()
+        results = run(args.benchmarks or BENCHMARKS, bench)
+    speed = min(before, relative_speed())
+    show(results, speed)
+    has_defaults = requested[:-1] == (
         defaults.runs,
         defaults.seconds,
         defaults.history,
         defaults.projects,
         defaults.megabytes,
     )
-    if args.write or (thorough and speed >= USUAL):
-        write(figures, speed)
-    return 1 if any(figure.verdict == "no" for figure in figures) else 0
+    if args.write or (has_defaults and speed >= MIN_SPEED):
+        write(results, speed)
+    return 1 if any(figure.verdict == "fail" for figures in results.values() for figure in figures) else 0
 
 
-def measured(name: str, bench: Bench) -> Sequence[Figure]:
-    print(f"measuring {name} ...", file=sys.stderr, flush=True)
-    return FIGURES[name](bench)
+def run(names: Iterable[str], bench: Bench) -> dict[str, list[Figure]]:
+    """Run these benchmarks. Returns their figures by section."""
+    results: dict[str, list[Figure]] = {}
+    for name in names:
+        print(f"measuring {name} ...", file=sys.stderr, flush=True)
+        section, module = BENCHMARKS[name]
+        results.setdefault(section, []).extend(module.measure(bench))
+    return results
 
 
-def show(figures: Sequence[Figure], speed: float) -> None:
-    table = Table(*HEADINGS, title=f"{machine()}, {speed:.2f} times as fast as usual")
-    for figure in figures:
-        table.add_row(*figure.row())
+def show(results: dict[str, list[Figure]], speed: float) -> None:
+    table = Table(*HEADINGS, title=f"{machine()}, CPU at {speed:.2f}x")
+    for section, figures in results.items():
+        table.add_section()
+        table.add_row(section, style="bold")
+        for figure in figures:
+            table.add_row(*figure.row())
     Console(width=None if sys.stdout.isatty() else 160).print(table)
 
 
-def write(figures: Sequence[Figure], speed: float) -> None:
-    """Replace the rows of the same name and unit in bench/README.md; append new ones."""
-    head, rest = PAGE.read_text().split(MARKERS[0])
-    tail = rest.split(MARKERS[1])[1]
-    rows = {row[:2]: row for line in rest.splitlines() if len(row := columns_of(line)) == len(COLUMNS)}
-    del rows[COLUMNS[:2]], rows["---", "---"]
-    when = f"{datetime.date.today()}{'' if speed >= USUAL else f', {speed:.1f} of the speed'}"
-    rows |= {(figure.name.strip(), figure.unit): (*figure.row(), when) for figure in figures}
-    lines = [f"| {' | '.join(row)} |" for row in (COLUMNS, ["---"] * len(COLUMNS), *rows.values())]
-    table = f"Measured on {machine()}.\n\n" + "\n".join(lines) + "\n\n"
-    PAGE.write_text(head + MARKERS[0] + table + MARKERS[1] + tail)
+def write(results: dict[str, list[Figure]], speed: float) -> None:
+    """Replace the rows with the same name and unit in bench/README.md; append new ones to their section."""
+    head, rest = PAGE.read_text("utf-8").split(MARKERS[0])
+    tables, tail = rest.split(MARKERS[1])
+    recorded = {title: lines for title, *lines in (part.splitlines() for part in tables.split("\n## ")[1:])}
+    date = f"{datetime.date.today()}{'' if speed >= MIN_SPEED else f', CPU at {speed:.1f}x'}"
+    text = f"Measured on {machine()}.\n\n"
+    for section in SECTIONS:
+        old = [columns_of(line) for line in recorded.get(section, ()) if line][2:]  # without the header
+        new = [(*figure.row(), date) for figure in results.get(section, ())]
+        rows = (COLUMNS, ["---"] * len(COLUMNS), *{row[:2]: row for row in old + new}.values())
+        text += f"## {section}\n\n" + "".join(f"| {' | '.join(row)} |\n" for row in rows) + "\n"
+    PAGE.write_text(head + MARKERS[0] + text + MARKERS[1] + tail, "utf-8")
 
 
 def columns_of(line: str) -> tuple[str, ...]:

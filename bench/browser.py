@@ -80,6 +80,6 @@ def engine_figures(bench: Bench, browser: Browser, server: RunningServer, projec
     edits, served = (tuple(quantile(run[name], 0.5) for run in runs) for name in ("edit", "served"))
     return [
         Figure(f"{engine}: one-property edit, 300 subscribers, p50", "ms", edits, at_most=1),
-        Figure(f"{engine}: 500 subscriptions decided and served, p50", "ms", served, at_most=5),
-        Figure(f"{engine}: project of {NODES:,} rows open", "ms", tuple(run["open"] for run in runs)),
+        Figure(f"{engine}: one-property edit, 500 row and query subscriptions, p50", "ms", served, at_most=5),
+        Figure(f"{engine}: open a project with {NODES:,} rows", "ms", tuple(run["open"] for run in runs)),
     ]

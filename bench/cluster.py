@@ -28,12 +28,12 @@ from .throughput import load, open_writers
 PROJECTS, IN_FLIGHT = 20, 3
 WRITES = PROJECTS * IN_FLIGHT
 FAILOVERS = 10
-AWAY_SECONDS, PER_SECOND = 20.0, 200
-JOINING_MB, JOINING_MB_FULL, IN_ONE_PROJECT_MB = 200, 1000, 20
+OFFLINE_SECONDS, PER_SECOND = 20.0, 200
+JOINING_MB, JOINING_MB_FULL, PROJECT_MB = 200, 1000, 20
 #: Seconds after a load in which each node publishes its snapshots.
-SNAPSHOT_TAKEN_SECONDS, IDLE_SECONDS = 30.0, 10.0
+SNAPSHOT_SECONDS, IDLE_SECONDS = 30.0, 10.0
 JOINING_SECONDS = 900.0
-ALONE_SECONDS = 20.0
+BASELINE_SECONDS = 20.0
 ATTEMPTS = 100
 PAUSE, POLL_SECONDS = 0.005, 0.05
 
@@ -41,88 +41,88 @@ PAUSE, POLL_SECONDS = 0.005, 0.05
 def measure(bench: Bench) -> list[Figure]:
     folder = bench.data()
     folder.mkdir()
-    with cluster_processes(folder) as cluster, RunningServer(bench.data()) as alone:
+    with cluster_processes(folder) as cluster, RunningServer(bench.data()) as baseline:
         return [
-            *sequences(bench, cluster, alone),
-            *throughputs(bench, cluster, alone),
-            *recovery(cluster),
-            *joining(cluster, JOINING_MB_FULL if bench.full else JOINING_MB),
+            *latency_figures(bench, cluster, baseline),
+            *throughput_figures(bench, cluster, baseline),
+            *recovery_figures(cluster),
+            *join_figures(cluster, JOINING_MB_FULL if bench.full else JOINING_MB),
         ]
 
 
-def sequences(bench: Bench, cluster: ClusterProcesses, alone: RunningServer) -> list[Figure]:
+def latency_figures(bench: Bench, cluster: ClusterProcesses, baseline: RunningServer) -> list[Figure]:
     leader = cluster.leader()
-    project, other = common.project(leader, "sequence"), common.project(alone, "sequence")
+    project, other = common.project(leader, "sequence"), common.project(baseline, "sequence")
     follower = follower_with(cluster, project)
-    here, there, single = [], [], []
+    at_leader, at_follower, single = [], [], []
     for _ in range(bench.runs):
-        here.append(latencies(leader, project))
-        there.append(latencies(follower, project))
-        single.append(latencies(alone, other))
+        at_leader.append(latencies(leader, project))
+        at_follower.append(latencies(follower, project))
+        single.append(latencies(baseline, other))
     return [
-        Figure("cluster: one client in sequence at the leader, p50", "ms", medians(here, 0.5), at_most=3),
-        Figure("cluster: one client in sequence at the leader, p99", "ms", medians(here, 0.99), at_most=20),
-        Figure("cluster: one client in sequence through a follower, p50", "ms", medians(there, 0.5), at_most=5),
-        Figure("cluster: (one node alone, at the same time, p50)", "ms", medians(single, 0.5)),
+        Figure("commit latency at the leader, p50", "ms", medians(at_leader, 0.5), at_most=3),
+        Figure("commit latency at the leader, p99", "ms", medians(at_leader, 0.99), at_most=20),
+        Figure("commit latency through a follower, p50", "ms", medians(at_follower, 0.5), at_most=5),
+        Figure("commit latency, single-server baseline, p50", "ms", medians(single, 0.5)),
     ]
 
 
-def throughputs(bench: Bench, cluster: ClusterProcesses, alone: RunningServer) -> list[Figure]:
+def throughput_figures(bench: Bench, cluster: ClusterProcesses, baseline: RunningServer) -> list[Figure]:
     leader = cluster.leader()
-    project, other = common.project(leader, "throughput"), common.project(alone, "throughput")
+    project, other = common.project(leader, "throughput"), common.project(baseline, "throughput")
     several = [common.project(leader, f"throughput {number}") for number in range(PROJECTS)]
     one, cost, single, many = [], [], [], []
     for _ in range(bench.runs):
-        before = busy(cluster)
+        before = cluster_seconds(cluster)
         one.append(uvloop.run(load(leader, project, bench.seconds))[0])
-        cost.append((busy(cluster) - before) / (one[-1] * bench.seconds) * 1e6)
-        many.append(uvloop.run(spread(leader, several, bench.seconds)))
-        single.append(uvloop.run(load(alone, other, bench.seconds))[0])
+        cost.append((cluster_seconds(cluster) - before) / (one[-1] * bench.seconds) * 1e6)
+        many.append(uvloop.run(load_projects(leader, several, bench.seconds)))
+        single.append(uvloop.run(load(baseline, other, bench.seconds))[0])
     return [
-        Figure("cluster: 64 in flight, one project", "commits/s", tuple(one), at_least=2500),
-        Figure(f"cluster: {WRITES} in flight over {PROJECTS} projects", "commits/s", tuple(many), at_least=2000),
-        Figure("cluster: (one node alone, at the same time, 64 in flight)", "commits/s", tuple(single)),
-        Figure("cluster: (processor time of all six processes for one commit)", "us", tuple(cost)),
+        Figure("throughput, 64 in flight, one project", "commits/s", tuple(one), at_least=2500),
+        Figure(f"throughput, {WRITES} in flight, {PROJECTS} projects", "commits/s", tuple(many), at_least=2000),
+        Figure("throughput, 64 in flight, single-server baseline", "commits/s", tuple(single)),
+        Figure("CPU time per commit, all six processes", "µs", tuple(cost)),
     ]
 
 
-def recovery(cluster: ClusterProcesses) -> list[Figure]:
+def recovery_figures(cluster: ClusterProcesses) -> list[Figure]:
     wait_until_settled(cluster)
-    time.sleep(SNAPSHOT_TAKEN_SECONDS)
+    time.sleep(SNAPSHOT_SECONDS)
     idle = idle_share(cluster)
-    project = common.project(cluster.leader(), "troubles")
-    lost = [failover(cluster, project) for _ in range(FAILOVERS)]
+    project = common.project(cluster.leader(), "recovery")
+    failovers = [failover_seconds(cluster, project) for _ in range(FAILOVERS)]
     wait_until_settled(cluster)
-    away = absence(cluster, project)
+    catch_up = catch_up_seconds(cluster, project)
     return [
-        Figure("cluster: idle node, the busiest of three", "% of a core", (idle,), at_most=3),
-        Figure("cluster: first commit after kill -9 of the leader, p95 of 10", "s", (quantile(lost, 0.95),), at_most=2),
-        Figure("cluster: start of a node that missed 20 s of 200 writes/s, until level", "s", (away,), at_most=5),
+        Figure("idle CPU usage, busiest node", "% of a core", (idle,), at_most=3),
+        Figure("failover time after kill -9 of the leader, p95 of 10", "s", (quantile(failovers, 0.95),), at_most=2),
+        Figure("restart and catch-up after 20 s offline at 200 commits/s", "s", (catch_up,), at_most=5),
     ]
 
 
-def joining(cluster: ClusterProcesses, megabytes: int) -> list[Figure]:
+def join_figures(cluster: ClusterProcesses, megabytes: int) -> list[Figure]:
     """An empty node joins while others write."""
     leader = cluster.leader()
     project = common.project(leader, "joining")
-    for number in range(megabytes // IN_ONE_PROJECT_MB):
-        fill(leader, f"full {number}", IN_ONE_PROJECT_MB)
+    for number in range(megabytes // PROJECT_MB):
+        fill(leader, f"full {number}", PROJECT_MB)
     wait_until_settled(cluster)
-    with SteadyWriter(leader, project).writing() as alone:
-        time.sleep(ALONE_SECONDS)
+    with SteadyWriter(leader, project).writing() as baseline:
+        time.sleep(BASELINE_SECONDS)
     with SteadyWriter(leader, project).writing() as steady:
         started = time.perf_counter()
         cluster.addresses["d"] = node_address()
         cluster.nodes["d"] = cluster.made("d", joins=True)
         cluster["d"].begin()
         cluster["d"].wait(JOINING_SECONDS)
-        level(leader, cluster["d"], project)
+        wait_for_catch_up(leader, cluster["d"], project)
         took = time.perf_counter() - started
-    name = f"cluster: a node joins that lacks {megabytes:,} MB"
+    name = f"new node fetches {megabytes:,} MB"
     return [
-        Figure("cluster: (the same commits before it joins, p99)", "ms", (quantile(alone.latencies, 0.99) * 1000,)),
-        Figure(f"{name}, commits meanwhile, p99", "ms", (quantile(steady.latencies, 0.99) * 1000,), at_most=250),
-        Figure(f"{name} (until level)", "s", (took,)),
+        Figure("commit latency before a node joins, p99", "ms", (quantile(baseline.latencies, 0.99) * 1000,)),
+        Figure(f"{name}: commit latency, p99", "ms", (quantile(steady.latencies, 0.99) * 1000,), at_most=250),
+        Figure(f"{name}: catch-up time", "s", (took,)),
     ]
 
 
@@ -133,7 +133,7 @@ def follower_with(cluster: ClusterProcesses, project: str) -> NodeProcess:
     return follower
 
 
-async def spread(server: NodeProcess, projects: Sequence[str], seconds: float) -> float:
+async def load_projects(server: NodeProcess, projects: Sequence[str], seconds: float) -> float:
     """Commits per second, spread over several projects."""
     first = time.time_ns() % 2**40
     writers = [(await open_writers(server, project, 1, first))[0] for project in projects]
@@ -147,7 +147,7 @@ async def spread(server: NodeProcess, projects: Sequence[str], seconds: float) -
     return sum(writer.done for writer in writers) / elapsed
 
 
-def busy(cluster: ClusterProcesses) -> float:
+def cluster_seconds(cluster: ClusterProcesses) -> float:
     """Processor seconds of all nodes."""
     return sum(node_seconds(node) for node in cluster.running())
 
@@ -163,7 +163,7 @@ def idle_share(cluster: ClusterProcesses) -> float:
     return max(node_seconds(node) - before[node.name] for node in cluster.running()) / IDLE_SECONDS * 100
 
 
-def failover(cluster: ClusterProcesses, project: str) -> float:
+def failover_seconds(cluster: ClusterProcesses, project: str) -> float:
     """Seconds from the crash of the leader until another node acknowledges a write. Restarts the crashed node."""
     leader = cluster.leader()
     other = follower_with(cluster, project)
@@ -178,19 +178,19 @@ def failover(cluster: ClusterProcesses, project: str) -> float:
     return took
 
 
-def absence(cluster: ClusterProcesses, project: str) -> float:
-    """Seconds from the start of a node that was away until it has everything acknowledged before its start."""
+def catch_up_seconds(cluster: ClusterProcesses, project: str) -> float:
+    """Seconds from the start of a node that was offline until it has everything acknowledged before its start."""
     leader, follower = cluster.leader(), follower_with(cluster, project)
     with SteadyWriter(leader, project).writing():
         follower.kill()
-        time.sleep(AWAY_SECONDS)
+        time.sleep(OFFLINE_SECONDS)
         started = time.perf_counter()
         follower.start()
-        level(leader, follower, project)
+        wait_for_catch_up(leader, follower, project)
         return time.perf_counter() - started
 
 
-def level(leader: NodeProcess, node: NodeProcess, project: str) -> None:
+def wait_for_catch_up(leader: NodeProcess, node: NodeProcess, project: str) -> None:
     """Wait until a node has the leader's current version."""
     target, deadline = version(leader, project), time.monotonic() + TIMEOUT
     while version(node, project) < target:
@@ -220,7 +220,7 @@ def fill(leader: NodeProcess, name: str, megabytes: int) -> None:
 
 
 class SteadyWriter(threading.Thread):
-    """A writer with a steady pace. `latencies`: seconds from sending to the commit."""
+    """Writes at a constant rate. `latencies`: seconds from sending to the commit."""
 
     def __init__(self, node: NodeProcess, project: str) -> None:
         super().__init__(name="steady")

@@ -82,9 +82,9 @@ WORKLOADS: dict[str, Workload] = {
     "mutation-64-in-flight": mutations(64, 8),
     "select": over_websocket(lambda ws: sql.ask(ws, "sql", READ)),
     "select-http": over_http(lambda: READ),
-    "insert": over_websocket(lambda ws: sql.ask(ws, "sql", sql.inserted("w", next(numbers)))),
-    "insert-http": over_http(lambda: sql.inserted("h", next(numbers))),
-    "insert-1000-rows": over_websocket(lambda ws: sql.ask(ws, "sql", sql.rows_of(f"{next(numbers)}.", 1000)), 2),
+    "insert": over_websocket(lambda ws: sql.ask(ws, "sql", sql.insert_body("w", next(numbers)))),
+    "insert-http": over_http(lambda: sql.insert_body("h", next(numbers))),
+    "insert-1000-rows": over_websocket(lambda ws: sql.ask(ws, "sql", sql.bulk_body(f"{next(numbers)}.", 1000)), 2),
     "transaction": over_websocket(lambda ws: sql.transaction(ws, next(numbers)), 40),
     "range": ranges,
 }
@@ -120,7 +120,7 @@ def main() -> None:
             ]
             low, ratio, high = statistics.quantiles([after / before for before, after in rounds])
             medians = [f"{statistics.median(times):,.0f}" for times in zip(*rounds, strict=True)]
-            table.add_row(name, *medians, f"{ratio:.2f}", f"{low:.2f} .. {high:.2f}")
+            table.add_row(name, *medians, f"{ratio:.2f}", f"{low:.2f} to {high:.2f}")
     Console().print(table)
 
 

@@ -60,7 +60,7 @@ def measure(bench: Bench) -> list[Figure]:
     return [
         Figure(f"demo: all {PLACES:,} points drawn and online", "ms", whole, at_most=2000),
         Figure("demo: first paint", "ms", painted),
-        Figure("demo: the engine has come", "ms", engine),
+        Figure("demo: SQLite engine downloaded", "ms", engine),
         Figure("demo: points drawn, second visit", "ms", tuple(second["drawn"] for _, second in runs)),
         Figure("demo: second visit / first visit", "", tuple(again["drawn"] / first["drawn"] for first, again in runs)),
         Figure(

@@ -20,12 +20,12 @@ FRAME_MS = 1000 / 60
 #: By the key in the results of a run: name, unit and gate.
 FIGURES = {
     "first": ("first edit after opening", "ms", None),
-    "first / later": ("first edit / a later one", "times", 2),
-    "alone": ("slider, main thread per update, one window in memory", "ms", None),
-    "shared / alone": ("slider, three windows / one window in memory", "times", 1),
-    "behind": ("slider, other windows behind, p95", "frames", 2),
-    "frozen": ("edit confirmed after the leader was frozen", "s", 3),
-    "killed": ("edit confirmed after the leader was killed", "s", 0.5),
+    "first / later": ("first edit, relative to later edits", "x baseline", 2),
+    "alone": ("slider, main-thread time per update, one in-memory window", "ms", None),
+    "shared / alone": ("slider, three windows, relative to one in-memory window", "x baseline", 1),
+    "behind": ("slider, lag of the other windows, p95", "frames", 2),
+    "frozen": ("failover time after the leader window freezes", "s", 3),
+    "killed": ("failover time after the leader window is killed", "s", 0.5),
 }
 
 

@@ -23,7 +23,7 @@ from .sql import INSERT, ROWS, WRITERS
 
 STATEMENTS = 500
 #: Inserts of all writers together.
-AT_ONCE = 6_000
+CONCURRENT_INSERTS = 6_000
 READ = "SELECT * FROM item WHERE id = ?"
 ALL = "SELECT id, c0, c1, c2, c3 FROM item LIMIT ?"
 #: Seconds, for a busy server.
@@ -36,17 +36,17 @@ def measure(bench: Bench) -> list[Figure]:
 
     def pair(name: str, unit: str, which: str, **gate: float) -> list[Figure]:
         return [
-            Figure(f"driver: {name}", unit, tuple(each[which] for each in ours), **gate),
-            Figure(f"driver:   the same with sqlite3: {name}", unit, tuple(each[which] for each in theirs)),
+            Figure(name, unit, tuple(each[which] for each in ours), **gate),
+            Figure(f"sqlite3 baseline: {name}", unit, tuple(each[which] for each in theirs)),
         ]
 
     return [
-        *pair("one read, p50", "ms", "read", at_most=2.0),
-        *pair("one insert, p50", "ms", "write", at_most=3.0),
-        *pair("one transaction of read, insert, commit, p50", "ms", "transaction"),
+        *pair("read latency, p50", "ms", "read", at_most=2.0),
+        *pair("insert latency, p50", "ms", "write", at_most=3.0),
+        *pair("transaction latency (read, insert, commit), p50", "ms", "transaction"),
         *pair("executemany of 100,000 rows of 5 columns", "rows/s", "many", at_least=25_000),
         *pair("fetchall of 100,000 rows of 5 columns", "rows/s", "rows", at_least=200_000),
-        *pair("inserts over 32 connections of 32 threads", "inserts/s", "at once"),
+        *pair("inserts from 32 threads, one connection each", "inserts/s", "at once"),
     ]
 
 
@@ -59,7 +59,7 @@ def run(bench: Bench) -> dict[str, float]:
 def run_sqlite3(bench: Bench) -> dict[str, float]:
     folder = bench.data()
     folder.mkdir()
-    path = folder / "beside.db"
+    path = folder / "baseline.db"
     with closing(plain(path)) as created:
         columns = ", ".join(f"c{n} INTEGER" for n in range(9))
         created.execute(f"CREATE TABLE item(id TEXT NOT NULL PRIMARY KEY, {columns}) STRICT")
@@ -85,7 +85,7 @@ def measure_with(connect: Callable[[], Any]) -> dict[str, float]:
         rows = [row("m", number) for number in range(ROWS)]
         found["many"] = ROWS / seconds(lambda: bulk(one, rows))
         found["rows"] = ROWS / seconds(lambda: one.execute(ALL, (ROWS,)).fetchall())
-    found["at once"] = AT_ONCE / concurrent_inserts(connect)
+    found["at once"] = CONCURRENT_INSERTS / concurrent_inserts(connect)
     return found
 
 
@@ -110,7 +110,7 @@ def concurrent_inserts(connect: Callable[[], Any]) -> float:
     connections = [connect() for _ in range(WRITERS)]
 
     def write(place: int) -> None:
-        for number in range(AT_ONCE // WRITERS):
+        for number in range(CONCURRENT_INSERTS // WRITERS):
             connections[place].execute(INSERT, row(f"c{place}.", number))
 
     with ThreadPoolExecutor(WRITERS) as pool:

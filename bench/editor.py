@@ -28,7 +28,7 @@ BATCH = 2_500
 PROPERTIES = 110
 #: Text properties of the forms that are typed into.
 FORMS = (100, 500)
-PEOPLE = 100
+USERS = 100
 RATE = 30
 SECONDS = 6
 
@@ -56,7 +56,7 @@ def measure(bench: Bench) -> list[Figure]:
     with RunningServer(bench.data()) as server, sync_playwright() as playwright:
         project = items(server)
         browser = playwright.chromium.launch(executable_path=path, args=list(FLAGS))
-        figures = [figure for engine in ENGINES for figure in edited(bench, browser, server, project, engine)]
+        figures = [figure for engine in ENGINES for figure in engine_figures(bench, browser, server, project, engine)]
         figures += cursors(bench, browser, server, project)
         browser.close()
     return figures
@@ -73,7 +73,7 @@ def items(server: RunningServer) -> str:
     return project
 
 
-def edited(bench: Bench, browser: Browser, server: RunningServer, project: str, engine: str) -> list[Figure]:
+def engine_figures(bench: Bench, browser: Browser, server: RunningServer, project: str, engine: str) -> list[Figure]:
     runs = [run(browser, server, EDITOR, [project, engine, ROWS, list(FORMS)]) for _ in range(bench.runs)]
 
     def each(*names: str) -> tuple[float, ...]:
@@ -83,13 +83,13 @@ def edited(bench: Bench, browser: Browser, server: RunningServer, project: str, 
     return [
         Figure(f"{what}, p50", "ms", each("slider", "p50"), at_most=2),
         Figure(f"{what}, p99", "ms", each("slider", "p99"), at_most=8),
-        Figure(f"{engine}: messages to the server in 300 updates", "", each("silent"), at_most=0),
-        Figure(f"{engine}: commits of 300 updates and a save", "", each("commits"), at_most=1, at_least=1),
+        Figure(f"{engine}: messages sent during 300 draft updates", "", each("silent"), at_most=0),
+        Figure(f"{engine}: commits after saving that draft", "", each("commits"), at_most=1, at_least=1),
         Figure(f"{engine}: properties in that commit", "", each("properties"), at_most=1, at_least=1),
-        Figure(f"{engine}: rebase of 50 pending over 100 remote, p50", "ms", each("rebase", "p50"), at_most=5),
+        Figure(f"{engine}: rebase 50 pending edits on 100 remote commits, p50", "ms", each("rebase", "p50"), at_most=5),
         *(
             Figure(
-                f"{engine}: keystroke to 3 panels of a form of {count} properties, p99",
+                f"{engine}: keystroke latency, 3 panels with {count} properties, p99",
                 "ms",
                 tuple(run["forms"][str(count)]["p99"] for run in runs),
                 at_most=16,
@@ -116,20 +116,20 @@ def cursors(bench: Bench, browser: Browser, server: RunningServer, project: str)
         time.sleep(1)
         runs.append(run(browser, server, CURSORS, [project, SECONDS]))
         others.join()
-    what = f"{PEOPLE} people's cursors at {RATE} Hz"
+    what = f"presence, {USERS} cursors at {RATE} Hz"
     return [
-        Figure(f"{what}, as one page hears them, p95", "ms", tuple(run["p95"] for run in runs), at_most=50),
-        Figure(f"{what}: people seen", "", tuple(run["people"] for run in runs), at_least=PEOPLE - 1),
-        Figure(f"{what}: versions written", "", tuple(run["written"] for run in runs), at_most=0),
+        Figure(f"{what}: latency, p95", "ms", tuple(run["p95"] for run in runs), at_most=50),
+        Figure(f"{what}: users seen", "", tuple(run["people"] for run in runs), at_least=USERS - 1),
+        Figure(f"{what}: commits", "", tuple(run["written"] for run in runs), at_most=0),
     ]
 
 
 async def move(port: int, project: str, seconds: float) -> None:
-    wires = [await connect(port, project, new_client()) for _ in range(PEOPLE - 1)]
+    wires = [await connect(port, project, new_client()) for _ in range(USERS - 1)]
     for wire in wires:
         wire.on_message = lambda _: None
     end = time.monotonic() + seconds
-    await asyncio.gather(*(wander(wire, end, at / PEOPLE) for at, wire in enumerate(wires)))
+    await asyncio.gather(*(wander(wire, end, at / USERS) for at, wire in enumerate(wires)))
     for wire in wires:
         wire.hang_up()
 

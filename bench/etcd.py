@@ -25,7 +25,7 @@ TIMEOUT = 30.0
 VALUE = b"x" * 100
 
 DATA, HEADERS, SETTINGS, PING, WINDOW = 0, 1, 4, 6, 8
-ENDS, ACKNOWLEDGES, WHOLE = 1, 1, 4
+END_STREAM, ACK, END_HEADERS = 1, 1, 4
 
 
 def measure(bench: Bench) -> list[Figure]:
@@ -34,14 +34,14 @@ def measure(bench: Bench) -> list[Figure]:
     if program is None:
         return []
     with nodes(program, bench.data()) as ports:
-        calls = leader(ports)
-        sequence = [latencies(calls) for _ in range(bench.runs)]
-        together = tuple(throughput(calls, bench.seconds) for _ in range(bench.runs))
-    name = "peer: etcd, 3 nodes"
+        client = leader(ports)
+        sequence = [latencies(client) for _ in range(bench.runs)]
+        together = tuple(throughput(client, bench.seconds) for _ in range(bench.runs))
+    name = "etcd, 3 nodes"
     return [
-        Figure(f"{name}, one client in sequence, p50", "ms", tuple(quantile(run, 0.5) for run in sequence)),
-        Figure(f"{name}, one client in sequence, p99", "ms", tuple(quantile(run, 0.99) for run in sequence)),
-        Figure(f"{name}, {IN_FLIGHT} in flight", "writes/s", together),
+        Figure(f"{name}: write latency, one client, p50", "ms", tuple(quantile(run, 0.5) for run in sequence)),
+        Figure(f"{name}: write latency, one client, p99", "ms", tuple(quantile(run, 0.99) for run in sequence)),
+        Figure(f"{name}: throughput, {IN_FLIGHT} in flight", "writes/s", together),
     ]
 
 
@@ -66,49 +66,49 @@ def nodes(program: str, folder: Path) -> Iterator[list[int]]:
         yield clients
 
 
-def leader(ports: list[int]) -> Calls:
+def leader(ports: list[int]) -> EtcdClient:
     """A connection to the leader: the node with the fastest responses, once all nodes respond."""
-    found = [Calls(port) for port in ports]
-    for calls in found:
-        latencies(calls, 1)
-    return min(found, key=lambda calls: quantile(latencies(calls, 200), 0.5))
+    found = [EtcdClient(port) for port in ports]
+    for client in found:
+        latencies(client, 1)
+    return min(found, key=lambda client: quantile(latencies(client, 200), 0.5))
 
 
-def latencies(calls: Calls, writes: int = WRITES) -> list[float]:
+def latencies(client: EtcdClient, writes: int = WRITES) -> list[float]:
     """Milliseconds of each write, one after the other."""
     measured = []
     for number in range(writes):
         start = time.perf_counter()
-        calls.put(b"r%d" % (number % 1000), VALUE)
-        calls.answer()
+        client.put(b"r%d" % (number % 1000), VALUE)
+        client.answer()
         measured.append((time.perf_counter() - start) * 1000)
     return measured
 
 
-def throughput(calls: Calls, seconds: float) -> float:
+def throughput(client: EtcdClient, seconds: float) -> float:
     """Writes per second with `IN_FLIGHT` writes in flight."""
     for number in range(IN_FLIGHT):
-        calls.put(b"r%d" % number, VALUE)
+        client.put(b"r%d" % number, VALUE)
     start, done = time.perf_counter(), 0
     while time.perf_counter() - start < seconds:
-        calls.answer()
+        client.answer()
         done += 1
-        calls.put(b"r%d" % (done % 1000), VALUE)
+        client.put(b"r%d" % (done % 1000), VALUE)
     elapsed = time.perf_counter() - start
     for _ in range(IN_FLIGHT):
-        calls.answer()
+        client.answer()
     return done / elapsed
 
 
-class Calls:
+class EtcdClient:
     """`KV.Put` over gRPC with a minimal HTTP/2 client (RFC 9113), so that the client costs almost nothing."""
 
     def __init__(self, port: int) -> None:
-        self._socket = connected(port)
+        self._socket = connect(port)
         self._socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         self._buffer, self._stream, self._done = b"", -1, deque[int]()
         self._answered: set[int] = set()
-        self._heads = b"\x83\x86" + b"".join(  # POST, http
+        self._headers = b"\x83\x86" + b"".join(  # POST, http
             name + bytes([len(value)]) + value
             for name, value in (
                 (b"\x04", b"/etcdserverpb.KV/Put"),
@@ -124,7 +124,9 @@ class Calls:
         self._stream += 2
         message = b"\x0a" + bytes([len(key)]) + key + b"\x12" + bytes([len(value)]) + value
         body = b"\0" + struct.pack(">I", len(message)) + message
-        self._socket.sendall(frame(HEADERS, WHOLE, self._stream, self._heads) + frame(DATA, ENDS, self._stream, body))
+        self._socket.sendall(
+            frame(HEADERS, END_HEADERS, self._stream, self._headers) + frame(DATA, END_STREAM, self._stream, body)
+        )
 
     def answer(self) -> None:
         """Wait until the next write in flight is acknowledged."""
@@ -132,12 +134,12 @@ class Calls:
             data = self._socket.recv(65536)
             assert data, "etcd closed the connection"
             self._buffer += data
-            self._cut()
+            self._parse_frames()
         stream = self._done.popleft()
         assert stream in self._answered, "etcd rejected a write"
         self._answered.remove(stream)
 
-    def _cut(self) -> None:
+    def _parse_frames(self) -> None:
         start = 0
         while len(self._buffer) >= start + 9:
             size = int.from_bytes(self._buffer[start : start + 3], "big")
@@ -145,24 +147,24 @@ class Calls:
                 break
             kind, flags = self._buffer[start + 3 : start + 5]
             stream = int.from_bytes(self._buffer[start + 5 : start + 9], "big")
-            self._take(kind, flags, stream, self._buffer[start + 9 : start + 9 + size])
+            self._handle_frame(kind, flags, stream, self._buffer[start + 9 : start + 9 + size])
             start += 9 + size
         self._buffer = self._buffer[start:]
 
-    def _take(self, kind: int, flags: int, stream: int, body: bytes) -> None:
+    def _handle_frame(self, kind: int, flags: int, stream: int, body: bytes) -> None:
         if kind == DATA and body:
             self._answered.add(stream)
-        elif kind == HEADERS and flags & ENDS:
+        elif kind == HEADERS and flags & END_STREAM:
             self._done.append(stream)
-        elif kind in (SETTINGS, PING) and not flags & ACKNOWLEDGES:
-            self._socket.sendall(frame(kind, ACKNOWLEDGES, 0, body if kind == PING else b""))
+        elif kind in (SETTINGS, PING) and not flags & ACK:
+            self._socket.sendall(frame(kind, ACK, 0, body if kind == PING else b""))
 
 
 def frame(kind: int, flags: int, stream: int, body: bytes) -> bytes:
     return len(body).to_bytes(3, "big") + bytes([kind, flags]) + stream.to_bytes(4, "big") + body
 
 
-def connected(port: int) -> socket.socket:
+def connect(port: int) -> socket.socket:
     deadline = time.monotonic() + TIMEOUT
     while True:
         try:

@@ -1,4 +1,4 @@
-"""Latency of writes to a quiet project, alone and beside 300 writers on another project, over HTTP and websockets."""
+"""Latency of writes to a quiet project, with and without 300 writers on another project, over HTTP and websockets."""
 
 from __future__ import annotations
 
@@ -31,13 +31,13 @@ def measure(bench: Bench) -> list[Figure]:
     loads: dict[str, Callable[..., Coroutine[Any, Any, None]]] = {"HTTP": over_http, "websockets": over_websockets}
     figures = []
     for name, load in loads.items():
-        ratios = tuple(compared(bench, load) for _ in range(bench.runs))
-        title = f"a write beside {WRITERS} writers on another project ({name})"
-        figures.append(Figure(title, "times as long as alone", ratios, at_most=5))
+        ratios = tuple(latency_ratio(bench, load) for _ in range(bench.runs))
+        title = f"commit latency with {WRITERS} writers on another project ({name})"
+        figures.append(Figure(title, "x baseline", ratios, at_most=5))
     return figures
 
 
-def compared(bench: Bench, load: Callable[..., Coroutine[Any, Any, None]]) -> float:
+def latency_ratio(bench: Bench, load: Callable[..., Coroutine[Any, Any, None]]) -> float:
     """The median latency under load, as a multiple of that without load."""
     with RunningServer(bench.data(), "--log-level", "WARNING") as server:
         busy, quiet = common.project(server, "busy"), common.project(server, "quiet")

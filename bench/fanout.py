@@ -28,32 +28,32 @@ def measure(bench: Bench) -> list[Figure]:
     many = [one_run(bench, 500) for _ in range(bench.runs)]
     expected = 500 * RATE * SECONDS
     return [
-        Figure("commit to another client, 10 subscribers at 60/s, p50", "ms", few_ms(few, 0.5), at_most=5),
-        Figure("commit to another client, 10 subscribers at 60/s, p99", "ms", few_ms(few, 0.99), at_most=30),
+        Figure("delivery latency, 10 subscribers, 60 commits/s, p50", "ms", delay_ms(few, 0.5), at_most=5),
+        Figure("delivery latency, 10 subscribers, 60 commits/s, p99", "ms", delay_ms(few, 0.99), at_most=30),
         Figure(
-            "500 subscribers at 60/s for 10 s, delivered",
+            "commits delivered, 500 subscribers, 60 commits/s for 10 s",
             "%",
             tuple(100 * len(r.delays) / expected for r in many),
             at_least=100,
             at_most=100,
         ),
-        Figure("500 subscribers at 60/s for 10 s, latest", "ms", few_ms(many, 1), at_most=250),
-        Figure("500 subscribers at 60/s for 10 s, p50", "ms", few_ms(many, 0.5)),
-        Figure("500 subscribers at 60/s for 10 s, memory growth", "MiB", tuple(r.growth for r in many), at_most=8),
-        Figure("  (messages per commit and subscriber)", "", tuple(r.messages / expected for r in many)),
+        Figure("delivery latency, 500 subscribers, max", "ms", delay_ms(many, 1), at_most=250),
+        Figure("delivery latency, 500 subscribers, p50", "ms", delay_ms(many, 0.5)),
+        Figure("memory growth, 500 subscribers", "MiB", tuple(r.growth for r in many), at_most=8),
+        Figure("messages per commit and subscriber", "", tuple(r.messages / expected for r in many)),
     ]
 
 
-def few_ms(runs: list[Delivered], share: float) -> tuple[float, ...]:
+def delay_ms(runs: list[Delivered], share: float) -> tuple[float, ...]:
     return tuple(quantile(run.delays, share) * 1000 for run in runs)
 
 
 class Delivered:
     """What all subscribers of a run received: the delay of each commit, and the number of messages."""
 
-    def __init__(self, awaited: int) -> None:
+    def __init__(self, expected: int) -> None:
         self.delays: list[float] = []
-        self.messages, self.growth, self._awaited = 0, 0.0, awaited
+        self.messages, self.growth, self._expected = 0, 0.0, expected
         self.complete = asyncio.get_running_loop().create_future()
 
     def received(self, message: bytes) -> None:
@@ -61,7 +61,7 @@ class Delivered:
         stamps = STAMP.findall(message)
         self.messages += 1
         self.delays += [(now - int(stamp)) / 1e9 for stamp in stamps]
-        if len(self.delays) >= self._awaited and not self.complete.done():
+        if len(self.delays) >= self._expected and not self.complete.done():
             self.complete.set_result(None)
 
 
@@ -76,11 +76,11 @@ async def load(server: RunningServer, project: str, subscribers: int) -> Deliver
     client = new_client()
     writer = await connect(server.port, project, client)
     writer.on_message = lambda message: None
-    await steady(writer, client, range(1, RATE + 1))  # Warm-up; not measured.
+    await send_at_rate(writer, client, range(1, RATE + 1))  # Warm-up; not measured.
     for ws in sockets:
         ws.on_message = delivered.received
     before = common.memory_kib(server.pid)
-    await steady(writer, client, range(RATE + 1, RATE * (SECONDS + 1) + 1))
+    await send_at_rate(writer, client, range(RATE + 1, RATE * (SECONDS + 1) + 1))
     await asyncio.wait_for(delivered.complete, 30)
     delivered.growth = (common.memory_kib(server.pid) - before) / 1024
     for ws in [*sockets, writer]:
@@ -88,7 +88,7 @@ async def load(server: RunningServer, project: str, subscribers: int) -> Deliver
     return delivered
 
 
-async def steady(writer: AsyncWebSocket, client: str, counters: range) -> None:
+async def send_at_rate(writer: AsyncWebSocket, client: str, counters: range) -> None:
     """Send one push each 1/60 s, then wait briefly for the last one to arrive."""
     start = time.perf_counter()
     for number, counter in enumerate(counters):

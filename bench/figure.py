@@ -35,14 +35,14 @@ class Figure:
             return ""
         low = self.at_most is None or self.median <= self.at_most
         high = self.at_least is None or self.median >= self.at_least
-        return "ok" if low and high else "no"
+        return "pass" if low and high else "fail"
 
     def row(self) -> tuple[str, ...]:
-        spread = f"{number(min(self.measured))} .. {number(max(self.measured))}" if len(self.measured) > 1 else ""
+        spread = f"{number(min(self.measured))} to {number(max(self.measured))}" if len(self.measured) > 1 else ""
         return self.name, self.unit, self.gate, number(self.median), spread, self.verdict
 
 
-HEADINGS = ("figure", "unit", "gate", "measured (median)", "all runs", "")
+HEADINGS = ("benchmark", "unit", "gate", "median", "range", "result")
 
 
 @dataclass(slots=True)
@@ -57,12 +57,12 @@ class Bench:
     megabytes: int = 1_000
     #: Whether figures that take minutes run at their full size.
     full: bool = False
-    _made: int = field(default=0, init=False)
+    _directories: int = field(default=0, init=False)
 
     def data(self) -> Path:
         """A data directory that no other figure uses."""
-        self._made += 1
-        return self.folder / f"data{self._made}"
+        self._directories += 1
+        return self.folder / f"data{self._directories}"
 
 
 def number(value: float) -> str:

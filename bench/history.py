@@ -15,12 +15,12 @@ from .snapshots import ROW, large, snapshot
 #: Versions created; the cost of 1,000 is extrapolated from them.
 VERSIONS = 20
 #: Size of that project: large enough that a chunk is small compared to one hundredth of it.
-COUNTED = 200
+PROJECT_MB = 200
 
 
 def measure(bench: Bench) -> list[Figure]:
     with RunningServer(bench.data(), "--log-level", "WARNING") as server:
-        project = large(server, COUNTED)
+        project = large(server, PROJECT_MB)
         size = snapshot(server, project)["size"]
         chunks, log = _versions(server, project)
     with RunningServer(bench.data(), "--log-level", "WARNING") as server:
@@ -30,13 +30,16 @@ def measure(bench: Bench) -> list[Figure]:
         opened = _seconds(server, "POST", f"/v1/projects/{forks[0][2]}/sql", {"statements": ["SELECT 1"]})
     gigabytes = served["size"] / 1e9
     return [
-        Figure(f"fork of {gigabytes:.2g} GB", "s", tuple(each[0] for each in forks), at_most=1),
-        Figure("disk that it takes until it is opened", "MB", tuple(each[1] for each in forks), at_most=1),
-        Figure("opening it for the first time", "s", (opened,)),
+        Figure(f"fork a {gigabytes:.2g} GB project", "s", tuple(each[0] for each in forks), at_most=1),
+        Figure("disk usage of an unopened fork", "MB", tuple(each[1] for each in forks), at_most=1),
+        Figure("open a fork for the first time", "s", (opened,)),
         Figure(
-            "snapshots of 1,000 versions with 1 % changed each", "times the file", (1000 * chunks / size,), at_most=12
+            "snapshot storage, 1,000 versions that each change 1 %",
+            "x database size",
+            (1000 * chunks / size,),
+            at_most=12,
         ),
-        Figure("their log, old and new values", "times the file", (1000 * log / size,)),
+        Figure("log storage, 1,000 versions that each change 1 %", "x database size", (1000 * log / size,)),
     ]
 
 
@@ -45,7 +48,7 @@ def _versions(server: RunningServer, project: str) -> tuple[float, float]:
 
     Returns the bytes per version by which chunks with manifests, and the log, grow.
     """
-    rows = COUNTED * 250
+    rows = PROJECT_MB * 250
     rng, before = random.Random(1), _disk_usage(server, project)
     for number in range(VERSIONS):
         first = rng.randrange(rows - rows // 100)

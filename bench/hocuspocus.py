@@ -27,7 +27,7 @@ def measure(bench: Bench) -> list[Figure]:
     if subprocess.run(INSTALL, cwd=folder, capture_output=True).returncode:
         return []
     runs = [delays(folder) for _ in range(bench.runs)]
-    name = f"peer: Hocuspocus, edit to another client, {SUBSCRIBERS} subscribers at {RATE}/s"
+    name = f"Hocuspocus: delivery latency, {SUBSCRIBERS} subscribers, {RATE} edits/s"
     return [
         Figure(f"{name}, p50", "ms", tuple(quantile(run, 0.5) for run in runs)),
         Figure(f"{name}, p99", "ms", tuple(quantile(run, 0.99) for run in runs)),

@@ -15,7 +15,7 @@ CONNECTIONS = 1000
 
 def measure(bench: Bench) -> list[Figure]:
     measured = tuple(one_run(bench) for _ in range(bench.runs))
-    return [Figure("idle connection", "KiB", measured, at_most=40)]
+    return [Figure("memory per idle connection", "KiB", measured, at_most=40)]
 
 
 def one_run(bench: Bench) -> float:

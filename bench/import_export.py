@@ -33,24 +33,24 @@ def measure(bench: Bench) -> list[Figure]:
     proj = Path(pyproj.datadir.get_data_dir()) / "proj.db"
     big = large(bench.folder / "large.db")
     with RunningServer(bench.data()) as server, httpx.Client(base_url=server.url, timeout=TIMEOUT) as http:
-        small_imports = tuple(imported(http, proj.read_bytes(), f"proj {run}")[1] for run in range(bench.runs))
-        project, _ = imported(http, big.read_bytes(), "large")
+        small_imports = tuple(import_file(http, proj.read_bytes(), f"proj {run}")[1] for run in range(bench.runs))
+        project, _ = import_file(http, big.read_bytes(), "large")
         exports = {
-            format_name: [exported(http, project, format_name) for _ in range(bench.runs)] for format_name in FORMATS
+            format_name: [export_rate(http, project, format_name) for _ in range(bench.runs)] for format_name in FORMATS
         }
-        log = written(http)
-        logs = [exported(http, log, "ndjson") for _ in range(bench.runs)]
+        log = create_history(http)
+        logs = [export_rate(http, log, "ndjson") for _ in range(bench.runs)]
     reads = [asyncio.run(read(big, bench.folder / f"base-{run}.db")) for run in range(bench.runs)]
     size = big.stat().st_size / MB
     return [
-        Figure("import of proj.db (9 MB), upload included", "s", small_imports, at_most=10),
-        Figure(f"import of a file of {size:,.0f} MB", "MB/s", tuple(size / each[0] for each in reads), at_least=15),
-        Figure("memory of an import of 185 MB", "MiB", tuple(each[1] for each in reads), at_most=512),
-        Figure("export of it as a database", "MB/s", tuple(exports["db"]), at_least=50),
-        Figure("export of it as SQL text", "MB/s", tuple(exports["sql"]), at_least=50),
-        Figure("export of it as a JSON tree", "MB/s", tuple(exports["json"]), at_least=50),
-        Figure("export of it as CSV, before it is packed", "MB/s", tuple(exports["csv"]), at_least=50),
-        Figure("export of a log of 100 MB as NDJSON", "MB/s", tuple(logs), at_least=50),
+        Figure("import proj.db (9 MB), including the upload", "s", small_imports, at_most=10),
+        Figure(f"import a {size:,.0f} MB database", "MB/s", tuple(size / each[0] for each in reads), at_least=15),
+        Figure("peak memory of that import", "MiB", tuple(each[1] for each in reads), at_most=512),
+        Figure("export as a database", "MB/s", tuple(exports["db"]), at_least=50),
+        Figure("export as SQL text", "MB/s", tuple(exports["sql"]), at_least=50),
+        Figure("export as a JSON tree", "MB/s", tuple(exports["json"]), at_least=50),
+        Figure("export as CSV, uncompressed size", "MB/s", tuple(exports["csv"]), at_least=50),
+        Figure("export a 100 MB log as NDJSON", "MB/s", tuple(logs), at_least=50),
     ]
 
 
@@ -94,7 +94,7 @@ def documents(count: int) -> Iterator[tuple[Any, ...]]:
     return ((f"document {number}", "the text of a document " * 50, rng.randbytes(2000)) for number in range(count))
 
 
-def imported(http: httpx.Client, content: bytes, name: str) -> tuple[str, float]:
+def import_file(http: httpx.Client, content: bytes, name: str) -> tuple[str, float]:
     """The project, and the seconds from the first byte until it exists."""
     start = time.perf_counter()
     found = upload(http, content, name, 8 << 20)
@@ -105,7 +105,7 @@ def imported(http: httpx.Client, content: bytes, name: str) -> tuple[str, float]
     return str(found["project"]), time.perf_counter() - start
 
 
-def written(http: httpx.Client) -> str:
+def create_history(http: httpx.Client) -> str:
     """Create a project with a history of about 100 MB, in commits of 1,000 rows."""
     created = http.post(
         "/v1/projects", json={"name": f"log {time.monotonic()}", "contract": CONTRACT}
@@ -117,8 +117,8 @@ def written(http: httpx.Client) -> str:
     return project
 
 
-def exported(http: httpx.Client, project: str, format_name: str) -> float:
-    """MB/s of an export, from the request to the last byte. For a backup, the size of its content counts."""
+def export_rate(http: httpx.Client, project: str, format_name: str) -> float:
+    """MB/s of an export, from the request to the last byte. For CSV, the uncompressed size counts."""
     start, pieces = time.perf_counter(), []
     with http.stream("GET", f"/v1/projects/{project}/export", params={"format": format_name}) as answer:
         for piece in answer.iter_raw():
@@ -136,13 +136,13 @@ async def read(source: Path, target: Path) -> tuple[float, float]:
     start, peak = time.perf_counter(), 0.0
     work = asyncio.create_task(transfer_worker.build(source, target, lambda phase, done, of: None))
     while not work.done():
-        peak = max(peak, held())
+        peak = max(peak, children_memory())
         await asyncio.sleep(0.05)
     await work
     return time.perf_counter() - start, peak
 
 
-def held() -> float:
+def children_memory() -> float:
     """Resident MiB of all child processes together; shared pages count once per process (Linux)."""
     parents: dict[int, int] = {}
     sizes: dict[int, float] = {}
@@ -154,10 +154,10 @@ def held() -> float:
                 continue
             parents[int(entry.name)] = int(fields[1])
             sizes[int(entry.name)] = int(fields[21]) * os.sysconf("SC_PAGE_SIZE") / (1 << 20)
-    return sum(size for pid, size in sizes.items() if pid != os.getpid() and below(pid, parents))
+    return sum(size for pid, size in sizes.items() if pid != os.getpid() and is_descendant(pid, parents))
 
 
-def below(pid: int, parents: dict[int, int]) -> bool:
+def is_descendant(pid: int, parents: dict[int, int]) -> bool:
     while pid in parents:
         pid = parents[pid]
         if pid == os.getpid():

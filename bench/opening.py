@@ -23,14 +23,14 @@ def measure(bench: Bench) -> list[Figure]:
         short, long = common.project(server, "short"), common.project(server, "long")
         for project, commits in ((short, 10), (long, bench.history)):
             uvloop.run(write(server, project, commits))
-        runs = [after_a_restart(server, short, long) for _ in range(max(bench.runs, 5))]
+        runs = [seconds_after_restart(server, short, long) for _ in range(max(bench.runs, 5))]
     shorts, longs = (tuple(1000 * run[n] for run in runs) for n in (0, 1))
     return [
-        Figure("opening a project with 10 commits behind it", "ms", shorts),
-        Figure(f"opening a project with {bench.history:,} commits behind it", "ms", longs),
+        Figure("open a project with 10 commits", "ms", shorts),
+        Figure(f"open a project with {bench.history:,} commits", "ms", longs),
         Figure(
-            "  (the one compared with the other)",
-            "times",
+            "time to open, long history",
+            "x short history",
             tuple(b / a for a, b in zip(shorts, longs, strict=True)),
             at_most=1.5,
         ),
@@ -49,15 +49,15 @@ async def write(server: RunningServer, project: str, commits: int) -> None:
         writer.wire.hang_up()
 
 
-def after_a_restart(server: RunningServer, *projects: str) -> list[float]:
+def seconds_after_restart(server: RunningServer, *projects: str) -> list[float]:
     """Seconds from hello to welcome for each project, on a server that has opened none of them yet."""
     server.stop()
     server.start()
     server.ask("GET", "/v1/projects")
-    return [greeting(server, project) for project in projects]
+    return [welcome_seconds(server, project) for project in projects]
 
 
-def greeting(server: RunningServer, project: str) -> float:
+def welcome_seconds(server: RunningServer, project: str) -> float:
     start = time.perf_counter()
     BlockingWebSocket(server.port, project, new_client()).close()
     return time.perf_counter() - start

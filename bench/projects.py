@@ -12,7 +12,7 @@ from .figure import Bench, Figure
 from .raw import new_client
 
 #: Clients that create projects in parallel.
-AT_ONCE = 16
+PARALLEL = 16
 #: Projects that are used once each before the node is measured.
 USED = 2_000
 IDLE_SECONDS = 1.0
@@ -30,7 +30,7 @@ def many(bench: Bench) -> list[Figure]:
         server.ask("GET", "/v1/projects")
         empty = common.memory_kib(server.pid)
     options = ("--idle-seconds", str(IDLE_SECONDS), "--open-projects", "200", "--log-level", "WARNING")
-    with RunningServer(bench.data(), *options) as server, ThreadPoolExecutor(AT_ONCE) as pool:
+    with RunningServer(bench.data(), *options) as server, ThreadPoolExecutor(PARALLEL) as pool:
         start = time.perf_counter()
         names = [f"project {n}" for n in range(bench.projects)]
         created = list(pool.map(lambda name: server.create(name, common.contract(10)), names))
@@ -48,11 +48,11 @@ def many(bench: Bench) -> list[Figure]:
         used = common.memory_kib(server.pid) - empty
     many = f"{bench.projects:,} idle projects"
     return [
-        Figure(f"{many}: memory of the node beyond an empty one", "MiB", (after_a_list / 1024,), at_most=100),
-        Figure(f"{many}: the same after {USED:,} of them were used", "MiB", (used / 1024,), at_most=100),
-        Figure(f"{many}: start of the server", "s", (start_seconds,)),
-        Figure(f"{many}: the whole list", "ms", (1000 * list_seconds,)),
-        Figure(f"  (making them, {AT_ONCE} at once)", "projects/s", (bench.projects / create_seconds,)),
+        Figure(f"{many}: extra memory", "MiB", (after_a_list / 1024,), at_most=100),
+        Figure(f"{many}: extra memory after using {USED:,} of them", "MiB", (used / 1024,), at_most=100),
+        Figure(f"{many}: server startup", "s", (start_seconds,)),
+        Figure(f"{many}: list all projects", "ms", (1000 * list_seconds,)),
+        Figure(f"create projects, {PARALLEL} in parallel", "projects/s", (bench.projects / create_seconds,)),
     ]
 
 
@@ -67,13 +67,13 @@ def cold(bench: Bench) -> list[Figure]:
             body = {"id": [client, counter + 1], "changes": rows}
             assert server.ask("POST", f"/v1/projects/{project}/mutations", body)[0] == 200
         address = f"/v1/projects/{project}/commits?after={ROWS // PUSH_ROWS + 1}"
-        started = [after_a_restart(server, address) for _ in range(max(bench.runs, 5))]
-        closed = [after_a_close(server, address) for _ in range(max(bench.runs, 5))]
+        started = [seconds_after_restart(server, address) for _ in range(max(bench.runs, 5))]
+        closed = [seconds_after_close(server, address) for _ in range(max(bench.runs, 5))]
         size = server.ask("GET", f"/v1/projects/{project}")[1]["size"]
-    ten = f"a project of {size / 1e6:.0f} MB"
+    ten = f"a {size / 1e6:.0f} MB project"
     return [
-        Figure(f"opening {ten} after a start", "ms", tuple(1000 * seconds for seconds in started), at_most=100),
-        Figure(f"opening {ten} that was closed", "ms", tuple(1000 * seconds for seconds in closed), at_most=100),
+        Figure(f"open {ten} after a restart", "ms", tuple(1000 * seconds for seconds in started), at_most=100),
+        Figure(f"reopen {ten} that was closed as idle", "ms", tuple(1000 * seconds for seconds in closed), at_most=100),
     ]
 
 
@@ -83,14 +83,14 @@ def ten_megabytes() -> object:
     return {"type": "object", "properties": {"item": {"type": "array", "items": items}}}
 
 
-def after_a_restart(server: RunningServer, address: str) -> float:
+def seconds_after_restart(server: RunningServer, address: str) -> float:
     server.stop()
     server.start()
     request_seconds(server, "/v1/projects")
     return request_seconds(server, address)
 
 
-def after_a_close(server: RunningServer, address: str) -> float:
+def seconds_after_close(server: RunningServer, address: str) -> float:
     while 'sharelite_projects{state="open"} 0.0' not in common.download(server, "/metrics").decode():
         time.sleep(0.05)
     return request_seconds(server, address)

@@ -22,8 +22,8 @@ from .common import cpu_seconds
 from .figure import Bench, Figure, quantile
 
 RECORD = 200
-IN_SEQUENCE = 2000
-AT_ONCE = 512
+SEQUENTIAL_RECORDS = 2000
+IN_FLIGHT = 512
 RECORDS = 60_000
 IDLE_SECONDS = 10.0
 
@@ -31,52 +31,52 @@ IDLE_SECONDS = 10.0
 def measure(bench: Bench) -> list[Figure]:
     runs = [one_run(bench.data()) for _ in range(bench.runs)]
     names = {
-        "small Raft records, 512 in flight": ("1/s", None, 15_000.0),
-        "one Raft record after the other, p50": ("ms", None, None),
-        "one Raft record after the other, p99": ("ms", None, None),
-        "idle Raft process, the busiest of three": ("% of a core", 3.0, None),
+        "Raft only: throughput, 200-byte records, 512 in flight": ("records/s", None, 15_000.0),
+        "Raft only: commit latency, p50": ("ms", None, None),
+        "Raft only: commit latency, p99": ("ms", None, None),
+        "Raft only: idle CPU usage, busiest process": ("% of a core", 3.0, None),
     }
     return [
-        Figure(name, unit, tuple(run[place] for run in runs), at_most=most, at_least=least)
-        for place, (name, (unit, most, least)) in enumerate(names.items())
+        Figure(name, unit, tuple(run[index] for run in runs), at_most=most, at_least=least)
+        for index, (name, (unit, most, least)) in enumerate(names.items())
     ]
 
 
 def one_run(folder: Path) -> tuple[float, float, float, float]:
     cluster = RealCluster(folder, sizes=Sizes(), timing=RaftTiming())
     with ExitStack() as stack:
-        nodes = [stack.enter_context(Serving(cluster, place)) for place in cluster.members]
-        leader = leading(nodes)
+        nodes = [stack.enter_context(NodeProcess(cluster, index)) for index in cluster.members]
+        leader = wait_for_leader(nodes)
         seconds = leader.call(throughput)
         latencies = leader.call(sequence)
         idle = max(node.call(idle_share) for node in nodes)
     return RECORDS / seconds, quantile(latencies, 0.5) * 1000, quantile(latencies, 0.99) * 1000, idle * 100
 
 
-class Serving:
+class NodeProcess:
     """The serving process of one node. It runs the functions that it is sent."""
 
-    def __init__(self, cluster: RealCluster, place: int) -> None:
+    def __init__(self, cluster: RealCluster, index: int) -> None:
         context = multiprocessing.get_context("spawn")
-        self._mine, its = context.Pipe()
-        self._process = context.Process(target=serve, args=(its, cluster, place))
+        self._pipe, child_pipe = context.Pipe()
+        self._process = context.Process(target=serve, args=(child_pipe, cluster, index))
 
-    def __enter__(self) -> Serving:
+    def __enter__(self) -> NodeProcess:
         self._process.start()
         return self
 
     def __exit__(self, *_: object) -> None:
-        self._mine.send(None)
+        self._pipe.send(None)
         self._process.join(TIMEOUT)
         if self._process.is_alive():
             self._process.kill()
 
     def call(self, job: Callable[[RaftClient], Any]) -> Any:
-        self._mine.send(job)
-        return self._mine.recv()
+        self._pipe.send(job)
+        return self._pipe.recv()
 
 
-class Counter:
+class NullListener:
     """An owner that ignores the records it receives."""
 
     def on_record(self, index: int, term: int, payload: bytes) -> None:
@@ -92,24 +92,24 @@ class Counter:
         raise SystemExit(why)
 
 
-def serve(pipe: Connection, cluster: RealCluster, place: int) -> None:
-    handle = RaftClient(cluster.setup(place))
-    handle.start(Counter())
+def serve(pipe: Connection, cluster: RealCluster, index: int) -> None:
+    handle = RaftClient(cluster.setup(index))
+    handle.start(NullListener())
     while (job := pipe.recv()) is not None:
         pipe.send(job(handle))
     handle.stop()
 
 
-def leading(nodes: list[Serving]) -> Serving:
+def wait_for_leader(nodes: list[NodeProcess]) -> NodeProcess:
     deadline = time.monotonic() + TIMEOUT
     while time.monotonic() < deadline:
         for node in nodes:
-            if node.call(leads):
+            if node.call(is_leader):
                 return node
     raise TimeoutError("no leader was elected")
 
 
-def leads(handle: RaftClient) -> bool:
+def is_leader(handle: RaftClient) -> bool:
     return handle.role.leader
 
 
@@ -119,7 +119,7 @@ def throughput(handle: RaftClient) -> float:
     start = time.perf_counter()
     for number in range(RECORDS):
         waiting.append(handle.propose(number.to_bytes(RECORD, "big")))
-        if len(waiting) >= AT_ONCE:
+        if len(waiting) >= IN_FLIGHT:
             check(waiting.popleft())
     while waiting:
         check(waiting.popleft())
@@ -129,7 +129,7 @@ def throughput(handle: RaftClient) -> float:
 def sequence(handle: RaftClient) -> list[float]:
     """Seconds of each record."""
     found = []
-    for number in range(IN_SEQUENCE):
+    for number in range(SEQUENTIAL_RECORDS):
         start = time.perf_counter()
         check(handle.propose(number.to_bytes(RECORD, "big")))
         found.append(time.perf_counter() - start)

@@ -93,7 +93,7 @@ class AsyncWebSocket(asyncio.Protocol):
     def __init__(self) -> None:
         self._frames = Frames()
         self._first: asyncio.Future[dict[str, Any]] = asyncio.get_running_loop().create_future()
-        self.on_message: Callable[[bytes], None] = self._greeted
+        self.on_message: Callable[[bytes], None] = self._on_welcome
         self.closed: asyncio.Future[bytes] = asyncio.get_running_loop().create_future()
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
@@ -112,7 +112,7 @@ class AsyncWebSocket(asyncio.Protocol):
         if not self.closed.done():
             self.closed.set_result(b"")
 
-    def _greeted(self, message: bytes) -> None:
+    def _on_welcome(self, message: bytes) -> None:
         if not self._first.done():
             self._first.set_result(json.loads(message))
 
@@ -121,7 +121,7 @@ class AsyncWebSocket(asyncio.Protocol):
         assert not self.closed.done() and not self.transport.is_closing(), "the connection was lost during the run"
         self.transport.close()
 
-    async def greeted(self) -> dict[str, Any]:
+    async def wait_for_welcome(self) -> dict[str, Any]:
         """The server's first message: the welcome."""
         return await asyncio.wait_for(self._first, 30)
 
@@ -129,9 +129,9 @@ class AsyncWebSocket(asyncio.Protocol):
 async def connect(port: int, project: str, client: str | None) -> AsyncWebSocket:
     """A connection that has received its welcome; without a client, a SQL connection."""
     _, ws = await asyncio.get_running_loop().create_connection(AsyncWebSocket, "127.0.0.1", port)
-    greeting = upgrade(port, project, "sql") + HELLO_SQL if client is None else upgrade(port, project) + hello(client)
-    ws.transport.write(greeting)
-    welcome = await ws.greeted()
+    handshake = upgrade(port, project, "sql") + HELLO_SQL if client is None else upgrade(port, project) + hello(client)
+    ws.transport.write(handshake)
+    welcome = await ws.wait_for_welcome()
     assert welcome["type"] == "welcome", welcome
     return ws
 
@@ -174,10 +174,10 @@ class Poster(asyncio.Protocol):
         self.transport.write(f"{self._head}: {len(body)}\r\n\r\n{body}".encode())
 
 
-async def post(port: int, path: str, body: Callable[[], str], place: int = 0) -> Poster:
-    """Open a connection. `place`: rate limits count by address, so each place has a loopback address of its own."""
+async def post(port: int, path: str, body: Callable[[], str], index: int = 0) -> Poster:
+    """Open a connection. `index`: rate limits count by address, so each one has a loopback address of its own."""
     _, poster = await asyncio.get_running_loop().create_connection(
-        lambda: Poster(port, path, body), "127.0.0.1", port, local_addr=(f"127.0.1.{place + 1}", 0)
+        lambda: Poster(port, path, body), "127.0.0.1", port, local_addr=(f"127.0.1.{index + 1}", 0)
     )
     return poster
 
@@ -191,10 +191,10 @@ class BlockingWebSocket:
         self._socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         self._frames = Frames()
         self._waiting: list[bytes] = []
-        greeting = (
+        handshake = (
             upgrade(port, project, "sql") + HELLO_SQL if client is None else upgrade(port, project) + hello(client)
         )
-        self.send(greeting)
+        self.send(handshake)
         self.welcome = json.loads(self.receive())
         assert self.welcome["type"] == "welcome", self.welcome
 

@@ -13,7 +13,7 @@ from tests.support.server_process import RunningServer
 from .figure import Bench, Figure, quantile
 from .raw import BlockingWebSocket, new_client, push
 
-ROWS, AT_ONCE = 100_000, 5_000
+ROWS, BATCH = 100_000, 5_000
 QUERIES, COMMITS = 300, 500
 INSERT = "INSERT INTO place(id, name, note, x, y) VALUES(?, ?, ?, ?, ?)"
 
@@ -22,36 +22,36 @@ def measure(bench: Bench) -> list[Figure]:
     rng = random.Random(1)
     words = ["".join(rng.choices("abcdefghijklmnopqrstuvwxyz", k=rng.randint(4, 9))) for _ in range(5_000)]
     with RunningServer(bench.data(), "--log-level", "WARNING") as server:
-        searched = filled(server, {"fulltext": ["name", "note"], "spatial": ["x", "y"]}, words, rng)
-        plain = filled(server, {}, words, rng)
+        searched = create_project(server, {"fulltext": ["name", "note"], "spatial": ["x", "y"]}, words, rng)
+        plain = create_project(server, {}, words, rng)
         with closing(server.connection()) as connection:
             first = search_seconds(connection, searched, f"text={words[0]}")
             named = [search_seconds(connection, searched, f"text={rng.choice(words)}&limit=20") for _ in range(QUERIES)]
             near = [search_seconds(connection, searched, box(rng)) for _ in range(QUERIES)]
             order = (searched, plain, plain, searched)  # Symmetric order, so that drift affects both alike.
-            runs = [[committed(server, project) for project in order] for _ in range(bench.runs)]
+            runs = [[commit_seconds(server, project) for project in order] for _ in range(bench.runs)]
             later = search_seconds(connection, searched, f"text={words[1]}")
     share = tuple((one + other) / (bare + again) for one, bare, again, other in runs)
     return [
-        Figure("search by a word in 100,000 rows, best 20, p50", "ms", (1000 * quantile(named, 0.5),), at_most=5),
-        Figure("search by a box with 150 of them, p50", "ms", (1000 * quantile(near, 0.5),), at_most=5),
-        Figure("the first search, which makes the indexes", "s", (first,), at_most=5),
-        Figure(f"a search after {2 * COMMITS * len(runs):,} commits to {COMMITS} rows", "ms", (1000 * later,)),
-        Figure("commit p50 with search indexes, share of that without", "times", share, at_most=1.2),
+        Figure("full-text search in 100,000 rows, top 20, p50", "ms", (1000 * quantile(named, 0.5),), at_most=5),
+        Figure("bounding-box search, 150 results, p50", "ms", (1000 * quantile(near, 0.5),), at_most=5),
+        Figure("first search, including the index build", "s", (first,), at_most=5),
+        Figure(f"search after {2 * COMMITS * len(runs):,} commits to {COMMITS} rows", "ms", (1000 * later,)),
+        Figure("commit latency with search indexes, p50", "x baseline", share, at_most=1.2),
     ]
 
 
-def filled(server: RunningServer, sql: dict[str, Any], words: list[str], rng: random.Random) -> str:
+def create_project(server: RunningServer, sql: dict[str, Any], words: list[str], rng: random.Random) -> str:
     """A project of places with 15 words each."""
     text, real = {"type": "string"}, {"type": "number"}
     properties = {"id": text, "name": text, "note": text, "x": real, "y": real}
     rows = {"type": "object", "required": ["id"], "properties": properties}
     place = {"type": "array", "x-sql": sql, "items": rows}
     project = server.create(f"places {len(sql)}", {"type": "object", "properties": {"place": place}})
-    for start in range(0, ROWS, AT_ONCE):
+    for start in range(0, ROWS, BATCH):
         many = [
             [f"n{number}", " ".join(rng.choices(words, k=3)), " ".join(rng.choices(words, k=12)), *point(rng)]
-            for number in range(start, start + AT_ONCE)
+            for number in range(start, start + BATCH)
         ]
         body = {"statements": [{"sql": INSERT, "many": many}]}
         assert server.ask("POST", f"/v1/projects/{project}/sql", body)[0] == 200
@@ -77,7 +77,7 @@ def search_seconds(connection: HTTPConnection, project: str, query: str) -> floa
     return time.perf_counter() - start
 
 
-def committed(server: RunningServer, project: str) -> float:
+def commit_seconds(server: RunningServer, project: str) -> float:
     """Seconds per commit in sequence, p50."""
     client, measured = new_client(), []
     connection = BlockingWebSocket(server.port, project, client)

@@ -18,8 +18,8 @@ def measure(bench: Bench) -> list[Figure]:
         project = common.project(server, "sequential")
         runs = [latencies(server, project) for _ in range(bench.runs)]
     return [
-        Figure("one client in sequence, acknowledged commit, p50", "ms", medians(runs, 0.5), at_most=1.2),
-        Figure("one client in sequence, acknowledged commit, p99", "ms", medians(runs, 0.99)),
+        Figure("commit latency, one client, p50", "ms", medians(runs, 0.5), at_most=1.2),
+        Figure("commit latency, one client, p99", "ms", medians(runs, 0.99)),
     ]
 
 

@@ -13,4 +13,4 @@ def measure(bench: Bench) -> list[Figure]:
         status, answer = server.ask("GET", "/v1/projects")
         assert status == 200, answer
         size = len(common.download(server, f"/v1/projects/{answer['projects'][0]['id']}/db"))
-    return [Figure("database of the demo, 25,000 annotations", "MB", (size / 1e6,), at_most=6)]
+    return [Figure("demo: database size, 25,000 annotations", "MB", (size / 1e6,), at_most=6)]

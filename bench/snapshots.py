@@ -1,4 +1,4 @@
-"""Snapshots: range requests and downloads compared to nginx, publishing in a large project, and commits meanwhile."""
+"""Snapshots: range requests and downloads compared to nginx, publishing, and its effect on commit latency."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ RANGE = 4096
 #: Seconds between two snapshots: much less than the server's default, so that enough commits overlap with one.
 PAUSE = 0.3
 #: Snapshots in a series without pauses, alternating with as many rounds without a snapshot.
-TOGETHER = 8
+SERIES = 8
 CONNECTIONS = 4
 CONTRACT: dict[str, Any] = {
     "type": "object",
@@ -60,26 +60,28 @@ def measure(bench: Bench) -> list[Figure]:
         project = large(server, bench.megabytes)
         served = snapshot(server, project)
         published = [publish(server, project, number) for number in range(20)]
-        ranges, nginx_ranges, whole, nginx_whole = beside_nginx(bench, server, served)
+        ranges, nginx_ranges, downloads, nginx_downloads = compare_with_nginx(bench, server, served)
         occasional = [latency_ratio(server, project, 4 * bench.seconds, PAUSE, 1) for _ in range(bench.runs)]
-        continuous = [latency_ratio(server, project, 2 * bench.seconds, 0, TOGETHER) for _ in range(bench.runs)]
+        continuous = [latency_ratio(server, project, 2 * bench.seconds, 0, SERIES) for _ in range(bench.runs)]
     size = served["size"] >> 20
     return [
-        Figure(f"ranges of 4 KB in {size} MB", "per s", ranges, at_least=4000),
-        Figure("ranges of 4 KB from nginx", "per s", nginx_ranges),
-        Figure("ranges, share of nginx", "%", tuple(100 * a / b for a, b in zip(ranges, nginx_ranges, strict=True))),
-        Figure(f"download of {size} MB", "MB/s", whole, at_least=300),
-        Figure("download from nginx", "MB/s", nginx_whole),
-        Figure(f"publish after 10 changed rows in {size} MB", "ms", tuple(published), at_most=50),
+        Figure(f"4 KB range requests, {size} MB snapshot", "requests/s", ranges, at_least=4000),
+        Figure("4 KB range requests, nginx", "requests/s", nginx_ranges),
         Figure(
-            "commits beside a snapshot, one made every 0.3 s: p99 of p99 without",
-            "times",
+            "4 KB range requests, relative to nginx",
+            "%",
+            tuple(100 * a / b for a, b in zip(ranges, nginx_ranges, strict=True)),
+        ),
+        Figure(f"download, {size} MB snapshot", "MB/s", downloads, at_least=300),
+        Figure("download, nginx", "MB/s", nginx_downloads),
+        Figure(f"publish a {size} MB snapshot after 10 rows changed", "ms", tuple(published), at_most=50),
+        Figure(
+            "commit latency with a snapshot every 0.3 s, p99",
+            "x baseline",
             tuple(occasional),
             at_most=2,
         ),
-        Figure(
-            "commits while snapshots are made without pause: p99 of p99 without", "times", tuple(continuous), at_most=2
-        ),
+        Figure("commit latency with continuous snapshots, p99", "x baseline", tuple(continuous), at_most=2),
     ]
 
 
@@ -115,16 +117,16 @@ def change(server: RunningServer, project: str, number: int) -> None:
     server.ask("POST", f"/v1/projects/{project}/mutations", {"changes": rows})
 
 
-def beside_nginx(bench: Bench, server: RunningServer, served: dict[str, Any]) -> tuple[tuple[float, ...], ...]:
+def compare_with_nginx(bench: Bench, server: RunningServer, served: dict[str, Any]) -> tuple[tuple[float, ...], ...]:
     with tempfile.TemporaryDirectory(dir=bench.folder) as name, nginx(Path(name)) as port:
         file = Path(name) / "snapshot.db"
         with file.open("wb") as out:
-            pull(server.port, served["url"], out.write)
+            download(server.port, served["url"], out.write)
         ours, nginx_url = (server.port, served["url"]), (port, "/snapshot.db")
         order = (ours, nginx_url) * bench.runs
         ranges = [ranges_per_second(where, served["size"], bench.seconds) for where in order]
-        whole = [megabytes_per_second(*where) for where in order]
-    return tuple(ranges[::2]), tuple(ranges[1::2]), tuple(whole[::2]), tuple(whole[1::2])
+        downloads = [megabytes_per_second(*where) for where in order]
+    return tuple(ranges[::2]), tuple(ranges[1::2]), tuple(downloads[::2]), tuple(downloads[1::2])
 
 
 @contextmanager
@@ -162,12 +164,12 @@ def megabytes_per_second(port: int, url: str) -> float:
         got[0] += len(piece)
 
     start = time.perf_counter()
-    pull(port, url, count)
+    download(port, url, count)
     return got[0] / (time.perf_counter() - start) / 1e6
 
 
-def pull(port: int, url: str, take: Any) -> None:
-    """GET a URL and pass the body to `take` as fast as it arrives."""
+def download(port: int, url: str, on_data: Any) -> None:
+    """GET a URL and pass the body to `on_data` as fast as it arrives."""
     with socket.create_connection(("127.0.0.1", port)) as wire:
         wire.sendall(f"GET {url} HTTP/1.1\r\nhost: 127.0.0.1:{port}\r\nconnection: close\r\n\r\n".encode())
         buffer = memoryview(bytearray(1 << 20))
@@ -175,24 +177,24 @@ def pull(port: int, url: str, take: Any) -> None:
         while b"\r\n\r\n" not in head:
             head += wire.recv(4096)
         assert b" 200 " in head[:20], head
-        take(head.partition(b"\r\n\r\n")[2])
+        on_data(head.partition(b"\r\n\r\n")[2])
         while count := wire.recv_into(buffer):
-            take(buffer[:count])
+            on_data(buffer[:count])
 
 
-def latency_ratio(server: RunningServer, project: str, seconds: float, pause: float, together: int) -> float:
-    """The p99 latency of sequential commits beside a snapshot, as a multiple of that without one.
+def latency_ratio(server: RunningServer, project: str, seconds: float, pause: float, series: int) -> float:
+    """The p99 latency of sequential commits during a snapshot, as a multiple of that without one.
 
     Ten rows change before each snapshot, and other commits wait for that, too. Hence the baseline makes the same
-    changes without a snapshot, for the same time. Both alternate in series of `together`."""
+    changes without a snapshot, for the same time. Both alternate in series of `series`."""
     ended = threading.Event()
     windows: tuple[list[tuple[float, float]], ...] = ([], [])
 
-    def write_on() -> None:
+    def keep_writing() -> None:
         number, took = 0, 0.0
         while not ended.is_set():
             change(server, project, 1000 + number)
-            without = number // together % 2
+            without = number // series % 2
             started = time.perf_counter()
             if without:
                 ended.wait(took)
@@ -203,7 +205,7 @@ def latency_ratio(server: RunningServer, project: str, seconds: float, pause: fl
             number += 1
             ended.wait(pause)
 
-    writing = threading.Thread(target=write_on)
+    writing = threading.Thread(target=keep_writing)
     writing.start()
     found = sequential(server, project, seconds)
     ended.set()
@@ -213,7 +215,7 @@ def latency_ratio(server: RunningServer, project: str, seconds: float, pause: fl
 
 
 def overlapping(commits: list[tuple[float, float]], created: list[tuple[float, float]]) -> list[float]:
-    """Durations of the commits that overlap with the making of a snapshot."""
+    """Durations of the commits that overlap with the creation of a snapshot."""
     return [
         took
         for start, took in commits

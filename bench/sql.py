@@ -24,9 +24,9 @@ from .raw import AsyncWebSocket, BlockingWebSocket, connect, new_client, push, t
 STATEMENTS = 1000
 ROWS = 100_000
 #: Rows per message in bulk inserts, as the driver sends them.
-PIECE = 1000
+BATCH = 1000
 WRITERS = 32
-AT_ONCE = 10_000
+CONCURRENT_INSERTS = 10_000
 INSERT = "INSERT INTO item(id, c0, c1, c2, c3) VALUES (?, ?, ?, ?, ?)"
 
 
@@ -34,56 +34,56 @@ def measure(bench: Bench) -> list[Figure]:
     runs = [run(bench) for _ in range(bench.runs)]
 
     def figure(name: str, unit: str, which: str, **gate: float) -> Figure:
-        return Figure(f"SQL: {name}", unit, tuple(each[which] for each in runs), **gate)
+        return Figure(name, unit, tuple(each[which] for each in runs), **gate)
 
     return [
-        figure("1,000 inserts in sequence", "inserts/s", "sequence"),
+        figure("1,000 sequential inserts", "inserts/s", "sequence"),
         figure("10,000 inserts over 32 connections", "inserts/s", "at once", at_least=3000),
-        figure("one read over a kept websocket, p50", "ms", "read", at_most=2.0),
-        figure("one read over a kept HTTP connection, p50", "ms", "read http", at_most=2.0),
-        figure("one insert over a kept websocket, p50", "ms", "write", at_most=3.0),
-        figure("one insert over a kept HTTP connection, p50", "ms", "write http", at_most=3.0),
-        figure("one transaction of begin, insert, commit, p50", "ms", "transaction"),
-        figure("one request of 1,000 inserts", "rows/s", "bulk", at_least=20_000),
-        figure("100,000 rows of 5 columns by 1,000", "rows/s", "many", at_least=25_000),
-        figure("a read of 100,000 rows of 5 columns", "rows/s", "rows", at_least=200_000),
-        figure("  a push of an editor while 32 write, p99", "ms", "push while writing", at_most=250),
-        figure("  a push of an editor during the 100,000 rows, p99", "ms", "push while bulk", at_most=250),
+        figure("read latency, websocket, p50", "ms", "read", at_most=2.0),
+        figure("read latency, HTTP keep-alive, p50", "ms", "read http", at_most=2.0),
+        figure("insert latency, websocket, p50", "ms", "write", at_most=3.0),
+        figure("insert latency, HTTP keep-alive, p50", "ms", "write http", at_most=3.0),
+        figure("transaction latency (begin, insert, commit), p50", "ms", "transaction"),
+        figure("1,000 inserts in one request", "rows/s", "bulk", at_least=20_000),
+        figure("bulk insert of 100,000 rows of 5 columns, 1,000 per request", "rows/s", "many", at_least=25_000),
+        figure("read 100,000 rows of 5 columns", "rows/s", "rows", at_least=200_000),
+        figure("an editor's commit latency with 32 SQL writers, p99", "ms", "push while writing", at_most=250),
+        figure("an editor's commit latency during the bulk insert, p99", "ms", "push while bulk", at_most=250),
     ]
 
 
 def run(bench: Bench) -> dict[str, float]:
     """Measure every figure once, on a new server and project."""
-    found: dict[str, float] = {}
+    results: dict[str, float] = {}
     with RunningServer(bench.data()) as server:
         project = common.project(server, "sql")
-        singles(server, project, found)
-        found["bulk"] = PIECE / bulk(server, project, "b", PIECE)
-        found["at once"], found["push while writing"] = uvloop.run(writers(server, project))
-        found["many"], found["push while bulk"] = uvloop.run(many(server, project))
-        found["rows"] = ROWS / seconds_of(lambda: whole(server, project))
-    return found
+        measure_statements(server, project, results)
+        results["bulk"] = BATCH / bulk(server, project, "b", BATCH)
+        results["at once"], results["push while writing"] = uvloop.run(concurrent_inserts(server, project))
+        results["many"], results["push while bulk"] = uvloop.run(many(server, project))
+        results["rows"] = ROWS / seconds_of(lambda: read_all(server, project))
+    return results
 
 
-def singles(server: RunningServer, project: str, found: dict[str, float]) -> None:
+def measure_statements(server: RunningServer, project: str, results: dict[str, float]) -> None:
     ws = BlockingWebSocket(server.port, project, None)
     counted = iter(range(1_000_000))
     read = body("SELECT * FROM item WHERE id = ?", "r7")
-    found["read"] = median_ms(lambda: ask(ws, "sql", read))
-    found["sequence"] = STATEMENTS / seconds_of(
-        lambda: [ask(ws, "sql", inserted("s", next(counted))) for _ in range(STATEMENTS)]
+    results["read"] = median_ms(lambda: ask(ws, "sql", read))
+    results["sequence"] = STATEMENTS / seconds_of(
+        lambda: [ask(ws, "sql", insert_body("s", next(counted))) for _ in range(STATEMENTS)]
     )
-    found["write"] = median_ms(lambda: ask(ws, "sql", inserted("w", next(counted))))
-    found["transaction"] = median_ms(lambda: transaction(ws, next(counted)), STATEMENTS // 4)
+    results["write"] = median_ms(lambda: ask(ws, "sql", insert_body("w", next(counted))))
+    results["transaction"] = median_ms(lambda: transaction(ws, next(counted)), STATEMENTS // 4)
     ws.close()
     with over_http(server, project) as post:
-        found["read http"] = median_ms(lambda: post(read))
-        found["write http"] = median_ms(lambda: post(inserted("h", next(counted))))
+        results["read http"] = median_ms(lambda: post(read))
+        results["write http"] = median_ms(lambda: post(insert_body("h", next(counted))))
 
 
 def transaction(ws: BlockingWebSocket, number: int) -> None:
     ask(ws, "begin", "")
-    ask(ws, "sql", inserted("t", number))
+    ask(ws, "sql", insert_body("t", number))
     ask(ws, "commit", "")
 
 
@@ -92,7 +92,7 @@ def body(sql: str, *params: Any) -> str:
     return json.dumps({"statements": [{"sql": sql, "params": params}]})[1:-1]
 
 
-def inserted(prefix: str, number: int) -> str:
+def insert_body(prefix: str, number: int) -> str:
     return body(INSERT, f"{prefix}{number}", number, 2, 3, 4)
 
 
@@ -135,19 +135,19 @@ def seconds_of(action: Callable[[], object]) -> float:
 
 
 def bulk(server: RunningServer, project: str, prefix: str, count: int) -> float:
-    """The fastest of ten requests with this many inserts, in seconds."""
+    """The median of ten requests with this many inserts, in seconds."""
     ws = BlockingWebSocket(server.port, project, None)
-    times = [seconds_of(lambda n=n: ask(ws, "sql", rows_of(f"{prefix}{n}.", count))) for n in range(10)]  # type: ignore[misc]
+    times = [seconds_of(lambda n=n: ask(ws, "sql", bulk_body(f"{prefix}{n}.", count))) for n in range(10)]  # type: ignore[misc]
     ws.close()
     return quantile(times, 0.5)
 
 
-def rows_of(prefix: str, count: int) -> str:
+def bulk_body(prefix: str, count: int) -> str:
     many = [[f"{prefix}{n}", n, n + 1, n + 2, n + 3] for n in range(count)]
     return json.dumps({"statements": [{"sql": INSERT, "many": many}]})[1:-1]
 
 
-def whole(server: RunningServer, project: str) -> None:
+def read_all(server: RunningServer, project: str) -> None:
     """Read 100,000 rows to the last byte of the response."""
     ws = BlockingWebSocket(server.port, project, None)
     ws.send(message("sql", body("SELECT id, c0, c1, c2, c3 FROM item WHERE id LIKE 'm%' LIMIT ?", ROWS)))
@@ -156,29 +156,29 @@ def whole(server: RunningServer, project: str) -> None:
     ws.close()
 
 
-async def writers(server: RunningServer, project: str) -> tuple[float, float]:
+async def concurrent_inserts(server: RunningServer, project: str) -> tuple[float, float]:
     """Inserts per second of 32 connections with one insert in flight each, and the p99 of an editor meanwhile."""
-    editor = asyncio.create_task(pushes(server, project, stop := asyncio.Event()))
+    editor = asyncio.create_task(editor_latency(server, project, stop := asyncio.Event()))
     wires = [SqlClient(await connect(server.port, project, None)) for _ in range(WRITERS)]
-    start, numbers = time.perf_counter(), iter(range(AT_ONCE))
+    start, numbers = time.perf_counter(), iter(range(CONCURRENT_INSERTS))
     await asyncio.gather(*[insert(ws, numbers) for ws in wires])
-    rate = AT_ONCE / (time.perf_counter() - start)
+    rate = CONCURRENT_INSERTS / (time.perf_counter() - start)
     stop.set()
     return rate, await editor
 
 
 async def insert(ws: SqlClient, numbers: Iterator[int]) -> None:
     for number in numbers:
-        await ws.ask("sql", inserted("c", number))
+        await ws.ask("sql", insert_body("c", number))
 
 
 async def many(server: RunningServer, project: str) -> tuple[float, float]:
     """Insert 100,000 rows, a thousand per message, two messages in flight; and the p99 of an editor meanwhile."""
-    editor = asyncio.create_task(pushes(server, project, stop := asyncio.Event()))
-    pieces = [message("sql", rows_of(f"m{n}.", PIECE)) for n in range(ROWS // PIECE)]
+    editor = asyncio.create_task(editor_latency(server, project, stop := asyncio.Event()))
+    batches = [message("sql", bulk_body(f"m{n}.", BATCH)) for n in range(ROWS // BATCH)]
     ws = SqlClient(await connect(server.port, project, None))
     start = time.perf_counter()
-    await ws.ask_all(pieces)
+    await ws.ask_all(batches)
     rate = ROWS / (time.perf_counter() - start)
     stop.set()
     return rate, await editor
@@ -208,7 +208,7 @@ class SqlClient:
         assert answer.startswith(b'{"type":"answer"'), answer
 
 
-async def pushes(server: RunningServer, project: str, stop: asyncio.Event) -> float:
+async def editor_latency(server: RunningServer, project: str, stop: asyncio.Event) -> float:
     """The p99 in milliseconds of an editor that moves something twenty times a second."""
     client, times = new_client(), []
     ws = await connect(server.port, project, client)

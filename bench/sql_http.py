@@ -25,7 +25,7 @@ from . import common
 from .common import cpu_seconds
 from .figure import Bench, Figure
 from .raw import post
-from .sql import inserted
+from .sql import insert_body
 
 CONNECTIONS = 64
 
@@ -48,13 +48,13 @@ def measure(bench: Bench) -> list[Figure]:
     with RunningServer(bench.data()) as server, plain(bench.data()) as starlette:
         sharelite = Address(server.port, f"/v1/projects/{common.project(server, 'http')}/sql", server.pid)
         runs = [(load(sharelite, bench.seconds), load(starlette, bench.seconds)) for _ in range(bench.runs)]
-    name = f"SQL over HTTP: single-row inserts over {CONNECTIONS} connections"
+    name = f"single-row inserts over {CONNECTIONS} HTTP connections"
     return [
         Figure(name, "inserts/s", tuple(ours.rate for ours, _ in runs)),
-        Figure("  plain Starlette with the same requests", "requests/s", tuple(theirs.rate for _, theirs in runs)),
+        Figure("single-row inserts, plain Starlette", "requests/s", tuple(theirs.rate for _, theirs in runs)),
         Figure(
-            "  processor time for one insert",
-            "times plain Starlette",
+            "CPU time per HTTP insert",
+            "x plain Starlette",
             tuple(ours.cost / theirs.cost for ours, theirs in runs),
             at_most=2.0,
         ),
@@ -86,7 +86,7 @@ async def _load(address: Address, seconds: float) -> Load:
     numbers = itertools.count(time.time_ns())
 
     def insert() -> str:
-        return f"{{{inserted('h', next(numbers))}}}"
+        return f"{{{insert_body('h', next(numbers))}}}"
 
     posters = [await post(address.port, address.path, insert, place) for place in range(CONNECTIONS)]
     await asyncio.sleep(min(1.0, seconds))

@@ -21,11 +21,11 @@ IN_FLIGHT = 8
 
 def measure(bench: Bench) -> list[Figure]:
     narrow, wide = (runs(bench, columns) for columns in (10, 120))
-    name = "64 in flight over 8 websockets, one project, {} columns"
+    name = "throughput, 64 in flight over 8 websockets, {} columns"
     return [
         Figure(name.format(10), "commits/s", tuple(rate for rate, _ in narrow), at_least=6000),
         Figure(name.format(120), "commits/s", tuple(rate for rate, _ in wide)),
-        Figure("  (processor time of the load generator)", "% of a core", tuple(100 * busy for _, busy in narrow)),
+        Figure("CPU usage of the load generator", "% of a core", tuple(100 * busy for _, busy in narrow)),
     ]
 
 

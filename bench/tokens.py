@@ -26,7 +26,7 @@ def measure(bench: Bench) -> list[Figure]:
     (folder / "login.json").write_text(json.dumps(jwks(key)))
     ring = keyring(folder, HS256, {"alg": "RS256", "jwks": "login.json"})
     runs = tuple(slowest(ring, forged(key).values()) for _ in range(bench.runs))
-    return [Figure("forged token rejected, the slowest kind", "ms", runs, at_most=5)]
+    return [Figure("time to reject a forged token, worst case", "ms", runs, at_most=5)]
 
 
 def slowest(ring: Keyring, tokens: Iterable[str]) -> float:

@@ -16,7 +16,6 @@ from tests.support.static_file_host import FileHost, files
 
 from .figure import Bench, Figure
 
-#: Eight, including the opening.
 QUERIES = (
     "viewer.fetch('node/n0456789')",
     "viewer.query('SELECT * FROM node WHERE parent = ?', ['n0012345'])",
@@ -26,14 +25,14 @@ QUERIES = (
     "viewer.query('SELECT title, body FROM doc WHERE node = ?', ['n0034567'])",
     "viewer.fetch('picture/p00777')",
 )
-SCRIPT = """async ([questions]) => {
+SCRIPT = """async ([queries]) => {
   const start = performance.now();
   const { openViewer } = await import('/client/viewer.js');
   const viewer = await openViewer({ base: '/published/', lookEvery: 0 });
-  await eval(questions[0]);
+  await eval(queries[0]);
   const ms = performance.now() - start;
   const first = viewer.traffic;
-  for (const question of questions.slice(1)) await eval(question);
+  for (const query of queries.slice(1)) await eval(query);
   return { ms, first, all: viewer.traffic };
 }"""
 
@@ -52,11 +51,11 @@ def measure(bench: Bench) -> list[Figure]:
         return tuple(found[which][what] / unit for found in runs)
 
     return [
-        Figure("viewer of 200 MB: a row by key", "KiB", of("first", "bytes", 1024), at_most=64),
-        Figure("viewer of 200 MB: a row by key", "requests", of("first", "requests"), at_most=6),
-        Figure("viewer of 200 MB: engine, opening and a row by key", "ms", tuple(found["ms"] for found in runs)),
-        Figure("viewer of 200 MB: eight queries, opening included", "MB", of("all", "bytes", 1_000_000), at_most=1.4),
-        Figure("viewer of 200 MB: eight queries, opening included", "requests", of("all", "requests"), at_most=48),
+        Figure("viewer, 200 MB: read one row by key", "KiB", of("first", "bytes", 1024), at_most=64),
+        Figure("viewer, 200 MB: read one row by key", "requests", of("first", "requests"), at_most=6),
+        Figure("viewer, 200 MB: time to first row", "ms", tuple(found["ms"] for found in runs)),
+        Figure("viewer, 200 MB: open and run seven queries", "MB", of("all", "bytes", 1_000_000), at_most=1.4),
+        Figure("viewer, 200 MB: open and run seven queries", "requests", of("all", "requests"), at_most=48),
     ]
 
 

@@ -6,13 +6,13 @@ import statistics
 import time
 
 LOOPS, TRIES = 2_000_000, 5
-#: Typical results at the times when most rows of bench/README.md were measured.
+#: The typical duration of the loop when most rows of bench/README.md were measured.
 USUAL_SECONDS = 0.055
 #: On a slower machine, results replace recorded ones only with --write.
-USUAL = 0.75
+MIN_SPEED = 0.75
 
 
-def pace() -> float:
+def relative_speed() -> float:
     """The speed relative to the usual one."""
     return USUAL_SECONDS / statistics.median(_seconds() for _ in range(TRIES))
 
