@@ -137,12 +137,14 @@ class History:
         await self._append_named_version(named_version)
 
     async def version(self, named: int | str) -> int:
-        """Resolve a version number or the name of a named version. Raises Rejected `not_found`, VersionGone."""
+        """Resolve a version number or the name of a named version. Raises Rejected `not_found`, VersionGone, and
+        Unavailable on a node that is behind and cannot catch up."""
         if isinstance(named, str):
             found = _named(await self.named_versions(), named)
             if found is None:
                 raise Rejected("not_found", f"there is no named version {named!r}")
             named = found.version
+        await self._project.catch_up_to(named)
         if not max(1, self._project.oldest) <= named <= self._project.version:
             raise VersionGone(named, self._project.version, self._project.oldest)
         return named

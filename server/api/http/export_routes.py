@@ -54,7 +54,6 @@ async def export(request: Request) -> Response:
             form = "zip"
         ending, kind = FORMS[form]
         if at is not None:
-            await project.catch_up_to(at)
             await project.history.version(at)
         left_out: dict[str, str] = {}
         if form == "ndjson":

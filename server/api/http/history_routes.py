@@ -256,7 +256,6 @@ async def diff(call: ProjectCall, query: DiffQuery) -> DiffPage:
     start, limit = query.start, query.limit
     async with call.project() as project:
         end = query.end or project.version
-        await project.catch_up_to(max(start, end))
         for version in (start, end):
             await project.history.version(version)
         span = await project.history.between(min(start, end), max(start, end))

@@ -405,7 +405,6 @@ async def list_snapshots(call: ProjectCall) -> SnapshotList:
 
 async def _past_snapshot(server: Backend, record: ProjectRecord, version: int) -> Snapshot:
     async with server.catalog.hold(record.id) as project:
-        await project.catch_up_to(version)
         return await project.history.snapshot(version)
 
 
