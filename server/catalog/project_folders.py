@@ -213,6 +213,8 @@ class ProjectFolders:
         elif first is None and databases.version() == 0:
             # Lost in a power cut; it will be resent. Opening the files now would store an empty epoch for good.
             raise FilesNotHere(project)
+        elif project == CATALOG_ID and first is not None and first.seq == 1:
+            self._remove_if_empty(databases)  # this node may have tried to create it too, with another epoch
         self._files.make_folder(databases.data_path.parent)
         if project in self._accepted:
             self._accepted.discard(project)
@@ -228,6 +230,14 @@ class ProjectFolders:
         except BaseException:
             pipeline.close()
             raise
+
+    def _remove_if_empty(self, databases: ProjectDatabases) -> None:
+        """Delete a log without commits, and its database. The log goes last, so that a retry completes this."""
+        if databases.log_path.exists() and databases.version() == 0:
+            with system.replacing(databases.log_path.parent):
+                for path in (databases.data_path, databases.log_path):
+                    for ending in ("", "-wal", "-shm"):
+                        self._files.remove(path.with_name(path.name + ending))
 
     def open_catalog(self) -> Project:
         """Open the catalog's project on a single node, creating it if necessary. Raises DiskError."""
@@ -245,9 +255,9 @@ class ProjectFolders:
                 raise
 
     def begin_catalog(self, apply_queue: ApplyQueue) -> None:
-        """Create the catalog of a new cluster. Raises NotLeading, MutationOutcomeUnknown."""
+        """Create the catalog of a new cluster. Raises MutationOutcomeUnknown, and NotLeading also if another node was
+        first; then `open` takes that node's epoch."""
         with self._new_files(self._databases(CATALOG_ID), apply_queue) as pipeline:
-            pipeline.catch_up()
             if pipeline.position.version == 0:
                 begin(pipeline, Contract.parse(CONTRACT, "catalog"), "sharelite")
 

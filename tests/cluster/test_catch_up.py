@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import hashlib
 import shutil
+import threading
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing, suppress
@@ -18,7 +19,7 @@ from msgspec.structs import astuple
 from sharelite.catalog.catalog import Catalog
 from sharelite.catalog.catalog_records import NodeRecord
 from sharelite.catalog.local_replicas import LocalReplicas
-from sharelite.catalog.project_folders import FilesNotHere, ProjectFolders
+from sharelite.catalog.project_folders import CATALOG_ID, FilesNotHere, ProjectFolders
 from sharelite.cluster.apply_queue import ApplyQueue
 from sharelite.cluster.record_payload import ProposedEntry
 from sharelite.cluster.replication import catch_up, file_copies
@@ -27,7 +28,7 @@ from sharelite.cluster.replication.file_copies import FileCopies
 from sharelite.cluster.replication.peer_snapshots import PeerSnapshots
 from sharelite.cluster.replication.replicated_catalog import ReplicatedCatalog
 from sharelite.cluster.single_node import SingleNode
-from sharelite.errors import Damaged, DiskFull
+from sharelite.errors import Damaged, DiskFull, NotLeading
 from sharelite.project.project import Project
 from sharelite.storage.files import Files
 from sharelite.storage.snapshots.manifest import CHUNK
@@ -531,6 +532,41 @@ def test_files_emptied_by_a_power_loss_count_as_damaged_only_if_the_cluster_has_
             folders.open(project, apply_queue)
     with closing(files.log(tmp_path / "projects" / project / "log.db")) as log:
         assert log.execute("SELECT epoch FROM identity").get == "e" * 32, "the first attempt did not know the epoch"
+
+
+def test_a_node_that_failed_to_create_the_catalog_takes_the_epoch_of_the_one_that_did(tmp_path: Path) -> None:  # K55
+    files = Files(in_cluster=True)
+    with ThreadPoolExecutor(2) as pool, MemoryCluster("a", "b", "c").running() as memory:
+        nodes = {}
+        for name in "abc":
+            replicator, data = memory.replicator(name), tmp_path / name
+            replicator.start()
+            stores = SnapshotStores(files, data, InProcessChunkMaker())
+            folders = ProjectFolders(files, data, workers_on(pool), replicator, {}, stores)
+            nodes[name] = replicator, folders, replicator.apply_queue(CATALOG_ID)
+        (leader, winner, winner_queue), (_, loser, loser_queue) = nodes["a"], nodes["b"]
+        eventually(lambda: leader.role.leader)
+        with pytest.raises(NotLeading):
+            loser.begin_catalog(loser_queue)
+        winner.begin_catalog(winner_queue)
+        eventually(lambda: loser_queue.first() is not None)
+
+        async def epoch(folders: ProjectFolders, apply_queue: ApplyQueue) -> str:
+            catalog = folders.open(CATALOG_ID, apply_queue)
+            await catalog.close()
+            return catalog.epoch
+
+        assert asyncio.run(epoch(loser, loser_queue)) == asyncio.run(epoch(winner, winner_queue))
+
+
+@pytest.mark.parametrize("route", ["contract", "tables", "snapshot", "export"])
+def test_a_lagging_node_does_not_call_a_newer_version_gone(cluster: InProcessCluster, route: str) -> None:  # K69
+    project = cluster.project()
+    cluster.memory.cut("b")
+    url = f"/v1/projects/{project}/{route}?version={write(cluster, 'a', project, 'one')}"
+    threading.Timer(0.3, cluster.memory.heal).start()
+    answer = cluster["b"].http.get(url)
+    assert answer.status_code == 200, answer.text
 
 
 @pytest.mark.parametrize("renames", range(4))
