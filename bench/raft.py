@@ -12,7 +12,7 @@ from multiprocessing.connection import Connection
 from pathlib import Path
 from typing import Any
 
-from sharelite.cluster.raft.journal import Sizes
+from sharelite.cluster.raft.journal import JournalSizes
 from sharelite.cluster.raft.message_guard import RaftTiming
 from sharelite.cluster.raft.raft_client import RaftClient
 from sharelite.cluster.raft_port import Proposal, RaftRole
@@ -43,7 +43,7 @@ def measure(bench: Bench) -> list[Figure]:
 
 
 def one_run(folder: Path) -> tuple[float, float, float, float]:
-    cluster = RealCluster(folder, sizes=Sizes(), timing=RaftTiming())
+    cluster = RealCluster(folder, sizes=JournalSizes(), timing=RaftTiming())
     with ExitStack() as stack:
         nodes = [stack.enter_context(NodeProcess(cluster, index)) for index in cluster.members]
         leader = wait_for_leader(nodes)

@@ -352,11 +352,12 @@ class Sharelite(Starlette):
         me = NodeRecord(known.node, known.incarnation, config.me.raft, config.me.peer, config.me.url)
         node = ClusterNode(
             config, within.port(config, known, data, joins), workers.batches, links, files, data,
-            ended=lambda why: self.ended(why), after_election=lambda catalog: self._put_contracts(catalog, contracts),
+            stop_server=lambda why: self.ended(why),
+            after_election=lambda catalog: self._put_contracts(catalog, contracts),
         )  # fmt: skip
         cluster, limits = node.cluster, self.settings.limits
         catalog = Catalog(files, data, workers, cluster, self._functions, snapshots, cluster, node, limits=limits)
-        links.handle("http", forwarded_request_handler(self, self, lambda: cluster.answered))
+        links.handle("http", forwarded_request_handler(self, self, lambda: cluster.visible_index))
         try:
             await node.start(catalog, me if joins else None)
             node.run(node.membership.register(me))

@@ -10,7 +10,7 @@ from typing import Any
 
 import click
 
-from ..cluster.cluster_config import ClusterConfig, NodeAddress, is_loopback, new_key, read_cluster_config, text
+from ..cluster.cluster_config import ClusterConfig, NodeAddress, is_loopback, new_key, read_cluster_config, to_toml
 from ..storage.directory_lock import DirectoryLock
 from ..storage.files import Files
 from ..storage.node_identity import identity, in_cluster, renamed
@@ -79,7 +79,7 @@ def init(
             name = renamed(Files(), data, next(iter(addresses))).cluster
     _write(folder / KEY_FILE, new_key() + "\n", secret=True)
     for node in addresses:
-        _write(folder / f"{node}.toml", text(ClusterConfig(name, node, b"", addresses), KEY_FILE))
+        _write(folder / f"{node}.toml", to_toml(ClusterConfig(name, node, b"", addresses), KEY_FILE))
         _print_start_command(folder / f"{node}.toml", addresses[node], data)
 
 
@@ -115,13 +115,13 @@ def leave(data: Path, without_others: bool, yes: bool) -> None:
 
     files = Files()
     with DirectoryLock(data):
-        if without_others and (others := ", ".join(leaving.others(files, data))):
+        if without_others and (others := ", ".join(leaving.other_members(files, data))):
             if not yes:
                 click.echo(
                     f"Commits that only {others} had will be lost. Never start those nodes with their old data again."
                 )
                 click.confirm(f"Make the node of {data} the only member of its cluster?", abort=True)
-            leaving.forget_others(files, data)
+            leaving.remove_other_members(files, data)
             click.echo("The node is now the only member of its cluster.")
         leaving.leave(files, data)
     click.echo(f"sharelite serve {data}")
@@ -145,7 +145,7 @@ def add(config: Path, node: str, raft_port: int, peer_port: int, http_port: int)
         raise CommandFailed(f"there is already a node {name}; choose another name")
     addresses = {**known.nodes, name: _address(host, raft_port, peer_port, http_port)}
     joining = ClusterConfig(known.cluster, name, b"", addresses, joins=True)
-    _write(config.parent / f"{name}.toml", text(joining, KEY_FILE))
+    _write(config.parent / f"{name}.toml", to_toml(joining, KEY_FILE))
     _print_start_command(config.parent / f"{name}.toml", addresses[name])
 
 

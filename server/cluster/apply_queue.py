@@ -42,17 +42,17 @@ class ApplyQueue:
         #: Row digest to state in the next proposal.
         self.rows = b""
         #: Index of the first record applied since the last sync; None if everything is synced.
-        self.unsynced: int | None = None
+        self.first_unsynced: int | None = None
         #: Log digest and row digest after each recent entry, by seq.
         self._digests: OrderedDict[int, bytes] = OrderedDict()
         #: SQLite build and hash of each recent snapshot made here, by seq; empty if the snapshot failed.
         self._snapshots: OrderedDict[int, bytes] = OrderedDict()
         self._items: deque[DeliveredEntry] = deque()
         #: Entries that arrive while the log is fetched from another node. They follow the fetched ones.
-        self._later: deque[DeliveredEntry] | None = None
+        self._held_back: deque[DeliveredEntry] | None = None
         self._lock = threading.Lock()
         #: Called once when the next entry arrives.
-        self._listening: Callable[[], None] | None = None
+        self._waiter: Callable[[], None] | None = None
         self._closed = False
 
     def put(self, index: int, item: ProposedEntry, fetched: bool = False) -> None:
@@ -63,13 +63,13 @@ class ApplyQueue:
             if self._closed:
                 self._cluster.release(len(item.body))
                 return
-            if self._later is not None and not fetched:
-                self._later.append(delivered)
+            if self._held_back is not None and not fetched:
+                self._held_back.append(delivered)
                 return
             self._items.append(delivered)
-            if self.unsynced is None:
-                self.unsynced = index
-            notify, self._listening = self._listening or self.wake_project, None
+            if self.first_unsynced is None:
+                self.first_unsynced = index
+            notify, self._waiter = self._waiter or self.wake_project, None
         notify()
 
     def wake_project(self) -> None:
@@ -83,10 +83,10 @@ class ApplyQueue:
         """The first entry without its index."""
         return None if (delivered := self.first()) is None else delivered.item
 
-    def peek_many(self, most: int) -> list[ProposedEntry]:
-        """Up to `most` entries. They stay queued until `pop`."""
+    def peek_many(self, limit: int) -> list[ProposedEntry]:
+        """Up to `limit` entries. They stay queued until `pop`."""
         with self._lock:
-            return [delivered.item for delivered in islice(self._items, most)]
+            return [delivered.item for delivered in islice(self._items, limit)]
 
     def fetch_base(self, base: str) -> None:
         """Fetch the base file that the log continues from. Worker thread, blocks. Raises Unavailable."""
@@ -96,8 +96,8 @@ class ApplyQueue:
         """Start a comparison between nodes, because a proposal does not match the local state after `seq`. `last` is
         the newest local entry. Worker thread."""
         with self._lock:
-            for known in [known for known in self._digests if known > last]:
-                del self._digests[known]
+            for recorded in [recorded for recorded in self._digests if recorded > last]:
+                del self._digests[recorded]
         self._cluster.host.on_divergence(self.project, seq)
 
     def record_digests(self, seq: int, log: bytes, rows: bytes) -> None:
@@ -115,10 +115,10 @@ class ApplyQueue:
             while len(self._snapshots) > MAX_SNAPSHOTS:
                 self._snapshots.popitem(last=False)
 
-    def snapshot_of(self, seq: int) -> bytes | None:
+    def snapshot_at(self, seq: int) -> bytes | None:
         """The snapshot made at an entry: empty if it failed, None if it is still pending. Any thread."""
         with self._lock:
-            passed = any(known > seq for known in self._snapshots)
+            passed = any(recorded > seq for recorded in self._snapshots)
             return self._snapshots.get(seq, b"" if passed else None)
 
     def report_snapshot_divergence(self, seq: int) -> None:
@@ -134,20 +134,20 @@ class ApplyQueue:
         """Drop the queue, since another node's log has the same entries, and hold back new ones until `resume`.
         Meanwhile the journal keeps everything after `synced_index`."""
         with self._lock:
-            left = self._waiting()
+            size = self._queued_bytes()
             self._items.clear()
             self._digests.clear()
             self._snapshots.clear()
-            self._later = deque() if self._later is None else self._later
-            self.unsynced = synced_index + 1
+            self._held_back = deque() if self._held_back is None else self._held_back
+            self.first_unsynced = synced_index + 1
         self.wake_waiter()
-        self._cluster.release(left)
+        self._cluster.release(size)
 
     def resume(self) -> None:
         """Append the entries that were held back."""
         with self._lock:
-            self._items.extend(self._later or ())
-            self._later = None
+            self._items.extend(self._held_back or ())
+            self._held_back = None
         self.wake_waiter()
         if self.first() is not None:
             self.wake_project()
@@ -168,50 +168,50 @@ class ApplyQueue:
         `keep_waiting`, evaluated under the lock, returns False."""
         with self._lock:
             if not self._items and keep_waiting():
-                self._listening = proceed
+                self._waiter = proceed
                 return
         proceed()
 
     def wake_waiter(self) -> None:
         """Wake the waiting caller to check its condition again."""
         with self._lock:
-            notify, self._listening = self._listening, None
+            notify, self._waiter = self._waiter, None
         if notify is not None:
             notify()
 
     def stop_waiting(self) -> None:
         """Cancel `when_delivered`."""
         with self._lock:
-            self._listening = None
+            self._waiter = None
 
     def is_pending(self, index: int) -> bool:
         """Whether a record up to this index is not yet in the files."""
         with self._lock:
             return bool(self._items) and self._items[0].index <= index
 
-    def synced(self) -> None:
+    def mark_synced(self) -> None:
         """Note that all applied entries are synced. Must not run while entries are being applied."""
         with self._lock:
-            if self._later is None:  # otherwise the files are about to be replaced
-                self.unsynced = self._items[0].index if self._items else None
+            if self._held_back is None:  # otherwise the files are about to be replaced
+                self.first_unsynced = self._items[0].index if self._items else None
 
     @property
     def bytes(self) -> int:
         """Size of the queued entries."""
         with self._lock:
-            return self._waiting()
+            return self._queued_bytes()
 
     def close(self) -> None:
         """Discard the queue of a deleted project and ignore later entries."""
         with self._lock:
             self._closed = True
-            left = self._waiting() + sum(len(delivered.item.body) for delivered in self._later or ())
+            size = self._queued_bytes() + sum(len(delivered.item.body) for delivered in self._held_back or ())
             self._items.clear()
-            self._later = None
-            self.unsynced = None
+            self._held_back = None
+            self.first_unsynced = None
         self.wake_waiter()
-        self._cluster.release(left)
+        self._cluster.release(size)
 
-    def _waiting(self) -> int:
+    def _queued_bytes(self) -> int:
         """Size of the queued entries. Call it with the lock held."""
         return sum(len(each.item.body) for each in self._items)

@@ -87,7 +87,7 @@ class ClusterConfig(Struct, frozen=True):
         return self.nodes[self.node]
 
 
-class _File(Struct, forbid_unknown_fields=True):
+class _ConfigFile(Struct, forbid_unknown_fields=True):
     cluster: str
     node: str
     nodes: dict[str, NodeAddress]
@@ -100,7 +100,7 @@ def read_cluster_config(path: Path, environment: Mapping[str, str] | None = None
     """Read a configuration file. Raises InvalidClusterConfig, OSError."""
     environment = os.environ if environment is None else environment
     try:
-        file = msgspec.toml.decode(path.read_bytes(), type=_File)
+        file = msgspec.toml.decode(path.read_bytes(), type=_ConfigFile)
     except ValueError as problem:  # of msgspec, TOML or UTF-8
         raise InvalidClusterConfig(path, str(problem)) from None
     if file.node not in file.nodes:
@@ -113,7 +113,7 @@ def read_cluster_config(path: Path, environment: Mapping[str, str] | None = None
             raise InvalidClusterConfig(path, f"nodes.{name}: use at most 32 letters, digits, - and _")
         for member in ("raft", "peer"):
             field, value = f"nodes.{name}.{member}", getattr(address, member)
-            host_port = split(path, field, value)
+            host_port = split_address(path, field, value)
             if host_port in fields:
                 raise InvalidClusterConfig(path, f"{field}: {value} is already the address of {fields[host_port]}")
             fields[host_port] = field
@@ -121,10 +121,10 @@ def read_cluster_config(path: Path, environment: Mapping[str, str] | None = None
             raise InvalidClusterConfig(
                 path, f"nodes.{name}.url: expected http://host:port or https://host:port, got {address.url!r}"
             )
-    return ClusterConfig(file.cluster, file.node, _key(path, file, environment), file.nodes, file.joins)
+    return ClusterConfig(file.cluster, file.node, _read_key(path, file, environment), file.nodes, file.joins)
 
 
-def split(path: Path, where: str, address: str) -> tuple[str, int]:
+def split_address(path: Path, where: str, address: str) -> tuple[str, int]:
     """Split `host:port`. Raises InvalidClusterConfig."""
     found = ADDRESS.match(address)
     if found is None or not 0 < int(found[2]) < 65536:
@@ -132,7 +132,7 @@ def split(path: Path, where: str, address: str) -> tuple[str, int]:
     return found[1].strip("[]"), int(found[2])
 
 
-def _key(path: Path, file: _File, environment: Mapping[str, str]) -> bytes:
+def _read_key(path: Path, file: _ConfigFile, environment: Mapping[str, str]) -> bytes:
     text, where = environment.get(KEY_VARIABLE), KEY_VARIABLE
     if not text:
         text, where = file.key, "key"
@@ -155,7 +155,7 @@ def new_key() -> str:
     return secrets.token_hex(32)
 
 
-def text(config: ClusterConfig, key_file: str) -> str:
+def to_toml(config: ClusterConfig, key_file: str) -> str:
     """The configuration as TOML. The key is in a separate file that only its owner can read."""
     lines = [f'cluster = "{config.cluster}"', f'node = "{config.node}"', f'key_file = "{key_file}"']
     lines += ["joins = true"] if config.joins else []

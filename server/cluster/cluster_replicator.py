@@ -21,7 +21,7 @@ import apsw
 from .apply_queue import ApplyQueue
 from .proposal_batch import PendingProposal, ProposalBatcher
 from .raft_port import RaftPort, RaftRole
-from .record_payload import DIGEST_BYTES, BaseState, ProposedEntry, unpack
+from .record_payload import DIGEST_BYTES, LogHead, ProposedEntry, unpack
 from .single_node import ReplicationResult
 
 logger = logging.getLogger(__name__)
@@ -33,10 +33,10 @@ MAX_BYTES = 64 << 20
 NO_LEADER = RaftRole(False, 0, None)
 
 EntryT = TypeVar("EntryT", contravariant=True)
-RecordT = TypeVar("RecordT", bound="Numbered", contravariant=True)
+RecordT = TypeVar("RecordT", bound="NumberedRecord", contravariant=True)
 
 
-class Numbered(Protocol):
+class NumberedRecord(Protocol):
     """A record of a project's log."""
 
     @property
@@ -56,7 +56,7 @@ class ReplicatedLog(Protocol[RecordT, EntryT]):
     epoch: str
 
     @property
-    def position(self) -> BaseState: ...
+    def position(self) -> LogHead: ...
     def link(self, previous: bytes, body: bytes) -> bytes: ...
     def append(self, records: Sequence[RecordT], entry: EntryT | None) -> None: ...
 
@@ -115,14 +115,14 @@ class ClusterReplicator:
         self._delivering = 0
         #: All records up to this index are in synced files.
         self.synced_index = 0
-        self.outbox = ProposalBatcher(port, expects_more)
+        self.batcher = ProposalBatcher(port, expects_more)
         self._apply_queues: dict[str, ApplyQueue] = {}
         self._lock = threading.Lock()
-        self._room = threading.Condition()
+        self._capacity = threading.Condition()
         self._bytes = 0
         self._stopped = False
         self._tags = itertools.count(1)
-        self._mark = secrets.token_bytes(8)
+        self._tag_prefix = secrets.token_bytes(8)
 
     @property
     def leading(self) -> bool:
@@ -130,17 +130,17 @@ class ClusterReplicator:
         return self.role.leader
 
     @property
-    def answered(self) -> int:
+    def visible_index(self) -> int:
         """An index that covers every answer given by this node. A record can be applied and answered while it is still
         being queued, before `delivered` advances."""
         return max(self._delivering, self.delivered)
 
     @property
-    def waiting(self) -> int:
+    def queued_bytes(self) -> int:
         """Bytes delivered but not yet written to the projects' files."""
         return self._bytes
 
-    async def others(self) -> list[str]:
+    async def other_nodes(self) -> list[str]:
         """The other members according to Raft; the configuration file may name nodes that have left. Event loop's
         thread."""
         status = await asyncio.wrap_future(self.port.status())
@@ -152,8 +152,8 @@ class ClusterReplicator:
     def stop(self) -> None:
         """Stop the port. Pending entries end as `unknown`. Blocks."""
         self._stopped = True
-        with self._room:
-            self._room.notify_all()
+        with self._capacity:
+            self._capacity.notify_all()
         self.port.stop()
         for apply_queue in self.apply_queues():
             apply_queue.wake_waiter()
@@ -183,13 +183,13 @@ class ClusterReplicator:
         for index, record in enumerate(records):
             if index:
                 digest = log.link(digest, records[index - 1].body)
-            tag = self._mark + next(self._tags).to_bytes(8, "big")
+            tag = self._tag_prefix + next(self._tags).to_bytes(8, "big")
             item = ProposedEntry(
                 log.project, log.epoch, tag, record.seq - 1, digest[:DIGEST_BYTES], b"" if index else apply_queue.rows,
                 record.seq, record.kind, record.version, record.body,
             )  # fmt: skip
             proposals.append(PendingProposal(item, apply_queue.wake_waiter))
-        self.outbox.add(proposals)
+        self.batcher.add(proposals)
         try:
             for index, proposal in enumerate(proposals):
                 result = yield from self._wait_until_delivered(apply_queue, log, proposal)
@@ -217,10 +217,10 @@ class ClusterReplicator:
         barrier = self.port.read_barrier(strict=False)
         deadline = time.monotonic() + PROPOSAL_SECONDS
         while not barrier.done():
-            left = deadline - time.monotonic()
-            if left <= 0 or self._stopped:
+            remaining = deadline - time.monotonic()
+            if remaining <= 0 or self._stopped:
                 return "not_leader"
-            yield BarrierWait(barrier, left)
+            yield BarrierWait(barrier, remaining)
         if barrier.exception() is not None:
             return "not_leader"
         return "committed" if self.apply_queue(log.project).first() is None else "superseded"
@@ -234,13 +234,13 @@ class ClusterReplicator:
         for item in items:
             self.put(self.apply_queue(item.project), index, item)
         self.delivered = index
-        with self._room:
+        with self._capacity:
             while self._bytes > MAX_BYTES and not self._stopped:
-                self._room.wait(1.0)
+                self._capacity.wait(1.0)
 
     def put(self, apply_queue: ApplyQueue, index: int, item: ProposedEntry, fetched: bool = False) -> None:
         """Add an entry to an apply queue. `fetched`: it comes from another node's log. Any thread."""
-        with self._room:
+        with self._capacity:
             self._bytes += len(item.body)
         apply_queue.put(index, item, fetched)
 
@@ -276,13 +276,13 @@ class ClusterReplicator:
             if first is None:
                 if proposal.status == "not_leader":
                     return "not_leader"
-                left = deadline - time.monotonic()
-                if proposal.status == "unknown" or left <= 0 or self._stopped:
+                remaining = deadline - time.monotonic()
+                if proposal.status == "unknown" or remaining <= 0 or self._stopped:
                     return "unknown"
                 if proposal.status == "committed" and apply_queue.first() is None:  # the project was deleted meanwhile
                     return "unknown"
                 yield DeliveryWait(
-                    apply_queue, left, lambda: proposal.status in ("open", "committed") and not self._stopped
+                    apply_queue, remaining, lambda: proposal.status in ("open", "committed") and not self._stopped
                 )
             elif first.item.fits(log.position):
                 return "committed" if first.item.tag == proposal.item.tag else "superseded"
@@ -293,7 +293,7 @@ class ClusterReplicator:
 
     def release(self, size: int) -> None:
         """Note that this many bytes have left an apply queue. Any thread."""
-        with self._room:
+        with self._capacity:
             self._bytes -= size
             if self._bytes <= MAX_BYTES:
-                self._room.notify_all()
+                self._capacity.notify_all()

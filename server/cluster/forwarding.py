@@ -32,10 +32,10 @@ RETRY_SECONDS = 0.05
 #: Seconds to retry a gap in a client's counters, which mutations sent through other nodes may be about to close.
 GAP_SECONDS = 1.0
 #: Errors of a mutation that cannot be sent to another node.
-UNSENDABLE = (BadRequest, TooLarge)
+ENCODING_ERRORS = (BadRequest, TooLarge)
 
 
-class Local(Protocol):
+class LocalProject(Protocol):
     """A project that is open on this node."""
 
     id: str
@@ -53,7 +53,7 @@ class WrongNode(ShareliteError):
         return "this node is not the leader of the cluster"
 
 
-class ForwardedMutation(NotProcessed):
+class ForwardedError(NotProcessed):
     """An error reported by the leader, passed on unchanged."""
 
     def __init__(self, error: RemoteError) -> None:
@@ -71,11 +71,11 @@ class Forwarding:
         self,
         cluster: ClusterReplicator,
         links: NodeLinks,
-        hold: Callable[[str], AbstractAsyncContextManager[Local]],
+        hold: Callable[[str], AbstractAsyncContextManager[LocalProject]],
     ) -> None:
         self._cluster, self._links, self._hold = cluster, links, hold
         self._leader: str | None = None
-        self._changed = asyncio.Event()
+        self._role_change = asyncio.Event()
         self._tasks: set[asyncio.Task[None]] = set()
         links.handle("mutate", self._handle_mutate)
 
@@ -85,23 +85,23 @@ class Forwarding:
         if self._leader is not None and leader not in (None, self._leader):
             self._links.abandon(self._leader)
         self._leader = leader or self._leader
-        self._changed.set()
-        self._changed.clear()
+        self._role_change.set()
+        self._role_change.clear()
 
-    def submit(self, project: Local, mutation: Mutation) -> asyncio.Future[Outcome]:
+    def submit(self, project: LocalProject, mutation: Mutation) -> asyncio.Future[Outcome]:
         future: asyncio.Future[Outcome] = asyncio.get_running_loop().create_future()
         self._start(project, mutation, future, False)
         return future
 
     def resubmit(
-        self, project: Local, mutation: Mutation, future: asyncio.Future[Outcome], problem: NotProcessed
+        self, project: LocalProject, mutation: Mutation, future: asyncio.Future[Outcome], problem: NotProcessed
     ) -> None:
         """Forward a mutation that was in progress when this node stopped leading."""
-        maybe = isinstance(problem, MutationOutcomeUnknown)
-        if maybe and mutation.id is None:
+        maybe_committed = isinstance(problem, MutationOutcomeUnknown)
+        if maybe_committed and mutation.id is None:
             future.set_exception(problem)
         else:
-            self._start(project, mutation, future, maybe)
+            self._start(project, mutation, future, maybe_committed)
 
     async def close(self) -> None:
         for task in self._tasks:
@@ -109,24 +109,28 @@ class Forwarding:
         if self._tasks:
             await asyncio.wait(self._tasks)
 
-    def _start(self, project: Local, mutation: Mutation, future: asyncio.Future[Outcome], maybe: bool) -> None:
-        task = asyncio.create_task(self._forward(project, mutation, future, maybe))
+    def _start(
+        self, project: LocalProject, mutation: Mutation, future: asyncio.Future[Outcome], maybe_committed: bool
+    ) -> None:
+        task = asyncio.create_task(self._forward(project, mutation, future, maybe_committed))
         self._tasks.add(task)
         task.add_done_callback(self._tasks.discard)
 
-    async def _forward(self, project: Local, mutation: Mutation, future: asyncio.Future[Outcome], maybe: bool) -> None:
+    async def _forward(
+        self, project: LocalProject, mutation: Mutation, future: asyncio.Future[Outcome], maybe_committed: bool
+    ) -> None:
         loop = asyncio.get_running_loop()
-        began = loop.time()
+        started = loop.time()
         problem: ShareliteError = MutationOutcomeUnknown()  # also if this task is cancelled
         try:
             try:
-                outcome = await self._until_answered(project, mutation, maybe)
-            except (NotProcessed, *UNSENDABLE) as error:
+                outcome = await self._submit_with_retries(project, mutation, maybe_committed)
+            except (NotProcessed, *ENCODING_ERRORS) as error:
                 problem = error
                 return
             # This node needs about as long as the leader did. If it falls behind, for example on a full disk, the
             # outcome is unknown.
-            async with asyncio.timeout(LEADER_SECONDS + loop.time() - began):
+            async with asyncio.timeout(LEADER_SECONDS + loop.time() - started):
                 await project.wait_for_version(outcome.version)
             if not future.done():
                 future.set_result(outcome)
@@ -138,41 +142,43 @@ class Forwarding:
             if not future.done():
                 future.set_exception(problem)
 
-    async def _until_answered(self, project: Local, mutation: Mutation, maybe: bool) -> Outcome:
-        """Retry until the leader answers. `maybe`: the mutation may already have been committed."""
+    async def _submit_with_retries(self, project: LocalProject, mutation: Mutation, maybe_committed: bool) -> Outcome:
+        """Retry until the leader answers. `maybe_committed`: the mutation may already have been committed."""
         loop = asyncio.get_running_loop()
-        began = loop.time()
+        started = loop.time()
         while True:
-            left = began + LEADER_SECONDS - loop.time()
+            remaining = started + LEADER_SECONDS - loop.time()
             try:
-                return await self._once(project, mutation, left)
+                return await self._submit_once(project, mutation, remaining)
             except OutOfOrder:  # certainly not committed
-                if loop.time() - began > GAP_SECONDS:
+                if loop.time() - started > GAP_SECONDS:
                     raise
-            except (NotProcessed, *UNSENDABLE) as problem:
-                if isinstance(problem, MutationOutcomeUnknown) or (isinstance(problem, Unreachable) and problem.asked):
-                    maybe = True
-                elif not maybe and not isinstance(problem, NotLeading | Unreachable):
+            except (NotProcessed, *ENCODING_ERRORS) as problem:
+                if isinstance(problem, MutationOutcomeUnknown) or (
+                    isinstance(problem, Unreachable) and problem.was_sent
+                ):
+                    maybe_committed = True
+                elif not maybe_committed and not isinstance(problem, NotLeading | Unreachable):
                     raise
-            if maybe and mutation.id is None:
+            if maybe_committed and mutation.id is None:
                 raise MutationOutcomeUnknown
-            if left <= RETRY_SECONDS:
-                raise MutationOutcomeUnknown() if maybe else NotLeading()
+            if remaining <= RETRY_SECONDS:
+                raise MutationOutcomeUnknown() if maybe_committed else NotLeading()
             with suppress(TimeoutError):
                 async with asyncio.timeout(RETRY_SECONDS):
-                    await self._changed.wait()
+                    await self._role_change.wait()
 
-    async def _once(self, project: Local, mutation: Mutation, seconds: float) -> Outcome:
+    async def _submit_once(self, project: LocalProject, mutation: Mutation, seconds: float) -> Outcome:
         if self._cluster.leading:
             return await asyncio.shield(project.submit(mutation))
         leader = self._cluster.role.leader_node
         if leader is None or leader == self._links.me:
             raise NotLeading
         try:
-            packed = await _run(mutation_codec.encode, mutation, mutation.size)
+            packed = await _offload_if_large(mutation_codec.encode, mutation, mutation.size)
             answer = await self._links.request(leader, "mutate", [project.id, packed], seconds, ANSWER_SECONDS)
         except RemoteError as error:
-            raise _problem(error) from None
+            raise _local_error(error) from None
         outcome: Outcome = mutation_codec.decode(answer)
         return outcome
 
@@ -181,7 +187,7 @@ class Forwarding:
         id, packed = content
         if not self._cluster.leading:
             raise WrongNode
-        mutation: Mutation = await _run(mutation_codec.decode, packed, len(packed))
+        mutation: Mutation = await _offload_if_large(mutation_codec.decode, packed, len(packed))
         try:
             async with self._hold(id) as project:
                 return mutation_codec.encode(await asyncio.shield(project.submit(mutation)))
@@ -189,12 +195,12 @@ class Forwarding:
             raise WrongNode from None
 
 
-async def _run(function: Callable[[Any], Any], value: Any, size: int) -> Any:
+async def _offload_if_large(function: Callable[[Any], Any], value: Any, size: int) -> Any:
     """Call a function, on a worker thread if the value is large."""
     return await asyncio.to_thread(function, value) if size > LARGE_BYTES else function(value)
 
 
-def _problem(error: RemoteError) -> NotProcessed:
+def _local_error(error: RemoteError) -> NotProcessed:
     """Map the leader's error to the exception to handle here. The message of an OutOfOrder contains its counters."""
     if error.code == WrongNode.code:
         return NotLeading()
@@ -203,11 +209,11 @@ def _problem(error: RemoteError) -> NotProcessed:
     if error.code in (MutationOutcomeUnknown.code, "internal", TooLarge.code):
         return MutationOutcomeUnknown()
     if error.code == OutOfOrder.code:
-        return Gap(str(error))
-    return ForwardedMutation(error)
+        return RemoteOutOfOrder(str(error))
+    return ForwardedError(error)
 
 
-class Gap(OutOfOrder):
+class RemoteOutOfOrder(OutOfOrder):
     """An OutOfOrder reported by another node."""
 
     def __init__(self, message: str) -> None:

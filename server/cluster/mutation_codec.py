@@ -17,7 +17,7 @@ from ..errors import BadRequest
 
 VALUE, TUPLE = 1, 2
 #: The types that can be transferred: the structs and named tuples of `model.py`.
-KINDS: dict[str, type[Any]] = {
+TYPES: dict[str, type[Any]] = {
     name: kind
     for name, kind in vars(model).items()
     if isinstance(kind, type) and (issubclass(kind, Struct) or hasattr(kind, "_fields")) and kind is not Struct
@@ -29,14 +29,14 @@ DEFAULTS: dict[str, dict[str, Any]] = {
     name: {field.name: field.default for field in fields(kind)}
     if issubclass(kind, Struct)
     else dict.fromkeys(kind._fields, NODEFAULT) | kind._field_defaults
-    for name, kind in KINDS.items()
+    for name, kind in TYPES.items()
 }
 
 
 def encode(value: Any) -> bytes:
     """Raises BadRequest for values that are nested too deeply."""
     try:
-        packed: bytes = msgpack.packb(value, default=_packed, strict_types=True)
+        packed: bytes = msgpack.packb(value, default=_pack_extension, strict_types=True)
     except (ValueError, RecursionError) as problem:
         raise BadRequest(f"the mutation cannot be forwarded to the leader: {problem}") from None
     return packed
@@ -44,23 +44,23 @@ def encode(value: Any) -> bytes:
 
 def decode(packed: bytes) -> Any:
     """Reverse `encode`. Raises ValueError, TypeError or KeyError for other input."""
-    return msgpack.unpackb(packed, ext_hook=_unpacked, strict_map_key=False)
+    return msgpack.unpackb(packed, ext_hook=_unpack_extension, strict_map_key=False)
 
 
-def _packed(value: Any) -> msgpack.ExtType:
+def _pack_extension(value: Any) -> msgpack.ExtType:
     name = type(value).__name__
-    if KINDS.get(name) is type(value):
-        given = {field: getattr(value, field) for field in DEFAULTS[name]}
-        changed = {field: each for field, each in given.items() if each is not DEFAULTS[name][field]}
+    if TYPES.get(name) is type(value):
+        values = {field: getattr(value, field) for field in DEFAULTS[name]}
+        changed = {field: each for field, each in values.items() if each is not DEFAULTS[name][field]}
         return msgpack.ExtType(VALUE, encode([name, changed]))
     if type(value) is tuple:
         return msgpack.ExtType(TUPLE, encode(list(value)))
     raise ValueError(f"cannot encode a value of type {name}")
 
 
-def _unpacked(code: int, packed: bytes) -> Any:
+def _unpack_extension(code: int, packed: bytes) -> Any:
     content = decode(packed)
     if code == TUPLE:
         return tuple(content)
     name, fields = content
-    return KINDS[name](**fields)
+    return TYPES[name](**fields)

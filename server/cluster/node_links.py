@@ -62,16 +62,16 @@ Handler = Callable[[str, Any], Awaitable[Any]]
 
 
 class Unreachable(NotProcessed):
-    """The node cannot be reached, or the link broke before it answered. `asked`: the request may have been
+    """The node cannot be reached, or the link broke before it answered. `was_sent`: the request may have been
     processed."""
 
     code = "unreachable"
 
-    def __init__(self, node: str, asked: bool) -> None:
-        self.node, self.asked = node, asked
+    def __init__(self, node: str, was_sent: bool) -> None:
+        self.node, self.was_sent = node, was_sent
 
     def __str__(self) -> str:
-        return f"node {self.node} {'did not answer' if self.asked else 'cannot be reached'}"
+        return f"node {self.node} {'did not answer' if self.was_sent else 'cannot be reached'}"
 
 
 class NotReady(ShareliteError):
@@ -108,48 +108,48 @@ class LinkConnection:
         #: Whether the last attempt failed because the other end did not authenticate as this node of this cluster.
         self.rejected = False
         #: Requests waiting for the connection, in order.
-        self._waiting: list[asyncio.Future[None]] = []
-        self._number = 0
-        self._open: dict[int, asyncio.Future[Any]] = {}
+        self._connect_waiters: list[asyncio.Future[None]] = []
+        self._last_request_id = 0
+        self._pending: dict[int, asyncio.Future[Any]] = {}
         self._outgoing: asyncio.Queue[bytes] = asyncio.Queue()
         self._task = asyncio.create_task(self._stay_connected())
 
     async def request(self, name: str, content: Any, seconds: float, answer_seconds: float | None = None) -> Any:
         """Send a request and return its answer. Once it is sent, `answer_seconds` replaces the timeout `seconds`.
         Raises Unreachable, RemoteError, and TooLarge if the request cannot be sent."""
-        asked, loop = False, asyncio.get_running_loop()
+        was_sent, loop = False, asyncio.get_running_loop()
         try:
             async with asyncio.timeout(seconds) as timeout:
                 if not self.up:
                     connected: asyncio.Future[None] = loop.create_future()
-                    self._waiting.append(connected)
+                    self._connect_waiters.append(connected)
                     try:
                         await connected  # `abandon` makes it raise Unreachable
                     finally:
-                        self._waiting.remove(connected)
-                self._number += 1
-                frame = _frame(REQUEST, self._number, name, content)
-                answer = self._open[self._number] = loop.create_future()
-                asked = True
+                        self._connect_waiters.remove(connected)
+                self._last_request_id += 1
+                frame = _encode_frame(REQUEST, self._last_request_id, name, content)
+                answer = self._pending[self._last_request_id] = loop.create_future()
+                was_sent = True
                 if answer_seconds is not None:
                     timeout.reschedule(loop.time() + answer_seconds)
                 self._outgoing.put_nowait(frame)
                 return await answer
         except TimeoutError:
-            raise Unreachable(self.node, asked) from None
+            raise Unreachable(self.node, was_sent) from None
 
     def notify(self, name: str, content: Any) -> None:
         """Send a notification if the node is connected."""
         if self.up:
-            self._outgoing.put_nowait(_frame(NOTIFICATION, 0, name, content))
+            self._outgoing.put_nowait(_encode_frame(NOTIFICATION, 0, name, content))
 
     def abandon(self) -> None:
         """Fail all pending requests with Unreachable."""
-        lost, self._open = self._open, {}
-        for asked, futures in ((True, list(lost.values())), (False, self._waiting)):
+        lost, self._pending = self._pending, {}
+        for was_sent, futures in ((True, list(lost.values())), (False, self._connect_waiters)):
             for future in futures:
                 if not future.done():
-                    future.set_exception(Unreachable(self.node, asked))
+                    future.set_exception(Unreachable(self.node, was_sent))
 
     async def close(self) -> None:
         self._task.cancel()
@@ -182,7 +182,7 @@ class LinkConnection:
     async def _exchange(self, socket: ClientConnection, session: Session) -> None:
         self._outgoing = asyncio.Queue()
         self.up, self.since = True, time.monotonic()
-        for caller in self._waiting:
+        for caller in self._connect_waiters:
             if not caller.done():
                 caller.set_result(None)
         for listener in self._on_connect:
@@ -190,13 +190,13 @@ class LinkConnection:
         sender = asyncio.create_task(_send_all(socket, session, self._outgoing))
         try:
             async for frame in socket:
-                kind, number, _, content = _decode(session, frame)
-                waiting = self._open.pop(number, None)
-                if waiting is not None and not waiting.done():
+                kind, number, _, content = _decode_frame(session, frame)
+                future = self._pending.pop(number, None)
+                if future is not None and not future.done():
                     if kind == ANSWER:
-                        waiting.set_result(content)
+                        future.set_result(content)
                     else:
-                        waiting.set_exception(RemoteError(*content))
+                        future.set_exception(RemoteError(*content))
         finally:
             self.up, self.since = False, time.monotonic()
             sender.cancel()
@@ -213,7 +213,7 @@ class NodeLinks:
         self._handlers: dict[str, Handler] = {}
         self._links: dict[str, LinkConnection] = {}
         self._server: Server | None = None
-        self._rejected, self._reported = 0, -REPORT_SECONDS
+        self._rejected_count, self._reported_at = 0, -REPORT_SECONDS
         self._unauthenticated: dict[ServerConnection, None] = {}
         self.on_disconnect: list[Callable[[str], None]] = []
         self.on_connect: list[Callable[[str], None]] = []
@@ -225,8 +225,8 @@ class NodeLinks:
     async def listen(self, address: str) -> None:
         """Listen on `host:port`. Raises CannotListen."""
 
-        class IncomingLink(_Unauthenticated):
-            waiting = self._unauthenticated
+        class IncomingLink(_IncomingConnection):
+            unauthenticated = self._unauthenticated
 
         host, _, port = address.rpartition(":")
         try:
@@ -303,17 +303,17 @@ class NodeLinks:
         try:
             async with asyncio.timeout(HANDSHAKE_SECONDS):
                 while responder.session is None:
-                    await socket.send(responder.feed(_buffer(await socket.recv())))
+                    await socket.send(responder.feed(_frame_bytes(await socket.recv())))
             self._unauthenticated.pop(socket, None)
             socket.protocol.max_message_size = MAX_FRAME
         except (TimeoutError, WebSocketException, ConnectionRejected):
-            self._rejected += 1
-            if (now := time.monotonic()) > self._reported + REPORT_SECONDS:
+            self._rejected_count += 1
+            if (now := time.monotonic()) > self._reported_at + REPORT_SECONDS:
                 logger.warning(
                     "connections rejected because they did not authenticate: %d, most recently from %s",
-                    self._rejected, (socket.remote_address or ("?",))[0],
+                    self._rejected_count, (socket.remote_address or ("?",))[0],
                 )  # fmt: skip
-                self._reported, self._rejected = now, 0
+                self._reported_at, self._rejected_count = now, 0
             return
         assert responder.peer is not None
         node = responder.peer.node
@@ -331,47 +331,47 @@ class NodeLinks:
         running: set[asyncio.Task[None]] = set()
         try:
             async for frame in socket:
-                kind, number, name, content = _decode(session, frame)
+                kind, number, name, content = _decode_frame(session, frame)
                 # Eager tasks run up to their first await, so requests take effect in order.
-                task = asyncio.create_task(self._answer(outgoing, node, kind, number, name, content))
+                task = asyncio.create_task(self._handle_request(outgoing, node, kind, number, name, content))
                 running.add(task)
                 task.add_done_callback(running.discard)
         finally:
             sender.cancel()
 
-    async def _answer(
+    async def _handle_request(
         self, outgoing: asyncio.Queue[bytes], node: str, kind: int, number: int, name: str, content: Any
     ) -> None:
         try:
             if (handler := self._handlers.get(name)) is None:
                 raise NotReady
-            frame = _frame(ANSWER, number, "", await handler(node, content))
+            frame = _encode_frame(ANSWER, number, "", await handler(node, content))
         except ShareliteError as problem:
             error = [problem.code, str(problem), getattr(problem, "retry_after", None)]
-            frame = _frame(ERROR, number, "", error)
+            frame = _encode_frame(ERROR, number, "", error)
         except Exception:  # one failed request must not close the link for the others
             logger.exception("a request of node %s failed", node, extra={"request": name})
             error = ["internal", "internal error on the other node; see its log", None]
-            frame = _frame(ERROR, number, "", error)
+            frame = _encode_frame(ERROR, number, "", error)
         if kind == REQUEST:
             outgoing.put_nowait(frame)
 
 
-class _Unauthenticated(ServerConnection):
-    """An incoming connection. `waiting` holds the ones that have not authenticated yet, oldest first."""
+class _IncomingConnection(ServerConnection):
+    """An incoming connection. `unauthenticated` holds the ones that have not authenticated yet, oldest first."""
 
-    waiting: ClassVar[dict[ServerConnection, None]]
+    unauthenticated: ClassVar[dict[ServerConnection, None]]
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         super().connection_made(transport)
-        self.waiting[self] = None
-        while len(self.waiting) > MAX_UNAUTHENTICATED:
-            oldest = next(iter(self.waiting))
-            del self.waiting[oldest]
+        self.unauthenticated[self] = None
+        while len(self.unauthenticated) > MAX_UNAUTHENTICATED:
+            oldest = next(iter(self.unauthenticated))
+            del self.unauthenticated[oldest]
             oldest.transport.abort()
 
     def connection_lost(self, exc: Exception | None) -> None:
-        self.waiting.pop(self, None)
+        self.unauthenticated.pop(self, None)
         super().connection_lost(exc)
 
 
@@ -390,7 +390,7 @@ async def _authenticate(socket: ClientConnection, secrets: Secrets, node: str) -
     await socket.send(initiator.hello)
     try:
         while initiator.session is None:
-            if answer := initiator.feed(_buffer(await socket.recv())):
+            if answer := initiator.feed(_frame_bytes(await socket.recv())):
                 await socket.send(answer)
     except ConnectionClosedOK as closed:
         if closed.rcvd is not None and closed.rcvd.code == CloseCode.NORMAL_CLOSURE:  # rejected by the other node
@@ -408,7 +408,7 @@ async def _send_all(
             await socket.send(session.seal(await outgoing.get()))
 
 
-def _frame(kind: int, number: int, name: str, content: Any) -> bytes:
+def _encode_frame(kind: int, number: int, name: str, content: Any) -> bytes:
     """Raises TooLarge, because the other node would close the link, on which other requests wait."""
     frame: bytes = msgpack.packb([kind, number, name, content])
     if len(frame) + LENGTH_BYTES + TAG_BYTES > MAX_FRAME:
@@ -416,15 +416,15 @@ def _frame(kind: int, number: int, name: str, content: Any) -> bytes:
     return frame
 
 
-def _decode(session: Session, frame: str | bytes) -> Any:
+def _decode_frame(session: Session, frame: str | bytes) -> Any:
     """Decrypt and decode a frame. Raises ConnectionRejected."""
-    plain = session.take(_buffer(frame))
+    plain = session.read_message(_frame_bytes(frame))
     if plain is None:
         raise ConnectionRejected("a frame is incomplete")
     return msgpack.unpackb(plain)
 
 
-def _buffer(frame: str | bytes) -> bytearray:
+def _frame_bytes(frame: str | bytes) -> bytearray:
     """Raises ConnectionRejected for a text frame."""
     if isinstance(frame, str):
         raise ConnectionRejected("a text frame")

@@ -27,7 +27,7 @@ from .raft_port import Member
 
 MAGIC = b"SLNODE\x00\x01"
 RANDOM_BYTES = 32
-HELLO = len(MAGIC) + RANDOM_BYTES
+HELLO_BYTES = len(MAGIC) + RANDOM_BYTES
 KEY_BYTES = 32
 LENGTH_BYTES = 4
 TAG_BYTES = 16
@@ -77,7 +77,7 @@ class Session:
         self._sent += 1
         return length + sealed
 
-    def take(self, buffer: bytearray) -> bytes | None:
+    def read_message(self, buffer: bytearray) -> bytes | None:
         """Remove and decrypt the next message; None if it is incomplete. Raises ConnectionRejected."""
         if len(buffer) < LENGTH_BYTES:
             return None
@@ -99,38 +99,40 @@ class Session:
 class Initiator:
     """The connecting end of the handshake. Send `hello` first, then pass received data to `feed`."""
 
-    def __init__(self, known: Secrets, wanted: str) -> None:
-        self._known, self._wanted = known, wanted
-        self._mine = secrets.token_bytes(RANDOM_BYTES)
+    def __init__(self, credentials: Secrets, peer_id: str) -> None:
+        self._credentials, self._peer_id = credentials, peer_id
+        self._random = secrets.token_bytes(RANDOM_BYTES)
         self._salt = b""
         self._handshake: Session | None = None
-        self.hello = MAGIC + self._mine
+        self.hello = MAGIC + self._random
         self.session: Session | None = None
 
     def feed(self, buffer: bytearray) -> bytes:
         """Process received data; return the answer. Sets `session` when the other end is authenticated. Raises
         ConnectionRejected."""
-        answer, me = b"", self._known.me
+        answer, me = b"", self._credentials.me
         if self._handshake is None:
-            theirs = _hello(buffer)
-            if theirs is None:
+            peer_random = _read_hello(buffer)
+            if peer_random is None:
                 return answer
-            self._salt = self._mine + theirs
-            self._handshake = Session(*_keys(self._known, self._salt), MAX_HANDSHAKE_BYTES)
-            answer = self._handshake.seal(msgpack.packb([me.node, me.incarnation, me.address, self._wanted]))
-        found = self._handshake.take(buffer)
-        if found is not None:
-            if found != self._wanted.encode():
-                raise ConnectionRejected(f"another node answers at the address of {self._wanted}")
-            self.session = Session(*_keys(self._known, self._salt, me.id, self._wanted), self._known.limit)
+            self._salt = self._random + peer_random
+            self._handshake = Session(*_derive_keys(self._credentials, self._salt), MAX_HANDSHAKE_BYTES)
+            answer = self._handshake.seal(msgpack.packb([me.node, me.incarnation, me.address, self._peer_id]))
+        message = self._handshake.read_message(buffer)
+        if message is not None:
+            if message != self._peer_id.encode():
+                raise ConnectionRejected(f"another node answers at the address of {self._peer_id}")
+            self.session = Session(
+                *_derive_keys(self._credentials, self._salt, me.id, self._peer_id), self._credentials.limit
+            )
         return answer
 
 
 class Responder:
     """The listening end of the handshake. `peer` and `session` are set when the other end is authenticated."""
 
-    def __init__(self, known: Secrets) -> None:
-        self._known = known
+    def __init__(self, credentials: Secrets) -> None:
+        self._credentials = credentials
         self._salt = b""
         self._handshake: Session | None = None
         self.peer: Member | None = None
@@ -140,40 +142,40 @@ class Responder:
         """Process received data; return the answer. Raises ConnectionRejected."""
         answer = b""
         if self._handshake is None:
-            theirs = _hello(buffer)
-            if theirs is None:
+            peer_random = _read_hello(buffer)
+            if peer_random is None:
                 return answer
-            mine = secrets.token_bytes(RANDOM_BYTES)
-            self._salt = theirs + mine
-            self._handshake = Session(*_keys(self._known, self._salt)[::-1], MAX_HANDSHAKE_BYTES)
-            answer = MAGIC + mine
-        found = self._handshake.take(buffer)
-        if found is None:
+            own_random = secrets.token_bytes(RANDOM_BYTES)
+            self._salt = peer_random + own_random
+            self._handshake = Session(*_derive_keys(self._credentials, self._salt)[::-1], MAX_HANDSHAKE_BYTES)
+            answer = MAGIC + own_random
+        message = self._handshake.read_message(buffer)
+        if message is None:
             return answer
-        me = self._known.me.id
-        node, incarnation, address, wanted = msgpack.unpackb(found)
+        me = self._credentials.me.id
+        node, incarnation, address, peer_id = msgpack.unpackb(message)
         peer = Member(node, incarnation, address)
-        if wanted != me or peer.node == self._known.me.node:
-            raise ConnectionRejected(f"{peer.id} expected {wanted} at this address, but this is {me}")
+        if peer_id != me or peer.node == self._credentials.me.node:
+            raise ConnectionRejected(f"{peer.id} expected {peer_id} at this address, but this is {me}")
         self.peer = peer
-        self.session = Session(*_keys(self._known, self._salt, peer.id, me)[::-1], self._known.limit)
+        self.session = Session(*_derive_keys(self._credentials, self._salt, peer.id, me)[::-1], self._credentials.limit)
         return answer + self._handshake.seal(me.encode())
 
 
-def _hello(buffer: bytearray) -> bytes | None:
+def _read_hello(buffer: bytearray) -> bytes | None:
     """The other end's random bytes; None if they are incomplete. Raises ConnectionRejected at the first wrong byte."""
     head = buffer[: len(MAGIC)]
     if head != MAGIC[: len(head)]:
         raise ConnectionRejected("the other end is not a Sharelite node")
-    if len(buffer) < HELLO:
+    if len(buffer) < HELLO_BYTES:
         return None
-    theirs = bytes(buffer[len(MAGIC) : HELLO])
-    del buffer[:HELLO]
-    return theirs
+    peer_random = bytes(buffer[len(MAGIC) : HELLO_BYTES])
+    del buffer[:HELLO_BYTES]
+    return peer_random
 
 
-def _keys(known: Secrets, salt: bytes, *ids: str) -> tuple[bytes, bytes]:
+def _derive_keys(credentials: Secrets, salt: bytes, *ids: str) -> tuple[bytes, bytes]:
     """The keys for messages from the initiator and to the initiator."""
-    about = msgpack.packb([f"sharelite {known.purpose} 1", known.cluster, *ids])
-    found = HKDF(SHA256(), 2 * KEY_BYTES, salt, about).derive(known.key)
-    return found[:KEY_BYTES], found[KEY_BYTES:]
+    info = msgpack.packb([f"sharelite {credentials.purpose} 1", credentials.cluster, *ids])
+    material = HKDF(SHA256(), 2 * KEY_BYTES, salt, info).derive(credentials.key)
+    return material[:KEY_BYTES], material[KEY_BYTES:]

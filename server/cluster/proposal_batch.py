@@ -60,9 +60,9 @@ class ProposalBatcher:
             else:
                 self._waiting.extend(proposals)
                 self._bytes += sum(map(_size, proposals))
-        self._gather()
+        self._send_if_ready()
 
-    def _gather(self) -> None:
+    def _send_if_ready(self) -> None:
         """Send now, unless more entries are about to arrive and there is space for them."""
         if self._large or self._bytes >= TARGET_BYTES or not self._expects_more():
             self.send()
@@ -110,7 +110,7 @@ class ProposalBatcher:
         for proposal in group:
             proposal.status = status
             proposal.notify()
-        self._gather()
+        self._send_if_ready()
 
 
 def _is_part(proposal: PendingProposal) -> bool:

@@ -57,7 +57,7 @@ class Status(Struct, frozen=True):
     """Status of one node. Indexes count the records of the log; the records up to `trimmed` are covered by a manifest.
 
     `matched`: the index up to which each follower is known to match the leader, by node id; empty on followers.
-    `heard`: the highest incarnation of each node that has contacted this Raft process, by node id.
+    `incarnations`: the highest incarnation of each node that has contacted this Raft process, by node id.
     """
 
     node: str
@@ -70,7 +70,7 @@ class Status(Struct, frozen=True):
     delivered: int
     trimmed: int
     matched: dict[str, int]
-    heard: dict[str, int]
+    incarnations: dict[str, int]
     journal_bytes: int
 
 

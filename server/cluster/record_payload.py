@@ -19,7 +19,7 @@ DIGEST_BYTES = 16
 ITEM_BYTES = 256
 
 
-class BaseState(Protocol):
+class LogHead(Protocol):
     """A position in a log: its last entry and the digest after it."""
 
     @property
@@ -46,12 +46,12 @@ class ProposedEntry(Struct, frozen=True, gc=False, array_like=True):
     version: int | None
     body: bytes
 
-    def fits(self, log: BaseState) -> bool:
+    def fits(self, log: LogHead) -> bool:
         """Whether the log is at the position this record was made for. If not, the record is already applied or
         superseded."""
         return self.base_seq == log.seq and self.base == log.digest[:DIGEST_BYTES]
 
-    def contradicts(self, log: BaseState) -> bool:
+    def contradicts(self, log: LogHead) -> bool:
         """Whether the log has diverged from the cluster's. A proposer has applied everything committed before its
         proposal, so a correct log is at the proposal's base or past it.
 
@@ -69,7 +69,7 @@ def pack(items: Sequence[ProposedEntry]) -> bytes:
 
 def unpack(payload: bytes) -> list[ProposedEntry]:
     """Decode a record. Raises ValueError for an unknown format, which stops the node."""
-    form, items = msgspec.msgpack.decode(payload, type=tuple[int, msgspec.Raw])
-    if form != FORMAT:
-        raise ValueError(f"a record of the Raft log has format {form}, but this release reads format {FORMAT}")
+    version, items = msgspec.msgpack.decode(payload, type=tuple[int, msgspec.Raw])
+    if version != FORMAT:
+        raise ValueError(f"a record of the Raft log has format {version}, but this release reads format {FORMAT}")
     return msgspec.msgpack.decode(items, type=list[ProposedEntry])

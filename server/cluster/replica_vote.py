@@ -26,10 +26,10 @@ class ReplicaVote(Struct, frozen=True):
     majority: frozenset[str] = frozenset()
 
 
-def vote(me: str, known: Mapping[str, Digests | None], members: int, seq: int | None = None) -> ReplicaVote:
+def vote(me: str, by_node: Mapping[str, Digests | None], members: int, seq: int | None = None) -> ReplicaVote:
     """Compare the replica of node `me` with the others.
 
-    `known` maps nodes to their digests; None stands for a damaged replica, and nodes that did not answer are missing.
+    `by_node` maps nodes to their digests; None stands for a damaged replica, and nodes that did not answer are missing.
     `members` is the size of the cluster. `seq` is the entry at which a difference was found, negative for snapshots.
     Snapshots are compared at the newest one that a majority has, and only if all of them come from the same SQLite
     build; otherwise the row digests decide.
@@ -37,32 +37,32 @@ def vote(me: str, known: Mapping[str, Digests | None], members: int, seq: int | 
     The result is `no_majority` if all nodes answered and no majority agrees, or if most replicas are damaged;
     `undecided` if more answers are needed.
     """
-    mine = known.get(me)
+    own = by_node.get(me)
     if seq is not None and seq < 0:
-        newest = _newest_common(known, members, sign=-1) or 0
-        builds = {digests[-newest][:BUILD_BYTES] for digests in known.values() if digests and -newest in digests}
+        newest = _newest_common(by_node, members, sign=-1) or 0
+        builds = {digests[-newest][:BUILD_BYTES] for digests in by_node.values() if digests and -newest in digests}
         seq = -newest if newest and len(builds) == 1 else None
-    forgotten = seq is None or (mine is not None and seq not in mine and _is_past(mine, seq))
-    has_majority = 2 * sum(digests is not None and seq in digests for digests in known.values()) > members
-    at = seq if has_majority and not forgotten else _newest_common(known, members)
+    evicted = seq is None or (own is not None and seq not in own and _is_past(own, seq))
+    has_majority = 2 * sum(digests is not None and seq in digests for digests in by_node.values()) > members
+    at = seq if has_majority and not evicted else _newest_common(by_node, members)
     if at is None:
-        damaged = sum(digests is None for digests in known.values())
+        damaged = sum(digests is None for digests in by_node.values())
         return ReplicaVote("no_majority" if 2 * damaged > members else "undecided")
-    values = {node: digests[at] for node, digests in known.items() if digests is not None and at in digests}
+    values = {node: digests[at] for node, digests in by_node.items() if digests is not None and at in digests}
     ((value, count),) = Counter(values.values()).most_common(1)
     if 2 * count > members:
         majority = frozenset(node for node, other in values.items() if other == value)
-        forgotten = mine is not None and at not in mine and _is_past(mine, at)
-        return ReplicaVote("agrees" if me in majority else "undecided" if forgotten else "differs", majority)
+        evicted = own is not None and at not in own and _is_past(own, at)
+        return ReplicaVote("agrees" if me in majority else "undecided" if evicted else "differs", majority)
     return ReplicaVote("no_majority" if len(values) == members else "undecided")
 
 
-def _is_past(mine: Digests, seq: int) -> bool:
-    return any(known > seq for known in mine)
+def _is_past(own: Digests, seq: int) -> bool:
+    return any(recorded > seq for recorded in own)
 
 
-def _newest_common(known: Mapping[str, Digests | None], members: int, sign: int = 1) -> int | None:
+def _newest_common(by_node: Mapping[str, Digests | None], members: int, sign: int = 1) -> int | None:
     """The newest seq known to most nodes; it must be known to a majority. `sign` is -1 for snapshots."""
-    counts = Counter(sign * seq for digests in known.values() for seq in digests or () if sign * seq > 0)
+    counts = Counter(sign * seq for digests in by_node.values() for seq in digests or () if sign * seq > 0)
     common = [(count, seq) for seq, count in counts.items() if 2 * count > members]
     return max(common)[1] if common else None

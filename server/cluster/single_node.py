@@ -12,7 +12,7 @@ EntryT = TypeVar("EntryT", contravariant=True)
 RecordT = TypeVar("RecordT", contravariant=True)
 
 
-class Appends(Protocol[RecordT, EntryT]):
+class AppendableLog(Protocol[RecordT, EntryT]):
     """The part of a project's log that a replicator uses."""
 
     def append(self, records: Sequence[RecordT], entry: EntryT | None) -> None: ...
@@ -21,10 +21,12 @@ class Appends(Protocol[RecordT, EntryT]):
 class SingleNode:
     """Runs on the project's worker thread and blocks until the entry is synced. Errors of the log propagate."""
 
-    def confirm_leadership(self, log: Appends[RecordT, EntryT]) -> ReplicationResult:
+    def confirm_leadership(self, log: AppendableLog[RecordT, EntryT]) -> ReplicationResult:
         """A standalone node is the only writer of its log."""
         return "committed"
 
-    def replicate(self, log: Appends[RecordT, EntryT], records: Sequence[RecordT], entry: EntryT) -> ReplicationResult:
+    def replicate(
+        self, log: AppendableLog[RecordT, EntryT], records: Sequence[RecordT], entry: EntryT
+    ) -> ReplicationResult:
         log.append(records, entry)
         return "committed"

@@ -59,12 +59,12 @@ class Inbox(Protocol):
     def peek(self) -> DeliveredRecord | None:
         """Return the next record. It stays in the inbox until `pop`."""
 
-    def peek_many(self, most: int) -> Sequence[DeliveredRecord]:
-        """Return up to `most` records, in order. Each stays in the inbox until `pop`."""
+    def peek_many(self, limit: int) -> Sequence[DeliveredRecord]:
+        """Return up to `limit` records, in order. Each stays in the inbox until `pop`."""
 
     def pop(self) -> None: ...
 
-    def synced(self) -> None:
+    def mark_synced(self) -> None:
         """Report that all records taken so far are in synced files."""
 
     def fetch_base(self, base: str) -> None:

@@ -104,7 +104,7 @@ class ProjectFiles:
         self._close_others()
         try:
             if self._databases.truncate_wal() and self._inbox is not None:
-                self._inbox.synced()
+                self._inbox.mark_synced()
         except (apsw.IOError, apsw.FullError, apsw.ConnectionClosedError) as problem:
             logger.warning("project %s: closed without a checkpoint: %s", self._databases.project, problem)
         self._databases.close()

@@ -102,12 +102,12 @@ def _integer(value: int) -> str:
 
 
 def _string(value: str) -> str:
-    if not value.isascii() and not well_formed(value):
+    if not value.isascii() and not is_well_formed(value):
         raise NotJson("a string with half of a surrogate pair cannot be stored")
     return json.dumps(value, ensure_ascii=False)
 
 
-def well_formed(text: str) -> bool:
+def is_well_formed(text: str) -> bool:
     """Whether the text is free of lone surrogates, which UTF-8 cannot encode."""
     try:
         text.encode()

@@ -10,7 +10,7 @@ from dataclasses import dataclass
 from typing import Any, Literal
 
 from ..model import Value
-from .canonical_json import WrongValue, canonical, parse, well_formed
+from .canonical_json import WrongValue, canonical, is_well_formed, parse
 from .contract_errors import Schema
 
 ColumnType = Literal["TEXT", "INTEGER", "REAL", "BLOB", "ANY"]
@@ -193,7 +193,7 @@ def describe_value(value: Any) -> str:
 def text(value: Any, kinds: frozenset[str]) -> str:
     if not isinstance(value, str):
         raise WrongValue(f"must be a string, not {describe_value(value)}")
-    if not value.isascii() and not well_formed(value):
+    if not value.isascii() and not is_well_formed(value):
         raise WrongValue("the string contains half of a surrogate pair")
     return value
 

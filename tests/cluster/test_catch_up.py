@@ -62,7 +62,7 @@ def test_the_journal_is_trimmed_only_up_to_synced_entries(cluster: InProcessClus
     (upto,) = trim(cluster, "a")
     assert upto == cluster.node("a").cluster.delivered == int((cluster.folder / "a" / "synced-index").read_text())
     assert cluster.memory.log.trimmed is not None and cluster.memory.log.trimmed[0] == upto
-    assert [apply_queue.unsynced for apply_queue in cluster.node("a").cluster.apply_queues()] == [None, None]
+    assert [apply_queue.first_unsynced for apply_queue in cluster.node("a").cluster.apply_queues()] == [None, None]
 
 
 @pytest.mark.parametrize("limit", [{"JOURNAL_BYTES": -1}, {"JOURNAL_SECONDS": 0.0}], ids=["large", "old"])
@@ -84,7 +84,7 @@ def test_missing_entries_are_requested_from_the_leader_last(cluster: InProcessCl
     cluster.memory.elect("b")
     eventually(lambda: cluster.node("a").cluster.role.leader_node == "b")
     eventually(lambda: len(cluster.node("a").links.reachable()) == 2)
-    assert [cluster.node("a").catchup._others(right) for right in (None, frozenset("b"))] == [["c", "b"], ["b"]]
+    assert [cluster.node("a").catchup._source_nodes(right) for right in (None, frozenset("b"))] == [["c", "b"], ["b"]]
 
 
 def test_a_lagging_project_prevents_trimming(cluster: InProcessCluster) -> None:  # K61
@@ -99,7 +99,7 @@ def test_a_lagging_project_prevents_trimming(cluster: InProcessCluster) -> None:
     level = cluster.node("b").cluster.synced_index
     waits, apply_queue.is_pending = apply_queue.is_pending, lambda index: False  # type: ignore[method-assign]
     trim(cluster, "b")
-    assert apply_queue.unsynced is not None
+    assert apply_queue.first_unsynced is not None
     apply_queue.peek, apply_queue.is_pending = first, waits  # type: ignore[method-assign]
     apply_queue.wake_project()
     assert texts(cluster, "b", project, f"?at_least={version}") == ["one"] and level >= 0
@@ -257,15 +257,15 @@ def test_a_project_under_constant_writes_can_be_fetched(cluster: InProcessCluste
 def copied(monkeypatch: pytest.MonkeyPatch) -> list[str]:
     """Lowers the limit for copies to ten commits. Returns the projects that were copied."""
     created: list[str] = []
-    place = FileCopies._place
+    place = FileCopies._move_into_place
 
     def spy(self: FileCopies, folder: Path) -> None:
         place(self, folder)
         created.append(folder.name)
 
-    monkeypatch.setattr(FileCopies, "_place", spy)
-    monkeypatch.setattr(file_copies, "LONG_COMMITS", 10)
-    monkeypatch.setattr(file_copies, "COMMIT_BYTES", 1 << 20)
+    monkeypatch.setattr(FileCopies, "_move_into_place", spy)
+    monkeypatch.setattr(file_copies, "MIN_COMMITS_TO_COPY", 10)
+    monkeypatch.setattr(file_copies, "MAX_BYTES_PER_COMMIT", 1 << 20)
     return created
 
 

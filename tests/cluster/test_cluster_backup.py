@@ -56,6 +56,6 @@ def test_a_restored_project_exists_on_every_node(cluster: InProcessCluster) -> N
     write(cluster, "c", created.json()["id"], "text 4", client="2" * 32)
     found = [cluster[node].http.get(f"/v1/projects/{created.json()['id']}/snapshot").json() for node in "abc"]
     assert len({each["hash"] for each in found}) == len({each["seq"] for each in found}), found
-    assert {cluster.node(node).divergence.differing for node in "abc"} == {0}
+    assert {cluster.node(node).divergence.withdrawn_count for node in "abc"} == {0}
     again = cluster["b"].http.post(f"/v1/projects/{created.json()['id']}/mutations", json=push("text 2", counter=2))
     assert (again.status_code, again.json()["version"]) == (200, 3)

@@ -145,7 +145,7 @@ def test_a_project_without_a_majority_is_unavailable_on_every_node(cluster: InPr
     write(cluster, "a", project, "two", row="m", counter=2)
     for node in "abc":
         eventually(lambda node=node: cluster[node].http.get("/readyz").status_code == 503)  # type: ignore[misc]
-        eventually(lambda node=node: cluster.node(node).divergence.differing == 1)  # type: ignore[misc]
+        eventually(lambda node=node: cluster.node(node).divergence.withdrawn_count == 1)  # type: ignore[misc]
         assert "no majority of the nodes" in cluster[node].http.get("/readyz").text
         assert cluster[node].http.get(f"/v1/projects/{project}/commits").status_code == 503
         assert "sharelite_cluster_differing_projects 1.0" in cluster[node].http.get("/metrics").text

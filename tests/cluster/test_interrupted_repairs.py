@@ -89,7 +89,7 @@ def without_majority(cluster: InProcessCluster) -> tuple[str, str]:
     pipeline.rows.execute("UPDATE note SET text='bad'")
     write(cluster, leader, project, "two", counter=2)  # the followers have no row with the old value
     for node in "abc":
-        eventually(lambda node=node: cluster.node(node).divergence.differing == 1)  # type: ignore[misc]
+        eventually(lambda node=node: cluster.node(node).divergence.withdrawn_count == 1)  # type: ignore[misc]
     return project, leader
 
 

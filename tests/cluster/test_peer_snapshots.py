@@ -64,7 +64,7 @@ def test_a_request_waits_briefly_for_the_only_node_with_a_snapshot(
     eventually(lambda: "c" in cluster.node("b").catalog.nodes)
     assert cluster["a"].http.get(snapshot["url"]).content == content
     away(cluster, "c")
-    eventually(lambda: cluster.node("b").peer_snapshots.unknown())
+    eventually(lambda: cluster.node("b").peer_snapshots.has_unreachable_nodes())
     answer = cluster["b"].http.get(snapshot["url"])
     assert (answer.status_code, answer.headers["retry-after"]) == (503, "2")
     assert cluster["a"].http.get(snapshot["url"]).content == content, "data that was already read stays available"

@@ -54,7 +54,7 @@ def test_a_replica_with_unlogged_changes_can_be_chosen(cluster: InProcessCluster
     changes = {"changes": [["u", "note", ["n"], {"text": "two"}]]}
     assert cluster[leader].http.post(f"/v1/projects/{project}/mutations", json=changes).json() == {"version": 3}
     for node in "abc":
-        eventually(lambda node=node: cluster.node(node).divergence.differing == 1)  # type: ignore[misc]
+        eventually(lambda node=node: cluster.node(node).divergence.withdrawn_count == 1)  # type: ignore[misc]
     result = chosen(cluster, project, leader, "n\n")
     assert result.exit_code == 1 and "update of note" in result.output and "Lost: other differences" in result.output
     assert cluster["c"].http.get(f"/v1/projects/{project}/commits").status_code == 503

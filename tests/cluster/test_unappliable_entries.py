@@ -81,7 +81,7 @@ def entry(content: Callable[[int], bytes]) -> Callable[[int, int], bytes]:
 def assert_quarantined(cluster: InProcessCluster, project: str) -> None:
     """Every node reports that the project is quarantined, and why."""
     for node in "abc":
-        eventually(lambda node=node: cluster.node(node).divergence.differing == 1)  # type: ignore[misc]
+        eventually(lambda node=node: cluster.node(node).divergence.withdrawn_count == 1)  # type: ignore[misc]
         answer = cluster[node].http.get(f"/v1/projects/{project}/commits")
         assert answer.status_code == 503 and "until it is repaired" in answer.text, answer.text
         assert cluster[node].http.get("/readyz").status_code == 503

@@ -25,9 +25,15 @@ from typing import Any, NamedTuple
 import pysyncobj.syncobj
 
 from sharelite.cluster.raft import members
-from sharelite.cluster.raft.journal import Journal, JournalFailed, JournalIdentity, JournalSnapshot, Sizes
+from sharelite.cluster.raft.journal import Journal, JournalFailed, JournalIdentity, JournalSizes, JournalSnapshot
 from sharelite.cluster.raft.message_guard import RaftTiming, SafetyViolation
-from sharelite.cluster.raft.owner_events import Barriers, Delivery, JournalManifest, Records, Roles
+from sharelite.cluster.raft.owner_events import (
+    CommittedRecords,
+    DeliveryCursor,
+    JournalManifest,
+    ReadBarriers,
+    RoleTracker,
+)
 from sharelite.cluster.raft.raft_node import RaftNode
 from sharelite.cluster.raft_port import Member, MembershipRejected
 from tests.support.memory_disk import MemoryDisk
@@ -136,9 +142,9 @@ class NodeProcess:
     """A running node process."""
 
     node: RaftNode
-    delivery: Delivery
-    roles: Roles
-    barriers: Barriers
+    delivery: DeliveryCursor
+    roles: RoleTracker
+    barriers: ReadBarriers
     owner: Owner
     links: SimLinks
     inbox: list[tuple[str, Any]] = field(default_factory=list)
@@ -171,10 +177,10 @@ class SimLinks:
         if peer in self.up:
             self._world.transmit(self._me, peer, message)
 
-    def congested(self, peer: str) -> bool:
+    def is_congested(self, peer: str) -> bool:
         return False
 
-    def follow(self, found: tuple[Member, ...]) -> None:
+    def set_members(self, found: tuple[Member, ...]) -> None:
         self.known = {one.id: one for one in found}
         for gone in self.up - set(self.known):
             self.up.discard(gone)
@@ -369,7 +375,7 @@ class World:
 
     def _start(self, machine: Machine) -> None:
         member, plan = machine.member, self.plan
-        sizes = Sizes(segment=plan.segment, grow=512, cache=2000, keep=plan.segment)
+        sizes = JournalSizes(segment=plan.segment, grow=512, cache=2000, keep=plan.segment)
         identity = JournalIdentity("sim", member.node, member.incarnation)
         founders = self._founders if machine.founder else b""
         try:
@@ -378,14 +384,16 @@ class World:
             self.fail(f"{member.id} does not start: {problem!r}")
         links = SimLinks(self, member.id)
         pace = RaftTiming(batch=plan.batch, window=plan.window)
-        roles: list[Roles] = []
-        node = self._node_class(member, journal, links, pace, random.Random(self.rng.random()), lambda: roles[0].lost())
+        roles: list[RoleTracker] = []
+        node = self._node_class(
+            member, journal, links, pace, random.Random(self.rng.random()), lambda: roles[0].on_leadership_lost()
+        )
         node._poller = NullPoller()
         journal.on_cut = lambda first: self._watch_cut(machine, journal, first)
-        delivery = Delivery(node)
-        roles.append(Roles(node, delivery))
+        delivery = DeliveryCursor(node)
+        roles.append(RoleTracker(node, delivery))
         owner = Owner(machine.kept.upto, machine.kept.chain)
-        machine.running = NodeProcess(node, delivery, roles[0], Barriers(node, 1.0), owner, links)
+        machine.running = NodeProcess(node, delivery, roles[0], ReadBarriers(node, 1.0), owner, links)
         self._tick(machine, machine.running)
 
     def _tick(self, machine: Machine, running: NodeProcess) -> None:
@@ -433,7 +441,7 @@ class World:
                 other = other_machine.running
                 if other is not None and other.node.term < node.term and other.node.established():
                     with self._on(other_machine):
-                        holds = other.node.guard.lease_holds()
+                        holds = other.node.guard.has_lease()
                     if holds:
                         self.fail(f"{machine.member.id} leads while the lease of {other_machine.member.id} holds")
 
@@ -457,7 +465,7 @@ class World:
                 running.pending.clear()
         running.barriers.poll()
 
-    def _deliver(self, running: NodeProcess, event: Records) -> None:
+    def _deliver(self, running: NodeProcess, event: CommittedRecords) -> None:
         owner = running.owner
         for index, term, payload in event.records:
             if self._records.setdefault(index, payload) != payload:
@@ -574,7 +582,7 @@ class World:
                     self.counts["reads"] += index is not None
 
                 with self._on(machine):
-                    machine.running.barriers.ask(self.rng.random() < 0.5, on_barrier)
+                    machine.running.barriers.request(self.rng.random() < 0.5, on_barrier)
 
     # Faults
 
@@ -677,9 +685,9 @@ class World:
     def _admit(self, node: RaftNode, machine: Machine, inside: set[str]) -> None:
         former = f"{machine.member.node}.{machine.member.incarnation - 1}"
         if former in inside:
-            changed = members.removed(node.members(), machine.member.node, node.me.node)
+            changed = members.without_member(node.members(), machine.member.node, node.me.node)
         else:
-            changed = members.added(node.members(), machine.member)
+            changed = members.with_member(node.members(), machine.member)
         with self._on(self.places[node.me.id]):
             node.change_members(changed)
         self.counts["changes"] += 1
@@ -688,7 +696,7 @@ class World:
         machine = self.places[name]
         if self.rng.random() < 0.5:
             with self._on(self.places[node.me.id]):
-                node.change_members(members.removed(node.members(), machine.member.node, node.me.node))
+                node.change_members(members.without_member(node.members(), machine.member.node, node.me.node))
             self.counts["changes"] += 1
             self._retire_when_removed(machine)
         elif all(one.running is not None for one in self.places.values() if not one.retired):

@@ -93,7 +93,7 @@ class Chaos:
         for name, answer in self.answered.items():
             kept = PipelineInternals(pipeline).log.outcome(name)
             assert kept is not None and (kept.outcome.kind, kept.outcome.version) == (answer.kind, answer.version)
-        assert not cluster.apply_queue(PROJECT).is_pending(cluster.delivered) and cluster.waiting == 0
+        assert not cluster.apply_queue(PROJECT).is_pending(cluster.delivered) and cluster.queued_bytes == 0
         assert pipeline.row_digest == row_digest(self.body.folder / node)
         return pipeline.position, pipeline.row_digest
 

@@ -22,10 +22,10 @@ from pysyncobj.node import Node as StockPeer
 from pysyncobj.transport import Transport
 
 from sharelite.cluster.raft import members, pysyncobj_engine
-from sharelite.cluster.raft.journal import Journal, JournalFailed, JournalIdentity, JournalSnapshot, Sizes
+from sharelite.cluster.raft.journal import Journal, JournalFailed, JournalIdentity, JournalSizes, JournalSnapshot
 from sharelite.cluster.raft.message_guard import Message, RaftTiming
-from sharelite.cluster.raft.owner_events import Delivery, Records, Roles
-from sharelite.cluster.raft.pysyncobj_engine import WrongEngine
+from sharelite.cluster.raft.owner_events import CommittedRecords, DeliveryCursor, RoleTracker
+from sharelite.cluster.raft.pysyncobj_engine import UnsupportedPySyncObj
 from sharelite.cluster.raft.raft_node import RaftNode
 from sharelite.cluster.raft_port import Member
 from sharelite.errors import Damaged
@@ -108,10 +108,10 @@ class Links:
     def send(self, peer: str, message: Message) -> None:
         self.sent.append((peer, message))
 
-    def congested(self, peer: str) -> bool:
+    def is_congested(self, peer: str) -> bool:
         return False
 
-    def follow(self, found: tuple[Member, ...]) -> None:
+    def set_members(self, found: tuple[Member, ...]) -> None:
         return None
 
     def close(self) -> None:
@@ -129,7 +129,7 @@ class OurNode:
         self.links = Links()
         founders = members.pack(MEMBERS[:nodes])
         identity = JournalIdentity("cluster", "a", 1)
-        self.journal = Journal(self.disk, FOLDER, identity, Sizes(grow=0, keep=0), members.CONFIG, founders)
+        self.journal = Journal(self.disk, FOLDER, identity, JournalSizes(grow=0, keep=0), members.CONFIG, founders)
         self.node = RaftNode(MEMBERS[0], self.journal, self.links, RaftTiming(), random.Random(1), lambda: None)
         self.node._poller = NullPoller()
         for member in MEMBERS[1:nodes]:
@@ -333,10 +333,10 @@ def test_t7_an_invalid_record_does_not_stop_replication(time: Time) -> None:  # 
     assert stock.applied == [-1, -1, -1]
 
     ours = OurNode()
-    delivery = Delivery(ours.node)
+    delivery = DeliveryCursor(ours.node)
     ours.follow(1, entries(2, 3, 1, b"\xc8poison"), commit=3)
     event = delivery.take(1000)
-    assert isinstance(event, Records) and [record[0] for record in event.records] == [2, 3]
+    assert isinstance(event, CommittedRecords) and [record[0] for record in event.records] == [2, 3]
     ours.follow(1, entries(4, 4, 1), prev=3, prev_term=1, commit=4)
     assert delivery.take(1000) is not None and delivery.take(1000) is None
 
@@ -478,8 +478,8 @@ def test_a_leader_steps_down_for_a_higher_term(time: Time) -> None:  # K6
 
 def test_lost_leadership_is_always_reported(time: Time) -> None:  # K3
     ours = OurNode()
-    roles = Roles(ours.node, Delivery(ours.node))
-    ours.node.on_lost = roles.lost
+    roles = RoleTracker(ours.node, DeliveryCursor(ours.node))
+    ours.node.on_lost = roles.on_leadership_lost
     ours.lead(time)
     ours.ack(B, ours.journal.last, at=1)
     assert [role.leader for role in roles.take()] == [False]
@@ -545,16 +545,16 @@ def test_commit_notices_are_answered_only_on_a_mismatch() -> None:  # K24
 
 
 def test_another_version_of_pysyncobj_is_rejected() -> None:  # K21
-    pysyncobj_engine.check()
-    with pytest.raises(WrongEngine, match="0.3.16 is installed"):
-        pysyncobj_engine.check("0.3.16")
+    pysyncobj_engine.check_version()
+    with pytest.raises(UnsupportedPySyncObj, match="0.3.16 is installed"):
+        pysyncobj_engine.check_version("0.3.16")
 
 
 def test_the_lease_clock_advances_during_suspend() -> None:  # K25
     script = """
 import time
 from sharelite.cluster.raft import pysyncobj_engine
-pysyncobj_engine.count_sleep()
+pysyncobj_engine.use_sleep_aware_clock()
 print(pysyncobj_engine.now() - time.monotonic() > 99)
 """
     slept = ["unshare", "--time", "--boottime", "100", "--fork"]  # a machine that was suspended for 100 s

@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 
-from sharelite.cluster.raft.message_guard import Message, MessageGuard, merged
+from sharelite.cluster.raft.message_guard import Message, MessageGuard, merge_acks
 from sharelite.cluster.raft.raft_node import RaftNode
 from tests.simulation.raft_simulation import DRIFT, Plan, Violation, WatchedJournal, World
 
@@ -69,7 +69,7 @@ class SendsBeforeSync(MessageGuard):
 
 
 class CountsVotesTwice(MessageGuard):
-    def first_vote(self, peer: str, term: int) -> bool:
+    def record_vote(self, peer: str, term: int) -> bool:
         return True
 
     def _on_response_vote(self, peer: str, message: Message) -> None:
@@ -78,30 +78,30 @@ class CountsVotesTwice(MessageGuard):
 
 
 class CommitsUnverifiedEntries(MessageGuard):
-    def _take(self, peer: str, message: Message, verified: int, new: list[Any]) -> None:
+    def _append_new(self, peer: str, message: Message, verified: int, new: list[Any]) -> None:
         if not new and self._journal.last > verified:
-            self._idle(peer, message, max(verified, message["commit_index"]))
+            self._acknowledge_only(peer, message, max(verified, message["commit_index"]))
         else:
-            super()._take(peer, message, verified, new)
+            super()._append_new(peer, message, verified, new)
 
 
 class NeverStepsDown(MessageGuard):
-    def lease_holds(self) -> bool:
+    def has_lease(self) -> bool:
         return True
 
 
 class TruncatesMatchingEntries(MessageGuard):
-    def take_entries(self, peer: str, message: Message) -> None:
+    def receive_entries(self, peer: str, message: Message) -> None:
         self._node.receive(peer, message)
 
 
 class TakesEverySnapshot(MessageGuard):
-    def take_snapshot(self, peer: str, message: Message) -> None:
+    def receive_snapshot(self, peer: str, message: Message) -> None:
         self._node.receive(peer, self.snapshot_message(message))
 
 
 class LeaseWithoutSilence(MessageGuard):
-    def hears_a_leader(self) -> bool:
+    def has_active_leader(self) -> bool:
         return False
 
 
@@ -167,11 +167,11 @@ class NoGuard(MessageGuard):
     def flush(self) -> None:
         self._journal.sync()
 
-    def approved(self) -> bool:
+    def may_campaign(self) -> bool:
         return True
 
-    def lease_holds(self) -> bool:
-        return self._node.leads()
+    def has_lease(self) -> bool:
+        return self._node.is_leader()
 
     def incoming(self, peer: str, message: object) -> None:
         assert isinstance(message, dict)
@@ -200,6 +200,6 @@ def test_the_lowest_retry_index_wins() -> None:  # K13
     def append_message(index: int) -> Message:
         return {"next_node_idx": index, "reset": False, "success": True, "at": 1, "round": 0.0}
 
-    assert [ack["next_node_idx"] for ack in merged([back(9), back(4), back(7)])] == [4]
-    assert [ack["next_node_idx"] for ack in merged([append_message(5), append_message(8), back(9)])] == [8, 9]
-    assert [ack["next_node_idx"] for ack in merged([back(4), append_message(6)])] == [6]
+    assert [ack["next_node_idx"] for ack in merge_acks([back(9), back(4), back(7)])] == [4]
+    assert [ack["next_node_idx"] for ack in merge_acks([append_message(5), append_message(8), back(9)])] == [8, 9]
+    assert [ack["next_node_idx"] for ack in merge_acks([back(4), append_message(6)])] == [6]

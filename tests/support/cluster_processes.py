@@ -16,7 +16,7 @@ from pathlib import Path
 from typing import Any
 
 from scripts import faketime
-from sharelite.cluster.cluster_config import ClusterConfig, NodeAddress, new_key, text
+from sharelite.cluster.cluster_config import ClusterConfig, NodeAddress, new_key, to_toml
 from tests.support.free_ports import free_ports
 from tests.support.network_namespaces import Network
 from tests.support.server_process import TIMEOUT, RunningServer
@@ -28,7 +28,7 @@ class NodeProcess(RunningServer):
     def __init__(self, folder: Path, config: ClusterConfig, *options: str, network: Network | None = None) -> None:
         self.name, self._network = config.node, network
         path = folder / f"{config.node}.toml"
-        path.write_text(text(config, "cluster.key"))
+        path.write_text(to_toml(config, "cluster.key"))
         super().__init__(folder / config.node, "--cluster", str(path), *options)
         port = int(config.me.url.rsplit(":", 1)[1])
         self._command[self._command.index("--port") + 1] = str(port)

@@ -10,7 +10,7 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
-from sharelite.cluster.raft.journal import Sizes
+from sharelite.cluster.raft.journal import JournalSizes
 from sharelite.cluster.raft.message_guard import RaftTiming
 from sharelite.cluster.raft.process_pipe import Setup
 from sharelite.cluster.raft.raft_client import RaftClient
@@ -19,7 +19,7 @@ from tests.support.free_ports import free_port, free_ports
 
 KEY = bytes(range(32))
 TIMEOUT = 60.0
-SMALL = Sizes(segment=256 << 10, grow=64 << 10, cache=1 << 20, keep=64 << 10)
+SMALL = JournalSizes(segment=256 << 10, grow=64 << 10, cache=1 << 20, keep=64 << 10)
 #: Seconds, for a busy machine.
 STEADY = RaftTiming(heartbeat=0.1, election=1.0)
 
@@ -72,7 +72,7 @@ class RecordingOwner:
 class RealCluster:
     """Nodes 0, 1, 2 ... of one cluster, in one folder."""
 
-    def __init__(self, folder: Path, nodes: int = 3, sizes: Sizes = SMALL, timing: RaftTiming = STEADY) -> None:
+    def __init__(self, folder: Path, nodes: int = 3, sizes: JournalSizes = SMALL, timing: RaftTiming = STEADY) -> None:
         self.folder, self._sizes, self._timing = folder, sizes, timing
         ports = free_ports(nodes)
         self.founders = tuple(Member(f"n{place}", 1, f"127.0.0.1:{port}") for place, port in enumerate(ports))

@@ -49,7 +49,7 @@ def eventually(condition: Callable[[], bool]) -> None:
 
 
 async def pending_comparisons(divergence: Divergence) -> int:
-    return len(divergence._comparisons) + divergence.differing
+    return len(divergence._comparisons) + divergence.withdrawn_count
 
 
 def wait_until_settled(cluster: InProcessCluster, node: str, project: str) -> None:

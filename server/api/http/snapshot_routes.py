@@ -313,9 +313,9 @@ async def _gone(server: Backend, record: ProjectRecord, version: int, hash: str,
     peers = None if server.node is None else server.node.peer_snapshots
     known = await server.catalog.was_published(record.id, version, hash)
     retired = known and newest is not None and newest.manifest.version >= version
-    if peers is not None and not retired and peers.may_return():
+    if peers is not None and not retired and peers.lost_node_recently():
         raise Unavailable("the node that may have this snapshot cannot be reached", 2.0)
-    if not known and (peers is None or not peers.unknown()):
+    if not known and (peers is None or not peers.has_unreachable_nodes()):
         raise NotFound("snapshot", f"{version}-{hash}.db")
     # Callers with a signed URL are not authenticated, so they get the old signature: a new one would extend their
     # access.

@@ -115,7 +115,11 @@ async def metrics(request: Request) -> Response:
     if server.node is not None:
         cluster = server.node.cluster
         server.metrics.cluster(
-            cluster.leading, cluster.role.term, cluster.delivered, cluster.waiting, server.node.divergence.differing
+            cluster.leading,
+            cluster.role.term,
+            cluster.delivered,
+            cluster.queued_bytes,
+            server.node.divergence.withdrawn_count,
         )
     if server.backup is not None:
         scheduler = server.backup.scheduler

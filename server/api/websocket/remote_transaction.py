@@ -41,7 +41,7 @@ class Leader:
     async def ask(self, identity: Identity, method: str, path: str, body: bytes = b"", seen: bool = False) -> bytes:
         """Send a request on behalf of a user. `path` is relative to the project. `seen`: wait until this node has
         applied the result. Raises RemoteRejection, NotLeading (nothing happened), MutationOutcomeUnknown,
-        ForwardedMutation."""
+        ForwardedError."""
         address = f"/v1/projects/{self._project}{path}"
         index, status, _, response = await forward_to_leader(self._node, identity, method, address, body, headers=HEAD)
         if status >= 400:

@@ -20,18 +20,18 @@ from ...errors import Damaged
 from . import journal_frames
 from .journal_disk import Disk
 from .journal_frames import FrameKind, JournalFrame
-from .journal_segments import JournalFailed, JournalForeign, JournalIdentity, JournalSegments
+from .journal_segments import ForeignJournal, JournalFailed, JournalIdentity, JournalSegments
 
-__all__ = ["Entry", "JournalIdentity", "Journal", "JournalFailed", "JournalForeign", "Sizes", "JournalSnapshot"]
+__all__ = ["Entry", "JournalIdentity", "Journal", "JournalFailed", "ForeignJournal", "JournalSizes", "JournalSnapshot"]
 
 #: Payload, index and term, in PySyncObj's order.
 Entry = tuple[bytes, int, int]
 #: PySyncObj's no-op command.
-NOTHING = b"\x01"
+NO_OP = b"\x01"
 
 
-class Sizes(Struct, frozen=True):
-    """Sizes in bytes. `keep`: discarded entries to retain for nodes that were briefly offline.
+class JournalSizes(Struct, frozen=True):
+    """JournalSizes in bytes. `keep`: discarded entries to retain for nodes that were briefly offline.
 
     `grow` is the preallocation step; the sync that crosses it is slower and also commits the file system's journal.
     On a busy disk it took 15 to 76 ms with 4 MB steps and 2 ms with 256 KB; other syncs took 1 ms. With 256 KB it
@@ -57,12 +57,12 @@ class Journal:
     """`config` is the first byte of entries that contain a list of members."""
 
     def __init__(
-        self, disk: Disk, folder: Path, identity: JournalIdentity, sizes: Sizes, config: bytes, members: bytes
+        self, disk: Disk, folder: Path, identity: JournalIdentity, sizes: JournalSizes, config: bytes, members: bytes
     ) -> None:
-        """Open and recover a journal, or create one with these members. Raises Damaged, JournalForeign,
+        """Open and recover a journal, or create one with these members. Raises Damaged, ForeignJournal,
         JournalFailed."""
         self._segments = JournalSegments(disk, folder, identity, sizes.grow)
-        self._sizes, self._config = sizes, config
+        self._sizes, self._config_prefix = sizes, config
         self.base, self.base_term = 1, 0
         self.term = 0
         self.vote: str | None = None
@@ -73,18 +73,18 @@ class Journal:
         self._recent: deque[bytes] = deque()
         self._recent_bytes = 0
         self._buffer: list[bytes] = []
-        self._buffered = 0
-        self._waiting = 0
-        self._reported_commit = 1
-        self._problem: JournalFailed | None = None
+        self._buffered_entries = 0
+        self._buffered_bytes = 0
+        self._written_commit = 1
+        self._failure: JournalFailed | None = None
         try:
             for frame in self._segments.recover():
                 self._replay(frame)
             if not self._segments.all:
-                self._segments.begin(self._opening(FrameKind.OPENING))
+                self._segments.start_segment(self._opening_records(FrameKind.OPENING))
         except OSError as problem:
             raise JournalFailed(folder, problem) from problem
-        self.commit = self._reported_commit = max(self.base, self.snapshot.index, min(self.commit, self.last))
+        self.commit = self._written_commit = max(self.base, self.snapshot.index, min(self.commit, self.last))
 
     @property
     def last(self) -> int:
@@ -110,9 +110,9 @@ class Journal:
         return self._segments.size
 
     @property
-    def torn(self) -> int:
+    def torn_bytes(self) -> int:
         """Bytes removed from the end during recovery."""
-        return self._segments.torn
+        return self._segments.torn_bytes
 
     def term_at(self, index: int) -> int | None:
         """The term of an entry, or None if the journal does not know it."""
@@ -124,7 +124,7 @@ class Journal:
     def entry(self, index: int) -> Entry:
         """The entry at an index. The base reads as a no-op, because only its term is known."""
         if index == self.base:
-            return NOTHING, index, self.base_term
+            return NO_OP, index, self.base_term
         offset = index - self.base - 1
         from_end = len(self._terms) - offset
         if from_end <= len(self._recent):
@@ -142,39 +142,39 @@ class Journal:
             found.append(self.entry(index))
         return found
 
-    def span(self, after: int, next_index: int) -> int:
+    def bytes_between(self, after: int, next_index: int) -> int:
         """Size of the entries between two indexes, both exclusive."""
         first, end = max(after, self.base) - self.base, next_index - self.base - 1
         if end <= first:
             return 0
-        stop = self._positions[end] if end < len(self._terms) else self._segments.position + self._waiting
+        stop = self._positions[end] if end < len(self._terms) else self._segments.position + self._buffered_bytes
         return stop - self._positions[first]
 
     def sync(self) -> None:
         """Make all writes durable. After a failure, every call raises the same error."""
-        if self._problem is not None:
-            raise self._problem
+        if self._failure is not None:
+            raise self._failure
         if not self._buffer:
             return
-        if self.commit != self._reported_commit:
-            self._put(FrameKind.COMMIT, self.commit, 0)
-            self._reported_commit = self.commit
+        if self.commit != self._written_commit:
+            self._buffer_record(FrameKind.COMMIT, self.commit, 0)
+            self._written_commit = self.commit
         data = b"".join(self._buffer)
         try:
             self._segments.write(data)
             self._buffer.clear()
-            self._buffered = self._waiting = 0
+            self._buffered_entries = self._buffered_bytes = 0
             if self._segments.length >= self._sizes.segment:
-                self._segments.begin(self._opening(FrameKind.OPENING))
+                self._segments.start_segment(self._opening_records(FrameKind.OPENING))
         except JournalFailed as problem:
-            self._problem = problem
+            self._failure = problem
             raise
         self._evict()
 
     def set_vote(self, term: int, vote: str | None) -> None:
         """Store term and vote, durably."""
         self.term, self.vote = term, vote
-        self._put(FrameKind.VOTE, 0, term, (vote or "").encode())
+        self._buffer_record(FrameKind.VOTE, 0, term, (vote or "").encode())
         self.sync()
 
     def trim(self, upto: int, manifest: bytes) -> None:
@@ -186,24 +186,24 @@ class Journal:
         members = next((members for at, members in reversed(self._configs) if at <= upto), self.snapshot.members)
         self.snapshot = JournalSnapshot(upto, term, manifest, members)
         self._configs = [config for config in self._configs if config[0] > upto]
-        self._put(FrameKind.SNAPSHOT, upto, term, self._packed_snapshot())
+        self._buffer_record(FrameKind.SNAPSHOT, upto, term, self._packed_snapshot())
         self.sync()
-        self._drop_old()
+        self._delete_old_segments()
 
     def install(self, snapshot: JournalSnapshot) -> None:
         """Replace the whole log with a leader's snapshot, durably. After a crash, either the old or the new log is
         there."""
         self.sync()
-        self._forget_all(snapshot.index, snapshot.term)
+        self._reset(snapshot.index, snapshot.term)
         self.snapshot, self.commit = snapshot, snapshot.index
         old = len(self._segments.all)
         try:
-            self._segments.begin(self._opening(FrameKind.INSTALL))
+            self._segments.start_segment(self._opening_records(FrameKind.INSTALL))
             self._segments.drop(old)
         except JournalFailed as problem:
-            self._problem = problem
+            self._failure = problem
             raise
-        self._reported_commit = self.commit
+        self._written_commit = self.commit
 
     def close(self) -> None:
         self._segments.close()
@@ -216,15 +216,15 @@ class Journal:
 
     def add(self, command: bytes, idx: int, term: int) -> None:
         assert idx == self.last + 1, f"entry {idx} cannot follow {self.last}"
-        position = self._segments.position + self._waiting
-        self._put(FrameKind.ENTRY, idx, term, command)
+        position = self._segments.position + self._buffered_bytes
+        self._buffer_record(FrameKind.ENTRY, idx, term, command)
         self._append(command, idx, term, position)
 
     def deleteEntriesFrom(self, offset: int) -> None:
         first = self.base + offset
         if offset < 1 or first > self.last:
             return
-        self._put(FrameKind.CUT, first, self.term_at(first - 1) or 0)
+        self._buffer_record(FrameKind.CUT, first, self.term_at(first - 1) or 0)
         self._truncate(first)
 
     def setRaftCommitIndex(self, index: int) -> None:
@@ -237,10 +237,10 @@ class Journal:
     def onOneSecondTimer(self) -> None:
         return None
 
-    def _put(self, kind: int, index: int, term: int, payload: bytes = b"") -> None:
-        record = self._segments.record(kind, index, term, payload)
+    def _buffer_record(self, kind: int, index: int, term: int, payload: bytes = b"") -> None:
+        record = self._segments.encode_record(kind, index, term, payload)
         self._buffer.append(record)
-        self._waiting += len(record)
+        self._buffered_bytes += len(record)
 
     def _append(self, payload: bytes, index: int, term: int, position: int) -> None:
         self._positions.append(position)
@@ -248,38 +248,38 @@ class Journal:
         self._terms.append(term)
         self._recent.append(payload)
         self._recent_bytes += len(payload)
-        self._buffered += 1
-        if payload.startswith(self._config):
-            self._configs.append((index, payload[len(self._config) :]))
+        self._buffered_entries += 1
+        if payload.startswith(self._config_prefix):
+            self._configs.append((index, payload[len(self._config_prefix) :]))
 
     def _truncate(self, first: int) -> None:
         keep = first - self.base - 1
-        gone = len(self._terms) - keep
+        removed = len(self._terms) - keep
         del self._positions[keep:], self._lengths[keep:], self._terms[keep:]
-        for _ in range(min(gone, len(self._recent))):
+        for _ in range(min(removed, len(self._recent))):
             self._recent_bytes -= len(self._recent.pop())
-        self._buffered = max(0, self._buffered - gone)
-        self._segments.lower(first - 1, self.last_term)
+        self._buffered_entries = max(0, self._buffered_entries - removed)
+        self._segments.clamp_openings(first - 1, self.last_term)
         self._configs = [config for config in self._configs if config[0] < first]
 
     def _evict(self) -> None:
         """Remove the oldest cached payloads that are already on disk."""
-        while self._recent_bytes > self._sizes.cache and len(self._recent) > self._buffered:
+        while self._recent_bytes > self._sizes.cache and len(self._recent) > self._buffered_entries:
             self._recent_bytes -= len(self._recent.popleft())
 
-    def _forget_all(self, index: int, term: int) -> None:
+    def _reset(self, index: int, term: int) -> None:
         self._truncate(self.base + 1)
         self._configs.clear()
         self.base, self.base_term = index, term
 
-    def _drop_old(self) -> None:
+    def _delete_old_segments(self) -> None:
         """Delete segments whose entries are all trimmed, except for the newest `keep` bytes."""
         segments = self._segments.all
-        kept_from = self._segments.position - self._sizes.keep
+        retain_from = self._segments.position - self._sizes.keep
         count = 0
         while count + 1 < len(segments):
             successor = segments[count + 1]
-            if successor.opening > self.snapshot.index or successor.base > kept_from:
+            if successor.opening > self.snapshot.index or successor.base > retain_from:
                 break
             count += 1
         if not count:
@@ -287,14 +287,14 @@ class Journal:
         opening, term = segments[count].opening, segments[count].opening_term
         self._segments.drop(count)
         if opening > self.base:
-            gone = opening - self.base
-            over = len(self._recent) - (len(self._terms) - gone)
-            for _ in range(max(0, over)):
+            removed = opening - self.base
+            excess = len(self._recent) - (len(self._terms) - removed)
+            for _ in range(max(0, excess)):
                 self._recent_bytes -= len(self._recent.popleft())
-            del self._positions[:gone], self._lengths[:gone], self._terms[:gone]
+            del self._positions[:removed], self._lengths[:removed], self._terms[:removed]
             self.base, self.base_term = opening, term
 
-    def _opening(self, kind: FrameKind) -> list[tuple[int, int, int, bytes]]:
+    def _opening_records(self, kind: FrameKind) -> list[tuple[int, int, int, bytes]]:
         """The first records of a segment. They repeat the current state, so that older segments can be deleted."""
         return [
             (kind, self.last, self.last_term, b""),
@@ -313,7 +313,7 @@ class Journal:
                 raise Damaged("the journal", f"entry {frame.index} follows entry {self.last}")
             position = self._segments.position - (journal_frames.HEAD + len(frame.payload))
             self._append(frame.payload, frame.index, frame.term, position)
-            self._buffered = 0
+            self._buffered_entries = 0
             self._evict()
         elif frame.kind == FrameKind.OPENING and len(self._segments.all) == 1:
             self.base, self.base_term = frame.index, frame.term
@@ -321,13 +321,13 @@ class Journal:
             if frame.index != self.last:
                 raise Damaged("the journal", f"entry {frame.index + 1} follows entry {self.last}")
         elif frame.kind == FrameKind.INSTALL:
-            self._forget_all(frame.index, frame.term)
+            self._reset(frame.index, frame.term)
         elif frame.kind == FrameKind.VOTE:
             self.term, self.vote = frame.term, frame.payload.decode() or None
         elif frame.kind == FrameKind.CUT and frame.index > self.base:
             self._truncate(frame.index)
         elif frame.kind == FrameKind.CUT:
-            self._forget_all(frame.index - 1, frame.term)
+            self._reset(frame.index - 1, frame.term)
         elif frame.kind == FrameKind.COMMIT:
             self.commit = frame.index
         elif frame.kind == FrameKind.SNAPSHOT:

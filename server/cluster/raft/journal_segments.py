@@ -21,7 +21,7 @@ from .journal_frames import FrameKind, JournalFrame
 
 FORMAT = 1
 #: What to do if the journal is lost. The node then returns as another member, with the data of the others.
-REJOIN = "delete the folder `raft` in the data directory and start the node again; it rejoins as a new member"
+REJOIN_HINT = "delete the folder `raft` in the data directory and start the node again; it rejoins as a new member"
 SUFFIX = ".journal"
 
 
@@ -33,19 +33,19 @@ class JournalIdentity(Struct, frozen=True):
     incarnation: int
 
 
-class JournalForeign(ShareliteError):
+class ForeignJournal(ShareliteError):
     """The journal belongs to another node, cluster or incarnation."""
 
     code = "journal_foreign"
 
-    def __init__(self, path: Path, found: JournalIdentity, mine: JournalIdentity) -> None:
-        self.path, self.found, self.mine = path, found, mine
+    def __init__(self, path: Path, found: JournalIdentity, expected: JournalIdentity) -> None:
+        self.path, self.found, self.expected = path, found, expected
 
     def __str__(self) -> str:
         return (
             f"{self.path} belongs to node {self.found.node}.{self.found.incarnation} of cluster {self.found.cluster}, "
-            f"but this is node {self.mine.node}.{self.mine.incarnation} of cluster {self.mine.cluster}; check the data "
-            "directory"
+            f"but this is node {self.expected.node}.{self.expected.incarnation} of cluster "
+            f"{self.expected.cluster}; check the data directory"
         )
 
 
@@ -86,7 +86,7 @@ class JournalSegments:
         self.position = 0
         self.durable = 0
         #: Bytes that recovery cut off.
-        self.torn = 0
+        self.torn_bytes = 0
 
     @property
     def length(self) -> int:
@@ -99,7 +99,7 @@ class JournalSegments:
         return self.position - self.all[0].base if self.all else 0
 
     def recover(self) -> Iterator[JournalFrame]:
-        """Yield all records in order; the iterator must be exhausted. Raises Damaged, JournalForeign."""
+        """Yield all records in order; the iterator must be exhausted. Raises Damaged, ForeignJournal."""
         self._disk.make_folder(self._folder)
         names = self._disk.names(self._folder)
         for name in names:
@@ -108,10 +108,10 @@ class JournalSegments:
         numbers = [int(name.removesuffix(SUFFIX), 16) for name in names if name.endswith(SUFFIX)]
         for index, number in enumerate(numbers):
             if number != numbers[0] + index:
-                raise Damaged(str(self._path(number - 1)), f"is missing; {REJOIN}")
-            yield from self._read(number, first=index == 0, last=number == numbers[-1])
+                raise Damaged(str(self._path(number - 1)), f"is missing; {REJOIN_HINT}")
+            yield from self._recover_segment(number, first=index == 0, last=number == numbers[-1])
 
-    def record(self, kind: int, index: int, term: int, payload: bytes) -> bytes:
+    def encode_record(self, kind: int, index: int, term: int, payload: bytes) -> bytes:
         """Encode the next record for `write`."""
         data, self.chain = journal_frames.pack(kind, index, term, payload, self.chain, self.durable)
         return data
@@ -130,12 +130,12 @@ class JournalSegments:
         self.position += len(data)
         self.durable = self.position
 
-    def begin(self, opening: list[tuple[int, int, int, bytes]]) -> None:
+    def start_segment(self, opening: list[tuple[int, int, int, bytes]]) -> None:
         """Start a new segment with a header and these records. All earlier records must be synced."""
         number = self.all[-1].number + 1 if self.all else 1
         base, path = self.position, self._path(number)
         records = [self._header(number), *opening]
-        data = b"".join([self.record(*record) for record in records])
+        data = b"".join([self.encode_record(*record) for record in records])
         temporary = path.with_name(path.name + ".new")
         try:
             file = self._disk.open(temporary)
@@ -161,16 +161,16 @@ class JournalSegments:
 
     def drop(self, count: int) -> None:
         """Delete the oldest segments."""
-        gone, self.all = self.all[:count], self.all[count:]
+        removed, self.all = self.all[:count], self.all[count:]
         try:
-            for segment in gone:
+            for segment in removed:
                 segment.file.close()
                 self._disk.remove(segment.path)
             self._disk.sync_folder(self._folder)
         except OSError as problem:
-            raise JournalFailed(gone[0].path, problem) from problem
+            raise JournalFailed(removed[0].path, problem) from problem
 
-    def lower(self, last: int, term: int) -> None:
+    def clamp_openings(self, last: int, term: int) -> None:
         """Adjust the segments after entries were removed from the end of the log."""
         for segment in self.all:
             if segment.opening > last:
@@ -185,8 +185,8 @@ class JournalSegments:
         return self._folder / f"{number:016x}{SUFFIX}"
 
     def _header(self, number: int) -> tuple[int, int, int, bytes]:
-        mine = self._identity
-        payload = msgpack.packb([FORMAT, mine.cluster, mine.node, mine.incarnation, self.position])
+        owner = self._identity
+        payload = msgpack.packb([FORMAT, owner.cluster, owner.node, owner.incarnation, self.position])
         return FrameKind.HEADER, number, 0, payload
 
     def _allocate(self, segment: JournalSegment, needed: int) -> None:
@@ -196,12 +196,12 @@ class JournalSegments:
             segment.file.write(segment.allocated, bytes(end - segment.allocated))
             segment.allocated = end
 
-    def _read(self, number: int, first: bool, last: bool) -> Iterator[JournalFrame]:
+    def _recover_segment(self, number: int, first: bool, last: bool) -> Iterator[JournalFrame]:
         path = self._path(number)
         file = self._disk.open(path)
         data = file.read(0, file.size())
         segment = JournalSegment(number, self.position, path, file, len(data))
-        header = self._opened(segment, data, first)
+        header = self._check_header(segment, data, first)
         self.all.append(segment)
         self.position = segment.base + header.end
         self.chain, at = header.crc, header.end
@@ -211,26 +211,26 @@ class JournalSegments:
             self.chain, at = frame.crc, frame.end
             self.position = segment.base + at
             yield frame
-        self._end(segment, data, at, last)
+        self._check_tail(segment, data, at, last)
         self.durable = self.position
 
-    def _opened(self, segment: JournalSegment, data: bytes, first: bool) -> JournalFrame:
+    def _check_header(self, segment: JournalSegment, data: bytes, first: bool) -> JournalFrame:
         """Check the header's format, owner and position."""
         header = journal_frames.parse(data, 0)
         if header is None or header.kind != FrameKind.HEADER or header.index != segment.number:
-            raise Damaged(str(segment.path), f"its header is damaged; {REJOIN}")
+            raise Damaged(str(segment.path), f"its header is damaged; {REJOIN_HINT}")
         version, cluster, node, incarnation, base = msgpack.unpackb(header.payload)
         if version != FORMAT:
             raise Damaged(str(segment.path), f"has format {version}, but this release reads format {FORMAT}")
         found = JournalIdentity(cluster, node, incarnation)
         if found != self._identity:
-            raise JournalForeign(segment.path, found, self._identity)
+            raise ForeignJournal(segment.path, found, self._identity)
         if not first and (base != self.position or header.chain != self.chain):
-            raise Damaged(str(segment.path), f"does not continue the segment before it; {REJOIN}")
+            raise Damaged(str(segment.path), f"does not continue the segment before it; {REJOIN_HINT}")
         segment.base = base
         return header
 
-    def _end(self, segment: JournalSegment, data: bytes, at: int, last: bool) -> None:
+    def _check_tail(self, segment: JournalSegment, data: bytes, at: int, last: bool) -> None:
         """Check the end of a segment: zeros are free space, and a torn tail is cut off. Raises Damaged if synced data
         is damaged."""
         rest = data[at:].rstrip(b"\0")
@@ -239,9 +239,9 @@ class JournalSegments:
         if not last or journal_frames.was_synced(data, at, segment.base):
             raise Damaged(
                 str(segment.path),
-                f"the record at {at} was synced and is damaged now; {REJOIN}",
+                f"the record at {at} was synced and is damaged now; {REJOIN_HINT}",
             )
-        self.torn = len(rest)
+        self.torn_bytes = len(rest)
         try:
             segment.file.write(at, bytes(len(rest)))
             segment.file.sync()

@@ -22,7 +22,7 @@ def unpack(packed: bytes) -> tuple[Member, ...]:
     return tuple(Member(*member) for member in msgpack.unpackb(packed)) if packed else ()
 
 
-def added(members: Sequence[Member], new: Member) -> list[Member]:
+def with_member(members: Sequence[Member], new: Member) -> list[Member]:
     """The list with a new member. Raises MembershipRejected."""
     for member in members:
         if member == new:
@@ -36,7 +36,7 @@ def added(members: Sequence[Member], new: Member) -> list[Member]:
     return [*members, new]
 
 
-def removed(members: Sequence[Member], node: str, leader: str) -> list[Member]:
+def without_member(members: Sequence[Member], node: str, leader: str) -> list[Member]:
     """The list without a member. Raises MembershipRejected."""
     if node == leader:
         raise MembershipRejected("the leader cannot be removed: transfer leadership first")

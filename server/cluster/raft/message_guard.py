@@ -25,7 +25,7 @@ from msgspec import Struct
 
 from ...errors import ShareliteError
 from .journal import Entry, Journal
-from .journal_segments import REJOIN
+from .journal_segments import REJOIN_HINT
 
 if TYPE_CHECKING:
     from .raft_node import RaftNode
@@ -42,7 +42,7 @@ class SafetyViolation(ShareliteError):
         self.what = what
 
     def __str__(self) -> str:
-        return f"{self.what}; {REJOIN}"
+        return f"{self.what}; {REJOIN_HINT}"
 
 
 class RaftTiming(Struct, frozen=True):
@@ -70,7 +70,7 @@ class MessageGuard:
     ) -> None:
         self._node, self._journal, self._send, self._now, self._timing = node, journal, send, now, timing
         #: Also set at the start, because a lease may rely on a promise made before a restart.
-        self.heard = now()
+        self.last_leader_contact = now()
         self.dropped = 0
         self._acks: dict[str, list[Message]] = {}
         self._ack_at: int | None = None
@@ -78,11 +78,11 @@ class MessageGuard:
         self._quiet = False
         #: Term and send time of the newest message from each leader, by that leader's clock.
         self._rounds: dict[str, tuple[int, float]] = {}
-        self._proofs: tuple[int, dict[str, float]] = (0, {})
+        self._confirmations: tuple[int, dict[str, float]] = (0, {})
         self._voters: tuple[int, set[str]] = (0, set())
         self._pre_votes: tuple[int, float, set[str]] = (0, 0.0, set())
-        self._rewound: dict[str, float] = {}
-        self._handed_until = -math.inf
+        self._rewound_at: dict[str, float] = {}
+        self._transfer_deadline = -math.inf
         self._transferred_term = -1
 
     # Outgoing messages
@@ -95,7 +95,7 @@ class MessageGuard:
         if kind in ("request_vote", "response_vote"):
             self.before_vote()
             if kind == "request_vote":
-                message = {**message, "handed": self.handed_over}
+                message = {**message, "handed": self.is_transfer_target}
         elif kind == "append_entries":
             message = {**message, "round": self._now(), "acked": self._node.match_index(peer)}
         elif kind == "timeout_now":
@@ -109,7 +109,7 @@ class MessageGuard:
         self.before_ack()
         acks, self._acks = self._acks, {}
         for peer, waiting in acks.items():
-            for ack in merged(waiting):
+            for ack in merge_acks(waiting):
                 self._send(peer, ack)
 
     def before_vote(self) -> None:
@@ -119,9 +119,9 @@ class MessageGuard:
         self._journal.sync()
 
     @property
-    def handed_over(self) -> bool:
+    def is_transfer_target(self) -> bool:
         """Whether the leader asked this node to take over; then its election needs no pre-vote."""
-        return self._now() < self._handed_until
+        return self._now() < self._transfer_deadline
 
     # Elections
 
@@ -135,54 +135,54 @@ class MessageGuard:
             "last_log_index": self._journal.last,
             "last_log_term": self._journal.last_term,
         }
-        for peer in sorted(self._node.others()):
+        for peer in sorted(self._node.peers()):
             self._send(peer, message)
 
-    def approved(self) -> bool:
+    def may_campaign(self) -> bool:
         """Whether this node may start an election now."""
-        if self.handed_over:
+        if self.is_transfer_target:
             return True
         term, at, granted = self._pre_votes
         fresh = self._now() - at < self._timing.election
-        majority = len(granted) + 1 > (len(self._node.others()) + 1) // 2
+        majority = len(granted) + 1 > (len(self._node.peers()) + 1) // 2
         return fresh and term == self._node.term + 1 and majority
 
-    def hears_a_leader(self) -> bool:
+    def has_active_leader(self) -> bool:
         """Whether a leader is active. This node then supports no other candidate, because the leader's lease relies on
         it."""
-        if self._node.leads():
-            return self.lease_holds()
-        return self._now() - self.heard < self._timing.election
+        if self._node.is_leader():
+            return self.has_lease()
+        return self._now() - self.last_leader_contact < self._timing.election
 
     # Leases and confirmation of leadership
 
-    def lease_holds(self) -> bool:
+    def has_lease(self) -> bool:
         """Whether no other node can have been elected yet. Assumes that no clock runs more than 1 / `lease` times as
         fast as this one."""
         if self._node.term == self._transferred_term:
             return False
-        return self._now() < self.proved_at() + self._timing.lease * self._timing.election
+        return self._now() < self.quorum_confirmed_at() + self._timing.lease * self._timing.election
 
-    def proved_at(self) -> float:
+    def quorum_confirmed_at(self) -> float:
         """Send time of the newest message that a majority has answered."""
-        needed = (len(self._node.others()) + 1) // 2
+        needed = (len(self._node.peers()) + 1) // 2
         if needed == 0:
             return math.inf
-        term, proofs = self._proofs
-        found = sorted((proofs.get(peer, -math.inf) for peer in self._node.others()), reverse=True)
+        term, confirmations = self._confirmations
+        found = sorted((confirmations.get(peer, -math.inf) for peer in self._node.peers()), reverse=True)
         return found[needed - 1] if term == self._node.term else -math.inf
 
     # Incoming messages
 
     def incoming(self, peer: str, message: object) -> None:
         """Process any received message. Raises only SafetyViolation."""
-        if not well_formed(message):
+        if not is_well_formed(message):
             self.dropped += 1
             return
         assert isinstance(message, dict)
         # Only members' answers count. Requests are accepted from every node with the key, because a returning node may
         # not know the current members yet (Raft dissertation, section 4.1).
-        if message["type"] in ANSWERS and peer not in self._node.others():
+        if message["type"] in RESPONSE_TYPES and peer not in self._node.peers():
             self.dropped += 1
             return
         getattr(self, f"_on_{message['type']}")(peer, message)
@@ -191,29 +191,29 @@ class MessageGuard:
         mine = (self._journal.last_term, self._journal.last)
         theirs = (message["last_log_term"], message["last_log_index"])
         term = self._node.term
-        granted = message["term"] > term and theirs >= mine and not self.hears_a_leader()
+        granted = message["term"] > term and theirs >= mine and not self.has_active_leader()
         self._send(peer, {"type": "pre_vote_response", "term": term, "asked": message["term"], "granted": granted})
 
     def _on_pre_vote_response(self, peer: str, message: Message) -> None:
         if message["term"] > self._node.term:
-            self._adopt(peer, message["term"])
+            self._adopt_term(peer, message["term"])
             return
         term, _, granted = self._pre_votes
         if message["granted"] and message["asked"] == term:
             granted.add(peer)
-            if self.approved():
+            if self.may_campaign():
                 self._node.campaign()
 
     def _on_request_vote(self, peer: str, message: Message) -> None:
-        if message["term"] > self._node.term and not message["handed"] and self.hears_a_leader():
+        if message["term"] > self._node.term and not message["handed"] and self.has_active_leader():
             return
         self._node.receive(peer, message)
 
     def _on_response_vote(self, peer: str, message: Message) -> None:
-        if message["term"] == self._node.term and self.first_vote(peer, message["term"]):
+        if message["term"] == self._node.term and self.record_vote(peer, message["term"]):
             self._node.receive(peer, message)
 
-    def first_vote(self, peer: str, term: int) -> bool:
+    def record_vote(self, peer: str, term: int) -> bool:
         if self._voters[0] != term:
             self._voters = (term, set())
         if peer in self._voters[1]:
@@ -223,29 +223,29 @@ class MessageGuard:
 
     def _on_timeout_now(self, peer: str, message: Message) -> None:
         if message["term"] == self._node.term and peer == self._node.leader():
-            self._handed_until = self._now() + 2 * self._timing.election
+            self._transfer_deadline = self._now() + 2 * self._timing.election
             self._node.receive(peer, message)
 
     def _on_next_node_idx(self, peer: str, message: Message) -> None:
         """Leader: process a follower's acknowledgement."""
         term, next_index, sent = self._node.term, message["next_node_idx"], message["round"]
         if message["at"] > term:
-            self._adopt(peer, message["at"])
+            self._adopt_term(peer, message["at"])
             return
-        if message["at"] < term or not self._node.leads() or next_index - 1 > self._journal.last:
+        if message["at"] < term or not self._node.is_leader() or next_index - 1 > self._journal.last:
             return
-        if self._proofs[0] != term:
-            self._proofs = (term, {})
-        self._proofs[1][peer] = max(sent, self._proofs[1].get(peer, -math.inf))
+        if self._confirmations[0] != term:
+            self._confirmations = (term, {})
+        self._confirmations[1][peer] = max(sent, self._confirmations[1].get(peer, -math.inf))
         if message["success"]:
             before = self._node.next_index(peer)
             self._node.receive(peer, {**message, "reset": False})
             if self._node.next_index(peer) < before:  # PySyncObj goes back to entries that are already sent
                 self._node.set_next_index(peer, before)
             return
-        reset = message["reset"] and sent >= self._rewound.get(peer, -math.inf)
+        reset = message["reset"] and sent >= self._rewound_at.get(peer, -math.inf)
         if reset:
-            self._rewound[peer] = self._now()
+            self._rewound_at[peer] = self._now()
         next_index = max(next_index, self._node.match_index(peer) + 1)
         self._node.receive(peer, {**message, "reset": reset, "next_node_idx": next_index})
 
@@ -260,18 +260,18 @@ class MessageGuard:
                 f"the journal ends at entry {last}, but this node acknowledged entry {acked}: its files are an older "
                 "copy, or the disk lost synced data"
             )
-        self.heard = self._now()
+        self.last_leader_contact = self._now()
         self._rounds[peer] = (message["term"], message["round"])
         self._quiet = message.get("quiet") is True
         try:
             if message.get("snapshot") is not None:
-                self.take_snapshot(peer, message)
+                self.receive_snapshot(peer, message)
             else:
-                self.take_entries(peer, message)
+                self.receive_entries(peer, message)
         finally:
             self._quiet = False
 
-    def take_entries(self, peer: str, message: Message) -> None:
+    def receive_entries(self, peer: str, message: Message) -> None:
         """Pass only new entries to PySyncObj, so that it never truncates matching ones."""
         journal, prev, entries = self._journal, message["prevLogIdx"], message["entries"]
         if prev < journal.base:
@@ -283,15 +283,15 @@ class MessageGuard:
                 )
             self._node.receive(peer, {**message, "entries": [], "commit_index": self._node.commit})
             return
-        same = 0
-        while same < len(entries) and journal.term_at(entries[same][1]) == entries[same][2]:
-            same += 1
-        self._take(peer, message, prev + same, entries[same:])
+        matching = 0
+        while matching < len(entries) and journal.term_at(entries[matching][1]) == entries[matching][2]:
+            matching += 1
+        self._append_new(peer, message, prev + matching, entries[matching:])
 
-    def _take(self, peer: str, message: Message, verified: int, new: list[Entry]) -> None:
+    def _append_new(self, peer: str, message: Message, verified: int, new: list[Entry]) -> None:
         journal = self._journal
         if not new and journal.last > verified:
-            self._idle(peer, message, verified)
+            self._acknowledge_only(peer, message, verified)
             return
         if new and verified < self._node.commit:
             raise SafetyViolation(
@@ -301,19 +301,19 @@ class MessageGuard:
         commit = min(message["commit_index"], verified + len(new))
         self._node.receive(peer, {**message, **position, "entries": new, "commit_index": commit})
 
-    def take_snapshot(self, peer: str, message: Message) -> None:
+    def receive_snapshot(self, peer: str, message: Message) -> None:
         """Install a snapshot only if the local log does not contain its last entry; otherwise only acknowledge it."""
         index, term = message["snapshot"][:2]
         if index <= self._node.commit or self._journal.term_at(index) == term:
-            self._idle(peer, message, index)
+            self._acknowledge_only(peer, message, index)
         else:
             self._node.receive(peer, self.snapshot_message(message))
 
     def snapshot_message(self, message: Message) -> Message:
-        shown = {key: message[key] for key in ("type", "term")}
-        return {**shown, "commit_index": self._node.commit, "serialized": message["snapshot"]}
+        header = {key: message[key] for key in ("type", "term")}
+        return {**header, "commit_index": self._node.commit, "serialized": message["snapshot"]}
 
-    def _idle(self, peer: str, message: Message, verified: int) -> None:
+    def _acknowledge_only(self, peer: str, message: Message, verified: int) -> None:
         """Pass a heartbeat to PySyncObj, which truncates nothing, and acknowledge only the entries that were
         compared."""
         heartbeat = {
@@ -344,12 +344,12 @@ class MessageGuard:
         term, sent = self._rounds.get(peer, (0, -math.inf))
         self._acks.setdefault(peer, []).append({**ack, "at": at, "round": sent if term == at else -math.inf})
 
-    def _adopt(self, peer: str, term: int) -> None:
+    def _adopt_term(self, peer: str, term: int) -> None:
         """Move PySyncObj to a higher term with a vote request that cannot win."""
         self._node.receive(peer, {"type": "request_vote", "term": term, "last_log_index": 0, "last_log_term": -1})
 
 
-def merged(acks: list[Message]) -> list[Message]:
+def merge_acks(acks: list[Message]) -> list[Message]:
     """Merge the acknowledgements to one peer into the highest success and the lowest resend request after it."""
     best: Message | None = None
     other: Message | None = None
@@ -367,7 +367,7 @@ def merged(acks: list[Message]) -> list[Message]:
     return [ack for ack in (best, other) if ack is not None]
 
 
-SHAPES: dict[str, dict[str, type]] = {
+MESSAGE_FIELDS: dict[str, dict[str, type]] = {
     "pre_vote": {"term": int, "last_log_index": int, "last_log_term": int},
     "pre_vote_response": {"term": int, "asked": int, "granted": bool},
     "request_vote": {"term": int, "last_log_index": int, "last_log_term": int, "handed": bool},
@@ -376,16 +376,16 @@ SHAPES: dict[str, dict[str, type]] = {
     "next_node_idx": {"next_node_idx": int, "reset": bool, "success": bool, "at": int, "round": float},
     "append_entries": {"term": int, "commit_index": int, "round": float},
 }
-ANSWERS = frozenset({"pre_vote_response", "response_vote", "next_node_idx"})
+RESPONSE_TYPES = frozenset({"pre_vote_response", "response_vote", "next_node_idx"})
 
 
-def well_formed(message: object) -> bool:
+def is_well_formed(message: object) -> bool:
     """Whether a message has a known type with all its fields."""
     if not isinstance(message, dict):
         return False
     kind = message.get("type")
-    shape = SHAPES.get(kind) if isinstance(kind, str) else None
-    if shape is None or any(type(message.get(field)) is not wanted for field, wanted in shape.items()):
+    shape = MESSAGE_FIELDS.get(kind) if isinstance(kind, str) else None
+    if shape is None or any(type(message.get(field)) is not expected for field, expected in shape.items()):
         return False
     if kind != "append_entries":
         return True

@@ -16,7 +16,7 @@ from . import members, pysyncobj_engine
 from .raft_node import RaftNode
 
 
-class Records(NamedTuple):
+class CommittedRecords(NamedTuple):
     """Committed records as (index, term, payload), and the index reached after them."""
 
     records: list[tuple[int, int, bytes]]
@@ -29,14 +29,14 @@ class JournalManifest(Struct, frozen=True):
     manifest: bytes
 
 
-class Delivery:
+class DeliveryCursor:
     """A cursor over committed records. It stores none, so a slow owner costs no memory."""
 
     def __init__(self, node: RaftNode) -> None:
         self._node = node
         self.cursor = 1
 
-    def take(self, limit: int) -> Records | JournalManifest | None:
+    def take(self, limit: int) -> CommittedRecords | JournalManifest | None:
         """The next records or manifest, about `limit` bytes; None if there is nothing new."""
         journal, commit = self._node.journal, self._node.commit
         if self.cursor < journal.snapshot.index and (self.cursor == 1 or self.cursor < journal.base):
@@ -55,18 +55,18 @@ class Delivery:
                 size += len(payload)
             if size >= limit:
                 break
-        return Records(records, self.cursor)
+        return CommittedRecords(records, self.cursor)
 
 
-class Roles:
+class RoleTracker:
     """Role changes as the owner may see them: it leads only after all records of earlier terms were delivered."""
 
-    def __init__(self, node: RaftNode, delivery: Delivery) -> None:
+    def __init__(self, node: RaftNode, delivery: DeliveryCursor) -> None:
         self._node, self._delivery = node, delivery
         self._lost = False
         self.reported = RaftRole(False, 0, None)
 
-    def lost(self) -> None:
+    def on_leadership_lost(self) -> None:
         """Note a loss of leadership, which may be regained before the next `take`."""
         self._lost = True
 
@@ -76,53 +76,54 @@ class Roles:
         Lost leadership is reported even if the owner never learned about it, because records may have been appended
         meanwhile.
         """
-        now, lost = self._now(), self._lost
+        role, lost = self._current_role(), self._lost
         self._lost = False
-        if lost and now.leader:
-            yield RaftRole(False, now.term, None)
-        if lost or now != self.reported:
-            self.reported = now
-            yield now
+        if lost and role.leader:
+            yield RaftRole(False, role.term, None)
+        if lost or role != self.reported:
+            self.reported = role
+            yield role
 
-    def _now(self) -> RaftRole:
+    def _current_role(self) -> RaftRole:
         node = self._node
-        leads = node.established() and self._delivery.cursor >= self._began()
+        leads = node.established() and self._delivery.cursor >= self._required_index()
         leader = node.me.id if leads else node.follows()
         return RaftRole(
             leads, node.term, leader.rpartition(".")[0] if leader and (leads or not node._isLeader()) else None
         )
 
-    def _began(self) -> int:
+    def _required_index(self) -> int:
         """The index up to which a new leader must have delivered records: it may belong to an earlier term."""
         if self.reported.leader and self.reported.term == self._node.term:
             return 0
         return self._node.commit
 
 
-class Barrier(Struct, frozen=True):
-    """`asked` is the time of the request. `settle` receives the index, or None if leadership could not be confirmed."""
+class ReadBarrier(Struct, frozen=True):
+    """`requested_at` is the time of the request. `resolve` receives the index, or None if leadership could not be
+    confirmed."""
 
-    asked: float
+    requested_at: float
     term: int
     index: int
-    settle: Callable[[int | None], None]
+    resolve: Callable[[int | None], None]
 
 
-class Barriers:
+class ReadBarriers:
     """Read barriers waiting for confirmation of leadership."""
 
     def __init__(self, node: RaftNode, timeout: float) -> None:
         self._node, self._timeout = node, timeout
-        self._waiting: deque[Barrier] = deque()
+        self._waiting: deque[ReadBarrier] = deque()
 
-    def ask(self, strict: bool, settle: Callable[[int | None], None]) -> None:
+    def request(self, strict: bool, resolve: Callable[[int | None], None]) -> None:
         node = self._node
         if not node.established():
-            settle(None)
-        elif not strict and node.guard.lease_holds():
-            settle(node.commit)
+            resolve(None)
+        elif not strict and node.guard.has_lease():
+            resolve(node.commit)
         else:
-            self._waiting.append(Barrier(pysyncobj_engine.now(), node.term, node.commit, settle))
+            self._waiting.append(ReadBarrier(pysyncobj_engine.now(), node.term, node.commit, resolve))
             node.confirm_leadership()
 
     def poll(self) -> None:
@@ -131,12 +132,12 @@ class Barriers:
         node = self._node
         if not self._waiting:
             return
-        leads, proved, now = node.established(), node.guard.proved_at(), pysyncobj_engine.now()
+        leads, confirmed_at, now = node.established(), node.guard.quorum_confirmed_at(), pysyncobj_engine.now()
         while self._waiting:
             oldest = self._waiting[0]
-            if not leads or oldest.term != node.term or now - oldest.asked > self._timeout:
-                self._waiting.popleft().settle(None)
-            elif proved > oldest.asked:
-                self._waiting.popleft().settle(oldest.index)
+            if not leads or oldest.term != node.term or now - oldest.requested_at > self._timeout:
+                self._waiting.popleft().resolve(None)
+            elif confirmed_at > oldest.requested_at:
+                self._waiting.popleft().resolve(oldest.index)
             else:
                 return

@@ -27,7 +27,7 @@ from msgspec import Struct
 
 from ...child_process import framed, messages
 from ..raft_port import Member
-from .journal import Sizes
+from .journal import JournalSizes
 from .message_guard import RaftTiming
 
 
@@ -68,7 +68,7 @@ class Setup(Struct, frozen=True):
     founders: tuple[Member, ...]
     key: bytes
     timing: RaftTiming = RaftTiming()
-    sizes: Sizes = Sizes()
+    sizes: JournalSizes = JournalSizes()
 
     def __repr__(self) -> str:
         """Omits the key."""
@@ -82,10 +82,10 @@ class Setup(Struct, frozen=True):
         return msgspec.msgpack.decode(packed, type=cls, dec_hook=lambda kind, found: kind(found))
 
 
-def packed(*message: Any) -> bytes:
+def pack_message(*message: Any) -> bytes:
     return framed(msgpack.packb(message))
 
 
-def take_messages(buffer: bytearray) -> Iterator[list[Any]]:
+def unpack_messages(buffer: bytearray) -> Iterator[list[Any]]:
     """Remove and yield the complete messages at the start of a buffer. Raises TooLarge."""
     return map(msgpack.unpackb, messages(buffer))

@@ -16,7 +16,7 @@ from ...platforms import system
 VERSION = "0.3.17"
 
 
-class WrongEngine(ShareliteError):
+class UnsupportedPySyncObj(ShareliteError):
     """The installed PySyncObj is not the supported version."""
 
     code = "wrong_engine"
@@ -37,13 +37,13 @@ def now() -> float:
     return moment
 
 
-def check(version: str = pysyncobj.version.VERSION) -> None:
-    """Raises WrongEngine."""
+def check_version(version: str = pysyncobj.version.VERSION) -> None:
+    """Raises UnsupportedPySyncObj."""
     if version != VERSION:
-        raise WrongEngine(version)
+        raise UnsupportedPySyncObj(version)
 
 
-def count_sleep() -> None:
+def use_sleep_aware_clock() -> None:
     """Use a clock that includes time in which the machine sleeps, so that a leader's lease expires during sleep."""
     pysyncobj.syncobj.monotonicTime = system.now
 

@@ -28,14 +28,14 @@ from ..raft_port import (
     RaftRole,
     Status,
 )
-from .process_pipe import PipeMessage, Setup, packed
+from .process_pipe import PipeMessage, Setup, pack_message
 
 logger = logging.getLogger(__name__)
 
 #: Maximum bytes proposed and not yet answered.
-IN_FLIGHT = 64 << 20
+MAX_IN_FLIGHT_BYTES = 64 << 20
 #: Bytes processed by the owner between two confirmations to the Raft process.
-CONFIRM_AT = 1 << 20
+CONFIRM_BYTES = 1 << 20
 #: Seconds for the Raft process to stop before it is killed. It may hang, for example on a disk that does not answer.
 STOP_SECONDS = 10.0
 
@@ -51,15 +51,15 @@ class RaftClient:
         self._proposals = 0
         self._proposed: dict[int, tuple[Future[Proposal], int]] = {}
         self._appended: dict[int, tuple[int, Future[Proposal], int]] = {}
-        self._asked: dict[int, Future[Any]] = {}
+        self._requests: dict[int, Future[Any]] = {}
         self._in_flight = 0
         self._processed = 0
         self._waiting: list[tuple[int, bytes]] = []
         self._is_sending = False
         self._role: RaftRole | None = None
         self._stopping = False
-        self._over = False
-        self._why = ""
+        self._has_ended = False
+        self._failure = ""
         self._process: ChildProcess | None = None
         self._thread: threading.Thread | None = None
 
@@ -86,9 +86,9 @@ class RaftClient:
             raise TooLarge("a record", len(payload), RECORD_LIMIT)
         future: Future[Proposal] = Future()
         with self._lock:
-            if self._over:
-                return _done(future, "not_leader")
-            if self._in_flight > IN_FLIGHT:
+            if self._has_ended:
+                return _resolve(future, "not_leader")
+            if self._in_flight > MAX_IN_FLIGHT_BYTES:
                 raise Unavailable(f"{self._in_flight:,} bytes are waiting to be replicated")
             self._proposals += 1
             self._in_flight += len(payload)
@@ -106,7 +106,7 @@ class RaftClient:
             self._send(PipeMessage.PROPOSE, waiting[0][0], [payload for _, payload in waiting])
 
     def read_barrier(self, strict: bool) -> Future[int]:
-        return self._ask(PipeMessage.BARRIER, strict)
+        return self._request(PipeMessage.BARRIER, strict)
 
     def trim(self, upto: int, manifest: bytes) -> None:
         if len(manifest) > RECORD_LIMIT:
@@ -114,16 +114,16 @@ class RaftClient:
         self._send(PipeMessage.TRIM, upto, manifest)
 
     def status(self) -> Future[Status]:
-        return self._ask(PipeMessage.STATUS)
+        return self._request(PipeMessage.STATUS)
 
     def add(self, member: Member) -> Future[None]:
-        return self._ask(PipeMessage.ADD, member.node, member.incarnation, member.address)
+        return self._request(PipeMessage.ADD, member.node, member.incarnation, member.address)
 
     def remove(self, node: str) -> Future[None]:
-        return self._ask(PipeMessage.REMOVE, node)
+        return self._request(PipeMessage.REMOVE, node)
 
     def transfer(self, node: str | None = None) -> Future[None]:
-        return self._ask(PipeMessage.TRANSFER, node)
+        return self._request(PipeMessage.TRANSFER, node)
 
     def stop(self) -> None:
         if self._thread is None or self._process is None:
@@ -137,21 +137,21 @@ class RaftClient:
 
     # Requests to the Raft process
 
-    def _ask(self, kind: PipeMessage, *message: Any) -> Future[Any]:
+    def _request(self, kind: PipeMessage, *message: Any) -> Future[Any]:
         future: Future[Any] = Future()
         with self._lock:
-            if self._over:
-                future.set_exception(Unavailable(f"the Raft process has ended: {self._why or 'stopped'}"))
+            if self._has_ended:
+                future.set_exception(Unavailable(f"the Raft process has ended: {self._failure or 'stopped'}"))
                 return future
             self._calls += 1
             call = self._calls
-            self._asked[call] = future
+            self._requests[call] = future
         self._send(kind, call, *message)
         return future
 
     def _send(self, *message: Any) -> None:
         assert self._process is not None
-        self._process.send(packed(*message))
+        self._process.send(pack_message(*message))
 
     # Events from the Raft process, on the port's thread
 
@@ -159,18 +159,18 @@ class RaftClient:
         assert self._process is not None
         try:
             status = self._process.read(self._receive)
-            why = "" if self._stopping else self._why or f"the Raft process exited with status {status}"
+            why = "" if self._stopping else self._failure or f"the Raft process exited with status {status}"
         except Exception as problem:  # any error raised by the owner ends the port: K7
             logger.exception("processing a record of the Raft log failed")
             why = f"processing a record of the Raft log failed: {problem!r}"
         with self._lock:
-            self._over, self._why = True, why
+            self._has_ended, self._failure = True, why
             proposed, self._proposed = list(self._proposed.values()), {}
-            asked, self._asked = list(self._asked.values()), {}
+            requests, self._requests = list(self._requests.values()), {}
         for future, _ in proposed:
-            _done(future, "unknown")
-        self._forget_appended()
-        for answer in asked:
+            _resolve(future, "unknown")
+        self._abandon_appended()
+        for answer in requests:
             with suppress(InvalidStateError):
                 answer.set_exception(MutationOutcomeUnknown())
         if why:
@@ -185,69 +185,69 @@ class RaftClient:
                         with self._lock:
                             appended_term, future, length = self._appended.pop(index)
                             self._in_flight -= length
-                        _done(future, "committed" if appended_term == term else "unknown")
+                        _resolve(future, "committed" if appended_term == term else "unknown")
                 self._confirm(size)
             case [PipeMessage.APPENDED, calls, index, term]:
                 with self._lock:
-                    for position, call in enumerate(_each(calls), index):
+                    for position, call in enumerate(_expand_calls(calls), index):
                         self._appended[position] = (term, *self._proposed.pop(call))
             case [PipeMessage.NOT_LED, calls]:
                 with self._lock:
-                    rejected = [self._proposed.pop(call) for call in _each(calls)]
+                    rejected = [self._proposed.pop(call) for call in _expand_calls(calls)]
                     self._in_flight -= sum(size for _, size in rejected)
                 for future, _ in rejected:
-                    _done(future, "not_leader")
+                    _resolve(future, "not_leader")
             case [PipeMessage.MANIFEST, index, term, manifest]:
                 self._owner.on_manifest(index, term, manifest)
                 self._confirm(len(manifest))
             case [PipeMessage.ROLE, leader, term, leader_node]:
                 if not leader:
-                    self._forget_appended()
+                    self._abandon_appended()
                 if (role := RaftRole(leader, term, leader_node)) != self._role:
                     self._role = role
                     self._owner.on_role(role)
             case [PipeMessage.ANSWER, call, answer]:
                 with self._lock:
-                    asked = self._asked.pop(call)
+                    request = self._requests.pop(call)
                 with suppress(InvalidStateError):
-                    asked.set_result(msgspec.msgpack.decode(answer, type=Status) if type(answer) is bytes else answer)
+                    request.set_result(msgspec.msgpack.decode(answer, type=Status) if type(answer) is bytes else answer)
             case [PipeMessage.REJECTION, call, code, text]:
                 problems: dict[str, ShareliteError] = {
                     RaftNotLeader.code: RaftNotLeader(text or None),
                     MembershipRejected.code: MembershipRejected(text),
                 }
                 with self._lock:
-                    asked = self._asked.pop(call)
+                    request = self._requests.pop(call)
                 with suppress(InvalidStateError):
-                    asked.set_exception(problems.get(code, MutationOutcomeUnknown()))
+                    request.set_exception(problems.get(code, MutationOutcomeUnknown()))
             case [PipeMessage.LOG, level, name, text]:
                 logging.getLogger(name).log(level, "%s", text)
             case [PipeMessage.PING]:
                 self._send(PipeMessage.AWAKE)
             case [PipeMessage.FAILURE, why]:
-                self._why = why
+                self._failure = why
 
     def _confirm(self, size: int) -> None:
         self._processed += size
-        if self._processed >= CONFIRM_AT:
+        if self._processed >= CONFIRM_BYTES:
             self._send(PipeMessage.TAKEN, self._processed)
             self._processed = 0
 
-    def _forget_appended(self) -> None:
+    def _abandon_appended(self) -> None:
         """End proposals that were appended but not delivered; their outcome is unknown."""
         with self._lock:
             lost, self._appended = list(self._appended.values()), {}
             self._in_flight -= sum(size for _, _, size in lost)
         for _, future, _ in lost:
-            _done(future, "unknown")
+            _resolve(future, "unknown")
 
 
-def _done(future: Future[Proposal], result: Proposal) -> Future[Proposal]:
+def _resolve(future: Future[Proposal], result: Proposal) -> Future[Proposal]:
     with suppress(InvalidStateError):
         future.set_result(result)
     return future
 
 
-def _each(calls: list[tuple[int, int]]) -> Iterator[int]:
+def _expand_calls(calls: list[tuple[int, int]]) -> Iterator[int]:
     """Expand (first, count) pairs into call numbers."""
     return (first + index for first, count in calls for index in range(count))

@@ -23,7 +23,7 @@ from .journal import Entry, Journal, JournalSnapshot
 from .message_guard import Message, MessageGuard, RaftTiming
 
 #: Minimum seconds between two snapshots to the same follower.
-SNAPSHOT_PAUSE = 1.0
+SNAPSHOT_INTERVAL = 1.0
 
 
 class PeerLinks(Protocol):
@@ -33,8 +33,8 @@ class PeerLinks(Protocol):
     def send(self, peer: str, message: Message) -> None:
         """Send a message completely and in order, or drop it. Never blocks."""
 
-    def congested(self, peer: str) -> bool: ...
-    def follow(self, members: tuple[Member, ...]) -> None:
+    def is_congested(self, peer: str) -> bool: ...
+    def set_members(self, members: tuple[Member, ...]) -> None:
         """Set the other members."""
 
     def close(self) -> None: ...
@@ -51,7 +51,7 @@ class Peer(EngineNode):  # type: ignore[misc]
         return zlib.crc32(self.id.encode())
 
 
-class Bridge(Transport):  # type: ignore[misc]
+class GuardedTransport(Transport):  # type: ignore[misc]
     """PySyncObj's transport, which passes outgoing messages to the guard. Does not accept PySyncObj's admin
     commands."""
 
@@ -79,7 +79,7 @@ class JournalSnapshots:
 
 
 class RaftNode(SyncObj):  # type: ignore[misc]
-    """`on_lost` is called immediately when leadership is lost, in the middle of a tick."""
+    """`on_leadership_lost` is called immediately when leadership is lost, in the middle of a tick."""
 
     guard_class = MessageGuard
     _SyncObj__otherNodes: set[Peer]
@@ -91,18 +91,18 @@ class RaftNode(SyncObj):  # type: ignore[misc]
         links: PeerLinks,
         timing: RaftTiming,
         rng: random.Random,
-        on_lost: Callable[[], None],
+        on_leadership_lost: Callable[[], None],
     ) -> None:
         self.me, self.journal, self.links, self._timing, self._rng = me, journal, links, timing, rng
-        self.on_lost = on_lost
+        self.on_leadership_lost = on_leadership_lost
         #: Called when a tick has updated the commit index, before it waits for messages.
         self.on_commit: list[Callable[[], None]] = []
         self._joined = False
-        self._known = b""
+        self._applied_members = b""
         self._last_sent = (0, 0)
         self._snapshot_sent: dict[str, float] = {}
-        self._moving: float | None = None
-        bridge = Bridge(lambda peer, message: self.guard.outgoing(peer, message))
+        self._transfer_deadline: float | None = None
+        bridge = GuardedTransport(lambda peer, message: self.guard.outgoing(peer, message))
         super().__init__(Peer(me.id), [], _configuration(timing), transport=bridge)
         self._SyncObj__serializer = JournalSnapshots()
         self._SyncObj__raftLog = journal
@@ -112,7 +112,7 @@ class RaftNode(SyncObj):  # type: ignore[misc]
         )
         self._SyncObj__raftCommitIndex = self._SyncObj__raftLastApplied = journal.commit
         self.guard: MessageGuard = self.guard_class(self, journal, links.send, pysyncobj_engine.now, timing)
-        links.attach(self.guard.incoming, self._up, self._down)
+        links.attach(self.guard.incoming, self._on_connect, self._on_disconnect)
         self.update_members()
 
     # State and commands
@@ -125,7 +125,7 @@ class RaftNode(SyncObj):  # type: ignore[misc]
     def commit(self) -> int:
         return int(self._SyncObj__raftCommitIndex)
 
-    def leads(self) -> bool:
+    def is_leader(self) -> bool:
         return bool(self._isLeader())
 
     def leader(self) -> str | None:
@@ -133,26 +133,28 @@ class RaftNode(SyncObj):  # type: ignore[misc]
         found: Peer | None = self._SyncObj__raftLeader
         return found.id if found is not None else None
 
-    def follows(self) -> str | None:
+    def active_leader(self) -> str | None:
         """The leader; None after two election timeouts without a message from it."""
-        silent = not self.leads() and pysyncobj_engine.now() - self.guard.heard > 2 * self._timing.election
+        silent = (
+            not self.is_leader() and pysyncobj_engine.now() - self.guard.last_leader_contact > 2 * self._timing.election
+        )
         return None if silent else self.leader()
 
-    def established(self) -> bool:
+    def is_established_leader(self) -> bool:
         """Whether this node leads and has committed an entry of its own term, so that it knows all committed
         entries."""
-        return self.leads() and self.journal.term_at(self.commit) == self.term
+        return self.is_leader() and self.journal.term_at(self.commit) == self.term
 
     def connected(self) -> frozenset[str]:
         return frozenset(peer.id for peer in self._SyncObj__connectedNodes)
 
-    def others(self) -> frozenset[str]:
+    def peers(self) -> frozenset[str]:
         """The other members; empty on a node that has not joined yet."""
         return frozenset(peer.id for peer in self._SyncObj__otherNodes)
 
-    def matched(self) -> dict[str, int]:
+    def match_indexes(self) -> dict[str, int]:
         """On the leader, the index up to which each follower is known to match."""
-        return {peer: self.match_index(peer) for peer in self.others()} if self.leads() else {}
+        return {peer: self.match_index(peer) for peer in self.peers()} if self.is_leader() else {}
 
     def match_index(self, peer: str) -> int:
         return int(self._SyncObj__raftMatchIndex.get(Peer(peer), 0))
@@ -172,7 +174,7 @@ class RaftNode(SyncObj):  # type: ignore[misc]
 
     def propose(self, payloads: list[bytes]) -> tuple[int, int] | None:
         """Append records. Returns the first index and the term, or None if this node may not append."""
-        if not self.established() or self.handing_over():
+        if not self.is_established_leader() or self.is_transferring():
             return None
         first, term, journal = self.journal.last + 1, self.term, self.journal
         for index, payload in enumerate(payloads, first):
@@ -181,7 +183,7 @@ class RaftNode(SyncObj):  # type: ignore[misc]
 
     def change_members(self, changed: list[Member]) -> int:
         """Append a new list of members, effective immediately. Returns its index. Raises MembershipRejected."""
-        if not self.established() or self.handing_over():
+        if not self.is_established_leader() or self.is_transferring():
             raise MembershipRejected("a leadership change is in progress; try again")
         if self.journal.config_index > self.commit:
             raise MembershipRejected("another change of members is in progress; try again when it is finished")
@@ -202,17 +204,17 @@ class RaftNode(SyncObj):  # type: ignore[misc]
         peers = [peer for peer in self._SyncObj__otherNodes if peer in self._SyncObj__connectedNodes]
         if target is not None:
             peers = [peer for peer in peers if peer.id == target]
-        if not self.established() or not peers:
+        if not self.is_established_leader() or not peers:
             raise MembershipRejected("no other node is connected that could become the leader; try again when one is")
-        self._moving = self._moving or pysyncobj_engine.now() + 2 * self._timing.election
+        self._transfer_deadline = self._transfer_deadline or pysyncobj_engine.now() + 2 * self._timing.election
         best = max(peers, key=lambda peer: (self._SyncObj__raftMatchIndex[peer], peer.id))
         self.transferLeadership(best, None)
 
-    def handing_over(self) -> bool:
+    def is_transferring(self) -> bool:
         """Whether a transfer is in progress. Nothing is appended meanwhile, so that the new leader can catch up."""
-        if self._moving is not None and pysyncobj_engine.now() > self._moving:
-            self._moving = None
-        return self._moving is not None
+        if self._transfer_deadline is not None and pysyncobj_engine.now() > self._transfer_deadline:
+            self._transfer_deadline = None
+        return self._transfer_deadline is not None
 
     # Overridden parts of PySyncObj
 
@@ -240,11 +242,11 @@ class RaftNode(SyncObj):  # type: ignore[misc]
         return self._timing.election * (1 + self._rng.random())
 
     def _SyncObj__setState(self, newState: int) -> None:
-        led = self.leads()
+        led = self.is_leader()
         super()._SyncObj__setState(newState)
-        if led and not self.leads():
-            self._moving = None
-            self.on_lost()
+        if led and not self.is_leader():
+            self._transfer_deadline = None
+            self.on_leadership_lost()
 
     def _SyncObj__loadDumpFile(self, clearJournal: bool) -> None:
         arrived = self._SyncObj__serializer.arrived
@@ -266,7 +268,7 @@ class RaftNode(SyncObj):  # type: ignore[misc]
 
     def _send_updates(self) -> None:
         """Send new entries and commit indexes to all followers, and older entries to those that are behind."""
-        if not self.leads():
+        if not self.is_leader():
             return
         if (self.journal.last, self.commit) != self._last_sent:
             self._send_to_all(quiet=self.journal.last == self._last_sent[0])
@@ -277,8 +279,8 @@ class RaftNode(SyncObj):  # type: ignore[misc]
                 self._replicate(peer)
 
     def _may_send(self, peer: Peer) -> bool:
-        sent = self.journal.span(self._SyncObj__raftMatchIndex[peer], self._SyncObj__raftNextIndex[peer])
-        return sent < self._timing.window and not self.links.congested(peer.id)
+        sent = self.journal.bytes_between(self._SyncObj__raftMatchIndex[peer], self._SyncObj__raftNextIndex[peer])
+        return sent < self._timing.window and not self.links.is_congested(peer.id)
 
     def _replicate(self, peer: Peer, quiet: bool = False) -> None:
         """Send at least one message as a heartbeat, and more if the follower is behind."""
@@ -309,7 +311,7 @@ class RaftNode(SyncObj):  # type: ignore[misc]
 
     def _send_snapshot(self, peer: Peer) -> None:
         snapshot = self.journal.snapshot
-        if pysyncobj_engine.now() - self._snapshot_sent.get(peer.id, -math.inf) < SNAPSHOT_PAUSE:
+        if pysyncobj_engine.now() - self._snapshot_sent.get(peer.id, -math.inf) < SNAPSHOT_INTERVAL:
             self._send_entries(peer, self.journal.last, [])  # a heartbeat; the answer shows how far the follower is
             return
         self._snapshot_sent[peer.id] = pysyncobj_engine.now()
@@ -322,14 +324,14 @@ class RaftNode(SyncObj):  # type: ignore[misc]
 
     def _hold_elections(self) -> None:
         """PySyncObj starts an election at its deadline. The deadline is postponed until a pre-vote succeeds."""
-        if self.leads():
+        if self.is_leader():
             return
         if not self._joined:
             self._SyncObj__raftElectionDeadline = math.inf
         elif self._SyncObj__raftElectionDeadline == math.inf:
             self._SyncObj__raftElectionDeadline = pysyncobj_engine.now() + self._SyncObj__generateRaftTimeout()
         elif self._SyncObj__otherNodes and self._SyncObj__raftElectionDeadline < pysyncobj_engine.now():
-            if not self.guard.approved():
+            if not self.guard.may_campaign():
                 self._SyncObj__raftElectionDeadline = pysyncobj_engine.now() + self._SyncObj__generateRaftTimeout()
                 self.guard.request_pre_votes()
 
@@ -337,40 +339,40 @@ class RaftNode(SyncObj):  # type: ignore[misc]
 
     def update_members(self) -> None:
         """Update PySyncObj's members from the log, immediately after any change to it."""
-        if self.journal.members == self._known:
+        if self.journal.members == self._applied_members:
             return
-        self._known = self.journal.members
+        self._applied_members = self.journal.members
         found = self.members()
         self._joined = any(member.id == self.me.id for member in found)
         peers = {Peer(member.id) for member in found if member.id != self.me.id}
-        for gone in self._SyncObj__otherNodes - peers:
-            self._SyncObj__raftNextIndex.pop(gone, None)
-            self._SyncObj__raftMatchIndex.pop(gone, None)
-            self._SyncObj__lastResponseTime.pop(gone, None)
+        for removed in self._SyncObj__otherNodes - peers:
+            self._SyncObj__raftNextIndex.pop(removed, None)
+            self._SyncObj__raftMatchIndex.pop(removed, None)
+            self._SyncObj__lastResponseTime.pop(removed, None)
         for new in peers - self._SyncObj__otherNodes:
             self._SyncObj__raftNextIndex[new] = self.journal.last + 1
             self._SyncObj__raftMatchIndex[new] = 0
             self._SyncObj__lastResponseTime[new] = pysyncobj_engine.now()
         self._SyncObj__otherNodes = peers
-        self.links.follow(tuple(member for member in found if member.id != self.me.id))
+        self.links.set_members(tuple(member for member in found if member.id != self.me.id))
 
     def receive(self, peer: str, message: Message) -> None:
         """Pass a checked message to PySyncObj."""
         self._SyncObj__onMessageReceived(Peer(peer), message)
         self.update_members()
 
-    def _up(self, peer: str) -> None:
+    def _on_connect(self, peer: str) -> None:
         """Resend what was not acknowledged, because messages may have been lost with the former connection."""
         self._SyncObj__connectedNodes.add(Peer(peer))
         matched = self._SyncObj__raftMatchIndex.get(Peer(peer), 0)
-        if self.leads() and matched:
+        if self.is_leader() and matched:
             self._SyncObj__raftNextIndex[Peer(peer)] = matched + 1
 
-    def _down(self, peer: str) -> None:
+    def _on_disconnect(self, peer: str) -> None:
         """If the leader disconnects, hold a pre-vote as soon as the other nodes are allowed to answer it."""
         self._SyncObj__connectedNodes.discard(Peer(peer))
-        if peer == self.leader() and not self.leads():
-            silent = max(pysyncobj_engine.now(), self.guard.heard + self._timing.election)
+        if peer == self.leader() and not self.is_leader():
+            silent = max(pysyncobj_engine.now(), self.guard.last_leader_contact + self._timing.election)
             soon = silent + self._timing.election / 4 * self._rng.random()
             self._SyncObj__raftElectionDeadline = min(self._SyncObj__raftElectionDeadline, soon)
 

@@ -29,9 +29,9 @@ from . import members, pysyncobj_engine
 from .journal import Journal
 from .journal_disk import SystemDisk
 from .journal_segments import JournalIdentity
-from .owner_events import Barriers, Delivery, JournalManifest, Roles
+from .owner_events import DeliveryCursor, JournalManifest, ReadBarriers, RoleTracker
 from .poller import READ, WRITE, Poller
-from .process_pipe import PipeMessage, Setup, packed, take_messages
+from .process_pipe import PipeMessage, Setup, pack_message, unpack_messages
 from .raft_node import RaftNode
 from .transport import Transport
 
@@ -70,32 +70,32 @@ class RaftProcess:
         secrets = Secrets(setup.key, setup.cluster, setup.me)
         self._transport = Transport(secrets, self._poller, pysyncobj_engine.now)
         self.node = RaftNode(
-            setup.me, journal, self._transport, setup.timing, random.Random(), lambda: self._roles.lost()
+            setup.me, journal, self._transport, setup.timing, random.Random(), lambda: self._roles.on_leadership_lost()
         )
         self.node._poller = self._poller
-        self._delivery = Delivery(self.node)
-        self._roles = Roles(self.node, self._delivery)
-        self._barriers = Barriers(self.node, 2 * setup.timing.election)
-        self._proved: deque[tuple[int, int]] = deque()
+        self._delivery = DeliveryCursor(self.node)
+        self._roles = RoleTracker(self.node, self._delivery)
+        self._barriers = ReadBarriers(self.node, 2 * setup.timing.election)
+        self._confirmed_barriers: deque[tuple[int, int]] = deque()
         self._changes: deque[tuple[int, int, int]] = deque()
         self._transfers: dict[int, tuple[str | None, float]] = {}
         self._in_transit = 0
         #: Messages that are not urgent and are sent together with the next one.
         self._deferred = b""
-        self._pinged: float | None = None
+        self._pinged_at: float | None = None
         self._next_ping = 0.0
         self._timeout = 2 * setup.timing.election
-        self._watching = 0
+        self._poll_mask = 0
         sock.setblocking(False)
-        self._watch()
+        self._update_subscription()
         self._send(PipeMessage.ROLE, False, 0, None)
         self.node.on_commit.append(self._deliver)
 
     def run(self) -> None:
         """Run until the pipe closes. Errors that must end the node propagate."""
-        logging.basicConfig(level=logging.INFO, handlers=[Reports(self._send)])
+        logging.basicConfig(level=logging.INFO, handlers=[PipeLogHandler(self._send)])
         logging.getLogger("pysyncobj").setLevel(logging.WARNING)
-        if torn := self.node.journal.torn:
+        if torn := self.node.journal.torn_bytes:
             logger.warning("removed %d bytes of an incomplete record from the end of the journal", torn)
         self._process_messages()
         # The pipe alone is not enough: a child of the parent may keep its other end open.
@@ -126,15 +126,15 @@ class RaftProcess:
         for role in self._roles.take():
             self._send(PipeMessage.ROLE, role.leader, role.term, role.leader_node)
         self._barriers.poll()
-        while self._proved and self._proved[0][0] <= self._delivery.cursor:
-            index, call = self._proved.popleft()
+        while self._confirmed_barriers and self._confirmed_barriers[0][0] <= self._delivery.cursor:
+            index, call = self._confirmed_barriers.popleft()
             self._send(PipeMessage.ANSWER, call, index)
 
     def _send(self, *message: Any) -> None:
         deferred, self._deferred = self._deferred, b""
         try:
-            if not self._outbox.send(deferred + packed(*message)):
-                self._watch()
+            if not self._outbox.send(deferred + pack_message(*message)):
+                self._update_subscription()
         except OSError:
             raise PipeClosed from None
 
@@ -147,17 +147,17 @@ class RaftProcess:
 
     # From the owner
 
-    def _watch(self) -> None:
+    def _update_subscription(self) -> None:
         mask = READ | (WRITE if self._outbox.waiting else 0)
-        if mask != self._watching:
-            self._watching = mask
-            self._poller.subscribe(self._sock.fileno(), self._event, mask)
+        if mask != self._poll_mask:
+            self._poll_mask = mask
+            self._poller.subscribe(self._sock.fileno(), self._on_socket_event, mask)
 
-    def _event(self, _: int, events: int) -> None:
+    def _on_socket_event(self, _: int, events: int) -> None:
         try:
             if events & WRITE:
                 self._outbox.flush()
-                self._watch()
+                self._update_subscription()
             if events & READ:
                 data = self._sock.recv(1 << 20)
                 if not data:
@@ -172,7 +172,7 @@ class RaftProcess:
     def _process_messages(self) -> None:
         """Append consecutive proposals together and answer them together."""
         proposed: list[tuple[int, list[bytes]]] = []
-        for message in take_messages(self._received):
+        for message in unpack_messages(self._received):
             if message[0] == PipeMessage.PROPOSE:
                 proposed.append((message[1], message[2]))
                 continue
@@ -192,7 +192,7 @@ class RaftProcess:
         if appended is None:
             self._send(PipeMessage.NOT_LED, calls)
         else:
-            self._deferred += packed(PipeMessage.APPENDED, calls, *appended)
+            self._deferred += pack_message(PipeMessage.APPENDED, calls, *appended)
 
     def _process(self, message: list[Any]) -> None:
         """Process one message. Raises RaftNotLeader, MembershipRejected."""
@@ -201,9 +201,9 @@ class RaftProcess:
             case [PipeMessage.TAKEN, size]:
                 self._in_transit -= size
             case [PipeMessage.AWAKE]:
-                self._pinged, self._next_ping = None, pysyncobj_engine.now() + PING_SECONDS
+                self._pinged_at, self._next_ping = None, pysyncobj_engine.now() + PING_SECONDS
             case [PipeMessage.BARRIER, call, strict]:
-                self._barriers.ask(strict, lambda index: self._answer_barrier(call, index))
+                self._barriers.request(strict, lambda index: self._answer_barrier(call, index))
             case [PipeMessage.TRIM, upto, manifest]:
                 if upto <= self._delivery.cursor:
                     node.journal.trim(upto, manifest)
@@ -214,10 +214,10 @@ class RaftProcess:
             case _ if not node.leads():
                 raise RaftNotLeader(None)
             case [PipeMessage.ADD, call, *member]:
-                index = node.change_members(members.added(node.members(), Member(*member)))
+                index = node.change_members(members.with_member(node.members(), Member(*member)))
                 self._changes.append((call, index, node.term))
             case [PipeMessage.REMOVE, call, name]:
-                index = node.change_members(members.removed(node.members(), name, node.me.node))
+                index = node.change_members(members.without_member(node.members(), name, node.me.node))
                 self._changes.append((call, index, node.term))
             case [PipeMessage.TRANSFER, call, name]:
                 ids = {member.node: member.id for member in node.members()}
@@ -233,7 +233,7 @@ class RaftProcess:
         if index is None:
             self._reject(call, RaftNotLeader(None))
         else:
-            self._proved.append((index, call))
+            self._confirmed_barriers.append((index, call))
 
     def _status(self) -> Status:
         node, journal = self.node, self.node.journal
@@ -241,7 +241,7 @@ class RaftProcess:
         matched = {peer.rpartition(".")[0]: index for peer, index in node.matched().items()}
         return Status(
             node.me.node, self._roles.reported, node.members(), connected, journal.base + 1, journal.last, node.commit,
-            self._delivery.cursor, journal.snapshot.index, matched, self._transport.heard, journal.size,
+            self._delivery.cursor, journal.snapshot.index, matched, self._transport.incarnations, journal.size,
         )  # fmt: skip
 
     def _finish_changes(self) -> None:
@@ -273,16 +273,16 @@ class RaftProcess:
         """Hand over leadership if the serving process of this leader does not respond."""
         now = pysyncobj_engine.now()
         if not self.node.leads():
-            self._pinged = None
-        elif self._pinged is None and now >= self._next_ping:
-            self._pinged = now
+            self._pinged_at = None
+        elif self._pinged_at is None and now >= self._next_ping:
+            self._pinged_at = now
             self._send(PipeMessage.PING)
-        elif self._pinged is not None and now - self._pinged > UNRESPONSIVE_SECONDS:
+        elif self._pinged_at is not None and now - self._pinged_at > UNRESPONSIVE_SECONDS:
             with suppress(MembershipRejected):
                 self.node.transfer_leadership(None)
 
 
-class Reports(logging.Handler):
+class PipeLogHandler(logging.Handler):
     """Sends log records to the serving process."""
 
     def __init__(self, send: Callable[..., None]) -> None:
@@ -300,11 +300,11 @@ def main(parent: str) -> None:
     system.ignore_stop_signals()
     status = 0
     try:
-        pysyncobj_engine.check()
+        pysyncobj_engine.check_version()
         pysyncobj_engine.disable_pickle()
-        pysyncobj_engine.count_sleep()
+        pysyncobj_engine.use_sleep_aware_clock()
         received = bytearray()
-        while (setup := next(take_messages(received), None)) is None:
+        while (setup := next(unpack_messages(received), None)) is None:
             if not (data := sock.recv(1 << 16)):
                 raise PipeClosed
             received += data
@@ -320,6 +320,6 @@ def main(parent: str) -> None:
             why = f"{type(problem).__name__}: {problem}"
         with suppress(OSError):
             sock.settimeout(1.0)
-            sock.sendall(packed(PipeMessage.FAILURE, why))
+            sock.sendall(pack_message(PipeMessage.FAILURE, why))
     sys.stdout.flush()
     os._exit(status)

@@ -33,19 +33,19 @@ class TcpConnection:
         self._on_bytes, self._on_closed = on_bytes, on_closed
         self._received = bytearray()
         self._sending: deque[memoryview] = deque()
-        self.waiting = 0
+        self.queued_bytes = 0
         self.connected = False
         self.closed = False
-        self.chunk = HANDSHAKE_CHUNK
-        self._watching = 0
-        self._watch(READ | WRITE)
+        self.read_size = HANDSHAKE_CHUNK
+        self._poll_mask = 0
+        self._subscribe(READ | WRITE)
 
     def send(self, data: bytes) -> None:
         """Send as much as the socket accepts now, and the rest later."""
         if self.closed:
             return
         self._sending.append(memoryview(data))
-        self.waiting += len(data)
+        self.queued_bytes += len(data)
         if self.connected:
             self._write()
 
@@ -57,7 +57,7 @@ class TcpConnection:
             self._sending.clear()
             self._on_closed(why)
 
-    def _event(self, _: int, events: int) -> None:
+    def _on_socket_event(self, _: int, events: int) -> None:
         if self.closed:
             return
         try:
@@ -77,7 +77,7 @@ class TcpConnection:
         try:
             while self._sending:
                 sent = self._sock.send(self._sending[0])
-                self.waiting -= sent
+                self.queued_bytes -= sent
                 if sent < len(self._sending[0]):
                     self._sending[0] = self._sending[0][sent:]
                     break
@@ -87,13 +87,13 @@ class TcpConnection:
         except OSError as problem:
             self.close(problem)
             return
-        self._watch(READ | (WRITE if self._sending else 0))
+        self._subscribe(READ | (WRITE if self._sending else 0))
 
     def _read(self) -> None:
         received = 0
         while received < MAX_READ and not self.closed:
             try:
-                data = self._sock.recv(self.chunk)
+                data = self._sock.recv(self.read_size)
             except (BlockingIOError, InterruptedError):
                 return
             if not data:
@@ -102,16 +102,16 @@ class TcpConnection:
             received += len(data)
             self._received += data
             self._on_bytes(self._received)
-            if len(data) < self.chunk:
+            if len(data) < self.read_size:
                 return
 
-    def _watch(self, mask: int) -> None:
-        if mask != self._watching and not self.closed:
-            self._watching = mask
-            self._poller.subscribe(self._sock.fileno(), self._event, mask)
+    def _subscribe(self, mask: int) -> None:
+        if mask != self._poll_mask and not self.closed:
+            self._poll_mask = mask
+            self._poller.subscribe(self._sock.fileno(), self._on_socket_event, mask)
 
 
-def listening(address: str) -> socket.socket:
+def listening_socket(address: str) -> socket.socket:
     """A socket listening on exactly this `host:port`. Raises CannotListen."""
     host, _, port = address.rpartition(":")
     try:
@@ -130,7 +130,7 @@ def listening(address: str) -> socket.socket:
     return sock
 
 
-def prepare(sock: socket.socket) -> None:
+def configure_socket(sock: socket.socket) -> None:
     """Make a socket non-blocking, disable Nagle's algorithm, and detect dead connections within seconds."""
     sock.setblocking(False)
     sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)

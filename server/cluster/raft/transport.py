@@ -20,7 +20,7 @@ from ..peer_encryption import ConnectionRejected, Initiator, Responder, Secrets
 from ..raft_port import Member
 from .message_guard import Message
 from .poller import READ, Poller
-from .tcp_connection import CHUNK, TcpConnection, listening, prepare
+from .tcp_connection import CHUNK, TcpConnection, configure_socket, listening_socket
 
 logger = logging.getLogger(__name__)
 
@@ -39,16 +39,16 @@ NON_MEMBER_SECONDS = 5.0
 
 
 @dataclass(slots=True, eq=False)
-class Outgoing:
+class OutgoingConnection:
     """A connection that this node opened."""
 
     member: Member
     connection: TcpConnection
     initiator: Initiator
     since: float
-    moved: float
+    progressed_at: float
     up: bool = False
-    seen: int = 0
+    last_queued_bytes: int = 0
 
 
 @dataclass(slots=True, eq=False)
@@ -65,19 +65,19 @@ class IncomingConnection:
 class Transport:
     """Runs on one thread, driven by the poller and `tick`. Implements PeerLinks."""
 
-    def __init__(self, known: Secrets, poller: Poller, now: Callable[[], float]) -> None:
+    def __init__(self, credentials: Secrets, poller: Poller, now: Callable[[], float]) -> None:
         """Starts to listen immediately, on exactly this node's address. Raises CannotListen."""
-        self._known, self._poller, self._now = known, poller, now
+        self._credentials, self._poller, self._now = credentials, poller, now
         self._members: dict[str, Member] = {}
-        self._out: dict[str, Outgoing] = {}
+        self._out: dict[str, OutgoingConnection] = {}
         self._in: list[IncomingConnection] = []
-        self._next: dict[str, float] = {}
+        self._retry_at: dict[str, float] = {}
         #: The highest authenticated incarnation of each node, by node id.
-        self.heard: dict[str, int] = {}
-        self._names: dict[str, Future[list[tuple[int, tuple[str, int]]]]] = {}
+        self.incarnations: dict[str, int] = {}
+        self._lookups: dict[str, Future[list[tuple[int, tuple[str, int]]]]] = {}
         self._resolver = ThreadPoolExecutor(1, "resolver")
         self.rejected = 0
-        self._listener = listening(known.me.address)
+        self._listener = listening_socket(credentials.me.address)
         self.address: tuple[str, int] = self._listener.getsockname()[:2]
         poller.subscribe(self._listener.fileno(), self._accept, READ)
 
@@ -95,29 +95,29 @@ class Transport:
             return
         assert out.initiator.session is not None
         out.connection.send(out.initiator.session.seal(msgpack.packb(message)))
-        if out.connection.waiting > MAX_QUEUED_BYTES:
-            out.connection.close(ConnectionRejected(f"{out.connection.waiting:,} bytes are waiting for {peer}"))
+        if out.connection.queued_bytes > MAX_QUEUED_BYTES:
+            out.connection.close(ConnectionRejected(f"{out.connection.queued_bytes:,} bytes are waiting for {peer}"))
 
-    def congested(self, peer: str) -> bool:
+    def is_congested(self, peer: str) -> bool:
         out = self._out.get(peer)
-        return out is not None and out.connection.waiting > CONGESTED_BYTES
+        return out is not None and out.connection.queued_bytes > CONGESTED_BYTES
 
-    def follow(self, members: tuple[Member, ...]) -> None:
+    def set_members(self, members: tuple[Member, ...]) -> None:
         self._members = {member.id: member for member in members}
-        self._close_unwanted()
+        self._close_unused()
 
     def tick(self) -> None:
         """Open missing connections and close those that make no progress."""
         now = self._now()
-        self._close_unwanted()
-        for peer, member in self._wanted().items():
-            if peer not in self._out and self._next.get(peer, 0.0) <= now:
-                self._next[peer] = now + RETRY_SECONDS
+        self._close_unused()
+        for peer, member in self._peers().items():
+            if peer not in self._out and self._retry_at.get(peer, 0.0) <= now:
+                self._retry_at[peer] = now + RETRY_SECONDS
                 self._connect(member)
         for out in list(self._out.values()):
-            if not out.connection.waiting or out.connection.waiting != out.seen:
-                out.seen, out.moved = out.connection.waiting, now
-            if (not out.up and now - out.since > HANDSHAKE_SECONDS) or now - out.moved > DEAD_SECONDS:
+            if not out.connection.queued_bytes or out.connection.queued_bytes != out.last_queued_bytes:
+                out.last_queued_bytes, out.progressed_at = out.connection.queued_bytes, now
+            if (not out.up and now - out.since > HANDSHAKE_SECONDS) or now - out.progressed_at > DEAD_SECONDS:
                 out.connection.close(ConnectionRejected("no progress"))
         for incoming in list(self._in):
             if incoming.peer is None and now - incoming.since > HANDSHAKE_SECONDS:
@@ -126,12 +126,12 @@ class Transport:
     def close(self) -> None:
         self._poller.unsubscribe(self._listener.fileno())
         self._listener.close()
-        ends: list[Outgoing | IncomingConnection] = [*self._out.values(), *self._in]
+        ends: list[OutgoingConnection | IncomingConnection] = [*self._out.values(), *self._in]
         for end in ends:
             end.connection.close()
         self._resolver.shutdown(wait=False, cancel_futures=True)
 
-    def _wanted(self) -> dict[str, Member]:
+    def _peers(self) -> dict[str, Member]:
         return {**self._non_members(), **self._members}
 
     def _non_members(self) -> dict[str, Member]:
@@ -140,10 +140,10 @@ class Transport:
         found = [incoming.peer for incoming in self._in if incoming.peer is not None and incoming.last_received > since]
         return {peer.id: peer for peer in found if peer.id not in self._members}
 
-    def _close_unwanted(self) -> None:
+    def _close_unused(self) -> None:
         """Close connections to nodes that are not members and have been silent."""
-        wanted = self._wanted()
-        for peer in [peer for peer in self._out if peer not in wanted]:
+        peers = self._peers()
+        for peer in [peer for peer in self._out if peer not in peers]:
             self._out[peer].connection.close()
 
     # Outgoing connections
@@ -156,20 +156,23 @@ class Transport:
         try:
             with ExitStack() as on_failure:
                 sock = on_failure.enter_context(socket.socket(family, socket.SOCK_STREAM))
-                prepare(sock)
+                configure_socket(sock)
                 sock.connect_ex(address)
                 on_failure.pop_all()
         except OSError as problem:
             logger.debug("cannot connect to node %s: %s", member.id, problem)
             return
-        initiator = Initiator(self._known, member.id)
+        initiator = Initiator(self._credentials, member.id)
         connection = TcpConnection(
-            self._poller, sock, lambda buffer: self._answered(out, buffer), lambda why: self._disconnected(out, why)
+            self._poller,
+            sock,
+            lambda buffer: self._on_outgoing_data(out, buffer),
+            lambda why: self._on_outgoing_closed(out, why),
         )
-        out = self._out[member.id] = Outgoing(member, connection, initiator, self._now(), self._now())
+        out = self._out[member.id] = OutgoingConnection(member, connection, initiator, self._now(), self._now())
         connection.send(initiator.hello)
 
-    def _answered(self, out: Outgoing, buffer: bytearray) -> None:
+    def _on_outgoing_data(self, out: OutgoingConnection, buffer: bytearray) -> None:
         if out.up:
             raise ConnectionRejected("the other end sends data on a connection in the wrong direction")
         if answer := out.initiator.feed(buffer):
@@ -178,7 +181,7 @@ class Transport:
             out.up = True
             self._on_up(out.member.id)
 
-    def _disconnected(self, out: Outgoing, why: Exception | None) -> None:
+    def _on_outgoing_closed(self, out: OutgoingConnection, why: Exception | None) -> None:
         if self._out.get(out.member.id) is out:
             del self._out[out.member.id]
         if out.up:
@@ -193,9 +196,9 @@ class Transport:
             return _addresses(host, int(port), socket.AI_NUMERICHOST)
         except OSError:
             pass
-        lookup = self._names.get(address)
+        lookup = self._lookups.get(address)
         if lookup is None or lookup.done():
-            self._names[address] = self._resolver.submit(_addresses, host, int(port), 0)
+            self._lookups[address] = self._resolver.submit(_addresses, host, int(port), 0)
         return lookup.result() if lookup is not None and lookup.done() and lookup.exception() is None else []
 
     # Incoming connections
@@ -204,7 +207,7 @@ class Transport:
         try:
             with ExitStack() as on_failure:
                 sock = on_failure.enter_context(self._listener.accept()[0])
-                prepare(sock)  # fails on macOS if the connection has been reset
+                configure_socket(sock)  # fails on macOS if the connection has been reset
                 on_failure.pop_all()
         except OSError:
             return
@@ -212,13 +215,16 @@ class Transport:
         if len(unauthenticated) >= MAX_UNAUTHENTICATED:
             unauthenticated[0].connection.close(ConnectionRejected("too many unauthenticated connections"))
         connection = TcpConnection(
-            self._poller, sock, lambda buffer: self._received(incoming, buffer), lambda why: self._closed(incoming, why)
+            self._poller,
+            sock,
+            lambda buffer: self._on_incoming_data(incoming, buffer),
+            lambda why: self._on_incoming_closed(incoming, why),
         )
         connection.connected = True
-        incoming = IncomingConnection(connection, Responder(self._known), self._now())
+        incoming = IncomingConnection(connection, Responder(self._credentials), self._now())
         self._in.append(incoming)
 
-    def _received(self, incoming: IncomingConnection, buffer: bytearray) -> None:
+    def _on_incoming_data(self, incoming: IncomingConnection, buffer: bytearray) -> None:
         if incoming.peer is None:
             if answer := incoming.responder.feed(buffer):
                 incoming.connection.send(answer)
@@ -226,18 +232,18 @@ class Transport:
                 return
             for former in [former for former in self._in if former.peer and former.peer.id == peer.id]:
                 former.connection.close()  # a node has one connection
-            incoming.connection.chunk = CHUNK
+            incoming.connection.read_size = CHUNK
             incoming.peer, incoming.last_received = peer, self._now()
-            self.heard[peer.node] = max(peer.incarnation, self.heard.get(peer.node, 0))
+            self.incarnations[peer.node] = max(peer.incarnation, self.incarnations.get(peer.node, 0))
             if len(self._non_members()) > MAX_NON_MEMBERS:
                 raise ConnectionRejected("too many nodes that are not members")
         session = incoming.responder.session
         assert session is not None
-        while not incoming.connection.closed and (plain := session.take(buffer)) is not None:
+        while not incoming.connection.closed and (plain := session.read_message(buffer)) is not None:
             incoming.last_received = self._now()
             self._on_message(incoming.peer.id, msgpack.unpackb(plain))
 
-    def _closed(self, incoming: IncomingConnection, why: Exception | None) -> None:
+    def _on_incoming_closed(self, incoming: IncomingConnection, why: Exception | None) -> None:
         self._in.remove(incoming)
         if incoming.peer is None:
             self.rejected += 1

@@ -39,17 +39,18 @@ class BaseFiles:
     def __init__(
         self,
         links: NodeLinks,
-        others: Callable[[], Awaitable[list[str]]],
+        other_nodes: Callable[[], Awaitable[list[str]]],
         files: Files,
         data: Path,
-        chunks: Callable[[Manifest], Awaitable[None]],
+        fetch_chunks: Callable[[Manifest], Awaitable[None]],
     ) -> None:
-        """`others` returns the other members. `chunks` fetches the chunks of a snapshot, and raises Unavailable."""
-        self._links, self._others, self._files, self._data = links, others, files, data
-        self._chunks = chunks
+        """`other_nodes` returns the other members. `fetch_chunks` fetches the chunks of a snapshot, and raises
+        Unavailable."""
+        self._links, self._other_nodes, self._files, self._data = links, other_nodes, files, data
+        self._fetch_chunks = fetch_chunks
         self._loop = asyncio.get_running_loop()
         #: Transfers to nodes that were not needed for the majority.
-        self._late: set[asyncio.Task[bool]] = set()
+        self._background: set[asyncio.Task[bool]] = set()
         #: A lock exists while it is used.
         self._locks: WeakValueDictionary[str, asyncio.Lock] = WeakValueDictionary()
         links.handle("base", self._handle_base)
@@ -65,17 +66,17 @@ class BaseFiles:
         asyncio.run_coroutine_threadsafe(self._replicate(project, base), self._loop).result()
 
     async def _replicate(self, project: str, base: str) -> None:
-        others = await self._others()
+        others = await self._other_nodes()
         needed = (len(others) + 1) // 2
         waiting = {asyncio.create_task(self._replicate_to(node, project, base)) for node in others}
-        have = 0
-        while waiting and have < needed:
+        copies = 0
+        while waiting and copies < needed:
             done, waiting = await asyncio.wait(waiting, return_when=asyncio.FIRST_COMPLETED)
-            have += sum(task.result() for task in done)
-        self._late |= waiting
+            copies += sum(task.result() for task in done)
+        self._background |= waiting
         for task in waiting:
-            task.add_done_callback(self._late.discard)
-        if have < needed:
+            task.add_done_callback(self._background.discard)
+        if copies < needed:
             raise Unavailable("a majority of the nodes could not copy the imported file", 5.0)
 
     async def _replicate_to(self, node: str, project: str, base: str) -> bool:
@@ -113,7 +114,7 @@ class BaseFiles:
         manifest = decode(encoded, "another node's manifest")
         if manifest.hash != base:
             raise Unreachable(node, True)
-        await self._chunks(manifest)
+        await self._fetch_chunks(manifest)
         await asyncio.to_thread(self._files.write, path.with_suffix(BASE_SNAPSHOT), encoded)
         return True
 

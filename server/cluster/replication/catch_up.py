@@ -41,13 +41,13 @@ PAGE_BYTES = 4 << 20
 REQUEST_SECONDS = 60.0
 POLL_SECONDS = 0.2
 COPYING = "it is being copied from other nodes"
-START = bytes(32)
-EMPTY_POSITION = LogPosition(0, 0, START)
+INITIAL_DIGEST = bytes(32)
+EMPTY_POSITION = LogPosition(0, 0, INITIAL_DIGEST)
 
 
 class CatchUp:
-    """Syncs files, trims the journal and fetches logs. `data` is the data directory. `differs` reports that a project
-    differs from the cluster's, with the reason."""
+    """Syncs files, trims the journal and fetches logs. `data` is the data directory. `on_divergence` reports that a
+    project differs from the cluster's, with the reason."""
 
     def __init__(
         self,
@@ -57,7 +57,7 @@ class CatchUp:
         replicated_catalog: ReplicatedCatalog,
         files: Files,
         data: Path,
-        differs: Callable[[str, str], None],
+        on_divergence: Callable[[str, str], None],
     ) -> None:
         self._cluster, self._links, self._catalog, self._replicated_catalog = (
             cluster,
@@ -68,17 +68,23 @@ class CatchUp:
         self._files, self._path = files, data / "synced-index"
         self._trimmed_at = asyncio.get_running_loop().time()
         self._copies = FileCopies(
-            links, files, data, self._as_of, self._ask, cluster.host.fetch_base, catalog.replicas.close_and_rename
+            links,
+            files,
+            data,
+            self._hold_at_index,
+            self._request_log,
+            cluster.host.fetch_base,
+            catalog.replicas.close_and_rename,
         )
         #: Local replicas that reject new entries, with the reason. Divergence repairs them and updates this.
         self.failing: dict[str, str] = {}
         #: Whether `install` runs. Until it ends, this node lacks projects that will arrive.
         self.installing = False
-        self._differs = differs
+        self._on_divergence = on_divergence
         links.handle("log", self._handle_log)
-        known = files.read(self._path)
-        if known is not None:
-            cluster.synced_index = cluster.delivered = int(known)
+        stored = files.read(self._path)
+        if stored is not None:
+            cluster.synced_index = cluster.delivered = int(stored)
 
     async def run(self) -> None:
         """Trim the journal periodically."""
@@ -86,9 +92,9 @@ class CatchUp:
             await asyncio.sleep(TRIM_CHECK_SECONDS)
             try:
                 status = await asyncio.wrap_future(self._cluster.port.status())
-                late = asyncio.get_running_loop().time() - self._trimmed_at > JOURNAL_SECONDS
+                overdue = asyncio.get_running_loop().time() - self._trimmed_at > JOURNAL_SECONDS
                 if status.journal_bytes > JOURNAL_BYTES or (
-                    late and self._cluster.delivered > self._cluster.synced_index
+                    overdue and self._cluster.delivered > self._cluster.synced_index
                 ):
                     await self.trim()
             except (ShareliteError, OSError) as problem:
@@ -99,13 +105,13 @@ class CatchUp:
         may."""
         upto = self._cluster.delivered
         for apply_queue in self._cluster.apply_queues():
-            first = apply_queue.unsynced
+            first = apply_queue.first_unsynced
             if first is None or first > upto:
                 continue
-            began = time.monotonic()
+            started = time.monotonic()
             try:
                 await self.sync(apply_queue, upto)
-                await asyncio.sleep(time.monotonic() - began)  # leave half of the disk's time to commits
+                await asyncio.sleep(time.monotonic() - started)  # leave half of the disk's time to commits
             except (NotFound, NotProcessed) as problem:
                 logger.warning("project %s was not synced, so the journal is kept: %s", apply_queue.project, problem)
                 upto = min(upto, first - 1)
@@ -122,7 +128,7 @@ class CatchUp:
 
     def record_all_synced(self) -> None:
         """Record what is synced, after all projects were closed."""
-        first = [queue.unsynced for queue in self._cluster.apply_queues() if queue.unsynced is not None]
+        first = [queue.first_unsynced for queue in self._cluster.apply_queues() if queue.first_unsynced is not None]
         upto = min([self._cluster.delivered + 1, *first]) - 1
         if upto > self._cluster.synced_index:
             self.record_synced(upto)
@@ -159,7 +165,7 @@ class CatchUp:
                 logger.warning("%s", problem)
                 return
             except LogDiverged as problem:
-                self._differs(id, str(problem))
+                self._on_divergence(id, str(problem))
                 return
             except ShareliteError as problem:
                 logger.warning("project %s was not copied, retrying: %s", id, problem)
@@ -172,7 +178,7 @@ class CatchUp:
                 apply_queue.close()
                 return
             await project.apply_delivered(lambda: apply_queue.is_pending(upto))
-            await project.sync(apply_queue.synced)
+            await project.sync(apply_queue.mark_synced)
 
     @asynccontextmanager
     async def hold(self, id: str) -> AsyncIterator[Project | None]:
@@ -199,10 +205,10 @@ class CatchUp:
             await asyncio.sleep(POLL_SECONDS / 10)  # the position is known only once the queue is empty
         seq, version, digest = await self._position(id)
         if id != CATALOG_ID and apply_queue.first() is None:
-            await self._copies.fetch(id, (index, rows, version), self._others(sources), sources)
+            await self._copies.fetch(id, (index, rows, version), self._source_nodes(sources), sources)
             seq, version, digest = await self._position(id)
         while True:
-            answer = await self._ask([id, seq, index], sources)
+            answer = await self._request_log([id, seq, index], sources)
             if answer is None:
                 return  # the project was deleted
             epoch, base, page = answer
@@ -227,13 +233,13 @@ class CatchUp:
         try:
             async with self.hold(id) as project:
                 return EMPTY_POSITION if project is None else project.position
-        except (FilesNotHere, NotFound):  # NotFound: the project is being deleted, which `_ask` detects
+        except (FilesNotHere, NotFound):  # NotFound: the project is being deleted, which `_request_log` detects
             return EMPTY_POSITION
 
-    async def _ask(self, request: list[Any], sources: frozenset[str] | None) -> Any:
+    async def _request_log(self, request: list[Any], sources: frozenset[str] | None) -> Any:
         """Ask the other nodes until one answers. None: the project does not exist there."""
         while True:
-            for node in self._others(sources):
+            for node in self._source_nodes(sources):
                 try:
                     return await self._links.request(node, "log", request, REQUEST_SECONDS)
                 except RemoteError as error:
@@ -244,7 +250,7 @@ class CatchUp:
                     logger.info("%s", problem)
             await asyncio.sleep(POLL_SECONDS)
 
-    def _others(self, sources: frozenset[str] | None) -> list[str]:
+    def _source_nodes(self, sources: frozenset[str] | None) -> list[str]:
         """The other nodes, restricted to `sources`. The leader comes last, because all commits depend on it."""
         leader, reachable = self._cluster.role.leader_node, self._links.reachable()
         nodes = [node for node in self._links.nodes() if sources is None or node in sources]
@@ -254,15 +260,15 @@ class CatchUp:
         """Return `[epoch, digest at the seq, records after it]` of a project that includes everything up to an
         index."""
         id, after, index = content
-        async with self._as_of(id, index) as project:
+        async with self._hold_at_index(id, index) as project:
             base, page = await project.readers.log(lambda reader: records(reader, after, PAGE_BYTES))
-            return [project.epoch, START if after == 0 else base, page]
+            return [project.epoch, INITIAL_DIGEST if after == 0 else base, page]
 
     @asynccontextmanager
-    async def _as_of(self, id: str, index: int) -> AsyncIterator[Project]:
-        """A local project that includes everything up to an index. Raises Behind, NotFound."""
+    async def _hold_at_index(self, id: str, index: int) -> AsyncIterator[Project]:
+        """A local project that includes everything up to an index. Raises NodeBehind, NotFound."""
         if self._cluster.delivered < index or self.failing.get(id) == COPYING:
-            raise Behind
+            raise NodeBehind
         await self._replicated_catalog.wait_for_index(CATALOG_ID, index)
         async with self.hold(id) as project:
             if project is None:
@@ -282,7 +288,7 @@ class LogDiverged(ShareliteError):
         return f"project {self.project}: the log of this node differs from the cluster's at entry {self.seq}"
 
 
-class Behind(ShareliteError):
+class NodeBehind(ShareliteError):
     code = "behind"
 
     def __str__(self) -> str:

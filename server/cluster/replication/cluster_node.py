@@ -22,7 +22,7 @@ from ...project.worker_pool import WorkerPool
 from ...storage.files import Files
 from ..cluster_config import ClusterConfig
 from ..cluster_replicator import ClusterReplicator
-from ..forwarding import ForwardedMutation, Forwarding, WrongNode
+from ..forwarding import ForwardedError, Forwarding, WrongNode
 from ..node_links import NOT_AUTHENTICATED, NodeLinks, RemoteError, Unreachable
 from ..raft_port import RaftNotLeader, RaftPort, RaftRole
 from .base_files import BaseFiles
@@ -40,9 +40,9 @@ CATCH_UP_SECONDS = 8.0
 STATUS_SECONDS = 1.0
 POLL_SECONDS = 0.005
 #: Seconds for which the disk counts as full after a failed write.
-FULL_SECONDS = 5.0
-HAND_OVER_SECONDS = 5.0
-WRITING_SECONDS = 20.0
+DISK_FULL_SECONDS = 5.0
+TRANSFER_SECONDS = 5.0
+FLUSH_SECONDS = 20.0
 
 
 class ClusterNode:
@@ -60,25 +60,25 @@ class ClusterNode:
         links: NodeLinks,
         files: Files,
         data: Path,
-        ended: Callable[[str], None],
+        stop_server: Callable[[str], None],
         after_election: Callable[[Catalog], Awaitable[None]],
     ) -> None:
         """`batches` runs the pipelines that propose entries. `after_election` is additional work for a new leader."""
         cluster = ClusterReplicator(port, self, batches.has_waiting)
-        batches.on_pause.append(cluster.outbox.send)
+        batches.on_pause.append(cluster.batcher.send)
         self._files, self._data = files, data
         self.config, self.cluster, self.links = config, cluster, links
         self._forwarding = Forwarding(cluster, links, lambda id: self.catalog.hold(id))
         self.submit, self.resubmit = self._forwarding.submit, self._forwarding.resubmit
-        self._ended, self._after_election = ended, after_election
+        self._stop_server, self._after_election = stop_server, after_election
         self._loop = asyncio.get_running_loop()
         self._tasks: set[asyncio.Task[None]] = set()
-        self._yielding: asyncio.Task[None] | None = None
-        self._full_until = 0.0
+        self._transfer_task: asyncio.Task[None] | None = None
+        self._disk_full_until = 0.0
         #: The latest term in which this node finished its work as a new leader.
-        self._led = 0
+        self._ready_term = 0
         self._bases = BaseFiles(
-            links, cluster.others, files, data, lambda snapshot: self.peer_snapshots.fetch_all(snapshot)
+            links, cluster.other_nodes, files, data, lambda snapshot: self.peer_snapshots.fetch_all(snapshot)
         )
         self.replicate_base = self._bases.replicate_base
         links.handle("barrier", self._handle_barrier)
@@ -86,8 +86,8 @@ class ClusterNode:
         links.handle("status", self._handle_status)
         links.handle("transfer", self._handle_transfer)
 
-    async def start(self, catalog: Catalog, joins: NodeRecord | None = None) -> None:
-        """Start Raft and wait for the catalog. `joins`: this node's record, if it joins an existing cluster."""
+    async def start(self, catalog: Catalog, joining_as: NodeRecord | None = None) -> None:
+        """Start Raft and wait for the catalog. `joining_as`: this node's record, if it joins an existing cluster."""
         self.catalog = catalog
         await catalog.replicas.finish_reset()
         withdrawn = await catalog.replicas.withdrawn()
@@ -97,7 +97,7 @@ class ClusterNode:
         )
         self.peer_snapshots = PeerSnapshots(self.links, catalog.snapshot_stores, lambda: catalog.nodes)
         self.divergence = Divergence(
-            self.cluster, self.links, catalog, self.catchup, self.transfer_leadership, self._ended
+            self.cluster, self.links, catalog, self.catchup, self.transfer_leadership, self._stop_server
         )
         self.membership = Membership(
             self.cluster, self.links, catalog, self.replicated_catalog, self._files, self._data,
@@ -106,8 +106,8 @@ class ClusterNode:
         self.divergence.withdraw(withdrawn)
         self.confirm_snapshot = self.divergence.confirm_snapshot
         self.cluster.start()
-        new = joins is not None and not self.membership.joined(joins)
-        joining = self.run(self.membership.join(joins)) if joins is not None and new else None
+        new = joining_as is not None and not self.membership.has_joined(joining_as)
+        joining = self.run(self.membership.join(joining_as)) if joining_as is not None and new else None
         await self.replicated_catalog.start()
         self.run(self._compare_withdrawn())
         if joining is not None:
@@ -116,7 +116,7 @@ class ClusterNode:
         self._connect_nodes()
         self.run(self.catchup.run())
         if self.cluster.leading:
-            self.run(self._lead())
+            self.run(self._take_over())
 
     @property
     def leading(self) -> bool:
@@ -135,7 +135,7 @@ class ClusterNode:
         """Transfer leadership before this node stops, if another node can take over."""
         if self.cluster.leading:
             try:
-                async with asyncio.timeout(HAND_OVER_SECONDS):
+                async with asyncio.timeout(TRANSFER_SECONDS):
                     await asyncio.wrap_future(self.cluster.port.transfer())
             except (NotProcessed, TimeoutError) as problem:
                 logger.warning("leadership was not handed over: %s", problem)
@@ -146,7 +146,7 @@ class ClusterNode:
         if not self.cluster.leading:
             return
         try:
-            async with asyncio.timeout(WRITING_SECONDS):
+            async with asyncio.timeout(FLUSH_SECONDS):
                 status = await asyncio.wrap_future(self.cluster.port.status())
                 if len(status.members) == 1:
                     await self.catchup.trim()
@@ -190,14 +190,14 @@ class ClusterNode:
 
     def report_disk_full(self) -> None:
         """The disk is full. A leader without disk space blocks the whole cluster, so it hands over leadership."""
-        self._full_until = self._loop.time() + FULL_SECONDS
-        if self.cluster.leading and (self._yielding is None or self._yielding.done()):
+        self._disk_full_until = self._loop.time() + DISK_FULL_SECONDS
+        if self.cluster.leading and (self._transfer_task is None or self._transfer_task.done()):
             logger.error("the disk is full; handing over leadership")
-            self._yielding = self.run(self.transfer_leadership())
+            self._transfer_task = self.run(self.transfer_leadership())
 
     def report_io_error(self, problem: BaseException) -> None:
         """Stop the server after an error that makes its files unreliable."""
-        self._ended(f"{type(problem).__name__}: {problem}")
+        self._stop_server(f"{type(problem).__name__}: {problem}")
 
     async def ask_leader(self, name: str, content: Any, seconds: float = LEADER_SECONDS) -> Any:
         """Send a request to the leader, which may be this node. Raises NotLeading if there is none,
@@ -209,7 +209,7 @@ class ClusterNode:
                 if leader is not None and (self.cluster.leading or leader != self.links.me):
                     return await self.links.request(leader, name, content, deadline - self._loop.time())
             except Unreachable as problem:
-                if problem.asked:
+                if problem.was_sent:
                     raise MutationOutcomeUnknown from None
             except WrongNode:
                 pass
@@ -292,25 +292,25 @@ class ClusterNode:
         return {"cluster": self.config.cluster, "leads": role.leader_node, "term": role.term, "nodes": nodes}
 
     def _url(self, node: str) -> str | None:
-        known = self.catalog.nodes.get(node) or self.config.nodes.get(node)
-        return None if known is None else known.url
+        address = self.catalog.nodes.get(node) or self.config.nodes.get(node)
+        return None if address is None else address.url
 
     def problems(self) -> list[str]:
         """Reasons not to send requests to this node; empty if it is healthy."""
         role = self.cluster.role
         found: list[str] = []
         if role.leader_node is None:
-            found.append(REMOVED_MESSAGE if self.membership.left else "the cluster has no leader")
+            found.append(REMOVED_MESSAGE if self.membership.was_removed else "the cluster has no leader")
         found += [NOT_AUTHENTICATED % node for node in self.links.rejected()]
-        if role.leader and self._led != role.term:
+        if role.leader and self._ready_term != role.term:
             found.append("the new leader is still completing interrupted operations and loading its contracts")
-        if self._loop.time() < self._full_until:
+        if self._loop.time() < self._disk_full_until:
             found.append("the disk is full")
         return found + self.divergence.problems()
 
     async def transfer(self, target: str | None) -> None:
         """Transfer leadership to `target`, or to any node. Works on every node. Raises MembershipRejected, NotLeading,
-        ForwardedMutation."""
+        ForwardedError."""
         former = self.cluster.role.leader_node
         with suppress(MutationOutcomeUnknown):  # a former leader may not answer; the loop below checks the result
             await self._run_on_leader("transfer", target)
@@ -322,22 +322,22 @@ class ClusterNode:
 
     async def remove(self, node: str) -> None:
         """Remove a node from the cluster. Works on every node. Raises MembershipRejected, NotLeading,
-        MutationOutcomeUnknown, ForwardedMutation."""
+        MutationOutcomeUnknown, ForwardedError."""
         await self._run_on_leader("remove", node)
 
     async def choose(self, project: str, node: str, by: str) -> None:
         """Choose the correct replica of a project if no majority agrees. Works on every node. Raises
-        ReplicaChoiceRejected, ForwardedMutation, Unreachable."""
+        ReplicaChoiceRejected, ForwardedError, Unreachable."""
         try:
             await self.divergence.replica_choice.choose(project, node, by)
         except RemoteError as error:
-            raise ForwardedMutation(error) from None
+            raise ForwardedError(error) from None
 
     async def _run_on_leader(self, name: str, content: Any) -> None:
         try:
             await self.ask_leader(name, content)
         except RemoteError as error:
-            raise ForwardedMutation(error) from None
+            raise ForwardedError(error) from None
 
     async def _handle_transfer(self, node: str, target: Any) -> None:
         """Raises WrongNode if this node does not lead, so that the caller tries another one."""
@@ -351,11 +351,11 @@ class ClusterNode:
         self.replicated_catalog.wake()
         if not self.replicated_catalog.ready:
             return
-        self.run(self._lead() if role.leader else self._step_down())
+        self.run(self._take_over() if role.leader else self._step_down())
         if role.leader_node is None:
             self.run(self.membership.check_if_removed())
 
-    async def _lead(self) -> None:
+    async def _take_over(self) -> None:
         """Complete interrupted operations as the new leader. A node with a differing replica first tries to hand over
         leadership."""
         term = self.cluster.role.term
@@ -369,7 +369,7 @@ class ClusterNode:
         except ShareliteError:
             logger.exception("cannot complete interrupted operations")
         finally:
-            self._led = term
+            self._ready_term = term
 
     async def _step_down(self) -> None:
         """End open transactions: after a change of leader, entries from other nodes come first."""
@@ -381,7 +381,7 @@ class ClusterNode:
         try:
             index = await asyncio.wrap_future(self.cluster.port.read_barrier(bool(strict)))
             # Internal entries of Raft, such as those after an election, are never delivered.
-            return min(index, self.cluster.answered)
+            return min(index, self.cluster.visible_index)
         except NotProcessed:
             raise WrongNode from None
 
@@ -398,7 +398,7 @@ class ClusterNode:
             raise WrongNode
         async with self.catalog.hold(project) as opened:
             await self.catalog.upgrade_contract(opened)
-        return self.cluster.answered
+        return self.cluster.visible_index
 
     def run(self, work: Coroutine[Any, Any, None]) -> asyncio.Task[None]:
         """Run a task that is cancelled when the node closes."""
@@ -425,7 +425,7 @@ class ClusterNode:
         self._call_on_loop(self._role_changed, role)
 
     def on_failure(self, why: str) -> None:
-        self._call_on_loop(self._ended, why)
+        self._call_on_loop(self._stop_server, why)
 
     def _call_on_loop(self, function: Callable[..., None], *arguments: object) -> None:
         if not self._loop.is_closed():

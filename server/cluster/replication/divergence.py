@@ -20,7 +20,7 @@ from ...project.snapshot_publisher import NotPublished
 from ..cluster_replicator import ClusterReplicator
 from ..node_links import NodeLinks, RemoteError, Unreachable
 from ..replica_vote import BUILD_BYTES, Digests, ReplicaVote, vote
-from .catch_up import COPYING, Behind, CatchUp
+from .catch_up import COPYING, CatchUp, NodeBehind
 from .replica_choice import ReplicaChoice
 
 logger = logging.getLogger(__name__)
@@ -39,7 +39,7 @@ NO_MAJORITY = (
     "no majority of the nodes has the same data{here}; compare them with `sharelite cluster replicas {project}` and "
     "choose one with `sharelite cluster choose {project} NODE`"
 )
-RESULTS = {
+VOTE_DESCRIPTIONS = {
     "differs": "it differs from the majority",
     "no_majority": "no majority of the nodes agrees",
     "undecided": "too few nodes have answered",
@@ -47,7 +47,8 @@ RESULTS = {
 
 
 class Divergence:
-    """Compares and repairs replicas. `transfer_leadership` makes another node the leader; `ended` stops this node."""
+    """Compares and repairs replicas. `transfer_leadership` makes another node the leader; `stop_server` stops this
+    node."""
 
     def __init__(
         self,
@@ -56,10 +57,10 @@ class Divergence:
         catalog: Catalog,
         catchup: CatchUp,
         transfer_leadership: Callable[[], Awaitable[None]],
-        ended: Callable[[str], None],
+        stop_server: Callable[[str], None],
     ) -> None:
         self._cluster, self._links, self._catalog, self._catchup = cluster, links, catalog, catchup
-        self._transfer_leadership, self._ended = transfer_leadership, ended
+        self._transfer_leadership, self._stop_server = transfer_leadership, stop_server
         #: Called when a project is taken out of service.
         self.on_quarantine: list[Callable[[str, ShareliteError], None]] = []
         #: Comparisons in progress, by project.
@@ -82,7 +83,7 @@ class Divergence:
         return found + [f"the nodes are comparing their replicas of project {project}" for project in compared]
 
     @property
-    def differing(self) -> int:
+    def withdrawn_count(self) -> int:
         """Number of projects out of service on this node."""
         return len(self._catalog.withdrawn)
 
@@ -91,10 +92,10 @@ class Divergence:
         """Whether other nodes have a correct replica that this node lacks, so that one of them should lead."""
         return COPYING in self._failing.values()
 
-    def withdraw(self, marked: Mapping[str, str]) -> None:
+    def withdraw(self, reasons: Mapping[str, str]) -> None:
         """At the start, before anything is served: take the projects out of service that were so when this node
         stopped, given with the reasons."""
-        for project, why in marked.items():
+        for project, why in reasons.items():
             self._catalog.withdrawn[project] = Quarantined(project, why)
             if why == COPYING:  # the files are incomplete
                 self._failing[project] = COPYING
@@ -123,25 +124,25 @@ class Divergence:
     async def confirm_snapshot(self, project: str, seq: int) -> None:
         """Called on the leader: wait until a majority has made the same snapshot of an entry. Nodes without one, or
         with another SQLite build, are ignored. Raises NotPublished if the others differ."""
-        others, mine = await self._cluster.others(), self._cluster.apply_queue(project).snapshot_of(seq) or b""
-        requests = [asyncio.create_task(self._snapshot_at(node, project, seq)) for node in others]
-        made = Counter([mine])
+        others, own = await self._cluster.other_nodes(), self._cluster.apply_queue(project).snapshot_at(seq) or b""
+        requests = [asyncio.create_task(self._request_snapshot(node, project, seq)) for node in others]
+        counts = Counter([own])
         try:
             for answer in asyncio.as_completed(requests):
-                made[await answer] += 1
-                if 2 * made[mine] > len(requests) + 1:
+                counts[await answer] += 1
+                if 2 * counts[own] > len(requests) + 1:
                     return
         finally:
             for task in requests:
                 task.cancel()
-        other = [snapshot for snapshot in made if snapshot != mine and snapshot[:BUILD_BYTES] == mine[:BUILD_BYTES]]
+        other = [snapshot for snapshot in counts if snapshot != own and snapshot[:BUILD_BYTES] == own[:BUILD_BYTES]]
         was_rebuilt = project not in self._comparisons and seq > self._rebuilt.get(project, seq)
-        if other and not (was_rebuilt and max(made.values()) == 1):
+        if other and not (was_rebuilt and max(counts.values()) == 1):
             self.compare(project, -seq)
             raise NotPublished("it differs from the snapshots of other nodes")
         logger.warning("project %s: no majority could compare the snapshot of entry %d", project, seq)
 
-    async def _snapshot_at(self, node: str, project: str, seq: int) -> bytes:
+    async def _request_snapshot(self, node: str, project: str, seq: int) -> bytes:
         """The snapshot made by another node; empty if it has none."""
         try:
             snapshot: bytes = await self._links.request(node, "snapshot_taken", [project, seq], SNAPSHOT_SECONDS)
@@ -155,7 +156,7 @@ class Divergence:
         try:
             async with asyncio.timeout(SNAPSHOT_SECONDS):
                 while (
-                    snapshot := self._cluster.apply_queue(project).snapshot_of(seq)
+                    snapshot := self._cluster.apply_queue(project).snapshot_at(seq)
                 ) is None and project not in self._failing:
                     await asyncio.sleep(POLL_SECONDS)
                 return snapshot or b""
@@ -175,27 +176,27 @@ class Divergence:
         while project == CATALOG_ID or self._catalog.projects.known(project) is not None:
             repaired = False
             try:
-                compared = await self._compared(project, seq)
-                if compared.result not in ("agrees", reported):
+                verdict = await self._vote(project, seq)
+                if verdict.result not in ("agrees", reported):
                     logger.critical(
-                        "project %s: comparing the replica of this node: %s", project, RESULTS[compared.result]
+                        "project %s: comparing the replica of this node: %s", project, VOTE_DESCRIPTIONS[verdict.result]
                     )
-                    reported = compared.result
+                    reported = verdict.result
                 if not notified:  # the other nodes must compare as well, to find the wrong replica
                     self._links.notify_all("compare", [project, seq])
                     notified = True
-                if compared.result == "agrees":
+                if verdict.result == "agrees":
                     await self._restore_to_service(project)
                     logger.warning("project %s agrees with the majority again", project)
                     return
-                if compared.result == "differs":
+                if verdict.result == "differs":
                     rows, rebuilt = rebuilt or project in self.replica_choice.chosen, True
-                    await self._repair(project, compared.majority, rows)
+                    await self._repair(project, verdict.majority, rows)
                     repaired = True
-                elif compared.result == "no_majority" and seq is not None and seq < 0:
+                elif verdict.result == "no_majority" and seq is not None and seq < 0:
                     await self._rebuild_everywhere(project)
                     repaired = True
-                elif compared.result == "no_majority" and project != CATALOG_ID:  # keep using the catalog
+                elif verdict.result == "no_majority" and project != CATALOG_ID:  # keep using the catalog
                     here = f" (here: {self._failing[project]})" if project in self._failing else ""
                     await self._take_out_of_service(project, NO_MAJORITY.format(here=here, project=project))
             except (ShareliteError, OSError) as problem:
@@ -207,20 +208,20 @@ class Divergence:
         self._failing.pop(project, None)  # the project was deleted
         self._catalog.withdrawn.pop(project, None)
 
-    async def _compared(self, project: str, seq: int | None) -> ReplicaVote:
+    async def _vote(self, project: str, seq: int | None) -> ReplicaVote:
         index = self._cluster.delivered
-        others = await self._cluster.others()
-        asked = [self._digests_of(node, project, index) for node in others]
-        mine, *answers = await asyncio.gather(self._own_digests(project, index), *asked)
-        known: dict[str, Digests | None] = {self._links.me: mine}
-        known |= {node: answer for node, answer in zip(others, answers, strict=True) if answer is not False}
-        compared = vote(self._links.me, known, len(others) + 1, seq)
+        others = await self._cluster.other_nodes()
+        requests = [self._request_digests(node, project, index) for node in others]
+        own, *answers = await asyncio.gather(self._own_digests(project, index), *requests)
+        by_node: dict[str, Digests | None] = {self._links.me: own}
+        by_node |= {node: answer for node, answer in zip(others, answers, strict=True) if answer is not False}
+        verdict = vote(self._links.me, by_node, len(others) + 1, seq)
         chosen = self.replica_choice.chosen.get(project)
-        if compared.result != "no_majority" or chosen is None:
-            return compared
+        if verdict.result != "no_majority" or chosen is None:
+            return verdict
         return ReplicaVote("agrees" if chosen == self._links.me else "differs", frozenset([chosen]))
 
-    async def _digests_of(self, node: str, project: str, index: int) -> Any:
+    async def _request_digests(self, node: str, project: str, index: int) -> Any:
         """The digests of another node; False if it does not answer."""
         try:
             answer = await self._links.request(node, "digests", [project, index], REQUEST_SECONDS)
@@ -251,22 +252,22 @@ class Divergence:
                 while self._cluster.delivered < index:
                     await asyncio.sleep(POLL_SECONDS)
         except TimeoutError:
-            raise Behind from None
+            raise NodeBehind from None
         digests = await self._own_digests(project, index)
         return None if digests is None else list(digests.items())
 
     async def _handle_compare(self, node: str, content: Any) -> None:
         project, seq = content
         if project not in self._comparisons:
-            compared = await self._compared(project, seq)
-            if compared.result != "agrees":
+            verdict = await self._vote(project, seq)
+            if verdict.result != "agrees":
                 self.compare(project, seq)
 
     async def _take_out_of_service(self, project: str, why: str) -> None:
         """Take a project out of service, also after a restart."""
         if project == CATALOG_ID:
             self._catalog.replicas.abandon_catalog()
-            self._ended("the catalog differs from the cluster's; restart this node to copy it from the others")
+            self._stop_server("the catalog differs from the cluster's; restart this node to copy it from the others")
             raise Quarantined(project, why)
         served = project not in self._catalog.withdrawn
         problem = self._catalog.withdrawn[project] = Quarantined(project, why)
@@ -309,10 +310,11 @@ class Divergence:
         """Rebuild the project's file from the log on every node, once. If all snapshots differ although the row digests
         agree, the cause may be pages written by different SQLite builds. Raises Unreachable, RemoteError."""
         if project not in self._rebuilt:
-            asked = [
-                self._links.request(node, "rebuild", project, REBUILD_SECONDS) for node in await self._cluster.others()
+            requests = [
+                self._links.request(node, "rebuild", project, REBUILD_SECONDS)
+                for node in await self._cluster.other_nodes()
             ]
-            await asyncio.gather(self._handle_rebuild(self._links.me, project), *asked)
+            await asyncio.gather(self._handle_rebuild(self._links.me, project), *requests)
             async with self._catchup.hold(project) as opened:
                 self._rebuilt[project] = 0 if opened is None else opened.position.seq
 

@@ -35,8 +35,8 @@ logger = logging.getLogger(__name__)
 
 #: Projects with fewer missing commits, or more bytes per commit, are replayed, which is faster. Measured: 80 us per
 #: replayed commit, 75 ms per MB of a new snapshot. Making a snapshot also syncs so much that it delays commits.
-LONG_COMMITS = 5_000
-COMMIT_BYTES = 1 << 10
+MIN_COMMITS_TO_COPY = 5_000
+MAX_BYTES_PER_COMMIT = 1 << 10
 #: Maximum age of a snapshot to copy, in entries.
 RECENT_ENTRIES = 2_000
 #: Seconds for a node to make a snapshot of a large project.
@@ -45,32 +45,40 @@ REQUEST_SECONDS = 30.0
 #: Number of times all nodes are asked before the log is replayed, and seconds between them.
 ATTEMPTS = 5
 RETRY_SECONDS = 1.0
-ENDING = ".part"
+PARTIAL_SUFFIX = ".part"
 
 #: The index that the copy must include, whether to copy rows even if the log is short, and the local version.
-Lacks = tuple[int, bool, int]
+CopyRequest = tuple[int, bool, int]
 
 
 class FileCopies:
-    """`as_of`: a local project that includes everything up to an index. `pages`: the next records of a log from another
-    node, as `[epoch, digest at the seq, records]`, or None if the project was deleted. `bases`: fetch a base file;
-    called on a worker and blocks. `close_and_rename`: close a project and rename its files with another ending."""
+    """`hold_at_index`: a local project that includes everything up to an index. `request_log`: the next records of a
+    log from another node, as `[epoch, digest at the seq, records]`, or None if the project was deleted. `fetch_base`:
+    fetch a base file; called on a worker and blocks. `close_and_rename`: close a project and rename its files with
+    another suffix."""
 
     def __init__(
         self,
         links: NodeLinks,
         files: Files,
         data: Path,
-        as_of: Callable[[str, int], AbstractAsyncContextManager[Project]],
-        pages: Callable[[list[Any], frozenset[str] | None], Awaitable[Any]],
-        bases: Callable[[str, str], None],
+        hold_at_index: Callable[[str, int], AbstractAsyncContextManager[Project]],
+        request_log: Callable[[list[Any], frozenset[str] | None], Awaitable[Any]],
+        fetch_base: Callable[[str, str], None],
         close_and_rename: Callable[[str, str], Awaitable[None]],
     ) -> None:
         self._links, self._files, self._data = links, files, data
-        self._as_of, self._pages, self._bases, self._close_and_rename = as_of, pages, bases, close_and_rename
+        self._hold_at_index, self._request_log, self._fetch_base, self._close_and_rename = (
+            hold_at_index,
+            request_log,
+            fetch_base,
+            close_and_rename,
+        )
         links.handle("copy", self._handle_copy)
 
-    async def fetch(self, project: str, lacks: Lacks, nodes: Sequence[str], sources: frozenset[str] | None) -> None:
+    async def fetch(
+        self, project: str, wanted: CopyRequest, nodes: Sequence[str], sources: frozenset[str] | None
+    ) -> None:
         """Copy the rows and log of a project that is missing or far behind, reusing local data. If no node has a usable
         copy, the local log is unchanged or longer and can be replayed.
 
@@ -78,30 +86,34 @@ class FileCopies:
         """
         folder = self._data / "projects" / project
         try:
-            manifest = await self._copy_rows(project, lacks, nodes, folder)
-            if manifest is not None and await self._copy_log(manifest, lacks[0], sources, folder / f"log.db{ENDING}"):
-                await asyncio.to_thread(self._place, folder)
+            manifest = await self._copy_rows(project, wanted, nodes, folder)
+            if manifest is not None and await self._copy_log(
+                manifest, wanted[0], sources, folder / f"log.db{PARTIAL_SUFFIX}"
+            ):
+                await asyncio.to_thread(self._move_into_place, folder)
                 logger.info("project %s: %d bytes of rows were copied", project, manifest.size)
         except (ShareliteError, apsw.Error, OSError, ValueError) as problem:
             logger.warning("project %s is replayed instead of copied: %s", project, problem)
-        await asyncio.to_thread(self._put_back, folder, lacks[2])
+        await asyncio.to_thread(self._clean_up, folder, wanted[2])
 
-    async def _copy_rows(self, project: str, lacks: Lacks, nodes: Sequence[str], folder: Path) -> Manifest | None:
+    async def _copy_rows(
+        self, project: str, wanted: CopyRequest, nodes: Sequence[str], folder: Path
+    ) -> Manifest | None:
         """Copy and check the rows. None if the log is short or no node can provide them."""
         for attempt in range(ATTEMPTS):
             if attempt:
                 await asyncio.sleep(RETRY_SECONDS)
             for node in nodes:
                 try:
-                    offer = await self._links.request(node, "copy", [project, *lacks], SNAPSHOT_SECONDS)
+                    offer = await self._links.request(node, "copy", [project, *wanted], SNAPSHOT_SECONDS)
                     if offer is None:
                         return None
                     manifest = decode(offer, f"the manifest of node {node}")
                     if manifest.project != project or manifest.count() != -(-manifest.size // CHUNK):
                         raise Damaged(f"the manifest of node {node}", "belongs to another project")
-                    await self._close_and_rename(project, ENDING)
+                    await self._close_and_rename(project, PARTIAL_SUFFIX)
                     await self._download(node, manifest, folder)
-                    await asyncio.to_thread(self._check_rows, manifest, folder / f"data.db{ENDING}")
+                    await asyncio.to_thread(self._check_rows, manifest, folder / f"data.db{PARTIAL_SUFFIX}")
                     return manifest
                 except RemoteError as error:
                     if error.code == NotFound.code:
@@ -115,16 +127,16 @@ class FileCopies:
         """Download the chunks that the local file lacks. Raises Damaged if an offered chunk is missing, RemoteError,
         Unreachable."""
         await asyncio.to_thread(self._files.make_folder, folder)
-        path = folder / f"data.db{ENDING}"
+        path = folder / f"data.db{PARTIAL_SUFFIX}"
         missing = await asyncio.to_thread(_missing_chunks, path, manifest)
         for position in range(0, len(missing), CHUNKS_PER_ANSWER):
             indexes = missing[position : position + CHUNKS_PER_ANSWER]
             hashes = [manifest.chunk(index) for index in indexes]
             chunks = await self._links.request(node, "chunks", hashes, REQUEST_SECONDS)
-            began = time.monotonic()
-            await asyncio.to_thread(_write, path, indexes, hashes, chunks)
+            started = time.monotonic()
+            await asyncio.to_thread(_write_chunks, path, indexes, hashes, chunks)
             await asyncio.to_thread(self._files.sync_file, path)
-            await asyncio.sleep(time.monotonic() - began)  # leave half of the disk's time to commits
+            await asyncio.sleep(time.monotonic() - started)  # leave half of the disk's time to commits
 
     def _check_rows(self, manifest: Manifest, path: Path) -> None:
         """Check the copied rows against the manifest's entry. Worker thread. Raises Damaged and apsw errors."""
@@ -146,7 +158,7 @@ class FileCopies:
             if log.epoch != manifest.epoch:
                 raise Damaged(path.name, "belongs to an earlier log")
             while log.position.seq < manifest.seq:
-                answer = await self._pages([manifest.project, log.position.seq, index], sources)
+                answer = await self._request_log([manifest.project, log.position.seq, index], sources)
                 if answer is None:
                     return False
                 await asyncio.to_thread(self._append, log, path, answer)
@@ -163,36 +175,36 @@ class FileCopies:
             chained = digests.chain(chained, body)
             if chained != digest:
                 raise Damaged(path.name, f"another node sent a damaged entry {number}")
-            if kind == "base" and (named := based_on(body)) is not None:
-                self._bases(log.project, named.hash)  # the file must exist before the log refers to it
+            if kind == "base" and (base_file := based_on(body)) is not None:
+                self._fetch_base(log.project, base_file.hash)  # the file must exist before the log refers to it
         log.receive_all([LogRecord(number, kind, version, body) for number, kind, version, body, _ in page])
 
-    def _place(self, folder: Path) -> None:
+    def _move_into_place(self, folder: Path) -> None:
         """Move the files into place, the log last. Worker thread. Raises OSError, and Damaged if the project already
         has a log."""
         if (folder / "log.db").exists():
             raise Damaged("log.db", "already exists")
         for name in ("data.db", "log.db"):
-            path = folder / f"{name}{ENDING}"
+            path = folder / f"{name}{PARTIAL_SUFFIX}"
             _remove_wal(path)
             _remove_wal(folder / name)  # a crash in `close_and_rename` can leave the former write-ahead log
             self._files.sync_file(path)
             self._files.move(path, folder / name)
 
-    def _put_back(self, folder: Path, version: int) -> None:
+    def _clean_up(self, folder: Path, version: int) -> None:
         """Restore the former log if the copy failed, and delete temporary files. Worker thread."""
-        log = folder / f"log.db{ENDING}"
+        log = folder / f"log.db{PARTIAL_SUFFIX}"
         if version and log.exists() and not (folder / "log.db").exists():
             self._files.move(log, folder / "log.db")
         for name in ("data.db", "log.db"):
-            path = folder / f"{name}{ENDING}"
+            path = folder / f"{name}{PARTIAL_SUFFIX}"
             _remove_wal(path)
             path.unlink(missing_ok=True)
 
     async def _handle_copy(self, node: str, content: Any) -> bytes | None:
         """The manifest of a recent snapshot; None if the project should be replayed."""
         project, index, rows, version = content
-        async with self._as_of(project, index) as opened:
+        async with self._hold_at_index(project, index) as opened:
             if rows:
                 return encode((await opened.snapshot()).manifest)
             if not is_copy_faster(opened.version - version, opened.summary.size):
@@ -202,7 +214,7 @@ class FileCopies:
 
 def is_copy_faster(commits: int, size: int) -> bool:
     """Whether copying a project of this size is faster than replaying this many commits."""
-    return commits >= LONG_COMMITS and size <= commits * COMMIT_BYTES
+    return commits >= MIN_COMMITS_TO_COPY and size <= commits * MAX_BYTES_PER_COMMIT
 
 
 def _missing_chunks(path: Path, manifest: Manifest) -> list[int]:
@@ -216,7 +228,7 @@ def _missing_chunks(path: Path, manifest: Manifest) -> list[int]:
         ]
 
 
-def _write(path: Path, indexes: Sequence[int], hashes: Sequence[bytes], chunks: Sequence[bytes | None]) -> None:
+def _write_chunks(path: Path, indexes: Sequence[int], hashes: Sequence[bytes], chunks: Sequence[bytes | None]) -> None:
     """Write chunks at their places. Raises Damaged if one is missing or has the wrong hash."""
     with path.open("r+b") as file:
         for index, hash, content in zip(indexes, hashes, chunks, strict=True):
@@ -227,5 +239,5 @@ def _write(path: Path, indexes: Sequence[int], hashes: Sequence[bytes], chunks: 
 
 
 def _remove_wal(path: Path) -> None:
-    for ending in ("-wal", "-shm"):
-        path.with_name(path.name + ending).unlink(missing_ok=True)
+    for suffix in ("-wal", "-shm"):
+        path.with_name(path.name + suffix).unlink(missing_ok=True)

@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING
 import msgspec
 
 from ...auth import Identity
-from ..forwarding import ForwardedMutation
+from ..forwarding import ForwardedError
 from ..node_links import RemoteError
 
 if TYPE_CHECKING:
@@ -34,10 +34,10 @@ async def forward_to_leader(
     headers: Iterable[Header] = (JSON,),
 ) -> tuple[int, int, list[Header], bytes]:
     """Return the cluster's index after the request, the status, headers and body. Raises NotLeading (the request had no
-    effect), MutationOutcomeUnknown, ForwardedMutation."""
+    effect), MutationOutcomeUnknown, ForwardedError."""
     content = [method, path, query, [list(each) for each in headers], body, msgspec.to_builtins(identity)]
     try:
-        index, status, found, answer = await node.ask_leader("http", content)
+        index, status, response_headers, answer = await node.ask_leader("http", content)
     except RemoteError as error:
-        raise ForwardedMutation(error) from None
-    return index, status, [(name, value) for name, value in found], answer
+        raise ForwardedError(error) from None
+    return index, status, [(name, value) for name, value in response_headers], answer

@@ -24,13 +24,13 @@ REPORT_SECONDS = 10.0
 
 
 async def resolve_identity(
-    config: ClusterConfig, known: NodeIdentity, files: Files, data: Path, links: NodeLinks
+    config: ClusterConfig, stored: NodeIdentity, files: Files, data: Path, links: NodeLinks
 ) -> tuple[NodeIdentity, bool]:
     """Return the identity to use, and whether the node joins an existing cluster. Waits for the other nodes."""
     journal = data / "raft"
     if journal.exists() and any(journal.iterdir()):
-        return known, config.joins or known.incarnation > 1  # a later incarnation never founds a cluster
-    links.handle("incarnations", _none)
+        return stored, config.joins or stored.incarnation > 1  # a later incarnation never founds a cluster
+    links.handle("incarnations", _no_incarnations)
     others = [name for name in config.nodes if name != config.node]
     answers: dict[str, dict[str, int]] = {}
     reported_at = 0.0
@@ -41,21 +41,21 @@ async def resolve_identity(
                     answers[name] = await links.request(name, "incarnations", None, REQUEST_SECONDS)
                 except (Unreachable, RemoteError) as problem:
                     logger.debug("%s", problem)
-        before = max((incarnations.get(config.node, 0) for incarnations in answers.values()), default=0)
-        if before >= known.incarnation:
+        highest = max((incarnations.get(config.node, 0) for incarnations in answers.values()), default=0)
+        if highest >= stored.incarnation:
             logger.warning("this node has lost its journal; it rejoins the cluster as a new member")
-            return renamed(files, data, config.node, before + 1), True
+            return renamed(files, data, config.node, highest + 1), True
         if config.joins and any(answers.values()):
-            return known, True
+            return stored, True
         if len(answers) < len(others):
             if (now := asyncio.get_running_loop().time()) - reported_at > REPORT_SECONDS:
                 waiting = ", ".join(sorted(set(others) - set(answers)))
                 logger.warning("this node has no journal and cannot start before these nodes answer: %s", waiting)
                 reported_at = now
             await asyncio.sleep(RETRY_SECONDS)
-    return known, config.joins
+    return stored, config.joins
 
 
-async def _none(node: str, content: Any) -> dict[str, int]:
+async def _no_incarnations(node: str, content: Any) -> dict[str, int]:
     """Answer while this node does not know any incarnations yet."""
     return {}

@@ -11,7 +11,7 @@ from ...errors import ShareliteError
 from ...storage.files import Files
 from ...storage.node_identity import JOURNAL, LEFT_JOURNAL, NodeIdentity, finish_leaving, identity, in_cluster
 from ..raft import members
-from ..raft.journal import Journal, JournalIdentity, Sizes
+from ..raft.journal import Journal, JournalIdentity, JournalSizes
 from ..raft.journal_disk import SystemDisk
 
 
@@ -32,7 +32,7 @@ def leave(files: Files, data: Path) -> None:
     after an interruption, the node is either still a member or has left. Raises CannotLeave."""
     if in_cluster(data):
         finish_leaving(files, data)
-        if names := ", ".join(others(files, data)):
+        if names := ", ".join(other_members(files, data)):
             raise CannotLeave(
                 data,
                 f"{names} may have newer data. Run `sharelite cluster remove` for each while the cluster runs, or use "
@@ -56,20 +56,20 @@ def leave(files: Files, data: Path) -> None:
     finish_leaving(files, data)
 
 
-def others(files: Files, data: Path) -> list[str]:
+def other_members(files: Files, data: Path) -> list[str]:
     """The other members of the cluster, according to this node's journal."""
     if not in_cluster(data):
         return []
-    with _open_journal(files, data) as (known, journal):
-        return [member.node for member in members.unpack(journal.members) if member.node != known.node]
+    with _open_journal(files, data) as (stored, journal):
+        return [member.node for member in members.unpack(journal.members) if member.node != stored.node]
 
 
-def forget_others(files: Files, data: Path) -> None:
+def remove_other_members(files: Files, data: Path) -> None:
     """Make this node the only member of its cluster. Uncommitted entries in its journal become committed, because the
     other nodes may have acknowledged them. Raises CannotLeave."""
-    with _open_journal(files, data) as (known, journal):
+    with _open_journal(files, data) as (stored, journal):
         _synced_index(files, data, journal)
-        me = [member for member in members.unpack(journal.members) if member.node == known.node]
+        me = [member for member in members.unpack(journal.members) if member.node == stored.node]
         if not me:
             raise CannotLeave(
                 data, "it is not a member, so it may lack data; run the command on a member's data directory"
@@ -89,7 +89,7 @@ def _synced_index(files: Files, data: Path, journal: Journal) -> int:
 
 @contextmanager
 def _open_journal(files: Files, data: Path) -> Iterator[tuple[NodeIdentity, Journal]]:
-    known = identity(files, data)
-    mine = JournalIdentity(known.cluster, known.node, known.incarnation)
-    with closing(Journal(SystemDisk(), data / JOURNAL, mine, Sizes(), members.CONFIG, b"")) as journal:
-        yield known, journal
+    stored = identity(files, data)
+    mine = JournalIdentity(stored.cluster, stored.node, stored.incarnation)
+    with closing(Journal(SystemDisk(), data / JOURNAL, mine, JournalSizes(), members.CONFIG, b"")) as journal:
+        yield stored, journal

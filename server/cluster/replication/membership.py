@@ -28,9 +28,9 @@ REGISTER_SECONDS = 1.0
 #: Joining can take long, because the leader first syncs its files and trims its journal.
 JOIN_SECONDS = 120.0
 #: Seconds without a leader before the other nodes are asked whether this one is still a member.
-LEFT_SECONDS = 2.0
+REMOVAL_CHECK_SECONDS = 2.0
 #: File with the incarnation in which this node became a member.
-MEMBER = "member"
+MEMBER_FILE = "member"
 REMOVED_MESSAGE = (
     "this node was removed from its cluster. Stop it. To bring it back, add it under a new name (`sharelite cluster "
     "add`), or start it with an empty data directory and the configuration that it joined with"
@@ -59,17 +59,17 @@ class Membership:
             catalog,
             replicated_catalog,
         )
-        self._files, self._path = files, data / MEMBER
+        self._files, self._path = files, data / MEMBER_FILE
         self._fetch, self._trim, self._ask_leader = fetch, trim, ask_leader
         #: Whether another node reported that this one was removed.
-        self.left = False
+        self.was_removed = False
         links.handle("members", self._handle_members)
         links.handle("incarnations", self._handle_incarnations)
         links.handle("register", self._handle_register)
         links.handle("join", self._handle_join)
         links.handle("remove", self._handle_remove)
 
-    def joined(self, me: NodeRecord) -> bool:
+    def has_joined(self, me: NodeRecord) -> bool:
         """Whether this incarnation was ever a member. If it has been removed since, it must not join again by
         itself."""
         return self._files.read(self._path) == str(me.incarnation).encode()
@@ -82,7 +82,7 @@ class Membership:
                 for node in self._links.reachable():
                     try:
                         await self._links.request(node, "join", msgspec.structs.astuple(me), JOIN_SECONDS)
-                        self._became_member(me)
+                        self._record_membership(me)
                         return
                     except RemoteError as error:
                         logger.info("node %s: %s", node, error)
@@ -99,26 +99,26 @@ class Membership:
             except (NotProcessed, RemoteError) as problem:
                 logger.info("registering this node failed, retrying: %s", problem)
                 await asyncio.sleep(REGISTER_SECONDS)
-        self._became_member(me)
+        self._record_membership(me)
 
     async def check_if_removed(self) -> None:
         """Ask the other nodes whether this one was removed, while there is no leader. A removed node receives no more
         entries, so its own catalog may not show the removal."""
-        self.left = False
+        self.was_removed = False
         if self._files.read(self._path) is None:
             return  # a new cluster has no registered nodes yet
-        await asyncio.sleep(LEFT_SECONDS)
-        while self._cluster.role.leader_node is None and not self.left:
+        await asyncio.sleep(REMOVAL_CHECK_SECONDS)
+        while self._cluster.role.leader_node is None and not self.was_removed:
             for node in self._links.reachable():
                 with suppress(RemoteError, Unreachable):
-                    members = await self._links.request(node, "members", None, LEFT_SECONDS)
-                    self.left = self.left or (members is not None and self._links.me not in members)
-            await asyncio.sleep(LEFT_SECONDS)
-        if self.left:
+                    members = await self._links.request(node, "members", None, REMOVAL_CHECK_SECONDS)
+                    self.was_removed = self.was_removed or (members is not None and self._links.me not in members)
+            await asyncio.sleep(REMOVAL_CHECK_SECONDS)
+        if self.was_removed:
             logger.critical(REMOVED_MESSAGE)
 
-    def _became_member(self, me: NodeRecord) -> None:
-        if not self.joined(me):
+    def _record_membership(self, me: NodeRecord) -> None:
+        if not self.has_joined(me):
             self._files.write(self._path, str(me.incarnation).encode())
 
     async def _handle_members(self, node: str, content: Any) -> list[str] | None:
@@ -129,16 +129,16 @@ class Membership:
         a node votes and acknowledges before it is registered."""
         if not self._replicated_catalog.ready and self._files.read(self._path) is not None:
             raise NotReady
-        known = {id: record.incarnation for id, record in self._catalog.nodes.items()}
-        for id, incarnation in (await asyncio.wrap_future(self._cluster.port.status())).heard.items():
-            known[id] = max(incarnation, known.get(id, 0))
-        return known
+        incarnations = {id: record.incarnation for id, record in self._catalog.nodes.items()}
+        for id, incarnation in (await asyncio.wrap_future(self._cluster.port.status())).incarnations.items():
+            incarnations[id] = max(incarnation, incarnations.get(id, 0))
+        return incarnations
 
     async def _handle_register(self, node: str, content: Any) -> int:
         if not self._cluster.leading:
             raise WrongNode
         await self._catalog.put_node(NodeRecord(*content))
-        return self._cluster.answered
+        return self._cluster.visible_index
 
     async def _handle_join(self, node: str, content: Any) -> int:
         """Add a member; a retry completes an interrupted change. The journal is trimmed first, because Raft sends the
@@ -154,16 +154,16 @@ class Membership:
             await self._trim()
             await asyncio.wrap_future(port.add(member))
         await self._catalog.put_node(me)
-        return self._cluster.answered
+        return self._cluster.visible_index
 
-    async def _handle_remove(self, node: str, gone: Any) -> None:
+    async def _handle_remove(self, node: str, removed: Any) -> None:
         """Remove a member; a retry completes an interrupted change."""
         if not self._cluster.leading:
             raise WrongNode
         status = await asyncio.wrap_future(self._cluster.port.status())
-        if gone not in self._catalog.nodes or any(member.node == gone for member in status.members):
+        if removed not in self._catalog.nodes or any(member.node == removed for member in status.members):
             try:
-                await asyncio.wrap_future(self._cluster.port.remove(gone))
+                await asyncio.wrap_future(self._cluster.port.remove(removed))
             except RaftNotLeader:  # the caller tries another node
                 raise WrongNode from None
-        await self._catalog.drop_node(gone)
+        await self._catalog.drop_node(removed)

@@ -35,17 +35,17 @@ class PeerSnapshots:
 
     def __init__(self, links: NodeLinks, snapshot_stores: SnapshotStores, members: Callable[[], Iterable[str]]) -> None:
         self._links, self._snapshot_stores, self._members = links, snapshot_stores, members
-        self._borrowed: OrderedDict[Address, Snapshot] = OrderedDict()
+        self._manifests: OrderedDict[Address, Snapshot] = OrderedDict()
         links.handle("snapshot", self._handle_snapshot)
         links.handle("chunks", self._handle_chunks)
 
     async def fetch_manifest(self, project: str, version: int, hash: str) -> Snapshot | None:
         """The manifest of another node's snapshot; None if no reachable node has it."""
         address = (project, version, hash)
-        known = self._borrowed.get(address)
-        if known is not None:
-            self._borrowed.move_to_end(address)
-            return known
+        cached = self._manifests.get(address)
+        if cached is not None:
+            self._manifests.move_to_end(address)
+            return cached
         for node in self._links.reachable():
             try:
                 content = await self._links.request(node, "snapshot", list(address), REQUEST_SECONDS)
@@ -55,18 +55,18 @@ class PeerSnapshots:
             except (RemoteError, Unreachable, Damaged) as problem:
                 logger.info("node %s did not send a snapshot: %s", node, problem)
                 continue
-            snapshot = self._borrowed[address] = Snapshot(manifest, manifest.hash)
-            if len(self._borrowed) > CACHED_MANIFESTS:
-                self._borrowed.popitem(last=False)
+            snapshot = self._manifests[address] = Snapshot(manifest, manifest.hash)
+            if len(self._manifests) > CACHED_MANIFESTS:
+                self._manifests.popitem(last=False)
             return snapshot
         return None
 
-    def may_return(self) -> bool:
+    def lost_node_recently(self) -> bool:
         """Whether a missing snapshot may be on a node that was lost only recently."""
-        away = self._links.disconnected_for(self._members())
-        return away is not None and away < WAIT_SECONDS
+        seconds = self._links.disconnected_for(self._members())
+        return seconds is not None and seconds < WAIT_SECONDS
 
-    def unknown(self) -> bool:
+    def has_unreachable_nodes(self) -> bool:
         """Whether any node is unreachable, so that its snapshots are unknown."""
         return self._links.disconnected_for(self._members()) is not None
 
@@ -74,22 +74,22 @@ class PeerSnapshots:
         """Store the chunks for a byte range of a snapshot on this node. Returns False if they seem to be permanently
         lost. Raises Unavailable if a retry may succeed."""
         manifest = snapshot.manifest
-        wanted = [manifest.chunk(index) for index in range(start // CHUNK, (end + CHUNK - 1) // CHUNK)]
-        missing = await asyncio.to_thread(lambda: [hash for hash in dict.fromkeys(wanted) if self._read(hash) is None])
+        hashes = [manifest.chunk(index) for index in range(start // CHUNK, (end + CHUNK - 1) // CHUNK)]
+        missing = await asyncio.to_thread(lambda: [hash for hash in dict.fromkeys(hashes) if self._read(hash) is None])
         for position in range(0, len(missing), CHUNKS_PER_ANSWER):
             try:
                 await self._fetch(missing[position : position + CHUNKS_PER_ANSWER])
             except Unavailable:
-                if self.may_return() or not self.unknown():
+                if self.lost_node_recently() or not self.has_unreachable_nodes():
                     raise
                 return False
         return True
 
     async def fetch_all(self, manifest: Manifest) -> None:
         """Store all chunks of a snapshot on this node and protect them from garbage collection. Raises Unavailable."""
-        wanted = [manifest.chunk(index) for index in range(manifest.count())]
+        hashes = [manifest.chunk(index) for index in range(manifest.count())]
         with self._snapshot_stores.chunks.batch(everything=True):
-            missing = await asyncio.to_thread(self._snapshot_stores.chunks.missing, wanted)
+            missing = await asyncio.to_thread(self._snapshot_stores.chunks.missing, hashes)
             for position in range(0, len(missing), CHUNKS_PER_ANSWER):
                 await self._fetch(missing[position : position + CHUNKS_PER_ANSWER])
 
@@ -100,18 +100,18 @@ class PeerSnapshots:
             except (RemoteError, Unreachable) as problem:
                 logger.info("node %s did not send snapshot chunks: %s", node, problem)
                 continue
-            missing = await asyncio.to_thread(self._keep, missing, answer)
+            missing = await asyncio.to_thread(self._store_chunks, missing, answer)
             if not missing:
                 return
         raise Unavailable("no reachable node has the complete snapshot")
 
-    def _keep(self, wanted: list[bytes], found: list[bytes | None]) -> list[bytes]:
+    def _store_chunks(self, hashes: list[bytes], found: list[bytes | None]) -> list[bytes]:
         """Store the valid chunks of an answer; return the ones that are still missing."""
         with self._snapshot_stores.chunks.batch() as batch:
-            kept = {batch.put(content) for content in found if content is not None}
+            stored = {batch.put(content) for content in found if content is not None}
             batch.finish()
         self._snapshot_stores.has_garbage = True
-        return [digest for digest in wanted if digest not in kept]
+        return [digest for digest in hashes if digest not in stored]
 
     async def _handle_snapshot(self, node: str, content: Any) -> bytes:
         project, version, hash = content

@@ -64,20 +64,22 @@ class ReplicaChoice:
     async def replicas(self, project: str) -> list[ReplicaState]:
         """The replica of each node. Raises NotFound."""
         self._catalog.projects.get(project)
-        return [await self._replica(node, project) for node in sorted([self._links.me, *await self._cluster.others()])]
+        return [
+            await self._replica(node, project) for node in sorted([self._links.me, *await self._cluster.other_nodes()])
+        ]
 
     async def choose(self, project: str, node: str, by: str) -> None:
         """Make one node's replica the correct one. Raises ReplicaChoiceRejected, Unreachable, RemoteError."""
-        others = await self._cluster.others()
+        others = await self._cluster.other_nodes()
         if not self._is_suspect(project):
             raise ReplicaChoiceRejected(f"the replicas of project {project} agree, so there is nothing to choose")
         if node not in (self._links.me, *others):
             raise ReplicaChoiceRejected(
                 f"the cluster has no node {node}; choose one of {', '.join(sorted((self._links.me, *others)))}"
             )
-        if silent := set(others) - set(self._links.reachable()):
+        if unreachable := set(others) - set(self._links.reachable()):
             raise ReplicaChoiceRejected(
-                f"node {', '.join(sorted(silent))} cannot be reached and may agree with another one; start it, or "
+                f"node {', '.join(sorted(unreachable))} cannot be reached and may agree with another one; start it, or "
                 "remove it with `sharelite cluster remove`"
             )
         logger.warning("project %s: %s chose the replica of node %s", project, by, node)
@@ -94,8 +96,8 @@ class ReplicaChoice:
     async def _handle_replica(self, node: str, project: Any) -> Any:
         try:
             found, problem = await self._catalog.replicas.describe(project), self._stuck.get(project)
-        except (apsw.Error, OSError) as unread:
-            found, problem = None, f"its files cannot be read: {unread}"
+        except (apsw.Error, OSError) as error:
+            found, problem = None, f"its files cannot be read: {error}"
         return msgspec.to_builtins(ReplicaState(self._links.me, found, problem))
 
     async def _handle_choose(self, node: str, content: Any) -> None:

@@ -26,15 +26,17 @@ from ..cluster_replicator import ClusterReplicator
 
 logger = logging.getLogger(__name__)
 #: First and longest pause between attempts, in seconds; it doubles each time.
-PAUSE, MAX_PAUSE = 0.2, 5.0
+MIN_PAUSE, MAX_PAUSE = 0.2, 5.0
 
 
 class ReplicatedCatalog:
-    """Keeps a catalog in step with the cluster. `on_project_change` is called for changed projects, `broken` if files
-    cannot be read or written."""
+    """Keeps a catalog in step with the cluster. `on_project_change` is called for changed projects, `on_io_error` if
+    files cannot be read or written."""
 
-    def __init__(self, catalog: Catalog, cluster: ClusterReplicator, broken: Callable[[BaseException], None]) -> None:
-        self._catalog, self._cluster, self._broken = catalog, cluster, broken
+    def __init__(
+        self, catalog: Catalog, cluster: ClusterReplicator, on_io_error: Callable[[BaseException], None]
+    ) -> None:
+        self._catalog, self._cluster, self._on_io_error = catalog, cluster, on_io_error
         self.on_project_change: list[Callable[[ProjectRecord], None]] = []
         self.on_nodes_change: list[Callable[[], None]] = []
         self._own: Project | None = None
@@ -125,11 +127,11 @@ class ReplicatedCatalog:
                 await self._catalog.replicas.begin_catalog(apply_queue)
             except (NotLeading, MutationOutcomeUnknown) as problem:
                 logger.warning("cannot create the catalog, retrying: %s", problem)
-                await asyncio.sleep(PAUSE)
+                await asyncio.sleep(MIN_PAUSE)
 
     async def _apply_entries(self, project: str) -> None:
         """Open a project to apply its entries, or discard them if it does not exist."""
-        apply_queue, pause, reported = self._cluster.apply_queue(project), PAUSE, ""
+        apply_queue, pause, reported = self._cluster.apply_queue(project), MIN_PAUSE, ""
         while apply_queue.wake is None and (first := apply_queue.first()) is not None:
             try:
                 await self.wait_for_index(CATALOG_ID, first.index)  # find out whether the project exists at that point
@@ -142,7 +144,7 @@ class ReplicatedCatalog:
                 return
             except (apsw.Error, OSError, NotWritable) as problem:
                 logger.exception("project %s cannot apply the entries of the cluster", project)
-                self._broken(problem)
+                self._on_io_error(problem)
                 return
             except ShareliteError as problem:
                 if reported != (reported := str(problem)):  # log each problem once: repeats would fill a full disk
@@ -168,31 +170,31 @@ class ReplicatedCatalog:
     async def _apply_change(self, change: Change) -> None:
         new: dict[str, Any] = dict(change.new or {})
         if change.table == "contract" and change.op == "i":
-            known_here = {name: value for name, value in new.items() if name in ContractRecord.__struct_fields__}
-            values = known_here | {"document": json.loads(new["document"])}
+            supported = {name: value for name, value in new.items() if name in ContractRecord.__struct_fields__}
+            values = supported | {"document": json.loads(new["document"])}
             name, version = change.key
             self._catalog.contracts.add(ContractRecord(name=str(name), version=int(str(version)), **values))
         elif change.table == "node":
             id = str(change.key[0])
-            known = {} if id not in self._catalog.nodes else msgspec.structs.asdict(self._catalog.nodes[id])
+            existing = {} if id not in self._catalog.nodes else msgspec.structs.asdict(self._catalog.nodes[id])
             if change.op == "d":
                 self._catalog.nodes.pop(id, None)
             else:
-                self._catalog.nodes[id] = NodeRecord(**{**known, "id": id, **new})
+                self._catalog.nodes[id] = NodeRecord(**{**existing, "id": id, **new})
             for listener in self.on_nodes_change:
                 listener()
         elif change.table == "project":
             await self._apply_project_change(str(change.key[0]), change.op, fields(new))
 
     async def _apply_project_change(self, id: str, op: str, values: dict[str, Any]) -> None:
-        known = self._catalog.projects.known(id)
+        existing = self._catalog.projects.known(id)
         if op == "d":
             self._cluster.apply_queue(id).close()
             await self._catalog.replicas.remove(id)
-        elif op == "i" and known is None:
+        elif op == "i" and existing is None:
             self._catalog.projects.put(ProjectRecord(id=id, **values))
-        elif op == "u" and known is not None:
-            record = msgspec.structs.replace(known, **values)
+        elif op == "u" and existing is not None:
+            record = msgspec.structs.replace(existing, **values)
             self._catalog.projects.put(record)
             if record.state == "deleting":
                 await self._catalog.replicas.close(id)

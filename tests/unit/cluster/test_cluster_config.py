@@ -12,7 +12,7 @@ from sharelite.cluster.cluster_config import (
     NodeAddress,
     new_key,
     read_cluster_config,
-    text,
+    to_toml,
 )
 
 NODE = '[nodes.a]\nraft = "127.0.0.1:1"\npeer = "127.0.0.1:2"\nurl = "http://127.0.0.1:3"\n'
@@ -25,7 +25,7 @@ def test_a_configuration_round_trips(tmp_path: Path) -> None:  # K58
     nodes = {name: NodeAddress(f"[::1]:{at}", f"127.0.0.1:{at}", "http://x") for at, name in enumerate("abc", 1)}
     config = ClusterConfig("c1", "b", bytes.fromhex(key), nodes, True)
     (tmp_path / "cluster.key").write_text(key + "\n")
-    (tmp_path / "cluster.toml").write_text(text(config, "cluster.key"))
+    (tmp_path / "cluster.toml").write_text(to_toml(config, "cluster.key"))
     assert read_cluster_config(tmp_path / "cluster.toml", {}) == config
     assert read_cluster_config(tmp_path / "cluster.toml", {"SHARELITE_CLUSTER_KEY": KEY}).key == bytes(32)
 

@@ -68,7 +68,7 @@ def test_the_error_of_a_failed_request_tells_whether_it_may_have_arrived() -> No
         b.handle("forever", _forever)
         with pytest.raises(Unreachable) as unknown:
             await a.request("z", "echo", None)
-        assert not unknown.value.asked
+        assert not unknown.value.was_sent
         pending = asyncio.create_task(a.request("b", "forever", None))
         while not a.reachable():
             await asyncio.sleep(0)
@@ -76,7 +76,7 @@ def test_the_error_of_a_failed_request_tells_whether_it_may_have_arrived() -> No
         await b.close()
         with pytest.raises(Unreachable) as lost:
             await pending
-        assert lost.value.asked
+        assert lost.value.was_sent
 
     run_linked(scenario)
 
@@ -91,7 +91,7 @@ def test_a_request_to_a_removed_node_fails_at_once() -> None:  # K57
         a.abandon("b")
         with pytest.raises(Unreachable) as lost:
             await pending
-        assert not lost.value.asked
+        assert not lost.value.was_sent
 
     run_linked(scenario)
 

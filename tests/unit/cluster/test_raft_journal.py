@@ -12,12 +12,12 @@ from hypothesis import strategies as st
 
 from sharelite.cluster.raft.journal import (
     Entry,
+    ForeignJournal,
     Journal,
     JournalFailed,
-    JournalForeign,
     JournalIdentity,
+    JournalSizes,
     JournalSnapshot,
-    Sizes,
 )
 from sharelite.cluster.raft.journal_disk import SystemDisk
 from sharelite.errors import Damaged
@@ -26,15 +26,15 @@ from tests.support.memory_disk import MemoryDisk
 
 ME = JournalIdentity("cluster", "a", 1)
 FOLDER = Path("/raft")
-SMALL = Sizes(segment=2000, grow=512, cache=300, keep=0)
+SMALL = JournalSizes(segment=2000, grow=512, cache=300, keep=0)
 CONFIG = b"\x02"
 
 
-def opened(disk: MemoryDisk, sizes: Sizes = SMALL, identity: JournalIdentity = ME) -> Journal:
+def opened(disk: MemoryDisk, sizes: JournalSizes = SMALL, identity: JournalIdentity = ME) -> Journal:
     return Journal(disk, FOLDER, identity, sizes, CONFIG, b"abc")
 
 
-def filled(disk: MemoryDisk, count: int, sizes: Sizes = SMALL) -> Journal:
+def filled(disk: MemoryDisk, count: int, sizes: JournalSizes = SMALL) -> Journal:
     journal = opened(disk, sizes)
     for _ in range(count):
         add(journal, 1)
@@ -76,7 +76,7 @@ def test_preallocated_space_is_not_a_record() -> None:  # K8
         journal.sync()
         sizes.add(sum(len(content.now) for content in disk.files.values()))
         again = opened(disk)
-        assert (entries(again), again.torn) == (entries(journal), 0)
+        assert (entries(again), again.torn_bytes) == (entries(journal), 0)
     assert len(sizes) < 6
 
 
@@ -116,7 +116,7 @@ def test_a_flipped_bit_in_synced_data_is_an_error() -> None:  # K9
         for at in range(0, end, 7):
             content = disk.files[name]
             content.now[at] ^= 0x10
-            with pytest.raises((Damaged, JournalForeign)):
+            with pytest.raises((Damaged, ForeignJournal)):
                 opened(disk)
             content.now[at] ^= 0x10
             rejected += 1
@@ -140,7 +140,7 @@ def test_a_journal_of_another_incarnation_is_rejected() -> None:  # K10
         JournalIdentity("cluster", "b", 1),
         JournalIdentity("other", "a", 1),
     ):
-        with pytest.raises(JournalForeign):
+        with pytest.raises(ForeignJournal):
             opened(disk, identity=other)
 
 

@@ -18,7 +18,7 @@ import msgpack
 import pytest
 
 from sharelite.cluster.peer_encryption import (
-    HELLO,
+    HELLO_BYTES,
     MAGIC,
     MAX_RAFT_FRAME,
     ConnectionRejected,
@@ -101,20 +101,20 @@ def test_modified_repeated_and_missing_frames_are_detected(change: str) -> None:
     }[change]
     incoming = bytearray(b"".join(changed))
     with pytest.raises(ConnectionRejected):
-        while opening.take(incoming) is not None:
+        while opening.read_message(incoming) is not None:
             pass
 
 
 def test_both_ends_can_send() -> None:  # K57
     here, there, _ = session()
-    assert there.take(bytearray(here.seal(b"question"))) == b"question"
-    assert here.take(bytearray(there.seal(b"answer"))) == b"answer"
+    assert there.read_message(bytearray(here.seal(b"question"))) == b"question"
+    assert here.read_message(bytearray(there.seal(b"answer"))) == b"answer"
 
 
 def test_frames_are_limited_in_size() -> None:  # K16
     _, opening, _ = session()
     with pytest.raises(ConnectionRejected):
-        opening.take(bytearray((MAX_RAFT_FRAME + 1).to_bytes(4, "big")))
+        opening.read_message(bytearray((MAX_RAFT_FRAME + 1).to_bytes(4, "big")))
 
 
 class Endpoint:
@@ -127,7 +127,7 @@ class Endpoint:
         given: dict[str, Any] = {"key": KEY, "cluster": "c", "me": Member(name, 1, "127.0.0.1:0")} | changed
         self.transport = Transport(Secrets(**given), self.poller, time.monotonic)
         self.member = Member(given["me"].node, given["me"].incarnation, f"127.0.0.1:{self.transport.address[1]}")
-        self.transport._known = Secrets(given["key"], given["cluster"], self.member)
+        self.transport._credentials = Secrets(given["key"], given["cluster"], self.member)
         self.transport.attach(lambda peer, message: self.received.append((peer, message)), self.up.add, self.up.discard)
 
 
@@ -155,7 +155,7 @@ def turn(endpoints: list[Endpoint], until: Callable[[], Any], seconds: float = T
 
 def test_messages_arrive_whole_and_in_order(endpoints: Callable[..., Endpoint]) -> None:  # K14
     ann, bob = endpoints("ann"), endpoints("bob")
-    ann.transport.follow((bob.member,))
+    ann.transport.set_members((bob.member,))
     turn([ann, bob], lambda: ann.up)
     sent = [{"type": "x", "n": number, "body": bytes(number * 37 % 90_000)} for number in range(300)]
     for message in sent:
@@ -170,7 +170,7 @@ def test_a_transport_without_free_descriptors_tries_again(
     ann, bob = endpoints("ann"), endpoints("bob")
     with monkeypatch.context() as exhausted:
         exhausted.setattr(socket, "socket", exhausted_socket)
-        ann.transport.follow((bob.member,))
+        ann.transport.set_members((bob.member,))
         ann.transport.tick()
     turn([ann, bob], lambda: ann.up)
 
@@ -184,19 +184,19 @@ def test_an_unknown_node_gets_responses_while_connected(
 ) -> None:
     monkeypatch.setattr(transports, "NON_MEMBER_SECONDS", 0.2)
     ann, bob = endpoints("ann"), endpoints("bob")
-    ann.transport.follow((bob.member,))
+    ann.transport.set_members((bob.member,))
     turn([ann, bob], lambda: ann.up and bob.up)
-    ann.transport.follow(())
+    ann.transport.set_members(())
     turn([ann, bob], lambda: not ann.up and not bob.up)
 
 
 def test_a_removed_member_gets_responses_while_connected(endpoints: Callable[..., Endpoint]) -> None:
     """An uncommitted member list may lack the current leader, which will truncate that entry."""
     ann, bob = endpoints("ann"), endpoints("bob")
-    ann.transport.follow((bob.member,))
-    bob.transport.follow((ann.member,))
+    ann.transport.set_members((bob.member,))
+    bob.transport.set_members((ann.member,))
     turn([ann, bob], lambda: ann.up and bob.up)
-    bob.transport.follow(())
+    bob.transport.set_members(())
     turn([ann, bob], lambda: bob.up)
     bob.transport.send(ann.member.id, {"n": 1})
     turn([ann, bob], lambda: ann.received)
@@ -207,19 +207,19 @@ def test_the_buffer_of_a_slow_peer_is_bounded(
 ) -> None:  # K16
     monkeypatch.setattr(transports, "MAX_QUEUED_BYTES", 2 << 20)
     ann, bob = endpoints("ann"), endpoints("bob")
-    ann.transport.follow((bob.member,))
+    ann.transport.set_members((bob.member,))
     turn([ann, bob], lambda: ann.up)
     for _ in range(100):
         ann.transport.send(bob.member.id, {"body": bytes(1 << 20)})
         out = ann.transport._out.get(bob.member.id)
-        assert out is None or out.connection.waiting <= 4 << 20
+        assert out is None or out.connection.queued_bytes <= 4 << 20
     assert not ann.up
     turn([ann, bob], lambda: ann.up)
 
 
 def test_a_member_that_sends_garbage_is_disconnected_and_can_reconnect(endpoints: Callable[..., Endpoint]) -> None:
     ann, bob = endpoints("ann"), endpoints("bob")
-    ann.transport.follow((bob.member,))
+    ann.transport.set_members((bob.member,))
     turn([ann, bob], lambda: ann.up)
     out = ann.transport._out[bob.member.id]
     assert out.initiator.session is not None
@@ -286,7 +286,7 @@ def test_an_unauthenticated_connection_is_closed_soon(single_node: RealCluster, 
     assert pid is not None
     before, record_count = memory(pid), len(single_node.told[0].records)
     for _ in range(1 if name in ("nothing", "truncated handshake") else 10):
-        assert send_raw(single_node, ATTACKS[name]) in (0, HELLO), (
+        assert send_raw(single_node, ATTACKS[name]) in (0, HELLO_BYTES), (
             "an unauthenticated peer receives at most 32 random bytes"
         )
     assert memory(pid) - before < 1 << 20
