@@ -4,7 +4,7 @@ import type { Db, Engine } from '../src/engine/types.js';
 
 export const EPOCH = '0123456789abcdef0123456789abcdef';
 
-const SHARELITE = `CREATE TABLE "_sharelite"(id INTEGER PRIMARY KEY, project TEXT, epoch TEXT, seq BLOB, version BLOB,
+const METADATA_TABLE = `CREATE TABLE "_sharelite"(id INTEGER PRIMARY KEY, project TEXT, epoch TEXT, seq BLOB, version BLOB,
   log_digest BLOB, row_digest BLOB, contract_hash TEXT, contract TEXT) STRICT`;
 
 /** Foreign keys as contracts create them: checked at the end of the transaction. */
@@ -16,11 +16,11 @@ export const TABLES = [
 ];
 
 /** The same, for schemas without deferred foreign keys. */
-export const IMMEDIATE = TABLES.map((sql) => sql.replace(' DEFERRABLE INITIALLY DEFERRED', ''));
+export const TABLES_WITH_IMMEDIATE_KEYS = TABLES.map((sql) => sql.replace(' DEFERRABLE INITIALLY DEFERRED', ''));
 
 export function projectFile(engine: Engine, statements: readonly string[] = [], tables: readonly string[] = TABLES): Uint8Array {
   const db = engine.open();
-  db.exec(SHARELITE);
+  db.exec(METADATA_TABLE);
   for (const sql of tables) db.exec(sql);
   db.exec(`INSERT INTO "_sharelite"(id, epoch, version, log_digest) VALUES(1, '${EPOCH}', x'0000000000000001', zeroblob(32)), (2, NULL, NULL, NULL)`);
   for (const sql of statements) db.exec(sql);

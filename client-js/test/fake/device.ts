@@ -10,13 +10,13 @@ type Lock = { held: boolean; waiting: (() => void)[] };
 export class FakeDevice {
   readonly folders = new Map<string, Map<string, Uint8Array>>();
   /** Bytes that fit on the device. */
-  space = Infinity;
+  capacity = Infinity;
   /** Called before each access to a file. */
-  access: () => Promise<void> = () => Promise.resolve();
+  beforeAccess: () => Promise<void> = () => Promise.resolve();
   /** Delivers messages between windows. */
   deliver: (message: () => void) => void = setImmediate;
-  /** Files that a living window has open. As in a browser, they cannot be removed. */
-  private readonly writing = new Map<string, () => boolean>();
+  /** Files that a running window has open. As in a browser, they cannot be removed. */
+  private readonly openFiles = new Map<string, () => boolean>();
   private readonly locks = new Map<string, Lock>();
   private readonly channels = new Set<{ name: string; run(task: () => void): void; onmessage: BroadcastChannel['onmessage'] }>();
   private windows = 0;
@@ -31,7 +31,7 @@ export class FakeDevice {
     return [...this.folders.values()].flatMap((files) => [...files.keys()]).sort();
   }
 
-  /** What open windows hold. */
+  /** The number of locks and channels that open windows hold. */
   get held(): { locks: number; channels: number } {
     return { locks: [...this.locks.values()].filter(({ held }) => held).length, channels: this.channels.size };
   }
@@ -79,7 +79,7 @@ export class FakeDevice {
     const deviceStore = new DeviceStore(world, (message) => void setImmediate(() => run(() => port.onMessage(structuredClone(message)))));
     const kill = (): void => {
       alive = false;
-      for (const lock of held) this.free(lock);
+      for (const lock of held) this.release(lock);
       held.clear();
       for (const one of sockets) one.close();
     };
@@ -94,73 +94,73 @@ export class FakeDevice {
   private files(path: string, isAlive: () => boolean): Files {
     const files = this.folders.get(path) ?? new Map<string, Uint8Array>();
     this.folders.set(path, files);
-    const within = (name: string): string[] => [...this.folders.keys()].filter((folder) => `${folder}/`.startsWith(`${path}/${name}`));
-    const isOpen = (name: string): boolean => [...this.writing].some(([file, isUsed]) => `${file}/`.startsWith(`${path}/${name}/`) && isUsed());
+    const subfolders = (name: string): string[] => [...this.folders.keys()].filter((folder) => `${folder}/`.startsWith(`${path}/${name}`));
+    const isOpen = (name: string): boolean => [...this.openFiles].some(([file, isUsed]) => `${file}/`.startsWith(`${path}/${name}/`) && isUsed());
     return {
       names: async () => {
-        await this.access();
-        return [...files.keys(), ...new Set(within('').map((folder) => folder.slice(path.length + 1).split('/')[0]!).filter((name) => name !== ''))];
+        await this.beforeAccess();
+        return [...files.keys(), ...new Set(subfolders('').map((folder) => folder.slice(path.length + 1).split('/')[0]!).filter((name) => name !== ''))];
       },
       read: async (name) => {
-        await this.access();
+        await this.beforeAccess();
         if (!files.has(name)) throw new Error(`there is no file ${name}`);
         return files.get(name)!.slice();
       },
       create: async (name): Promise<Output> => {
-        await this.access();
+        await this.beforeAccess();
         files.set(name, new Uint8Array());
-        this.writing.set(`${path}/${name}`, isAlive);
+        this.openFiles.set(`${path}/${name}`, isAlive);
         const write = (bytes: Uint8Array): void => {
           if (!isAlive()) return;
-          if (this.used + bytes.length > this.space) throw new DOMException('the device is full', 'QuotaExceededError');
+          if (this.used + bytes.length > this.capacity) throw new DOMException('the device is full', 'QuotaExceededError');
           files.set(name, Buffer.concat([files.get(name)!, bytes]));
         };
-        return { write, flush: () => undefined, close: () => void this.writing.delete(`${path}/${name}`) };
+        return { write, flush: () => undefined, close: () => void this.openFiles.delete(`${path}/${name}`) };
       },
       remove: async (name) => {
-        await this.access();
+        await this.beforeAccess();
         if (!isAlive() || isOpen(name)) return;
         files.delete(name);
-        for (const folder of within(`${name}/`)) this.folders.delete(folder);
+        for (const folder of subfolders(`${name}/`)) this.folders.delete(folder);
       },
     };
   }
 
   private async request(name: string, rest: unknown[], held: Set<Lock>, isAlive: () => boolean, schedule: (task: () => void) => void): Promise<unknown> {
-    const run = rest.at(-1) as (lock: object | null) => unknown;
+    const callback = rest.at(-1) as (lock: object | null) => unknown;
     const lock = this.locks.get(name) ?? { held: false, waiting: [] };
     this.locks.set(name, lock);
     const { ifAvailable, mode } = rest[0] as LockOptions;
-    if (lock.held && ifAvailable) return run(null);
+    if (lock.held && ifAvailable) return callback(null);
     if (lock.held) await new Promise<void>((granted) => lock.waiting.push(granted));
     if (mode === 'shared' || !isAlive()) {
-      this.free(lock);
-      return schedule(() => run({}));
+      this.release(lock);
+      return schedule(() => callback({}));
     }
     lock.held = true;
     held.add(lock);
-    const result = await run({});
-    if (held.delete(lock)) this.free(lock);
+    const result = await callback({});
+    if (held.delete(lock)) this.release(lock);
     return result;
   }
 
-  private free(lock: Lock): void {
+  private release(lock: Lock): void {
     lock.held = false;
     lock.waiting.shift()?.();
   }
 
   private channel(name: string, isAlive: () => boolean, run: (task: () => void) => void): Channel {
-    const own = {
+    const channel = {
       name,
       run,
       onmessage: null as BroadcastChannel['onmessage'],
       postMessage: (data: unknown) => {
         const sent = structuredClone(data);
-        for (const other of this.channels) if (isAlive() && other !== own && other.name === name) this.deliver(() => other.run(() => this.channels.has(other) && other.onmessage?.call(own as never, { data: sent } as MessageEvent)));
+        for (const other of this.channels) if (isAlive() && other !== channel && other.name === name) this.deliver(() => other.run(() => this.channels.has(other) && other.onmessage?.call(channel as never, { data: sent } as MessageEvent)));
       },
-      close: () => void this.channels.delete(own),
+      close: () => void this.channels.delete(channel),
     };
-    this.channels.add(own);
-    return own;
+    this.channels.add(channel);
+    return channel;
   }
 }

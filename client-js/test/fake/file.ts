@@ -4,13 +4,13 @@ import type { Contract, Leaf, Table } from '../../src/contract/model.js';
 import { readContract } from '../../src/contract/read-contract.js';
 import type { Engine } from '../../src/engine/types.js';
 
-const SHARELITE = `CREATE TABLE "_sharelite"(id INTEGER PRIMARY KEY, project TEXT, epoch TEXT, seq BLOB, version BLOB,
+const METADATA_TABLE = `CREATE TABLE "_sharelite"(id INTEGER PRIMARY KEY, project TEXT, epoch TEXT, seq BLOB, version BLOB,
   log_digest BLOB, row_digest BLOB, contract_hash TEXT, contract TEXT) STRICT`;
 
-export function firstFile(engine: Engine, document: object, project: string, epoch: string): Uint8Array {
+export function initialFile(engine: Engine, document: object, project: string, epoch: string): Uint8Array {
   const contract = readContract(document as Record<string, unknown>, 'hash-1');
   const db = engine.open();
-  db.exec(SHARELITE);
+  db.exec(METADATA_TABLE);
   db.run('INSERT INTO "_sharelite"(id, project, epoch, version, log_digest) VALUES(1, ?, ?, ?, zeroblob(32))', [project, epoch, version(1)]);
   db.run('INSERT INTO "_sharelite"(id, contract_hash, contract) VALUES(2, ?, ?)', [contract.hash, JSON.stringify(document)]);
   for (const sql of createSql(contract)) db.exec(sql);
@@ -30,8 +30,8 @@ function tableSql(table: Table): string {
   const reference = table.parent === undefined ? [] : [
     `FOREIGN KEY(${parent}) REFERENCES ${quoted(table.parent.name)}(${table.parent.key.map(quoted).join(', ')}) ON DELETE CASCADE DEFERRABLE INITIALLY DEFERRED`,
   ];
-  const said = table.root.leaves.flatMap(constraints);
-  return `CREATE TABLE ${quoted(table.name)}(${[...columns, `PRIMARY KEY(${table.key.map(quoted).join(', ')})`, ...reference, ...said].join(', ')}) STRICT`;
+  const declared = table.root.leaves.flatMap(constraints);
+  return `CREATE TABLE ${quoted(table.name)}(${[...columns, `PRIMARY KEY(${table.key.map(quoted).join(', ')})`, ...reference, ...declared].join(', ')}) STRICT`;
 }
 
 /** The `x-sql` settings of a property, as far as tests need them. */

@@ -19,8 +19,8 @@ export class Publisher {
   listsPages = true;
   reachable = true;
   /** Tokens of calls that were cancelled. */
-  private readonly left = new Set<string>();
-  private signs = 0;
+  private readonly cancelled = new Set<string>();
+  private tokenCount = 0;
 
   constructor(readonly server: FakeServer) {
     this.publish();
@@ -40,11 +40,11 @@ export class Publisher {
   async open(options: ViewerOptions = {}): Promise<Viewer> {
     const platform = { ...this.server.platform, fetch: this.fetch };
     const sign = (): { token: string; end(): void } => {
-      const token = `sign:${this.signs++}`;
-      return { token, end: () => void this.left.add(token) };
+      const token = `sign:${this.tokenCount++}`;
+      return { token, end: () => void this.cancelled.add(token) };
     };
-    const where = options.base === undefined ? { url: 'http://fake', project: PROJECT } : {};
-    return openViewerOn({ ...where, lookEvery: 0, ...options }, { platform, port: () => this.port(), sign, seen: () => true });
+    const target = options.base === undefined ? { url: 'http://fake', project: PROJECT } : {};
+    return openViewerOn({ ...target, lookEvery: 0, ...options }, { platform, port: () => this.port(), sign, seen: () => true });
   }
 
   private readonly fetch: Fetch = async (url, init) => {
@@ -54,37 +54,37 @@ export class Publisher {
     // A request for one byte asks for the client's rights.
     if (new Headers(init?.headers).has('range')) return new Response(this.newest.file.slice(0, 1), { status: 206, headers: this.server.rights });
     const { version, size, pageSize, hash, url: address } = this.newest.snapshot;
-    const said = { project: PROJECT, version, size, page_size: pageSize, hash, url: `${address}${this.signature}` };
-    if (pathname === `/v1/projects/${PROJECT}/snapshot` || pathname === '/files/latest.json') return Response.json(said);
+    const announcement = { project: PROJECT, version, size, page_size: pageSize, hash, url: `${address}${this.signature}` };
+    if (pathname === `/v1/projects/${PROJECT}/snapshot` || pathname === '/files/latest.json') return Response.json(announcement);
     if (pathname === `/v1/projects/${PROJECT}/pages` && this.listsPages) return Response.json({ pages: this.pages(searchParams) });
     return this.server.platform.fetch!(url, init);
   };
 
-  private pages(asked: URLSearchParams): number[] {
-    const [a, b] = ['from', 'to'].map((end) => this.snapshots.find(({ snapshot }) => `${snapshot.version}-${snapshot.hash}` === asked.get(end))!.file) as [Uint8Array, Uint8Array];
+  private pages(query: URLSearchParams): number[] {
+    const [a, b] = ['from', 'to'].map((end) => this.snapshots.find(({ snapshot }) => `${snapshot.version}-${snapshot.hash}` === query.get(end))!.file) as [Uint8Array, Uint8Array];
     const pages = Math.ceil(Math.max(a.length, b.length) / 4096);
     const page = (file: Uint8Array, at: number): Uint8Array => file.subarray(at * 4096, (at + 1) * 4096);
     return Array.from({ length: pages }, (_, at) => at + 1).filter((number) => Buffer.compare(page(a, number - 1), page(b, number - 1)) !== 0);
   }
 
   private port(): Port {
-    const port: Port = { send: (letter) => void setImmediate(() => host.receive(structuredClone(letter))), onMessage: () => undefined, broken: () => undefined, close: () => undefined };
-    const transport = (url: string, headers: Record<string, string>): RangeResponse => this.serving(url).transport(url, headers);
-    const ask = (url: string, headers: Record<string, string>, most: number): Promise<RangeResponse> => this.serving(url).ask(url, headers, most);
+    const port: Port = { send: (message) => void setImmediate(() => host.receive(structuredClone(message))), onMessage: () => undefined, broken: () => undefined, close: () => undefined };
+    const transport = (url: string, headers: Record<string, string>): RangeResponse => this.hostFor(url).transport(url, headers);
+    const ask = (url: string, headers: Record<string, string>, maxBytes: number): Promise<RangeResponse> => this.hostFor(url).ask(url, headers, maxBytes);
     const host = new ViewerWorker(
-      { sqlite3: () => loadSqlite3({}), transport, ask, sameOrigin: () => true, awaited: (token) => !this.left.has(token), now: () => performance.now() },
+      { sqlite3: () => loadSqlite3({}), transport, ask, sameOrigin: () => true, awaited: (token) => !this.cancelled.has(token), now: () => performance.now() },
       (told) => void setImmediate(() => port.onMessage(structuredClone(told))),
     );
     return port;
   }
 
-  private serving(url: string): Pick<FileHost, 'transport' | 'ask'> {
+  private hostFor(url: string): Pick<FileHost, 'transport' | 'ask'> {
     if (!this.reachable) throw new StoreError('unreachable', 'the host is unreachable');
     const host = this.snapshots.find(({ snapshot }) => snapshot.url === url.replace(/\?.*/, ''))!;
-    const fault = this.retired.has(host) ? 'has retired it' : url.endsWith(this.signature) ? undefined : 'rejects';
+    const fault = this.retired.has(host) ? 'responds 410' : url.endsWith(this.signature) ? undefined : 'responds 403';
     if (fault === undefined) return host;
     const failing = new FileHost(host.file);
-    failing.always = fault;
+    failing.permanentFault = fault;
     return failing;
   }
 }

@@ -10,14 +10,14 @@ import { readRow } from '../../src/core/core-rows.js';
 import type { Change, ServerCommit, Key, MutationId, Operation, Row } from '../../src/core/core-types.js';
 import type { Db, Engine } from '../../src/engine/types.js';
 import type { Platform } from '../../src/sync/platform.js';
-import { firstFile } from './file.js';
-import { Clock, FakeSocket, fakePlatform, turn } from './world.js';
+import { initialFile } from './file.js';
+import { Clock, FakeSocket, fakePlatform, nextTask } from './platform.js';
 
 type Message = Record<string, Json> & { type: string };
 interface Peer { socket: FakeSocket; cursor: number; client: string; live: boolean }
 
 export const PROJECT = 'a'.repeat(32);
-const OTHER = 'f'.repeat(32);
+const OTHER_CLIENT = 'f'.repeat(32);
 
 export class FakeServer {
   readonly clock = new Clock();
@@ -26,18 +26,18 @@ export class FakeServer {
   readonly received: Message[] = [];
   readonly requests: string[] = [];
   epoch = 'e'.repeat(32);
-  /** The log digest at every version. Clients take another digest for that of a different log. */
+  /** The log digest at every version. Clients treat any other digest as a different log. */
   digest = '0'.repeat(16);
   /** The validation errors that rejections contain. */
   errors: object[] = [];
-  /** The error code with which to reject a push; undefined: run it. */
+  /** Returns the error code with which to reject a push, or undefined to run it. */
   rejectionOf: (push: Message) => string | undefined = () => undefined;
   /** Changes messages to clients, or drops them by returning undefined. */
-  censor: (text: string) => string | undefined = (text) => text;
+  intercept: (text: string) => string | undefined = (text) => text;
   reachable = true;
-  welcomeMore: Record<string, Json> = {};
+  welcomeOverrides: Record<string, Json> = {};
   /** While true, commits and responses are held back. */
-  holding = false;
+  paused = false;
   core: Core;
   private db: Db;
   private readonly log: Record<string, Json>[] = [];
@@ -45,10 +45,10 @@ export class FakeServer {
   private readonly counters = new Map<string, number>();
   private readonly outcomes = new Map<string, { version: number; code?: string }>();
   private readonly peers = new Set<Peer>();
-  private readonly held: (() => void)[] = [];
+  private readonly heldResponses: (() => void)[] = [];
 
   constructor(readonly engine: Engine, readonly document: object, private readonly project = PROJECT) {
-    this.db = engine.open(firstFile(engine, document, this.project, this.epoch));
+    this.db = engine.open(initialFile(engine, document, this.project, this.epoch));
     this.core = new Core(this.db);
   }
 
@@ -63,7 +63,7 @@ export class FakeServer {
 
   /** The response header of `/db` with the user's rights. */
   get rights(): Record<string, string> {
-    return { 'sharelite-rights': JSON.stringify({ user: 'ben', role: 'editor', ...this.welcomeMore }) };
+    return { 'sharelite-rights': JSON.stringify({ user: 'ben', role: 'editor', ...this.welcomeOverrides }) };
   }
 
   get platform(): Partial<Platform> {
@@ -71,8 +71,8 @@ export class FakeServer {
   }
 
   /** Commit a mutation of another client. */
-  commit(operations: Operation[], more: Partial<ServerCommit> = {}): number {
-    this.decide(operations, { by: 'anna', id: [OTHER, this.version], ...more });
+  commit(operations: Operation[], overrides: Partial<ServerCommit> = {}): number {
+    this.applyAndCommit(operations, { by: 'anna', id: [OTHER_CLIENT, this.version], ...overrides });
     return this.version;
   }
 
@@ -81,19 +81,19 @@ export class FakeServer {
     this.append(changes, { by: 'anna', kind: 'sql' });
   }
 
-  append(changes: Change[], more: Partial<ServerCommit>): void {
-    const commit = { v: this.version + 1, kind: 'edit' as const, at: 1, changes, ...more };
+  append(changes: Change[], overrides: Partial<ServerCommit>): void {
+    const commit = { v: this.version + 1, kind: 'edit' as const, at: 1, changes, ...overrides };
     const types = this.core.tables;
     this.core.receive([commit]);
     this.history.push(commit);
     this.log.push({ ...commit, changes: changes.map((change) => encodeChange(change, types.get(change[1])?.types ?? new Map())) } as never);
-    this.announce();
+    this.flush();
   }
 
-  announce(): void {
-    if (this.holding) return;
-    for (const peer of this.peers) this.feed(peer);
-    for (const answer of this.held.splice(0)) answer();
+  flush(): void {
+    if (this.paused) return;
+    for (const peer of this.peers) this.sendCommits(peer);
+    for (const answer of this.heldResponses.splice(0)) answer();
   }
 
   /** Send a message to all clients. */
@@ -104,13 +104,13 @@ export class FakeServer {
   /** Send a goodbye with its reason, then disconnect. */
   async goodbye(code: string, message: string, retryAfter: number | null = null): Promise<void> {
     this.broadcast({ type: 'goodbye', code, message, retry_after: retryAfter });
-    await turn();
-    await this.drop();
+    await nextTask();
+    await this.disconnectAll();
   }
 
-  async drop(): Promise<void> {
-    for (const peer of [...this.peers]) this.hangUp(peer);
-    await turn();
+  async disconnectAll(): Promise<void> {
+    for (const peer of [...this.peers]) this.disconnect(peer);
+    await nextTask();
   }
 
   /** Every commit, as decoded changes. */
@@ -124,14 +124,14 @@ export class FakeServer {
     const socket: FakeSocket = new FakeSocket((text) => this.receive(peer, JSON.parse(text) as Message), () => void this.peers.delete(peer));
     const peer: Peer = { socket, cursor: 0, client: '', live: false };
     setImmediate(() => {
-      if (!this.reachable || !socket.open) return this.hangUp(peer);
+      if (!this.reachable || !socket.open) return this.disconnect(peer);
       this.peers.add(peer);
       socket.onopen?.();
     });
     return socket;
   }
 
-  private hangUp(peer: Peer): void {
+  private disconnect(peer: Peer): void {
     this.peers.delete(peer);
     peer.socket.open = false;
     setImmediate(() => peer.socket.onclose?.({ code: 1006, reason: '' }));
@@ -139,20 +139,20 @@ export class FakeServer {
 
   private receive(peer: Peer, message: Message): void {
     this.received.push(message);
-    if (message.type === 'hello') return this.greet(peer, message);
+    if (message.type === 'hello') return this.welcome(peer, message);
     if (message.type === 'ping') return this.tell(peer, { type: 'pong' });
     if (message.type === 'signal') for (const other of this.peers) if (other !== peer && other.live) this.tell(other, { ...message, from: peer.client, by: { user: 'ben', role: 'editor' } });
     if (message.type !== 'push') return;
     this.pushes.push(message);
-    const answer = this.take(message);
-    if (answer !== undefined) this.held.push(() => this.tell(peer, answer));
-    this.announce();
+    const answer = this.process(message);
+    if (answer !== undefined) this.heldResponses.push(() => this.tell(peer, answer));
+    this.flush();
   }
 
-  private greet(peer: Peer, hello: Message): void {
+  private welcome(peer: Peer, hello: Message): void {
     for (const older of [...this.peers].filter(({ client }) => client === hello.client)) {
       this.tell(older, { type: 'goodbye', code: 'replaced' });
-      setImmediate(() => this.hangUp(older));
+      setImmediate(() => this.disconnect(older));
     }
     peer.client = hello.client as string;
     peer.cursor = hello.cursor as number;
@@ -160,12 +160,12 @@ export class FakeServer {
     const { epoch, version } = this;
     this.tell(peer, {
       type: 'welcome', protocol: 1, project: this.project, version, epoch, contract: this.document, contract_hash: 'hash-1', snapshot: null,
-      limits: { frame: 4096 }, client: peer.client, user: 'ben', role: 'editor', ...this.welcomeMore,
+      limits: { frame: 4096 }, client: peer.client, user: 'ben', role: 'editor', ...this.welcomeOverrides,
     });
-    this.feed(peer);
+    this.sendCommits(peer);
   }
 
-  private feed(peer: Peer): void {
+  private sendCommits(peer: Peer): void {
     const commits = this.log.filter((commit) => (commit.v as number) > peer.cursor);
     if (!peer.live || commits.length === 0) return;
     peer.cursor = this.version;
@@ -175,22 +175,22 @@ export class FakeServer {
   private tell(peer: Peer, message: object): void {
     const { digest } = this;
     setImmediate(() => {
-      const text = peer.socket.open ? this.censor(JSON.stringify((message as { type?: string }).type === 'commits' ? { digest, ...message } : message)) : undefined;
+      const text = peer.socket.open ? this.intercept(JSON.stringify((message as { type?: string }).type === 'commits' ? { digest, ...message } : message)) : undefined;
       if (text !== undefined) peer.socket.onmessage?.({ data: text });
     });
   }
 
-  /** Process a push once. Returns the response; undefined: its commit is the response. */
-  private take(push: Message): object | undefined {
+  /** Process a push once. Returns the answer, or undefined if the commit is the answer. */
+  private process(push: Message): object | undefined {
     const id = push.id as unknown as MutationId;
-    const known = this.outcomes.get(String(id));
-    const code = known === undefined ? this.rejectionOf(push) : known.code;
-    const { version } = known ?? this;
+    const recorded = this.outcomes.get(String(id));
+    const code = recorded === undefined ? this.rejectionOf(push) : recorded.code;
+    const { version } = recorded ?? this;
     if (code !== undefined) {
       if (!['unavailable', 'out_of_order', 'foreign_client'].includes(code)) this.record(id, { version, code });
       return { type: 'rejected', id, version, code, message: `rejected: ${code}`, errors: this.errors };
     }
-    if (known !== undefined) return { type: 'no_op', id, version };
+    if (recorded !== undefined) return { type: 'no_op', id, version };
     const counter = this.counters.get(id[0]) ?? 0;
     if (id[1] <= counter) return this.reject(id, 'expired_id');
     if (id[1] > Math.max(counter, push.acked as number) + 1) return { type: 'rejected', id, version, code: 'out_of_order', message: `expected counter ${counter + 1}`, errors: [] };
@@ -200,10 +200,10 @@ export class FakeServer {
   private run(push: Message, id: MutationId): object | undefined {
     const before = this.version;
     const operations = ((push.changes ?? []) as Json[]).map((change) => operationOf(change as Json[]));
-    const missing = push.missing === 'skip' ? operations.filter((operation) => operation[0] === 'u' && !this.row(operation)) : [];
+    const missing = push.missing === 'skip' ? operations.filter((operation) => operation[0] === 'u' && !this.readRow(operation)) : [];
     try {
-      if (!((push.expect ?? []) as Json[][]).every((item) => this.holds(item))) return this.reject(id, 'conflict');
-      this.decide(operations.filter((operation) => !missing.includes(operation)), {
+      if (!((push.expect ?? []) as Json[][]).every((item) => this.isMet(item))) return this.reject(id, 'conflict');
+      this.applyAndCommit(operations.filter((operation) => !missing.includes(operation)), {
         id, by: 'ben', ...(missing.length === 0 ? {} : { skipped: missing.map(([, table, key]) => [table, key]) }), ...(push.tag === undefined ? {} : { tag: push.tag as string }),
       });
     } catch (error) {
@@ -223,21 +223,21 @@ export class FakeServer {
     this.counters.set(id[0], Math.max(id[1], this.counters.get(id[0]) ?? 0));
   }
 
-  private row([, table, key]: readonly [string, string, Key, ...unknown[]]): Row | undefined {
+  private readRow([, table, key]: readonly [string, string, Key, ...unknown[]]): Row | undefined {
     return readRow(this.db, this.core.tables.get(table)!, key);
   }
 
-  private holds([kind, table, key, cells]: Json[]): boolean {
+  private isMet([kind, table, key, cells]: Json[]): boolean {
     if (kind === 'since') return !this.history.some(({ v, changes }) => v > (cells as number) && changes.some((change) => change[1] === table && keyText(change[2]) === JSON.stringify(key)));
     if (kind !== '=') throw new Error(`the fake server does not support the expectation ${String(kind)}`);
-    const [, name, place, wanted] = decodeChange(['i', table, key, cells]) as ['i', string, Key, Row];
-    const found = this.row(['=', name, place]);
-    return found !== undefined && Object.keys(wanted).every((column) => sameCell(found[column] ?? null, wanted[column] ?? null));
+    const [, name, rowKey, expected] = decodeChange(['i', table, key, cells]) as ['i', string, Key, Row];
+    const found = this.readRow(['=', name, rowKey]);
+    return found !== undefined && Object.keys(expected).every((column) => sameCell(found[column] ?? null, expected[column] ?? null));
   }
 
-  private decide(operations: Operation[], more: Partial<ServerCommit>): void {
+  private applyAndCommit(operations: Operation[], overrides: Partial<ServerCommit>): void {
     const { changes } = this.core.edit((writer) => writer.applyAll(operations));
-    if (changes.length > 0) this.append(changes, more);
+    if (changes.length > 0) this.append(changes, overrides);
     else this.core.receive([]);
   }
 
@@ -249,14 +249,14 @@ export class FakeServer {
     if (path === '/v1/me') return new Response(this.rights['sharelite-rights']);
     if (path === '/v1/projects' && init.method === 'GET')
       return Response.json({ projects: [{ id: this.project, name: 'My scene' }].filter(({ name }) => name.toLowerCase() === searchParams.get('name')?.toLowerCase()) });
-    if (path === `/v1/projects/${this.project}/mutations`) return this.mutations(JSON.parse(init.body as string) as Message);
+    if (path === `/v1/projects/${this.project}/mutations`) return this.postMutation(JSON.parse(init.body as string) as Message);
     return Response.json({ error: { code: 'not_found', message: `there is nothing at ${path}`, errors: [] } }, { status: 404 });
   }
 
-  private mutations(push: Message): Response {
+  private postMutation(push: Message): Response {
     this.pushes.push(push);
-    const rejection = this.take(push) as { type: string; code: string; message: string } | undefined;
-    this.announce();
+    const rejection = this.process(push) as { type: string; code: string; message: string } | undefined;
+    this.flush();
     if (rejection?.type === 'rejected') return Response.json({ error: { code: rejection.code, message: rejection.message, errors: [] }, version: this.version }, { status: 422 });
     return Response.json({ version: this.version });
   }

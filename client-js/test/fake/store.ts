@@ -2,9 +2,9 @@
 import { openStoreOn } from '../../src/store/open-store.js';
 import type { OpenOptions, Store } from '../../src/api.js';
 import { PROJECT, type FakeServer } from './server.js';
-import { turn } from './world.js';
+import { nextTask } from './platform.js';
 
-export async function storeOn(server: FakeServer, options: Partial<OpenOptions> = {}): Promise<Store> {
+export async function connectStore(server: FakeServer, options: Partial<OpenOptions> = {}): Promise<Store> {
   const engine = server.engine.name;
   const store = await openStoreOn({ url: 'http://fake', project: PROJECT, engine, ...options }, server.platform);
   await settled();
@@ -13,5 +13,5 @@ export async function storeOn(server: FakeServer, options: Partial<OpenOptions> 
 
 /** Resolves when all messages in flight have arrived. */
 export async function settled(): Promise<void> {
-  for (let i = 0; i < 6; i++) await turn();
+  for (let i = 0; i < 6; i++) await nextTask();
 }

@@ -8,13 +8,13 @@ import { FakeDevice } from './device.js';
 import { FakeServer, PROJECT } from './server.js';
 import { settled } from './store.js';
 
-const FILE = `GET /v1/projects/${PROJECT}/db`;
+const DOWNLOAD_REQUEST = `GET /v1/projects/${PROJECT}/db`;
 
 /** `kill` closes the store first, `crash` does not. `freeze` stops the window without closing its files and sockets. */
 export interface Window { store: Store; kill(): Promise<void>; crash(): void; freeze(): void; resume(): void }
 
 /** A server, and a user's device with any number of windows. */
-export class Setting {
+export class DeviceScenario {
   readonly server = new FakeServer(ENGINES[0]!, SCENE);
   readonly device = new FakeDevice(this.server.clock.timers);
 
@@ -25,7 +25,7 @@ export class Setting {
   async open(options: Partial<OpenOptions> = {}): Promise<Window> {
     const { kill, freeze, resume, ...window } = this.device.window(this.server.platform.socket);
     const store = await openStoreOn({ url: 'http://fake', project: PROJECT, device: { user: 'ben' }, ...options }, { ...this.server.platform, ...window });
-    await this.rest();
+    await this.settle();
     return {
       store,
       freeze,
@@ -34,7 +34,7 @@ export class Setting {
       kill: async () => {
         store.close();
         kill();
-        await this.rest();
+        await this.settle();
       },
     };
   }
@@ -47,28 +47,28 @@ export class Setting {
   async delete(copy: DeviceCopy): Promise<unknown> {
     const deleting = copy.delete().catch((error: unknown) => error);
     for (let i = 0; i < 30; i++) {
-      await this.rest();
+      await this.settle();
       await this.server.clock.advance(100);
     }
     return deleting;
   }
 
-  async rest(): Promise<void> {
+  async settle(): Promise<void> {
     for (let i = 0; i < 5; i++) await settled();
   }
 
   async goOffline(): Promise<void> {
     this.server.reachable = false;
-    await this.server.drop();
+    await this.server.disconnectAll();
   }
 
   async goOnline(): Promise<void> {
     this.server.reachable = true;
     await this.server.clock.advance(60_000);
-    await this.rest();
+    await this.settle();
   }
 
   get downloads(): number {
-    return this.server.requests.filter((request) => request === FILE).length;
+    return this.server.requests.filter((request) => request === DOWNLOAD_REQUEST).length;
   }
 }

@@ -66,21 +66,21 @@ function inverse(change: Change): Change {
 }
 
 /** Introduces a bug into the capture SQL. */
-type Mistake = (db: Db) => Db;
+type Bug = (db: Db) => Db;
 
-function rewriting(rewrite: (sql: string) => string): Mistake {
+function rewriteSql(rewrite: (sql: string) => string): Bug {
   return (db) => Object.assign(Object.create(db) as Db, { exec: (sql: string) => db.exec(rewrite(sql)) });
 }
 
 /** One round. Returns false if the changes do not reproduce the rows. */
-function replays(engine: Engine, seed: number, mistake: Mistake = (db) => db): boolean {
+function replays(engine: Engine, seed: number, bug: Bug = (db) => db): boolean {
   const random = new Random(seed);
   const db = engine.open();
   for (const sql of SCHEMA) db.exec(sql);
   for (let i = 0; i < 40; i++) attempt(db, statement(random));
   const before = new Uint8Array(db.export());
   const tables = readTables(db);
-  const capture = new Capture(mistake(db), tables.values());
+  const capture = new Capture(bug(db), tables.values());
   capture.install();
   const changes: Change[] = [];
   for (let i = 0; i < 60; i++) {
@@ -88,9 +88,9 @@ function replays(engine: Engine, seed: number, mistake: Mistake = (db) => db): b
     changes.push(...capture.drain());
   }
   const after = new Uint8Array(db.export());
-  const agreed = leadsTo(engine, before, changes, after) && leadsTo(engine, after, changes.map(inverse).reverse(), before);
+  const matches = replayMatches(engine, before, changes, after) && replayMatches(engine, after, changes.map(inverse).reverse(), before);
   db.close();
-  return agreed;
+  return matches;
 }
 
 function attempt(db: Db, sql: string): void {
@@ -101,19 +101,19 @@ function attempt(db: Db, sql: string): void {
   }
 }
 
-function leadsTo(engine: Engine, from: Uint8Array, changes: readonly Change[], to: Uint8Array): boolean {
-  const [db, wanted] = [engine.open(from), engine.open(to)];
+function replayMatches(engine: Engine, from: Uint8Array, changes: readonly Change[], to: Uint8Array): boolean {
+  const [db, expected] = [engine.open(from), engine.open(to)];
   try {
     db.all('PRAGMA foreign_keys=OFF');
     const tables = readTables(db);
     applyConfirmed(db, tables, 1, changes);
-    return dump(db, tables.keys()) === dump(wanted, tables.keys());
+    return dump(db, tables.keys()) === dump(expected, tables.keys());
   } catch (error) {
     if (error instanceof Diverged) return false;
     throw error;
   } finally {
     db.close();
-    wanted.close();
+    expected.close();
   }
 }
 
@@ -121,10 +121,10 @@ const ROUNDS = Number(process.env['FUZZ_ROUNDS'] ?? 40);
 const SEEDS = Array.from({ length: ROUNDS }, (_, i) => i + 1);
 const KEYS: Record<string, string> = { a: 'id', b: 'p, q', c: 'p, q', s: 'id', child: 'id', leaf: 'id' };
 
-const MISTAKES: [string, Mistake][] = [
-  ['no COLLATE BINARY', rewriting((sql) => sql.replaceAll(' COLLATE BINARY', ''))],
-  ['no typeof', rewriting((sql) => sql.replace(/ OR typeof\([^)]*\)<>typeof\([^)]*\)/g, ''))],
-  ['UPDATE OF the key', rewriting((sql) => sql.replace(/AFTER UPDATE ON main\."(\w+)"/g, (_, t: string) => `AFTER UPDATE OF ${KEYS[t]!} ON main."${t}"`))],
+const BUGS: [string, Bug][] = [
+  ['no COLLATE BINARY', rewriteSql((sql) => sql.replaceAll(' COLLATE BINARY', ''))],
+  ['no typeof', rewriteSql((sql) => sql.replace(/ OR typeof\([^)]*\)<>typeof\([^)]*\)/g, ''))],
+  ['UPDATE OF the key', rewriteSql((sql) => sql.replace(/AFTER UPDATE ON main\."(\w+)"/g, (_, t: string) => `AFTER UPDATE OF ${KEYS[t]!} ON main."${t}"`))],
   ['recursive_triggers off', (db) => (db.all('PRAGMA recursive_triggers=OFF'), db)],
 ];
 
@@ -133,7 +133,7 @@ describe.each(ENGINES)('the capture on $name', (engine) => {
     expect(SEEDS.filter((seed) => !replays(engine, seed))).toEqual([]);
   });
 
-  it.each(MISTAKES)('the replay test detects the bug: %s (S14)', (_, mistake) => {
-    expect(SEEDS.some((seed) => !replays(engine, seed, mistake))).toBe(true);
+  it.each(BUGS)('the replay test detects the bug: %s (S14)', (_, bug) => {
+    expect(SEEDS.some((seed) => !replays(engine, seed, bug))).toBe(true);
   });
 });

@@ -13,7 +13,7 @@ export class Client {
   /** Unacknowledged pushes, in order. */
   queue: Push[] = [];
   private counter = 0;
-  private heard = 0;
+  private answersReceived = 0;
 
   constructor(
     readonly name: string,
@@ -25,7 +25,7 @@ export class Client {
   }
 
   edit(fn: (writer: Writer) => void, missing: 'reject' | 'skip'): void {
-    this.checked(() => {
+    this.runChecked(() => {
       const edited = this.core.edit(fn);
       this.push(edited.changes, missing);
       return edited.touched;
@@ -37,16 +37,16 @@ export class Client {
   }
 
   editDraft(draft: number, fn: (writer: Writer) => void): void {
-    this.checked(() => this.core.editDraft(draft, fn).touched);
+    this.runChecked(() => this.core.editDraft(draft, fn).touched);
   }
 
   cancelDraft(draft: number): void {
     this.drafts.splice(this.drafts.indexOf(draft), 1);
-    this.checked(() => this.core.cancelDraft(draft).touched);
+    this.runChecked(() => this.core.cancelDraft(draft).touched);
   }
 
   saveDraft(draft: number): void {
-    this.checked(() => {
+    this.runChecked(() => {
       const edited = this.core.saveDraft(draft);
       this.drafts.splice(this.drafts.indexOf(draft), 1);
       this.push(edited.changes, 'skip');
@@ -56,17 +56,17 @@ export class Client {
 
   /** Sends some of the unacknowledged pushes, oldest first; often a second time. */
   send(server: Server, count: number): void {
-    this.queue.slice(0, count).forEach((push) => server.take(push));
+    this.queue.slice(0, count).forEach((push) => server.process(push));
   }
 
   /** Receives some more versions, with repetitions, and the responses up to there. */
-  hear(server: Server, count: number, again: number): void {
+  receive(server: Server, count: number, repeats: number): void {
     const upTo = Math.min(this.core.version + count, server.version);
-    const commits = server.commits.slice(Math.max(0, this.core.version - 1 - again), upTo - 1);
-    const answers = server.answers.slice(this.heard).filter((answer) => answer.version <= upTo);
-    this.heard += answers.length;
+    const commits = server.commits.slice(Math.max(0, this.core.version - 1 - repeats), upTo - 1);
+    const answers = server.answers.slice(this.answersReceived).filter((answer) => answer.version <= upTo);
+    this.answersReceived += answers.length;
     const mine = answers.filter((answer) => answer.id[0] === this.name).map((answer) => answer.id);
-    this.checked(() => this.core.receive(commits, mine).touched);
+    this.runChecked(() => this.core.receive(commits, mine).touched);
     const open = new Set(this.core.pending.map(String));
     this.queue = this.queue.filter((push) => open.has(String(push.id)));
   }
@@ -79,7 +79,7 @@ export class Client {
   }
 
   /** Every visible change must be reported as touched; a step that fails must change nothing. */
-  private checked(step: () => Touched): void {
+  private runChecked(step: () => Touched): void {
     const before = this.cells();
     let touched: Touched = new Map();
     try {
@@ -88,8 +88,8 @@ export class Client {
       if (!(error instanceof CannotApply)) throw error;
     }
     const after = this.cells();
-    for (const place of new Set([...before.keys(), ...after.keys()])) {
-      if (before.get(place) !== after.get(place) && !names(touched, place)) throw new Error(`${place} changed in silence`);
+    for (const cell of new Set([...before.keys(), ...after.keys()])) {
+      if (before.get(cell) !== after.get(cell) && !isTouched(touched, cell)) throw new Error(`${cell} changed without being reported as touched`);
     }
   }
 
@@ -105,8 +105,8 @@ export class Client {
   }
 }
 
-function names(touched: Touched, place: string): boolean {
-  const [table, key, column] = JSON.parse(place) as [string, string, string];
+function isTouched(touched: Touched, cell: string): boolean {
+  const [table, key, column] = JSON.parse(cell) as [string, string, string];
   const columns = touched.get(table)?.get(key);
   return columns === 'row' || columns?.has(column) === true;
 }

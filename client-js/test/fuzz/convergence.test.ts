@@ -5,21 +5,21 @@ import { rowDigest } from '../../src/core/digest.js';
 import { StoreError } from '../../src/errors.js';
 import { openStoreOn } from '../../src/store/open-store.js';
 import { ENGINES } from '../engines.js';
-import { Network } from './flaky.js';
+import { FlakyNetwork } from './flaky-network.js';
 import { edit, fill, NOTES } from './notes.js';
 import { Random } from './random.js';
-import { RunningServer } from './running.js';
+import { ServerProcess } from './server-process.js';
 
 const ROUNDS = Number(process.env['FUZZ_ROUNDS'] ?? 3);
 const STEPS = 250;
 /** The steps at which the server is killed and restarted. */
-const KILLED = 120;
-const BACK = 130;
+const KILL_STEP = 120;
+const RESTART_STEP = 130;
 const ENGINE_NAMES = ['sqlite-wasm', 'sqljs'] as const;
 
-const server = new RunningServer();
+const server = new ServerProcess();
 beforeAll(() => server.start());
-afterAll(() => server.end());
+afterAll(() => server.stop());
 
 interface Member {
   store: Store;
@@ -36,13 +36,13 @@ function attempt(action: () => void): void {
 }
 
 function step({ store, drafts }: Member, random: Random): void {
-  const dice = random.below(20);
+  const action = random.below(20);
   const draft = drafts[random.below(Math.max(1, drafts.length))];
-  if (dice < 12) attempt(() => void store.transact((t) => edit(t, random), { missing: random.pick(['reject', 'skip']) }));
-  else if (dice < 13 && drafts.length < 3) drafts.push(store.draft());
-  else if (draft !== undefined && dice < 17) attempt(() => draft.transact((t) => edit(t, random)));
-  else if (draft !== undefined && dice < 18) attempt(() => void draft.save({ missing: 'skip' }));
-  else if (draft !== undefined && dice < 19) draft.cancel();
+  if (action < 12) attempt(() => void store.transact((t) => edit(t, random), { missing: random.pick(['reject', 'skip']) }));
+  else if (action < 13 && drafts.length < 3) drafts.push(store.draft());
+  else if (draft !== undefined && action < 17) attempt(() => draft.transact((t) => edit(t, random)));
+  else if (draft !== undefined && action < 18) attempt(() => void draft.save({ missing: 'skip' }));
+  else if (draft !== undefined && action < 19) draft.cancel();
   drafts.splice(0, drafts.length, ...drafts.filter((one) => one.open));
 }
 
@@ -64,8 +64,8 @@ function until(store: Store, holds: () => boolean): Promise<void> {
   });
 }
 
-async function play(seed: number): Promise<{ members: Member[]; network: Network; project: string; rejected: number }> {
-  const network = new Network(new Random(seed));
+async function play(seed: number): Promise<{ members: Member[]; network: FlakyNetwork; project: string; rejected: number }> {
+  const network = new FlakyNetwork(new Random(seed));
   const random = new Random(seed + 1000);
   const project = await server.create(`fuzz ${seed}`, NOTES);
   const stores = await Promise.all([0, 1, 2].map((i) => openStoreOn({ url: server.url, project, engine: ENGINE_NAMES[i % 2]! }, network.platform)));
@@ -76,8 +76,8 @@ async function play(seed: number): Promise<{ members: Member[]; network: Network
   // Concurrently, so that only one of them is accepted.
   for (const store of stores) store.transact((t) => void t.insert('note', { id: 'same' }));
   for (let i = 0; i < STEPS; i++) {
-    if (i === KILLED) await server.kill();
-    if (i === BACK) {
+    if (i === KILL_STEP) await server.kill();
+    if (i === RESTART_STEP) {
       await server.start();
       network.wake();
     }
@@ -91,32 +91,32 @@ async function play(seed: number): Promise<{ members: Member[]; network: Network
   return { members, network, project, rejected };
 }
 
-function digestOf(file: Uint8Array): { rows: string; said: unknown; version: unknown } {
+function digestOf(file: Uint8Array): { rows: string; storedDigest: unknown; version: unknown } {
   const db = ENGINES[0]!.open(file);
-  const [version, said] = db.get("SELECT hex(version), lower(hex(row_digest)) FROM _sharelite WHERE id=1")!;
+  const [version, storedDigest] = db.get("SELECT hex(version), lower(hex(row_digest)) FROM _sharelite WHERE id=1")!;
   const rows = rowDigest(db);
   db.close();
-  return { rows, said, version };
+  return { rows, storedDigest, version };
 }
 
 it(`every store has the server rows after ${ROUNDS} rounds of ${STEPS} steps with network failures and a killed server (S18)`, async () => {
   const totals = { commits: 0, lost: 0, twice: 0, swapped: 0, rejected: 0 };
   for (let seed = 1; seed <= ROUNDS; seed++) {
     const { members, network, project, rejected } = await play(seed);
-    const wanted = digestOf(await server.file(project));
-    expect(wanted.said, `seed ${seed}: the server's own digest`).toBe(wanted.rows);
-    const version = Number.parseInt(String(wanted.version), 16);
+    const expected = digestOf(await server.download(project));
+    expect(expected.storedDigest, `seed ${seed}: the server's own digest`).toBe(expected.rows);
+    const version = Number.parseInt(String(expected.version), 16);
     for (const { store } of members) {
       await until(store, () => store.status.version === version);
-      expect(digestOf(await store.export()).rows, `seed ${seed}`).toBe(wanted.rows);
+      expect(digestOf(await store.export()).rows, `seed ${seed}`).toBe(expected.rows);
       expect(store.status.error).toBe(undefined);
       store.close();
     }
     // A reload would hide the divergence that this test looks for.
-    expect(network.files, `seed ${seed}: files loaded`).toBe(members.length);
+    expect(network.downloads, `seed ${seed}: files loaded`).toBe(members.length);
     totals.commits += version;
     totals.rejected += rejected;
-    for (const what of ['lost', 'twice', 'swapped'] as const) totals[what] += network.did[what];
+    for (const what of ['lost', 'twice', 'swapped'] as const) totals[what] += network.stats[what];
   }
   console.info(JSON.stringify(totals));
   // The run must have exercised the faults.

@@ -4,7 +4,7 @@ import { expect, it } from 'vitest';
 import { rowDigest } from '../../src/core/digest.js';
 import type { Operation, Writer } from '../../src/core/core-types.js';
 import { ENGINES } from '../engines.js';
-import { dump, IMMEDIATE, projectFile, TABLES } from '../project.js';
+import { dump, TABLES_WITH_IMMEDIATE_KEYS, projectFile, TABLES } from '../project.js';
 import { Client } from './client.js';
 import { Server } from './server.js';
 
@@ -13,7 +13,7 @@ const SEED = [
   `INSERT INTO "node.points" VALUES('a', 'p', 'V', 1), ('b', 'p', 'V', 2)`,
   "INSERT INTO link VALUES(1, 'a', 0.5), (2, 'b', 0.5)",
 ];
-const FILES = [TABLES, IMMEDIATE].map((tables) => projectFile(ENGINES[0]!, SEED, tables));
+const FILES = [TABLES, TABLES_WITH_IMMEDIATE_KEYS].map((tables) => projectFile(ENGINES[0]!, SEED, tables));
 
 const node = fc.constantFrom('a', 'b', 'c', 'd', 'e');
 const point = fc.constantFrom('p', 'q');
@@ -48,22 +48,22 @@ const write: fc.Arbitrary<(writer: Writer) => void> = fc.oneof(
   { weight: 1, arbitrary: fc.constantFrom(...SQL).map((sql) => (writer: Writer) => void writer.sql(sql)) },
 );
 
-const which = fc.nat({ max: 3 });
+const clientIndex = fc.nat({ max: 3 });
 const few = fc.integer({ min: 1, max: 4 });
 
 function inDraft(action: (client: Client, draft: number) => void): fc.Arbitrary<Step> {
-  return fc.tuple(which, fc.nat()).map(([who, n]) => (clients) => {
-    const client = clients[who]!;
+  return fc.tuple(clientIndex, fc.nat()).map(([index, n]) => (clients) => {
+    const client = clients[index]!;
     const draft = client.drafts[n % Math.max(1, client.drafts.length)];
     if (draft !== undefined) action(client, draft);
   });
 }
 
 const step: fc.Arbitrary<Step> = fc.oneof(
-  { weight: 6, arbitrary: fc.tuple(which, write, fc.constantFrom<'reject' | 'skip'>('reject', 'skip')).map(([who, fn, missing]) => (clients: readonly Client[]) => clients[who]!.edit(fn, missing)) },
-  { weight: 6, arbitrary: fc.tuple(which, few).map(([who, count]): Step => (clients, server) => clients[who]!.send(server, count)) },
-  { weight: 6, arbitrary: fc.tuple(which, few, fc.nat({ max: 3 })).map(([who, count, again]): Step => (clients, server) => clients[who]!.hear(server, count, again)) },
-  { weight: 1, arbitrary: which.map((who): Step => (clients) => clients[who]!.openDraft()) },
+  { weight: 6, arbitrary: fc.tuple(clientIndex, write, fc.constantFrom<'reject' | 'skip'>('reject', 'skip')).map(([index, fn, missing]) => (clients: readonly Client[]) => clients[index]!.edit(fn, missing)) },
+  { weight: 6, arbitrary: fc.tuple(clientIndex, few).map(([index, count]): Step => (clients, server) => clients[index]!.send(server, count)) },
+  { weight: 6, arbitrary: fc.tuple(clientIndex, few, fc.nat({ max: 3 })).map(([index, count, repeats]): Step => (clients, server) => clients[index]!.receive(server, count, repeats)) },
+  { weight: 1, arbitrary: clientIndex.map((index): Step => (clients) => clients[index]!.openDraft()) },
   { weight: 4, arbitrary: write.chain((fn) => inDraft((client, draft) => client.editDraft(draft, fn))) },
   { weight: 1, arbitrary: inDraft((client, draft) => client.cancelDraft(draft)) },
   { weight: 1, arbitrary: inDraft((client, draft) => client.saveDraft(draft)) },
@@ -72,10 +72,10 @@ const step: fc.Arbitrary<Step> = fc.oneof(
 function play(steps: readonly Step[], file: Uint8Array): { clients: Client[]; server: Server } {
   const clients = Array.from({ length: 4 }, (_, i) => new Client(`c${i}`, ENGINES[i % ENGINES.length]!, file));
   const server = new Server(ENGINES[0]!.open(file));
-  for (const take of steps) take(clients, server);
+  for (const runStep of steps) runStep(clients, server);
   for (const client of clients) for (const draft of [...client.drafts]) client.cancelDraft(draft);
   for (const client of clients) client.send(server, Infinity);
-  for (const client of clients) client.hear(server, Infinity, 0);
+  for (const client of clients) client.receive(server, Infinity, 0);
   return { clients, server };
 }
 
@@ -93,7 +93,7 @@ it('a row that a draft inserted again stays unchanged if an edit below it fails 
   bob!.editDraft(draft, (writer) => writer.applyAll([['u', 'node', ['c'], { x: 41, name: 'x' }]]));
   ann!.edit((writer) => writer.applyAll([['d', 'node', ['c']]]), 'reject');
   ann!.send(server, 1);
-  bob!.hear(server, 1, 0);
+  bob!.receive(server, 1, 0);
   bob!.editDraft(draft, (writer) => writer.applyAll([['i', 'node', ['c'], { x: 14 }]]));
   bob!.edit((writer) => writer.applyAll([['u', 'node', ['e'], { x: 1 }]]), 'reject');
   expect(bob!.db.all("SELECT x, name FROM node WHERE id = 'c'")).toEqual([[14, null]]);
@@ -106,17 +106,17 @@ it(`all stores converge to the server rows in ${RUNS} runs of up to 120 steps (S
   const totals = { commits: 0, rejected: 0 };
   fc.assert(
     fc.property(fc.array(step, { maxLength: 120, size: 'max' }), fc.constantFrom(...FILES), (steps, file) => {
-      const played = play(steps, file);
-      const { clients, server } = played;
-      const wanted = dump(server.db, server.tables.keys());
+      const result = play(steps, file);
+      const { clients, server } = result;
+      const expected = dump(server.db, server.tables.keys());
       for (const client of clients) {
         expect(client.queue).toEqual([]);
-        expect(dump(client.db, server.tables.keys())).toBe(wanted);
+        expect(dump(client.db, server.tables.keys())).toBe(expected);
         expect(rowDigest(client.db)).toBe(rowDigest(server.db));
       }
       totals.commits += server.commits.length;
       totals.rejected += server.rejected;
-      close(played);
+      close(result);
     }),
     { numRuns: RUNS },
   );
@@ -133,7 +133,7 @@ it('cancelling a draft restores the rows exactly, regardless of commits below it
       for (const fn of writes) one.editDraft(one.drafts[0]!, fn);
       for (const other of others) two.edit((writer) => writer.apply(other), 'reject');
       two.send(server, Infinity);
-      one.hear(server, Infinity, 0);
+      one.receive(server, Infinity, 0);
       one.cancelDraft(one.drafts[0]!);
       expect(dump(one.db, server.tables.keys())).toBe(dump(server.db, server.tables.keys()));
       close({ clients: [one, two], server });

@@ -1,7 +1,7 @@
 /** A model of three users: histories of drafts, undo, rejections, reconnects and a contract upgrade. */
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
-import { differs, moved, overwritten, play, step } from './editors.js';
+import { findDivergence, checkUndoRedo, findOverwrite, play, step } from './editors.js';
 
 const HISTORIES = Number(process.env['FUZZ_HISTORIES'] ?? 40);
 // Fixed seeds in normal runs; the long run tries new ones.
@@ -11,17 +11,17 @@ it(`stores converge and undo keeps its rules in ${HISTORIES} histories of up to 
   const totals: Record<string, number> = {};
   await fc.assert(
     fc.asyncProperty(fc.array(step, { minLength: 20, maxLength: 120, size: 'max' }), async (steps) => {
-      const world = await play(steps);
+      const scenario = await play(steps);
       try {
-        expect(await differs(world)).toBe(undefined);
-        expect(overwritten(world, world.server.history)).toBe(undefined);
-        expect(await moved(world)).toBe(undefined);
-        expect(await differs(world)).toBe(undefined);
-        expect(overwritten(world, world.server.history)).toBe(undefined);
+        expect(await findDivergence(scenario)).toBe(undefined);
+        expect(findOverwrite(scenario, scenario.server.history)).toBe(undefined);
+        expect(await checkUndoRedo(scenario)).toBe(undefined);
+        expect(await findDivergence(scenario)).toBe(undefined);
+        expect(findOverwrite(scenario, scenario.server.history)).toBe(undefined);
       } finally {
-        world.close();
+        scenario.close();
       }
-      for (const [what, times] of Object.entries(world.did)) totals[what] = (totals[what] ?? 0) + times;
+      for (const [what, times] of Object.entries(scenario.stats)) totals[what] = (totals[what] ?? 0) + times;
     }),
     { numRuns: HISTORIES, seed: Number(SEED) },
   );

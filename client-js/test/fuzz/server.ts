@@ -36,7 +36,7 @@ export class Server {
   }
 
   /** A repeated push has no effect: its response is already on the way. */
-  take({ id, operations, missing }: Push): void {
+  process({ id, operations, missing }: Push): void {
     const name = id.join();
     if (this.answered.has(name)) return;
     this.answered.add(name);
@@ -51,12 +51,12 @@ export class Server {
     this.db.all('PRAGMA defer_foreign_keys=ON');
     const failed = new Operations(this.db, this.tables).applyAll(operations, missing).length > 0;
     const changes = this.capture.drain();
-    const bad = failed || this.breaksTheRules();
-    this.db.run(bad ? 'ROLLBACK' : 'COMMIT');
-    return bad ? undefined : changes;
+    const isRejected = failed || this.violatesConstraints();
+    this.db.run(isRejected ? 'ROLLBACK' : 'COMMIT');
+    return isRejected ? undefined : changes;
   }
 
-  private breaksTheRules(): boolean {
+  private violatesConstraints(): boolean {
     return this.db.all('PRAGMA foreign_key_check').length > 0 || this.db.get('SELECT 1 FROM node WHERE x > 100') !== undefined;
   }
 }

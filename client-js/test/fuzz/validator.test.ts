@@ -32,22 +32,22 @@ const { schema } = fc.letrec<{ schema: unknown; object: unknown }>((tie) => {
       required: fc.uniqueArray(name, { maxLength: 2 }), dependentRequired: fc.dictionary(fc.constantFrom('a', 'b'), fc.uniqueArray(name, { maxLength: 2 }), { maxKeys: 1 }),
       dependentSchemas: named, properties: named, patternProperties: fc.dictionary(fc.constantFrom('^a', 'b'), inner, { maxKeys: 1 }),
       additionalProperties: inner, propertyNames: inner, items: inner, prefixItems: some, allOf: some, anyOf: some, oneOf: some, not: inner, if: inner, then: inner, else: inner,
-    }, { requiredKeys: [] }).map((made) => Object.fromEntries(Object.entries(made).filter((_, at, all) => all.length < 4 || at % 3 === 0))),
+    }, { requiredKeys: [] }).map((keywords) => Object.fromEntries(Object.entries(keywords).filter((_, at, all) => all.length < 4 || at % 3 === 0))),
   };
 });
 
 it(`validates ${RUNS} random values by random schemas like another validator (S42)`, () => {
-  let wrong = 0;
+  let invalid = 0;
   fc.assert(
-    fc.property(schema, fc.oneof(scalar, value), (given, what) => {
-      const document = { $defs: { shared: { type: ['string', 'object'], maxLength: 2 } }, allOf: [given] };
-      const valid = new Validator(document as CfSchema, '2020-12', true).validate(what).valid;
+    fc.property(schema, fc.oneof(scalar, value), (generated, instance) => {
+      const document = { $defs: { shared: { type: ['string', 'object'], maxLength: 2 } }, allOf: [generated] };
+      const valid = new Validator(document as CfSchema, '2020-12', true).validate(instance).valid;
       const validator = new SchemaValidator(new Document(document as Record<string, unknown>));
-      expect(validator.errors(document as never, what as Tree, '/x').length === 0).toBe(valid);
-      expect(validator.holds(document, what)).toBe(valid);
-      if (!valid) wrong++;
+      expect(validator.errors(document as never, instance as Tree, '/x').length === 0).toBe(valid);
+      expect(validator.holds(document, instance)).toBe(valid);
+      if (!valid) invalid++;
     }),
     { numRuns: RUNS },
   );
-  expect(Math.min(wrong, RUNS - wrong)).toBeGreaterThan(RUNS / 20);
+  expect(Math.min(invalid, RUNS - invalid)).toBeGreaterThan(RUNS / 20);
 });

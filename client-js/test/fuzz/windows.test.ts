@@ -1,7 +1,7 @@
 /** One user has several windows on a device. Each edit arrives once and in order, also if windows are killed or frozen. */
 import { expect, it } from 'vitest';
 import type { Store } from '../../src/api.js';
-import { Setting, type Window } from '../fake/windows.js';
+import { DeviceScenario, type Window } from '../fake/windows.js';
 import { Random } from './random.js';
 
 const LONG = process.env['SHARELITE_LONG'] !== undefined;
@@ -11,51 +11,51 @@ const SEED = Number(process.env['FUZZ_SEED'] ?? (LONG ? Date.now() : 1));
 const STEPS = 40;
 
 class User {
-  readonly here = new Setting();
+  readonly env = new DeviceScenario();
   readonly windows: Window[] = [];
   private readonly frozen: Window[] = [];
   /** The edits of the user, in order. */
-  readonly made: number[] = [];
+  readonly edits: number[] = [];
   private offline = false;
 
   constructor(private readonly random: Random) {}
 
   async act(): Promise<void> {
-    const { random, here, windows } = this;
+    const { random, env, windows } = this;
     const action = random.below(100);
     if (windows.length === 0 || (action < 10 && windows.length < 4)) return this.open();
     const at = random.below(windows.length);
-    // Edits that are only in the memory of the last window end with it.
+    // Closing the last window would lose the edits that exist only in its memory.
     if (action < 22 && windows.length === 1 && windows[0]!.store.status.kept === 'memory') return;
     if (action < 14) await windows.splice(at, 1)[0]!.kill();
     else if (action < 18) windows.splice(at, 1)[0]!.crash();
     else if (action < 22) this.move(windows, at, this.frozen).freeze();
-    else if (action < 28) await this.switchNetwork();
-    else if (action < 32) here.server.commit([['u', 'annotation', ['a1'], { note: 'long'.repeat(150_000) + this.made.length }]]);
-    else if (action < 36) here.server.rejectionOf = () => (random.chance(0.3) ? random.pick(['unavailable', 'invalid']) : undefined);
-    else if (action < 46) await here.server.clock.advance(random.below(8_000));
-    else if (action < 52) here.device.space = here.device.space === Infinity ? here.device.used : Infinity;
-    else if (action < 54) await here.delete(await here.copy());
+    else if (action < 28) await this.toggleNetwork();
+    else if (action < 32) env.server.commit([['u', 'annotation', ['a1'], { note: 'long'.repeat(150_000) + this.edits.length }]]);
+    else if (action < 36) env.server.rejectionOf = () => (random.chance(0.3) ? random.pick(['unavailable', 'invalid']) : undefined);
+    else if (action < 46) await env.server.clock.advance(random.below(8_000));
+    else if (action < 52) env.device.capacity = env.device.capacity === Infinity ? env.device.used : Infinity;
+    else if (action < 54) await env.delete(await env.copy());
     else if (action < 58 && this.frozen.length > 0) this.move(this.frozen, 0, windows).resume();
     else if (action < 64 && windows.length < 4) await this.open();
     else this.edit(windows[at]!.store);
-    // A user needs longer than a message for the way to another window.
-    await here.rest();
+    // A message reaches another window sooner than the user can switch to it.
+    await env.settle();
   }
 
-  async calm(): Promise<Store> {
-    const { here } = this;
-    here.server.rejectionOf = () => undefined;
-    here.device.space = Infinity;
-    if (this.offline) await this.switchNetwork();
-    const { store } = await here.open();
-    for (let i = 0; i < 5; i++) await here.goOnline();
+  async settle(): Promise<Store> {
+    const { env } = this;
+    env.server.rejectionOf = () => undefined;
+    env.device.capacity = Infinity;
+    if (this.offline) await this.toggleNetwork();
+    const { store } = await env.open();
+    for (let i = 0; i < 5; i++) await env.goOnline();
     return store;
   }
 
   /** Fails without a network if the copy was deleted. */
   private async open(): Promise<void> {
-    const window = await this.here.open().catch(() => undefined);
+    const window = await this.env.open().catch(() => undefined);
     if (window !== undefined) this.windows.push(window);
   }
 
@@ -67,35 +67,35 @@ class User {
   /** Returns the number of connections that remain. */
   async resumeAll(): Promise<number> {
     while (this.frozen.length > 0) this.move(this.frozen, 0, this.windows).resume();
-    await this.here.rest();
-    await this.here.goOnline();
-    return this.here.server.connected.length;
+    await this.env.settle();
+    await this.env.goOnline();
+    return this.env.server.connected.length;
   }
 
   private edit(store: Store): void {
-    const x = this.made.length + 1;
-    this.made.push(x);
+    const x = this.edits.length + 1;
+    this.edits.push(x);
     store.transact((t) => {
       t.insert('annotation', { id: `e${x}`, name: 'Made' });
       t.set('annotation/a1/x', x);
     });
   }
 
-  private async switchNetwork(): Promise<void> {
+  private async toggleNetwork(): Promise<void> {
     this.offline = !this.offline;
-    if (this.offline) await this.here.goOffline();
-    else this.here.server.reachable = true;
+    if (this.offline) await this.env.goOffline();
+    else this.env.server.reachable = true;
   }
 }
 
 it.each(Array.from({ length: ROUNDS }, (_, round) => SEED + round))('loses, repeats and reorders no edit with seed %i (S371, S380, S382, S411)', async (seed) => {
   const user = new User(new Random(seed));
   for (let i = 0; i < STEPS; i++) await user.act();
-  const store = await user.calm();
-  const { server } = user.here;
+  const store = await user.settle();
+  const { server } = user.env;
   const accepted = server.history.flatMap(({ changes }) => changes.flatMap(([op, , , now]) => (op === 'u' && 'x' in now ? [now['x'] as number] : [])));
   const rejected = store.rejected.list.map(({ changes }) => changes.find(({ change }) => change === 'updated')!.values['x'] as number);
-  expect([...accepted, ...rejected].sort((a, b) => a - b)).toEqual(user.made);
+  expect([...accepted, ...rejected].sort((a, b) => a - b)).toEqual(user.edits);
   expect(accepted).toEqual(accepted.toSorted((a, b) => a - b));
   expect(await user.resumeAll()).toBe(1);
   for (const one of [store, ...user.windows.map((window) => window.store)]) expect([one.get('annotation/a1/x'), one.status.pending]).toEqual([accepted.at(-1) ?? 0, 0]);

@@ -6,29 +6,29 @@ import { openStoreOn } from '../../src/store/open-store.js';
 import { createUndoManager } from '../../src/undo/undo.js';
 import { ENGINES } from '../engines.js';
 import { contractWith } from '../fuzz/editors.js';
-import { Network } from '../fuzz/flaky.js';
+import { FlakyNetwork } from '../fuzz/flaky-network.js';
 import { Random } from '../fuzz/random.js';
-import { RunningServer } from '../fuzz/running.js';
-import { STEPS, play, until } from './playing.js';
+import { ServerProcess } from '../fuzz/server-process.js';
+import { STEPS, play, until } from './scenario.js';
 
 const ROUNDS = Number(process.env['FUZZ_ROUNDS'] ?? 1);
-const FROM = Number(process.env['FUZZ_FROM'] ?? 1);
-/** Number of histories that run side by side through one crash of the server. */
-const SIDE = 10;
+const FIRST_SEED = Number(process.env['FUZZ_FROM'] ?? 1);
+/** Number of histories that run concurrently and share one crash of the server. */
+const BATCH_SIZE = 10;
 
-const server = new RunningServer();
+const server = new ServerProcess();
 beforeAll(() => server.start());
-afterAll(() => server.end());
+afterAll(() => server.stop());
 
 it(`stores converge on the real server, and undo keeps edits of others, in ${ROUNDS} histories of ${STEPS} steps (S18, U2, U3)`, async () => {
   const total = { undone: 0, lost: 0 };
-  for (let seed = FROM; seed < FROM + ROUNDS; seed += SIDE) {
-    const seeds = Array.from({ length: Math.min(SIDE, FROM + ROUNDS - seed) }, (_, n) => seed + n);
+  for (let seed = FIRST_SEED; seed < FIRST_SEED + ROUNDS; seed += BATCH_SIZE) {
+    const seeds = Array.from({ length: Math.min(BATCH_SIZE, FIRST_SEED + ROUNDS - seed) }, (_, n) => seed + n);
     for (const history of await play(server, seeds)) {
-      expect(await history.broken(), `seed ${history.seed}`).toBe(undefined);
+      expect(await history.findViolation(), `seed ${history.seed}`).toBe(undefined);
       history.close();
-      total.undone += history.did.undone;
-      total.lost += history.network.did.lost;
+      total.undone += history.stats.undone;
+      total.lost += history.network.stats.lost;
     }
   }
   // Not every history has both, but the whole run must have exercised the faults.
@@ -39,7 +39,7 @@ it('the server rejects a cycle that two users create together (S102)', async () 
   const id = { type: 'string' };
   const group = { type: 'array', 'x-sql': { tree: 'parent', order: 'rank' }, items: { type: 'object', required: ['id'], properties: { id, rank: { type: 'string' }, parent: { ...id, 'x-sql': { references: 'group' } } } } };
   const project = await server.create('circle', { type: 'object', properties: { group } });
-  const network = new Network(new Random(1));
+  const network = new FlakyNetwork(new Random(1));
   network.heal();
   const [anna, ben] = await Promise.all([0, 1].map((i) => openStoreOn({ url: server.url, project, engine: ENGINES[i]!.name }, network.platform))) as [Store, Store];
   await anna.transact((t) => ['r', 's', 't'].forEach((name) => t.insert('group', { id: name }))).confirmed;
@@ -58,19 +58,19 @@ it('a new row gets its initial values, and undo and redo keep them (M13)', async
   const text = { type: 'string' };
   const task = { type: 'array', items: { type: 'object', required: ['id', 'state', 'made'], properties: { id: text, title: text, state: { ...text, 'x-sql': { initial: 'open' } }, made: { ...text, 'x-sql': { initial: { now: 'date' } } } } } };
   const project = await server.create('tasks', { type: 'object', properties: { task } });
-  const network = new Network(new Random(1));
+  const network = new FlakyNetwork(new Random(1));
   network.heal();
   for (const engine of ENGINES) {
     const store = await openStoreOn({ url: server.url, project, engine: engine.name }, network.platform);
     const mine = createUndoManager(store), row = `task/${engine.name}`;
     const sent = store.transact((t) => void t.insert('task', { id: engine.name, title: 'Paint it' }));
     expect(await sent.confirmed).toMatchObject({ kind: 'committed' });
-    const whole = { id: engine.name, title: 'Paint it', state: 'open', made: expect.stringMatching(/^\d{4}-\d\d-\d\d$/) };
-    expect(store.get(row)).toEqual(whole);
+    const expected = { id: engine.name, title: 'Paint it', state: 'open', made: expect.stringMatching(/^\d{4}-\d\d-\d\d$/) };
+    expect(store.get(row)).toEqual(expected);
     mine.undo();
     mine.redo();
     await until(store, () => store.status.pending === 0);
-    expect(store.get(row)).toEqual(whole);
+    expect(store.get(row)).toEqual(expected);
     expect(() => store.set(`${row}/state`, null)).toThrow('state is required');
     mine.close();
     store.close();
@@ -79,7 +79,7 @@ it('a new row gets its initial values, and undo and redo keep them (M13)', async
 
 it('killing the server during a drag loses no edit (S36, S40)', async () => {
   const project = await server.create('drag', contractWith({}));
-  const network = new Network(new Random(2));
+  const network = new FlakyNetwork(new Random(2));
   network.heal();
   const [anna, ben] = await Promise.all([0, 1].map((i) => openStoreOn({ url: server.url, project, engine: ENGINES[i]!.name }, network.platform))) as [Store, Store];
   await anna.transact((t) => void t.insert('note', { id: 'x' })).confirmed;

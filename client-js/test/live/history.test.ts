@@ -7,25 +7,25 @@ import { createSearch } from '../../src/search/search.js';
 import type { Socket } from '../../src/sync/platform.js';
 import { openStoreOn } from '../../src/store/open-store.js';
 import { contractWith } from '../fuzz/editors.js';
-import { RunningServer } from '../fuzz/running.js';
-import { until } from './playing.js';
+import { ServerProcess } from '../fuzz/server-process.js';
+import { until } from './scenario.js';
 
-const server = new RunningServer();
+const server = new ServerProcess();
 beforeAll(() => server.start());
-afterAll(() => server.end());
+afterAll(() => server.stop());
 
 it('names a version, compares with it, rolls back to it in an open store, and forks from it (H8)', async () => {
   const project = await server.create('history', contractWith({}));
-  const where = { url: server.url, project };
-  const [store, history] = [await openStoreOn(where, { socket: (url) => new WebSocket(url) as unknown as Socket }), createHistory(where)];
+  const target = { url: server.url, project };
+  const [store, history] = [await openStoreOn(target, { socket: (url) => new WebSocket(url) as unknown as Socket }), createHistory(target)];
   await store.transact((t) => t.insert('note', { id: 'x', a: 1 }), { tag: 'first' }).confirmed;
-  const good = await history.name('Before the review');
+  const named = await history.name('Before the review');
   await store.set('note/x', { a: 2 }, { tag: 'second' }).confirmed;
 
   const { items, next } = await history.commits({ limit: 2 });
   expect(items.map(({ version, kind, tag, rows }) => [version, kind, tag, rows])).toEqual([[3, 'edit', 'second', { note: 1 }], [2, 'edit', 'first', { note: 1 }]]);
   expect((await history.commits({ from: next! })).items.map(({ kind }) => kind)).toEqual(['schema']);
-  expect((await history.diff(good.version)).items).toMatchObject([{ table: 'note', key: ['x'], change: 'updated', old: { a: 1 }, new: { a: 2 }, by: { a: { version: 3, tag: 'second' } } }]);
+  expect((await history.diff(named.version)).items).toMatchObject([{ table: 'note', key: ['x'], change: 'updated', old: { a: 1 }, new: { a: 2 }, by: { a: { version: 3, tag: 'second' } } }]);
   expect((await history.row('note', ['x'], { property: 'a', limit: 1 })).items).toMatchObject([{ version: 3, change: 'updated', by: 'local' }]);
 
   expect(await history.preview('Before the review')).toMatchObject({ changed: false, rows: { note: { updated: 1 } } });
@@ -51,7 +51,7 @@ it('names a version, compares with it, rolls back to it in an open store, and fo
   other.close();
   expect(new TextDecoder().decode((await history.file(2)).slice(0, 15))).toBe('SQLite format 3');
 
-  await history.forget(await history.rename(good, 'reviewed'));
+  await history.forget(await history.rename(named, 'reviewed'));
   expect(await history.namedVersions()).toEqual([]);
   await expect(history.rollback('reviewed')).rejects.toMatchObject({ code: 'not_found' });
   store.close();
@@ -59,21 +59,21 @@ it('names a version, compares with it, rolls back to it in an open store, and fo
 
 it('shows a past version in an open store without sending anything (H10)', async () => {
   const project = await server.create('looking', contractWith({}));
-  const where = { url: server.url, project };
-  const [store, other] = await Promise.all([0, 1].map(() => openStoreOn(where, { socket: (url) => new WebSocket(url) as unknown as Socket })));
+  const target = { url: server.url, project };
+  const [store, other] = await Promise.all([0, 1].map(() => openStoreOn(target, { socket: (url) => new WebSocket(url) as unknown as Socket })));
   await store!.transact((t) => t.insert('note', { id: 'x', a: 1, points: [{ id: 'p', v: 1 }] })).confirmed;
-  const then = store!.get('note');
+  const earlier = store!.get('note');
   await store!.transact((t) => { t.set('note/x', { a: 2, points: [] }); t.insert('note', { id: 'y', a: 3 }); }).confirmed;
-  const looking = await lookBack(store!, createHistory(where), 2);
-  expect(store!.get('note')).toEqual(then);
+  const past = await lookBack(store!, createHistory(target), 2);
+  expect(store!.get('note')).toEqual(earlier);
   const { version } = (await other!.transact((t) => { t.delete('note/x'); t.set('note/y/a', 4); }).confirmed) as { version: number };
   await until(store!, () => store!.status.version === version);
   await new Promise<void>((resolve) => {
-    const look = (): void => { if (JSON.stringify(store!.get('note')) === JSON.stringify(then)) resolve(); };
-    store!.subscribe('note', look);
-    look();
+    const check = (): void => { if (JSON.stringify(store!.get('note')) === JSON.stringify(earlier)) resolve(); };
+    store!.subscribe('note', check);
+    check();
   });
-  looking.stop();
+  past.stop();
   expect([store!.get('note'), store!.status.pending, store!.drafts.length]).toEqual([other!.get('note'), 0, 0]);
   [store, other].forEach((one) => one!.close());
 });
@@ -87,9 +87,9 @@ const walk = {
 };
 
 it('search returns rows, also nested ones, by the paths of a store (T7)', async () => {
-  const where = { url: server.url, project: await server.create('search', { type: 'object', properties: { walk } }) };
-  const store = await openStoreOn(where, { socket: (url) => new WebSocket(url) as unknown as Socket });
-  const search = createSearch(where);
+  const target = { url: server.url, project: await server.create('search', { type: 'object', properties: { walk } }) };
+  const store = await openStoreOn(target, { socket: (url) => new WebSocket(url) as unknown as Socket });
+  const search = createSearch(target);
   const key = "a/b, c'é%";
   await store.transact((t) => t.insert('walk', { id: key, name: 'Round the harbour', x: 1, y: 2, way: { 'stops/all': [{ id: 7, note: 'Harbour wall' }] } })).confirmed;
 

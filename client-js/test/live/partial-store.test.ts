@@ -4,8 +4,8 @@ import { WebSocket } from 'ws';
 import { undoManagerOf } from '../../src/bindings/source.js';
 import { openPartialStore } from '../../src/partial/partial-store.js';
 import type { Socket } from '../../src/sync/platform.js';
-import { RunningServer } from '../fuzz/running.js';
-import { until } from './playing.js';
+import { ServerProcess } from '../fuzz/server-process.js';
+import { until } from './scenario.js';
 
 const TEXT = { type: 'string' };
 const table = (properties: object, more = {}) => ({ type: 'array', items: { type: 'object', properties: { id: TEXT, ...properties } }, ...more });
@@ -27,15 +27,15 @@ const ROWS = [
   `INSERT INTO "shelf.boards"("_parent.id", id, _order) VALUES ('s', 'p', 'a0'), ('s', 'q', 'a1'), ('s', 'r', 'a2')`,
 ];
 
-const server = new RunningServer();
+const server = new ServerProcess();
 beforeAll(() => server.start());
-afterAll(() => server.end());
+afterAll(() => server.stop());
 
 let projects = 0;
 
 async function library() {
   const project = await server.create(`library ${++projects}`, CONTRACT);
-  const sql = async (...statements: string[]) => (await server.ask('POST', `/projects/${project}/sql`, { statements })) as { version: number; results: { rows: unknown[][] }[] };
+  const sql = async (...statements: string[]) => (await server.request('POST', `/projects/${project}/sql`, { statements })) as { version: number; results: { rows: unknown[][] }[] };
   await sql(...ROWS);
   const network = { beforeResponse: async (): Promise<void> => undefined };
   const partial = await openPartialStore({ url: server.url, project }, {

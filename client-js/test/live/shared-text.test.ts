@@ -7,7 +7,7 @@ import { openText, watchTexts, type SharedText, type TextOptions } from '../../s
 import { typesOf } from '../../src/tools/typescript.js';
 import { FakeDevice } from '../fake/device.js';
 import { Random } from '../fuzz/random.js';
-import { RunningServer } from '../fuzz/running.js';
+import { ServerProcess } from '../fuzz/server-process.js';
 import { User } from './user.js';
 
 const SEEDS = process.env['SHARELITE_LONG'] ? 10 : 1;
@@ -30,7 +30,7 @@ class Writer extends User {
   }
 
   /** The content of the rejected edits. */
-  get listed(): unknown[] {
+  get rejectedEdits(): unknown[] {
     return this.store.rejected.list.map(({ reason, changes }) => [reason.code, changes[0]!.values]);
   }
 
@@ -41,15 +41,15 @@ class Writer extends User {
 
 /** A page that calls `watchTexts`, but opens its text only later. */
 class Watcher extends Writer {
-  protected override opened(): void {
+  protected override onOpen(): void {
     watchTexts(this.store);
   }
 }
 
-const server = new RunningServer();
+const server = new ServerProcess();
 const users: User[] = [];
 beforeAll(() => server.start());
-afterAll(() => (users.forEach(({ store }) => store.close()), server.end()));
+afterAll(() => (users.forEach(({ store }) => store.close()), server.stop()));
 
 async function join(project: string, device?: FakeDevice, Page = Writer): Promise<Writer> {
   const user = await new Page().open(server.url, project, device);
@@ -58,25 +58,25 @@ async function join(project: string, device?: FakeDevice, Page = Writer): Promis
 }
 
 let count = 0;
-async function note(body: string, sql?: object): Promise<{ ada: Writer; bob: Writer; project: string; name: string }> {
+async function createNote(body: string, sql?: object): Promise<{ ada: Writer; bob: Writer; project: string; name: string }> {
   const name = `notes${count++}`;
-  await server.ask('PUT', `/contracts/${name}`, contract(sql));
+  await server.request('PUT', `/contracts/${name}`, contract(sql));
   const project = await server.create(name, name);
-  await server.ask('POST', `/projects/${project}/mutations`, { changes: [['i', 'note', ['n'], { body }]] });
+  await server.request('POST', `/projects/${project}/mutations`, { changes: [['i', 'note', ['n'], { body }]] });
   return { ada: await join(project), bob: await join(project), project, name };
 }
 
 const eventually = (check: () => unknown): Promise<unknown> => vi.waitFor(check, { timeout: 90_000 });
 
 /** Waits until the editors and the property have this text. */
-function agree(value: string, ...writers: Writer[]): Promise<unknown> {
+function expectText(value: string, ...writers: Writer[]): Promise<unknown> {
   return eventually(() => writers.forEach(({ text, store }) => expect([text.value, store.get(BODY), store.status.pending]).toEqual([value, value, 0])));
 }
 
 describe.concurrent('a shared text', { timeout: 300_000 }, () => {
   it.each(Array.from({ length: SEEDS }, (_, seed) => seed))('keeps every letter through reconnects and compaction, seed %s (Y6, Y2)', async (seed) => {
     const random = new Random(seed);
-    const { ada, bob, project } = await note('start');
+    const { ada, bob, project } = await createNote('start');
     const writers = [ada, bob, await join(project)];
     const letters = new Set<string>();
     for (let step = 1; step <= 240; step++) {
@@ -92,22 +92,22 @@ describe.concurrent('a shared text', { timeout: 300_000 }, () => {
     }
     for (const writer of [...writers, ada]) await writer.connect(Math.max(...writers.map(({ store }) => store.status.version)));
     expect([...ada.text.value].sort()).toEqual([...'start', ...letters].sort());
-    await agree(ada.text.value, ...writers, await join(project));
+    await expectText(ada.text.value, ...writers, await join(project));
     expect(writers.map(({ docs, store }) => [docs.length, store.rejected.list])).toEqual(writers.map(() => [1, []]));
   });
 
   it('merges a written value with offline typing (Y3)', async () => {
-    const { ada, bob } = await note('one');
+    const { ada, bob } = await createNote('one');
     await ada.disconnect();
     ada.content.insert(0, 'zero ');
     await bob.store.set(BODY, 'one two').confirmed;
     expect(bob.text.value).toBe('one two');
     await ada.connect();
-    await agree('zero one two', ada, bob);
+    await expectText('zero one two', ada, bob);
   });
 
   it.each(['plain', 'rich'])('shows a first value once if both the server and the page import it, %s (Y6)', async (sharedText) => {
-    const { ada, bob } = await note('一\n\ntwo', { sharedText });
+    const { ada, bob } = await createNote('一\n\ntwo', { sharedText });
     await ada.store.transact((t) => t.sql(`INSERT INTO "note.body._updates" VALUES ('n', 'empty', x'0000', NULL)`)).confirmed;
     await eventually(async () => expect(await bob.store.query('SELECT compacted FROM "note.body._updates"')).toEqual([{ compacted: 1 }]));
     const [stored] = await bob.store.query('SELECT data FROM "note.body._updates"');
@@ -115,146 +115,146 @@ describe.concurrent('a shared text', { timeout: 300_000 }, () => {
   });
 
   it('stays in a draft until that is saved (Y7)', async () => {
-    const { ada, bob } = await note('one');
+    const { ada, bob } = await createNote('one');
     const [outside, draft] = [ada.text, ada.store.draft(BODY)];
     ada.edit({ draft }).content.insert(3, ' two');
     bob.content.insert(0, 'zero ');
-    await agree('zero one', bob);
+    await expectText('zero one', bob);
     await eventually(() => expect([ada.text.value, outside.value]).toEqual(['zero one two', 'zero one']));
     expect([draft.changes, draft.conflicts]).toEqual([[BODY], []]);
     expect(bindField(ada.store, BODY, { draft }).get()).toMatchObject({ drafted: true, node: { sharedText: 'plain' } });
     draft.save();
-    await agree('zero one two', ada, bob);
+    await expectText('zero one two', ada, bob);
   });
 
-  it.each(['cancel', 'revert'] as const)('goes on without the typing of a draft after %s (Y7)', async (end) => {
-    const { ada, bob } = await note('one');
+  it.each(['cancel', 'revert'] as const)('discards the typing of a draft after %s (Y7)', async (end) => {
+    const { ada, bob } = await createNote('one');
     const draft = ada.store.draft();
     ada.edit({ draft }).text.set('only');
     draft[end]();
     expect([ada.text.value, ada.store.rejected.list]).toEqual(['one', []]);
     ada.content.insert(3, '!');
     if (draft.open) draft.save();
-    await agree('one!', ada, bob);
+    await expectText('one!', ada, bob);
   });
 
-  it('undoes and redoes only own typing, also after compaction (Y8)', async () => {
-    const { ada, bob } = await note('one');
+  it('undoes and redoes only local typing, also after compaction (Y8)', async () => {
+    const { ada, bob } = await createNote('one');
     const undo = createUndoManager(ada.store, { captureTimeout: Infinity });
     for (const letter of ' two') ada.content.insert(ada.content.length, letter);
     undo.stopCapturing();
     ada.content.delete(1, 4);
     bob.content.insert(0, '>');
-    await agree('>owo', ada, bob);
+    await expectText('>owo', ada, bob);
     expect(undo.undo()).toMatchObject({ done: true, paths: [BODY], left: [] });
     expect([ada.text.value, undo.undo().left, ada.text.value]).toEqual(['>one two', [], '>one']);
-    await agree('>one', ada, bob);
+    await expectText('>one', ada, bob);
     expect([undo.redo().left, ada.text.value, undo.redo().left, ada.text.value]).toEqual([[], '>one two', [], '>owo']);
   });
 
   it('keeps a paragraph that another user has typed into when its insertion is undone (Y8)', async () => {
-    const { ada, bob } = await note('', { sharedText: 'rich' });
+    const { ada, bob } = await createNote('', { sharedText: 'rich' });
     const undo = createUndoManager(ada.store);
     ada.text.set('one\ntwo');
-    await agree('one\ntwo', ada, bob);
+    await expectText('one\ntwo', ada, bob);
     ((bob.docs[0]!.getXmlFragment('default').get(0) as Y.XmlElement).get(0) as Y.XmlText).insert(3, '!');
     await eventually(() => expect(ada.text.value).toBe('one!\ntwo'));
     undo.undo();
-    await agree('!', ada, bob);
+    await expectText('!', ada, bob);
   });
 
   it('lets undo remove and restore its row (Y8)', async () => {
-    const { ada, bob } = await note('old');
+    const { ada, bob } = await createNote('old');
     ada.text.set('older');
     const undo = createUndoManager(ada.store);
     ada.store.transact((t) => t.delete('note/n'));
     expect([ada.text.readOnly, ada.store.rejected.list]).toEqual([true, []]);
     ada.store.set('note/n', {});
     ada.text.set('new');
-    await agree('new', ada, bob);
+    await expectText('new', ada, bob);
     while (undo.canUndo) expect(undo.undo().left).toEqual([]);
-    await agree('older', ada, bob);
+    await expectText('older', ada, bob);
     while (undo.canRedo) expect(undo.redo().left).toEqual([]);
-    await agree('new', ada, bob);
+    await expectText('new', ada, bob);
   });
 
-  it('follows a rollback, and lists offline typing that has lost its place (Y5)', async () => {
-    const { ada, bob, project } = await note('one');
+  it('follows a rollback, and lists offline typing that no longer applies (Y5)', async () => {
+    const { ada, bob, project } = await createNote('one');
     const to = ada.store.status.version;
     bob.text.set('one two');
-    await agree('one two', ada, bob);
+    await expectText('one two', ada, bob);
     await ada.disconnect();
     ada.text.set('one two three');
-    const { version } = (await server.ask('POST', `/projects/${project}/rollback`, { to })) as { version: number };
+    const { version } = (await server.request('POST', `/projects/${project}/rollback`, { to })) as { version: number };
     await ada.connect(version);
     await bob.connect(ada.store.status.version);
     expect([ada.text.value, bob.text.value]).toEqual(['one', 'one']);
     expect(ada.store.rejected.list.map(({ changes }) => changes[0]!.values)).toEqual([{ body: 'one two three' }]);
     ada.text.set('one!');
-    await agree('one!', ada, bob);
+    await expectText('one!', ada, bob);
   });
 
-  it('lists the text if its row was deleted meanwhile (Y5)', async () => {
-    const { ada, bob } = await note('one');
+  it('lists the text if its row was deleted while offline (Y5)', async () => {
+    const { ada, bob } = await createNote('one');
     await ada.disconnect();
     ada.text.set('one two');
     ada.text.close();
     await bob.store.transact((t) => t.delete('note/n')).confirmed;
     await ada.connect();
-    expect(ada.listed).toEqual([['not_found', { body: 'one two' }]]);
+    expect(ada.rejectedEdits).toEqual([['not_found', { body: 'one two' }]]);
   });
 
   it.each([{}, { sharedText: 'rich' }])('becomes read-only and lists offline typing if the contract changes it to %o (Y5, Y10)', async (sql) => {
-    const { ada, name } = await note('one');
+    const { ada, name } = await createNote('one');
     await ada.disconnect();
     ada.text.set('one two');
-    await server.ask('PUT', `/contracts/${name}`, contract(sql));
+    await server.request('PUT', `/contracts/${name}`, contract(sql));
     await ada.connect();
-    expect([ada.text.value, ada.text.readOnly, ada.listed]).toEqual(['one', true, [['contract_changed', { body: 'one two' }]]]);
+    expect([ada.text.value, ada.text.readOnly, ada.rejectedEdits]).toEqual(['one', true, [['contract_changed', { body: 'one two' }]]]);
   });
 
   it('is shown in a filtered copy (Y10)', async () => {
-    const { ada, project, name } = await note('one');
-    const { id } = (await server.ask('POST', '/projects', { name: `${name} copy`, from: { project, only: { note: {} } } })) as { id: string };
+    const { ada, project, name } = await createNote('one');
+    const { id } = (await server.request('POST', '/projects', { name: `${name} copy`, from: { project, only: { note: {} } } })) as { id: string };
     const guest = await join(id);
     expect([guest.text.value, guest.text.readOnly]).toEqual(['one', true]);
     ada.text.set('one two');
-    await agree('one two', guest);
+    await expectText('one two', guest);
     expect(guest.docs.at(-1)!.getXmlFragment('default').toString()).toBe('<paragraph>one two</paragraph>');
   });
 
   it('shows a past version (Y10)', async () => {
-    const { ada, project } = await note('one');
+    const { ada, project } = await createNote('one');
     ada.text.set('one two');
-    await agree('one two', ada);
+    await expectText('one two', ada);
     const { version } = ada.store.status;
     ada.text.set('three');
-    await agree('three', ada);
+    await expectText('three', ada);
     const past = await lookBack(ada.store, createHistory({ url: server.url, project }), version);
     expect([ada.text.value, ada.text.readOnly]).toEqual(['one two', true]);
     past.stop();
-    expect([ada.text.value, ada.text.readOnly, ada.listed]).toEqual(['three', false, []]);
+    expect([ada.text.value, ada.text.readOnly, ada.rejectedEdits]).toEqual(['three', false, []]);
   });
 
   it('can be declared and renamed while pages are open (Y1, C303)', async () => {
-    const { ada, bob, name } = await note('one', {});
+    const { ada, bob, name } = await createNote('one', {});
     expect(ada.text.readOnly).toBe(true);
-    await server.ask('PUT', `/contracts/${name}`, contract());
-    await agree('one', ada, bob);
+    await server.request('PUT', `/contracts/${name}`, contract());
+    await expectText('one', ada, bob);
     const undo = createUndoManager(ada.store);
     await ada.disconnect();
     ada.text.set('one two');
-    await server.ask('PUT', `/contracts/${name}`, contract({ sharedText: 'plain', renamedFrom: 'body' }, 'words'));
+    await server.request('PUT', `/contracts/${name}`, contract({ sharedText: 'plain', renamedFrom: 'body' }, 'words'));
     await ada.connect();
-    await agree('one two', ada, bob);
+    await expectText('one two', ada, bob);
     expect([undo.undo().paths, ada.text.value]).toEqual([['note/n/words'], 'one']);
   });
 
   it('skips an invalid update (Y4)', async () => {
-    const { ada, bob } = await note('one');
+    const { ada, bob } = await createNote('one');
     ada.store.transact((t) => t.sql(`INSERT INTO "note.body._updates" VALUES ('n', 'bad', x'ffff', NULL)`));
     ada.content.insert(3, '!');
-    await agree('one!', ada, bob);
+    await expectText('one!', ada, bob);
   });
 
   it('has the types of a string (Y1)', () => {
@@ -264,13 +264,13 @@ describe.concurrent('a shared text', { timeout: 300_000 }, () => {
 });
 
 describe.concurrent('a shared text with `device`', { timeout: 300_000 }, () => {
-  /** Two windows have typed by turns without a network. `to`: the version with the text `one`. */
-  async function typedOffline(): Promise<{ windows: Writer[]; bob: Writer; project: string; device: FakeDevice; to: number }> {
-    const { bob, project } = await note('one');
+  /** Two windows have taken turns typing while offline. `to`: the version with the text `one`. */
+  async function typeOffline(): Promise<{ windows: Writer[]; bob: Writer; project: string; device: FakeDevice; to: number }> {
+    const { bob, project } = await createNote('one');
     const [device, to] = [new FakeDevice(timers), bob.store.status.version];
     bob.text.set('one two');
     const windows = [await join(project, device), await join(project, device)];
-    await agree('one two', bob, ...windows);
+    await expectText('one two', bob, ...windows);
     await Promise.all(windows.map((window) => window.disconnect()));
     for (const [at, letter] of [...' three'].entries()) {
       const { text } = windows[at % 2]!;
@@ -286,35 +286,35 @@ describe.concurrent('a shared text with `device`', { timeout: 300_000 }, () => {
   }
 
   it('merges the typing of closed windows with that of others (Y6)', async () => {
-    const { windows, bob, project, device } = await typedOffline();
+    const { windows, bob, project, device } = await typeOffline();
     await close(windows, device);
     bob.content.insert(0, 'zero ');
     const next = await join(project, device);
-    await agree('zero one two three', next, bob);
-    expect(next.listed).toEqual([]);
+    await expectText('zero one two three', next, bob);
+    expect(next.rejectedEdits).toEqual([]);
   });
 
   it('lists the text once for all windows if its row was deleted (Y5)', async () => {
-    const { windows, bob } = await typedOffline();
+    const { windows, bob } = await typeOffline();
     await bob.store.transact((t) => t.delete('note/n')).confirmed;
     await Promise.all(windows.map((window) => window.connect()));
-    await eventually(() => windows.forEach(({ listed }) => expect(listed).toEqual([['not_found', { body: 'one two three' }]])));
+    await eventually(() => windows.forEach(({ rejectedEdits }) => expect(rejectedEdits).toEqual([['not_found', { body: 'one two three' }]])));
   });
 
   it('lists typing from before a reload that a rollback has cut off (Y5)', async () => {
-    const { windows, project, device, to } = await typedOffline();
+    const { windows, project, device, to } = await typeOffline();
     await close(windows, device);
-    await server.ask('POST', `/projects/${project}/rollback`, { to });
+    await server.request('POST', `/projects/${project}/rollback`, { to });
     const next = await join(project, device, Watcher);
-    expect([next.text.value, next.listed]).toEqual(['one', [['conflict', { body: 'one two three' }]]]);
+    expect([next.text.value, next.rejectedEdits]).toEqual(['one', [['conflict', { body: 'one two three' }]]]);
     next.store.rejected.retry(next.store.rejected.list[0]!.id);
-    await agree('one two three', next);
+    await expectText('one two three', next);
   });
 
   it('lists the letters of typing that was rejected before any text was opened (Y5)', async () => {
-    const { windows, bob, project, device } = await typedOffline();
+    const { windows, bob, project, device } = await typeOffline();
     await close(windows, device);
     await bob.store.transact((t) => t.delete('note/n')).confirmed;
-    expect((await join(project, device)).listed).toEqual([['not_found', { body: ' three' }]]);
+    expect((await join(project, device)).rejectedEdits).toEqual([['not_found', { body: ' three' }]]);
   });
 });

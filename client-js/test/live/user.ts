@@ -4,7 +4,7 @@ import type { Store } from '../../src/api.js';
 import { openStoreOn } from '../../src/store/open-store.js';
 import type { Socket } from '../../src/sync/platform.js';
 import type { FakeDevice } from '../fake/device.js';
-import { until } from './playing.js';
+import { until } from './scenario.js';
 
 export class User {
   private connected = true;
@@ -16,13 +16,13 @@ export class User {
   async open(url: string, project: string, device?: FakeDevice): Promise<this> {
     const socket = (address: string): Socket => (this.socket = new WebSocket(this.connected ? address : 'ws://127.0.0.1:1')) as unknown as Socket;
     this.store = await openStoreOn({ url, project, device: device !== undefined }, { socket, ...device?.window(socket), awake: (fn) => ((this.wake = fn), () => undefined) });
-    this.opened();
+    this.onOpen();
     await this.connect();
     return this;
   }
 
   /** Called before the first message of the server arrives. */
-  protected opened(): void {}
+  protected onOpen(): void {}
 
   async disconnect(): Promise<void> {
     this.connected = false;

@@ -8,7 +8,7 @@ import type { Draft, Store, Tree } from '../../src/api.js';
 import { StoreError } from '../../src/errors.js';
 import { createUndoManager, from, pinContract } from '../../src/index.js';
 import { Random } from '../fuzz/random.js';
-import { RunningServer } from '../fuzz/running.js';
+import { ServerProcess } from '../fuzz/server-process.js';
 import { User } from './user.js';
 
 const SEEDS = process.env['SHARELITE_LONG'] ? 12 : 1;
@@ -21,7 +21,7 @@ const KINDS: Record<string, object> = {
 };
 
 /** A table, object, nested list or property through all versions. `names`: the present one first. */
-interface Part { id: number; names: string[]; kind: string; inner: Part[]; required: boolean }
+interface Part { id: number; names: string[]; kind: string; children: Part[]; required: boolean }
 interface Answer { projects: { problem: string | null; lost: { message: string }[] }[] }
 
 class Product {
@@ -32,9 +32,9 @@ class Product {
     this.table = this.part('table', [this.part('string'), this.part('integer'), this.part('object', [this.part('string'), this.part('number')]), this.part('rows', [this.part('string')])]);
   }
 
-  part(kind: string, inner: Part[] = []): Part {
+  part(kind: string, children: Part[] = []): Part {
     const id = this.count++;
-    return { id, names: [`${kind}${id}`], kind, inner, required: false };
+    return { id, names: [`${kind}${id}`], kind, children, required: false };
   }
 
   get document(): Record<string, unknown> {
@@ -42,10 +42,10 @@ class Product {
     return { type: 'object', properties: { owner, [this.table.names[0]!]: this.schema(this.table) } };
   }
 
-  private schema({ names: [, ...former], kind, inner }: Part): object {
+  private schema({ names: [, ...former], kind, children }: Part): object {
     const sql = former.length > 0 ? { 'x-sql': { renamedFrom: former } } : {};
-    const required = inner.filter((part) => part.required).map((part) => part.names[0]!);
-    const properties = Object.fromEntries(inner.map((part) => [part.names[0]!, this.schema(part)]));
+    const required = children.filter((part) => part.required).map((part) => part.names[0]!);
+    const properties = Object.fromEntries(children.map((part) => [part.names[0]!, this.schema(part)]));
     if (kind === 'object') return { type: 'object', properties, ...sql };
     const owner = kind === 'table' ? { owner: { type: 'string', 'x-sql': { references: 'owner' } } } : {};
     const items = { type: 'object', required: ['id', ...required], properties: { id: { type: 'string' }, ...owner, ...properties } };
@@ -54,15 +54,15 @@ class Product {
 
   /** Makes one random change. */
   change(random: Random): void {
-    const parts = [this.table, ...this.table.inner.flatMap((part) => [part, ...part.inner])];
+    const parts = [this.table, ...this.table.children.flatMap((part) => [part, ...part.children])];
     const part = random.pick(parts);
-    const around = parts.find(({ inner }) => inner.includes(part));
+    const parent = parts.find(({ children }) => children.includes(part));
     const action = random.below(10);
     if (action < 4) part.names.unshift(`${part.kind}${part.id}v${part.names.length}`);
     else if (action < 7 && part.kind in KINDS) part.kind = random.pick(Object.keys(KINDS));
-    else if (action === 7 && around?.kind === 'table' && part.kind in KINDS) part.required = true;
-    else if (action === 8 && around !== undefined && around.inner.length > 1) around.inner = around.inner.filter((one) => one !== part);
-    else random.pick([this.table, ...this.table.inner.filter(({ inner }) => inner.length > 0)]).inner.push(this.part(random.pick(Object.keys(KINDS))));
+    else if (action === 7 && parent?.kind === 'table' && part.kind in KINDS) part.required = true;
+    else if (action === 8 && parent !== undefined && parent.children.length > 1) parent.children = parent.children.filter((one) => one !== part);
+    else random.pick([this.table, ...this.table.children.filter(({ children }) => children.length > 0)]).children.push(this.part(random.pick(Object.keys(KINDS))));
   }
 }
 
@@ -116,16 +116,16 @@ class Page extends User {
 
 function leaves(table: Part, row: string): { part: Part; path: string }[] {
   const at = `${table.names[0]}/${row}`;
-  return table.inner.flatMap((part) => {
+  return table.children.flatMap((part) => {
     const path = `${at}/${part.names[0]}`;
     if (part.kind in KINDS) return [{ part, path }];
-    return part.inner.map((inner) => ({ part: inner, path: `${path}/${part.kind === 'rows' ? 'item/' : ''}${inner.names[0]}` }));
+    return part.children.map((children) => ({ part: children, path: `${path}/${part.kind === 'rows' ? 'item/' : ''}${children.names[0]}` }));
   });
 }
 
-const server = new RunningServer();
+const server = new ServerProcess();
 beforeAll(() => server.start());
-afterAll(() => server.end());
+afterAll(() => server.stop());
 
 /** The first versions of the year. The others are random. */
 const PLANNED: ((product: Product, parts: Part[]) => unknown)[] = [
@@ -146,17 +146,17 @@ it.each(Array.from({ length: SEEDS }, (_, seed) => seed))('no edit is lost in 30
   let product = new Product();
   const name = `product${seed}`;
   const push = async (next: Product, options: string): Promise<Answer['projects'][0]> =>
-    ((await server.ask('PUT', `/contracts/${name}?${options}`, next.document)) as Answer).projects[0]!;
+    ((await server.request('PUT', `/contracts/${name}?${options}`, next.document)) as Answer).projects[0]!;
   await push(product, '');
   const project = await server.create(name, name);
-  const version = async (): Promise<number> => ((await server.ask('GET', `/projects/${project}`)) as { version: number }).version;
+  const version = async (): Promise<number> => ((await server.request('GET', `/projects/${project}`)) as { version: number }).version;
   const open = async (row: string): Promise<Page> => {
     const page = await new Page(row, copyOf(product)).open(server.url, project);
     await page.connect(await version());
     return page;
   };
   const first = await open('');
-  const [table, list] = [product.table.names[0]!, product.table.inner.find(({ kind }) => kind === 'rows')!.names[0]!];
+  const [table, list] = [product.table.names[0]!, product.table.children.find(({ kind }) => kind === 'rows')!.names[0]!];
   await first.store.transact((t) => {
     t.insert('owner', { id: 'anna' });
     for (const id of ROWS) t.insert(table, { id, owner: 'anna', [list]: [{ id: 'item' }] });
@@ -170,10 +170,10 @@ it.each(Array.from({ length: SEEDS }, (_, seed) => seed))('no edit is lost in 30
     const found = new Map<string, string>(ROWS.flatMap((row) => [...page.read(row)].map(([id, value]) => [`${row} ${id}`, value] as const)));
     for (const row of ROWS) expect(page.store.get(`${product.table.names[0]}/${row}/owner`)).toBe('anna');
     page.store.close();
-    const kept = new Map([...typed].filter(([place, value]) => found.get(place) === value));
-    expect([...typed].filter(([place, value]) => !kept.has(place) && !reports.some((report) => report.includes(value)))).toEqual([]);
-    expect(kept.size).toBeGreaterThan(0);
-    return kept;
+    const stored = new Map([...typed].filter(([place, value]) => found.get(place) === value));
+    expect([...typed].filter(([place, value]) => !stored.has(place) && !reports.some((report) => report.includes(value)))).toEqual([]);
+    expect(stored.size).toBeGreaterThan(0);
+    return stored;
   };
 
   const releases: { version: number; values: Map<string, string> }[] = [];
@@ -193,11 +193,11 @@ it.each(Array.from({ length: SEEDS }, (_, seed) => seed))('no edit is lost in 30
     for (const end = number + RELEASE; number < end; ) {
       for (const page of [online, offline, drafting]) if (random.chance(0.7)) reports.push(...page.type(typed, text));
       const next = copyOf(product);
-      if (number < PLANNED.length) PLANNED[number]!(next, next.table.inner);
+      if (number < PLANNED.length) PLANNED[number]!(next, next.table.children);
       else next.change(random);
       if (JSON.stringify(next.document) === JSON.stringify(product.document)) continue;
       // A required value that arrives after the dry run could prevent the upgrade.
-      if (next.table.inner.some(({ required }) => required)) await online.connect();
+      if (next.table.children.some(({ required }) => required)) await online.connect();
       if (number >= PLANNED.length && (await push(next, 'dry_run=true')).problem !== null) continue;
       const { problem, lost } = await push((product = next), 'lose_data=true');
       expect(problem).toBe(null);
@@ -211,8 +211,8 @@ it.each(Array.from({ length: SEEDS }, (_, seed) => seed))('no edit is lost in 30
     const present = new Map(leaves(product.table, 'undo').map(({ part, path }) => [part.id, path]));
     for (const { part } of leaves(undoing.product.table, 'undo')) {
       const wasLost = reports.some((report) => report.includes(undone.get(`undo ${part.id}`)!));
-      const isLeft = left.some(({ path, reason }) => (present.has(part.id) ? path === present.get(part.id) && (reason === 'rejected' || wasLost) : reason === 'unknown'));
-      if (isLeft) typed.delete(`undo ${part.id}`);
+      const wasSkipped = left.some(({ path, reason }) => (present.has(part.id) ? path === present.get(part.id) && (reason === 'rejected' || wasLost) : reason === 'unknown'));
+      if (wasSkipped) typed.delete(`undo ${part.id}`);
     }
     reports.push(...drafting.revertInvalid());
     drafting.draft.save();
@@ -225,9 +225,9 @@ it.each(Array.from({ length: SEEDS }, (_, seed) => seed))('no edit is lost in 30
   }
 
   const { version: to, values } = random.pick(releases.slice(0, -1));
-  const { left } = (await server.ask('POST', `/projects/${project}/rollback`, { to, partial: true })) as { left: { message: string; key: string[] }[] };
-  const stayed = left.filter(({ message }) => message.includes('required')).map(({ key }) => key[0]);
-  const restored = new Map([...values].filter(([place]) => !stayed.includes(place.split(' ')[0])));
+  const { left } = (await server.request('POST', `/projects/${project}/rollback`, { to, partial: true })) as { left: { message: string; key: string[] }[] };
+  const skipped = left.filter(({ message }) => message.includes('required')).map(({ key }) => key[0]);
+  const restored = new Map([...values].filter(([place]) => !skipped.includes(place.split(' ')[0])));
   if (restored.size > 0) await check(restored, left.map(({ message }) => message));
   first.store.close();
 }, 300_000);
@@ -245,13 +245,13 @@ function trips(properties: object, name = 'trip', sql = {}): Record<string, unkn
 
 /** A page on a project with one trip, and a function that changes the contract and returns the project's version. */
 async function trip(name: string, row: Tree): Promise<{ user: User; store: Store; upgrade: (document?: object) => Promise<number> }> {
-  await server.ask('PUT', `/contracts/${name}`, trips(BEFORE));
+  await server.request('PUT', `/contracts/${name}`, trips(BEFORE));
   const user = await new User().open(server.url, await server.create(name, name));
   onTestFinished(() => user.store.close());
   await user.store.set('trip/t', row).confirmed;
   const upgrade = async (document: object = trips(AFTER)): Promise<number> => {
-    await server.ask('PUT', `/contracts/${name}?lose_data=true`, document);
-    return ((await server.ask('GET', `/projects/name:${name}`)) as { version: number }).version;
+    await server.request('PUT', `/contracts/${name}?lose_data=true`, document);
+    return ((await server.request('GET', `/projects/name:${name}`)) as { version: number }).version;
   };
   return { user, store: user.store, upgrade };
 }
@@ -276,7 +276,7 @@ it('a page keeps its types and its draft if it has to load the project again aft
   store.draft().set('trip/t/tag', 'sun');
   await user.disconnect();
   // This commit is too large for the changefeed.
-  await server.ask('POST', '/projects/name:reloaded/sql', { statements: ['UPDATE trip SET note = hex(zeroblob(4500000))'] });
+  await server.request('POST', '/projects/name:reloaded/sql', { statements: ['UPDATE trip SET note = hex(zeroblob(4500000))'] });
   await user.connect(await upgrade());
   expect(store.get('trip/t')).toMatchObject({ paid: true, tag: 'sun' });
   expect(await store.query('SELECT paid, tag FROM trip')).toEqual([{ paid: 1, tag: '["sun"]' }]);
@@ -305,7 +305,7 @@ it('lost values return with the earlier contract and a rollback (C51, H9)', asyn
   const to = store.status.version;
   await upgrade();
   await upgrade(trips(BEFORE));
-  const { version } = (await server.ask('POST', '/projects/name:recovered/rollback', { to })) as { version: number };
+  const { version } = (await server.request('POST', '/projects/name:recovered/rollback', { to })) as { version: number };
   await user.connect(version);
   expect(store.get('trip/t')).toMatchObject({ price: 'on request', note: 'old' });
 });

@@ -1,4 +1,4 @@
-/** Right and wrong calls of a store with the types of a contract. `tsc` checks them against the built package. */
+/** Valid and invalid calls of a store with the types of a contract. `tsc` checks them against the built package. */
 import { bindField, from, move, newId, openStore, shareDraft, storeLite, createUndoManager, type Store } from 'sharelite';
 import type { Annotation, AnnotationPoints, Project } from './scene.js';
 
@@ -22,7 +22,7 @@ store.get(`anotation/${id}`);
 store.get(`annotation/${id}/nme`);
 // @ts-expect-error There is no such object in the row.
 store.get(`annotation/${id}/txt/font/size`);
-// @ts-expect-error A property has no parts.
+// @ts-expect-error A string has no nested properties.
 store.get(`annotation/${id}/name/length`);
 // @ts-expect-error The value may be missing.
 store.get('scene/title').length;
@@ -37,9 +37,9 @@ store.set(`annotation/${id}`, { position: { lon: 5 }, locked: true, layer: null 
 store.set(`annotation/${id}/points`, [{ id: 'p1', x: 1 }]);
 store.set(`annotation/${id}/locked`, null);
 store.set(`annotation/${id}/points`, store.get('annotation/a2/points') ?? []);
-// @ts-expect-error A boolean is no text.
+// @ts-expect-error A boolean is not a string.
 store.set(`annotation/${id}/locked`, 'yes');
-// @ts-expect-error It is none of the choices.
+// @ts-expect-error The value is not in the enum.
 store.set(`annotation/${id}/kind`, 'lake');
 // @ts-expect-error A required property has no default to return to.
 store.set(`annotation/${id}/name`, null);

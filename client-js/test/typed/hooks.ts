@@ -1,4 +1,4 @@
-/** Right and wrong calls of hooks, whose types come from `Register`. */
+/** Valid and invalid calls of hooks, whose types come from `Register`. */
 import { openStore, pathTo, createUndoManager, type Draft, type Store } from 'sharelite';
 import { useField } from 'sharelite/forms/react';
 import { useDraft, useList, useRow, useValue } from 'sharelite/react';
@@ -28,11 +28,11 @@ export function usePanel(id: string): void {
   useDraft([`annotation/${id}`, 'scene']).begin().set(`annotation/${id}/locked`, true);
   // @ts-expect-error There is no such property.
   useValue(`annotation/${id}/nme`);
-  // @ts-expect-error The value is a text, and may be missing.
+  // @ts-expect-error The value is a string, and may be missing.
   name.toFixed();
-  // @ts-expect-error While the user types, a number is a text.
+  // @ts-expect-error While the user types, a number is a string.
   size?.toFixed();
-  // @ts-expect-error A boolean is no text.
+  // @ts-expect-error A boolean is not a string.
   setName(true);
   // @ts-expect-error There is no such property.
   useRow(`annotation/${id}`)?.nme;
@@ -51,7 +51,7 @@ export function useVuePanel(id: { value: string }): void {
   isA<number | string | undefined>(size.value);
   size.value = 12;
   isA<string | undefined>(useVueList('annotation').value[0]?.name);
-  // @ts-expect-error A boolean is no number.
+  // @ts-expect-error A boolean is not a number.
   size.value = true;
   // @ts-expect-error There is no such property.
   useVueValue(() => `annotation/${id.value}/nme`);
@@ -65,7 +65,7 @@ export async function panel(store: Store, draft: Draft): Promise<void> {
   isA<string>(openText(store, 'annotation/a1/name', { draft, tag: 'panel' }).value);
   // @ts-expect-error There is no such property.
   openText(store, 'annotation/a1/nme');
-  // @ts-expect-error A boolean is no text.
+  // @ts-expect-error A boolean is not a string.
   openText(store, 'annotation/a1/locked');
   list(store, 'annotation').subscribe((rows) => isA<readonly Annotation[]>(rows));
   // @ts-expect-error There is no such property.

@@ -18,7 +18,7 @@ const file = new URL('../../../tests/vectors/capture.json', import.meta.url);
 const { cases } = JSON.parse(readFileSync(file, 'utf8')) as { cases: Case[] };
 
 /** Runs each statement and returns its changes, including those before an error. */
-function told(db: Db, capture: Capture, sql: string): Json[] {
+function runAndDrain(db: Db, capture: Capture, sql: string): Json[] {
   const tables = readTables(db);
   try {
     db.run(sql);
@@ -29,7 +29,7 @@ function told(db: Db, capture: Capture, sql: string): Json[] {
 }
 
 describe.each(ENGINES)('the capture on $name', (engine) => {
-  function captured(...statements: string[]): { db: Db; capture: Capture } {
+  function setUp(...statements: string[]): { db: Db; capture: Capture } {
     const db = engine.open();
     for (const sql of statements) db.exec(sql);
     const capture = new Capture(db, readTables(db).values());
@@ -38,20 +38,20 @@ describe.each(ENGINES)('the capture on $name', (engine) => {
   }
 
   it.each(cases)('records the actual changes: $name (S14)', ({ schema, setup, statements, changes }) => {
-    const { db, capture } = captured(...schema, ...setup);
-    expect(statements.map((sql) => told(db, capture, sql))).toEqual(changes);
+    const { db, capture } = setUp(...schema, ...setup);
+    expect(statements.map((sql) => runAndDrain(db, capture, sql))).toEqual(changes);
   });
 
   it('records a row with a thousand columns (S14)', () => {
     const columns = Array.from({ length: 999 }, (_, i) => `c${i}`);
-    const { db, capture } = captured(`CREATE TABLE wide(id INTEGER PRIMARY KEY, ${columns.join(',')})`);
+    const { db, capture } = setUp(`CREATE TABLE wide(id INTEGER PRIMARY KEY, ${columns.join(',')})`);
     db.run(`INSERT INTO wide VALUES(1, ${columns.map((_, i) => i).join(',')})`);
     const [change] = capture.drain();
     expect(Object.values(change![3]!)).toEqual(columns.map((_, i) => i));
   });
 
   it('records nothing while it is disabled (S14)', () => {
-    const { db, capture } = captured('CREATE TABLE t(id INTEGER PRIMARY KEY)');
+    const { db, capture } = setUp('CREATE TABLE t(id INTEGER PRIMARY KEY)');
     capture.turn(false);
     db.run('INSERT INTO t VALUES(1)');
     capture.turn(true);
@@ -60,13 +60,13 @@ describe.each(ENGINES)('the capture on $name', (engine) => {
   });
 
   it('removes its triggers and tables (S14)', () => {
-    const { db, capture } = captured('CREATE TABLE t(id INTEGER PRIMARY KEY, "a b" TEXT)');
+    const { db, capture } = setUp('CREATE TABLE t(id INTEGER PRIMARY KEY, "a b" TEXT)');
     capture.remove();
     expect(db.all('SELECT name FROM sqlite_temp_schema')).toEqual([]);
   });
 
   it('rejects an infinite number (S14)', () => {
-    const { db, capture } = captured('CREATE TABLE t(id INTEGER PRIMARY KEY, x REAL)');
+    const { db, capture } = setUp('CREATE TABLE t(id INTEGER PRIMARY KEY, x REAL)');
     db.run('INSERT INTO t VALUES(1, 9e999)');
     expect(() => capture.drain()).toThrow('Infinity cannot be stored');
   });

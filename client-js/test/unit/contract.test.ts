@@ -24,7 +24,7 @@ const CHECKS = vectors('contract_checks') as CheckCase[];
 
 const contractOf = (path: string): Contract => readContract(JSON.parse(file(path)) as Record<string, unknown>, path);
 
-function empty(contract: Contract): Db {
+function emptyDatabase(contract: Contract): Db {
   const db = ENGINES[0]!.open();
   // The vectors have one row each, without the rows that it references.
   db.exec('PRAGMA foreign_keys=OFF');
@@ -32,7 +32,7 @@ function empty(contract: Contract): Db {
   return db;
 }
 
-function flat({ table, tree }: TreeCase, contract: Contract, db: Db): Operation[] {
+function flatten({ table, tree }: TreeCase, contract: Contract, db: Db): Operation[] {
   const operations: Operation[] = [];
   let counter = 0;
   const to = { db, apply: (operation: Operation) => void operations.push(operation), newId: () => `i${counter++}`, lastOrders: new Map() };
@@ -41,27 +41,27 @@ function flat({ table, tree }: TreeCase, contract: Contract, db: Db): Operation[
 }
 
 describe('a contract', () => {
-  it.each(TREES)('stores and reads back: $name (S41)', (given) => {
-    const contract = contractOf(given.contract);
-    const db = empty(contract);
+  it.each(TREES)('stores and reads back: $name (S41)', (vector) => {
+    const contract = contractOf(vector.contract);
+    const db = emptyDatabase(contract);
     const rows: Record<string, Record<string, Json>[]> = {};
-    for (const [, name, key, cells] of flat(given, contract, db)) {
+    for (const [, name, key, cells] of flatten(vector, contract, db)) {
       const table = contract.tables.get(name)!;
       const all = { ...Object.fromEntries(table.key.map((column, at) => [column, key[at]!])), ...cells };
       // The server's vectors omit the position of top-level rows; the client appends the row at the end.
-      if (table.order !== undefined && table.parent === undefined && !Object.hasOwn(given.tree as object, table.order)) delete all[table.order];
+      if (table.order !== undefined && table.parent === undefined && !Object.hasOwn(vector.tree as object, table.order)) delete all[table.order];
       (rows[name] ??= []).push(Object.fromEntries(Object.entries(all).map(([column, cell]) => [column, encodeValue(cell, table.types.get(column))])));
       const columns = Object.keys(all);
       db.run(`INSERT INTO ${quoted(name)}(${columns.map(quoted).join(',')}) VALUES(${columns.map(() => '?').join(',')})`, columns.map((column) => all[column]!));
     }
-    expect(rows).toEqual(given.rows);
-    expect(readItems(db, contract.tables.get(given.table)!, [])[0]!.tree).toEqual(given.shown);
+    expect(rows).toEqual(vector.rows);
+    expect(readItems(db, contract.tables.get(vector.table)!, [])[0]!.tree).toEqual(vector.shown);
   });
 
-  it.each(CHECKS)('validates: $name (S42)', (given) => {
-    const table = contractOf(given.contract).tables.get(given.table)!;
-    const row = table.columns.map((column) => decodeValue(given.row[column] ?? null) as Value);
-    const found = new RowRules(contractOf(given.contract)).errors(table, row, 'row');
-    expect([...new Set(found.map((each) => each.pointer))].sort()).toEqual(given.pointers);
+  it.each(CHECKS)('validates: $name (S42)', (vector) => {
+    const table = contractOf(vector.contract).tables.get(vector.table)!;
+    const row = table.columns.map((column) => decodeValue(vector.row[column] ?? null) as Value);
+    const found = new RowRules(contractOf(vector.contract)).errors(table, row, 'row');
+    expect([...new Set(found.map((each) => each.pointer))].sort()).toEqual(vector.pointers);
   });
 });

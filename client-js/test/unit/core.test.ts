@@ -16,18 +16,18 @@ const failing = ({ stack }: Core): unknown[] => stack.layers.filter((layer) => l
 describe.each(ENGINES)('the core on $name', (engine) => {
   const SEED = ["INSERT INTO node(id, x, y, code) VALUES('a', 1, 1, 1), ('b', 2, 2, 2)", "INSERT INTO \"node.points\" VALUES('a', 'p', 'V', 5)"];
 
-  function opened(): { db: Db; core: Core; x(key?: string): unknown } {
+  function setUp(): { db: Db; core: Core; x(key?: string): unknown } {
     const db = engine.open(projectFile(engine, SEED));
     const core = new Core(db);
     return { db, core, x: (key = 'a') => db.get('SELECT x FROM node WHERE id=?', [key])?.[0] };
   }
 
-  function pending(core: Core, counter: number, operations: Operation[]): void {
+  function addPending(core: Core, counter: number, operations: Operation[]): void {
     core.pend(id(counter), core.edit((writer) => writer.applyAll(operations)).changes);
   }
 
   it('shows an edit at once and returns the actual changes (S3)', () => {
-    const { core, x } = opened();
+    const { core, x } = setUp();
     const edited = core.edit((writer) => writer.apply(['u', 'node', ['a'], { x: 7, y: 1 }]));
     expect(edited.changes).toEqual([move(7, 1)]);
     expect(edited.touched).toEqual(new Map([['node', new Map([['["a"]', new Set(['x'])]])]]));
@@ -35,7 +35,7 @@ describe.each(ENGINES)('the core on $name', (engine) => {
   });
 
   it('captures cascades, children first (S3)', () => {
-    const { core } = opened();
+    const { core } = setUp();
     const { changes } = core.edit((writer) => writer.apply(['d', 'node', ['a']]));
     expect(changes).toEqual([
       ['d', 'node.points', ['a', 'p'], null, { _order: 'V', x: 5 }],
@@ -44,7 +44,7 @@ describe.each(ENGINES)('the core on $name', (engine) => {
   });
 
   it('an edit that throws has no effect (S3)', () => {
-    const { db, core } = opened();
+    const { db, core } = setUp();
     const before = dump(db, core.tables.keys());
     const edit = (): unknown =>
       core.edit((writer) => {
@@ -57,7 +57,7 @@ describe.each(ENGINES)('the core on $name', (engine) => {
   });
 
   it('an edit that its check rejects has no effect (S3)', () => {
-    const { core, x } = opened();
+    const { core, x } = setUp();
     const check = (): void => {
       throw new RangeError('too far');
     };
@@ -66,8 +66,8 @@ describe.each(ENGINES)('the core on $name', (engine) => {
   });
 
   it('survives a statement that rolls back the whole transaction (S3)', () => {
-    const { core, x } = opened();
-    pending(core, 1, [['u', 'node', ['a'], { x: 7 }]]);
+    const { core, x } = setUp();
+    addPending(core, 1, [['u', 'node', ['a'], { x: 7 }]]);
     const edit = (): unknown => core.edit((writer) => writer.sql("INSERT OR ROLLBACK INTO node(id, code) VALUES('c', 1)"));
     expect(edit).toThrow('UNIQUE');
     expect(x()).toBe(7);
@@ -79,25 +79,25 @@ describe.each(ENGINES)('the core on $name', (engine) => {
     'UPDATE _sharelite SET version = NULL', "UPDATE '_sharelite' SET version = NULL", 'DELETE FROM main."_sharelite"', 'INSERT INTO[_capture] DEFAULT VALUES',
     'UPDATE "a\'b" SET x = 1 FROM temp . `_CAPTURE_ON`', "UPDATE sqlite_sequence SET seq = 1 -- '", "WITH x AS (SELECT 1) UPDATE main/**/._sharelite SET version = 'x'",
   ])('SQL cannot access internal tables: %s (S64)', (sql) => {
-    const { core } = opened();
+    const { core } = setUp();
     expect(() => core.edit((writer) => void writer.sql(sql))).toThrow('not in the project');
   });
 
   it('SQL can mention internal tables in string literals (S64)', () => {
-    const { core } = opened();
+    const { core } = setUp();
     core.edit((writer) => void writer.sql("UPDATE node SET name = 'about _sharelite; and sqlite_sequence', x = length(sqlite_version()) -- _capture"));
   });
 
   it.each(['COMMIT', 'DROP TABLE node', 'PRAGMA foreign_keys=0', '-- x\nROLLBACK', "DELETE FROM node WHERE id=';'; DROP TABLE node"])(
     'rejects %s within a mutation (S3)',
     (sql) => {
-      const { core } = opened();
+      const { core } = setUp();
       expect(() => core.edit((writer) => writer.sql(sql))).toThrow(CannotApply);
     },
   );
 
   it('operations have the same effect as on the server (S4)', () => {
-    const { core } = opened();
+    const { core } = setUp();
     const code = (operation: Operation): string => {
       try {
         return core.edit((writer) => writer.apply(operation)).changes.map((change) => change[0]).join() || 'nothing';
@@ -131,7 +131,7 @@ describe.each(ENGINES)('the core on $name', (engine) => {
   });
 
   it('rejects a dangling reference at the end of the edit, not before (S4)', () => {
-    const { core } = opened();
+    const { core } = setUp();
     const link: Operation = ['i', 'link', [1], { target: 'n' }];
     expect(() => core.edit((writer) => writer.apply(link))).toThrow('link [1]: target names a node that does not exist');
     expect(core.edit((writer) => writer.applyAll([link, ['i', 'node', ['n'], {}]])).changes).toHaveLength(2);
@@ -140,7 +140,7 @@ describe.each(ENGINES)('the core on $name', (engine) => {
   });
 
   it('lets two rows swap a unique value (S4)', () => {
-    const { db, core } = opened();
+    const { db, core } = setUp();
     const { changes } = core.edit((writer) =>
       writer.applyAll([
         ['u', 'node', ['a'], { code: 2 }],
@@ -155,15 +155,15 @@ describe.each(ENGINES)('the core on $name', (engine) => {
     const tables = TABLES.map((sql) => sql.replace('name TEXT', 'name TEXT UNIQUE'));
     const db = engine.open(projectFile(engine, ["INSERT INTO node(id, name, code) VALUES('a', 'N', 1), ('b', 'B', 2)"], tables));
     const core = new Core(db);
-    pending(core, 1, [['u', 'node', ['a'], { code: 2, name: 'M' }], ['u', 'node', ['b'], { code: 1 }], ['i', 'node', ['c'], { name: 'N' }], ['i', 'node.points', ['c', 'p'], {}]]);
+    addPending(core, 1, [['u', 'node', ['a'], { code: 2, name: 'M' }], ['u', 'node', ['b'], { code: 1 }], ['i', 'node', ['c'], { name: 'N' }], ['i', 'node.points', ['c', 'p'], {}]]);
     core.receive([commit(2, [['i', 'link', [1], {}]])]);
     expect(failing(core)).toEqual([]);
     expect(db.all('SELECT id, name, code FROM node ORDER BY id')).toEqual([['a', 'M', 2], ['b', 'B', 1], ['c', 'N', null]]);
   });
 
   it('a pending edit stays applied on top of the server commits (S5)', () => {
-    const { core, x } = opened();
-    pending(core, 1, [['u', 'node', ['a'], { x: 7 }]]);
+    const { core, x } = setUp();
+    addPending(core, 1, [['u', 'node', ['a'], { x: 7 }]]);
     const rebased = core.receive([commit(2, [move(3, 1)])]);
     expect(x()).toBe(7);
     expect(core.version).toBe(2);
@@ -171,23 +171,23 @@ describe.each(ENGINES)('the core on $name', (engine) => {
   });
 
   it('a pending edit ends when its commit arrives (S5)', () => {
-    const { core, x } = opened();
-    pending(core, 1, [['u', 'node', ['a'], { x: 7 }]]);
+    const { core, x } = setUp();
+    addPending(core, 1, [['u', 'node', ['a'], { x: 7 }]]);
     core.receive([commit(2, [move(7, 1)], id(1)), commit(3, [move(8, 7)])]);
     expect([x(), core.pending]).toEqual([8, []]);
   });
 
   it('a rejected edit is reverted without affecting others (S5)', () => {
-    const { core, x } = opened();
-    pending(core, 1, [['u', 'node', ['a'], { x: 7 }]]);
-    pending(core, 2, [['u', 'node', ['b'], { x: 8 }]]);
+    const { core, x } = setUp();
+    addPending(core, 1, [['u', 'node', ['a'], { x: 7 }]]);
+    addPending(core, 2, [['u', 'node', ['b'], { x: 8 }]]);
     core.receive([], [id(1)]);
     expect([x('a'), x('b'), core.pending]).toEqual([1, 8, [id(2)]]);
   });
 
-  it('keeps a pending edit that cannot be applied at present until it is answered (S5)', () => {
-    const { core, x } = opened();
-    pending(core, 1, [['u', 'node', ['b'], { x: 7 }]]);
+  it('keeps a pending edit that currently cannot be applied until it is answered (S5)', () => {
+    const { core, x } = setUp();
+    addPending(core, 1, [['u', 'node', ['b'], { x: 7 }]]);
     const gone: Change = ['d', 'node', ['b'], null, { x: 2, y: 2, code: 2 }];
     core.receive([commit(2, [gone])]);
     expect(failing(core)).toEqual([id(1)]);
@@ -197,7 +197,7 @@ describe.each(ENGINES)('the core on $name', (engine) => {
   });
 
   it('skips known commits and rejects a gap (S6)', () => {
-    const { core, x } = opened();
+    const { core, x } = setUp();
     core.receive([commit(2, [move(3, 1)])]);
     core.receive([commit(2, [move(3, 1)]), commit(3, [move(4, 3)])]);
     expect([x(), core.version]).toEqual([4, 3]);
@@ -205,21 +205,21 @@ describe.each(ENGINES)('the core on $name', (engine) => {
   });
 
   it.each<[string, Change]>([
-    ['an old value', move(5, 99)],
+    ['a wrong old value', move(5, 99)],
     ['a missing row', ['u', 'node', ['z'], { x: 1 }, { x: 2 }]],
-    ['a row that is there', ['i', 'node', ['a'], { x: 1 }]],
-    ['a deleted row with other cells', ['d', 'node', ['b'], null, { x: 2 }]],
+    ['a duplicate row', ['i', 'node', ['a'], { x: 1 }]],
+    ['a deleted row with different values', ['d', 'node', ['b'], null, { x: 2 }]],
     ['an unknown table', ['i', 'nope', ['a'], {}]],
-    ['a reference to nothing', ['i', 'link', [1], { target: 'z' }]],
-  ])('notices %s that is not the server\'s, and changes nothing (S6)', (_, change) => {
-    const { core, x } = opened();
-    pending(core, 1, [['u', 'node', ['a'], { x: 7 }]]);
+    ['a dangling reference', ['i', 'link', [1], { target: 'z' }]],
+  ])('detects divergence from %s, and changes nothing (S6)', (_, change) => {
+    const { core, x } = setUp();
+    addPending(core, 1, [['u', 'node', ['a'], { x: 7 }]]);
     expect(() => core.receive([commit(2, [move(3, 1, 'a')]), commit(3, [change])])).toThrow(Diverged);
     expect([x(), core.version, core.pending]).toEqual([7, 1, [id(1)]]);
   });
 
   it('distinguishes the integer 3 from the real 3 when it compares old values (S6)', () => {
-    const { core } = opened();
+    const { core } = setUp();
     core.receive([commit(2, [['u', 'node', ['a'], { data: 3 }, { data: null }]])]);
     const change: Change = ['u', 'node', ['a'], { data: 'x' }, { data: 3.5 }];
     expect(() => core.receive([commit(3, [change])])).toThrow(Diverged);
@@ -228,7 +228,7 @@ describe.each(ENGINES)('the core on $name', (engine) => {
   });
 
   it('applies commits without running cascades again (S6)', () => {
-    const { db, core } = opened();
+    const { db, core } = setUp();
     core.receive([
       commit(2, [['d', 'node', ['a'], null, { x: 1, y: 1, code: 1 }], ['i', 'node', ['a'], { x: 5 }]]),
       commit(3, [['u', 'node.points', ['a', 'p'], { x: 6 }, { x: 5 }]]),
@@ -237,9 +237,9 @@ describe.each(ENGINES)('the core on $name', (engine) => {
   });
 
   it('exports the confirmed rows with their version, without pending edits (S7)', () => {
-    const { core, x } = opened();
+    const { core, x } = setUp();
     core.receive([commit(2, [move(3, 1)])]);
-    pending(core, 1, [['u', 'node', ['a'], { x: 7 }]]);
+    addPending(core, 1, [['u', 'node', ['a'], { x: 7 }]]);
     const copy = engine.open(core.exportConfirmed());
     expect(copy.get('SELECT x, hex(version) FROM node, _sharelite WHERE node.id=? AND _sharelite.id=1', ['a'])).toEqual([3, '0000000000000002']);
     expect(copy.all("SELECT name FROM sqlite_schema WHERE name LIKE '%capture%'")).toEqual([]);
@@ -247,8 +247,8 @@ describe.each(ENGINES)('the core on $name', (engine) => {
   });
 
   it('transfers pending edits and drafts to a new file (S7)', () => {
-    const { core } = opened();
-    pending(core, 1, [['u', 'node', ['a'], { x: 7 }]]);
+    const { core } = setUp();
+    addPending(core, 1, [['u', 'node', ['a'], { x: 7 }]]);
     const draft = core.openDraft();
     core.editDraft(draft, (writer) => writer.apply(['u', 'node', ['a'], { y: 8 }]));
     const db = engine.open(projectFile(engine, ["INSERT INTO node(id, x, y) VALUES('a', 50, 60)"]));
@@ -264,9 +264,9 @@ describe.each(ENGINES)('the core on $name', (engine) => {
   });
 
   it('applies a schema commit, and pending edits to the new tables (S8)', () => {
-    const { db, core } = opened();
-    pending(core, 1, [['u', 'node', ['a'], { x: 7 }]]);
-    pending(core, 2, [['u', 'node', ['a'], { name: 'gone' }]]);
+    const { db, core } = setUp();
+    addPending(core, 1, [['u', 'node', ['a'], { x: 7 }]]);
+    addPending(core, 2, [['u', 'node', ['a'], { name: 'gone' }]]);
     const steps = ['ALTER TABLE node DROP COLUMN name', 'ALTER TABLE node ADD COLUMN z REAL', 'CREATE TABLE settings(_id INTEGER PRIMARY KEY, dark INTEGER) STRICT'];
     const schema: ServerCommit = { v: 2, kind: 'schema', contract: { title: 't' }, contract_hash: 'h', steps, changes: [['i', 'settings', [1], {}]] };
     const rebased = core.receive([schema]);
@@ -277,8 +277,8 @@ describe.each(ENGINES)('the core on $name', (engine) => {
   });
 
   it('keeps the old tables if a schema commit fails (S8)', () => {
-    const { core, x } = opened();
-    pending(core, 1, [['u', 'node', ['a'], { x: 7 }]]);
+    const { core, x } = setUp();
+    addPending(core, 1, [['u', 'node', ['a'], { x: 7 }]]);
     expect(() => core.receive([{ v: 2, kind: 'schema', steps: ['DROP TABLE link', 'DROP TABLE nope'], changes: [] }])).toThrow(Diverged);
     expect([core.tables.has('link'), core.version, x()]).toEqual([true, 1, 7]);
     expect(core.edit((writer) => writer.apply(['i', 'link', [1], { target: 'a' }])).changes).toHaveLength(1);

@@ -65,12 +65,12 @@ it('shows a rejected edit with its reason (S503)', async () => {
 });
 
 it('shows open subscriptions, the most expensive first (S503)', () => {
-  const leave = store.subscribe({ sql: 'SELECT x > 0 FROM annotation' }, () => undefined);
+  const unsubscribe = store.subscribe({ sql: 'SELECT x > 0 FROM annotation' }, () => undefined);
   store.subscribe(X, () => (server.clock.time += 7));
   store.set(X, 2);
   store.set(X, 3);
   expect(rows('Subscriptions')).toEqual([['1', '2', '0.0', '2', '14.0', `path ${X}`], ['1', '2', '0.0', '0', '0.0', expect.stringContaining('SELECT x > 0')]]);
-  leave();
+  unsubscribe();
   expect(rows('Subscriptions')).toHaveLength(1);
 });
 

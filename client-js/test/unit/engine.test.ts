@@ -11,7 +11,7 @@ const CELLS: [string, Cell, string][] = [
   ['a small integer', 3, 'integer'],
   ['an integer beyond 32 bits', 2 ** 40, 'integer'],
   ['the largest safe integer', 2 ** 53 - 1, 'integer'],
-  ['an integer beyond 2^53', 9007199254740993n, 'integer'],
+  ['an integer above 2^53', 9007199254740993n, 'integer'],
   ['the smallest int64', -(2n ** 63n), 'integer'],
   ['an integral real', new Real(3), 'real'],
   ['a real beyond 2^53', 1e300, 'real'],
@@ -19,49 +19,49 @@ const CELLS: [string, Cell, string][] = [
   ['text with U+0000', 'a\0b', 'text'],
   ['a long text that begins with a byte order mark', `\uFEFF${'x'.repeat(40)}`, 'text'],
   ['text beyond the basic plane', '🌍é', 'text'],
-  ['no text', '', 'text'],
+  ['empty text', '', 'text'],
   ['bytes', new Uint8Array([0, 255, 1]), 'blob'],
-  ['no bytes', new Uint8Array(), 'blob'],
-  ['nothing', null, 'null'],
+  ['an empty blob', new Uint8Array(), 'blob'],
+  ['null', null, 'null'],
 ];
 
 describe.each(ENGINES)('$name', (engine) => {
-  const opened = (...statements: string[]): Db => {
+  const setUp = (...statements: string[]): Db => {
     const db = engine.open();
     statements.forEach((sql) => db.exec(sql));
     return db;
   };
 
   it.each(CELLS)('stores and reads %s without loss (S1)', (_, cell, type) => {
-    const db = opened('create table t(a any) strict');
+    const db = setUp('create table t(a any) strict');
     db.run('insert into t values (?)', [cell]);
     expect(db.get('select typeof(a), a, a is ? from t', [cell])).toEqual([type, cell instanceof Real ? cell.value : cell, 1]);
   });
 
   it('stores minus zero as zero (S1)', () => {
-    const db = opened('create table t(a real) strict');
+    const db = setUp('create table t(a real) strict');
     db.run('insert into t values (?)', [-0]);
     expect(Object.is(db.get('select a from t')?.[0], 0)).toBe(true);
   });
 
-  it.each([['a lone surrogate', '\ud800'], ['NaN', Number.NaN], ['65 bits', 2n ** 63n], ['nothing', undefined], ['a Date', new Date(0)]])('rejects %s (S1)', (_, cell) => {
-    const db = opened('create table t(a any) strict');
+  it.each([['a lone surrogate', '\ud800'], ['NaN', Number.NaN], ['65 bits', 2n ** 63n], ['undefined', undefined], ['a Date', new Date(0)]])('rejects %s (S1)', (_, cell) => {
+    const db = setUp('create table t(a any) strict');
     expect(() => db.run('insert into t values (?)', [cell as never])).toThrow(RangeError);
   });
 
   it('accepts true and false as 1 and 0, like SQL (S1)', () => {
-    const db = opened('create table t(a integer) strict');
+    const db = setUp('create table t(a integer) strict');
     for (const cell of [true, false]) db.run('insert into t values (?)', [cell as never]);
     expect(db.all('select a, a = ? from t', [true as never])).toEqual([[1, 1], [0, 0]]);
   });
 
   it('a large parameter is compared with its type (S1)', () => {
-    const db = opened('create table t(a any) strict', "insert into t values ('4294967296')");
+    const db = setUp('create table t(a any) strict', "insert into t values ('4294967296')");
     expect(db.all('select 1 from t where a = ?', [2 ** 32])).toEqual([]);
   });
 
   it('never runs stored triggers, only TEMP ones (S2)', () => {
-    const file = opened('create table t(a); create table log(a)', `create trigger x after insert on t begin insert into log values ('file'); end`).export();
+    const file = setUp('create table t(a); create table log(a)', `create trigger x after insert on t begin insert into log values ('file'); end`).export();
     const db = engine.open(file);
     db.exec(`create temp trigger y after insert on t begin insert into log values ('temp'); end`);
     db.run('insert into t values (1)');
@@ -69,31 +69,31 @@ describe.each(ENGINES)('$name', (engine) => {
   });
 
   it('exports the stored triggers (S2)', () => {
-    const file = opened('create table t(a)', 'create trigger x after insert on t begin select 1; end').export();
+    const file = setUp('create table t(a)', 'create trigger x after insert on t begin select 1; end').export();
     const again = engine.open(engine.open(file).export());
     again.storedTriggers(true);
     expect(again.get("select name from sqlite_schema where type = 'trigger'")).toEqual(['x']);
   });
 
   it('opens a file in WAL mode', () => {
-    const file = opened('create table t(a)', 'insert into t values (7)').export();
+    const file = setUp('create table t(a)', 'insert into t values (7)').export();
     file[18] = file[19] = 2;
     expect(engine.open(file).get('select a from t')).toEqual([7]);
   });
 
   it('errors contain the statement and the cause', () => {
-    const db = opened('create table t(a unique)', 'insert into t values (1)');
+    const db = setUp('create table t(a unique)', 'insert into t values (1)');
     expect(() => db.run('insert into t values (?)', [1])).toThrow(/UNIQUE constraint failed: t.a in: insert/);
   });
 
   it('can be used after a statement failed', () => {
-    const db = opened('create table t(a unique)', 'insert into t values (1)');
+    const db = setUp('create table t(a unique)', 'insert into t values (1)');
     expect(() => db.run('insert into t values (?)', [1])).toThrow();
     expect(db.run('insert into t values (?)', [2])).toBe(1);
   });
 
   it('returns the column names of a query, also after the table has changed', () => {
-    const db = opened('create table t(a, b)');
+    const db = setUp('create table t(a, b)');
     expect(db.columns('select * from t')).toEqual(['a', 'b']);
     db.exec('alter table t add column c');
     expect(db.columns('select * from t')).toEqual(['a', 'b', 'c']);

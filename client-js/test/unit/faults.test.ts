@@ -4,12 +4,12 @@ import { openStoreOn } from '../../src/store/open-store.js';
 import { ENGINES } from '../engines.js';
 import { SCENE } from '../fake/contract.js';
 import { FakeServer, PROJECT } from '../fake/server.js';
-import { settled, storeOn } from '../fake/store.js';
+import { settled, connectStore } from '../fake/store.js';
 
 const engine = ENGINES[0]!;
 const X = 'annotation/a1/x';
 
-function started(): FakeServer {
+function createServer(): FakeServer {
   const server = new FakeServer(engine, SCENE);
   server.commit([['i', 'annotation', ['a1'], { name: 'One' }]]);
   return server;
@@ -26,38 +26,38 @@ function statesOf(store: Store): string[] {
 }
 
 describe('values that cannot be sent', () => {
-  const nowhere: Expectation[] = [{ kind: '=', table: 'nowhere', key: [1], cells: {} }];
+  const unknownTable: Expectation[] = [{ kind: '=', table: 'nowhere', key: [1], cells: {} }];
 
   it('leave no gap in the counters (S60)', async () => {
-    const server = started();
-    const store = await storeOn(server);
+    const server = createServer();
+    const store = await connectStore(server);
     expect(() => store.call('count', { from: 1n })).toThrow(TypeError);
     expect(await store.set(X, 5).confirmed).toMatchObject({ kind: 'committed' });
     expect(counters(server)).toEqual([1]);
   });
 
   it('include text with half of a surrogate pair (S60)', async () => {
-    const server = started();
-    const store = await storeOn(server);
+    const server = createServer();
+    const store = await connectStore(server);
     const half = 'renamed to \ud83d';
-    const says = [
+    const calls = [
       () => store.set(X, 5, { tag: half }),
       () => store.set(X, 5, { expect: [{ kind: '=', table: 'annotation', key: ['a1'], cells: { name: half } }] }),
       () => store.call('tidy', { [half]: 1 }),
       () => store.presence.set({ typing: half }),
       () => store.signal('chat', half),
     ];
-    for (const say of says) expect(say).toThrow('lone surrogate');
+    for (const call of calls) expect(call).toThrow('lone surrogate');
     expect([store.get(X), store.status.pending]).toEqual([0, 0]);
     expect(await store.set(X, 6, { tag: 'renamed to \\ud83d 😀' }).confirmed).toMatchObject({ kind: 'committed', id: [store.status.client, 1] });
   });
 
   it('are rejected before the edit, and a draft stays open (S60)', async () => {
-    const store = await storeOn(started());
-    expect(() => store.set(X, 5, { expect: nowhere })).toThrow('there is no table nowhere');
+    const store = await connectStore(createServer());
+    expect(() => store.set(X, 5, { expect: unknownTable })).toThrow('there is no table nowhere');
     const draft = store.draft();
     draft.set(X, 7);
-    expect(() => draft.save({ expect: nowhere })).toThrow('there is no table nowhere');
+    expect(() => draft.save({ expect: unknownTable })).toThrow('there is no table nowhere');
     expect([draft.open, store.get(X)]).toEqual([true, 7]);
     draft.cancel();
     expect([store.get(X), store.status.pending]).toEqual([0, 0]);
@@ -65,18 +65,18 @@ describe('values that cannot be sent', () => {
 });
 
 describe('mutations that were not processed', () => {
-  it('are sent again from the first of them, regardless of the order of answers (S32)', async () => {
-    const server = started();
-    const store = await storeOn(server);
+  it('are resent from the first one, regardless of the order of answers (S32)', async () => {
+    const server = createServer();
+    const store = await connectStore(server);
     let next = 1;
     server.rejectionOf = (push) => {
       if (counter(push) === next && server.pushes.length > 2) next++;
       return counter(push) < next ? undefined : counter(push) === next ? 'unavailable' : 'out_of_order';
     };
-    server.censor = (text) => (text.includes('"unavailable"') ? undefined : text);
+    server.intercept = (text) => (text.includes('"unavailable"') ? undefined : text);
     const answers = [store.set(X, 1).confirmed, store.set('annotation/a1/count', 2).confirmed];
     await settled();
-    server.censor = (text) => text;
+    server.intercept = (text) => text;
     server.broadcast({ type: 'rejected', id: [store.status.client, 1], version: 2, code: 'unavailable', message: '', errors: [] });
     await settled();
     await server.clock.advance(1000);
@@ -86,8 +86,8 @@ describe('mutations that were not processed', () => {
   });
 
   it('delay later mutations (S32)', async () => {
-    const server = started();
-    const store = await storeOn(server);
+    const server = createServer();
+    const store = await connectStore(server);
     server.rejectionOf = (push) => (counter(push) === 1 ? 'unavailable' : 'out_of_order');
     for (const x of [1, 2, 3]) {
       store.set(X, x);
@@ -96,26 +96,26 @@ describe('mutations that were not processed', () => {
     expect(counters(server)).toEqual([1]);
   });
 
-  it('are sent again if the response breaks off (S61)', async () => {
-    const server = started();
-    let whole = false;
+  it('are sent again if the response is truncated (S61)', async () => {
+    const server = createServer();
+    let hasFailed = false;
     const fetch = async (url: string, init?: RequestInit): Promise<Response> => {
       const response = await server.platform.fetch!(url, init);
-      if (whole || init?.method !== 'POST') return response;
-      whole = true;
+      if (hasFailed || init?.method !== 'POST') return response;
+      hasFailed = true;
       return new Response(new ReadableStream({ pull: (body) => body.error(new TypeError('network error')) }));
     };
     const store = await openStoreOn({ url: 'http://fake', project: PROJECT, engine: engine.name }, { ...server.platform, fetch });
     await settled();
-    server.holding = true;
+    server.paused = true;
     store.set('annotation/a1/note', 'x'.repeat(5000));
     await settled();
     await server.clock.advance(1000);
     expect(counters(server)).toEqual([1, 1]);
   });
 
-  it('are sent again after a response that is not about them (S32)', async () => {
-    const server = started();
+  it('are sent again after an unrelated error response (S32)', async () => {
+    const server = createServer();
     const fetch = async (url: string, init?: RequestInit): Promise<Response> => {
       if (init?.method !== 'POST' || server.requests.at(-1) === 'refused') return server.platform.fetch!(url, init);
       server.requests.push('refused');
@@ -131,11 +131,11 @@ describe('mutations that were not processed', () => {
   });
 
   it('are sent again after the token function failed, followed by later ones (S32)', async () => {
-    const server = started();
+    const server = createServer();
     const reported = vi.spyOn(console, 'error').mockReturnValue();
     const failure = new Error('no session');
     let failing = false;
-    const store = await storeOn(server, { token: () => (failing ? Promise.reject(failure) : Promise.resolve('ben')) });
+    const store = await connectStore(server, { token: () => (failing ? Promise.reject(failure) : Promise.resolve('ben')) });
     failing = true;
     const answers = [store.set('annotation/a1/note', 'x'.repeat(5000)).confirmed, store.set(X, 1).confirmed];
     await settled();
@@ -146,8 +146,8 @@ describe('mutations that were not processed', () => {
     reported.mockRestore();
   });
 
-  it('are sent again after a time limit if a request gets no response (S32)', async () => {
-    const server = started();
+  it('are sent again after a timeout if a request gets no response (S32)', async () => {
+    const server = createServer();
     let arrives = true;
     const requests: RequestInit[] = [];
     const fetch = async (url: string, init?: RequestInit): Promise<Response> => {
@@ -182,8 +182,8 @@ describe('mutations that were not processed', () => {
 
 describe('a page with delayed timers', () => {
   it('keeps a connection on which the server answers (S62)', async () => {
-    const server = started();
-    const states = statesOf(await storeOn(server));
+    const server = createServer();
+    const states = statesOf(await connectStore(server));
     for (let minutes = 0; minutes < 5; minutes++) {
       server.clock.time += 60_000;
       await server.clock.advance(0);
@@ -196,14 +196,14 @@ describe('a page with delayed timers', () => {
 
 describe('closing', () => {
   it('is rejected within a transaction (S38)', async () => {
-    const store = await storeOn(started());
+    const store = await connectStore(createServer());
     expect(() => store.transact(() => store.close())).toThrow('a transaction is running');
     expect(store.get(X)).toBe(0);
   });
 
   it('in a callback stops all later notifications (S38)', async () => {
-    const server = started();
-    const store = await storeOn(server);
+    const server = createServer();
+    const store = await connectStore(server);
     const states = statesOf(store);
     store.subscribe(X, () => store.close());
     server.commit([['u', 'annotation', ['a1'], { x: 3 }]]);
@@ -212,9 +212,9 @@ describe('closing', () => {
   });
 
   it('while the project is loaded again does not reconnect (S38)', async () => {
-    const server = started();
-    const store = await storeOn(server);
-    server.censor = (text) => (text.includes('"commits"') ? undefined : text);
+    const server = createServer();
+    const store = await connectStore(server);
+    server.intercept = (text) => (text.includes('"commits"') ? undefined : text);
     store.subscribe(X, () => store.close());
     server.commit([['u', 'annotation', ['a1'], { x: 3 }]]);
     server.broadcast({ type: 'reset', reason: 'restored' });
@@ -227,7 +227,7 @@ describe('closing', () => {
 
 describe('a default', () => {
   it('is frozen like all values that are read (S20)', async () => {
-    const store = await storeOn(started());
+    const store = await connectStore(createServer());
     const { tags } = store.get('annotation/a1') as { tags: string[] };
     expect([tags, store.get('annotation/a1/tags')].map(Object.isFrozen)).toEqual([true, true]);
   });

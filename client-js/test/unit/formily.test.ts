@@ -6,14 +6,14 @@ import { bindForm, formilySchema } from '../../src/formily/index.js';
 import { ENGINES } from '../engines.js';
 import { SCENE } from '../fake/contract.js';
 import { FakeServer } from '../fake/server.js';
-import { settled, storeOn } from '../fake/store.js';
+import { settled, connectStore } from '../fake/store.js';
 
 const ANNA = 'a'.repeat(32);
 
-async function opened(): Promise<{ server: FakeServer; store: Store }> {
+async function setUp(): Promise<{ server: FakeServer; store: Store }> {
   const server = new FakeServer(ENGINES[0]!, SCENE);
   server.commit([['i', 'annotation', ['a1'], { name: 'One', order: 'a0', x: 1 }], ['i', 'annotation.points', ['a1', 'p1'], { _order: 'a0', x: 1 }]]);
-  return { server, store: await storeOn(server) };
+  return { server, store: await connectStore(server) };
 }
 
 describe('a formily schema', () => {
@@ -31,7 +31,7 @@ describe('a formily schema', () => {
 
 describe('a formily form', () => {
   it('writes input to a draft and saves it as one mutation (S75)', async () => {
-    const { server, store } = await opened();
+    const { server, store } = await setUp();
     const { form, save } = saved(bindForm(store, 'annotation/a1'));
     const size = form.createField({ name: 'size', basePath: 'text.font' });
     expect(size.value).toBe(12);
@@ -43,7 +43,7 @@ describe('a formily form', () => {
   });
 
   it('shows remote changes and linked fields without writing them back (S75)', async () => {
-    const { server, store } = await opened();
+    const { server, store } = await setUp();
     const seen: unknown[] = [];
     const form = createForm({ effects: () => onFieldValueChange('x', (field) => seen.push((field as Field).value)) });
     const bound = bindForm(store, 'annotation/a1', { form });
@@ -55,7 +55,7 @@ describe('a formily form', () => {
   });
 
   it('saves values set by reactions, resets and the application together with the input (S75)', async () => {
-    const { server, store } = await opened();
+    const { server, store } = await setUp();
     const form = createForm({ effects: () => onFieldValueChange('x', ({ value }: Field) => form.setValuesIn('count', value * 2)) });
     const { save } = saved(bindForm(store, 'annotation/a1', { form }));
     const x = form.createField({ name: 'x' });
@@ -71,7 +71,7 @@ describe('a formily form', () => {
   });
 
   it('shows an invalid value at its field and saves nothing until it is valid (S75)', async () => {
-    const { server, store } = await opened();
+    const { server, store } = await setUp();
     const bound = bindForm(store, 'annotation/a1');
     const [x, own] = ['x', 'confirmed'].map((name) => bound.form.createField({ name }));
     await own!.onInput('yes');
@@ -87,7 +87,7 @@ describe('a formily form', () => {
   });
 
   it('edits the items of a nested list, including new ones (S75)', async () => {
-    const { server, store } = await opened();
+    const { server, store } = await setUp();
     const { form, save } = saved(bindForm(store, 'annotation/a1'));
     const points: ArrayField = form.createArrayField({ name: 'points' });
     await form.createField({ name: 'x', basePath: 'points.0' }).onInput(5);
@@ -102,7 +102,7 @@ describe('a formily form', () => {
   });
 
   it('shows validation errors, conflicts and other editors at the field (S75)', async () => {
-    const { server, store } = await opened();
+    const { server, store } = await setUp();
     const bound = bindForm(store, 'annotation/a1');
     const field = bound.form.createField({ name: 'x' });
     await field.onInput(5000);
@@ -122,7 +122,7 @@ describe('a formily form', () => {
   });
 
   it('accepts any spelling of the path of its row, and does not disturb typing (S75)', async () => {
-    const { server, store } = await opened();
+    const { server, store } = await setUp();
     server.commit([['i', 'annotation', ['Größe 1'], { name: 'One', order: 'a1' }]]);
     await settled();
     const bound = bindForm(store, 'annotation/Größe 1');
@@ -140,7 +140,7 @@ describe('a formily form', () => {
   });
 
   it('keeps every number exactly, and reports invalid ones (S75)', async () => {
-    const { server, store } = await opened();
+    const { server, store } = await setUp();
     server.commit([['u', 'annotation', ['a1'], { count: 2n ** 60n }]]);
     await settled();
     const bound = bindForm(store, 'annotation/a1');
@@ -155,7 +155,7 @@ describe('a formily form', () => {
   });
 
   it('accepts numbers as text, shows them as typed, and resets an emptied field (S251)', async () => {
-    const { store } = await opened();
+    const { store } = await setUp();
     const { form } = bindForm(store, 'annotation/a1');
     const x = form.createField({ name: 'x' });
     const shown: unknown[] = [];
@@ -167,14 +167,14 @@ describe('a formily form', () => {
   });
 
   it('stores the Date of a picker as text (S75)', async () => {
-    const { store } = await opened();
+    const { store } = await setUp();
     const { form } = bindForm(store, 'annotation/a1');
     await form.createField({ name: 'note' }).onInput(new Date(0));
     expect(store.get('annotation/a1/note')).toBe('1970-01-01T00:00:00.000Z');
   });
 
   it('shows a server rejection at the field if there is no draft (S75)', async () => {
-    const { server, store } = await opened();
+    const { server, store } = await setUp();
     const bound = bindForm(store, 'annotation/a1', { draft: false });
     const field = bound.form.createField({ name: 'x' });
     server.rejectionOf = () => 'invalid';

@@ -1,4 +1,4 @@
-/** Forms generated from the contract: what fields know, show and write. */
+/** Forms generated from the contract: field descriptions and bound fields. */
 import { readFileSync } from 'node:fs';
 import { describe, expect, it } from 'vitest';
 import type { Sent, Store, Tree } from '../../src/api.js';
@@ -6,17 +6,17 @@ import { bindField, fieldsAt, type Field, type FieldState } from '../../src/form
 import { ENGINES } from '../engines.js';
 import { SCENE } from '../fake/contract.js';
 import { FakeServer } from '../fake/server.js';
-import { settled, storeOn } from '../fake/store.js';
+import { settled, connectStore } from '../fake/store.js';
 
 const ANNA = 'a'.repeat(32);
 
-async function opened(): Promise<{ server: FakeServer; store: Store }> {
+async function setUp(): Promise<{ server: FakeServer; store: Store }> {
   const server = new FakeServer(ENGINES[0]!, SCENE);
   server.commit([['i', 'annotation', ['a1'], { name: 'One', order: 'a0', x: 1 }], ['i', 'annotation.points', ['a1', 'p1'], { _order: 'a0', x: 1 }]]);
-  return { server, store: await storeOn(server) };
+  return { server, store: await connectStore(server) };
 }
 
-function followed(field: Field): FieldState[] {
+function recordStates(field: Field): FieldState[] {
   const states = [field.get()];
   field.follow(() => states.push(field.get()));
   return states;
@@ -61,9 +61,9 @@ describe('fields of a contract', () => {
 
 describe('a bound field', () => {
   it('shows and writes its property, and whether it differs from the default (S74)', async () => {
-    const { server, store } = await opened();
+    const { server, store } = await setUp();
     const field = bindField(store, 'annotation/a1/text/font/size');
-    const states = followed(field);
+    const states = recordStates(field);
     field.set(20);
     field.reset();
     await settled();
@@ -72,10 +72,10 @@ describe('a bound field', () => {
   });
 
   it('writes to its draft, and marks changes by others (S74)', async () => {
-    const { server, store } = await opened();
+    const { server, store } = await setUp();
     const draft = store.draft('annotation/a1');
     const field = bindField(store, 'annotation/a1/x', { draft });
-    const states = followed(field);
+    const states = recordStates(field);
     field.set(5);
     server.commit([['u', 'annotation', ['a1'], { x: 7 }, { x: 1 }]]);
     await settled();
@@ -85,10 +85,10 @@ describe('a bound field', () => {
   });
 
   it('finds conflicts, changes, errors and editors for any spelling of its path (S74)', async () => {
-    const { server, store } = await opened();
+    const { server, store } = await setUp();
     const draft = store.draft('annotation/a1');
     const field = bindField(store, 'annotation/a1/text.font.size', { draft });
-    followed(field);
+    recordStates(field);
     field.set(-4);
     server.commit([['u', 'annotation', ['a1'], { 'text.font.size': 7 }, { 'text.font.size': null }]]);
     server.broadcast({ type: 'presence', peers: { [ANNA]: { field: 'annotation/a1/text/font/size' } }, users: { [ANNA]: { role: 'editor' } } });
@@ -100,16 +100,16 @@ describe('a bound field', () => {
   });
 
   it('shows validation errors of the draft or the server until it is written again (S74)', async () => {
-    const { server, store } = await opened();
+    const { server, store } = await setUp();
     const draft = store.draft();
     const drafted = bindField(store, 'annotation/a1/text/font/size', { draft });
-    followed(drafted);
+    recordStates(drafted);
     drafted.set(-4);
     expect(drafted.get().errors).toMatchObject([{ path: 'annotation/a1/text/font/size' }]);
     draft.cancel();
     const field = bindField(store, 'annotation/a1/x');
     const other = bindField(store, 'annotation/a1/name');
-    [field, other].forEach(followed);
+    [field, other].forEach(recordStates);
     server.rejectionOf = () => 'invalid';
     server.errors = [{ message: 'too far', table: 'annotation', key: ['a1'], pointer: '/x' }];
     field.set(99);
@@ -120,10 +120,10 @@ describe('a bound field', () => {
   });
 
   it('shows a rejection of its property in every panel until the value changes (S74)', async () => {
-    const { server, store } = await opened();
+    const { server, store } = await setUp();
     const panels = [bindField(store, 'annotation/a1/x'), bindField(store, 'annotation/a1/x')];
     const other = bindField(store, 'annotation/a1/name');
-    [...panels, other].forEach(followed);
+    [...panels, other].forEach(recordStates);
     server.rejectionOf = () => 'invalid';
     server.errors = [{ message: 'too far', table: 'annotation', key: ['a1'], pointer: '/x' }];
     store.transact((t) => t.set('annotation/a1', { x: 99, name: 'Far' }));
@@ -135,9 +135,9 @@ describe('a bound field', () => {
   });
 
   it('shows only the rejection of its own property among twenty (S74)', async () => {
-    const { server, store } = await opened();
+    const { server, store } = await setUp();
     const fields = ['x', 'count'].map((name) => bindField(store, `annotation/a1/${name}`));
-    fields.forEach(followed);
+    fields.forEach(recordStates);
     server.errors = [{ message: 'not ten', table: 'annotation', key: ['a1'], pointer: '/x' }];
     server.rejectionOf = ({ id }) => ((id as unknown as [string, number])[1] === 10 ? 'invalid' : undefined);
     const sent = Array.from({ length: 20 }, (_, n) => store.set(n === 9 ? 'annotation/a1/x' : 'annotation/a1/count', n + 1));
@@ -146,19 +146,19 @@ describe('a bound field', () => {
   });
 
   it('uses a custom write function (S74)', async () => {
-    const { server, store } = await opened();
+    const { server, store } = await setUp();
     const write = (path: string, value: Tree): Sent => store.transact((t) => [path, 'annotation/a1/count'].forEach((one) => t.set(one, value)));
     const field = bindField(store, 'annotation/a1/x', { write });
-    followed(field);
+    recordStates(field);
     field.set(5);
     await settled();
     expect([server.pushes.length, field.get().value, store.get('annotation/a1/count')]).toEqual([1, 5, 5]);
   });
 
   it('shows its other editors (S74)', async () => {
-    const { server, store } = await opened();
+    const { server, store } = await setUp();
     const field = bindField(store, 'annotation/a1/x');
-    followed(field);
+    recordStates(field);
     server.broadcast({ type: 'presence', peers: { [ANNA]: { field: 'annotation/a1/x' } }, users: { [ANNA]: { user: 'anna', role: 'editor' } } });
     await settled();
     expect(field.get().editors).toEqual([{ client: ANNA, user: 'anna' }]);

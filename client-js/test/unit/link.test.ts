@@ -4,11 +4,11 @@ import { openStoreOn } from '../../src/store/open-store.js';
 import { ENGINES } from '../engines.js';
 import { SCENE } from '../fake/contract.js';
 import { FakeServer, PROJECT } from '../fake/server.js';
-import { settled, storeOn } from '../fake/store.js';
+import { settled, connectStore } from '../fake/store.js';
 
 const engine = ENGINES[0]!;
 
-function started(): FakeServer {
+function createServer(): FakeServer {
   const server = new FakeServer(engine, SCENE);
   server.commit([['i', 'annotation', ['a1'], { name: 'One' }], ['i', 'annotation', ['a2'], { name: 'Two' }]]);
   return server;
@@ -19,8 +19,8 @@ const hellos = (server: FakeServer): unknown[] => server.received.filter((messag
 
 describe('opening', () => {
   it('loads the file, then sends `hello` with its version (S30)', async () => {
-    const server = started();
-    const store = await storeOn(server, { project: 'name:my Scene' });
+    const server = createServer();
+    const store = await connectStore(server, { project: 'name:my Scene' });
     expect(server.requests).toEqual(['GET /v1/projects', `GET /v1/projects/${PROJECT}/db`]);
     expect(hellos(server)).toEqual([
       { type: 'hello', protocol: 1, client: store.status.client, cursor: 2, digest: '0'.repeat(16), epoch: server.epoch, contract: 'hash-1' },
@@ -29,7 +29,7 @@ describe('opening', () => {
   });
 
   it('reports the reason if it fails (S30)', async () => {
-    const server = started();
+    const server = createServer();
     const open = (options: object): Promise<unknown> => openStoreOn({ url: 'http://fake', project: PROJECT, ...options }, server.platform);
     await expect(open({ project: 'name:Nobody' })).rejects.toMatchObject({ code: 'not_found' });
     await expect(open({ project: 'b'.repeat(32) })).rejects.toMatchObject({ code: 'not_found' });
@@ -39,31 +39,31 @@ describe('opening', () => {
   });
 
   it('rejects the file of another project (S33)', async () => {
-    const server = started();
+    const server = createServer();
     const { fetch } = server.platform;
-    const lie = (body: BodyInit): Promise<unknown> => openStoreOn({ url: 'http://fake', project: PROJECT }, { ...server.platform, fetch: async () => new Response(body) });
-    await expect(lie('<html>')).rejects.toMatchObject({ code: 'bad_file' });
+    const openFile = (body: BodyInit): Promise<unknown> => openStoreOn({ url: 'http://fake', project: PROJECT }, { ...server.platform, fetch: async () => new Response(body) });
+    await expect(openFile('<html>')).rejects.toMatchObject({ code: 'bad_file' });
     const other = new FakeServer(engine, SCENE);
     other.core.edit((writer) => writer.sql('SELECT 1'));
     const file = await (await fetch!(`http://fake/v1/projects/${PROJECT}/db`, { method: 'GET' })).arrayBuffer();
     const db = engine.open(new Uint8Array(file));
     db.run('UPDATE "_sharelite" SET project=? WHERE id=1', ['b'.repeat(32)]);
-    await expect(lie(db.export().slice().buffer)).rejects.toMatchObject({ code: 'wrong_project' });
+    await expect(openFile(db.export().slice().buffer)).rejects.toMatchObject({ code: 'wrong_project' });
   });
 });
 
 describe('the link', () => {
   it('resumes at its cursor and resends the same bytes in counter order (S31)', async () => {
-    const server = started();
-    const store = await storeOn(server);
-    server.censor = (text) => (text.includes('"commits"') ? undefined : text);
+    const server = createServer();
+    const store = await connectStore(server);
+    server.intercept = (text) => (text.includes('"commits"') ? undefined : text);
     const answers = [move(store, 1), move(store, 2)];
     await settled();
-    await server.drop();
+    await server.disconnectAll();
     expect(store.status).toMatchObject({ connection: 'offline', pending: 2, error: { code: 'unreachable' } });
     answers.push(move(store, 3));
     server.commit([['u', 'annotation', ['a2'], { x: 9 }]]);
-    server.censor = (text) => text;
+    server.intercept = (text) => text;
     await server.clock.advance(1000);
     await settled();
     expect((await Promise.all(answers)).map((answer) => [answer.kind, answer.id[1]])).toEqual([['committed', 1], ['committed', 2], ['committed', 3]]);
@@ -75,10 +75,10 @@ describe('the link', () => {
   });
 
   it('waits longer after each failure, with random jitter (S31)', async () => {
-    const server = started();
-    const store = await storeOn(server);
+    const server = createServer();
+    const store = await connectStore(server);
     server.reachable = false;
-    await server.drop();
+    await server.disconnectAll();
     const attempts: number[] = [];
     store.on('status', ({ connection }) => void (connection === 'connecting' && attempts.push(server.clock.time)));
     for (let i = 0; i < 400; i++) {
@@ -95,8 +95,8 @@ describe('the link', () => {
   });
 
   it('keeps mutation ids if an older log was restored on the server (S63)', async () => {
-    const server = started();
-    const store = await storeOn(server);
+    const server = createServer();
+    const store = await connectStore(server);
     const { client } = store.status;
     for (const x of [1, 2, 3]) await move(store, x);
     let last = 1;
@@ -111,24 +111,24 @@ describe('the link', () => {
   });
 
   it('sends the log digest with its version (W200)', async () => {
-    const server = started();
-    const store = await storeOn(server);
+    const server = createServer();
+    const store = await connectStore(server);
     server.digest = '5'.repeat(16);
     await move(store, 1);
-    await server.drop();
+    await server.disconnectAll();
     await server.clock.advance(1000);
     await settled();
     expect(hellos(server)).toMatchObject([{ cursor: server.version - 1, digest: '0'.repeat(16) }, { cursor: server.version, digest: server.digest }]);
   });
 
   it('pings a silent server and reconnects if it does not respond (S31)', async () => {
-    const server = started();
-    const store = await storeOn(server);
+    const server = createServer();
+    const store = await connectStore(server);
     await server.clock.advance(35_000);
     await settled();
     expect(server.received.filter((message) => message.type === 'ping').length).toBeGreaterThan(0);
     expect(store.status.connection).toBe('online');
-    server.censor = () => undefined;
+    server.intercept = () => undefined;
     const states: string[] = [];
     store.on('status', ({ connection }) => states.push(connection));
     await server.clock.advance(45_000);
@@ -137,8 +137,8 @@ describe('the link', () => {
   });
 
   it('resends mutations that the server did not process, and all later ones (S32)', async () => {
-    const server = started();
-    const store = await storeOn(server);
+    const server = createServer();
+    const store = await connectStore(server);
     let busy = 2;
     server.rejectionOf = (push) => ((push.id as unknown[])[1] === 1 && busy-- > 0 ? 'unavailable' : busy > 0 ? 'out_of_order' : undefined);
     const answers = [move(store, 1), move(store, 2)];
@@ -151,8 +151,8 @@ describe('the link', () => {
   });
 
   it('drops a rejected mutation, but not later ones (S32)', async () => {
-    const server = started();
-    const store = await storeOn(server);
+    const server = createServer();
+    const store = await connectStore(server);
     server.rejectionOf = (push) => ((push.id as unknown[])[1] === 1 ? 'conflict' : undefined);
     const [rejected, other] = [store.set('annotation/a1/x', 5), store.set('annotation/a2/x', 6)];
     expect(await rejected.confirmed).toMatchObject({ kind: 'rejected', rejection: { code: 'conflict', message: 'rejected: conflict' } });
@@ -161,8 +161,8 @@ describe('the link', () => {
   });
 
   it('sends large mutations by POST, in order (S32)', async () => {
-    const server = started();
-    const store = await storeOn(server);
+    const server = createServer();
+    const store = await connectStore(server);
     const answers = [move(store, 1), store.set('annotation/a1/note', 'x'.repeat(5000)).confirmed, move(store, 2)];
     await settled();
     expect((await Promise.all(answers)).map(({ kind, version }) => [kind, version])).toEqual([['committed', 3], ['committed', 4], ['committed', 5]]);
@@ -171,15 +171,15 @@ describe('the link', () => {
   });
 
   it('completes a mutation sent by POST only when the feed has passed its version (S32)', async () => {
-    const server = started();
-    const store = await storeOn(server);
-    server.censor = (text) => (text.includes('"commits"') ? undefined : text);
+    const server = createServer();
+    const store = await connectStore(server);
+    server.intercept = (text) => (text.includes('"commits"') ? undefined : text);
     let answer: Outcome | undefined;
-    void store.set('annotation/a1/note', 'x'.repeat(5000)).confirmed.then((given) => (answer = given));
+    void store.set('annotation/a1/note', 'x'.repeat(5000)).confirmed.then((outcome) => (answer = outcome));
     await settled();
     expect([answer, store.status.pending]).toEqual([undefined, 1]);
-    await server.drop();
-    server.censor = (text) => text;
+    await server.disconnectAll();
+    server.intercept = (text) => text;
     await server.clock.advance(1000);
     await settled();
     expect(answer).toMatchObject({ kind: 'committed', version: 3 });
@@ -187,8 +187,8 @@ describe('the link', () => {
   });
 
   it('does not reconnect if that would fail again (S34)', async () => {
-    const server = started();
-    const store = await storeOn(server);
+    const server = createServer();
+    const store = await connectStore(server);
     await server.goodbye('not_found', 'the project was deleted');
     await server.clock.advance(100_000);
     await settled();
@@ -197,8 +197,8 @@ describe('the link', () => {
   });
 
   it('waits as long as the server asked before it reconnects (S34)', async () => {
-    const server = started();
-    await storeOn(server);
+    const server = createServer();
+    await connectStore(server);
     await server.goodbye('restart', 'the server is being restarted', 5);
     await server.clock.advance(4900);
     await settled();
@@ -209,10 +209,10 @@ describe('the link', () => {
   });
 
   it('renews its token before it expires, and requests another one if it is rejected (S34)', async () => {
-    const server = started();
+    const server = createServer();
     const token = (n: number): string => `h.${btoa(JSON.stringify({ exp: server.clock.time / 1000 + 100, n }))}.s`;
     let fetched = 0;
-    const store = await storeOn(server, { token: () => token(++fetched) });
+    const store = await connectStore(server, { token: () => token(++fetched) });
     expect(hellos(server)[0]).toMatchObject({ token: expect.stringMatching(/^h\./) });
     const before = fetched;
     await server.clock.advance(75_000);
@@ -226,8 +226,8 @@ describe('the link', () => {
   });
 
   it('reconnects after its session ended, because the user may have a new cookie (S34)', async () => {
-    const server = started();
-    const store = await storeOn(server);
+    const server = createServer();
+    const store = await connectStore(server);
     await server.goodbye('unauthenticated', 'the token has expired; log in again');
     await settled();
     expect(hellos(server)).toHaveLength(2);
@@ -235,9 +235,9 @@ describe('the link', () => {
   });
 
   it('does not send the edits of one user after another one has logged in (S34)', async () => {
-    const server = started();
-    const store = await storeOn(server);
-    server.welcomeMore = { user: 'eve' };
+    const server = createServer();
+    const store = await connectStore(server);
+    server.welcomeOverrides = { user: 'eve' };
     await server.goodbye('unauthenticated', 'the token has expired; log in again');
     store.set('annotation/a1/x', 9);
     await settled();
@@ -247,51 +247,51 @@ describe('the link', () => {
 });
 
 describe('a faulty server', () => {
-  const LIES: Record<string, (server: FakeServer) => void> = {
+  const FAULTS: Record<string, (server: FakeServer) => void> = {
     'a gap': (server) => server.broadcast({ type: 'commits', commits: [{ v: server.version + 2, kind: 'edit', changes: [] }] }),
     'a version twice': (server) => server.broadcast({ type: 'commits', commits: [{ v: server.version, kind: 'edit', changes: [] }] }),
-    'a row that is not there': (server) => commit(server, ['u', 'annotation', ['gone'], { x: 1 }, { x: 0 }]),
-    'other old values': (server) => commit(server, ['u', 'annotation', ['a1'], { x: 66 }, { x: 5 }]),
+    'an update of a missing row': (server) => commit(server, ['u', 'annotation', ['gone'], { x: 1 }, { x: 0 }]),
+    'wrong old values': (server) => commit(server, ['u', 'annotation', ['a1'], { x: 66 }, { x: 5 }]),
     'a wrong type': (server) => commit(server, ['u', 'annotation', ['a1'], { x: 'sixty-six' }, { x: null }]),
     'an unknown table': (server) => commit(server, ['i', 'nothing', ['a'], {}]),
     'half of a batch': (server) => commit(server, ['u', 'annotation', ['a1'], { x: 66 }, { x: null }], ['d', 'annotation', ['gone'], null, {}]),
-    'no JSON': (server) => server.broadcast('{"type"' as never),
+    'invalid JSON': (server) => server.broadcast('{"type"' as never),
     'a reset': (server) => server.broadcast({ type: 'reset', reason: 'the cursor is too old', snapshot: null }),
     'parts out of order': (server) => server.broadcast({ type: 'commits', version: server.version + 1, part: 2, of: 2, data: '{}' }),
-    'a message without end': (server) => server.broadcast({ type: 'signal', from: 'x', topic: 'y', data: 'z'.repeat(2 ** 24) }),
-    'a commit without end': (server) => {
+    'an oversized message': (server) => server.broadcast({ type: 'signal', from: 'x', topic: 'y', data: 'z'.repeat(2 ** 24) }),
+    'an oversized commit': (server) => {
       for (let part = 1; part <= 9; part++) server.broadcast({ type: 'commits', version: server.version + 1, part, of: 100, data: ' '.repeat(2 ** 23) });
     },
     'a version twice in one message': (server) => {
       const commit = { v: server.version + 1, kind: 'edit', changes: [['u', 'annotation', ['a1'], { x: 66 }, { x: null }]] };
       server.broadcast({ type: 'commits', commits: [commit, commit] });
     },
-    'a row of its own that is there already': (server) => commit(server, ['i', 'annotation', ['a1'], { name: 'Theirs' }]),
-    'a key of another shape': (server) => commit(server, ['u', 'annotation', ['a1', 'b'], { x: 66 }, { x: null }]),
-    'a column that the contract has not': (server) => commit(server, ['u', 'annotation', ['a1'], { y_of_another: 66 }, { y_of_another: null }]),
+    'an insert of an existing row': (server) => commit(server, ['i', 'annotation', ['a1'], { name: 'Theirs' }]),
+    'a key of the wrong length': (server) => commit(server, ['u', 'annotation', ['a1', 'b'], { x: 66 }, { x: null }]),
+    'an unknown column': (server) => commit(server, ['u', 'annotation', ['a1'], { y_of_another: 66 }, { y_of_another: null }]),
     'half of a message': (server) => {
-      server.censor = (text) => (server.censor = (whole) => whole, text.slice(0, text.length / 2));
+      server.intercept = (text) => (server.intercept = (whole) => whole, text.slice(0, text.length / 2));
       commit(server, ['u', 'annotation', ['a1'], { x: 66 }, { x: null }]);
     },
     'a list': (server) => server.broadcast([1, 2, 3]),
-    'commits that are no list': (server) => server.broadcast({ type: 'commits', commits: { v: server.version + 1 } }),
-    'a rejection of nothing': (server) => server.broadcast({ type: 'rejected', id: 'mine', version: server.version, code: 'invalid', message: '', errors: [] }),
-    'an answer from the future': (server) => server.broadcast({ type: 'no_op', id: ['f'.repeat(32), 1], version: -1 }),
-    'peers that are a text': (server) => server.broadcast({ type: 'presence', peers: 'everybody' }),
-    'another project in the middle': (server) => server.broadcast(welcome(server, { project: 'b'.repeat(32) })),
-    'another log in the middle': (server) => server.broadcast(welcome(server, { epoch: 'b'.repeat(32) })),
-    'a commit that is none': (server) => server.broadcast({ type: 'commits', commits: [{ v: 'three' }] }),
+    'commits that are not a list': (server) => server.broadcast({ type: 'commits', commits: { v: server.version + 1 } }),
+    'a rejection with an invalid id': (server) => server.broadcast({ type: 'rejected', id: 'mine', version: server.version, code: 'invalid', message: '', errors: [] }),
+    'an answer with an invalid version': (server) => server.broadcast({ type: 'no_op', id: ['f'.repeat(32), 1], version: -1 }),
+    'peers as a string': (server) => server.broadcast({ type: 'presence', peers: 'everybody' }),
+    'a second welcome for another project': (server) => server.broadcast(welcome(server, { project: 'b'.repeat(32) })),
+    'a second welcome for another log': (server) => server.broadcast(welcome(server, { epoch: 'b'.repeat(32) })),
+    'a malformed commit': (server) => server.broadcast({ type: 'commits', commits: [{ v: 'three' }] }),
   };
   const commit = (server: FakeServer, ...changes: unknown[]): void => server.broadcast({ type: 'commits', commits: [{ v: server.version + 1, kind: 'edit', changes }] });
-  const welcome = ({ version, epoch, document }: FakeServer, lie: object): object =>
-    ({ type: 'welcome', protocol: 1, project: PROJECT, version, epoch, contract: document, contract_hash: 'hash-1', snapshot: null, limits: {}, client: 'c', ...lie });
+  const welcome = ({ version, epoch, document }: FakeServer, overrides: object): object =>
+    ({ type: 'welcome', protocol: 1, project: PROJECT, version, epoch, contract: document, contract_hash: 'hash-1', snapshot: null, limits: {}, client: 'c', ...overrides });
 
-  it.each(Object.keys(LIES))('that sends %s: the project is loaded again and invalid data is never shown (S33)', async (lie) => {
-    const server = started();
-    const store = await storeOn(server);
+  it.each(Object.keys(FAULTS))('that sends %s: the project is loaded again and invalid data is never shown (S33)', async (fault) => {
+    const server = createServer();
+    const store = await connectStore(server);
     const seen: unknown[] = [];
     store.subscribe('annotation/a1/x', (value) => seen.push(value));
-    LIES[lie]!(server);
+    FAULTS[fault]!(server);
     const sent = store.set('annotation/a2/x', 7);
     await settled();
     await settled();
@@ -302,16 +302,16 @@ describe('a faulty server', () => {
     expect(store.status).toMatchObject({ connection: 'online', version: server.version });
   });
 
-  it('that welcomes to another project or log: the queue is kept and rows are not mixed (S33)', async () => {
-    const server = started();
-    const store = await storeOn(server);
-    for (const lie of ['project', 'epoch']) {
-      server.welcomeMore = { [lie]: 'b'.repeat(32) };
-      await server.drop();
+  it('that sends `welcome` for another project or log: the queue is kept and rows are not mixed (S33)', async () => {
+    const server = createServer();
+    const store = await connectStore(server);
+    for (const field of ['project', 'epoch']) {
+      server.welcomeOverrides = { [field]: 'b'.repeat(32) };
+      await server.disconnectAll();
       await server.clock.advance(1000);
       await settled();
       expect(store.status).toMatchObject({ connection: 'connecting', error: { code: 'reset' } });
-      server.welcomeMore = {};
+      server.welcomeOverrides = {};
       await server.clock.advance(60_000);
       await settled();
       expect(store.status.connection).toBe('online');
@@ -319,29 +319,29 @@ describe('a faulty server', () => {
   });
 
   it('that sends commits before `welcome`, or an earlier version than before, is disconnected (S33)', async () => {
-    const server = started();
-    const store = await storeOn(server);
-    server.censor = (text) => (text.includes('"welcome"') ? undefined : text);
-    await server.drop();
+    const server = createServer();
+    const store = await connectStore(server);
+    server.intercept = (text) => (text.includes('"welcome"') ? undefined : text);
+    await server.disconnectAll();
     server.commit([['u', 'annotation', ['a1'], { x: 3 }]]);
     await server.clock.advance(500);
     await settled();
     expect(store.status).toMatchObject({ connection: 'connecting', error: { code: 'reset' } });
-    server.censor = (text) => text.replace(/"version":\d+,"epoch"/, '"version":1,"epoch"');
+    server.intercept = (text) => text.replace(/"version":\d+,"epoch"/, '"version":1,"epoch"');
     await server.clock.advance(20_000);
     await settled();
     expect(store.status).toMatchObject({ connection: 'connecting', error: { code: 'reset', message: expect.stringContaining('behind') } });
-    server.censor = (text) => text;
+    server.intercept = (text) => text;
     await server.clock.advance(60_000);
     await settled();
     expect([store.status.connection, store.get('annotation/a1/x')]).toEqual(['online', 3]);
   });
 
   it('is contacted less and less often if errors repeat (S33)', async () => {
-    const server = started();
-    const store = await storeOn(server);
-    server.welcomeMore = { project: 'b'.repeat(32) };
-    await server.drop();
+    const server = createServer();
+    const store = await connectStore(server);
+    server.welcomeOverrides = { project: 'b'.repeat(32) };
+    await server.disconnectAll();
     for (let i = 0; i < 300; i++) {
       await server.clock.advance(200);
       await settled();
@@ -354,14 +354,14 @@ describe('a faulty server', () => {
 
 describe('large commits', () => {
   it('are assembled from their parts (S35)', async () => {
-    const server = started();
-    const store = await storeOn(server);
-    server.censor = (text) => {
+    const server = createServer();
+    const store = await connectStore(server);
+    server.intercept = (text) => {
       const { type, commits } = JSON.parse(text) as { type: string; commits: { v: number }[] };
       if (type !== 'commits') return text;
       const whole = JSON.stringify(commits[0]);
       const data = [whole.slice(0, 20), whole.slice(20, 40), whole.slice(40)];
-      server.censor = (inner) => inner;
+      server.intercept = (inner) => inner;
       for (const [at, piece] of data.entries()) server.broadcast({ type: 'commits', version: commits[0]!.v, part: at + 1, of: 3, data: piece });
       return undefined;
     };

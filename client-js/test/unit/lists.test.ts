@@ -5,7 +5,7 @@ import { from, type Where } from '../../src/lists/where.js';
 import { ENGINES } from '../engines.js';
 import { SCENE } from '../fake/contract.js';
 import { FakeServer } from '../fake/server.js';
-import { settled, storeOn } from '../fake/store.js';
+import { settled, connectStore } from '../fake/store.js';
 
 interface Annotation {
   id: string;
@@ -26,9 +26,9 @@ interface Project { scene: { title: string; grid: { step: number } }; annotation
 const QUOTED = 'a"b\'; DROP TABLE annotation; --';
 
 describe.each(ENGINES)('lists and conditions on $name', (engine) => {
-  async function opened(): Promise<{ server: FakeServer; store: Store; lite: StoreLite<Project, 'panel' | 'scene'>; ids(build: (w: Where<Annotation>) => unknown): string }> {
+  async function setUp(): Promise<{ server: FakeServer; store: Store; lite: StoreLite<Project, 'panel' | 'scene'>; ids(build: (w: Where<Annotation>) => unknown): string }> {
     const server = new FakeServer(engine, SCENE);
-    const store = await storeOn(server);
+    const store = await connectStore(server);
     store.transact((t) => {
       t.insert('annotation', { id: 'a', name: 'Alpha', x: 5, locked: true, text: { font: { size: 20 } } });
       t.insert('annotation', { id: 'b', name: 'Beta', count: 2, anchor: { target: 'a' }, label: 3 });
@@ -41,7 +41,7 @@ describe.each(ENGINES)('lists and conditions on $name', (engine) => {
   }
 
   it('finds rows by their values, including defaults (O5)', async () => {
-    const { ids } = await opened();
+    const { ids } = await setUp();
     expect([ids((w) => w.eq('locked', true)), ids((w) => w.eq('locked', false)), ids((w) => w.notEq('x', 0)), ids((w) => w.eq('x', 0))]).toEqual(['a', 'bcd', 'ac', 'bd']);
     expect([ids((w) => w.moreThan('text.font.size', 12)), ids((w) => w.lessThanOrEq('text.font.size', 12))]).toEqual(['a', 'bcd']);
     // The defaults of an absent object do not apply.
@@ -54,7 +54,7 @@ describe.each(ENGINES)('lists and conditions on $name', (engine) => {
   });
 
   it('binds all values as parameters and accepts only names of the contract (O5)', async () => {
-    const { store, ids } = await opened();
+    const { store, ids } = await setUp();
     expect(ids((w) => w.eq('name', QUOTED))).toBe('c');
     const built = from<Annotation>(store, 'annotation').where((w) => w.eq('name', QUOTED).in('id', [QUOTED]).like('note', QUOTED)).limit(3, 1);
     expect(built.query.sql).not.toContain('DROP');
@@ -68,7 +68,7 @@ describe.each(ENGINES)('lists and conditions on $name', (engine) => {
   });
 
   it('orders, groups, selects properties and returns trees (O5)', async () => {
-    const { store } = await opened();
+    const { store } = await setUp();
     const annotations = (): ReturnType<typeof from<Annotation>> => from<Annotation>(store, 'annotation');
     expect(annotations().orderBy('x', 'DESC').orderBy('name').limit(3).read().map(({ id }) => id)).toEqual(['c', 'a', 'b']);
     expect(annotations().orderBy('name').limit(1, 1).readOne()).toMatchObject({ id: 'b', locked: false, tags: [], text: { font: { size: 12, family: 'sans' } }, anchor: { target: 'a', offset: 5 } });
@@ -77,28 +77,28 @@ describe.each(ENGINES)('lists and conditions on $name', (engine) => {
   });
 
   it('notifies subscribers of a condition only of matching rows, with the origin (O2)', async () => {
-    const { server, store } = await opened();
-    const told: unknown[] = [];
-    const leave = from<Annotation>(store, 'annotation').select('id', 'x').where((w) => w.moreThan('x', 3)).subscribe((rows, { origin, tag }) => told.push([rows.map((row) => row.id).join(''), origin, tag]));
+    const { server, store } = await setUp();
+    const notifications: unknown[] = [];
+    const unsubscribe = from<Annotation>(store, 'annotation').select('id', 'x').where((w) => w.moreThan('x', 3)).subscribe((rows, { origin, tag }) => notifications.push([rows.map((row) => row.id).join(''), origin, tag]));
     store.set('annotation/b/count', 7);
     store.set('annotation/b/x', 2);
     store.set('annotation/b/x', 9, { tag: 'panel' });
     server.commit([['u', 'annotation', ['a'], { x: null }]]);
     await settled();
-    leave();
+    unsubscribe();
     store.set('annotation/a/x', 9);
-    expect(told).toEqual([['ac', 'load', undefined], ['abc', 'local', 'panel'], ['bc', 'remote', undefined]]);
+    expect(notifications).toEqual([['ac', 'load', undefined], ['abc', 'local', 'panel'], ['bc', 'remote', undefined]]);
   });
 
   it('supports the StoreLite functions: dictionaries, lists, ids, tags (O6)', async () => {
-    const { server, store, lite } = await opened();
-    const told: [what: string, value: unknown, whose: string][] = [];
-    const note = (what: string) => (value: unknown, { tag, origin }: { tag?: string; origin: string }) => void told.push([what, value, tag ?? origin]);
-    const leave = [
-      lite.subscribeDictionary('scene', note('scene')), lite.subscribeDictionary('scene', 'title', note('title')),
-      lite.subscribeList('todo', (items, info) => note('list')(items.length, info)), lite.subscribeListItemById('todo', 1, note('item')),
-      lite.subscribeListByIds('todo', [2, 1], (items, info) => note('ids')(items.map(({ id }) => id), info)),
-      lite.rawSubscribe('SELECT count(*) AS n FROM todo WHERE id > ?', (rows, info) => note('raw')(rows[0]!.n, info), [0]),
+    const { server, store, lite } = await setUp();
+    const notifications: [what: string, value: unknown, source: string][] = [];
+    const record = (what: string) => (value: unknown, { tag, origin }: { tag?: string; origin: string }) => void notifications.push([what, value, tag ?? origin]);
+    const unsubscribe = [
+      lite.subscribeDictionary('scene', record('scene')), lite.subscribeDictionary('scene', 'title', record('title')),
+      lite.subscribeList('todo', (items, info) => record('list')(items.length, info)), lite.subscribeListItemById('todo', 1, record('item')),
+      lite.subscribeListByIds('todo', [2, 1], (items, info) => record('ids')(items.map(({ id }) => id), info)),
+      lite.rawSubscribe('SELECT count(*) AS n FROM todo WHERE id > ?', (rows, info) => record('raw')(rows[0]!.n, info), [0]),
     ];
     lite.setDictionary('scene', 'title', 'Plan', { tag: 'panel' });
     lite.setDictionary('scene', { grid: { step: 5 } });
@@ -108,16 +108,16 @@ describe.each(ENGINES)('lists and conditions on $name', (engine) => {
     expect([lite.readList('todo').length, lite.readListItemById('todo', 1), lite.readListByIds('todo', [2, 9])]).toEqual([2, { id: 1, title: 'One', done: true }, [{ id: 2, done: false }]]);
     lite.deleteDictionary('scene', 'title');
     lite.deleteListById('todo', [1, 2]);
-    leave.forEach((one) => one());
+    unsubscribe.forEach((one) => one());
     lite.setListById('todo', { id: 3 });
     await settled();
     expect(await lite.rawRead('SELECT id FROM todo')).toEqual([{ id: 3 }]);
     expect(server.pushes.slice(1, 5).map((push) => push.changes)).toEqual([
       [['u', 'scene', [1], { title: 'Plan' }]], [['u', 'scene', [1], { 'grid.step': 5 }]], [['i', 'todo', [1], { title: 'One' }], ['i', 'todo', [2], {}]], [['u', 'todo', [1], { done: 1 }]],
     ]);
-    expect(told.filter(([what]) => what === 'title')).toEqual([['title', 'Plan', 'panel'], ['title', 'A scene', 'local']]);
-    expect(told.filter(([what]) => what === 'raw')).toEqual([['raw', 0, 'load'], ['raw', 2, 'scene'], ['raw', 0, 'local']]);
-    expect(told.filter(([what]) => what === 'ids').map(([, ids]) => ids)).toEqual([[2, 1], [2, 1], [2, 1], [], []]);
+    expect(notifications.filter(([what]) => what === 'title')).toEqual([['title', 'Plan', 'panel'], ['title', 'A scene', 'local']]);
+    expect(notifications.filter(([what]) => what === 'raw')).toEqual([['raw', 0, 'load'], ['raw', 2, 'scene'], ['raw', 0, 'local']]);
+    expect(notifications.filter(([what]) => what === 'ids').map(([, ids]) => ids)).toEqual([[2, 1], [2, 1], [2, 1], [], []]);
     expect(lite.select('annotation').where((w) => w.eq('locked', true)).do().map(({ id }) => id)).toEqual(['a']);
     expect(() => lite.setListById('scene' as never, {} as never)).toThrow('no list');
     expect(store.get('scene')).toEqual({ title: 'A scene', grid: { step: 5 } });

@@ -6,7 +6,7 @@ import { arrange } from '../../src/paths/order.js';
 import { createUndoManager } from '../../src/undo/undo.js';
 import { ENGINES } from '../engines.js';
 import { FakeServer } from '../fake/server.js';
-import { settled, storeOn } from '../fake/store.js';
+import { settled, connectStore } from '../fake/store.js';
 
 const id = { type: 'string' };
 const CONTRACT = {
@@ -30,14 +30,14 @@ const CONTRACT = {
   },
 };
 
-it.each(['a0', 'az', 'Z0', 'bzz', 'b00', 'Y00', 'Yzz', 'c000', `z${'0'.repeat(26)}`, `A${'0'.repeat(25)}1`])('counts on from %s like `fractional-indexing` (S100)', (text) => {
+it.each(['a0', 'az', 'Z0', 'bzz', 'b00', 'Y00', 'Yzz', 'c000', `z${'0'.repeat(26)}`, `A${'0'.repeat(25)}1`])('generates the neighbours of %s like `fractional-indexing` (S100)', (text) => {
   expect(arrange([null, text, null])).toEqual([generateKeyBetween(null, text), text, generateKeyBetween(text, null)]);
 });
 
 describe.each(ENGINES)('moving rows on $name', (engine) => {
-  async function opened(): Promise<{ server: FakeServer; store: Store; order(list: string, where?: object): string }> {
+  async function setUp(): Promise<{ server: FakeServer; store: Store; order(list: string, where?: object): string }> {
     const server = new FakeServer(engine, CONTRACT);
-    const store = await storeOn(server);
+    const store = await connectStore(server);
     store.transact((t) => {
       for (const name of 'abcdef') t.insert('shape', { id: name, layer: name < 'd' ? 'l1' : 'l2', points: [{ x: 1, marks: [{ text: name }] }, { x: 2 }] });
       for (const [name, parent] of [['r', null], ['s', 'r'], ['t', 'r'], ['u', 's']]) t.insert('group', { id: name!, parent: parent! });
@@ -50,25 +50,25 @@ describe.each(ENGINES)('moving rows on $name', (engine) => {
   }
 
   it('writes only the moved rows (S100)', async () => {
-    const { server, store, order } = await opened();
-    const go = (path: string | string[], spot: Parameters<typeof move>[3]): unknown => store.transact((t) => void move(store, t, path, spot));
-    go('shape/a', { after: 'shape/c' });
+    const { server, store, order } = await setUp();
+    const moveTo = (path: string | string[], position: Parameters<typeof move>[3]): unknown => store.transact((t) => void move(store, t, path, position));
+    moveTo('shape/a', { after: 'shape/c' });
     expect(order('shape')).toBe('bcadef');
-    go('shape/f', { at: 0 });
-    go(['shape/d', 'shape/a'], { before: 'shape/b' });
+    moveTo('shape/f', { at: 0 });
+    moveTo(['shape/d', 'shape/a'], { before: 'shape/b' });
     expect(order('shape')).toBe('fdabce');
-    go('shape/f', {});
+    moveTo('shape/f', {});
     expect(order('shape')).toBe('dabcef');
     await settled();
     expect(server.pushes.slice(1).map((push) => (push.changes as unknown[]).length)).toEqual([1, 1, 2, 1]);
     expect(server.read("SELECT group_concat(id, '') FROM (SELECT id FROM shape ORDER BY rank)")).toEqual([['dabcef']]);
-    expect(() => go('plain/p', { at: 0 })).toThrow('plain has no order');
-    expect(() => go('shape/a', { after: 'shape/missing' })).toThrow('is not in the target list');
-    expect(() => go(['shape/a', 'group/r'], {})).toThrow('different lists');
+    expect(() => moveTo('plain/p', { at: 0 })).toThrow('plain has no order');
+    expect(() => moveTo('shape/a', { after: 'shape/missing' })).toThrow('is not in the target list');
+    expect(() => moveTo(['shape/a', 'group/r'], {})).toThrow('different lists');
   });
 
   it('makes room with few writes if two users insert rows at the same position (S100)', async () => {
-    const { server, store, order } = await opened();
+    const { server, store, order } = await setUp();
     server.sql("UPDATE shape SET rank = (SELECT rank FROM shape WHERE id = 'b') WHERE id IN ('c', 'd')");
     await settled();
     expect(order('shape')).toBe('abcdef');
@@ -79,9 +79,9 @@ describe.each(ENGINES)('moving rows on $name', (engine) => {
   });
 
   it('order values stay short after repeated inserts into one gap (S250)', async () => {
-    const { store, order } = await opened();
-    const add = (id: string, spot: Parameters<typeof move>[3]): unknown =>
-      store.transact((t) => void move(store, t, t.insert('shape', { id }), spot));
+    const { store, order } = await setUp();
+    const add = (id: string, position: Parameters<typeof move>[3]): unknown =>
+      store.transact((t) => void move(store, t, t.insert('shape', { id }), position));
     const undo = createUndoManager(store, { depth: 2000 });
     for (let n = 0; n < 150; n++) add(`last${n}`, { before: 'shape/f' });
     for (let n = 0; n < 150; n++) add(`first${n}`, { after: 'shape/a' });
@@ -92,7 +92,7 @@ describe.each(ENGINES)('moving rows on $name', (engine) => {
   });
 
   it('neighbours get new order values after repeated inserts between the newest two, also in nested lists (S250)', async () => {
-    const { store } = await opened();
+    const { store } = await setUp();
     const points = (): { _id: string }[] => store.get('shape/a/points') as { _id: string }[];
     const expected = points().map(({ _id }) => _id);
     const undo = createUndoManager(store);
@@ -110,22 +110,22 @@ describe.each(ENGINES)('moving rows on $name', (engine) => {
   });
 
   it('rows of two users keep their order if both fill one gap at the same time (S250)', async () => {
-    const { server, store } = await opened();
-    const stores = [store, await storeOn(server)];
-    server.holding = true;
+    const { server, store } = await setUp();
+    const stores = [store, await connectStore(server)];
+    server.paused = true;
     for (let n = 100; n < 130; n++)
-      for (const [who, one] of stores.entries()) one.transact((t) => void move(one, t, t.insert('shape', { id: `${who}-${n}` }), { before: 'shape/f' }));
-    server.holding = false;
-    server.announce();
+      for (const [index, one] of stores.entries()) one.transact((t) => void move(one, t, t.insert('shape', { id: `${index}-${n}` }), { before: 'shape/f' }));
+    server.paused = false;
+    server.flush();
     await settled();
     const ids = (store.get('shape') as { id: string }[]).map(({ id }) => id);
     expect((stores[1]!.get('shape') as { id: string }[]).map(({ id }) => id)).toEqual(ids);
     expect([ids.slice(0, 5).join(''), ids.at(-1), ids.length]).toEqual(['abcde', 'f', 66]);
-    for (const who of ['0-', '1-']) expect(ids.filter((id) => id.startsWith(who))).toEqual(Array.from({ length: 30 }, (_, n) => `${who}${n + 100}`));
+    for (const index of ['0-', '1-']) expect(ids.filter((id) => id.startsWith(index))).toEqual(Array.from({ length: 30 }, (_, n) => `${index}${n + 100}`));
   });
 
   it('a row can be moved among rows without order values (S250)', async () => {
-    const { server, store, order } = await opened();
+    const { server, store, order } = await setUp();
     server.sql('UPDATE shape SET rank = NULL');
     await settled();
     store.transact((t) => void move(store, t, 'shape/f', { after: 'shape/b' }));
@@ -135,7 +135,7 @@ describe.each(ENGINES)('moving rows on $name', (engine) => {
   });
 
   it('a row can be moved to another list with its nested rows (S101)', async () => {
-    const { store, order } = await opened();
+    const { store, order } = await setUp();
     store.transact((t) => void move(store, t, 'shape/a', { among: 'layer', value: 'l2', after: 'shape/d' }));
     expect([order('shape', { layer: 'l1' }), order('shape', { layer: 'l2' })]).toEqual(['bc', 'daef']);
     const [first] = store.get('shape/b/points') as { _id: string }[];
@@ -147,59 +147,59 @@ describe.each(ENGINES)('moving rows on $name', (engine) => {
   });
 
   it('a row can be moved among rows with the default value (S101)', async () => {
-    const { store, order } = await opened();
-    const go = (spot: Parameters<typeof move>[3]): unknown => store.transact((t) => void move(store, t, 'shape/d', spot));
+    const { store, order } = await setUp();
+    const moveTo = (position: Parameters<typeof move>[3]): unknown => store.transact((t) => void move(store, t, 'shape/d', position));
     store.transact((t) => {
       t.set('shape/d/state', 'done');
       t.sql("UPDATE shape SET state = 'todo' WHERE id = 'b'");
     });
-    go({ among: 'state', value: 'todo', before: 'shape/b' });
+    moveTo({ among: 'state', value: 'todo', before: 'shape/b' });
     expect(order('shape', { state: 'todo' })).toBe('adbcef');
-    go({ among: 'state', value: 'todo', at: 0 });
+    moveTo({ among: 'state', value: 'todo', at: 0 });
     expect(order('shape', { state: 'todo' })).toBe('dabcef');
-    go({ after: 'shape/c', among: 'state' });
+    moveTo({ after: 'shape/c', among: 'state' });
     expect(order('shape', { state: 'todo' })).toBe('abcdef');
-    go({ among: 'done', value: true });
+    moveTo({ among: 'done', value: true });
     expect([order('shape', { done: true }), store.get('shape/d/state')]).toEqual(['d', 'todo']);
-    expect(() => go({ among: 'done', value: 'yes' })).toThrow('done must be true or false');
+    expect(() => moveTo({ among: 'done', value: 'yes' })).toThrow('done must be true or false');
   });
 
   it('rejects a cycle in a tree, at the client or later at the server (S102)', async () => {
-    const { server, store, order } = await opened();
-    const go = (path: string, spot: Parameters<typeof move>[3]): unknown => store.transact((t) => void move(store, t, path, spot));
-    go('group/u', { under: 'group/r', before: 'group/t' });
+    const { server, store, order } = await setUp();
+    const moveTo = (path: string, position: Parameters<typeof move>[3]): unknown => store.transact((t) => void move(store, t, path, position));
+    moveTo('group/u', { under: 'group/r', before: 'group/t' });
     expect([order('group', { parent: 'r' }), order('group', { parent: 's' })]).toEqual(['sut', '']);
-    expect(() => go('group/r', { under: 'group/u' })).toThrow(expect.objectContaining({ code: 'cycle', errors: [expect.objectContaining({ path: 'group/r/parent' })] }));
-    go('group/u', { under: null, at: 0 });
+    expect(() => moveTo('group/r', { under: 'group/u' })).toThrow(expect.objectContaining({ code: 'cycle', errors: [expect.objectContaining({ path: 'group/r/parent' })] }));
+    moveTo('group/u', { under: null, at: 0 });
     expect(order('group', { parent: undefined })).toBe('ur');
-    expect(() => go('shape/a', { under: 'shape/b' })).toThrow('shape is not a tree');
+    expect(() => moveTo('shape/a', { under: 'shape/b' })).toThrow('shape is not a tree');
     await settled();
     server.rejectionOf = () => 'cycle';
-    go('group/t', { under: 'group/s' });
+    moveTo('group/t', { under: 'group/s' });
     await settled();
     expect(order('group', { parent: 'r' })).toBe('st');
   });
 
   it('moves hundreds of rows in a draft as one mutation, without deleted ones (S103)', async () => {
-    const { server, store } = await opened();
+    const { server, store } = await setUp();
     const ids = Array.from({ length: 300 }, () => newId());
     expect([new Set(ids).size, ids.every((one) => /^[\w-]{22}$/.test(one))]).toEqual([300, true]);
     store.transact((t) => ids.forEach((one) => t.insert('shape', { id: one, x: 0 })));
     await settled();
     const draft = store.draft();
     for (let x = 1; x <= 5; x++) draft.transact((t) => ids.forEach((one) => t.set(`shape/${one}/x`, x)));
-    server.holding = true;
+    server.paused = true;
     server.commit([['d', 'shape', [ids[7]!]]]);
     const sent = draft.save({ tag: 'drag' })!;
-    server.holding = false;
-    server.announce();
+    server.paused = false;
+    server.flush();
     expect(await sent.confirmed).toMatchObject({ kind: 'committed', skipped: [`shape/${ids[7]}`] });
     expect(server.pushes.at(-1)!.changes).toHaveLength(300);
     expect(server.read('SELECT count(*) FROM shape WHERE x = 5')).toEqual([[299]]);
   });
 
   it('can be undone (S100)', async () => {
-    const { store, order } = await opened();
+    const { store, order } = await setUp();
     const undo = createUndoManager(store);
     store.transact((t) => void move(store, t, ['shape/e', 'shape/f'], { at: 0 }));
     undo.undo();

@@ -18,7 +18,7 @@ import { typesOf } from '../../src/tools/typescript.js';
 import { ENGINES } from '../engines.js';
 import { errorsIn, languageService } from '../fake/compiler.js';
 import { FakeServer } from '../fake/server.js';
-import { settled, storeOn } from '../fake/store.js';
+import { settled, connectStore } from '../fake/store.js';
 
 (globalThis as { IS_REACT_ACT_ENVIRONMENT?: boolean }).IS_REACT_ACT_ENVIRONMENT = true;
 
@@ -45,17 +45,17 @@ async function run(page: string): Promise<{ server: FakeServer; store: Store; lo
   let store!: Store;
   const openStore = async (options: OpenOptions): Promise<Store> => {
     expect(options).toMatchObject({ project: 'name:Todos', contract: 'todo' });
-    return (store = await storeOn(server));
+    return (store = await connectStore(server));
   };
   const modules: Record<string, unknown> = {
     react, vue, 'react/jsx-runtime': jsx, 'react-dom/client': reactDom, sharelite: { ...sharelite, openStore },
     'sharelite/react': shareliteReact, 'sharelite/forms/react': formsReact, 'sharelite/vue': shareliteVue,
   };
-  const compile = (name: string, Kind: FunctionConstructor): { exports: Module; done: unknown } => {
+  const compile = (name: string, Constructor: FunctionConstructor): { exports: Module; done: unknown } => {
     const file = [name, `${name}.tsx`, `${name}.ts`].find((one) => files.has(one))!;
     const { outputText } = ts.transpileModule(files.get(file)!, { fileName: file, compilerOptions: { module: ts.ModuleKind.CommonJS, target: ts.ScriptTarget.ES2022, jsx: ts.JsxEmit.ReactJSX } });
     const exports: Module = {};
-    return { exports, done: new Kind('require', 'exports', outputText)((wanted: string) => modules[wanted] ?? load(wanted.slice(2)), exports) };
+    return { exports, done: new Constructor('require', 'exports', outputText)((specifier: string) => modules[specifier] ?? load(specifier.slice(2)), exports) };
   };
   const load = (name: string): Module => (modules[`./${name}`] ??= compile(name, Function).exports) as Module;
   document.body.innerHTML = '<div id="root"></div><div id="app"></div>';
@@ -95,13 +95,13 @@ it.each(['react.md', 'vue.md'])('the samples of %s work', async (page) => {
   const parts = { AddTodo: {}, EditTodo: { id: 't1' }, UndoButtons: {}, People: { name: 'Anna' } };
   await react.act(async () => {
     document.body.innerHTML = '<div id="parts"></div>';
-    const place = document.getElementById('parts')!;
+    const container = document.getElementById('parts')!;
     if (page === 'react.md') {
       const all = Object.entries(parts).map(([name, props]) => react.createElement(load(name)[name]!, { key: name, ...props }));
-      reactDom.createRoot(place).render(react.createElement(shareliteReact.StoreProvider, { store }, all));
+      reactDom.createRoot(container).render(react.createElement(shareliteReact.StoreProvider, { store }, all));
     } else {
       const all = (): vue.VNode[] => Object.entries(parts).map(([name, props]) => vue.h(load(`${name}.vue`).default!, props));
-      vue.createApp({ render: all }).use(shareliteVue.storePlugin(store)).mount(place);
+      vue.createApp({ render: all }).use(shareliteVue.storePlugin(store)).mount(container);
     }
   });
   await type('Eggs');

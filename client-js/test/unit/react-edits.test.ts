@@ -7,7 +7,7 @@ import { RejectedEditList, StoreProvider, SyncStatus } from '../../src/react/ind
 import { ENGINES } from '../engines.js';
 import { SCENE } from '../fake/contract.js';
 import { FakeServer } from '../fake/server.js';
-import { settled, storeOn } from '../fake/store.js';
+import { settled, connectStore } from '../fake/store.js';
 
 const X = 'annotation/a1/x';
 
@@ -21,7 +21,7 @@ let page: HTMLElement;
 beforeEach(async () => {
   server = new FakeServer(ENGINES[0]!, SCENE);
   server.commit([['i', 'annotation', ['a1'], { name: 'One', order: 'a0', x: 1 }]]);
-  store = await storeOn(server);
+  store = await connectStore(server);
   page = document.body.appendChild(document.createElement('div'));
   root = createRoot(page);
 });
@@ -32,8 +32,8 @@ afterEach(async () => {
   vi.useRealTimers();
 });
 
-async function draw(what: ReactElement): Promise<void> {
-  await act(async () => root.render(h(StoreProvider, { store }, what)));
+async function render(element: ReactElement): Promise<void> {
+  await act(async () => root.render(h(StoreProvider, { store }, element)));
 }
 
 async function reject(x: number | string, code = 'conflict'): Promise<void> {
@@ -56,10 +56,10 @@ async function press(name: string): Promise<void> {
 
 describe('SyncStatus', () => {
   it('shows the connection, waiting edits and rejected ones (S392)', async () => {
-    await draw(h(SyncStatus, { className: 'mine' }));
+    await render(h(SyncStatus, { className: 'mine' }));
     expect([page.textContent, page.querySelector('.mine') !== null]).toEqual(['Online', true]);
     await reject(4);
-    await act(() => server.drop());
+    await act(() => server.disconnectAll());
     await act(async () => void store.set(X, 5));
     expect(page.textContent).toBe('Offline1 edit is not sent yet · lost if you close this page1 edit was not accepted');
     document.documentElement.lang = 'zh-CN';
@@ -68,9 +68,9 @@ describe('SyncStatus', () => {
   });
 
   it('does not flicker: it shows that edits are being saved only after a second (S392)', async () => {
-    await draw(h(SyncStatus, { language: 'en' }));
+    await render(h(SyncStatus, { language: 'en' }));
     vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout'] });
-    server.holding = true;
+    server.paused = true;
     await act(async () => void store.set(X, 5));
     await act(async () => vi.advanceTimersByTime(900));
     expect(page.textContent).toBe('Online');
@@ -81,7 +81,7 @@ describe('SyncStatus', () => {
 
 describe('RejectedEditList', () => {
   it('is empty without rejected edits, and otherwise shows their content and the reason (S393)', async () => {
-    await draw(h(RejectedEditList));
+    await render(h(RejectedEditList));
     expect(page.innerHTML).toBe('');
     await reject(4);
     await reject(5, 'invalid');
@@ -93,7 +93,7 @@ describe('RejectedEditList', () => {
 
   it('sends edits again, discards them and opens them as a draft (S393)', async () => {
     const onEdit = vi.fn(({ id }: { id: string }) => void store.rejected.edit(id));
-    await draw(h(RejectedEditList, { onEdit }));
+    await render(h(RejectedEditList, { onEdit }));
     for (const x of [4, 5, 6]) await reject(x);
     await press('Try again');
     expect([server.read('SELECT x FROM annotation'), page.querySelectorAll('li').length]).toEqual([[[4]], 2]);
@@ -104,7 +104,7 @@ describe('RejectedEditList', () => {
   });
 
   it('shows the keystrokes of one text as one edit (S393)', async () => {
-    await draw(h(RejectedEditList));
+    await render(h(RejectedEditList));
     for (const name of ['A', 'Ad', 'Ada', 'Bob']) await reject(name);
     expect([...page.querySelectorAll('pre')].map(({ textContent }) => textContent)).toEqual(['annotation/a1\n  name: Ada', 'annotation/a1\n  name: Bob']);
     await press('Try again');
@@ -112,13 +112,13 @@ describe('RejectedEditList', () => {
   });
 
   it('gives the reason in Chinese (S470)', async () => {
-    await draw(h(RejectedEditList, { language: 'zh' }));
+    await render(h(RejectedEditList, { language: 'zh' }));
     await reject(4, 'unique');
     expect(page.textContent).toContain('该值已被使用');
   });
 
   it('copies an edit, and reports failed actions (S393)', async () => {
-    await draw(h(RejectedEditList, { language: 'zh', onEdit: () => { throw new Error('another draft is open'); } }));
+    await render(h(RejectedEditList, { language: 'zh', onEdit: () => { throw new Error('another draft is open'); } }));
     await reject(4);
     await press('复制');
     expect(page.querySelector('[role=status]')!.textContent).toContain('请手动选择文本');

@@ -9,7 +9,7 @@ import { useField, useFieldsAt } from '../../src/forms/react.js';
 import { ENGINES } from '../engines.js';
 import { SCENE } from '../fake/contract.js';
 import { FakeServer } from '../fake/server.js';
-import { settled, storeOn } from '../fake/store.js';
+import { settled, connectStore } from '../fake/store.js';
 
 const ANNA = 'a'.repeat(32);
 
@@ -27,18 +27,18 @@ beforeEach(async () => {
     ['i', 'annotation', ['a2'], { name: 'Two', order: 'a1' }],
     ['i', 'annotation.points', ['a1', 'p1'], { _order: 'a0', x: 1 }],
   ]);
-  store = await storeOn(server);
+  store = await connectStore(server);
   page = document.createElement('div');
   root = createRoot(page);
 });
 afterEach(() => act(() => root.unmount()));
 
-async function draw(what: ReactElement): Promise<void> {
-  await act(async () => root.render(h(StrictMode, null, h(StoreProvider, { store }, what))));
+async function render(element: ReactElement): Promise<void> {
+  await act(async () => root.render(h(StrictMode, null, h(StoreProvider, { store }, element))));
 }
 
 /** Counts the renders of a component that reads a value; StrictMode doubles them. */
-function drawn<T>(read: () => T): { values: T[]; element: ReactElement } {
+function probe<T>(read: () => T): { values: T[]; element: ReactElement } {
   const values: T[] = [];
   const Part = (): null => {
     values.push(read());
@@ -56,8 +56,8 @@ async function remote(...changes: Parameters<FakeServer['commit']>[0]): Promise<
 
 describe('React', () => {
   it('renders again only when the value changed (S71)', async () => {
-    const { values, element } = drawn(() => useValue<number>('annotation/a1/x')[0]);
-    await draw(element);
+    const { values, element } = probe(() => useValue<number>('annotation/a1/x')[0]);
+    await render(element);
     const before = values.length;
     await remote(['u', 'annotation', ['a1'], { name: 'Else' }, { name: 'One' }], ['u', 'annotation', ['a2'], { x: 9 }, { x: null }]);
     expect(values.length).toBe(before);
@@ -74,7 +74,7 @@ describe('React', () => {
       return null;
     };
     const draft = store.draft();
-    await draw(h('i', null, h(Part, { at: 0 }), h(DraftProvider, { draft }, h(Part, { at: 1 }))));
+    await render(h('i', null, h(Part, { at: 0 }), h(DraftProvider, { draft }, h(Part, { at: 1 }))));
     await act(async () => void set[1]!(7));
     expect([store.get('annotation/a1/x'), draft.changes, server.pushes.length]).toEqual([7, ['annotation/a1/x'], 0]);
     await act(async () => draft.cancel());
@@ -82,8 +82,8 @@ describe('React', () => {
   });
 
   it('keeps unchanged rows and lists identical (S71)', async () => {
-    const { values, element } = drawn(() => [useList('annotation'), useRow('annotation/none')] as const);
-    await draw(element);
+    const { values, element } = probe(() => [useList('annotation'), useRow('annotation/none')] as const);
+    await render(element);
     await act(async () => void store.set('annotation/a1/points/p1/x', 5));
     const [[first], [last]] = [values[0]!, values.at(-1)!];
     expect([last[1] === first[1], last[0] === first[0], (last[0] as Record<string, Tree>).points, values[0]![1]]).toMatchObject([true, false, [{ x: 5 }], undefined]);
@@ -91,21 +91,21 @@ describe('React', () => {
 
   it('runs a query again only if its tables or parameters change (S71)', async () => {
     const rows: unknown[] = [];
-    const Part = ({ least }: { least: number }): null => {
-      rows.push(useQuery<{ id: string }>('SELECT id FROM annotation WHERE x >= ? ORDER BY id', [least]).map(({ id }) => id).join());
+    const Part = ({ min }: { min: number }): null => {
+      rows.push(useQuery<{ id: string }>('SELECT id FROM annotation WHERE x >= ? ORDER BY id', [min]).map(({ id }) => id).join());
       return null;
     };
-    await draw(h(Part, { least: 1 }));
+    await render(h(Part, { min: 1 }));
     await act(async () => void store.set('annotation/a2', { name: 'Not read' }));
     const before = rows.length;
     await act(async () => void store.set('annotation/a2/x', 4));
-    await draw(h(Part, { least: 3 }));
+    await render(h(Part, { min: 3 }));
     expect([rows[0], rows[before - 1], rows[before], rows.at(-1)]).toEqual(['a1', 'a1', 'a1,a2', 'a2']);
   });
 
   it('shows status, contract and presence (S71)', async () => {
-    const { values, element } = drawn(() => [useStatus().connection, useContract().hash, usePresence()] as const);
-    await draw(element);
+    const { values, element } = probe(() => [useStatus().connection, useContract().hash, usePresence()] as const);
+    await render(element);
     await act(async () => {
       server.broadcast({ type: 'presence', peers: { [ANNA]: { at: 'a1' } }, users: {} });
       await settled();
@@ -117,24 +117,24 @@ describe('React', () => {
   });
 
   it('a draft ends with its component, and a named one stays (S71)', async () => {
-    const { values, element } = drawn(() => useDraft('annotation/a1'));
-    const named = drawn(() => useDraft('annotation/a2', { name: 'dialog' }));
-    await draw(h('i', null, element, named.element));
+    const { values, element } = probe(() => useDraft('annotation/a1'));
+    const named = probe(() => useDraft('annotation/a2', { name: 'dialog' }));
+    await render(h('i', null, element, named.element));
     await act(async () => values.at(-1)!.begin().set('annotation/a1/x', 5));
     await act(async () => named.values.at(-1)!.begin().set('annotation/a2/x', 6));
     expect(values.at(-1)).toMatchObject({ state: 'open', changes: ['annotation/a1/x'], draft: { open: true } });
-    await draw(h('b'));
+    await render(h('b'));
     expect([store.get('annotation/a1/x'), store.get('annotation/a2/x'), store.drafts.map(({ name }) => name)]).toEqual([1, 6, ['dialog']]);
-    const again = drawn(() => useDraft('annotation/a2', { name: 'dialog' }));
-    await draw(again.element);
+    const again = probe(() => useDraft('annotation/a2', { name: 'dialog' }));
+    await render(again.element);
     expect(again.values[0]!.changes).toEqual(['annotation/a2/x']);
     await act(async () => expect(await again.values.at(-1)!.save()!.confirmed).toMatchObject({ kind: 'committed' }));
     expect([again.values.at(-1)!.state, again.values.at(-1)!.draft, server.pushes.length]).toEqual(['saved', undefined, 1]);
   });
 
   it('uses a draft of the same name that another window opened (S400)', async () => {
-    const { values, element } = drawn(() => useDraft('annotation/a1', { name: 'dialog' }));
-    await draw(element);
+    const { values, element } = probe(() => useDraft('annotation/a1', { name: 'dialog' }));
+    await render(element);
     await act(async () => store.draft('annotation/a1', { name: 'dialog' }).set('annotation/a1/x', 5));
     expect(values.at(-1)).toMatchObject({ state: 'open', changes: ['annotation/a1/x'] });
     expect(values.at(-1)!.begin()).toBe(store.drafts[0]);
@@ -143,15 +143,15 @@ describe('React', () => {
   });
 
   it('a draft without a scope covers the whole project (S71)', async () => {
-    const { values, element } = drawn(() => useDraft([]));
-    await draw(element);
+    const { values, element } = probe(() => useDraft([]));
+    await render(element);
     await act(async () => values.at(-1)!.begin().set('annotation/a1/x', 5));
     expect(values.at(-1)!.changes).toEqual(['annotation/a1/x']);
   });
 
   it('shows and runs undo (S71)', async () => {
-    const { values, element } = drawn(() => useUndo());
-    await draw(element);
+    const { values, element } = probe(() => useUndo());
+    await render(element);
     await act(async () => void store.set('annotation/a1/x', 9, { tag: 'move' }));
     expect(values.at(-1)).toMatchObject({ canUndo: true, canRedo: false, undoTag: 'move' });
     await act(async () => void values.at(-1)!.undo());
@@ -159,13 +159,13 @@ describe('React', () => {
   });
 
   it('subscriptions end with their components (S71)', async () => {
-    const { values, element } = drawn(() => useValue('annotation/a1/x')[0]);
-    await draw(element);
-    await draw(h('b'));
+    const { values, element } = probe(() => useValue('annotation/a1/x')[0]);
+    await render(element);
+    await render(h('b'));
     const before = values.length;
     await act(async () => void store.set('annotation/a1/x', 50));
     expect(values.length).toBe(before);
-    await draw(drawn(() => useValue('annotation/a1/x')[0]).element);
+    await render(probe(() => useValue('annotation/a1/x')[0]).element);
   });
 
   it('explains a missing store (S71)', () => {
@@ -175,8 +175,8 @@ describe('React', () => {
 
   it('binds a field to the surrounding draft, and renders it only for its own property (S76)', async () => {
     const draft = store.draft('annotation/a1');
-    const { values, element } = drawn(() => useField('annotation/a1/x'));
-    await draw(h(DraftProvider, { draft }, element));
+    const { values, element } = probe(() => useField('annotation/a1/x'));
+    await render(h(DraftProvider, { draft }, element));
     const before = values.length;
     await act(async () => values.at(-1)![1].set(5));
     await remote(['u', 'annotation', ['a1'], { x: 7 }, { x: 1 }]);
@@ -187,9 +187,9 @@ describe('React', () => {
   });
 
   it('applies a contract change, also if a property was dropped (S76)', async () => {
-    const { values, element } = drawn(() => useFieldsAt('annotation/a1/text/font')?.fields.map(({ name }) => name));
-    const none = drawn(() => useFieldsAt('annotation/a1/nowhere'));
-    await draw(h('div', null, element, none.element));
+    const { values, element } = probe(() => useFieldsAt('annotation/a1/text/font')?.fields.map(({ name }) => name));
+    const none = probe(() => useFieldsAt('annotation/a1/nowhere'));
+    await render(h('div', null, element, none.element));
     expect([values.at(-1), none.values.at(-1)]).toEqual([['size', 'family'], undefined]);
   });
 });

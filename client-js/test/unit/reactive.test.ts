@@ -3,19 +3,19 @@ import type { ChangeInfo, Store, Tree } from '../../src/api.js';
 import { ENGINES } from '../engines.js';
 import { SCENE } from '../fake/contract.js';
 import { FakeServer } from '../fake/server.js';
-import { settled, storeOn } from '../fake/store.js';
+import { settled, connectStore } from '../fake/store.js';
 
 type Calls = [value: Tree | undefined, paths: string[]][];
 
 describe.each(ENGINES)('subscriptions on $name', (engine) => {
-  async function opened(): Promise<{ server: FakeServer; store: Store; watch(path: string): Calls }> {
+  async function setUp(): Promise<{ server: FakeServer; store: Store; watch(path: string): Calls }> {
     const server = new FakeServer(engine, SCENE);
     server.commit([
       ...[1, 2, 3].map((n) => ['i', 'annotation', [`a${n}`], { name: `N${n}`, order: `a${n}` }] as never),
       ['i', 'annotation.points', ['a1', 'p1'], { _order: 'a0', x: 1 }],
       ['i', 'annotation.points', ['a1', 'p2'], { _order: 'a1', x: 2 }],
     ]);
-    const store = await storeOn(server);
+    const store = await connectStore(server);
     const watch = (path: string): Calls => {
       const calls: Calls = [];
       store.subscribe(path, (value, info) => calls.push([value, info.paths]));
@@ -25,7 +25,7 @@ describe.each(ENGINES)('subscriptions on $name', (engine) => {
   }
 
   it('notify those at or above a property, and no others (S26)', async () => {
-    const { store, watch } = await opened();
+    const { store, watch } = await setUp();
     const [leaf, font, row, list, other, beside] = ['annotation/a1/text/font/size', 'annotation/a1/text', 'annotation/a1', 'annotation', 'annotation/a2', 'annotation/a1/x'].map(watch);
     store.set('annotation/a1/text/font/size', 20);
     const path = ['annotation/a1/text/font/size'];
@@ -37,7 +37,7 @@ describe.each(ENGINES)('subscriptions on $name', (engine) => {
   });
 
   it('notify of changes in nested lists at every level (S26)', async () => {
-    const { store, watch } = await opened();
+    const { store, watch } = await setUp();
     const [point, points, row, list] = ['annotation/a1/points/p2/x', 'annotation/a1/points', 'annotation/a1', 'annotation'].map(watch);
     store.set('annotation/a1/points/p2/x', 9);
     for (const calls of [point, points, row, list]) expect(calls!.map(([, paths]) => paths)).toEqual([['annotation/a1/points/p2/x']]);
@@ -54,7 +54,7 @@ describe.each(ENGINES)('subscriptions on $name', (engine) => {
 
   it('wait for paths that the contract does not have yet (S252)', async () => {
     vi.spyOn(console, 'warn').mockReturnValue();
-    const { server, store, watch } = await opened();
+    const { server, store, watch } = await setUp();
     const [colour, boards] = [watch('annotation/a1/colour'), watch('board')];
     const rows: string[][] = [];
     store.subscribe({ rows: 'board' }, (_, { paths }) => rows.push(paths));
@@ -70,7 +70,7 @@ describe.each(ENGINES)('subscriptions on $name', (engine) => {
   });
 
   it('keep lists in order and share unchanged items (S26)', async () => {
-    const { server, store, watch } = await opened();
+    const { server, store, watch } = await setUp();
     const list = watch('annotation');
     const before = store.get('annotation') as Tree[];
     server.commit([['u', 'annotation', ['a3'], { order: 'Zz' }], ['i', 'annotation', ['a4'], { name: 'N4', order: 'a9' }], ['d', 'annotation', ['a2']]]);
@@ -85,7 +85,7 @@ describe.each(ENGINES)('subscriptions on $name', (engine) => {
   });
 
   it('apply the defaults of an object only if it exists (S26)', async () => {
-    const { store, watch } = await opened();
+    const { store, watch } = await setUp();
     const offset = watch('annotation/a1/anchor/offset');
     const anchor = watch('annotation/a1/anchor');
     store.set('annotation/a1/anchor', { target: 'a2' });
@@ -95,35 +95,35 @@ describe.each(ENGINES)('subscriptions on $name', (engine) => {
   });
 
   it('are not notified if nothing differs (S27)', async () => {
-    const { server, store, watch } = await opened();
+    const { server, store, watch } = await setUp();
     const calls = watch('annotation');
     store.set('annotation/a1/x', 0);
     store.set('annotation/a1/name', 'N1');
-    server.holding = true;
+    server.paused = true;
     store.set('annotation/a1/x', 5);
     expect(calls).toHaveLength(1);
     server.commit([['u', 'annotation', ['a2'], { x: 4 }]]);
     server.commit([['u', 'annotation', ['a2'], { x: null }]]);
-    server.holding = false;
-    server.announce();
+    server.paused = false;
+    server.flush();
     await settled();
     expect(store.status).toMatchObject({ pending: 0 });
     expect(calls).toHaveLength(1);
   });
 
   it('show the pending edit on top of commits, and the commit when it is rejected (S27)', async () => {
-    const { server, store } = await opened();
+    const { server, store } = await setUp();
     const calls: [Tree | undefined, ChangeInfo][] = [];
     store.subscribe('annotation/a1/x', (value, info) => calls.push([value, info]));
     const rejected = vi.fn();
     store.on('rejected', rejected);
     server.rejectionOf = () => 'forbidden';
-    server.censor = (text) => (text.includes('rejected') ? undefined : text);
+    server.intercept = (text) => (text.includes('rejected') ? undefined : text);
     const sent = store.set('annotation/a1/x', 5);
     server.commit([['u', 'annotation', ['a1'], { x: 8 }]]);
     await settled();
     expect(calls.map(([value]) => value)).toEqual([5]);
-    server.censor = (text) => text;
+    server.intercept = (text) => text;
     server.broadcast({ type: 'rejected', id: sent.id, version: 3, code: 'forbidden', message: 'no', errors: [] });
     expect(await sent.confirmed).toMatchObject({ kind: 'rejected', rejection: { code: 'forbidden' } });
     expect(calls.at(-1)).toEqual([8, { origin: 'rebase', paths: ['annotation/a1/x'] }]);
@@ -131,7 +131,7 @@ describe.each(ENGINES)('subscriptions on $name', (engine) => {
   });
 
   it('run a query again only for columns that it reads, and notify only of different rows (S28)', async () => {
-    const { server, store } = await opened();
+    const { server, store } = await setUp();
     const rows: unknown[] = [];
     const counts: unknown[] = [];
     store.subscribe({ sql: 'SELECT id, name FROM annotation WHERE name <> ? ORDER BY "order"', params: ['N3'] }, (found) => rows.push(found));
@@ -149,7 +149,7 @@ describe.each(ENGINES)('subscriptions on $name', (engine) => {
   });
 
   it('find the tables that a query reads through joins, views and indexes (S28)', async () => {
-    const { store } = await opened();
+    const { store } = await setUp();
     const sums: unknown[] = [];
     store.subscribe({ sql: 'SELECT a.name, total(p.x) AS s FROM annotation a JOIN "annotation.points" p ON p."_parent.id" = a.id GROUP BY a.id' }, (found) => sums.push(found));
     store.set('annotation/a1/points/p1/y', 3);
@@ -163,9 +163,9 @@ describe.each(ENGINES)('subscriptions on $name', (engine) => {
     afterEach(() => vi.restoreAllMocks());
 
     it('that throw are reported and do not affect others (S29)', async () => {
-      const { store, watch } = await opened();
+      const { store, watch } = await setUp();
       const reported = vi.spyOn(console, 'error').mockImplementation(() => undefined);
-      const problem = new Error('a panel fell over');
+      const problem = new Error('a panel crashed');
       store.subscribe('annotation/a1/x', () => {
         throw problem;
       });
@@ -176,16 +176,16 @@ describe.each(ENGINES)('subscriptions on $name', (engine) => {
     });
 
     it('can subscribe, unsubscribe and write; all see the states in order (S29)', async () => {
-      const { store } = await opened();
+      const { store } = await setUp();
       const seen: string[] = [];
-      const leave = store.subscribe('annotation/a1/x', (value) => {
+      const unsubscribe = store.subscribe('annotation/a1/x', (value) => {
         seen.push(`first ${String(value)}`);
-        leaveOther();
+        unsubscribeOther();
         if (value === 2) store.set('annotation/a1/x', 3);
         store.subscribe('annotation/a1/x', (later) => seen.push(`later ${String(later)}`));
-        if (value === 3) leave();
+        if (value === 3) unsubscribe();
       });
-      const leaveOther = store.subscribe('annotation/a1/x', () => seen.push('other'));
+      const unsubscribeOther = store.subscribe('annotation/a1/x', () => seen.push('other'));
       store.subscribe('annotation/a1/x', (value) => seen.push(`last ${String(value)}`));
       store.set('annotation/a1/x', 2);
       expect(seen).toEqual(['first 2', 'last 2', 'first 3', 'last 3']);

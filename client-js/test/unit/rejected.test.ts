@@ -5,12 +5,12 @@ import { openStoreOn } from '../../src/store/open-store.js';
 import { ENGINES } from '../engines.js';
 import { SCENE } from '../fake/contract.js';
 import { FakeServer, PROJECT } from '../fake/server.js';
-import { settled, storeOn } from '../fake/store.js';
+import { settled, connectStore } from '../fake/store.js';
 
 const engine = ENGINES[0]!;
 const NOTE = 'annotation/a1/note';
 
-function started(): FakeServer {
+function createServer(): FakeServer {
   const server = new FakeServer(engine, SCENE);
   server.commit([['i', 'annotation', ['a1'], { name: 'One', order: 'a0' }]]);
   return server;
@@ -23,11 +23,11 @@ const reject = (server: FakeServer, code = 'contract_changed'): void => {
 
 describe('an edit that the server rejects', () => {
   it('is returned with its content and the reason, as plain JSON (S243)', async () => {
-    const server = started();
-    const store = await storeOn(server);
+    const server = createServer();
+    const store = await connectStore(server);
     reject(server);
-    const heard: number[] = [];
-    store.rejected.subscribe(() => heard.push(store.rejected.list.length));
+    const counts: number[] = [];
+    store.rejected.subscribe(() => counts.push(store.rejected.list.length));
     await store.transact((t) => (t.set(NOTE, 'an hour of work'), void t.insert('annotation', { id: 'b1', name: 'Made' })), { tag: 'typing' }).confirmed;
     const [edit] = store.rejected.list;
     expect(edit).toMatchObject({
@@ -38,12 +38,12 @@ describe('an edit that the server rejects', () => {
       ],
     });
     expect(JSON.parse(JSON.stringify(edit))).toEqual(edit);
-    expect([heard, store.get(NOTE)]).toEqual([[1], undefined]);
+    expect([counts, store.get(NOTE)]).toEqual([[1], undefined]);
   });
 
   it('can be retried, edited as a draft, or dropped (S243)', async () => {
-    const server = started();
-    const store = await storeOn(server);
+    const server = createServer();
+    const store = await connectStore(server);
     const rejected = async (text: string): Promise<string> => {
       reject(server);
       await store.set(NOTE, text).confirmed;
@@ -59,8 +59,8 @@ describe('an edit that the server rejects', () => {
   });
 
   it('keeps the properties of a new row that still fit when it is edited (S243)', async () => {
-    const server = started();
-    const store = await storeOn(server);
+    const server = createServer();
+    const store = await connectStore(server);
     const changes = [['i', 'annotation', ['b1'], { name: 'New', removed: 'typed', x: 'far' }]] as WireChange[];
     internalsOf(store).drafts.host.rejected.add({ changes }, { code: 'contract_changed', message: '', errors: [] }, 'old');
     const draft = store.rejected.edit('old');
@@ -71,8 +71,8 @@ describe('an edit that the server rejects', () => {
   });
 
   it('stays in the list if it cannot be retried (S243)', async () => {
-    const server = started();
-    const store = await storeOn(server);
+    const server = createServer();
+    const store = await connectStore(server);
     reject(server);
     await store.set(NOTE, 'typed').confirmed;
     server.commit([['d', 'annotation', ['a1']]]);
@@ -84,8 +84,8 @@ describe('an edit that the server rejects', () => {
   });
 
   it('is removed from the list while its draft is open again (S243)', async () => {
-    const server = started();
-    const store = await storeOn(server);
+    const server = createServer();
+    const store = await connectStore(server);
     const draft = store.draft();
     draft.set(NOTE, 'typed');
     reject(server);
@@ -99,12 +99,12 @@ describe('an edit that the server rejects', () => {
 
 describe('text for a deleted row', () => {
   it('is kept if the server skipped it, also if nothing else was sent (S243)', async () => {
-    const server = started();
-    const store = await storeOn(server);
+    const server = createServer();
+    const store = await connectStore(server);
     server.commit([['i', 'annotation', ['a2'], { name: 'Two', order: 'a1' }]]);
     await settled();
     server.reachable = false;
-    await server.drop();
+    await server.disconnectAll();
     store.set(NOTE, 'alone', { missing: 'skip' });
     store.transact((t) => (t.set(NOTE, 'with another'), t.set('annotation/a2/note', 'fine')), { missing: 'skip' });
     server.commit([['d', 'annotation', ['a1']]]);
@@ -117,8 +117,8 @@ describe('text for a deleted row', () => {
   });
 
   it('is kept when its draft is saved, or keeps the draft open (S244)', async () => {
-    const server = started();
-    const store = await storeOn(server);
+    const server = createServer();
+    const store = await connectStore(server);
     const draft = store.draft();
     draft.set(NOTE, 'half an hour of work');
     server.commit([['d', 'annotation', ['a1']]]);
@@ -142,7 +142,7 @@ describe('a browser that blocks storage', () => {
     const rejected = { configurable: true, get: () => { throw new DOMException('The operation is insecure.', 'SecurityError'); } };
     for (const name of NAMES) Object.defineProperty(globalThis, name, rejected);
     try {
-      const server = started();
+      const server = createServer();
       const store = await openStoreOn({ url: 'http://fake', project: PROJECT, device: true }, server.platform);
       await settled();
       expect(store.status).toMatchObject({ connection: 'online', kept: 'memory' });

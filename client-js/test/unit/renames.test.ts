@@ -4,8 +4,8 @@ import { createUndoManager } from '../../src/undo/undo.js';
 import { ENGINES } from '../engines.js';
 import { SCENE } from '../fake/contract.js';
 import { FakeServer } from '../fake/server.js';
-import { settled, storeOn } from '../fake/store.js';
-import { Setting } from '../fake/windows.js';
+import { settled, connectStore } from '../fake/store.js';
+import { DeviceScenario } from '../fake/windows.js';
 
 const X = 'annotation/a1/x';
 
@@ -33,32 +33,32 @@ function rename(server: FakeServer): void {
 }
 
 it('keeps drafts and undo steps of the page before a reload (S98, U7, C302)', async () => {
-  const here = new Setting();
-  const before = await here.open();
+  const env = new DeviceScenario();
+  const before = await env.open();
   createUndoManager(before.store);
   before.store.set(X, 5);
   before.store.draft([], { name: 'panel' }).set('annotation/a1/text/content', 'typed');
-  await here.server.clock.advance(1000);
-  await here.rest();
+  await env.server.clock.advance(1000);
+  await env.settle();
   await before.kill();
-  rename(here.server);
-  const { store } = await here.open();
+  rename(env.server);
+  const { store } = await env.open();
   expect(store.drafts[0]!.changes).toEqual(['marker/a1/words/content']);
   expect([createUndoManager(store).undo().paths, store.get('marker/a1/left')]).toEqual([['marker/a1/left'], 0]);
 });
 
 describe.each(ENGINES)('renamed tables and properties on $name', (engine) => {
-  async function opened(): Promise<{ server: FakeServer; store: Store }> {
+  async function setUp(): Promise<{ server: FakeServer; store: Store }> {
     const server = new FakeServer(engine, SCENE);
     server.commit([
       ['i', 'annotation', ['a1'], { name: 'One', order: 'a0' }],
       ['i', 'annotation.points', ['a1', 'p1'], { _order: 'a0', x: 1 }],
     ]);
-    return { server, store: await storeOn(server) };
+    return { server, store: await connectStore(server) };
   }
 
   it('keep unsent edits, drafts and undo steps (S92, C302)', async () => {
-    const { server, store } = await opened();
+    const { server, store } = await setUp();
     const undo = createUndoManager(store);
     store.set(X, 5);
     await settled();
@@ -66,11 +66,11 @@ describe.each(ENGINES)('renamed tables and properties on $name', (engine) => {
     draft.set('annotation/a1/text/font/size', 20);
     draft.set('annotation/a1/count', 3);
     draft.transact((t) => void t.insert('annotation/a1/points', { id: 'p2', x: 2 }));
-    server.holding = true;
+    server.paused = true;
     store.set('annotation/a1/name', 'Mine');
     rename(server);
-    server.holding = false;
-    server.announce();
+    server.paused = false;
+    server.flush();
     await settled();
     expect(store.get('marker/a1')).toMatchObject({ name: 'Mine', left: 5, count: '3', words: { font: { size: 20 } }, corners: [{ id: 'p1' }, { id: 'p2' }] });
     expect(draft.lost).toEqual([]);
@@ -82,7 +82,7 @@ describe.each(ENGINES)('renamed tables and properties on $name', (engine) => {
   });
 
   it('are found by both names after the contract has returned to the former ones (C303)', async () => {
-    const { server, store } = await opened();
+    const { server, store } = await setUp();
     rename(server);
     await settled();
     const draft = store.draft('marker/a1/words');
@@ -97,7 +97,7 @@ describe.each(ENGINES)('renamed tables and properties on $name', (engine) => {
   });
 
   it('can still be read, observed and written by a page that has only the former names (C303)', async () => {
-    const { server, store } = await opened();
+    const { server, store } = await setUp();
     const seen: (Tree | undefined)[] = [];
     store.subscribe(X, (value) => seen.push(value));
     rename(server);

@@ -9,17 +9,17 @@ import { bindField } from '../../src/forms/bind-field.js';
 import { openStoreOn } from '../../src/store/open-store.js';
 import { ENGINES } from '../engines.js';
 import { FakeServer } from '../fake/server.js';
-import { settled, storeOn } from '../fake/store.js';
+import { settled, connectStore } from '../fake/store.js';
 
-type Asked = ['i' | 'u' | 'd', string, string[], Record<string, Value>?];
-interface Case { user: string; changes: Asked[]; outside: [table: string, pointer: string | null] | null }
+type RowChange = ['i' | 'u' | 'd', string, string[], Record<string, Value>?];
+interface Case { user: string; changes: RowChange[]; outside: [table: string, pointer: string | null] | null }
 interface Vectors { contract: object; rows: Operation[]; edits: Record<string, string[]>; cases: Case[] }
 
 const VECTORS = JSON.parse(readFileSync(new URL('../../../tests/vectors/edits.json', import.meta.url), 'utf8')) as Vectors;
 const KEYS: Record<string, string[]> = { 'comment.marks': ['_parent.id', '_id'], seat: ['user'] };
 
 /** Writes through SQL, so that the store adds nothing of its own. */
-function write(t: Transaction, [op, table, key, cells = {}]: Asked): void {
+function write(t: Transaction, [op, table, key, cells = {}]: RowChange): void {
   const keys = KEYS[table] ?? ['id'];
   const names = op === 'i' ? [...keys, ...Object.keys(cells)] : Object.keys(cells);
   const where = `WHERE ${keys.map((column) => `${quoted(column)}=?`).join(' AND ')}`;
@@ -28,33 +28,33 @@ function write(t: Transaction, [op, table, key, cells = {}]: Asked): void {
   else t.sql(`UPDATE ${quoted(table)} SET ${names.map((column) => `${quoted(column)}=?`).join()} ${where}`, [...Object.values(cells), ...key]);
 }
 
-describe.each(ENGINES)('what a reader may edit, on $name', (engine) => {
+describe.each(ENGINES)('edit rights of a reader on $name', (engine) => {
   async function storeOf(user: string, welcome: object = { role: 'reader', edits: VECTORS.edits[user] ?? [] }): Promise<{ server: FakeServer; store: Store }> {
     const server = new FakeServer(engine, VECTORS.contract);
     server.commit(VECTORS.rows);
-    server.welcomeMore = { user, ...welcome };
-    return { server, store: await storeOn(server) };
+    server.welcomeOverrides = { user, ...welcome };
+    return { server, store: await connectStore(server) };
   }
 
   it.each(VECTORS.cases.map((one) => ({ ...one, name: `${one.user} ${JSON.stringify(one.changes)}` })))('$name (P15 to P17)', async ({ user, changes, outside }) => {
     const { server, store } = await storeOf(user);
-    const wrote = (): unknown => store.transact((t) => changes.forEach((change) => write(t, change)));
+    const writeAll = (): unknown => store.transact((t) => changes.forEach((change) => write(t, change)));
     const sent = outside === null;
-    if (sent) wrote();
-    else expect(wrote).toThrow(expect.objectContaining({ code: 'forbidden' }));
+    if (sent) writeAll();
+    else expect(writeAll).toThrow(expect.objectContaining({ code: 'forbidden' }));
     expect(server.pushes.length).toBe(sent ? 1 : 0);
   });
 
-  it('is reported for each path, and forms show it (P17, S74)', async () => {
+  it('are reported for each path, and forms show them (P17, S74)', async () => {
     const { store } = await storeOf('eva');
-    const may = ['wall/w/finish/color', 'wall/w/finish', 'comment', 'comment/e', 'comment/e/text', 'comment/e/marks', 'seat'];
-    const mayNot = ['wall', 'wall/w', 'wall/w/height', 'comment/k', 'comment/k/text', 'comment/k/marks'];
-    expect([may, mayNot].map((paths) => paths.map((path) => store.canWrite(path)))).toEqual([may.map(() => true), mayNot.map(() => false)]);
+    const writable = ['wall/w/finish/color', 'wall/w/finish', 'comment', 'comment/e', 'comment/e/text', 'comment/e/marks', 'seat'];
+    const readOnly = ['wall', 'wall/w', 'wall/w/height', 'comment/k', 'comment/k/text', 'comment/k/marks'];
+    expect([writable, readOnly].map((paths) => paths.map((path) => store.canWrite(path)))).toEqual([writable.map(() => true), readOnly.map(() => false)]);
     expect([store.canWrite(), store.status.edits]).toEqual([true, VECTORS.edits.eva]);
     expect(['comment/e/text', 'comment/k/text'].map((path) => bindField(store, path).get().readOnly)).toEqual([false, true]);
   });
 
-  it('is nothing for a reader without rights, and everything for an editor (P15)', async () => {
+  it('cover nothing for a plain reader, and everything for an editor (P15)', async () => {
     const { store: reader } = await storeOf('rita');
     expect([reader.canWrite(), reader.canWrite('comment')]).toEqual([false, false]);
     expect(() => reader.set('comment/e/text', 'x')).toThrow('this requires the role editor');
@@ -64,7 +64,7 @@ describe.each(ENGINES)('what a reader may edit, on $name', (engine) => {
     expect(editor.canWrite()).toBe(false);
   });
 
-  it('changes with a new token (P17)', async () => {
+  it('change with a new token (P17)', async () => {
     const { server, store } = await storeOf('rita');
     const seen: unknown[] = [];
     store.on('status', ({ edits }) => seen.push(edits));
@@ -76,7 +76,7 @@ describe.each(ENGINES)('what a reader may edit, on $name', (engine) => {
     expect(store.canWrite('wall')).toBe(true);
   });
 
-  it('is known before `welcome`, and to drafts and their forms (P17, S75)', async () => {
+  it('are known before `welcome`, and apply to drafts and their forms (P17, S75)', async () => {
     const { server, store } = await storeOf('eva');
     const early = await openStoreOn({ url: 'http://fake', project: store.project, engine: engine.name }, server.platform);
     expect([early.status.connection, early.status.user, early.canWrite('wall')]).toEqual(['connecting', 'eva', false]);

@@ -11,20 +11,20 @@ const engine = ENGINES[0]!;
 const NODES = ['http://a', 'http://b/', 'http://c'];
 
 /** Nodes of one cluster, some of which do not respond; records which ones were asked. */
-function cell(server: FakeServer, dead: Set<string>, asked: string[]): Partial<Platform> {
+function cluster(server: FakeServer, dead: Set<string>, contacted: string[]): Partial<Platform> {
   const { fetch, socket } = server.platform;
-  const ask = (url: string): boolean => {
-    asked.push(new URL(url).host);
+  const contact = (url: string): boolean => {
+    contacted.push(new URL(url).host);
     return !dead.has(new URL(url).host);
   };
   return {
     ...server.platform,
     fetch: async (url, init) => {
-      if (!ask(url)) throw new TypeError('fetch failed');
+      if (!contact(url)) throw new TypeError('fetch failed');
       return fetch!(url, init);
     },
     socket: (url) => {
-      server.reachable = ask(url);
+      server.reachable = contact(url);
       return socket!(url);
     },
   };
@@ -34,16 +34,16 @@ describe('the nodes of a cluster', () => {
   it('are tried in order, and losing one loses no edits (K69)', async () => {
     const server = new FakeServer(engine, SCENE);
     server.commit([['i', 'annotation', ['a1'], { name: 'One' }]]);
-    const [dead, asked] = [new Set(['a']), [] as string[]];
-    const store = await openStoreOn({ url: NODES, project: PROJECT, engine: engine.name }, cell(server, dead, asked));
+    const [dead, contacted] = [new Set(['a']), [] as string[]];
+    const store = await openStoreOn({ url: NODES, project: PROJECT, engine: engine.name }, cluster(server, dead, contacted));
     await settled();
-    expect([store.status.connection, asked]).toEqual(['online', ['a', 'b', 'b']]);
+    expect([store.status.connection, contacted]).toEqual(['online', ['a', 'b', 'b']]);
     dead.add('b');
     const answer = store.set('annotation/a1/x', 5).confirmed;
-    await server.drop();
+    await server.disconnectAll();
     await server.clock.advance(20_000);
     await settled();
-    expect([store.status.connection, asked.at(-1)]).toEqual(['online', 'c']);
+    expect([store.status.connection, contacted.at(-1)]).toEqual(['online', 'c']);
     expect((await answer).kind).toBe('committed');
   });
 
@@ -61,10 +61,10 @@ describe('the nodes of a cluster', () => {
 
   it('are all listed in the error if none responds (K69)', async () => {
     const server = new FakeServer(engine, SCENE);
-    const asked: string[] = [];
-    const open = (url: string[]): Promise<unknown> => openStoreOn({ url, project: PROJECT }, cell(server, new Set(['a', 'b', 'c']), asked));
+    const contacted: string[] = [];
+    const open = (url: string[]): Promise<unknown> => openStoreOn({ url, project: PROJECT }, cluster(server, new Set(['a', 'b', 'c']), contacted));
     await expect(open(NODES)).rejects.toMatchObject({ code: 'unreachable' });
-    expect(asked).toEqual(['a', 'b', 'c']);
+    expect(contacted).toEqual(['a', 'b', 'c']);
     await expect(open([])).rejects.toMatchObject({ code: 'invalid' });
   });
 });

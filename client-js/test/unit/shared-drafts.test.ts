@@ -5,12 +5,12 @@ import type { LocalDraft } from '../../src/store/draft.js';
 import { ENGINES } from '../engines.js';
 import { SCENE } from '../fake/contract.js';
 import { FakeServer } from '../fake/server.js';
-import { settled, storeOn } from '../fake/store.js';
+import { settled, connectStore } from '../fake/store.js';
 
 const A1 = 'annotation/a1';
 const X = 'annotation/a1/x';
 
-async function started(engine: (typeof ENGINES)[number]): Promise<FakeServer> {
+async function createServer(engine: (typeof ENGINES)[number]): Promise<FakeServer> {
   const server = new FakeServer(engine, SCENE);
   server.commit([
     ['i', 'annotation', ['a1'], { name: 'One', order: 'a0' }],
@@ -21,16 +21,16 @@ async function started(engine: (typeof ENGINES)[number]): Promise<FakeServer> {
 }
 
 describe.each(ENGINES)('a shared draft on $name', (engine) => {
-  async function two(): Promise<{ server: FakeServer; anna: Store; ben: Store }> {
-    const server = await started(engine);
-    return { server, anna: await storeOn(server), ben: await storeOn(server) };
+  async function openTwo(): Promise<{ server: FakeServer; anna: Store; ben: Store }> {
+    const server = await createServer(engine);
+    return { server, anna: await connectStore(server), ben: await connectStore(server) };
   }
 
-  it('is seen by those who watch while it moves, is never stored, and ends with it (S99)', async () => {
-    const { server, anna, ben } = await two();
+  it('is shown live to other users, is never stored, and disappears when cancelled (S99)', async () => {
+    const { server, anna, ben } = await openTwo();
     const shown = showDrafts(ben);
-    const told: [Tree | undefined, ChangeInfo['origin']][] = [];
-    ben.subscribe(X, (value, { origin }) => told.push([value, origin]));
+    const notifications: [Tree | undefined, ChangeInfo['origin']][] = [];
+    ben.subscribe(X, (value, { origin }) => notifications.push([value, origin]));
     const draft = anna.draft(A1);
     shareDraft(anna, draft);
     for (let x = 1; x <= 30; x++) {
@@ -41,8 +41,8 @@ describe.each(ENGINES)('a shared draft on $name', (engine) => {
     await server.clock.advance(50);
     await settled();
     expect(ben.get(X)).toBe(30);
-    expect(told.length).toBeLessThan(12);
-    expect([...new Set(told.map(([, origin]) => origin))]).toEqual(['remote']);
+    expect(notifications.length).toBeLessThan(12);
+    expect([...new Set(notifications.map(([, origin]) => origin))]).toEqual(['remote']);
     expect([...shown.paths.values()].at(0)).toEqual([X]);
     expect([server.pushes, ben.status.pending, ben.drafts]).toEqual([[], 0, []]);
     draft.cancel();
@@ -50,8 +50,8 @@ describe.each(ENGINES)('a shared draft on $name', (engine) => {
     expect([ben.get(X), shown.paths.size]).toEqual([0, 0]);
   });
 
-  it('gives way to a draft of one\'s own, and becomes the commit without a jump (S99)', async () => {
-    const { server, anna, ben } = await two();
+  it('stays below a local draft, and becomes the commit without flicker (S99)', async () => {
+    const { server, anna, ben } = await openTwo();
     showDrafts(ben);
     const mine = ben.draft();
     const theirs = anna.draft();
@@ -72,7 +72,7 @@ describe.each(ENGINES)('a shared draft on $name', (engine) => {
   });
 
   it('is removed after its user has disconnected, and invalid ones are ignored (S99)', async () => {
-    const { server, anna, ben } = await two();
+    const { server, anna, ben } = await openTwo();
     const shown = showDrafts(ben);
     const draft = anna.draft();
     shareDraft(anna, draft);
@@ -91,9 +91,9 @@ describe.each(ENGINES)('a shared draft on $name', (engine) => {
   });
 
   it('is not shown if its user may not write there (S230)', async () => {
-    const { server, ben } = await two();
+    const { server, ben } = await openTwo();
     const shown = showDrafts(ben);
-    const says = async (by: object | undefined, ...changes: unknown[]): Promise<unknown[]> => {
+    const receiveDraft = async (by: object | undefined, ...changes: unknown[]): Promise<unknown[]> => {
       server.broadcast({ type: 'signal', from: 'c'.repeat(32), by, topic: 'sharelite draft', data: { draft: 1, changes } });
       await settled();
       return [ben.get(X), ben.get('annotation/a9/name'), shown.paths.size];
@@ -101,17 +101,17 @@ describe.each(ENGINES)('a shared draft on $name', (engine) => {
     const moved = ['u', 'annotation', ['a1'], { x: 7 }, { x: null }];
     const added = ['i', 'annotation', ['a9'], { name: 'faked', order: 'a9' }];
     const nothing = [0, undefined, 0];
-    expect(await says({ user: 'anonymous', role: 'reader' }, moved, added)).toEqual(nothing);
-    expect(await says(undefined, moved, added)).toEqual(nothing);
+    expect(await receiveDraft({ user: 'anonymous', role: 'reader' }, moved, added)).toEqual(nothing);
+    expect(await receiveDraft(undefined, moved, added)).toEqual(nothing);
     const commenter = { user: 'eva', role: 'reader', edits: ['annotation.x'] };
-    expect(await says(commenter, moved)).toEqual([7, undefined, 1]);
-    expect(await says(commenter, moved, added)).toEqual(nothing);
-    expect(await says(commenter, ['i', 'nowhere', ['a'], {}])).toEqual(nothing);
+    expect(await receiveDraft(commenter, moved)).toEqual([7, undefined, 1]);
+    expect(await receiveDraft(commenter, moved, added)).toEqual(nothing);
+    expect(await receiveDraft(commenter, ['i', 'nowhere', ['a'], {}])).toEqual(nothing);
     shown.stop();
   });
 
-  it('ends at once where presence tells that who showed it has left (S99)', async () => {
-    const { server, anna, ben } = await two();
+  it('is removed as soon as presence reports that its user has left (S99)', async () => {
+    const { server, anna, ben } = await openTwo();
     const shown = showDrafts(ben);
     const draft = anna.draft();
     shareDraft(anna, draft);
@@ -125,8 +125,8 @@ describe.each(ENGINES)('a shared draft on $name', (engine) => {
     expect([ben.get(X), shown.paths.size]).toEqual([0, 0]);
   });
 
-  it('becomes the commit without a jump where sharing is ended right after saving, and the end is heard before the commit (S99)', async () => {
-    const { server, anna, ben } = await two();
+  it('does not flicker if the end of sharing arrives before the commit (S99)', async () => {
+    const { server, anna, ben } = await openTwo();
     showDrafts(ben);
     const seen: unknown[] = [];
     ben.subscribe(X, (x) => seen.push(x));
@@ -135,15 +135,15 @@ describe.each(ENGINES)('a shared draft on $name', (engine) => {
     draft.set(X, 7);
     await server.clock.advance(100);
     await settled();
-    server.holding = true;
+    server.paused = true;
     draft.save();
     stop();
     await settled();
     anna.signal('sharelite draft', { draft: (draft as LocalDraft).core, version: ben.status.version + 1 });
     await settled();
     expect(ben.get(X)).toBe(7);
-    server.holding = false;
-    server.announce();
+    server.paused = false;
+    server.flush();
     await settled();
     expect([ben.get(X), seen, ben.status.version]).toEqual([7, [7], anna.status.version]);
   });

@@ -22,13 +22,13 @@ async function chunksOf(entry: string, external: (string | RegExp)[]): Promise<R
   return output.flatMap((part) => part.output).filter((part) => part.type === 'chunk');
 }
 
-function zipped(chunks: Rolldown.OutputChunk[]): number {
+function gzippedSize(chunks: Rolldown.OutputChunk[]): number {
   return chunks.reduce((sum, chunk) => sum + gzipSync(chunk.code).length, 0);
 }
 
 it(`the compressed store has at most ${LIMIT / 1024} KiB with \`device\`, without its engine and worker (S15)`, async () => {
   const chunks = await chunksOf('../size/open.ts', [/@sqlite\.org\/sqlite-wasm$/, 'sql.js']);
-  const [core, device] = ['open', 'device'].map((name) => zipped(chunks.filter((chunk) => chunk.name === name)));
+  const [core, device] = ['open', 'device'].map((name) => gzippedSize(chunks.filter((chunk) => chunk.name === name)));
   console.info(`client without engine: ${core} bytes gzipped, and ${device} more with \`device\``);
   // The adapter of sql.js is loaded only with that engine.
   expect(chunks.map((chunk) => chunk.name).sort()).toEqual(['device', 'open', 'sqljs']);
@@ -37,14 +37,14 @@ it(`the compressed store has at most ${LIMIT / 1024} KiB with \`device\`, withou
 });
 
 it.each(['react', 'vue', 'svelte'])(`the binding for %s has at most ${BINDING / 1024} KiB (S15)`, async (framework) => {
-  const size = zipped(await chunksOf(`../../src/${framework}/index.ts`, [framework, /undo\/undo/, /\.\/edit-status/]));
+  const size = gzippedSize(await chunksOf(`../../src/${framework}/index.ts`, [framework, /undo\/undo/, /\.\/edit-status/]));
   console.info(`binding to ${framework}: ${size} bytes gzipped`);
   expect(size).toBeGreaterThan(500);
   expect(size).toBeLessThanOrEqual(BINDING);
 });
 
 it(`the React components have at most ${BINDING / 1024} KiB (S15)`, async () => {
-  const size = zipped(await chunksOf('../../src/react/edit-status.ts', ['react', /\.\/hooks/]));
+  const size = gzippedSize(await chunksOf('../../src/react/edit-status.ts', ['react', /\.\/hooks/]));
   console.info(`React components: ${size} bytes gzipped`);
   expect(size).toBeLessThanOrEqual(BINDING);
 });

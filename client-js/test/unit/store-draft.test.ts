@@ -4,23 +4,23 @@ import { StoreError } from '../../src/errors.js';
 import { ENGINES } from '../engines.js';
 import { SCENE } from '../fake/contract.js';
 import { FakeServer } from '../fake/server.js';
-import { settled, storeOn } from '../fake/store.js';
+import { settled, connectStore } from '../fake/store.js';
 
 describe.each(ENGINES)('a draft on $name', (engine) => {
-  async function opened(): Promise<{ server: FakeServer; store: Store; seen: [Tree | undefined, ChangeInfo['origin']][] }> {
+  async function setUp(): Promise<{ server: FakeServer; store: Store; seen: [Tree | undefined, ChangeInfo['origin']][] }> {
     const server = new FakeServer(engine, SCENE);
     server.commit([
       ['i', 'annotation', ['a1'], { name: 'One', order: 'a0' }],
       ['i', 'annotation.points', ['a1', 'p1'], { _order: 'a0', x: 1 }],
     ]);
-    const store = await storeOn(server);
+    const store = await connectStore(server);
     const seen: [Tree | undefined, ChangeInfo['origin']][] = [];
     store.subscribe('annotation/a1/x', (value, info) => seen.push([value, info.origin]));
     return { server, store, seen };
   }
 
   it('notifies every observer and sends nothing; cancelling restores the state (S36)', async () => {
-    const { server, store, seen } = await opened();
+    const { server, store, seen } = await setUp();
     const before = store.get('annotation');
     const counts: unknown[] = [];
     store.subscribe({ sql: 'SELECT count(*) AS n FROM "annotation.points"' }, ([row]) => counts.push(row!.n));
@@ -39,7 +39,7 @@ describe.each(ENGINES)('a draft on $name', (engine) => {
   });
 
   it('is saved as one mutation with only the changes (S36)', async () => {
-    const { server, store, seen } = await opened();
+    const { server, store, seen } = await setUp();
     const draft = store.draft();
     for (let x = 1; x <= 50; x++) draft.set('annotation/a1/x', x);
     draft.set('annotation/a1/count', 1);
@@ -55,7 +55,7 @@ describe.each(ENGINES)('a draft on $name', (engine) => {
   });
 
   it('is validated when it is saved, and stays open if it is invalid (S36)', async () => {
-    const { server, store } = await opened();
+    const { server, store } = await setUp();
     const draft = store.draft();
     draft.set('annotation/a1/anchor/offset', 3);
     expect(() => draft.save()).toThrow(/anchor\/target/);
@@ -66,7 +66,7 @@ describe.each(ENGINES)('a draft on $name', (engine) => {
   });
 
   it('stays on top of edits by others, also after a reconnect and a reload (S36)', async () => {
-    const { server, store, seen } = await opened();
+    const { server, store, seen } = await setUp();
     const draft = store.draft();
     draft.set('annotation/a1/x', 5);
     server.commit([['u', 'annotation', ['a1'], { x: 8, count: 2 }]]);
@@ -84,30 +84,30 @@ describe.each(ENGINES)('a draft on $name', (engine) => {
   });
 
   it('can be read by observers while it is saved, cancelled or reopened (S36)', async () => {
-    const { server, store } = await opened();
-    const heard: unknown[] = [];
+    const { server, store } = await setUp();
+    const received: unknown[] = [];
     let draft = store.draft();
-    store.subscribe('annotation/a1', () => heard.push([draft.open, draft.changes, draft.conflicts, draft.lost, draft.errors]));
+    store.subscribe('annotation/a1', () => received.push([draft.open, draft.changes, draft.conflicts, draft.lost, draft.errors]));
     draft.set('annotation/a1/x', 5);
     draft.cancel();
     draft = store.draft();
     draft.set('annotation/a1/x', 6);
     server.rejectionOf = () => 'invalid';
     draft.save();
-    const over = [false, [], [], [], []], changed = [true, ['annotation/a1/x'], [], [], []];
+    const closed = [false, [], [], [], []], changed = [true, ['annotation/a1/x'], [], [], []];
     await settled();
     draft.reopen();
-    expect([heard.slice(0, 3), draft.changes]).toEqual([[changed, over, changed], ['annotation/a1/x']]);
+    expect([received.slice(0, 3), draft.changes]).toEqual([[changed, closed, changed], ['annotation/a1/x']]);
     draft.cancel();
-    expect(heard.at(-1)).toEqual(over);
+    expect(received.at(-1)).toEqual(closed);
   });
 
   it('continues without a connection during a drag, and is saved as one mutation (S36)', async () => {
-    const { server, store, seen } = await opened();
+    const { server, store, seen } = await setUp();
     const draft = store.draft();
     for (let x = 1; x <= 20; x++) draft.set('annotation/a1/x', x);
     server.reachable = false;
-    await server.drop();
+    await server.disconnectAll();
     server.commit([['u', 'annotation', ['a1'], { x: 500, count: 7 }]], { by: 'ben' });
     for (let x = 21; x <= 40; x++) {
       draft.set('annotation/a1/x', x);

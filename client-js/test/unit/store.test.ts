@@ -3,10 +3,10 @@ import type { ChangeInfo, Tree } from '../../src/api.js';
 import { ENGINES } from '../engines.js';
 import { SCENE } from '../fake/contract.js';
 import { FakeServer } from '../fake/server.js';
-import { settled, storeOn } from '../fake/store.js';
+import { settled, connectStore } from '../fake/store.js';
 
 describe.each(ENGINES)('a store on $name', (engine) => {
-  const started = (): FakeServer => {
+  const createServer = (): FakeServer => {
     const server = new FakeServer(engine, SCENE);
     server.commit([
       ['i', 'annotation', ['a1'], { name: 'One', order: 'a0' }],
@@ -17,7 +17,7 @@ describe.each(ENGINES)('a store on $name', (engine) => {
   };
 
   it('returns a row as a tree with its defaults and lists (S20)', async () => {
-    const store = await storeOn(started());
+    const store = await connectStore(createServer());
     expect(store.get('annotation/a1')).toEqual({
       id: 'a1', name: 'One', order: 'a0', x: 0, locked: false, tags: [], text: { content: '', font: { size: 12, family: 'sans' } },
       points: [{ id: 'p1', x: 1, marks: [] }, { id: 'p2', x: 2, marks: [] }],
@@ -30,8 +30,8 @@ describe.each(ENGINES)('a store on $name', (engine) => {
   });
 
   it('sends only the changes of a write, which its commit confirms (S21)', async () => {
-    const server = started();
-    const store = await storeOn(server);
+    const server = createServer();
+    const store = await connectStore(server);
     const sent = store.set('annotation/a1', { x: 5, text: { font: { size: 12 } } }, { tag: 'slider' });
     expect(store.status.pending).toBe(1);
     expect(await sent.confirmed).toEqual({ kind: 'committed', id: sent.id, version: 3 });
@@ -40,8 +40,8 @@ describe.each(ENGINES)('a store on $name', (engine) => {
   });
 
   it('notifies a subscriber of the actual changes and their origin (S27)', async () => {
-    const server = started();
-    const store = await storeOn(server);
+    const server = createServer();
+    const store = await connectStore(server);
     const calls: [Tree | undefined, ChangeInfo][] = [];
     store.subscribe('annotation/a1/x', (value, info) => calls.push([value, info]));
     store.set('annotation/a1/x', 7, { tag: 'me' });

@@ -5,24 +5,24 @@ import { list, query, status, undo, value, type Readable } from '../../src/svelt
 import { ENGINES } from '../engines.js';
 import { SCENE } from '../fake/contract.js';
 import { FakeServer } from '../fake/server.js';
-import { settled, storeOn } from '../fake/store.js';
+import { settled, connectStore } from '../fake/store.js';
 
-async function opened(): Promise<{ server: FakeServer; store: Store }> {
+async function setUp(): Promise<{ server: FakeServer; store: Store }> {
   const server = new FakeServer(ENGINES[0]!, SCENE);
   server.commit([['i', 'annotation', ['a1'], { name: 'One', order: 'a0', x: 1 }]]);
-  return { server, store: await storeOn(server) };
+  return { server, store: await connectStore(server) };
 }
 
-function told<T>({ subscribe }: Readable<T>): { values: T[]; leave: () => void } {
+function record<T>({ subscribe }: Readable<T>): { values: T[]; unsubscribe: () => void } {
   const values: T[] = [];
-  return { values, leave: subscribe((one) => values.push(one)) };
+  return { values, unsubscribe: subscribe((one) => values.push(one)) };
 }
 
 it('a value store emits changes and writes to the store or an open draft (S105)', async () => {
-  const { server, store } = await opened();
+  const { server, store } = await setUp();
   const draft = store.draft('annotation/a1');
   const [x, drafted] = [value<number>(store, 'annotation/a1/x'), value<number>(store, 'annotation/a1/x', draft)];
-  const { values, leave } = told(x);
+  const { values, unsubscribe } = record(x);
   x.set(2);
   drafted.update((before) => before! + 1);
   expect([values, draft.changes]).toEqual([[1, 2, 3], ['annotation/a1/x']]);
@@ -30,19 +30,19 @@ it('a value store emits changes and writes to the store or an open draft (S105)'
   drafted.set(4);
   await settled();
   server.commit([['u', 'annotation', ['a1'], { name: 'Another' }]]);
-  leave();
+  unsubscribe();
   x.set(5);
   expect(values).toEqual([1, 2, 3, 2, 4]);
 });
 
 it('stores exist for lists, queries, status, undo and presence (S105)', async () => {
-  const { store } = await opened();
-  const [names, count, history] = [told(list<{ name: Tree }>(store, 'annotation')), told(query(store, 'SELECT count(*) AS n FROM annotation')), undo(store)];
-  const steps = told(history);
+  const { store } = await setUp();
+  const [names, count, history] = [record(list<{ name: Tree }>(store, 'annotation')), record(query(store, 'SELECT count(*) AS n FROM annotation')), undo(store)];
+  const steps = record(history);
   store.transact((t) => void t.insert('annotation', { id: 'a2', name: 'Two' }));
   expect(names.values.map((rows) => rows.map(({ name }) => name))).toEqual([['One'], ['One', 'Two']]);
   expect(count.values.at(-1)).toEqual([{ n: 2 }]);
   expect(steps.values.map(({ canUndo }) => canUndo)).toEqual([false, true]);
   await settled();
-  expect(told(status(store)).values).toMatchObject([{ pending: 0, connection: 'online' }]);
+  expect(record(status(store)).values).toMatchObject([{ pending: 0, connection: 'online' }]);
 });

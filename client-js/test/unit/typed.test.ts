@@ -1,4 +1,4 @@
-/** What editors and the compiler make of the types of a contract. `test/typed` has right and wrong calls. */
+/** Completion and compile time with the types of a contract. `test/typed` has valid and invalid calls. */
 import { readFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import type ts from 'typescript';
@@ -26,7 +26,7 @@ describe('an editor with TypeScript', () => {
     const store = await openStore<Project>({ project: 'p' });
   `;
   const ROW = 'id order name layer locked kind position text points';
-  const CALLS: [call: string, words: string, before?: string][] = [
+  const CALLS: [call: string, completions: string, before?: string][] = [
     ["store.get('|')", 'scene annotation'],
     ["store.get('annotation/a1/|')", ROW, 'annotation/a1/'],
     ["store.set('annotation/a1/text/font/|', 1)", 'size family', 'annotation/a1/text/font/'],
@@ -41,10 +41,10 @@ describe('an editor with TypeScript', () => {
   const text = START + CALLS.map(([call]) => `${call.replace('|', '')};\n`).join('');
   const editor = service({ 'probe.ts': text });
 
-  it.each(CALLS)('completes %s (S255)', (call, words, before = '') => {
+  it.each(CALLS)('completes %s (S255)', (call, completions, before = '') => {
     const at = text.indexOf(call.replace('|', ''), START.length) + call.indexOf('|');
     const found = editor.getCompletionsAtPosition(here('probe.ts'), at, {});
-    expect(found?.entries.map(({ name }) => name)).toEqual(expect.arrayContaining(words.split(' ').map((word) => before + word)));
+    expect(found?.entries.map(({ name }) => name)).toEqual(expect.arrayContaining(completions.split(' ').map((word) => before + word)));
   });
 });
 

@@ -23,9 +23,9 @@ function put(name: string, value: unknown): string {
   return path;
 }
 
-function said(...words: string[]): string {
+function runCli(...args: string[]): string {
   const texts: string[] = [];
-  main(words, (text) => texts.push(text));
+  main(args, (text) => texts.push(text));
   return texts.join('');
 }
 
@@ -33,9 +33,9 @@ describe('sharelite types', () => {
   it('writes a module for each contract of a folder, and only if it changed (S70)', () => {
     put('contracts/todo.schema.json', todo({ done: { type: 'boolean', default: false } }));
     put('contracts/other.schema.json', todo({}));
-    expect(said('types', join(folder, 'contracts'), '-o', join(folder, 'src'))).toContain('todo.ts: written');
+    expect(runCli('types', join(folder, 'contracts'), '-o', join(folder, 'src'))).toContain('todo.ts: written');
     expect(readFileSync(join(folder, 'src/todo.ts'), 'utf8')).toContain('  done: boolean;');
-    expect(said('types', join(folder, 'contracts'), '-o', join(folder, 'src'))).not.toContain('written');
+    expect(runCli('types', join(folder, 'contracts'), '-o', join(folder, 'src'))).not.toContain('written');
   });
 
   it.each([
@@ -43,8 +43,8 @@ describe('sharelite types', () => {
     [['types'], 'missing contract file'],
     [['types', 'nowhere.schema.json'], 'nowhere.schema.json: there is no such file'],
     [['types', '--fast'], '--fast'],
-  ])('explains invalid arguments: %j (S70)', (words, reason) => {
-    expect(() => said(...words)).toThrow(reason);
+  ])('explains invalid arguments: %j (S70)', (args, reason) => {
+    expect(() => runCli(...args)).toThrow(reason);
   });
 
   it('finds referenced files also by their `$id` (S70, C19)', () => {
@@ -52,7 +52,7 @@ describe('sharelite types', () => {
     put('parts/item.json', { $id: 'https://example.com/item', type: 'object', properties: { first: { $ref: 'name' } } });
     const path = put('c.schema.json', todo({ item: { $ref: 'parts/item.json' }, last: { $ref: 'https://example.com/name' } }));
     expect(JSON.stringify(readContractFile(path).document)).not.toContain('example.com');
-    expect(said('types', path)).toMatch(/first\?: string;[^]*last\?: string;/);
+    expect(runCli('types', path)).toMatch(/first\?: string;[^]*last\?: string;/);
   });
 
   it('uses `$id` as written, and ignores symlink loops (S70, C19)', () => {

@@ -11,7 +11,7 @@ import { value } from '../../src/svelte/index.js';
 import { storePlugin, useValue as useVueValue } from '../../src/vue/index.js';
 import { ENGINES } from '../engines.js';
 import { FakeServer } from '../fake/server.js';
-import { settled, storeOn } from '../fake/store.js';
+import { settled, connectStore } from '../fake/store.js';
 
 (globalThis as { IS_REACT_ACT_ENVIRONMENT?: boolean }).IS_REACT_ACT_ENVIRONMENT = true;
 
@@ -31,14 +31,14 @@ const CONTRACT = {
   },
 };
 
-async function opened(): Promise<{ server: FakeServer; store: Store }> {
+async function setUp(): Promise<{ server: FakeServer; store: Store }> {
   const server = new FakeServer(ENGINES[0]!, CONTRACT);
   server.commit([['i', 'sign', ['s'], { weight: 120 }]]);
-  return { server, store: await storeOn(server) };
+  return { server, store: await connectStore(server) };
 }
 
 /** What the field shows and what is stored after each step. */
-function typed(store: Store, field: Field, ...steps: Tree[]): [shown: Tree | undefined, stored: Tree | undefined][] {
+function typeInto(store: Store, field: Field, ...steps: Tree[]): [shown: Tree | undefined, stored: Tree | undefined][] {
   return steps.map((step) => (field.set(step), [field.get().value, store.get(field.path)]));
 }
 
@@ -46,34 +46,34 @@ afterEach(() => document.dispatchEvent(new Event('focusout')));
 
 describe('a field', () => {
   it('shows the text as typed with its validation error, and stores it once it is valid (S251)', async () => {
-    const { server, store } = await opened();
+    const { server, store } = await setUp();
     const field = bindField(store, 'sign/s/ink');
-    expect(typed(store, field, '', '#12ab3')).toEqual([['', '#ffffff'], ['#12ab3', '#ffffff']]);
+    expect(typeInto(store, field, '', '#12ab3')).toEqual([['', '#ffffff'], ['#12ab3', '#ffffff']]);
     expect(field.get().errors).toMatchObject([{ path: 'sign/s/ink', code: 'invalid', message: expect.stringContaining('pattern') }]);
-    expect([typed(store, field, '#12ab34'), field.get().errors]).toEqual([[['#12ab34', '#12ab34']], []]);
+    expect([typeInto(store, field, '#12ab34'), field.get().errors]).toEqual([[['#12ab34', '#12ab34']], []]);
     await settled();
     expect(server.pushes).toHaveLength(1);
-    expect(typed(store, bindField(store, 'sign/s/title'), 'abcd', 'abcde', 'abc')).toEqual([['abcd', 'abcd'], ['abcde', 'abcd'], ['abc', 'abc']]);
-    expect(typed(store, bindField(store, 'sign/s/kind'), 'r', 'red')).toEqual([['r', undefined], ['red', 'red']]);
+    expect(typeInto(store, bindField(store, 'sign/s/title'), 'abcd', 'abcde', 'abc')).toEqual([['abcd', 'abcd'], ['abcde', 'abcd'], ['abc', 'abc']]);
+    expect(typeInto(store, bindField(store, 'sign/s/kind'), 'r', 'red')).toEqual([['r', undefined], ['red', 'red']]);
   });
 
   it('accepts numbers as they are typed, and stores no remaining digit of an emptied field (S251)', async () => {
-    const { store } = await opened();
+    const { store } = await setUp();
     const [weight, size, count] = ['weight', 'size', 'count'].map((name) => bindField(store, `sign/s/${name}`));
-    expect(typed(store, weight!, 12, 1, NaN)).toEqual([[12, 12], [1, 1], ['', 120]]);
+    expect(typeInto(store, weight!, 12, 1, NaN)).toEqual([[12, 12], [1, 1], ['', 120]]);
     expect(weight!.get().errors).toMatchObject([{ message: 'weight is required' }]);
-    expect(typed(store, weight!, '-', '-0', '-0.', '-0.1', '-0.10', '1e', '1e2', '１２')).toEqual([
+    expect(typeInto(store, weight!, '-', '-0', '-0.', '-0.1', '-0.10', '1e', '1e2', '１２')).toEqual([
       ['-', 120], ['-0', 0], ['-0.', 0], ['-0.1', -0.1], ['-0.10', -0.1], ['1e', 120], ['1e2', 100], ['１２', 12],
     ]);
-    expect(typed(store, size!, '1', '15', '1', '')).toEqual([['1', 12], ['15', 15], ['1', 12], ['', 12]]);
-    expect(typed(store, count!, '1.', '1.5', '9007199254740993')).toEqual([['1.', 1], ['1.5', undefined], ['9007199254740993', 9007199254740993n]]);
+    expect(typeInto(store, size!, '1', '15', '1', '')).toEqual([['1', 12], ['15', 15], ['1', 12], ['', 12]]);
+    expect(typeInto(store, count!, '1.', '1.5', '9007199254740993')).toEqual([['1.', 1], ['1.5', undefined], ['9007199254740993', 9007199254740993n]]);
   });
 
   it('shows the stored value when it loses focus, and keeps invalid input until another user changes the value (S251)', async () => {
-    const { server, store } = await opened();
+    const { server, store } = await setUp();
     const [weight, ink] = [bindField(store, 'sign/s/weight'), bindField(store, 'sign/s/ink')];
-    typed(store, weight, '0.10');
-    typed(store, ink, '#1');
+    typeInto(store, weight, '0.10');
+    typeInto(store, ink, '#1');
     server.commit([['u', 'sign', ['s'], { ink: '#000000' }, { ink: null }]]);
     await settled();
     expect([weight.get().value, ink.get().value]).toEqual(['0.10', '#1']);
@@ -82,18 +82,18 @@ describe('a field', () => {
   });
 
   it('reports a deleted row without throwing (S251)', async () => {
-    const { server, store } = await opened();
+    const { server, store } = await setUp();
     const field = bindField(store, 'sign/s/title');
     field.get();
     server.commit([['d', 'sign', ['s']]]);
     await settled();
-    expect(typed(store, field, 'late')).toEqual([['late', undefined]]);
+    expect(typeInto(store, field, 'late')).toEqual([['late', undefined]]);
     expect(field.get().errors).toMatchObject([{ code: 'not_found' }]);
   });
 });
 
 it('a draft with an invalid value cannot be saved and stores nothing of it (S253)', async () => {
-  const { server, store } = await opened();
+  const { server, store } = await setUp();
   const draft = store.draft('sign/s');
   for (const number of [12, 1, NaN]) draft.set('sign/s/weight', number);
   expect([draft.errors, draft.changes]).toMatchObject([[{ path: 'sign/s/weight', code: 'invalid', message: 'weight must be a finite number' }], []]);
@@ -107,19 +107,19 @@ it('a draft with an invalid value cannot be saved and stores nothing of it (S253
 });
 
 describe('the bindings', () => {
-  async function drawn(store: Store, element: ReactElement): Promise<HTMLElement> {
+  async function render(store: Store, element: ReactElement): Promise<HTMLElement> {
     const page = document.createElement('main');
     await act(async () => createRoot(page).render(h(StoreProvider, { store }, element)));
     return page;
   }
 
   it.each(['store', 'draft'])('a React field with a pattern accepts partial input, in the %s (S251)', async (where) => {
-    const { store } = await opened();
+    const { store } = await setUp();
     const Input = (): ReactElement => {
       const [ink, setInk] = useValue<string>('sign/s/ink');
       return h('input', { value: ink, onChange: (event: ChangeEvent<HTMLInputElement>) => void setInk(event.target.value) });
     };
-    const page = await drawn(store, h(DraftProvider, { draft: where === 'draft' ? store.draft() : undefined }, h(Input)));
+    const page = await render(store, h(DraftProvider, { draft: where === 'draft' ? store.draft() : undefined }, h(Input)));
     const input = page.querySelector('input')!;
     const shown: string[] = [];
     for (const letter of ['', ...'#12ab34']) {
@@ -133,12 +133,12 @@ describe('the bindings', () => {
 
   it('show nothing for properties that the contract lacks, and update when they are added (S252)', async () => {
     const warned = vi.spyOn(console, 'warn').mockImplementation(() => undefined);
-    const { server, store } = await opened();
+    const { server, store } = await setUp();
     const Part = (): ReactElement => h('p', null, JSON.stringify([useValue('sign/s/colour')[0], useValue('board/1/x')[0], useList('board'), useQuery('SELECT * FROM board')]));
-    const page = await drawn(store, h('div', null, h(Part), h(Part)));
+    const page = await render(store, h('div', null, h(Part), h(Part)));
     expect(page.textContent).toBe('[null,null,[],[]]'.repeat(2));
-    const told = warned.mock.calls.map(([text]) => text as string);
-    expect([told.length, told[0]]).toEqual([4, 'sharelite: sign/s/colour: sign has no property colour']);
+    const warnings = warned.mock.calls.map(([text]) => text as string);
+    expect([warnings.length, warnings[0]]).toEqual([4, 'sharelite: sign/s/colour: sign has no property colour']);
     const contract = structuredClone(CONTRACT);
     Object.assign(contract.properties.sign.items.properties, { colour: { type: 'string', default: 'red' } });
     await act(async () => {
@@ -150,7 +150,7 @@ describe('the bindings', () => {
   });
 
   it('Vue and Svelte show partial input (S251)', async () => {
-    const { store } = await opened();
+    const { store } = await setUp();
     const app = createApp({}).use(storePlugin(store));
     const ink = app.runWithContext(() => effectScope().run(() => useVueValue<string>('sign/s/ink'))!);
     ink.value = '#12';

@@ -4,18 +4,18 @@ import { createUndoManager } from '../../src/undo/undo.js';
 import { ENGINES } from '../engines.js';
 import { SCENE } from '../fake/contract.js';
 import { FakeServer } from '../fake/server.js';
-import { settled, storeOn } from '../fake/store.js';
+import { settled, connectStore } from '../fake/store.js';
 
 const X = 'annotation/a1/x';
 
 describe.each(ENGINES)('undo on $name', (engine) => {
-  async function opened(options: UndoOptions = {}): Promise<{ server: FakeServer; store: Store; undo: UndoManager; late: Left[] }> {
+  async function setUp(options: UndoOptions = {}): Promise<{ server: FakeServer; store: Store; undo: UndoManager; late: Left[] }> {
     const server = new FakeServer(engine, SCENE);
     server.commit([
       ['i', 'annotation', ['a1'], { name: 'One', order: 'a0' }],
       ['i', 'annotation.points', ['a1', 'p1'], { _order: 'a0', x: 1 }],
     ]);
-    const store = await storeOn(server);
+    const store = await connectStore(server);
     const undo = createUndoManager(store, options);
     const late: Left[] = [];
     undo.subscribe((left) => void late.push(...left));
@@ -23,7 +23,7 @@ describe.each(ENGINES)('undo on $name', (engine) => {
   }
 
   it('reverts a drag as one step by its tag, and redo restores it (U1)', async () => {
-    const { server, store, undo } = await opened();
+    const { server, store, undo } = await setUp();
     store.set('annotation/a1/count', 3, { tag: 'panel' });
     for (let x = 1; x <= 50; x++) store.set(X, x, { tag: 'drag' });
     await settled();
@@ -41,7 +41,7 @@ describe.each(ENGINES)('undo on $name', (engine) => {
   });
 
   it('separates steps by tag, pause and mark, and joins those of a group (U1)', async () => {
-    const { server, store, undo } = await opened();
+    const { server, store, undo } = await setUp();
     const steps = (): number => {
       let count = 0;
       while (undo.undo().done) count++;
@@ -65,8 +65,8 @@ describe.each(ENGINES)('undo on $name', (engine) => {
     expect(store.get(X)).toBe(0);
   });
 
-  it('reverts later writes of a group after one of its steps was undone, forgotten or rejected (U1)', async () => {
-    const { server, store, undo } = await opened();
+  it('reverts later writes of a group after one of its steps was undone, cleared or rejected (U1)', async () => {
+    const { server, store, undo } = await setUp();
     server.rejectionOf = (push) => (JSON.stringify(push.changes).includes('"x":7') ? 'conflict' : undefined);
     for (const end of [() => undo.undo(), () => undo.clear(), settled]) {
       const close = undo.group();
@@ -82,7 +82,7 @@ describe.each(ENGINES)('undo on $name', (engine) => {
   });
 
   it('keeps later edits by others and reports them (U2)', async () => {
-    const { server, store, undo } = await opened();
+    const { server, store, undo } = await setUp();
     store.set('annotation/a1', { x: 5, count: 1, note: 'mine' });
     await settled();
     server.commit([['u', 'annotation', ['a1'], { x: 8 }]]);
@@ -97,8 +97,8 @@ describe.each(ENGINES)('undo on $name', (engine) => {
     expect(undo.canUndo).toBe(false);
   });
 
-  it('reverts a value that is as the step left it, even if its row was deleted and restored (U2)', async () => {
-    const { server, store, undo } = await opened();
+  it('reverts a value that has not changed since the step, even if its row was deleted and restored (U2)', async () => {
+    const { server, store, undo } = await setUp();
     await store.set('annotation/a1/x', 5).confirmed;
     const [row] = server.read("SELECT name, \"order\", x FROM annotation WHERE id='a1'") as [[string, string, number]];
     server.commit([['d', 'annotation', ['a1']]]);
@@ -109,7 +109,7 @@ describe.each(ENGINES)('undo on $name', (engine) => {
   });
 
   it('undoing and redoing all steps changes nothing (U3)', async () => {
-    const { server, store, undo } = await opened();
+    const { server, store, undo } = await setUp();
     store.set(X, 5);
     store.transact((t) => t.set('annotation/a1/points', [{ id: 'p2', x: 7 }, { id: 'p1', x: 3 }]));
     store.transact((t) => void t.insert('annotation', { id: 'a2', name: 'Two', points: [{ id: 'q' }] }));
@@ -126,15 +126,15 @@ describe.each(ENGINES)('undo on $name', (engine) => {
     expect(store.get('scene/title')).toBe('Theirs');
   });
 
-  it('adapts to a commit that it did not know, and reverts the rest (U4)', async () => {
-    const { server, store, undo, late } = await opened();
+  it('skips a value changed by a concurrent commit, and reverts the rest (U4)', async () => {
+    const { server, store, undo, late } = await setUp();
     store.set('annotation/a1', { x: 5, count: 1 });
     await settled();
-    server.holding = true;
+    server.paused = true;
     server.commit([['u', 'annotation', ['a1'], { x: 8 }]]);
     expect(undo.undo()).toMatchObject({ done: true, left: [] });
-    server.holding = false;
-    server.announce();
+    server.paused = false;
+    server.flush();
     await settled();
     expect([store.get(X), store.get('annotation/a1/count'), store.status.pending]).toEqual([8, undefined, 0]);
     expect(late).toEqual([{ path: X, reason: 'changed' }]);
@@ -144,7 +144,7 @@ describe.each(ENGINES)('undo on $name', (engine) => {
   });
 
   it('removes an inserted row only if others did not change it (U5)', async () => {
-    const { server, store, undo } = await opened();
+    const { server, store, undo } = await setUp();
     store.transact((t) => void t.insert('annotation', { id: 'a2', name: 'Two', points: [{ id: 'q' }] }));
     store.transact((t) => void t.insert('annotation', { id: 'a3', name: 'Three' }));
     await settled();
@@ -161,7 +161,7 @@ describe.each(ENGINES)('undo on $name', (engine) => {
   });
 
   it('restores a deleted row with its lists, unless its key is taken (U5)', async () => {
-    const { server, store, undo } = await opened();
+    const { server, store, undo } = await setUp();
     const before = store.get('annotation/a1');
     store.transact((t) => t.delete('annotation/a1'));
     await settled();
@@ -176,7 +176,7 @@ describe.each(ENGINES)('undo on $name', (engine) => {
   });
 
   it('does not include a rejected step (U6)', async () => {
-    const { server, store, undo } = await opened();
+    const { server, store, undo } = await setUp();
     server.rejectionOf = (push) => (JSON.stringify(push.changes).includes('"x":7') ? 'invalid' : undefined);
     store.set(X, 5);
     store.set(X, 7);
@@ -190,7 +190,7 @@ describe.each(ENGINES)('undo on $name', (engine) => {
   });
 
   it('keeps the step if the server rejects the undo (U6)', async () => {
-    const { server, store, undo, late } = await opened();
+    const { server, store, undo, late } = await setUp();
     store.set(X, 5);
     await settled();
     server.rejectionOf = () => 'forbidden';
@@ -201,7 +201,7 @@ describe.each(ENGINES)('undo on $name', (engine) => {
   });
 
   it('omits what the contract no longer allows, and reports why (U6)', async () => {
-    const { server, store, undo } = await opened();
+    const { server, store, undo } = await setUp();
     store.transact((t) => {
       t.set('annotation/a1/name', 'Renamed');
       t.delete('annotation/a1/points/p1');
@@ -216,7 +216,7 @@ describe.each(ENGINES)('undo on $name', (engine) => {
   });
 
   it('continues after a contract changed the key of a table, and reports what remains (U6)', async () => {
-    const { server, store, undo } = await opened();
+    const { server, store, undo } = await setUp();
     store.set('scene/title', 'Mine');
     store.transact((t) => void t.insert('todo', { id: 1, title: 'Milk' }));
     await settled();
@@ -231,7 +231,7 @@ describe.each(ENGINES)('undo on $name', (engine) => {
   });
 
   it('works below an open draft, which stays unchanged (U7)', async () => {
-    const { store, undo } = await opened();
+    const { store, undo } = await setUp();
     store.set(X, 5);
     const draft = store.draft();
     draft.set(X, 7);
@@ -243,26 +243,26 @@ describe.each(ENGINES)('undo on $name', (engine) => {
   });
 
   it('restores what the server recorded, also after edits by others (U8)', async () => {
-    const { server, store, undo } = await opened();
-    server.holding = true;
+    const { server, store, undo } = await setUp();
+    server.paused = true;
     server.commit([['u', 'annotation', ['a1'], { x: 8 }]]);
     store.set(X, 5);
-    server.holding = false;
-    server.announce();
+    server.paused = false;
+    server.flush();
     await settled();
     expect(store.get(X)).toBe(5);
     undo.undo();
     expect(store.get(X)).toBe(8);
   });
 
-  it('notifications contain the tag and that they are an undo (U9)', async () => {
-    const { store, undo } = await opened();
-    const told: unknown[] = [];
-    store.subscribe(X, (value, { origin, tag }) => told.push([value, origin, tag]));
+  it('notifications have the tag and the origin `undo` (U9)', async () => {
+    const { store, undo } = await setUp();
+    const notifications: unknown[] = [];
+    store.subscribe(X, (value, { origin, tag }) => notifications.push([value, origin, tag]));
     store.set(X, 5, { tag: 'drag' });
     undo.undo();
     undo.redo();
-    expect(told).toEqual([[5, 'local', 'drag'], [0, 'undo', 'drag'], [5, 'undo', 'drag']]);
+    expect(notifications).toEqual([[5, 'local', 'drag'], [0, 'undo', 'drag'], [5, 'undo', 'drag']]);
   });
 });
 
@@ -270,7 +270,7 @@ describe('a rollback by this user', () => {
   it('can be undone without reverting later edits by others (U247)', async () => {
     const server = new FakeServer(ENGINES[0]!, SCENE);
     server.commit([['i', 'annotation', ['a1'], { name: 'Harbour', order: 'a0' }], ['i', 'annotation', ['a2'], { name: 'Two', order: 'a1' }]]);
-    const store = await storeOn(server);
+    const store = await connectStore(server);
     const history = createUndoManager(store);
     const version = server.commit([['u', 'annotation', ['a1'], { name: 'One' }]], { kind: 'rollback' });
     expect(await history.adopt(version)).toBe(true);
@@ -282,7 +282,7 @@ describe('a rollback by this user', () => {
 
   it('is not an undo step if it arrived as a new file (U247)', async () => {
     const server = new FakeServer(ENGINES[0]!, SCENE);
-    const history = createUndoManager(await storeOn(server));
+    const history = createUndoManager(await connectStore(server));
     expect([await history.adopt(server.version), history.canUndo]).toEqual([false, false]);
   });
 });

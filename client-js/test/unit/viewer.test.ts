@@ -6,15 +6,15 @@ import { ENGINES } from '../engines.js';
 import { SCENE } from '../fake/contract.js';
 import { Publisher } from '../fake/publisher.js';
 import { FakeServer, PROJECT } from '../fake/server.js';
-import { settled, storeOn } from '../fake/store.js';
-import { turn, type Clock } from '../fake/world.js';
+import { settled, connectStore } from '../fake/store.js';
+import { nextTask, type Clock } from '../fake/platform.js';
 
 const PATHS = ['scene', 'scene/title', 'scene/grid/step', 'annotation', 'annotation/a1', 'annotation/a1/text/font', 'annotation/a1/text.font.size', 'annotation/a1/anchor',
   'annotation/a1/icon', 'annotation/a1/count', 'annotation/a1/points', 'annotation/a1/points/p1/marks', 'annotation/nobody', 'annotation/nobody/points', 'todo', 'todo/3/done'];
 const WIDE = 400;
 
 /** A project of several hundred pages. */
-function started(): FakeServer {
+function createServer(): FakeServer {
   const server = new FakeServer(ENGINES[0]!, SCENE);
   server.commit([
     ['i', 'annotation', ['a1'], { name: 'One', order: 'a0', count: 9007199254740993n, icon: new Uint8Array([1, 2]), 'anchor.target': 'x', tags: '["b"]' }],
@@ -26,16 +26,16 @@ function started(): FakeServer {
   return server;
 }
 
-async function until(holds: () => boolean): Promise<void> {
-  for (let i = 0; i < 5000 && !holds(); i++) await turn();
-  expect(holds()).toBe(true);
+async function until(condition: () => boolean): Promise<void> {
+  for (let i = 0; i < 5000 && !condition(); i++) await nextTask();
+  expect(condition()).toBe(true);
 }
 
-async function asTimePasses<T>(clock: Clock, promise: Promise<T>): Promise<T> {
+async function withRunningClock<T>(clock: Clock, promise: Promise<T>): Promise<T> {
   let waiting = true;
   promise.catch(() => undefined).finally(() => (waiting = false));
   while (waiting) {
-    await turn();
+    await nextTask();
     await clock.advance(100);
   }
   return promise;
@@ -43,8 +43,8 @@ async function asTimePasses<T>(clock: Clock, promise: Promise<T>): Promise<T> {
 
 describe('a viewer', () => {
   it('returns the same values as a store of the same version, by path and by query (V7)', async () => {
-    const server = started();
-    const store = await storeOn(server);
+    const server = createServer();
+    const store = await connectStore(server);
     const viewer = await new Publisher(server).open();
     for (const path of PATHS) expect([path, await viewer.fetch(path)]).toEqual([path, store.get(path)]);
     const sql = "SELECT id, title, length(title) AS n FROM todo WHERE id IN (?, ?) ORDER BY id";
@@ -57,20 +57,20 @@ describe('a viewer', () => {
   });
 
   it('reads only the required part of the file, and reports how much (V2)', async () => {
-    const publisher = new Publisher(started());
+    const publisher = new Publisher(createServer());
     const viewer = await publisher.open();
-    const spent = vi.fn();
-    await viewer.query('SELECT title FROM todo WHERE id = ?', [250], { traffic: spent });
-    expect(spent.mock.calls[0]![0].requests).toBeGreaterThan(0);
-    expect(spent.mock.calls[0]![0].requests).toBeLessThanOrEqual(4);
+    const onTraffic = vi.fn();
+    await viewer.query('SELECT title FROM todo WHERE id = ?', [250], { traffic: onTraffic });
+    expect(onTraffic.mock.calls[0]![0].requests).toBeGreaterThan(0);
+    expect(onTraffic.mock.calls[0]![0].requests).toBeLessThanOrEqual(4);
     expect(viewer.traffic.bytes).toBeLessThan(publisher.newest.file.length / 10);
-    expect(viewer.traffic.bytes).toBe(publisher.newest.asked.reduce((sum, { from, to }) => sum + to - from, 0));
-    await viewer.query('SELECT title FROM todo WHERE id = ?', [250], { traffic: spent });
-    expect(spent.mock.calls[1]![0]).toEqual({ bytes: 0, requests: 0 });
+    expect(viewer.traffic.bytes).toBe(publisher.newest.requests.reduce((sum, { from, to }) => sum + to - from, 0));
+    await viewer.query('SELECT title FROM todo WHERE id = ?', [250], { traffic: onTraffic });
+    expect(onTraffic.mock.calls[1]![0]).toEqual({ bytes: 0, requests: 0 });
   });
 
   it('never writes, regardless of the text of a query (V15)', async () => {
-    const viewer = await new Publisher(started()).open();
+    const viewer = await new Publisher(createServer()).open();
     for (const sql of ['DELETE FROM todo', 'WITH a AS (SELECT 1) DELETE FROM todo', 'CREATE TEMP TABLE t(a)', 'PRAGMA writable_schema = 1', "ATTACH 'x' AS y", 'VACUUM'])
       await expect(viewer.query(sql)).rejects.toMatchObject({ name: 'StoreError' });
     await expect(viewer.query('SELEC')).rejects.toMatchObject({ code: expect.stringMatching(/failed|invalid/) });
@@ -78,19 +78,19 @@ describe('a viewer', () => {
   });
 
   it('returns cached results at once, and notifies subscribers of newer ones (V7)', async () => {
-    const viewer = await new Publisher(started()).open();
-    const told: [Tree | undefined, ChangeInfo][] = [];
+    const viewer = await new Publisher(createServer()).open();
+    const notifications: [Tree | undefined, ChangeInfo][] = [];
     expect(viewer.get('annotation/a1/name')).toBeUndefined();
-    viewer.subscribe('annotation/a1/name', (value, info) => told.push([value, info]));
-    viewer.subscribe('annotation/nobody', (value, info) => told.push([value, info]));
-    await until(() => told.length > 0);
+    viewer.subscribe('annotation/a1/name', (value, info) => notifications.push([value, info]));
+    viewer.subscribe('annotation/nobody', (value, info) => notifications.push([value, info]));
+    await until(() => notifications.length > 0);
     await settled();
-    expect(told).toEqual([['One', { origin: 'load', version: viewer.snapshot.version, paths: ['annotation/a1/name'] }]]);
+    expect(notifications).toEqual([['One', { origin: 'load', version: viewer.snapshot.version, paths: ['annotation/a1/name'] }]]);
     expect(viewer.get('annotation/a1/name')).toBe('One');
   });
 
   it('rejects a query that exceeds its budget, and runs the next one (V4)', async () => {
-    const viewer = await new Publisher(started()).open();
+    const viewer = await new Publisher(createServer()).open();
     const all = viewer.query('SELECT max(title) AS m FROM todo', [], { budget: { bytes: 200_000 } });
     await expect(all).rejects.toMatchObject({ code: 'budget', message: expect.stringMatching(/more than 195 KiB or 256 requests/) });
     await expect(viewer.query('SELECT max(title) AS m FROM todo', [], { budget: { requests: 2 } })).rejects.toMatchObject({ code: 'budget' });
@@ -99,7 +99,7 @@ describe('a viewer', () => {
   });
 
   it('stops a cancelled query, also while it only computes (V6)', async () => {
-    const viewer = await new Publisher(started()).open();
+    const viewer = await new Publisher(createServer()).open();
     const stop = new AbortController();
     const forever = viewer.query('WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n) SELECT max(i) FROM n', [], { signal: stop.signal });
     const next = viewer.query('SELECT 1 AS one');
@@ -110,24 +110,24 @@ describe('a viewer', () => {
   });
 
   it('retries after temporary errors, reports them, and later queries succeed (V14)', async () => {
-    const publisher = new Publisher(started());
+    const publisher = new Publisher(createServer());
     const { clock } = publisher.server;
     const viewer = await publisher.open();
     const seen: string[] = [];
     viewer.on('status', ({ connection }) => seen.push(connection));
-    publisher.newest.faults = ['is busy', 'is busy', 'loses the connection'];
-    expect(await asTimePasses(clock, viewer.query('SELECT id FROM todo WHERE id = 300'))).toEqual([{ id: 300 }]);
+    publisher.newest.faults = ['responds 503', 'responds 503', 'loses the connection'];
+    expect(await withRunningClock(clock, viewer.query('SELECT id FROM todo WHERE id = 300'))).toEqual([{ id: 300 }]);
     expect(seen).toEqual(['offline', 'online']);
-    publisher.newest.always = 'is busy';
-    await expect(asTimePasses(clock, viewer.query('SELECT id FROM todo WHERE id = 410'))).rejects.toMatchObject({ code: 'unavailable' });
+    publisher.newest.permanentFault = 'responds 503';
+    await expect(withRunningClock(clock, viewer.query('SELECT id FROM todo WHERE id = 410'))).rejects.toMatchObject({ code: 'unavailable' });
     expect(viewer.status.error).toMatchObject({ code: 'unavailable' });
-    publisher.newest.always = undefined;
+    publisher.newest.permanentFault = undefined;
     expect(await viewer.query('SELECT id FROM todo WHERE id = 410')).toEqual([{ id: 410 }]);
     expect(viewer.status.connection).toBe('online');
   });
 
   it('continues with a new URL after the old one expired (V12)', async () => {
-    const publisher = new Publisher(started());
+    const publisher = new Publisher(createServer());
     publisher.signature = '?s=1';
     const viewer = await publisher.open();
     publisher.server.commit([['u', 'todo', [3], { title: 'Later' }]]);
@@ -138,7 +138,7 @@ describe('a viewer', () => {
   });
 
   it('answers all waiting queries after the URL expired (V12)', async () => {
-    const publisher = new Publisher(started());
+    const publisher = new Publisher(createServer());
     publisher.signature = '?s=1';
     const viewer = await publisher.open();
     publisher.signature = '?s=2';
@@ -147,20 +147,20 @@ describe('a viewer', () => {
   });
 
   it.each([['the pages that differ', true], ['no list', false]])('switches to a newer snapshot with %s, and notifies of the differences (V8)', async (_, listsPages) => {
-    const server = started();
+    const server = createServer();
     const publisher = new Publisher(server);
     publisher.listsPages = listsPages;
     const viewer = await publisher.open({ lookEvery: 10 });
-    const told: unknown[] = [];
-    viewer.subscribe('annotation', (value, { paths }) => told.push(['annotation', paths, (value as Tree[]).length]));
-    viewer.subscribe('annotation/a1/x', (x, { version }) => told.push(['x', x, version]));
-    viewer.subscribe('todo/3/title', (title) => told.push(['title', title]));
-    viewer.subscribe({ rows: 'todo' }, (__, { paths }) => told.push(['rows', paths]));
-    viewer.subscribe({ sql: 'SELECT x FROM annotation WHERE id = ?', params: ['a1'] }, (rows) => told.push(['query', rows]));
+    const notifications: unknown[] = [];
+    viewer.subscribe('annotation', (value, { paths }) => notifications.push(['annotation', paths, (value as Tree[]).length]));
+    viewer.subscribe('annotation/a1/x', (x, { version }) => notifications.push(['x', x, version]));
+    viewer.subscribe('todo/3/title', (title) => notifications.push(['title', title]));
+    viewer.subscribe({ rows: 'todo' }, (__, { paths }) => notifications.push(['rows', paths]));
+    viewer.subscribe({ sql: 'SELECT x FROM annotation WHERE id = ?', params: ['a1'] }, (rows) => notifications.push(['query', rows]));
     await viewer.query('SELECT max(title) FROM todo');
     const before = (await viewer.fetch('annotation')) as Tree[];
-    await until(() => told.length === 4);
-    told.length = 0;
+    await until(() => notifications.length === 4);
+    notifications.length = 0;
     const newer = new Promise((resolve) => viewer.on('newer', resolve));
     const version = server.commit([['u', 'annotation', ['a1'], { x: 5 }], ['i', 'annotation', ['a2'], { name: 'Two', order: 'a1' }]]);
     publisher.publish();
@@ -174,10 +174,10 @@ describe('a viewer', () => {
     expect(await viewer.refresh()).toBe(true);
     expect(versions).toEqual([version]);
     expect([viewer.snapshot.version, viewer.status.version, viewer.newer]).toEqual([version, version, undefined]);
-    expect(told.slice(1).sort()).toEqual([
+    expect(notifications.slice(1).sort()).toEqual([
       ['annotation', ['annotation/a1/x', 'annotation/a2'], 2], ['query', [{ x: 5 }]], ['x', 5, version],
     ].sort());
-    expect(told[0]).toEqual(['rows', ['todo']]);
+    expect(notifications[0]).toEqual(['rows', ['todo']]);
     expect(((await viewer.fetch('annotation')) as { points: Tree }[])[0]!.points).toBe((before[0] as { points: Tree }).points);
     if (listsPages) {
       await viewer.query('SELECT max(title) FROM todo');
@@ -187,7 +187,7 @@ describe('a viewer', () => {
   });
 
   it('reports a retired version and continues with a newer one (V9)', async () => {
-    const server = started();
+    const server = createServer();
     const publisher = new Publisher(server);
     const viewer = await publisher.open();
     await viewer.fetch('annotation');
@@ -204,7 +204,7 @@ describe('a viewer', () => {
   });
 
   it('is online again after the file was missing for a moment (V9)', async () => {
-    const publisher = new Publisher(started());
+    const publisher = new Publisher(createServer());
     const viewer = await publisher.open();
     await viewer.fetch('annotation');
     publisher.retired.add(publisher.newest);
@@ -218,58 +218,58 @@ describe('a viewer', () => {
   });
 
   it('notifies subscribers while a newer snapshot cannot be opened (V7, V8)', async () => {
-    const server = started();
+    const server = createServer();
     const publisher = new Publisher(server);
     const viewer = await publisher.open();
     server.commit([['u', 'todo', [3], { title: 'Later' }]]);
-    publisher.publish().always = 'garbles Content-Range';
+    publisher.publish().permanentFault = 'garbles Content-Range';
     const refreshing = expect(viewer.refresh()).rejects.toMatchObject({ code: 'unreadable' });
     await until(() => viewer.snapshot.version === server.version);
-    const told = vi.fn();
-    viewer.subscribe('todo/3/title', told);
+    const notifications = vi.fn();
+    viewer.subscribe('todo/3/title', notifications);
     await refreshing;
-    await until(() => told.mock.calls.length > 0);
-    expect(told).toHaveBeenCalledWith('Three', expect.anything());
+    await until(() => notifications.mock.calls.length > 0);
+    expect(notifications).toHaveBeenCalledWith('Three', expect.anything());
   });
 
   it('keeps its snapshot if the newer one cannot be opened (V8)', async () => {
-    const server = started();
+    const server = createServer();
     const publisher = new Publisher(server);
     const viewer = await publisher.open();
     server.commit([['u', 'todo', [3], { title: 'Later' }]]);
-    publisher.publish().always = 'garbles Content-Range';
+    publisher.publish().permanentFault = 'garbles Content-Range';
     await expect(viewer.refresh()).rejects.toMatchObject({ code: 'unreadable' });
     expect(viewer.snapshot.version).toBe(server.version - 1);
     expect(await viewer.fetch('todo/3/title')).toBe('Three');
-    publisher.newest.always = undefined;
+    publisher.newest.permanentFault = undefined;
     expect(await viewer.refresh()).toBe(true);
     expect(await viewer.fetch('todo/3/title')).toBe('Later');
   });
 
   it('becomes a store at exactly its version, and reuses cached blocks (V10)', async () => {
-    const server = started();
+    const server = createServer();
     const publisher = new Publisher(server);
     const viewer = await publisher.open();
     await viewer.query('SELECT max(title) FROM todo');
     const { version } = viewer.snapshot;
     server.commit([['u', 'annotation', ['a1'], { x: 5 }]]);
-    const here: number[] = [];
+    const progress: number[] = [];
     const before = viewer.traffic.bytes;
-    const store = await viewer.join({ progress: (bytes) => here.push(bytes) });
+    const store = await viewer.join({ progress: (bytes) => progress.push(bytes) });
     expect(server.requests.filter((request) => request.endsWith('/db'))).toEqual([]);
     await settled();
     expect(server.received.find(({ type }) => type === 'hello')).toMatchObject({ cursor: version });
     expect(store.status).toMatchObject({ version: version + 1, connection: 'online' });
     expect(store.get('annotation/a1/x')).toBe(5);
-    expect(here.at(-1)).toBe(publisher.newest.file.length);
+    expect(progress.at(-1)).toBe(publisher.newest.file.length);
     expect(viewer.traffic.bytes - before).toBeLessThan(publisher.newest.file.length / 2);
     await store.set('annotation/a1/x', 6).confirmed;
     store.close();
   });
 
   it('becomes a store that has the rights of its user at once (V10)', async () => {
-    const server = started();
-    server.welcomeMore = { role: 'reader', edits: [] };
+    const server = createServer();
+    server.welcomeOverrides = { role: 'reader', edits: [] };
     const store = await (await new Publisher(server).open()).join();
     expect(store.status.role).toBe('reader');
     expect(() => store.set('todo/3/title', 'mine')).toThrow();
@@ -277,7 +277,7 @@ describe('a viewer', () => {
   });
 
   it('reports that there is no server to join, without downloading anything (V10)', async () => {
-    const publisher = new Publisher(started());
+    const publisher = new Publisher(createServer());
     const viewer = await publisher.open();
     const before = viewer.traffic.requests;
     vi.spyOn(publisher.server, 'rights', 'get').mockReturnValue({});
@@ -286,7 +286,7 @@ describe('a viewer', () => {
   });
 
   it('opens a folder on a file host, without a server (V11)', async () => {
-    const server = started();
+    const server = createServer();
     const publisher = new Publisher(server);
     server.reachable = false;
     const viewer = await publisher.open({ base: 'http://fake/files' });
@@ -297,9 +297,9 @@ describe('a viewer', () => {
 
   it.each([
     ['another version', 3, PROJECT, 'bad_file'], ['another project', 0, 'b'.repeat(32), 'wrong_project'],
-  ])('rejects the file of %s than announced (V1)', async (_, more, project, code) => {
-    const publisher = new Publisher(started());
-    Object.assign(publisher.newest.snapshot, { version: publisher.newest.snapshot.version + more, project });
+  ])('rejects a file that belongs to %s (V1)', async (_, versionOffset, project, code) => {
+    const publisher = new Publisher(createServer());
+    Object.assign(publisher.newest.snapshot, { version: publisher.newest.snapshot.version + versionOffset, project });
     const opening = publisher.open(project === PROJECT ? {} : { base: 'http://fake/files' });
     if (code === 'wrong_project') vi.spyOn(Response, 'json').mockReturnValueOnce(new Response(JSON.stringify({ ...publisher.newest.snapshot, page_size: 4096 })));
     await expect(opening).rejects.toMatchObject({ code });
@@ -307,7 +307,7 @@ describe('a viewer', () => {
   });
 
   it('rejects queries after it was closed (V7)', async () => {
-    const viewer = await new Publisher(started()).open();
+    const viewer = await new Publisher(createServer()).open();
     const waiting = viewer.query('SELECT 1');
     viewer.close();
     viewer.close();

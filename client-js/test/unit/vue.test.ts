@@ -6,14 +6,14 @@ import { provideDraft, storePlugin, useList, usePresence, useQuery, useRow, useS
 import { ENGINES } from '../engines.js';
 import { SCENE } from '../fake/contract.js';
 import { FakeServer } from '../fake/server.js';
-import { settled, storeOn } from '../fake/store.js';
+import { settled, connectStore } from '../fake/store.js';
 
 const ANNA = 'a'.repeat(32);
 
-async function opened() {
+async function setUp() {
   const server = new FakeServer(ENGINES[0]!, SCENE);
   server.commit([['i', 'annotation', ['a1'], { name: 'One', order: 'a0', x: 1 }], ['i', 'annotation', ['a2'], { name: 'Two', order: 'a1' }]]);
-  const store = await storeOn(server);
+  const store = await connectStore(server);
   const app = createApp({});
   app.use(storePlugin(store));
   const scope = effectScope();
@@ -23,7 +23,7 @@ async function opened() {
 
 describe('Vue', () => {
   it('follows paths, lists and queries, also when the path changes (S72)', async () => {
-    const { store, setup } = await opened();
+    const { store, setup } = await setUp();
     const id = ref('a1');
     const seen: unknown[] = [];
     const { list, names } = setup(() => {
@@ -40,7 +40,7 @@ describe('Vue', () => {
   });
 
   it('writes through a ref, into the store or the surrounding draft (S72)', async () => {
-    const { server, store, setup } = await opened();
+    const { server, store, setup } = await setUp();
     setup(() => (useValue<number>('annotation/a1/x').value = 5));
     await settled();
     expect(server.pushes).toHaveLength(1);
@@ -52,7 +52,7 @@ describe('Vue', () => {
   });
 
   it('shows presence and status until its scope ends (S72)', async () => {
-    const { server, store, scope, setup } = await opened();
+    const { server, store, scope, setup } = await setUp();
     const { status, presence, row } = setup(() => ({ status: useStatus(), presence: usePresence(), row: useRow<{ x: number }>('annotation/a1') }));
     server.broadcast({ type: 'presence', peers: { [ANNA]: { at: 1 } }, users: {} });
     await settled();
@@ -64,7 +64,7 @@ describe('Vue', () => {
   });
 
   it('shows and runs undo (S72)', async () => {
-    const { store, setup } = await opened();
+    const { store, setup } = await setUp();
     const { canUndo, canRedo, undoTag, undo } = setup(() => useUndo());
     store.set('annotation/a1/x', 9, { tag: 'move' });
     expect([canUndo.value, undoTag.value]).toEqual([true, 'move']);

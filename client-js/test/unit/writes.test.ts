@@ -6,7 +6,7 @@ import { StoreError } from '../../src/errors.js';
 import { ENGINES } from '../engines.js';
 import { SCENE } from '../fake/contract.js';
 import { FakeServer } from '../fake/server.js';
-import { settled, storeOn } from '../fake/store.js';
+import { settled, connectStore } from '../fake/store.js';
 
 const changesOf = (server: FakeServer): unknown => server.pushes.at(-1)!.changes;
 
@@ -17,11 +17,11 @@ function rejection(fn: () => unknown): StoreError {
     expect(error).toBeInstanceOf(StoreError);
     return error as StoreError;
   }
-  throw new Error('it was not rejected');
+  throw new Error('expected a StoreError');
 }
 
 describe.each(ENGINES)('writing trees on $name', (engine) => {
-  async function opened(): Promise<{ server: FakeServer; store: Store }> {
+  async function setUp(): Promise<{ server: FakeServer; store: Store }> {
     const server = new FakeServer(engine, SCENE);
     server.commit([
       ['i', 'annotation', ['a1'], { name: 'One', order: 'a0', x: 3 }],
@@ -29,11 +29,11 @@ describe.each(ENGINES)('writing trees on $name', (engine) => {
       ['i', 'annotation.points', ['a1', 'p2'], { _order: 'a1', x: 2 }],
       ['i', 'annotation.points', ['a1', 'p3'], { _order: 'a2', x: 3 }],
     ]);
-    return { server, store: await storeOn(server) };
+    return { server, store: await connectStore(server) };
   }
 
   it('inserts a row with all its content at the end of its list (S22)', async () => {
-    const { server, store } = await opened();
+    const { server, store } = await setUp();
     let path = '';
     await store.transact((t) => {
       path = t.insert('annotation', {
@@ -54,7 +54,7 @@ describe.each(ENGINES)('writing trees on $name', (engine) => {
   });
 
   it('replaces a list with as few changes as possible (S23)', async () => {
-    const { server, store } = await opened();
+    const { server, store } = await setUp();
     await store.set('annotation/a1/points', [{ id: 'p3', x: 3 }, { id: 'p1', x: 1 }, { id: 'p9' }]).confirmed;
     expect(changesOf(server)).toEqual([
       ['u', 'annotation.points', ['a1', 'p3'], { _order: expect.any(String) }],
@@ -67,7 +67,7 @@ describe.each(ENGINES)('writing trees on $name', (engine) => {
   });
 
   it('keeps the rows of a list with hidden keys, by position if no key is given (S23)', async () => {
-    const { server, store } = await opened();
+    const { server, store } = await setUp();
     store.set('annotation/a1/points/p1/marks', [{ size: 1 }, { size: 2 }]);
     const before = store.get('annotation/a1/points/p1/marks') as { _id: string; size: number }[];
     await store.set('annotation/a1/points/p1/marks', [{ size: 1 }, { size: 5 }, { size: 6 }]).confirmed;
@@ -77,7 +77,7 @@ describe.each(ENGINES)('writing trees on $name', (engine) => {
   });
 
   it('null resets to the default, and a value equal to the default is stored as NULL (S22)', async () => {
-    const { server, store } = await opened();
+    const { server, store } = await setUp();
     await store.set('annotation/a1/x', null).confirmed;
     expect(changesOf(server)).toEqual([['u', 'annotation', ['a1'], { x: null }]]);
     expect(store.get('annotation/a1/x')).toBe(0);
@@ -89,7 +89,7 @@ describe.each(ENGINES)('writing trees on $name', (engine) => {
   });
 
   it('deletes a row with its lists, and inserts a row by its path (S22)', async () => {
-    const { server, store } = await opened();
+    const { server, store } = await setUp();
     await store.transact((t) => t.delete('annotation/a1')).confirmed;
     expect(server.read('SELECT count(*) FROM "annotation.points"')).toEqual([[0]]);
     await store.set('annotation/new', { name: 'New' }).confirmed;
@@ -100,7 +100,7 @@ describe.each(ENGINES)('writing trees on $name', (engine) => {
   });
 
   it('rejects invalid values at once with table, key and pointer, without any effect (S24)', async () => {
-    const { server, store } = await opened();
+    const { server, store } = await setUp();
     const before = store.get('annotation');
     const half = (then: (t: Parameters<Parameters<Store['transact']>[0]>[0]) => void) => (): unknown =>
       store.transact((t) => {
@@ -128,7 +128,7 @@ describe.each(ENGINES)('writing trees on $name', (engine) => {
   });
 
   it('inserting an existing row has no effect, also if the error is caught (S24)', async () => {
-    const { server, store } = await opened();
+    const { server, store } = await setUp();
     const before = store.get('annotation/a1');
     store.transact((t) => {
       expect(() => t.insert('annotation', { id: 'a1', name: 'Mine', points: [{ id: 'new', x: 9 }] })).toThrow(expect.objectContaining({ code: 'exists' }));
@@ -140,7 +140,7 @@ describe.each(ENGINES)('writing trees on $name', (engine) => {
   });
 
   it('checks the number of items of a changed list (S24)', async () => {
-    const { store } = await opened();
+    const { store } = await setUp();
     const many = Array.from({ length: 10 }, (_, at) => ({ id: `p${at}` }));
     expect(rejection(() => store.set('annotation/a1/points', many)).errors).toEqual([
       { message: 'annotation.points would have 10 items; allowed are at most 9', table: 'annotation.points', key: ['a1'], pointer: '/points', path: 'annotation/a1/points' },
@@ -148,7 +148,7 @@ describe.each(ENGINES)('writing trees on $name', (engine) => {
   });
 
   it('sends the actual changes of SQL, and reads in a transaction see them (S25)', async () => {
-    const { server, store } = await opened();
+    const { server, store } = await setUp();
     await store.transact((t) => {
       t.sql('UPDATE "annotation.points" SET x = x * 2 WHERE x > ?', [1]);
       expect(t.get('annotation/a1/points/p3/x')).toBe(6);
@@ -161,7 +161,7 @@ describe.each(ENGINES)('writing trees on $name', (engine) => {
   });
 
   it('rejects queries that write (S25)', async () => {
-    const { store } = await opened();
+    const { store } = await setUp();
     await expect(store.query('DELETE FROM annotation')).rejects.toMatchObject({ code: 'invalid' });
     await expect(store.query("WITH a AS (SELECT 1) DELETE FROM annotation")).rejects.toMatchObject({ code: 'invalid' });
     await expect(store.query('ROLLBACK')).rejects.toMatchObject({ code: 'invalid' });
@@ -172,7 +172,7 @@ describe.each(ENGINES)('writing trees on $name', (engine) => {
   });
 
   it('accepts the JavaScript values of each contract type (S22)', async () => {
-    const { server, store } = await opened();
+    const { server, store } = await setUp();
     await store.set('annotation/a1', { count: 9007199254740993n, label: 'text', note: null, icon: new Uint8Array([255]) }).confirmed;
     expect(changesOf(server)).toEqual([['u', 'annotation', ['a1'], { count: { $i: '9007199254740993' }, label: 'text', icon: { $b: '/w==' } }]]);
     expect(store.get('annotation/a1/count')).toBe(9007199254740993n);
@@ -181,7 +181,7 @@ describe.each(ENGINES)('writing trees on $name', (engine) => {
   });
 
   it('stores JSON values, a Date as text, and rejects other objects by name (S22)', async () => {
-    const { store } = await opened();
+    const { store } = await setUp();
     store.set('annotation/a1/tags', [new Date(0), 'x'] as never);
     expect(store.get('annotation/a1/tags')).toEqual(['1970-01-01T00:00:00.000Z', 'x']);
     for (const value of [new Map(), new Float32Array(2), new Uint8Array(2), Buffer.from('x'), 1n, undefined])
@@ -191,7 +191,7 @@ describe.each(ENGINES)('writing trees on $name', (engine) => {
 
   it('reports an invalid path without reading anything (S20)', async () => {
     vi.spyOn(console, 'warn').mockReturnValue();
-    const { store } = await opened();
+    const { store } = await setUp();
     for (const path of ['', 'nothing', 'annotation/a1/nope', 'scene/nope', 'annotation.points/a1'])
       expect([rejection(() => store.set(path, 1)).code, store.get(path)], path).toEqual(['not_found', undefined]);
     for (const path of ['todo/x', 'annotation/a1/x/deeper', 'annotation/a1/tags/0', 'annotation/%zz', 'annotation/a,b'])

@@ -6,7 +6,7 @@ import { SchemaValidator } from '../../src/validate/validator.js';
 import { errorMessage } from '../../src/zh.js';
 import { ENGINES } from '../engines.js';
 import { FakeServer } from '../fake/server.js';
-import { storeOn } from '../fake/store.js';
+import { connectStore } from '../fake/store.js';
 
 it.each<[Schema, Tree, string]>([
   [{ type: ['string', 'null'] }, 1, '必须是文本或空值'],
@@ -43,7 +43,7 @@ const CONTRACT = {
 };
 
 async function storeWithNote(): Promise<Store> {
-  const store = await storeOn(new FakeServer(ENGINES[0]!, CONTRACT));
+  const store = await connectStore(new FakeServer(ENGINES[0]!, CONTRACT));
   onTestFinished(() => store.close());
   await store.set('note/a', {}).confirmed;
   return store;

@@ -3,20 +3,20 @@ import WebSocket from 'ws';
 import type { Platform, Socket } from '../../src/sync/platform.js';
 import type { Random } from './random.js';
 
-export class Network {
-  readonly did = { lost: 0, twice: 0, swapped: 0 };
+export class FlakyNetwork {
+  readonly stats = { lost: 0, twice: 0, swapped: 0 };
   /** Number of downloads of the whole database. */
-  files = 0;
-  private calm = false;
+  downloads = 0;
+  private isHealed = false;
   private readonly sockets = new Set<FlakySocket>();
-  private readonly sleepers = new Set<() => void>();
+  private readonly wakeListeners = new Set<() => void>();
 
   constructor(readonly random: Random) {}
 
   get platform(): Partial<Platform> {
     return {
       fetch: (url, init) => {
-        if (url.endsWith('/db')) this.files++;
+        if (url.endsWith('/db')) this.downloads++;
         return fetch(url, init);
       },
       socket: (url) => {
@@ -25,26 +25,26 @@ export class Network {
         return socket;
       },
       awake: (fn) => {
-        this.sleepers.add(fn);
-        return () => this.sleepers.delete(fn);
+        this.wakeListeners.add(fn);
+        return () => this.wakeListeners.delete(fn);
       },
-      timers: { now: () => Date.now(), elapsed: () => performance.now(), random: () => this.random.below(1000) / 1000, after: (ms, fn) => timer(shortened(ms), fn) },
+      timers: { now: () => Date.now(), elapsed: () => performance.now(), random: () => this.random.below(1000) / 1000, after: (ms, fn) => timer(shortenDelay(ms), fn) },
     };
   }
 
   /** From now on, deliver everything once and in order. */
   heal(): void {
-    this.calm = true;
-    for (const socket of this.sockets) socket.letGo();
+    this.isHealed = true;
+    for (const socket of this.sockets) socket.flush();
   }
 
   /** Fires the `online` event, which ends all waits before a reconnect. */
   wake(): void {
-    for (const fn of [...this.sleepers]) fn();
+    for (const fn of [...this.wakeListeners]) fn();
   }
 
   chance(probability: number): boolean {
-    return !this.calm && this.random.chance(probability);
+    return !this.isHealed && this.random.chance(probability);
   }
 }
 
@@ -59,34 +59,34 @@ class FlakySocket implements Socket {
 
   constructor(
     url: string,
-    private readonly network: Network,
-    gone: () => void,
+    private readonly network: FlakyNetwork,
+    onClosed: () => void,
   ) {
     this.inner = new WebSocket(url);
     this.inner.on('open', () => this.onopen?.());
     this.inner.on('error', (error) => this.onerror?.(error));
-    this.inner.on('message', (data) => this.hear(data.toString()));
+    this.inner.on('message', (data) => this.receive(data.toString()));
     this.inner.on('close', (code, reason) => {
-      gone();
+      onClosed();
       this.onclose?.({ code, reason: reason.toString() });
     });
   }
 
   send(text: string): void {
-    const { did } = this.network;
-    if (!text.startsWith('{"type":"push"')) return this.pass(text);
-    if (this.network.chance(0.03)) return this.lose();
+    const { stats } = this.network;
+    if (!text.startsWith('{"type":"push"')) return this.forward(text);
+    if (this.network.chance(0.03)) return this.disconnect();
     if (this.held === undefined && this.network.chance(0.1)) {
-      did.swapped++;
+      stats.swapped++;
       this.held = text;
-      timer(5, () => this.letGo());
+      timer(5, () => this.flush());
       return;
     }
-    this.pass(text);
-    this.letGo();
+    this.forward(text);
+    this.flush();
     if (this.network.chance(0.1)) {
-      did.twice++;
-      this.pass(text);
+      stats.twice++;
+      this.forward(text);
     }
   }
 
@@ -94,32 +94,32 @@ class FlakySocket implements Socket {
     this.inner.close();
   }
 
-  letGo(): void {
+  flush(): void {
     const { held } = this;
     this.held = undefined;
-    if (held !== undefined) this.pass(held);
+    if (held !== undefined) this.forward(held);
   }
 
-  /** A lost response takes its connection with it, so nothing arrives after it. */
-  private hear(text: string): void {
+  /** Losing a response also closes the connection, so nothing arrives after it. */
+  private receive(text: string): void {
     if (this.lost) return;
-    if (this.network.chance(0.02)) this.lose();
+    if (this.network.chance(0.02)) this.disconnect();
     else this.onmessage?.({ data: text });
   }
 
-  private lose(): void {
+  private disconnect(): void {
     this.lost = true;
-    this.network.did.lost++;
+    this.network.stats.lost++;
     this.inner.terminate();
   }
 
-  private pass(text: string): void {
+  private forward(text: string): void {
     if (this.inner.readyState === WebSocket.OPEN) this.inner.send(text);
   }
 }
 
 /** Shortens retry delays, which are jittered and hence no whole seconds; keeps timeouts. */
-function shortened(ms: number): number {
+function shortenDelay(ms: number): number {
   return Number.isInteger(ms / 1000) ? ms : ms / 20;
 }
 

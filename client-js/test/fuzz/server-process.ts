@@ -11,29 +11,29 @@ const INSTALLED = fileURLToPath(new URL(`../../../.venv/${PROGRAM}`, import.meta
 const COMMAND = process.env['SHARELITE'] ?? (existsSync(INSTALLED) ? INSTALLED : 'sharelite');
 const TIMEOUT = 60_000;
 
-export class RunningServer {
+export class ServerProcess {
   url = '';
   private readonly folder = mkdtempSync(join(tmpdir(), 'sharelite-'));
   private readonly data = join(this.folder, 'data');
   private port = 0;
   private process: ChildProcess | undefined;
-  private said = '';
-  private back: () => void = () => undefined;
-  private up = new Promise<void>((resolve) => (this.back = resolve));
+  private output = '';
+  private markReady: () => void = () => undefined;
+  private whenReady = new Promise<void>((resolve) => (this.markReady = resolve));
 
-  /** `backups`: the folder for continuous backups. */
+  /** `backups` enables continuous backups. */
   constructor(private readonly backups = false) {}
 
   async start(): Promise<this> {
     this.port ||= await freePort();
     this.url = `http://127.0.0.1:${this.port}`;
-    const kept = this.backups ? ['--backup', join(this.folder, 'kept')] : [];
-    const server = spawn(COMMAND, ['serve', this.data, '--port', String(this.port), ...kept], { stdio: ['ignore', 'pipe', 'pipe'] });
-    for (const stream of [server.stdout, server.stderr]) stream.on('data', (text) => (this.said = (this.said + String(text)).slice(-4000)));
-    server.on('error', (error) => (this.said += String(error)));
+    const backupArgs = this.backups ? ['--backup', join(this.folder, 'kept')] : [];
+    const server = spawn(COMMAND, ['serve', this.data, '--port', String(this.port), ...backupArgs], { stdio: ['ignore', 'pipe', 'pipe'] });
+    for (const stream of [server.stdout, server.stderr]) stream.on('data', (text) => (this.output = (this.output + String(text)).slice(-4000)));
+    server.on('error', (error) => (this.output += String(error)));
     this.process = server;
-    await this.ready();
-    this.back();
+    await this.waitUntilReady();
+    this.markReady();
     return this;
   }
 
@@ -41,17 +41,17 @@ export class RunningServer {
   async kill(): Promise<void> {
     const server = this.process;
     if (server === undefined || server.exitCode !== null) return;
-    this.up = new Promise((resolve) => (this.back = resolve));
+    this.whenReady = new Promise((resolve) => (this.markReady = resolve));
     const ended = new Promise((resolve) => server.once('exit', resolve));
     server.kill('SIGKILL');
     await ended;
     this.process = undefined;
   }
 
-  /** Retries an idempotent request until the server is back, in case it is killed meanwhile. */
-  async surely<T>(requests: () => Promise<T>): Promise<T> {
+  /** Retries an idempotent request until the server is back, in case it is killed during the request. */
+  async retryUntilUp<T>(requests: () => Promise<T>): Promise<T> {
     for (;;) {
-      await this.up;
+      await this.whenReady;
       try {
         return await requests();
       } catch (error) {
@@ -61,7 +61,7 @@ export class RunningServer {
     }
   }
 
-  async end(): Promise<void> {
+  async stop(): Promise<void> {
     await this.kill();
     // The children of a killed server end a moment later, and Windows cannot delete their open files.
     rmSync(this.folder, { recursive: true, force: true, maxRetries: 10 });
@@ -69,33 +69,33 @@ export class RunningServer {
 
   /** `contract`: a document, or the name of a stored one. */
   async create(name: string, contract: unknown): Promise<string> {
-    return ((await this.ask('POST', '/projects', { name, contract })) as { id: string }).id;
+    return ((await this.request('POST', '/projects', { name, contract })) as { id: string }).id;
   }
 
   /** Sends a request below `/v1`. Throws on an error response. */
-  async ask(method: string, path: string, body?: unknown): Promise<unknown> {
-    const sent = body === undefined ? {} : { body: JSON.stringify(body), headers: { 'Content-Type': 'application/json' } };
-    const response = await fetch(`${this.url}/v1${path}`, { method, ...sent });
+  async request(method: string, path: string, body?: unknown): Promise<unknown> {
+    const init = body === undefined ? {} : { body: JSON.stringify(body), headers: { 'Content-Type': 'application/json' } };
+    const response = await fetch(`${this.url}/v1${path}`, { method, ...init });
     const text = await response.text();
     if (!response.ok) throw new Error(`${method} ${path}: ${response.status} ${text}`);
     return JSON.parse(text) as unknown;
   }
 
   /** The server's current rows. */
-  async file(project: string): Promise<Uint8Array> {
+  async download(project: string): Promise<Uint8Array> {
     const response = await fetch(`${this.url}/v1/projects/${project}/db`);
-    if (!response.ok) throw new Error(`no file: ${response.status} ${await response.text()}`);
+    if (!response.ok) throw new Error(`download failed: ${response.status} ${await response.text()}`);
     return new Uint8Array(await response.arrayBuffer());
   }
 
-  private async ready(): Promise<void> {
+  private async waitUntilReady(): Promise<void> {
     const deadline = Date.now() + TIMEOUT;
     while (Date.now() < deadline && this.process?.exitCode === null) {
-      const answered = await fetch(`${this.url}/readyz`).then((response) => response.ok, () => false);
-      if (answered) return;
+      const isReady = await fetch(`${this.url}/readyz`).then((response) => response.ok, () => false);
+      if (isReady) return;
       await new Promise((resolve) => setTimeout(resolve, 20));
     }
-    throw new Error(`the server did not come up: ${this.said}`);
+    throw new Error(`the server did not start: ${this.output}`);
   }
 }
 

@@ -3,7 +3,7 @@ import type { Draft, Store, Tree } from '../../src/api.js';
 import { ENGINES } from '../engines.js';
 import { SCENE } from '../fake/contract.js';
 import { FakeServer } from '../fake/server.js';
-import { settled, storeOn } from '../fake/store.js';
+import { settled, connectStore } from '../fake/store.js';
 
 const A1 = 'annotation/a1';
 const X = 'annotation/a1/x';
@@ -22,27 +22,27 @@ const LAYERS = {
 };
 
 describe.each(ENGINES)('a draft with concurrent edits on $name', (engine) => {
-  async function opened(scope: string | string[] = [], document: object = SCENE): Promise<{ server: FakeServer; store: Store; draft: Draft; told: { times: number } }> {
+  async function setUp(scope: string | string[] = [], document: object = SCENE): Promise<{ server: FakeServer; store: Store; draft: Draft; notified: { times: number } }> {
     const server = new FakeServer(engine, document);
     server.commit([
       ['i', 'annotation', ['a1'], { name: 'One', order: 'a0' }],
       ['i', 'annotation', ['a2'], { name: 'Two', order: 'a1' }],
       ['i', 'annotation.points', ['a1', 'p1'], { _order: 'a0', x: 1 }],
     ]);
-    const store = await storeOn(server);
+    const store = await connectStore(server);
     const draft = store.draft(scope);
-    const told = { times: 0 };
-    draft.subscribe(() => told.times++);
-    return { server, store, draft, told };
+    const notified = { times: 0 };
+    draft.subscribe(() => notified.times++);
+    return { server, store, draft, notified };
   }
 
   it('marks properties that others changed, with both values (S90)', async () => {
-    const { server, store, draft, told } = await opened();
+    const { server, store, draft, notified } = await setUp();
     draft.set(A1, { x: 5, count: 1, text: { font: { size: 20 } } });
-    const before = told.times;
+    const before = notified.times;
     server.commit([['u', 'annotation', ['a1'], { x: 8, 'text.font.size': 30, note: 'theirs' }]], { by: 'anna' });
     await settled();
-    expect(told.times).toBeGreaterThan(before);
+    expect(notified.times).toBeGreaterThan(before);
     expect(draft.conflicts).toEqual([
       { path: X, theirs: 8, mine: 5, by: 'anna' },
       { path: 'annotation/a1/text/font/size', theirs: 30, mine: 20, by: 'anna' },
@@ -55,7 +55,7 @@ describe.each(ENGINES)('a draft with concurrent edits on $name', (engine) => {
   });
 
   it('has no conflict with its own user, with equal values, or after the other edit was reverted (S90)', async () => {
-    const { server, store, draft } = await opened();
+    const { server, store, draft } = await setUp();
     draft.set(A1, { x: 5, count: 1 });
     await store.set(X, 3).confirmed;
     expect(draft.conflicts).toEqual([]);
@@ -71,7 +71,7 @@ describe.each(ENGINES)('a draft with concurrent edits on $name', (engine) => {
   });
 
   it('marks a row that it deletes and another user changed (S90)', async () => {
-    const { server, draft } = await opened();
+    const { server, draft } = await setUp();
     draft.transact((t) => t.delete('annotation/a2'));
     server.commit([['u', 'annotation', ['a2'], { x: 9 }]]);
     await settled();
@@ -81,7 +81,7 @@ describe.each(ENGINES)('a draft with concurrent edits on $name', (engine) => {
   });
 
   it('keeps edits of a deleted row and applies them when the row is restored (S91)', async () => {
-    const { server, store, draft } = await opened(A1);
+    const { server, store, draft } = await setUp(A1);
     draft.set(A1, { x: 5, note: 'mine' });
     server.commit([['d', 'annotation', ['a1']]]);
     await settled();
@@ -96,7 +96,7 @@ describe.each(ENGINES)('a draft with concurrent edits on $name', (engine) => {
   });
 
   it('keeps items that it added to a deleted row, and can be saved without them (S91)', async () => {
-    const { server, store, draft } = await opened();
+    const { server, store, draft } = await setUp();
     const point = 'annotation/a1/points/p2';
     draft.set('annotation/a2/x', 7);
     draft.transact((t) => void t.insert('annotation/a1/points', { id: 'p2', marks: [{ size: 1 }] }));
@@ -116,7 +116,7 @@ describe.each(ENGINES)('a draft with concurrent edits on $name', (engine) => {
   it('reports a new row that references a deleted one, and can be saved after it is corrected (S93)', async () => {
     const server = new FakeServer(engine, LAYERS);
     server.commit([['i', 'layer', ['l1'], {}], ['i', 'layer', ['l2'], {}]]);
-    const store = await storeOn(server);
+    const store = await connectStore(server);
     const draft = store.draft();
     draft.transact((t) => void t.insert('thing', { id: 'n1', x: 3, layer: 'l2' }));
     server.commit([['d', 'layer', ['l2']]]);
@@ -131,7 +131,7 @@ describe.each(ENGINES)('a draft with concurrent edits on $name', (engine) => {
   it('applies edits to a restored row as far as possible, and the rest later (S91)', async () => {
     const server = new FakeServer(engine, LAYERS);
     server.commit([['i', 'layer', ['l2'], {}], ['i', 'thing', ['t1'], {}], ['i', 'thing', ['t2'], {}]]);
-    const draft = (await storeOn(server)).draft();
+    const draft = (await connectStore(server)).draft();
     draft.set('thing/t1', { x: 5, code: 'A', layer: 'l2' });
     server.commit([['d', 'thing', ['t1']], ['d', 'layer', ['l2']], ['u', 'thing', ['t2'], { code: 'A' }]]);
     await settled();
@@ -147,7 +147,7 @@ describe.each(ENGINES)('a draft with concurrent edits on $name', (engine) => {
   it('keeps new rows whose keys reference each other (S91)', async () => {
     const named = (references: string): object => list({ id: { type: 'string', 'x-sql': { references } } });
     const server = new FakeServer(engine, { type: 'object', properties: { user: named('profile'), profile: named('user'), other: list({}) } });
-    const draft = (await storeOn(server)).draft();
+    const draft = (await connectStore(server)).draft();
     draft.transact((t) => ['user', 'profile'].forEach((name) => t.insert(name, { id: 'u1' })));
     server.commit([['i', 'other', ['o1'], {}]]);
     await settled();
@@ -155,21 +155,21 @@ describe.each(ENGINES)('a draft with concurrent edits on $name', (engine) => {
   });
 
   it('can be saved without a deleted row, and reports skipped rows (S91)', async () => {
-    const { server, draft } = await opened();
+    const { server, draft } = await setUp();
     draft.set(X, 5);
     draft.set('annotation/a2/x', 6);
-    server.holding = true;
+    server.paused = true;
     server.commit([['d', 'annotation', ['a2']]]);
     const { confirmed } = draft.save()!;
-    server.holding = false;
-    server.announce();
+    server.paused = false;
+    server.flush();
     expect(await confirmed).toMatchObject({ kind: 'committed', skipped: ['annotation/a2'] });
     expect(draft.state).toBe('saved');
   });
 
   it('is merged with the edit of another user by property: the last save wins (S90)', async () => {
-    const { server, draft } = await opened(A1);
-    const other = await storeOn(server);
+    const { server, draft } = await setUp(A1);
+    const other = await connectStore(server);
     const theirs = other.draft(A1);
     draft.set(A1, { x: 5, count: 1 });
     theirs.set(A1, { x: 8, note: 'theirs' });
@@ -180,8 +180,8 @@ describe.each(ENGINES)('a draft with concurrent edits on $name', (engine) => {
     expect(server.read("SELECT x, count, note FROM annotation WHERE id='a1'")).toEqual([[8, 1, 'theirs']]);
   });
 
-  it('keeps edits of dropped properties apart and gets new properties at once (S92)', async () => {
-    const { server, store, draft } = await opened(A1);
+  it('lists edits of dropped properties as lost, and gets new properties at once (S92)', async () => {
+    const { server, store, draft } = await setUp(A1);
     draft.set(A1, { x: 5, note: 'mine' });
     const properties = { ...SCENE.properties.annotation.items.properties, fresh: { type: 'integer', default: 3 } } as Record<string, unknown>;
     delete properties.note;
@@ -196,7 +196,7 @@ describe.each(ENGINES)('a draft with concurrent edits on $name', (engine) => {
   });
 
   it('names the row of an edit whose table was dropped (S92)', async () => {
-    const { server, draft } = await opened();
+    const { server, draft } = await setUp();
     draft.transact((t) => void t.insert('todo', { id: 5, title: 'mine' }));
     const { todo: _, ...properties } = SCENE.properties;
     server.append([], { kind: 'schema', contract: { ...SCENE, properties }, contract_hash: 'hash-2', steps: ['DROP TABLE todo'] });
@@ -204,8 +204,8 @@ describe.each(ENGINES)('a draft with concurrent edits on $name', (engine) => {
     expect(draft.lost).toMatchObject([{ path: 'todo/5', code: 'invalid' }]);
   });
 
-  it('keeps edits of dropped properties apart for each nested draft (S92)', async () => {
-    const { server, store, draft } = await opened();
+  it('lists edits of dropped properties as lost in each nested draft (S92)', async () => {
+    const { server, store, draft } = await setUp();
     draft.set(A1, { x: 5, note: 'outer' });
     const inner = draft.draft(A1);
     inner.set(A1, { count: 2, note: 'inner' });
@@ -227,7 +227,7 @@ describe.each(ENGINES)('a draft with concurrent edits on $name', (engine) => {
   });
 
   it('reports validation errors with path and code before it is saved (S93)', async () => {
-    const { draft } = await opened();
+    const { draft } = await setUp();
     draft.set('annotation/a1/anchor/offset', 3);
     draft.set(X, 2000);
     expect(draft.errors).toEqual([
@@ -243,7 +243,7 @@ describe.each(ENGINES)('a draft with concurrent edits on $name', (engine) => {
   });
 
   it('is reopened with its content and errors after the server rejected it (S94)', async () => {
-    const { server, store, draft } = await opened();
+    const { server, store, draft } = await setUp();
     const before = JSON.stringify(store.get('annotation'));
     draft.transact((t) => {
       t.set(X, 5);
@@ -252,21 +252,21 @@ describe.each(ENGINES)('a draft with concurrent edits on $name', (engine) => {
     });
     const filled = store.get('annotation') as Tree;
     server.rejectionOf = () => 'invalid';
-    server.censor = (text) => text.replace('"errors":[]', '"errors":[{"message":"too far","table":"annotation","key":["a1"],"pointer":"/x"}]');
+    server.intercept = (text) => text.replace('"errors":[]', '"errors":[{"message":"too far","table":"annotation","key":["a1"],"pointer":"/x"}]');
     expect(await draft.save()!.confirmed).toMatchObject({ kind: 'rejected', rejection: { errors: [{ path: X }] } });
     await settled();
     expect([draft.state, draft.errors, JSON.stringify(store.get('annotation'))]).toMatchObject(['rejected', [{ path: X, message: 'too far' }], before]);
     draft.reopen();
     expect(store.get('annotation')).toEqual(filled);
     server.rejectionOf = () => undefined;
-    server.censor = (text) => text;
+    server.intercept = (text) => text;
     draft.set(X, 4);
     expect(await draft.save()!.confirmed).toMatchObject({ kind: 'committed' });
     expect(server.read('SELECT id, x FROM annotation ORDER BY id')).toEqual([['a1', 4], ['a3', null]]);
   });
 
   it('rejects writes outside its scope (S95)', async () => {
-    const { store, draft } = await opened([A1, 'scene/grid']);
+    const { store, draft } = await setUp([A1, 'scene/grid']);
     draft.set(X, 5);
     draft.set('scene/grid/step', 5);
     draft.transact((t) => void t.insert('annotation/a1/points', { id: 'p2' }));
@@ -277,7 +277,7 @@ describe.each(ENGINES)('a draft with concurrent edits on $name', (engine) => {
   });
 
   it('restricts nested drafts to its scope (S95)', async () => {
-    const { draft } = await opened([A1, 'scene/grid']);
+    const { draft } = await setUp([A1, 'scene/grid']);
     expect(() => draft.draft(['annotation/a1/points', 'annotation/a2'])).toThrow('annotation/a2 is not in this draft');
     expect([draft.draft('annotation/a1/points').scope, draft.draft([]).scope]).toEqual([['annotation/a1/points'], [A1, 'scene/grid']]);
   });
@@ -286,7 +286,7 @@ describe.each(ENGINES)('a draft with concurrent edits on $name', (engine) => {
     const properties = { id: { type: 'string' }, 'km/h': { type: 'number' }, 'load%': { type: 'number' } };
     const server = new FakeServer(engine, { type: 'object', properties: { car: { type: 'array', items: { type: 'object', required: ['id'], properties } } } });
     server.commit([['i', 'car', ['c1'], { 'km/h': 1, 'load%': 1 }]]);
-    const store = await storeOn(server);
+    const store = await connectStore(server);
     for (const [path, column] of [['car/c1/km%2Fh', 'km/h'], ['car/c1/load%25', 'load%']] as const) {
       const draft = store.draft(path);
       draft.set(path, 5);
@@ -301,10 +301,10 @@ describe.each(ENGINES)('a draft with concurrent edits on $name', (engine) => {
   });
 
   it('can have nested drafts, which are merged into it or discarded (S96)', async () => {
-    const { server, store, draft } = await opened();
+    const { server, store, draft } = await setUp();
     draft.set(X, 5);
-    const beside = store.draft();
-    beside.set('scene/title', 'Beside');
+    const sibling = store.draft();
+    sibling.set('scene/title', 'Beside');
     const inner = draft.draft(A1);
     inner.set(X, 6);
     inner.set('annotation/a1/count', 2);
@@ -324,10 +324,10 @@ describe.each(ENGINES)('a draft with concurrent edits on $name', (engine) => {
   });
 
   it('keeps its conflicts and edits when the project is loaded again (S97)', async () => {
-    const { server, store, draft } = await opened();
+    const { server, store, draft } = await setUp();
     draft.set(A1, { x: 5, count: 1 });
     server.reachable = false;
-    await server.drop();
+    await server.disconnectAll();
     server.commit([['u', 'annotation', ['a1'], { x: 8 }]]);
     server.epoch = 'd'.repeat(32);
     server.reachable = true;

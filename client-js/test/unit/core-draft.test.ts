@@ -10,7 +10,7 @@ const set = (key: string, cells: Record<string, number | string | null>): Operat
 const commit = (v: number, ...changes: Change[]): ServerCommit => ({ v, kind: 'edit', changes });
 
 describe.each(ENGINES)('drafts on $name', (engine) => {
-  function opened(): { db: Db; core: Core; draft: number; x(key?: string): unknown; write(draft: number, ...operations: Operation[]): void } {
+  function setUp(): { db: Db; core: Core; draft: number; x(key?: string): unknown; write(draft: number, ...operations: Operation[]): void } {
     const db = engine.open(projectFile(engine, SEED));
     const core = new Core(db);
     return {
@@ -23,7 +23,7 @@ describe.each(ENGINES)('drafts on $name', (engine) => {
   }
 
   it('are visible at once, and cancelling restores everything (S9)', () => {
-    const { db, core, draft, write, x } = opened();
+    const { db, core, draft, write, x } = setUp();
     const before = dump(db, core.tables.keys());
     write(draft, set('a', { x: 7 }), ['d', 'node', ['b']], ['i', 'node', ['n'], { code: 2 }]);
     expect(x()).toBe(7);
@@ -33,14 +33,14 @@ describe.each(ENGINES)('drafts on $name', (engine) => {
   });
 
   it('send one change per row, with only the differences (S10)', () => {
-    const { core, draft, write } = opened();
+    const { core, draft, write } = setUp();
     for (let x = 2; x <= 50; x++) write(draft, set('a', { x, y: x % 2 }));
     write(draft, set('a', { y: 1 }), set('b', { x: 99 }), set('b', { x: 2 }), ['i', 'node', ['n'], {}], ['d', 'node', ['n']]);
     expect(core.saveDraft(draft).changes).toEqual([['u', 'node', ['a'], { x: 50 }, { x: 1 }]]);
   });
 
   it('send nothing if everything was reverted (S10)', () => {
-    const { core, draft, write } = opened();
+    const { core, draft, write } = setUp();
     write(draft, set('a', { x: 7 }), ['d', 'node', ['b']]);
     write(draft, set('a', { x: 1 }), ['i', 'node', ['b'], { x: 2, y: 2, code: 2 }]);
     expect(core.draft(draft).net.changes()).toEqual([]);
@@ -48,13 +48,13 @@ describe.each(ENGINES)('drafts on $name', (engine) => {
   });
 
   it('send a row that was deleted and inserted again as an update (S10)', () => {
-    const { core, draft, write } = opened();
+    const { core, draft, write } = setUp();
     write(draft, ['d', 'node', ['b']], ['i', 'node', ['b'], { x: 2, name: 'new' }]);
     expect(core.saveDraft(draft).changes).toEqual([['u', 'node', ['b'], { name: 'new', y: null, code: null }, { name: null, y: 2, code: 2 }]]);
   });
 
   it('delete rows last, so that a moved row is not deleted with its former parent (S10)', () => {
-    const { db, core, draft, write } = opened();
+    const { db, core, draft, write } = setUp();
     core.pend(['c', 1], core.edit((writer) => writer.apply(['i', 'link', [1], { target: 'a' }])).changes);
     write(draft, ['u', 'link', [1], { target: 'b' }], ['d', 'node', ['a']], ['u', 'link', [1], { weight: 3 }]);
     const { changes } = core.saveDraft(draft);
@@ -63,7 +63,7 @@ describe.each(ENGINES)('drafts on $name', (engine) => {
   });
 
   it('keep their edits when others write, and send the differences (S11)', () => {
-    const { core, draft, write, x } = opened();
+    const { core, draft, write, x } = setUp();
     write(draft, set('a', { x: 7, y: 8 }));
     core.receive([commit(2, ['u', 'node', ['a'], { x: 3, code: 5 }, { x: 1, code: 1 }])]);
     expect(x()).toBe(7);
@@ -71,7 +71,7 @@ describe.each(ENGINES)('drafts on $name', (engine) => {
   });
 
   it('keep a value that another user set too and then changed again (S11)', () => {
-    const { core, draft, write, x } = opened();
+    const { core, draft, write, x } = setUp();
     write(draft, set('a', { x: 7 }));
     core.receive([commit(2, ['u', 'node', ['a'], { x: 7 }, { x: 1 }])]);
     expect(core.draft(draft).net.changes()).toEqual([]);
@@ -81,7 +81,7 @@ describe.each(ENGINES)('drafts on $name', (engine) => {
   });
 
   it('do not keep a value that was reverted (S11)', () => {
-    const { core, draft, write, x } = opened();
+    const { core, draft, write, x } = setUp();
     write(draft, set('a', { x: 7 }));
     write(draft, set('a', { x: 1 }));
     core.receive([commit(2, ['u', 'node', ['a'], { x: 4 }, { x: 1 }])]);
@@ -89,7 +89,7 @@ describe.each(ENGINES)('drafts on $name', (engine) => {
   });
 
   it('drop edits that no longer apply, and report them (S11)', () => {
-    const { core, draft, write } = opened();
+    const { core, draft, write } = setUp();
     write(draft, set('a', { x: 7 }), set('b', { x: 8 }));
     core.receive([commit(2, ['d', 'node', ['b'], null, { x: 2, y: 2, code: 2 }])]);
     expect(core.draft(draft).aside.map(({ operation, error }) => [operation[2], error.message])).toEqual([[['b'], 'there is no node ["b"]']]);
@@ -97,7 +97,7 @@ describe.each(ENGINES)('drafts on $name', (engine) => {
   });
 
   it('stay on top of edits made while they are open (S12)', () => {
-    const { core, draft, write, x } = opened();
+    const { core, draft, write, x } = setUp();
     write(draft, set('a', { x: 7 }));
     const edited = core.edit((writer) => writer.apply(set('a', { x: 3, y: 3 })));
     expect(edited.changes).toEqual([['u', 'node', ['a'], { x: 3, y: 3 }, { x: 1, y: 1 }]]);
@@ -108,7 +108,7 @@ describe.each(ENGINES)('drafts on $name', (engine) => {
   });
 
   it('are independent of each other (S12)', () => {
-    const { db, core, draft, write } = opened();
+    const { db, core, draft, write } = setUp();
     const second = core.openDraft();
     write(draft, set('a', { x: 7 }));
     write(second, set('a', { y: 8 }), set('b', { y: 9 }));
@@ -120,7 +120,7 @@ describe.each(ENGINES)('drafts on $name', (engine) => {
   });
 
   it('stay open if they cannot be saved (S12)', () => {
-    const { core, draft, write, x } = opened();
+    const { core, draft, write, x } = setUp();
     const second = core.openDraft();
     write(draft, ['i', 'node', ['n'], { x: 5 }]);
     write(second, set('n', { x: 6 }));
@@ -131,7 +131,7 @@ describe.each(ENGINES)('drafts on $name', (engine) => {
   });
 
   it('survive a statement that rolls back the whole transaction, also in a nested draft (S12)', () => {
-    const { db, core, draft, write } = opened();
+    const { db, core, draft, write } = setUp();
     const second = core.openDraft();
     write(draft, set('a', { x: 7 }));
     write(second, set('a', { y: 8 }));

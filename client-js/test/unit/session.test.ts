@@ -5,12 +5,12 @@ import { bindField } from '../../src/forms/bind-field.js';
 import { ENGINES } from '../engines.js';
 import { SCENE } from '../fake/contract.js';
 import { FakeServer } from '../fake/server.js';
-import { settled, storeOn } from '../fake/store.js';
+import { settled, connectStore } from '../fake/store.js';
 
 const engine = ENGINES[0]!;
 const ANNA = 'f'.repeat(32);
 
-/** Upgrade to the contract that `change` makes of the current one. */
+/** Upgrades to a copy of the contract that `change` has modified. */
 async function upgrade(server: FakeServer, steps: string[], change: (properties: any) => void): Promise<void> {
   const contract = structuredClone(SCENE) as unknown as { properties: object };
   change(contract.properties);
@@ -18,14 +18,14 @@ async function upgrade(server: FakeServer, steps: string[], change: (properties:
   await settled();
 }
 
-async function opened(): Promise<{ server: FakeServer; store: Store }> {
+async function setUp(): Promise<{ server: FakeServer; store: Store }> {
   const server = new FakeServer(engine, SCENE);
-  return { server, store: await storeOn(server) };
+  return { server, store: await connectStore(server) };
 }
 
 describe('presence', () => {
-  it('shows other users with their names, but not the own client (S37)', async () => {
-    const { server, store } = await opened();
+  it('shows other users with their names, but not this client (S37)', async () => {
+    const { server, store } = await setUp();
     const seen = vi.fn();
     store.presence.subscribe(seen);
     server.broadcast({ type: 'presence', peers: { [ANNA]: { at: [1, 2] }, [store.status.client]: { at: [0, 0] } }, users: { [ANNA]: { user: 'anna', role: 'editor' } } });
@@ -38,14 +38,14 @@ describe('presence', () => {
   });
 
   it('is sent at a limited rate, the newest state last, and again after a reconnect (S37)', async () => {
-    const { server, store } = await opened();
+    const { server, store } = await setUp();
     const sent = (): unknown[] => server.received.filter((message) => message.type === 'presence').map((message) => message.state);
     for (let i = 0; i < 20; i++) store.presence.set({ i });
     await server.clock.advance(100);
     expect(sent()).toEqual([{ i: 0 }, { i: 19 }]);
     server.broadcast({ type: 'presence', peers: { [ANNA]: {} }, users: {} });
     await settled();
-    await server.drop();
+    await server.disconnectAll();
     expect(store.presence.peers.size).toBe(0);
     await server.clock.advance(1000);
     await settled();
@@ -55,11 +55,11 @@ describe('presence', () => {
   });
 
   it('is sent, like shared drafts and pings, after the clock was set back (S37, S99, S241)', async () => {
-    const { server, store } = await opened();
+    const { server, store } = await setUp();
     const draft = store.draft();
     shareDraft(store, draft);
     store.presence.set({ i: 0 });
-    server.clock.change = -3_600_000;
+    server.clock.offset = -3_600_000;
     store.presence.set({ i: 1 });
     draft.set('scene/title', 'New');
     server.received.length = 0;
@@ -72,16 +72,16 @@ describe('presence', () => {
 
 describe('signals', () => {
   it('reach the subscribers of their topic (S37)', async () => {
-    const { server, store } = await opened();
-    const heard = vi.fn();
-    const leave = store.onSignal('ping', heard);
-    store.onSignal('other', heard);
+    const { server, store } = await setUp();
+    const received = vi.fn();
+    const unsubscribe = store.onSignal('ping', received);
+    store.onSignal('other', received);
     server.broadcast({ type: 'signal', from: ANNA, by: { user: 'anna', role: 'reader' }, topic: 'ping', data: { at: 3 } });
     await settled();
-    leave();
+    unsubscribe();
     server.broadcast({ type: 'signal', from: ANNA, topic: 'ping', data: null });
     await settled();
-    expect(heard.mock.calls).toEqual([[{ at: 3 }, ANNA, { user: 'anna', role: 'reader', canEdit: false }]]);
+    expect(received.mock.calls).toEqual([[{ at: 3 }, ANNA, { user: 'anna', role: 'reader', canEdit: false }]]);
     store.signal('ping', { at: 4 });
     expect(server.received.at(-1)).toEqual({ type: 'signal', topic: 'ping', data: { at: 4 } });
     expect(() => store.signal('ping', 'x'.repeat(20_000))).toThrow(/at most 16384 bytes/);
@@ -91,22 +91,22 @@ describe('signals', () => {
 describe('the store', () => {
   it('rejects writes of a reader (S38)', async () => {
     const server = new FakeServer(engine, SCENE);
-    server.welcomeMore = { role: 'reader' };
-    const store = await storeOn(server);
+    server.welcomeOverrides = { role: 'reader' };
+    const store = await connectStore(server);
     expect(() => store.set('scene/title', 'x')).toThrow(/role editor/);
     expect(() => store.draft()).toThrow(/role editor/);
     expect(store.get('scene/title')).toBe('A scene');
   });
 
   it('sends a function call and shows its effect when the commit arrives (S38)', async () => {
-    const { server, store } = await opened();
+    const { server, store } = await setUp();
     const sent = store.call('tidy', { how: 'well' });
     expect(server.pushes).toEqual([{ type: 'push', id: sent.id, acked: 0, call: 'tidy', args: { how: 'well' } }]);
     expect(await sent.confirmed).toMatchObject({ kind: 'no_op' });
   });
 
   it('sends expectations and the handling of missing rows (S38)', async () => {
-    const { server, store } = await opened();
+    const { server, store } = await setUp();
     const key = ['a1'];
     store.transact((t) => t.insert('annotation', { id: 'a1', name: 'One' }), {
       missing: 'skip',
@@ -118,8 +118,8 @@ describe('the store', () => {
   });
 
   it('exports the confirmed rows as a file (S38)', async () => {
-    const { server, store } = await opened();
-    server.holding = true;
+    const { server, store } = await setUp();
+    server.paused = true;
     store.set('scene/title', 'Mine');
     const db = engine.open(await store.export());
     expect(db.all('SELECT title FROM scene')).toEqual([[null]]);
@@ -127,7 +127,7 @@ describe('the store', () => {
   });
 
   it('sends no notifications after it was closed (S38)', async () => {
-    const { server, store } = await opened();
+    const { server, store } = await setUp();
     const seen = vi.fn();
     store.subscribe('scene/title', seen);
     store.close();
@@ -142,7 +142,7 @@ describe('the store', () => {
   });
 
   it('applies a new contract while it is connected (S39)', async () => {
-    const { server, store } = await opened();
+    const { server, store } = await setUp();
     const titles: unknown[] = [];
     store.subscribe('scene', (value, info) => titles.push([value, info.paths]));
     const hashes = vi.fn();
@@ -161,7 +161,7 @@ describe('the store', () => {
   });
 
   it('updates subscriptions to the new contract (S39)', async () => {
-    const { server, store } = await opened();
+    const { server, store } = await setUp();
     server.commit([['u', 'scene', [1], { title: 'Mine' }]]);
     await settled();
     const seen: unknown[] = [];
@@ -180,7 +180,7 @@ describe('the store', () => {
   });
 
   it('shows a list that replaced a single value (S39)', async () => {
-    const { server, store } = await opened();
+    const { server, store } = await setUp();
     store.subscribe('scene', () => undefined);
     const table = 'CREATE TABLE "scene.title"("_parent._id" INTEGER, _id TEXT, _order TEXT, text TEXT, PRIMARY KEY("_parent._id", _id)) STRICT';
     await upgrade(server, ['ALTER TABLE scene DROP COLUMN title', table], ({ scene }) => {
@@ -190,14 +190,14 @@ describe('the store', () => {
   });
 
   it('rejects writes if the new contract has no tables (S38, S39)', async () => {
-    const { server, store } = await opened();
+    const { server, store } = await setUp();
     expect(store.canWrite('todo/1/title')).toBe(true);
     await upgrade(server, ['DROP TABLE todo'], (properties) => delete properties.todo);
     expect(['todo', 'todo/1', 'todo/1/title', 'scene'].map((path) => store.canWrite(path))).toEqual([false, false, false, true]);
   });
 
   it('shows a field as read-only if its property was dropped (S39, S74)', async () => {
-    const { server, store } = await opened();
+    const { server, store } = await setUp();
     const field = bindField(store, 'scene/title');
     const states: [boolean, boolean][] = [];
     const reported = vi.spyOn(console, 'error').mockReturnValue();

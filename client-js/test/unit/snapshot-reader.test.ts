@@ -31,9 +31,9 @@ function bytes(length: number, seed = 1): Uint8Array {
 }
 
 /** Compares as buffers: element by element, a megabyte takes seconds. */
-function expectSame(found: Uint8Array, wanted: Uint8Array): void {
-  expect(found.length).toBe(wanted.length);
-  expect(Buffer.compare(found, wanted)).toBe(0);
+function expectSame(actual: Uint8Array, expected: Uint8Array): void {
+  expect(actual.length).toBe(expected.length);
+  expect(Buffer.compare(actual, expected)).toBe(0);
 }
 
 function reader(host: FileHost, options: Partial<ReaderOptions> = {}): SnapshotReader {
@@ -46,8 +46,8 @@ function read(from: SnapshotReader, offset: number, length: number): Uint8Array 
 }
 
 /** The results of the reads, without those that failed with an error that viewers handle. */
-function attempts(from: SnapshotReader, wanted: [number, number][]): [offset: number, found: Uint8Array][] {
-  return wanted.flatMap(([at, length]): [number, Uint8Array][] => {
+function tryReads(from: SnapshotReader, expected: [number, number][]): [offset: number, actual: Uint8Array][] {
+  return expected.flatMap(([at, length]): [number, Uint8Array][] => {
     const offset = Math.floor(at * from.size);
     try {
       return [[offset, read(from, offset, length)]];
@@ -59,8 +59,8 @@ function attempts(from: SnapshotReader, wanted: [number, number][]): [offset: nu
   });
 }
 
-const kibs = (host: FileHost): number[] => host.asked.map(({ from, to }) => (to - from) / KIB);
-const code = (fn: () => unknown): string | undefined => {
+const requestedKib = (host: FileHost): number[] => host.requests.map(({ from, to }) => (to - from) / KIB);
+const errorCode = (fn: () => unknown): string | undefined => {
   try {
     fn();
     return undefined;
@@ -75,23 +75,23 @@ const reads = fc.array(fc.tuple(fc.double({ min: 0, max: 1, noNaN: true }), fc.i
 
 describe('a snapshot that is read in parts', () => {
   it('returns correct bytes or an error, regardless of server errors (V1)', () => {
-    fc.assert(fc.property(snapshots, faults, reads, fc.constantFrom(0, 8192, 1 << 20), fc.boolean(), ({ pageSize, pages, seed }, wrong, wanted, cacheBytes, sameOrigin) => {
+    fc.assert(fc.property(snapshots, faults, reads, fc.constantFrom(0, 8192, 1 << 20), fc.boolean(), ({ pageSize, pages, seed }, injected, ranges, cacheBytes, sameOrigin) => {
       const host = new FileHost(bytes(pageSize * pages, seed), pageSize);
       const snapshot = reader(host, { cacheBytes, sameOrigin });
-      host.faults = [...wrong];
-      for (const [offset, found] of attempts(snapshot, wanted)) expectSame(found, host.file.slice(offset, offset + found.length));
+      host.faults = [...injected];
+      for (const [offset, actual] of tryReads(snapshot, ranges)) expectSame(actual, host.file.slice(offset, offset + actual.length));
       host.faults = [];
       expectSame(read(snapshot, 0, host.file.length), host.file);
     }), { numRuns: RUNS });
   });
 
   it('never mixes two files, even if the host has its own ETags (V1)', () => {
-    fc.assert(fc.property(snapshots, faults, reads, fc.constantFrom(0, 8192, 1 << 20), ({ pageSize, pages, seed }, wrong, wanted, cacheBytes) => {
+    fc.assert(fc.property(snapshots, faults, reads, fc.constantFrom(0, 8192, 1 << 20), ({ pageSize, pages, seed }, injected, ranges, cacheBytes) => {
       const host = new FileHost(bytes(pageSize * pages, seed), pageSize);
       const snapshot = reader(host, { ours: false, cacheBytes });
-      host.faults = [...wrong];
-      const from = (body: Uint8Array) => ([offset, found]: [number, Uint8Array]): boolean => Buffer.compare(found, body.slice(offset, offset + found.length)) === 0;
-      const answers = attempts(snapshot, wanted);
+      host.faults = [...injected];
+      const from = (body: Uint8Array) => ([offset, actual]: [number, Uint8Array]): boolean => Buffer.compare(actual, body.slice(offset, offset + actual.length)) === 0;
+      const answers = tryReads(snapshot, ranges);
       expect(answers.every(from(host.file)) || answers.every(from(host.older))).toBe(true);
     }), { numRuns: RUNS });
   });
@@ -99,9 +99,9 @@ describe('a snapshot that is read in parts', () => {
   it('does not combine a complete file with parts of an older one (V1)', () => {
     const host = new FileHost(bytes(9 * 4096, 1), 4096);
     const snapshot = reader(host, { ours: false, cacheBytes: 0 });
-    host.faults = ['has an older body of that size', 'ignores Range'];
+    host.faults = ['sends a stale range of the same size', 'ignores Range'];
     expectSame(read(snapshot, 0, 4096), host.older.slice(0, 4096));
-    expect(code(() => read(snapshot, 4096, 1))).toBe('replaced');
+    expect(errorCode(() => read(snapshot, 4096, 1))).toBe('replaced');
   });
 
   it('does not combine parts with a complete file without ETag (V1)', () => {
@@ -109,16 +109,16 @@ describe('a snapshot that is read in parts', () => {
     const pin = new SnapshotResponses(host.snapshot, false, true);
     pin.accept({ from: 0, to: 10 }, { status: 200, header: () => null, body: host.file.slice() });
     const range = (name: string): string => (name === 'etag' ? '"older"' : `bytes 0-9/${host.file.length}`);
-    expect(code(() => pin.accept({ from: 0, to: 10 }, { status: 206, header: range, body: host.older.slice(0, 10) }))).toBe('replaced');
+    expect(errorCode(() => pin.accept({ from: 0, to: 10 }, { status: 206, header: range, body: host.older.slice(0, 10) }))).toBe('replaced');
   });
 
-  it.each(FAULTS.filter((fault) => !['ignores Range', 'weakens the tag'].includes(fault)))('reports a server that %s (V1)', (fault) => {
+  it.each(FAULTS.filter((fault) => !['ignores Range', 'weakens the ETag'].includes(fault)))('reports a server that %s (V1)', (fault) => {
     const host = new FileHost(bytes(400_000 & ~4095));
     const snapshot = reader(host);
     read(snapshot, 0, 100);
-    host.always = fault;
-    expect(CODES).toContain(code(() => read(snapshot, 300_000, 100)));
-    host.always = undefined;
+    host.permanentFault = fault;
+    expect(CODES).toContain(errorCode(() => read(snapshot, 300_000, 100)));
+    host.permanentFault = undefined;
     expectSame(read(snapshot, 300_000, 100), host.file.slice(300_000, 300_100));
   });
 
@@ -128,30 +128,30 @@ describe('a snapshot that is read in parts', () => {
     read(snapshot, 0, 100);
     read(snapshot, 2_000 * KIB, 10);
     for (let page = 25; page < 300; page++) read(snapshot, page * 4 * KIB, 4 * KIB);
-    expect(kibs(host)).toEqual([32, 4, 4, 16, 32, 64, 128, 256, 256, 256, 256]);
-    expect(host.asked.at(-1)!.headers).toEqual({ Range: expect.stringMatching(/^bytes=\d+-\d+$/), 'If-Match': `"${host.snapshot.hash}"` });
+    expect(requestedKib(host)).toEqual([32, 4, 4, 16, 32, 64, 128, 256, 256, 256, 256]);
+    expect(host.requests.at(-1)!.headers).toEqual({ Range: expect.stringMatching(/^bytes=\d+-\d+$/), 'If-Match': `"${host.snapshot.hash}"` });
   });
 
   it('reads ahead also backwards and across interior pages (V2)', () => {
     const host = new FileHost(bytes(2 * KIB * KIB));
     const snapshot = reader(host);
     for (let page = 400; page > 340; page--) read(snapshot, page * 4 * KIB, 4 * KIB);
-    expect(kibs(host)).toEqual([4, 16, 32, 64, 128]);
+    expect(requestedKib(host)).toEqual([4, 16, 32, 64, 128]);
     const other = reader(host);
-    host.asked.length = 0;
+    host.requests.length = 0;
     for (let page = 100; page < 160; page += 2) read(other, page * 4 * KIB, 4 * KIB);
-    expect(kibs(host)).toEqual([4, 16, 32, 64, 128]);
+    expect(requestedKib(host)).toEqual([4, 16, 32, 64, 128]);
   });
 
   it('never fetches cached blocks again or reads beyond the end (V2)', () => {
-    fc.assert(fc.property(snapshots, reads, ({ pageSize, pages, seed }, wanted) => {
+    fc.assert(fc.property(snapshots, reads, ({ pageSize, pages, seed }, ranges) => {
       const host = new FileHost(bytes(pageSize * pages, seed), pageSize);
       const snapshot = reader(host, { cacheBytes: 1 << 30 });
-      for (const [at, length] of wanted) read(snapshot, Math.floor(at * host.file.length), length);
-      const sorted = [...host.asked].sort((a, b) => a.from - b.from);
+      for (const [at, length] of ranges) read(snapshot, Math.floor(at * host.file.length), length);
+      const sorted = [...host.requests].sort((a, b) => a.from - b.from);
       sorted.forEach(({ from }, at) => at > 0 && expect(from).toBeGreaterThanOrEqual(sorted[at - 1]!.to));
       expect(sorted.every(({ to }) => to <= host.file.length)).toBe(true);
-      expect(snapshot.total.bytes).toBe(host.asked.reduce((sum, { from, to }) => sum + to - from, 0));
+      expect(snapshot.total.bytes).toBe(host.requests.reduce((sum, { from, to }) => sum + to - from, 0));
     }), { numRuns: RUNS });
   });
 
@@ -175,7 +175,7 @@ describe('a snapshot that is read in parts', () => {
     snapshot.meter = new Meter({ bytes: 40 * KIB, requests: 9 });
     read(snapshot, 0, 100);
     read(snapshot, 500 * KIB, 100);
-    expect(code(() => { for (let page = 30; page < 60; page++) read(snapshot, page * 8 * KIB, 4); })).toBe('budget');
+    expect(errorCode(() => { for (let page = 30; page < 60; page++) read(snapshot, page * 8 * KIB, 4); })).toBe('budget');
     expect(snapshot.meter.spent.bytes).toBeLessThanOrEqual(40 * KIB);
     snapshot.meter = new Meter({ bytes: 1 << 20, requests: 1 });
     read(snapshot, 800 * KIB, 4);
@@ -184,66 +184,66 @@ describe('a snapshot that is read in parts', () => {
 
   it('downloads a small file completely if the server ignores Range, and verifies its hash (V5)', () => {
     const host = new FileHost(bytes(100 * 4096));
-    host.always = 'ignores Range';
+    host.permanentFault = 'ignores Range';
     const snapshot = reader(host);
     read(snapshot, 0, 100);
     expectSame(read(snapshot, 200_000, 5000), host.file.slice(200_000, 205_000));
-    expect(host.asked.length).toBe(1);
+    expect(host.requests.length).toBe(1);
     const old = reader(host);
-    host.always = 'sends all of an older body';
-    expect(code(() => read(old, 0, 100))).toBe('replaced');
+    host.permanentFault = 'sends a whole older file';
+    expect(errorCode(() => read(old, 0, 100))).toBe('replaced');
   });
 
   it('does not request a large file again from a server that ignores Range (V5)', async () => {
     const host = new FileHost(bytes(100 * 4096));
-    host.always = 'ignores Range';
+    host.permanentFault = 'ignores Range';
     const snapshot = reader(host, { wholeBytes: 50_000 });
     await expect(begin(snapshot, host.ask)).rejects.toMatchObject({ code: 'no_ranges' });
-    expect(code(() => read(snapshot, 0, 100))).toBe('no_ranges');
-    expect(code(() => read(snapshot, 0, 100))).toBe('no_ranges');
-    expect(host.asked.length).toBe(2);
+    expect(errorCode(() => read(snapshot, 0, 100))).toBe('no_ranges');
+    expect(errorCode(() => read(snapshot, 0, 100))).toBe('no_ranges');
+    expect(host.requests.length).toBe(2);
   });
 
-  it('retries once at once after an incomplete response (V1)', () => {
+  it('immediately retries once after an incomplete response (V1)', () => {
     const host = new FileHost(bytes(100 * 4096));
     const snapshot = reader(host);
     host.faults = ['sends half', undefined];
     expectSame(read(snapshot, 0, 10), host.file.slice(0, 10));
-    host.always = 'is busy';
-    expect(code(() => read(snapshot, 200_000, 10))).toBe('unavailable');
-    expect(host.asked.length).toBe(4);
+    host.permanentFault = 'responds 503';
+    expect(errorCode(() => read(snapshot, 200_000, 10))).toBe('unavailable');
+    expect(host.requests.length).toBe(4);
   });
 
   it('uses Last-Modified if there is no ETag, and avoids CORS preflight requests (V11)', () => {
     const file = bytes(100 * 4096);
     let changed = 'Mon, 01 Jan 2024 00:00:00 GMT';
-    const asked: Record<string, string>[] = [];
+    const requests: Record<string, string>[] = [];
     const snapshot = new SnapshotReader(new FileHost(file).snapshot, (_, headers) => {
-      asked.push(headers);
+      requests.push(headers);
       const [, from, last] = /(\d+)-(\d+)/.exec(headers.Range!)!.map(Number) as [number, number, number];
-      const said: Record<string, string> = { 'content-range': `bytes ${from}-${last}/${file.length}`, 'last-modified': changed };
-      return { status: 206, header: (name) => said[name] ?? null, body: file.slice(from, last + 1) };
+      const responseHeaders: Record<string, string> = { 'content-range': `bytes ${from}-${last}/${file.length}`, 'last-modified': changed };
+      return { status: 206, header: (name) => responseHeaders[name] ?? null, body: file.slice(from, last + 1) };
     }, { cacheBytes: 1, wholeBytes: 1, ours: false, sameOrigin: false });
     expectSame(read(snapshot, 0, 10), file.slice(0, 10));
     expectSame(read(snapshot, 200_000, 10), file.slice(200_000, 200_010));
     changed = 'Tue, 02 Jan 2024 00:00:00 GMT';
-    expect(code(() => read(snapshot, 300_000, 10))).toBe('replaced');
-    expect(new Set(asked.flatMap(Object.keys))).toEqual(new Set(['Range']));
+    expect(errorCode(() => read(snapshot, 300_000, 10))).toBe('replaced');
+    expect(new Set(requests.flatMap(Object.keys))).toEqual(new Set(['Range']));
   });
 });
 
 describe('the missing part of a snapshot', () => {
   it('is fetched in few requests and completes the file (V10)', () => {
-    fc.assert(fc.property(fc.integer({ min: 1, max: 30_000_000 }), fc.uniqueArray(fc.nat(7500), { maxLength: 60 }), (size, have) => {
-      const there = have.filter((number) => number * 4096 < size);
-      const spans = missing(size, 4096, there);
-      const covered = [...spans, ...there.map((number) => ({ from: number * 4096, to: Math.min((number + 1) * 4096, size) }))].sort((a, b) => a.from - b.from);
+    fc.assert(fc.property(fc.integer({ min: 1, max: 30_000_000 }), fc.uniqueArray(fc.nat(7500), { maxLength: 60 }), (size, blocks) => {
+      const cached = blocks.filter((number) => number * 4096 < size);
+      const spans = missing(size, 4096, cached);
+      const covered = [...spans, ...cached.map((number) => ({ from: number * 4096, to: Math.min((number + 1) * 4096, size) }))].sort((a, b) => a.from - b.from);
       let end = 0;
       for (const { from, to } of covered) {
         expect(from).toBeLessThanOrEqual(end);
         end = Math.max(end, to);
       }
-      expect(end).toBe(there.length + spans.length > 0 ? size : 0);
+      expect(end).toBe(cached.length + spans.length > 0 ? size : 0);
       spans.forEach(({ from }, at) => at > 0 && expect(from).toBeGreaterThanOrEqual(spans[at - 1]!.to));
       const gaps = spans.filter(({ from }, at) => at > 0 && from > spans[at - 1]!.to);
       expect(gaps.length).toBeLessThanOrEqual(size / 262_144);
@@ -251,19 +251,19 @@ describe('the missing part of a snapshot', () => {
   });
 
   it('is complete and verified, or an error, regardless of server errors (V10)', async () => {
-    await fc.assert(fc.asyncProperty(snapshots, faults, reads, fc.boolean(), async ({ pageSize, pages, seed }, wrong, wanted, ours) => {
+    await fc.assert(fc.asyncProperty(snapshots, faults, reads, fc.boolean(), async ({ pageSize, pages, seed }, injected, ranges, ours) => {
       const host = new FileHost(bytes(pageSize * pages, seed), pageSize);
       const snapshot = reader(host, { ours });
-      for (const [at, length] of wanted) read(snapshot, Math.floor(at * host.file.length), length);
-      host.faults = [...wrong];
-      const told: number[] = [];
+      for (const [at, length] of ranges) read(snapshot, Math.floor(at * host.file.length), length);
+      host.faults = [...injected];
+      const progress: number[] = [];
       try {
-        expectSame(await wholeFile(snapshot, host.ask, (here) => told.push(here)), host.file);
+        expectSame(await wholeFile(snapshot, host.ask, (loaded) => progress.push(loaded)), host.file);
       } catch (error) {
         if (!(error instanceof StoreError)) throw error;
         expect(CODES).toContain(error.code);
       }
-      expect(told).toEqual([...told].sort((a, b) => a - b));
+      expect(progress).toEqual([...progress].sort((a, b) => a - b));
       host.faults = [];
       expectSame(await wholeFile(snapshot, host.ask, () => undefined), host.file);
     }), { numRuns: RUNS });
@@ -289,10 +289,10 @@ describe('the missing part of a snapshot', () => {
 
 describe('a newer snapshot', () => {
   it('reuses unchanged pages (V8)', () => {
-    fc.assert(fc.property(snapshots, fc.integer({ min: 1, max: 60 }), fc.uniqueArray(fc.integer({ min: 2, max: 60 })), reads, ({ pageSize, pages, seed }, newPages, differing, wanted) => {
+    fc.assert(fc.property(snapshots, fc.integer({ min: 1, max: 60 }), fc.uniqueArray(fc.integer({ min: 2, max: 60 })), reads, ({ pageSize, pages, seed }, newPages, differing, ranges) => {
       const host = new FileHost(bytes(pageSize * pages, seed), pageSize);
       const before = reader(host);
-      for (const [at, length] of wanted) read(before, Math.floor(at * host.file.length), length);
+      for (const [at, length] of ranges) read(before, Math.floor(at * host.file.length), length);
       const file = bytes(pageSize * newPages, seed + 1);
       const same = (page: number): boolean => page !== 1 && page <= Math.min(pages, newPages) && !differing.includes(page);
       for (let page = 1; page <= newPages; page++) if (same(page)) file.set(host.file.slice((page - 1) * pageSize, page * pageSize), (page - 1) * pageSize);
@@ -316,8 +316,8 @@ describe('the announcement of a snapshot', () => {
     [null, 'version'], ['text', 'version'], [{ ...good, version: 0 }, 'version'], [{ ...good, version: 1.5 }, 'version'], [{ ...good, size: 8191 }, 'size'], [{ ...good, size: -4096 }, 'size'],
     [{ ...good, page_size: 4095 }, 'page_size'], [{ ...good, page_size: 256 }, 'page_size'], [{ ...good, hash: 'x' }, 'hash'], [{ ...good, url: '' }, 'url'],
     [{ ...good, url: 'file:///etc/passwd' }, 'url'], [{ ...good, url: 'http://[' }, 'url'], [{ ...good, project: 7 }, 'project'], [{ ...good, format: 2 }, 'format 2'],
-  ])('is rejected with the reason: %j (V11)', (said, what) => {
-    expect(() => readSnapshot(said, 'https://a.test/latest.json')).toThrow(what);
+  ])('is rejected with the reason: %j (V11)', (json, message) => {
+    expect(() => readSnapshot(json, 'https://a.test/latest.json')).toThrow(message);
   });
 });
 
@@ -332,7 +332,7 @@ describe('a snapshot beyond 4 GiB', () => {
   const LAST = 1_300_000;
 
   /** A table whose only page is the last one of a 5 GB file; the pages in between are never read. */
-  async function far(): Promise<(offset: number, into: Uint8Array) => number> {
+  async function sparseFile(): Promise<(offset: number, into: Uint8Array) => number> {
     const db = (await sqliteWasm()).open();
     for (const sql of ['PRAGMA page_size=4096', 'CREATE TABLE t(a)', "INSERT INTO t VALUES ('far out')", 'PRAGMA writable_schema=ON', `UPDATE sqlite_schema SET rootpage=${LAST}`]) db.exec(sql);
     const file = new Uint8Array(db.export());
@@ -347,7 +347,7 @@ describe('a snapshot beyond 4 GiB', () => {
   }
 
   it('is read with page numbers and offsets of more than 32 bits (V3)', async () => {
-    const read = await far();
+    const read = await sparseFile();
     const sqlite3 = await loadSqlite3({});
     new SnapshotFileSystem(sqlite3).file = { size: LAST * PAGE, read };
     const db = openFile(sqlite3, FILE_NAME, FILE_SYSTEM, () => false);
@@ -359,10 +359,10 @@ describe('a snapshot beyond 4 GiB', () => {
     const size = 6 * 1024 ** 3;
     const at = (offset: number): number => (offset / PAGE) % 251;
     const snapshot = { project: 'p', version: 7, url: 'http://files.test/7-snapshot.db', size, pageSize: PAGE, hash: 'h' };
-    const asked: number[] = [];
+    const requests: number[] = [];
     const reader = new SnapshotReader(snapshot, (_, { Range }) => {
       const [from, last] = /^bytes=(\d+)-(\d+)$/.exec(Range!)!.slice(1).map(Number) as [number, number];
-      asked.push(last + 1 - from);
+      requests.push(last + 1 - from);
       const headers: Record<string, string> = { 'content-range': `bytes ${from}-${last}/${size}`, etag: '"h"' };
       const body = new Uint8Array(last + 1 - from).map((_byte, place) => at(from + place - (from + place) % PAGE));
       return { status: 206, body, header: (name) => headers[name] ?? null };
@@ -371,6 +371,6 @@ describe('a snapshot beyond 4 GiB', () => {
       const page = read(reader, offset, PAGE);
       expect(page.every((byte) => byte === at(offset))).toBe(true);
     }
-    expect(Math.max(...asked)).toBeLessThanOrEqual(256 * KIB);
+    expect(Math.max(...requests)).toBeLessThanOrEqual(256 * KIB);
   });
 });

@@ -7,22 +7,22 @@ import { openStoreOn } from '../../src/store/open-store.js';
 import { timers, type Platform, type Socket } from '../../src/sync/platform.js';
 import { SCENE } from '../fake/contract.js';
 import { FakeDevice } from '../fake/device.js';
-import { RunningServer } from '../fuzz/running.js';
+import { ServerProcess } from '../fuzz/server-process.js';
 
 const contract = (name: string): Record<string, unknown> =>
   JSON.parse(readFileSync(new URL(`../../../contracts/${name}.schema.json`, import.meta.url), 'utf8')) as Record<string, unknown>;
 
-const server = new RunningServer();
+const server = new ServerProcess();
 beforeAll(() => server.start());
-afterAll(() => server.end());
+afterAll(() => server.stop());
 
 const stores: Store[] = [];
 afterEach(() => stores.splice(0).forEach((store) => store.close()));
 
 /** Each test has its own project. */
-async function opened(options: Partial<OpenOptions> & Pick<OpenOptions, 'project'>, given: Partial<Platform> = {}): Promise<Store> {
+async function connect(options: Partial<OpenOptions> & Pick<OpenOptions, 'project'>, platform: Partial<Platform> = {}): Promise<Store> {
   const socket = (url: string): Socket => new WebSocket(url) as unknown as Socket;
-  const store = await openStoreOn({ url: server.url, ...options }, { socket, ...given });
+  const store = await openStoreOn({ url: server.url, ...options }, { socket, ...platform });
   stores.push(store);
   await until(store, ({ connection }) => connection === 'online');
   return store;
@@ -31,9 +31,9 @@ async function opened(options: Partial<OpenOptions> & Pick<OpenOptions, 'project
 function until(store: Store, holds: (status: Status) => boolean): Promise<void> {
   return new Promise((resolve) => {
     if (holds(store.status)) return resolve();
-    const leave = store.on('status', (status) => {
+    const unsubscribe = store.on('status', (status) => {
       if (!holds(status)) return;
-      leave();
+      unsubscribe();
       resolve();
     });
   });
@@ -42,20 +42,20 @@ function until(store: Store, holds: (status: Status) => boolean): Promise<void> 
 /** The next value that a subscriber of the path receives. */
 const next = (store: Store, path: string): Promise<Tree | undefined> =>
   new Promise((resolve) => {
-    const leave = store.subscribe(path, (value) => {
-      leave();
+    const unsubscribe = store.subscribe(path, (value) => {
+      unsubscribe();
       resolve(value);
     });
   });
 
 describe('two users of one project', () => {
-  it('create it by name and see the edits of each other, on both engines (S40)', async () => {
-    const anna = await opened({ project: 'name:Shared', contract: contract('todo') });
-    const ben = await opened({ project: 'name:Shared', engine: 'sqljs' });
+  it('create it by name and both see all edits, on both engines (S40)', async () => {
+    const anna = await connect({ project: 'name:Shared', contract: contract('todo') });
+    const ben = await connect({ project: 'name:Shared', engine: 'sqljs' });
     expect(ben.contract.hash).toBe(anna.contract.hash);
-    const heard = next(ben, 'todo');
+    const received = next(ben, 'todo');
     const sent = anna.transact((t) => void t.insert('todo', { id: 'milk', title: 'Milk' }));
-    expect(await heard).toEqual([{ id: 'milk', title: 'Milk', done: false, order: 'a0' }]);
+    expect(await received).toEqual([{ id: 'milk', title: 'Milk', done: false, order: 'a0' }]);
     const done = next(anna, 'todo/milk/done');
     ben.set('todo/milk/done', true);
     expect(await done).toBe(true);
@@ -64,7 +64,7 @@ describe('two users of one project', () => {
 
   it('see the same trees, and a draft only after it was saved (S40)', async () => {
     const project = await server.create('Trees', SCENE);
-    const [anna, ben] = [await opened({ project }), await opened({ project, engine: 'sqljs' })];
+    const [anna, ben] = [await connect({ project }), await connect({ project, engine: 'sqljs' })];
     const draft = anna.draft();
     draft.transact((t) => {
       t.insert('annotation', {
@@ -74,9 +74,9 @@ describe('two users of one project', () => {
       t.set('scene', { title: 'Ours', grid: { step: 1e-7 } });
     });
     expect(ben.get('annotation')).toEqual([]);
-    const heard = next(ben, 'annotation');
+    const received = next(ben, 'annotation');
     await draft.save()!.confirmed;
-    await heard;
+    await received;
     expect(ben.get('annotation')).toEqual(anna.get('annotation'));
     expect(ben.get('annotation/a1')).toMatchObject({ count: 9007199254740993n, label: 7, points: [{ id: 'p1', marks: [{ size: 1 }, { size: 2 }] }, { id: 'p0' }] });
     expect(ben.get('scene')).toEqual({ title: 'Ours', grid: { step: 1e-7 } });
@@ -87,7 +87,7 @@ describe('two users of one project', () => {
 
   it('receive a mutation of more than a megabyte, which is sent by POST (S40)', async () => {
     const project = await server.create('Large', contract('todo'));
-    const [anna, ben] = [await opened({ project }), await opened({ project })];
+    const [anna, ben] = [await connect({ project }), await connect({ project })];
     const arrived = next(ben, 'todo');
     const sent = anna.transact((t) => {
       for (let i = 0; i < 3000; i++) t.insert('todo', { id: `t${i}`, title: `${'ä'.repeat(300)} ${i}`, order: 'a0' });
@@ -98,34 +98,34 @@ describe('two users of one project', () => {
     expect(await after.confirmed).toMatchObject({ kind: 'committed' });
   });
 
-  it('see the presence of each other and receive signals (S40)', async () => {
+  it('exchange presence and signals (S40)', async () => {
     const project = await server.create('People', contract('todo'));
-    const [anna, ben] = [await opened({ project }), await opened({ project })];
+    const [anna, ben] = [await connect({ project }), await connect({ project })];
     const seen = new Promise<unknown>((resolve) => ben.presence.subscribe((peers) => resolve([...peers])));
     anna.presence.set({ at: [1, 2] });
     expect(await seen).toEqual([[anna.status.client, { user: expect.any(String), role: 'owner', canEdit: true, state: { at: [1, 2] } }]]);
-    const heard = new Promise((resolve) => anna.onSignal('look', (data, from) => resolve([data, from])));
+    const received = new Promise((resolve) => anna.onSignal('look', (data, from) => resolve([data, from])));
     ben.signal('look', { here: 1 });
-    expect(await heard).toEqual([{ here: 1 }, ben.status.client]);
+    expect(await received).toEqual([{ here: 1 }, ben.status.client]);
     const gone = new Promise<number>((resolve) => ben.presence.subscribe((peers) => resolve(peers.size)));
     anna.close();
     expect(await gone).toBe(0);
   });
 
   it('get a rejection from the server, and the edit is removed (S40)', async () => {
-    const project = await server.create('RejectedOutcome', SCENE);
-    const [anna, ben] = [await opened({ project }), await opened({ project })];
+    const project = await server.create('Rejected', SCENE);
+    const [anna, ben] = [await connect({ project }), await connect({ project })];
     await anna.transact((t) => void t.insert('annotation', { id: 'a1', name: 'One' })).confirmed;
     await until(ben, ({ version }) => version === anna.status.version);
-    const expect1 = [{ kind: '=' as const, table: 'annotation', key: ['a1'], cells: { x: 77 } }];
-    const sent = ben.set('annotation/a1/x', 5, { expect: expect1 });
+    const expectations = [{ kind: '=' as const, table: 'annotation', key: ['a1'], cells: { x: 77 } }];
+    const sent = ben.set('annotation/a1/x', 5, { expect: expectations });
     expect(await sent.confirmed).toMatchObject({ kind: 'rejected', rejection: { code: 'conflict' } });
     expect(ben.get('annotation/a1/x')).toBe(0);
   });
 
   it('continue after the server was killed, without losing edits (S40)', async () => {
     const project = await server.create('Killed', contract('todo'));
-    const [anna, ben] = [await opened({ project }), await opened({ project, engine: 'sqljs' })];
+    const [anna, ben] = [await connect({ project }), await connect({ project, engine: 'sqljs' })];
     const answers: Promise<Outcome>[] = [];
     const write = (id: string): void => void answers.push(anna.transact((t) => void t.insert('todo', { id, title: id })).confirmed);
     for (let i = 0; i < 20; i++) write(`before${i}`);
@@ -135,8 +135,8 @@ describe('two users of one project', () => {
     for (let i = 0; i < 20; i++) write(`while${i}`);
     expect(anna.get('todo')).toHaveLength(40);
     await server.start();
-    const given = await Promise.all(answers);
-    expect(new Set(given.map(({ kind }) => kind))).not.toContain('rejected');
+    const outcomes = await Promise.all(answers);
+    expect(new Set(outcomes.map(({ kind }) => kind))).not.toContain('rejected');
     await until(ben, ({ version }) => version === anna.status.version);
     expect(ben.get('todo')).toEqual(anna.get('todo'));
     expect(anna.get('todo')).toHaveLength(40);
@@ -145,7 +145,7 @@ describe('two users of one project', () => {
   it('receive offline edits once when the author returns (S104)', async () => {
     const project = await server.create('Left', contract('todo'));
     const device = new FakeDevice(timers);
-    const [anna, ben] = [await opened({ project, device: true }, device.window()), await opened({ project })];
+    const [anna, ben] = [await connect({ project, device: true }, device.window()), await connect({ project })];
     await server.kill();
     anna.transact((t) => void t.insert('todo', { id: 'milk', title: 'Milk' }));
     anna.close();
@@ -162,8 +162,8 @@ describe('two users of one project', () => {
     const project = await server.create('Windows', contract('todo'));
     const device = new FakeDevice(timers);
     const windows: Store[] = [];
-    for (let i = 0; i < 3; i++) windows.push(await opened({ project, device: true }, device.window()));
-    const anna = await opened({ project });
+    for (let i = 0; i < 3; i++) windows.push(await connect({ project, device: true }, device.window()));
+    const anna = await connect({ project });
     windows[0]!.transact((t) => void t.insert('todo', { id: 'milk', title: 'Milk' }));
     for (const store of [anna, ...windows]) await until(store, ({ pending }) => pending === 0 && store.get('todo/milk') !== undefined);
     const { version } = anna.status;

@@ -5,12 +5,12 @@ import type { Platform } from '../../src/sync/platform.js';
 import { ENGINES } from '../engines.js';
 import { SCENE } from '../fake/contract.js';
 import { FakeServer, PROJECT } from '../fake/server.js';
-import { settled, storeOn } from '../fake/store.js';
+import { settled, connectStore } from '../fake/store.js';
 
 const engine = ENGINES[0]!;
 const never = <T>(): Promise<T> => new Promise(() => undefined);
 
-function started(): FakeServer {
+function createServer(): FakeServer {
   const server = new FakeServer(engine, SCENE);
   server.commit([['i', 'annotation', ['a1'], { name: 'One' }]]);
   return server;
@@ -21,7 +21,7 @@ describe('a request without a response', () => {
     openStoreOn({ url, project: PROJECT, engine: engine.name }, { ...server.platform, fetch });
 
   it('goes to the next node after 10 s (S240)', async () => {
-    const server = started();
+    const server = createServer();
     const opening = open(server, ['http://hangs', 'http://fake'], (url, init) => (url.includes('hangs') ? never() : server.platform.fetch!(url, init)));
     await settled();
     await server.clock.advance(10_000);
@@ -29,7 +29,7 @@ describe('a request without a response', () => {
   });
 
   it('fails if there is no other node (S240)', async () => {
-    const server = started();
+    const server = createServer();
     const opening = open(server, ['http://hangs'], never);
     const failed = expect(opening).rejects.toMatchObject({ code: 'unreachable', message: expect.stringContaining('hangs did not answer within 60 s') });
     await settled();
@@ -38,13 +38,13 @@ describe('a request without a response', () => {
   });
 
   it('fails when the response stalls, but not while it is slow (S240)', async () => {
-    const { clock } = started();
-    let more!: ReadableStreamDefaultController<Uint8Array>;
-    const body = new ReadableStream<Uint8Array>({ start: (controller) => void (more = controller) });
+    const { clock } = createServer();
+    let stream!: ReadableStreamDefaultController<Uint8Array>;
+    const body = new ReadableStream<Uint8Array>({ start: (controller) => void (stream = controller) });
     const response = await withTimeouts(async () => new Response(body), clock.timers)('http://slow/db');
     const failed = expect(response.arrayBuffer()).rejects.toThrow('slow did not answer within 60 s');
     for (let piece = 0; piece < 5; piece++) {
-      more.enqueue(new Uint8Array(10));
+      stream.enqueue(new Uint8Array(10));
       await clock.advance(50_000);
     }
     await clock.advance(10_000);
@@ -52,12 +52,12 @@ describe('a request without a response', () => {
   });
 
   it('is repeated at the same server if it was for a token (S240)', async () => {
-    const server = started();
+    const server = createServer();
     let silent = false;
     const token = (): string | Promise<string> => (silent ? ((silent = false), never<string>()) : 'any');
-    const store = await storeOn(server, { token });
+    const store = await connectStore(server, { token });
     silent = true;
-    await server.drop();
+    await server.disconnectAll();
     await server.clock.advance(19_000);
     expect(store.status.connection).toBe('connecting');
     await server.clock.advance(3000);
@@ -68,7 +68,7 @@ describe('a request without a response', () => {
 
 describe('a lost network', () => {
   it('is detected at once if the device reports it (S241)', async () => {
-    const server = started();
+    const server = createServer();
     let offline = (): void => undefined;
     const listening = { ...server.platform, offline: (fn: () => void) => ((offline = fn), () => undefined) };
     const store = await openStoreOn({ url: 'http://fake', project: PROJECT, engine: engine.name }, listening);
@@ -81,17 +81,17 @@ describe('a lost network', () => {
   });
 
   it('is detected within 10 s otherwise (S241)', async () => {
-    const server = started();
-    const store = await storeOn(server);
-    server.censor = () => undefined;
+    const server = createServer();
+    const store = await connectStore(server);
+    server.intercept = () => undefined;
     await server.clock.advance(10_000);
     expect(store.status.connection).toBe('offline');
   });
 
   it('is distinguished from a slow one: the next connection gets more time (S241)', async () => {
-    const server = started();
-    const store = await storeOn(server);
-    server.censor = (text) => (text.includes('pong') ? undefined : text);
+    const server = createServer();
+    const store = await connectStore(server);
+    server.intercept = (text) => (text.includes('pong') ? undefined : text);
     await server.clock.advance(11_000);
     await settled();
     expect(store.status.connection).toBe('online');
@@ -101,11 +101,11 @@ describe('a lost network', () => {
 });
 
 it('a fast clock does not cause repeated token requests (S242)', async () => {
-  const server = started();
-  let asked = 0;
-  const token = (): string => `h.${btoa(JSON.stringify({ exp: server.clock.time / 1000 - 3600, n: ++asked }))}.s`;
-  await storeOn(server, { token });
-  const before = asked;
+  const server = createServer();
+  let tokenRequests = 0;
+  const token = (): string => `h.${btoa(JSON.stringify({ exp: server.clock.time / 1000 - 3600, n: ++tokenRequests }))}.s`;
+  await connectStore(server, { token });
+  const before = tokenRequests;
   await server.clock.advance(60_000);
-  expect(asked).toBe(before);
+  expect(tokenRequests).toBe(before);
 });

@@ -3,18 +3,18 @@ import type { Platform, Socket } from '../../src/sync/platform.js';
 
 export class Clock {
   time = 1_000_000;
-  /** By how many milliseconds the user has changed the clock of the device. */
-  change = 0;
-  private readonly waiting = new Set<{ at: number; fn: () => void }>();
+  /** How far the user has moved the system clock, in milliseconds. */
+  offset = 0;
+  private readonly scheduled = new Set<{ at: number; fn: () => void }>();
 
   readonly timers = {
-    now: (): number => this.time + this.change,
+    now: (): number => this.time + this.offset,
     elapsed: (): number => this.time,
     random: (): number => 0.5,
     after: (ms: number, fn: () => void): (() => void) => {
       const entry = { at: this.time + ms, fn };
-      this.waiting.add(entry);
-      return () => void this.waiting.delete(entry);
+      this.scheduled.add(entry);
+      return () => void this.scheduled.delete(entry);
     },
   };
 
@@ -23,20 +23,20 @@ export class Clock {
     const end = this.time + ms;
     for (let due = this.next(end); due !== undefined; due = this.next(end)) {
       this.time = Math.max(this.time, due.at);
-      this.waiting.delete(due);
+      this.scheduled.delete(due);
       due.fn();
-      for (let i = 0; i < 5; i++) await turn();
+      for (let i = 0; i < 5; i++) await nextTask();
     }
     this.time = end;
   }
 
   private next(end: number): { at: number; fn: () => void } | undefined {
-    return [...this.waiting].filter((entry) => entry.at <= end).sort((a, b) => a.at - b.at)[0];
+    return [...this.scheduled].filter((entry) => entry.at <= end).sort((a, b) => a.at - b.at)[0];
   }
 }
 
 /** Lets pending promises and messages complete. */
-export async function turn(): Promise<void> {
+export async function nextTask(): Promise<void> {
   await new Promise((resolve) => setImmediate(resolve));
 }
 
@@ -47,16 +47,16 @@ export class FakeSocket implements Socket {
   onerror: ((event: unknown) => void) | null = null;
   open = true;
 
-  constructor(private readonly received: (text: string) => void, private readonly left: () => void) {}
+  constructor(private readonly onSend: (text: string) => void, private readonly onClose: () => void) {}
 
   send(text: string): void {
     // Like a WebSocket, it discards messages after it is closed.
-    if (this.open) this.received(text);
+    if (this.open) this.onSend(text);
   }
 
   close(): void {
     this.open = false;
-    this.left();
+    this.onClose();
   }
 }
 
