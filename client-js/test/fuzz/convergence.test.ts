@@ -2,9 +2,9 @@
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import type { Draft, Store } from '../../src/api.js';
 import { rowDigest } from '../../src/core/digest.js';
-import { StoreError } from '../../src/errors.js';
 import { openStoreOn } from '../../src/store/open-store.js';
 import { ENGINES } from '../engines.js';
+import { attempt, until } from '../helpers.js';
 import { FlakyNetwork } from './flaky-network.js';
 import { edit, fill, NOTES } from './notes.js';
 import { Random } from './random.js';
@@ -26,15 +26,6 @@ interface Member {
   drafts: Draft[];
 }
 
-/** The contract and concurrent edits may make a call throw; any other error fails the test. */
-function attempt(action: () => void): void {
-  try {
-    action();
-  } catch (error) {
-    if (!(error instanceof StoreError) || error.code === 'internal') throw error;
-  }
-}
-
 function step({ store, drafts }: Member, random: Random): void {
   const action = random.below(20);
   const draft = drafts[random.below(Math.max(1, drafts.length))];
@@ -44,24 +35,6 @@ function step({ store, drafts }: Member, random: Random): void {
   else if (draft !== undefined && action < 18) attempt(() => void draft.save({ missing: 'skip' }));
   else if (draft !== undefined && action < 19) draft.cancel();
   drafts.splice(0, drafts.length, ...drafts.filter((one) => one.open));
-}
-
-const TIMEOUT = 60_000;
-
-/** Resolves when the store's status matches. On a timeout the status shows what is stuck. */
-function until(store: Store, holds: () => boolean): Promise<void> {
-  return new Promise((resolve, reject) => {
-    const stuck = (): void => reject(new Error(`nothing moves any more: ${JSON.stringify(store.status)}`));
-    const patience = setTimeout(stuck, TIMEOUT);
-    const look = (): void => {
-      if (!holds()) return;
-      clearTimeout(patience);
-      off();
-      resolve();
-    };
-    const off = store.on('status', look);
-    queueMicrotask(look);
-  });
 }
 
 async function play(seed: number): Promise<{ members: Member[]; network: FlakyNetwork; project: string; rejected: number }> {

@@ -2,14 +2,13 @@
 import fc from 'fast-check';
 import type { Draft, Store, Tree, Transaction, UndoManager } from '../../src/api.js';
 import { keyText } from '../../src/capture/wire.js';
-import { rowDigest } from '../../src/core/digest.js';
 import type { Change } from '../../src/core/core-types.js';
-import { StoreError } from '../../src/errors.js';
 import { internalsOf } from '../../src/store/internals.js';
 import { createUndoManager } from '../../src/undo/undo.js';
 import { ENGINES } from '../engines.js';
 import { FakeServer } from '../fake/server.js';
 import { settled, connectStore } from '../fake/store.js';
+import { attempt, digestOf } from '../helpers.js';
 
 const id = { type: 'string' };
 /** Each value is written only once, so it identifies its writer. */
@@ -123,15 +122,6 @@ export class FakeScenario implements Scenario {
   }
 }
 
-/** The contract and concurrent edits may make a call throw; any other error fails the test. */
-function attempt(fn: () => void): void {
-  try {
-    fn();
-  } catch (error) {
-    if (!(error instanceof StoreError) || error.code === 'internal') throw error;
-  }
-}
-
 type Step = (scenario: FakeScenario) => void | Promise<void>;
 export type EditorStep = (scenario: Scenario) => void;
 
@@ -241,13 +231,6 @@ export async function findDivergence(scenario: FakeScenario): Promise<string | u
     if (digestOf(await store.export()) !== expected) return `editor ${at} shows ${renderRows(scenario.editors[at]!)}`;
   }
   return undefined;
-}
-
-function digestOf(file: Uint8Array): string {
-  const db = ENGINES[0]!.open(file);
-  const digest = rowDigest(db);
-  db.close();
-  return digest;
 }
 
 /** A commit as clients receive it. */

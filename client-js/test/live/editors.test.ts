@@ -9,7 +9,8 @@ import { contractWith } from '../fuzz/editors.js';
 import { FlakyNetwork } from '../fuzz/flaky-network.js';
 import { Random } from '../fuzz/random.js';
 import { ServerProcess } from '../fuzz/server-process.js';
-import { STEPS, play, until } from './scenario.js';
+import { until } from '../helpers.js';
+import { STEPS, play } from './scenario.js';
 
 const ROUNDS = Number(process.env['FUZZ_ROUNDS'] ?? 1);
 const FIRST_SEED = Number(process.env['FUZZ_FROM'] ?? 1);

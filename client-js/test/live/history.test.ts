@@ -8,7 +8,7 @@ import type { Socket } from '../../src/sync/platform.js';
 import { openStoreOn } from '../../src/store/open-store.js';
 import { contractWith } from '../fuzz/editors.js';
 import { ServerProcess } from '../fuzz/server-process.js';
-import { until } from './scenario.js';
+import { until } from '../helpers.js';
 
 const server = new ServerProcess();
 beforeAll(() => server.start());

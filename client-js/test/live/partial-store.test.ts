@@ -5,7 +5,7 @@ import { undoManagerOf } from '../../src/bindings/source.js';
 import { openPartialStore } from '../../src/partial/partial-store.js';
 import type { Socket } from '../../src/sync/platform.js';
 import { ServerProcess } from '../fuzz/server-process.js';
-import { until } from './scenario.js';
+import { until } from '../helpers.js';
 
 const TEXT = { type: 'string' };
 const table = (properties: object, more = {}) => ({ type: 'array', items: { type: 'object', properties: { id: TEXT, ...properties } }, ...more });

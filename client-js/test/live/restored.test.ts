@@ -5,7 +5,7 @@ import type { Store } from '../../src/api.js';
 import { openStoreOn } from '../../src/store/open-store.js';
 import type { Socket } from '../../src/sync/platform.js';
 import { ServerProcess } from '../fuzz/server-process.js';
-import { until } from './scenario.js';
+import { until } from '../helpers.js';
 
 const TEXT = { type: 'string' };
 const NOTES = { type: 'object', properties: { note: { type: 'array', items: { type: 'object', required: ['id'], properties: { id: TEXT, text: TEXT } } } } };

@@ -1,35 +1,18 @@
 /** Histories of three users on the real server. Each has its own project; all run concurrently. */
 import fc from 'fast-check';
-import type { Store } from '../../src/api.js';
 import { decodeChange, type WireChange } from '../../src/capture/wire.js';
-import { rowDigest } from '../../src/core/digest.js';
 import { openStoreOn } from '../../src/store/open-store.js';
 import { ENGINES } from '../engines.js';
 import { contractWith, findOverwrite, createEditor, editorStep, renderRows, type ReceivedCommit, type Scenario } from '../fuzz/editors.js';
 import { FlakyNetwork } from '../fuzz/flaky-network.js';
 import { Random } from '../fuzz/random.js';
 import type { ServerProcess } from '../fuzz/server-process.js';
+import { digestOf, until } from '../helpers.js';
 
 export const STEPS = 160;
 const KILL_STEP = 60, RESTART_STEP = 70;
-const TIMEOUT = 60_000;
 const BEFORE = contractWith({ extra: { type: 'integer' } });
 const AFTER = contractWith({ other: { type: 'integer' } });
-
-/** Resolves when the store's status matches. */
-export function until(store: Store, holds: () => boolean): Promise<void> {
-  return new Promise((resolve, reject) => {
-    const patience = setTimeout(() => reject(new Error(`nothing moves any more: ${JSON.stringify(store.status)}`)), TIMEOUT);
-    const look = (): void => {
-      if (!holds()) return;
-      clearTimeout(patience);
-      off();
-      resolve();
-    };
-    const off = store.on('status', look);
-    queueMicrotask(look);
-  });
-}
 
 /** A project and its users. The seed chooses the step of the contract upgrade, which may coincide with a crash. */
 export class LiveScenario implements Scenario {
@@ -157,10 +140,3 @@ export async function play(server: ServerProcess, seeds: readonly number[]): Pro
 }
 
 const contractName = (seed: number): string => `editors-${seed}`;
-
-function digestOf(file: Uint8Array): string {
-  const db = ENGINES[0]!.open(file);
-  const digest = rowDigest(db);
-  db.close();
-  return digest;
-}

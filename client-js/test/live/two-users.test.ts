@@ -2,12 +2,13 @@
 import { readFileSync } from 'node:fs';
 import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
 import WebSocket from 'ws';
-import type { OpenOptions, Outcome, Status, Store, Tree } from '../../src/api.js';
+import type { OpenOptions, Outcome, Store, Tree } from '../../src/api.js';
 import { openStoreOn } from '../../src/store/open-store.js';
 import { timers, type Platform, type Socket } from '../../src/sync/platform.js';
 import { SCENE } from '../fake/contract.js';
 import { FakeDevice } from '../fake/device.js';
 import { ServerProcess } from '../fuzz/server-process.js';
+import { until } from '../helpers.js';
 
 const contract = (name: string): Record<string, unknown> =>
   JSON.parse(readFileSync(new URL(`../../../contracts/${name}.schema.json`, import.meta.url), 'utf8')) as Record<string, unknown>;
@@ -26,17 +27,6 @@ async function connect(options: Partial<OpenOptions> & Pick<OpenOptions, 'projec
   stores.push(store);
   await until(store, ({ connection }) => connection === 'online');
   return store;
-}
-
-function until(store: Store, holds: (status: Status) => boolean): Promise<void> {
-  return new Promise((resolve) => {
-    if (holds(store.status)) return resolve();
-    const unsubscribe = store.on('status', (status) => {
-      if (!holds(status)) return;
-      unsubscribe();
-      resolve();
-    });
-  });
 }
 
 /** The next value that a subscriber of the path receives. */

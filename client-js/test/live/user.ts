@@ -4,7 +4,7 @@ import type { Store } from '../../src/api.js';
 import { openStoreOn } from '../../src/store/open-store.js';
 import type { Socket } from '../../src/sync/platform.js';
 import type { FakeDevice } from '../fake/device.js';
-import { until } from './scenario.js';
+import { until } from '../helpers.js';
 
 export class User {
   private connected = true;
