@@ -35,11 +35,11 @@ LIMITS = (
     ("levels of nested objects and arrays in a contract", f"{contract_document.MAX_DEPTH}"),
     ("properties of all tables, with references expanded", f"{table_layout.MAX_PROPERTIES:,}"),
     ("columns of a table", f"{table_options.MAX_COLUMNS:,}"),
-    ("name of a table or property", f"{table_layout.LONGEST_NAME} bytes"),
+    ("name of a table or property", f"{table_layout.MAX_NAME_BYTES} bytes"),
     ("`pattern`", f"{patterns.MAX_LENGTH:,} characters"),
-    ("count in a `pattern`, as in `{2,9}`", f"{patterns.MAX_TIMES:,}"),
-    ("smallest `multipleOf`", f"{keywords.SMALLEST_STEP:f}"),
-    ("SQL trigger", f"{stored_triggers.LONGEST:,} characters"),
+    ("count in a `pattern`, as in `{2,9}`", f"{patterns.MAX_REPEAT:,}"),
+    ("smallest `multipleOf`", f"{keywords.MIN_MULTIPLE_OF:f}"),
+    ("SQL trigger", f"{stored_triggers.MAX_TRIGGER_LENGTH:,} characters"),
 )
 
 

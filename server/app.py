@@ -288,7 +288,7 @@ class Sharelite(Starlette):
             filtered_copies,
             backup,
         )
-        catalog.on_stop.append(backend.stopped)
+        catalog.on_stop.append(backend.on_project_stopped)
         if node is not None:
             node.replicated_catalog.on_project_change.append(sockets.update_rights)
             node.divergence.on_quarantine.append(backend.disconnect)

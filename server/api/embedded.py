@@ -35,7 +35,7 @@ async def follow(backend: Backend, project: str, after: int | None) -> AsyncGene
     """
     record, cursor, epoch = find_project(backend.catalog, project), after, None
     while True:
-        async with backend.catalog.hold(record.id) as opened, backend.listening(opened) as event:
+        async with backend.catalog.hold(record.id) as opened, backend.watch(opened) as event:
             if epoch not in (None, opened.epoch):
                 raise CursorGone("the project was restored")
             epoch = opened.epoch

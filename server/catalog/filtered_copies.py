@@ -15,7 +15,7 @@ import apsw
 from ..errors import ShareliteError
 from ..project.filtered_copy_update import CannotFollowOrigin, change, check, copied_version, follow
 from ..schema.contract import Contract
-from ..schema.contract_filter import Only, filtered_contract, present_filters
+from ..schema.contract_filter import TableFilters, current_filters, filtered_contract
 from .catalog import Catalog
 from .catalog_records import FilteredCopy, ProjectRecord
 
@@ -59,7 +59,7 @@ class FilteredCopies:
         await asyncio.gather(*tasks, return_exceptions=True)
 
     async def make(
-        self, origin: str, only: Only, name: str, by: str, public: bool, request: str | None = None
+        self, origin: str, only: TableFilters, name: str, by: str, public: bool, request: str | None = None
     ) -> ProjectRecord:
         """Create a filtered copy and fill it. Raises NotFound, ContractInvalid, Rejected, AlreadyExists,
         CannotFollowOrigin, NotProcessed."""
@@ -129,7 +129,7 @@ class FilteredCopies:
         async with self._catalog.hold(part.of) as origin, self._catalog.hold(record.id) as mine:
             self._replaced.discard(record.id)
             known, contract = self._reached.pop(record.id, None), origin.contract
-            only = present_filters(contract, part.only)
+            only = current_filters(contract, part.only)
             since = (
                 known.version
                 if known is not None and known.epoch == origin.epoch
@@ -144,7 +144,7 @@ class FilteredCopies:
             self._reached[record.id] = CopiedVersion(version, origin.epoch, contract.hash)
 
 
-def _contract(origin: Contract, only: Only) -> Contract:
+def _contract(origin: Contract, only: TableFilters) -> Contract:
     """The contract of a filtered copy. Raises ContractInvalid, Rejected."""
     contract = filtered_contract(origin, only)
     check(origin, only)

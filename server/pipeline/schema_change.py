@@ -103,7 +103,7 @@ def _invalid_rows(connection: apsw.Connection, change: SchemaChange) -> list[Val
     errors: list[ValidationError] = []
     for name, changed in change.to_check.items():
         table = change.contract.tables[name]
-        needed = None if changed is None else table.rules.needs(changed)
+        needed = None if changed is None else table.rules.columns_needed(changed)
         columns = tuple(table.types if needed is None else dict.fromkeys([*table.key, *needed]))
         for row in connection.execute(f"SELECT {row_sql.listed(columns)} FROM main.{quoted(name)}"):
             values = dict(zip(columns, row, strict=True))

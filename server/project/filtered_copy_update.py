@@ -14,7 +14,7 @@ import apsw
 from ..errors import Rejected, ShareliteError
 from ..model import Edit, Key, Mutation, Operation, Sql, Statement, Value
 from ..schema.contract import Contract
-from ..schema.contract_filter import FilteredTable, Only, sources
+from ..schema.contract_filter import FilteredTable, TableFilters, source_queries
 from ..schema.contract_table import Table
 from ..schema.table_ddl import create_table
 from ..sql.reads import consistent_read
@@ -49,7 +49,7 @@ class MissingChanges(NamedTuple):
     more: bool
 
 
-def check(origin: Contract, only: Only) -> None:
+def check(origin: Contract, only: TableFilters) -> None:
     """Check that each filter condition depends on its row alone. SQLite decides: an index must accept the condition.
     Raises Rejected."""
     for name, part in only.items():
@@ -89,10 +89,10 @@ def version_of(tag: str | None, epoch: str) -> int | None:
     return int(version) if named == epoch and version.isdecimal() else None
 
 
-async def follow(origin: Project, copy: Project, only: Only, by: str, since: int | None) -> int:
+async def follow(origin: Project, copy: Project, only: TableFilters, by: str, since: int | None) -> int:
     """Update a filtered copy, whose contract must be current, and return the version of the origin that it now matches.
     `since`: the version that it matches now, if known. Raises CannotFollowOrigin, NotProcessed, and read errors."""
-    found = sources(copy.contract, only)
+    found = source_queries(copy.contract, only)
     while True:
         try:
             missing = await origin.readers.with_attached(

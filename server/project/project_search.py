@@ -10,7 +10,7 @@ from urllib.parse import quote
 from ..errors import BadRequest
 from ..model import Key, Statement
 from ..schema.contract_table import Table
-from ..schema.search_indexes import EDGE, SearchIndex, search_indexes
+from ..schema.search_indexes import MAX_COORDINATE, SearchIndex, search_indexes
 from ..sql import reads
 from ..sql_syntax import quoted
 from .project import Project
@@ -34,7 +34,7 @@ def row_path(tables: Mapping[str, Table], name: str, key: Key) -> str:
     table = tables[name]
     if table.singleton:
         return name
-    outer, own = key[: -len(table.own)], key[-len(table.own) :]
+    outer, own = key[: -len(table.own_key)], key[-len(table.own_key) :]
     above = name
     if table.parent is not None:
         steps = name[len(table.parent) + 1 :].replace("%", "%25").replace("/", "%2F").split(".")
@@ -121,14 +121,16 @@ def _query(index: SearchIndex, search: SearchQuery) -> Statement:
     keys = ", ".join(f"_row.{quoted(name)}" for name in index.table.key)
     rows = f"CROSS JOIN main.{quoted(index.table.name)} AS _row ON _row._rowid_"
     if search.text is None:
-        name = quoted(str(index.table.space_index))
-        near = " AND ".join(f"_found.{bound}{COMPARISONS[bound[:3]]}max(min(?, {EDGE}), -{EDGE})" for bound in box)
+        name = quoted(str(index.table.spatial_index))
+        near = " AND ".join(
+            f"_found.{bound}{COMPARISONS[bound[:3]]}max(min(?, {MAX_COORDINATE}), -{MAX_COORDINATE})" for bound in box
+        )
         sql = (
             f"SELECT {keys} FROM search.{name} AS _found {rows}=_found.id "
             f"WHERE {near}{inside} ORDER BY _found.id LIMIT ?"
         )
         return Statement(sql, (*box.values(), *box.values(), search.limit + 1))
-    name = quoted(str(index.table.text_index))
+    name = quoted(str(index.table.fulltext_index))
     passage = f"substr(snippet(_found.{name}, -1, ?, ?, '…', {AROUND}), 1, {PASSAGE})"
     sql = (
         f"SELECT {keys}, -_found.rank, {passage} FROM search.{name} AS _found {rows}=_found.rowid "

@@ -174,7 +174,7 @@ def _update(writer: apsw.Connection, reader: apsw.Connection, index: SearchIndex
     Removes all entries before it adds any, because a rowid may have been reused. Adds them in rowid order, because FTS5
     writes a new segment whenever rowids decrease.
     """
-    removed = sorted(row for key in keys for row in writer.execute(index.take_out, key).fetchall())
+    removed = sorted(row for key in keys for row in writer.execute(index.delete_key, key).fetchall())
     for statement in index.remove:
         writer.executemany(statement, removed)
     for into, select, width in index.parts("main", index.by_key):

@@ -16,8 +16,8 @@ import apsw
 from ..errors import ContractInvalid, FileRejected, Rejected
 from ..schema.contract import Contract
 from ..schema.contract_inference import infer
-from ..schema.initial_values import initial
-from ..schema.stored_triggers import definition
+from ..schema.initial_values import initial_value
+from ..schema.stored_triggers import trigger_definition
 from ..schema.table_ddl import create_steps, create_table
 from ..sql import statement_kind
 from ..sql_syntax import first_word, is_blank
@@ -190,7 +190,7 @@ class _Changed:
                 self._create_table(item)
             elif item.kind == "trigger":
                 triggers = self._new.setdefault("x-sql", {}).setdefault("triggers", {})
-                triggers[item.name] = definition(item.name, item.sql)
+                triggers[item.name] = trigger_definition(item.name, item.sql)
             elif item.kind == "index":
                 self._create_index(item)
         for name, columns in self._columns.items():
@@ -247,7 +247,7 @@ class _Changed:
             raise Rejected("invalid", f"{name!r} is not a valid column name: it must not contain a dot or begin with _")
         if always and name not in required:
             required.append(name)
-        if default is not None and (value := initial(default, column)) is not None:
+        if default is not None and (value := initial_value(default, column)) is not None:
             column["x-sql"] = {**column.get("x-sql", {}), "initial": value}
 
     def _alter(self, table: str, before: list[str], after: list[str]) -> None:
@@ -319,7 +319,7 @@ class _Changed:
                 "invalid",
                 f"{table!r} is not a valid table name: it must not contain a dot, begin with _ or end with _full",
             )
-        for left in found.left:
+        for left in found.left_out:
             if left.kind == "action" and left.name.startswith(f"{table} ("):
                 raise Rejected("invalid", f"REFERENCES of {left.name}: {left.reason}")
             if left.kind == "reference" and left.name.startswith(f"{table} ("):

@@ -14,20 +14,20 @@ import msgspec
 
 #: Maximum nesting depth of a stored value.
 MAX_DEPTH = 64
-_EXACT = 2**53
+_MAX_EXACT_INTEGER = 2**53
 
 
-class WrongValue(ValueError):
+class InvalidValue(ValueError):
     """The value cannot be stored. The message says why."""
 
 
-class NotJson(WrongValue):
+class NotJson(InvalidValue):
     """The value cannot be represented as JSON, or the text is not valid JSON."""
 
 
 def canonical(value: Any) -> str:
     """Serialise a value as RFC 8785 text. Raises NotJson."""
-    return _text(value, MAX_DEPTH)
+    return _serialize(value, MAX_DEPTH)
 
 
 def parse(text: str) -> Any:
@@ -61,8 +61,8 @@ def number(value: float) -> str:
     return f"{sign}{digits[0]}{rest}e{'+' if point > 0 else '-'}{abs(point - 1)}"
 
 
-def _text(value: Any, room: int) -> str:
-    if room < 0:
+def _serialize(value: Any, depth_left: int) -> str:
+    if depth_left < 0:
         raise NotJson(f"arrays and objects are nested deeper than {MAX_DEPTH} levels")
     if isinstance(value, str):
         return _string(value)
@@ -73,13 +73,17 @@ def _text(value: Any, room: int) -> str:
     if isinstance(value, float):
         return number(value)
     if isinstance(value, list | tuple):
-        return "[" + ",".join(_text(item, room - 1) for item in value) + "]"
+        return "[" + ",".join(_serialize(item, depth_left - 1) for item in value) + "]"
     if isinstance(value, dict):
-        return "{" + ",".join(f"{_string(name)}:{_text(value[name], room - 1)}" for name in _ordered(value)) + "}"
+        return (
+            "{"
+            + ",".join(f"{_string(name)}:{_serialize(value[name], depth_left - 1)}" for name in _sorted_names(value))
+            + "}"
+        )
     raise NotJson(f"a {type(value).__name__} cannot be in a JSON value")
 
 
-def _ordered(value: dict[Any, Any]) -> list[str]:
+def _sorted_names(value: dict[Any, Any]) -> list[str]:
     """Sort names by UTF-16 code units (RFC 8785 section 3.2.3), which differs from code point order."""
     if not all(isinstance(name, str) for name in value):
         raise NotJson("the names in an object must be strings")
@@ -89,16 +93,16 @@ def _ordered(value: dict[Any, Any]) -> list[str]:
 
 
 def _integer(value: int) -> str:
-    if -_EXACT <= value <= _EXACT:
+    if -_MAX_EXACT_INTEGER <= value <= _MAX_EXACT_INTEGER:
         return str(value)
     try:
         nearest = float(value)
     except OverflowError:
         raise NotJson("the number is too large") from None
-    shown = number(nearest)
-    if int(nearest) != value and shown != str(value):  # the digits that ECMAScript shows stand for the same double
+    text = number(nearest)
+    if int(nearest) != value and text != str(value):  # the digits that ECMAScript shows stand for the same double
         raise NotJson(f"{str(value)[:40]} would lose digits as a JSON number; store it as a string")
-    return shown
+    return text
 
 
 def _string(value: str) -> str:

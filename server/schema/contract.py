@@ -16,15 +16,15 @@ from .contract_column import Column
 from .contract_document import ANNOTATIONS, Document
 from .contract_errors import ContractErrors, Schema, join
 from .contract_table import Table
-from .keywords import check_keywords, schemas
-from .reference_graph import Graph
+from .keywords import check_keywords, walk_schemas
+from .reference_graph import ReferenceGraph
 from .renames import check_former_names
 from .row_conditions import check_conditions
 from .stored_triggers import check_definitions
 from .table_layout import TableLayout, updates_table
 from .table_options import TableBuilder
 
-_TOP = frozenset(
+_TOP_LEVEL_KEYWORDS = frozenset(
     "$schema $id $comment $defs title description type properties required additionalProperties examples".split()
 )
 
@@ -49,7 +49,7 @@ class Contract:
     @cached_property
     def searchable(self) -> frozenset[str]:
         """Names of the full-text and spatial indexes, in lower case."""
-        names = [name for table in self.tables.values() for name in (table.text_index, table.space_index)]
+        names = [name for table in self.tables.values() for name in (table.fulltext_index, table.spatial_index)]
         return frozenset(name.lower() for name in names if name is not None)
 
     @cached_property
@@ -72,42 +72,43 @@ class Contract:
     @classmethod
     def parse(cls, document: Any, name: str = "") -> Contract:
         """Parse and validate a document. Raises ContractInvalid with all errors found, each with its JSON pointer."""
-        admitted = Document.admit(document)
+        source = Document.from_value(document)
         errors = ContractErrors()
-        check_keywords(admitted, errors)
-        graph = Graph(admitted, errors)
-        errors.raise_any()
+        check_keywords(source, errors)
+        graph = ReferenceGraph(source, errors)
+        errors.raise_if_any()
         graph.check(errors)
-        errors.raise_any()
-        _check_top(admitted.value, errors)
-        layout = TableLayout(admitted, graph, errors)
-        parts = list(layout.parts())
+        errors.raise_if_any()
+        _check_top_level(source.value, errors)
+        layout = TableLayout(source, graph, errors)
+        parts = list(layout.row_layouts())
         for rows in parts:
-            check_conditions(rows.root, admitted, errors)
-        tables = TableBuilder(admitted.value, errors).read(parts) if not errors else {}
-        for schema, pointer in schemas(admitted.value, ""):
-            unread = "x-sql" in schema and join(pointer, "x-sql") not in layout.used
-            if unread and pointer and not pointer.startswith("/$defs/"):
+            check_conditions(rows.root, source, errors)
+        tables = TableBuilder(source.value, errors).read(parts) if not errors else {}
+        for schema, pointer in walk_schemas(source.value, ""):
+            is_unused = "x-sql" in schema and join(pointer, "x-sql") not in layout.used
+            if is_unused and pointer and not pointer.startswith("/$defs/"):
                 errors.add(join(pointer, "x-sql"), "x-sql has no effect here; put it on a table or on a column")
-        errors.raise_any()
+        errors.raise_if_any()
         check_former_names(tables, errors)
         for table in tables.values():
             _check_rows(table, errors)
             _check_shared_texts(table, errors)
-        errors.raise_any()
-        digest = hashlib.sha256(admitted.text.encode()).hexdigest()
-        return cls(name, admitted.value, digest, tables)
+        errors.raise_if_any()
+        digest = hashlib.sha256(source.text.encode()).hexdigest()
+        return cls(name, source.value, digest, tables)
 
 
-def _check_top(document: Schema, errors: ContractErrors) -> None:
+def _check_top_level(document: Schema, errors: ContractErrors) -> None:
     if document.get("type", "object") != "object" or not isinstance(document.get("properties"), dict):
         errors.add("", "a contract must be an object schema whose `properties` are the tables of a project")
     if document.get("additionalProperties", False) is not False:
         errors.add("/additionalProperties", "must be false: a project has only the tables that its contract defines")
-    for word in sorted(document.keys() - _TOP):
-        if not word.startswith("x-"):
+    for keyword in sorted(document.keys() - _TOP_LEVEL_KEYWORDS):
+        if not keyword.startswith("x-"):
             errors.add(
-                join("", word), f"`{word}` is not allowed at the top level, because it would apply to several tables"
+                join("", keyword),
+                f"`{keyword}` is not allowed at the top level, because it would apply to several tables",
             )
     if "x-sql" in document:
         check_definitions(document["x-sql"], document.get("properties", {}), errors)
@@ -118,7 +119,7 @@ def _check_top(document: Schema, errors: ContractErrors) -> None:
 
 def _check_shared_texts(table: Table, errors: ContractErrors) -> None:
     """Merged edits cannot be rejected, so every text must be a valid value."""
-    used = {*table.key, table.order}.union(*table.unique, *(link.columns for link in table.links))
+    used = {*table.key, table.order}.union(*table.unique, *(link.columns for link in table.foreign_keys))
     for column in table.properties:
         if column.shared_text is None:
             continue
@@ -129,10 +130,10 @@ def _check_shared_texts(table: Table, errors: ContractErrors) -> None:
             errors.add(where, "a shared text must have the type string")
         if column.name in used:
             errors.add(where, "a shared text cannot be a key, an order, a reference or unique")
-        for word in sorted(column.schema.keys() - ANNOTATIONS - {"type"}):
-            if not word.startswith("x-"):
+        for keyword in sorted(column.schema.keys() - ANNOTATIONS - {"type"}):
+            if not keyword.startswith("x-"):
                 errors.add(
-                    join(column.location, word), f"remove `{word}`: merged edits of a shared text may violate it"
+                    join(column.location, keyword), f"remove `{keyword}`: merged edits of a shared text may violate it"
                 )
 
 

@@ -10,7 +10,7 @@ from dataclasses import dataclass
 from typing import Any, Literal
 
 from ..model import Value
-from .canonical_json import WrongValue, canonical, is_well_formed, parse
+from .canonical_json import InvalidValue, canonical, is_well_formed, parse
 from .contract_errors import Schema
 
 ColumnType = Literal["TEXT", "INTEGER", "REAL", "BLOB", "ANY"]
@@ -45,12 +45,12 @@ class Column:
     default: Value = None
 
     @property
-    def needed(self) -> bool:
+    def needs_value(self) -> bool:
         """Whether the surrounding object is invalid while this column is NULL."""
         return self.required and self.default is None and not self.nullable
 
     @property
-    def origin(self) -> str:
+    def original_name(self) -> str:
         """Original column name in the imported file, or the current name."""
         return str(self.schema.get("x-sql", {}).get("name", self.name))
 
@@ -66,7 +66,7 @@ class Column:
         return self.schema.get("x-sql", {}).get("initial")
 
     @property
-    def former(self) -> tuple[str, ...]:
+    def former_names(self) -> tuple[str, ...]:
         """Former names of the property, without those of the objects around it."""
         return former_names(self.schema.get("x-sql", {}))
 
@@ -77,7 +77,7 @@ class Column:
         return kind
 
     @property
-    def is_timed(self) -> bool:
+    def has_time_default(self) -> bool:
         """Whether SQL stores the current time if an INSERT omits the column."""
         return isinstance(self.initial, dict)
 
@@ -86,10 +86,10 @@ class Column:
         """The accepted JSON types, for people."""
         return " or ".join(sorted(self.kinds)) if self.form == "plain" else self.form
 
-    def has_type_of(self, other: Column) -> bool:
+    def has_same_type(self, other: Column) -> bool:
         return (self.type, self.form) == (other.type, other.form)
 
-    def has_default_of(self, other: Column) -> bool:
+    def has_same_default(self, other: Column) -> bool:
         return (self.default, type(self.default)) == (other.default, type(other.default))
 
     @property
@@ -97,49 +97,49 @@ class Column:
         """JSON pointer of the property within its row."""
         return "".join("/" + step.replace("~", "~0").replace("/", "~1") for step in self.path or (self.name,))
 
-    def stored(self, value: Any) -> Value:
-        """Convert a value received from a client to its stored form. Raises WrongValue."""
+    def to_stored(self, value: Any) -> Value:
+        """Convert a value received from a client to its stored form. Raises InvalidValue."""
         if value is None:
             return None
         if self.form == "plain":
-            return PLAIN[self.type](value, self.kinds)
+            return CONVERTERS[self.type](value, self.kinds)
         if self.form == "boolean":
             if isinstance(value, int | float) and value in (0, 1):
                 return int(value)
-            raise WrongValue(f"must be true or false, not {describe_value(value)}")
+            raise InvalidValue(f"must be true or false, not {describe_value(value)}")
         if self.form == "json":
             parsed = json_value(value)
             return None if parsed is None else canonical(parsed)
         if isinstance(value, bytes):
             return value
         if self.form == "any":
-            return anything(value, SCALARS)
-        raise WrongValue(f"must be bytes, not {describe_value(value)}")
+            return to_scalar(value, SCALARS)
+        raise InvalidValue(f"must be bytes, not {describe_value(value)}")
 
     def from_tree(self, value: Any) -> Value:
-        """Convert a JSON property value, with base64 as text, to its stored form. Raises WrongValue."""
+        """Convert a JSON property value, with base64 as text, to its stored form. Raises InvalidValue."""
         if value is None:
             return None
         if self.form == "json":
             return canonical(value)
         if self.form == "any" and isinstance(value, dict):
             if value.keys() != {"$b"} or not isinstance(value["$b"], str):
-                raise WrongValue('must not be an object, except {"$b": "<base64>"} for bytes')
+                raise InvalidValue('must not be an object, except {"$b": "<base64>"} for bytes')
             return _from_base64(value["$b"])
         if self.form == "base64" and isinstance(value, str):
             return _from_base64(value)
-        return self.stored(value)
+        return self.to_stored(value)
 
     def to_tree(self, value: Value) -> Any:
-        """Convert a stored, non-NULL cell to a JSON property value. Raises WrongValue if SQL stored something that JSON
-        cannot represent."""
+        """Convert a stored, non-NULL cell to a JSON property value. Raises InvalidValue if SQL stored something that
+        JSON cannot represent."""
         if value in (0, 1) and (self.form == "boolean" or (self.type == "ANY" and "boolean" in self.kinds)):
             return bool(value)
         if self.form == "json":
             return json_value(value)
         if isinstance(value, bytes):
             if self.form not in ("base64", "any"):
-                raise WrongValue("this property cannot hold bytes")
+                raise InvalidValue("this property cannot hold bytes")
             text = base64.b64encode(value).decode()
             return text if self.form == "base64" else {"$b": text}
         return value
@@ -154,7 +154,7 @@ def former_names(sql: Schema) -> tuple[str, ...]:
 def column_type(kinds: frozenset[str], schema: Schema) -> tuple[ColumnType, Form]:
     """Choose the column type and form. `kinds` excludes null. table_layout.py rejects unions of booleans and
     numbers."""
-    if takes_any(schema):
+    if accepts_any(schema):
         return "ANY", "any"
     if not kinds or not kinds <= SCALARS:
         return "TEXT", "json"
@@ -168,7 +168,7 @@ def column_type(kinds: frozenset[str], schema: Schema) -> tuple[ColumnType, Form
     return _TYPES[kind], "boolean" if kind == "boolean" else "plain"
 
 
-def takes_any(schema: Schema) -> bool:
+def accepts_any(schema: Schema) -> bool:
     """Whether `x-sql.any` lets the column hold every SQLite value."""
     sql = schema.get("x-sql")
     return isinstance(sql, dict) and sql.get("any") is True
@@ -176,7 +176,7 @@ def takes_any(schema: Schema) -> bool:
 
 def json_value(value: Value) -> Any:
     if not isinstance(value, str):
-        raise WrongValue(f"must be JSON text, not {describe_value(value)}")
+        raise InvalidValue(f"must be JSON text, not {describe_value(value)}")
     return parse(value)
 
 
@@ -190,62 +190,62 @@ def describe_value(value: Any) -> str:
     return text if len(text) <= 80 else text[:77] + "..."
 
 
-def text(value: Any, kinds: frozenset[str]) -> str:
+def to_text(value: Any, kinds: frozenset[str]) -> str:
     if not isinstance(value, str):
-        raise WrongValue(f"must be a string, not {describe_value(value)}")
+        raise InvalidValue(f"must be a string, not {describe_value(value)}")
     if not value.isascii() and not is_well_formed(value):
-        raise WrongValue("the string contains half of a surrogate pair")
+        raise InvalidValue("the string contains half of a surrogate pair")
     return value
 
 
-def integer(value: Any, kinds: frozenset[str]) -> int:
+def to_integer(value: Any, kinds: frozenset[str]) -> int:
     """Accepts 3.0, which is an integer in JSON Schema."""
     if isinstance(value, float) and value.is_integer():
         value = int(value)
     if not isinstance(value, int) or isinstance(value, bool):
-        raise WrongValue(f"must be an integer, not {describe_value(value)}")
+        raise InvalidValue(f"must be an integer, not {describe_value(value)}")
     if not INT_MIN <= value <= INT_MAX:
-        raise WrongValue(f"must be an integer of at most 64 bits, not {describe_value(value)}")
+        raise InvalidValue(f"must be an integer of at most 64 bits, not {describe_value(value)}")
     return int(value)
 
 
-def real(value: Any, kinds: frozenset[str]) -> float:
+def to_real(value: Any, kinds: frozenset[str]) -> float:
     if isinstance(value, bool) or not isinstance(value, int | float):
-        raise WrongValue(f"must be a number, not {describe_value(value)}")
+        raise InvalidValue(f"must be a number, not {describe_value(value)}")
     try:
         number = float(value)
     except OverflowError:
         number = math.inf
     if not math.isfinite(number):
-        raise WrongValue("must be a finite number")
+        raise InvalidValue("must be a finite number")
     return number or 0.0  # store -0.0 as 0.0, so that equal rows have equal digests
 
 
-def anything(value: Any, kinds: frozenset[str]) -> Value:
+def to_scalar(value: Any, kinds: frozenset[str]) -> Value:
     """A value of a union of scalar types. The value determines its storage type."""
     if isinstance(value, str) and "string" in kinds:
-        return text(value, kinds)
+        return to_text(value, kinds)
     if isinstance(value, bool) and "boolean" in kinds:
         return int(value)
     if isinstance(value, int) and not isinstance(value, bool):
         if kinds & {"integer", "number"}:
-            return integer(value, kinds)
+            return to_integer(value, kinds)
         if "boolean" in kinds and value in (0, 1):
             return value
     if isinstance(value, float) and "number" in kinds:
-        return real(value, kinds)
+        return to_real(value, kinds)
     if isinstance(value, float) and "integer" in kinds:
-        return integer(value, kinds)
-    raise WrongValue(f"must be {' or '.join(sorted(kinds))}, not {describe_value(value)}")
+        return to_integer(value, kinds)
+    raise InvalidValue(f"must be {' or '.join(sorted(kinds))}, not {describe_value(value)}")
 
 
 def _from_base64(value: str) -> bytes:
     try:
         return base64.b64decode(value, validate=True)
     except (binascii.Error, ValueError):
-        raise WrongValue("the string is not base64 (RFC 4648 section 4)") from None
+        raise InvalidValue("the string is not base64 (RFC 4648 section 4)") from None
 
 
-PLAIN: dict[str, Callable[[Any, frozenset[str]], Value]] = {
-    "TEXT": text, "INTEGER": integer, "REAL": real, "ANY": anything,
+CONVERTERS: dict[str, Callable[[Any, frozenset[str]], Value]] = {
+    "TEXT": to_text, "INTEGER": to_integer, "REAL": to_real, "ANY": to_scalar,
 }  # fmt: skip

@@ -16,7 +16,7 @@ ANNOTATIONS = frozenset(
     "title description default examples deprecated readOnly writeOnly $comment format x-sql".split()
 )
 #: Keywords that determine the table layout. A conflict between a `$ref` and its target cannot be mapped to columns.
-STRUCTURE = frozenset(
+LAYOUT_KEYWORDS = frozenset(
     {"type", "properties", "additionalProperties", "patternProperties", "items", "prefixItems", "contentEncoding"}
 )
 
@@ -28,23 +28,23 @@ class Document:
         self.value, self.text = value, text
 
     @classmethod
-    def admit(cls, value: Any) -> Document:
+    def from_value(cls, value: Any) -> Document:
         """Check the limits. Raises ContractInvalid if the document is too large, too deeply nested or not a JSON
         object."""
         errors = ContractErrors()
         if not isinstance(value, dict):
             errors.add("", f"a contract must be a JSON object, not {type(value).__name__}")
-            errors.raise_any()
-        _measure(value, errors)
-        errors.raise_any()
+            errors.raise_if_any()
+        _check_limits(value, errors)
+        errors.raise_if_any()
         try:
             text = canonical(value)
         except NotJson as problem:
             errors.add("", str(problem))
-            errors.raise_any()
+            errors.raise_if_any()
         if len(text.encode()) > MAX_BYTES:
             errors.add("", f"the contract has {len(text.encode()):,} bytes, the limit is {MAX_BYTES:,}")
-            errors.raise_any()
+            errors.raise_if_any()
         return cls(value, text)
 
     def at(self, pointer: str) -> Any:
@@ -75,7 +75,7 @@ class Document:
             raise ValueError(f"{ref!r} does not name a schema")
         return pointer
 
-    def follow(self, schema: Any, pointer: str, errors: ContractErrors) -> tuple[Schema, str]:
+    def resolve(self, schema: Any, pointer: str, errors: ContractErrors) -> tuple[Schema, str]:
         """Resolve the `$ref`s of a schema and merge in the keywords beside them. Returns the schema and its pointer.
 
         The references must have been checked already for missing targets and cycles (reference_graph.py).
@@ -84,16 +84,16 @@ class Document:
         here = pointer
         while isinstance(schema, dict) and "$ref" in schema:
             own = {name: value for name, value in schema.items() if name != "$ref"}
-            siblings = _both(own, siblings, here, errors)
+            siblings = _merge_schemas(own, siblings, here, errors)
             here = self.target(schema["$ref"])
             schema = self.at(here)
         base = schema if isinstance(schema, dict) else ({} if schema else {"not": {}})
-        return _both(base, siblings, here, errors) if siblings else base, here
+        return _merge_schemas(base, siblings, here, errors) if siblings else base, here
 
 
-def _both(inner: Schema, outer: Schema, pointer: str, errors: ContractErrors) -> Schema:
+def _merge_schemas(inner: Schema, outer: Schema, pointer: str, errors: ContractErrors) -> Schema:
     """Combine two schemas into one that requires both. Annotations of the outer schema win."""
-    merged, also = dict(inner), {}
+    merged, extra = dict(inner), {}
     for name, value in outer.items():
         if name == "x-sql" and name in inner:
             merged[name] = {**inner[name], **value}
@@ -101,21 +101,21 @@ def _both(inner: Schema, outer: Schema, pointer: str, errors: ContractErrors) ->
             merged[name] = list(dict.fromkeys([*inner.get(name, []), *value]))
         elif name not in inner or name in ANNOTATIONS or name.startswith("x-") or inner[name] == value:
             merged[name] = value
-        elif name in STRUCTURE:
+        elif name in LAYOUT_KEYWORDS:
             errors.add(join(pointer, name), f"`{name}` has another value beside a $ref to this schema")
         else:
-            also[name] = value
-    if also:
-        merged["allOf"] = [*merged.get("allOf", []), also]
+            extra[name] = value
+    if extra:
+        merged["allOf"] = [*merged.get("allOf", []), extra]
     return merged
 
 
-def _measure(root: Schema, errors: ContractErrors) -> None:
+def _check_limits(root: Schema, errors: ContractErrors) -> None:
     """Check depth and approximate size iteratively, stopping at the first limit exceeded."""
     size = 0
-    waiting: list[tuple[Any, str, int]] = [(root, "", 1)]
-    while waiting:
-        value, pointer, depth = waiting.pop()
+    pending: list[tuple[Any, str, int]] = [(root, "", 1)]
+    while pending:
+        value, pointer, depth = pending.pop()
         if depth > MAX_DEPTH:
             errors.add(pointer, f"objects and arrays are nested deeper than {MAX_DEPTH} levels")
             return
@@ -125,4 +125,4 @@ def _measure(root: Schema, errors: ContractErrors) -> None:
                 errors.add("", f"the contract has more than {MAX_BYTES:,} bytes")
                 return
             if isinstance(item, dict | list):
-                waiting.append((item, join(pointer, name), depth + 1))
+                pending.append((item, join(pointer, name), depth + 1))

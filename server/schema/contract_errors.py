@@ -27,19 +27,19 @@ class ContractErrors:
     """Collects all errors, so that the author can fix them in one pass."""
 
     def __init__(self) -> None:
-        self._found: dict[tuple[str, str], ValidationError] = {}
+        self._errors: dict[tuple[str, str], ValidationError] = {}
 
     def add(self, pointer: str, message: str) -> None:
-        self._found.setdefault((pointer, message), ValidationError(message, pointer=pointer))
+        self._errors.setdefault((pointer, message), ValidationError(message, pointer=pointer))
 
     def add_unknown(self, pointer: str, word: str, known: Iterable[str], what: str) -> None:
         """Report a word that is not one of the known ones, and suggest the most similar of them."""
-        similar = get_close_matches(word, known, 1) if len(self._found) < MAX_SUGGESTIONS else []
+        similar = get_close_matches(word, known, 1) if len(self._errors) < MAX_SUGGESTIONS else []
         self.add(pointer, f"`{word}` is not {what}" + (f"; did you mean `{similar[0]}`?" if similar else ""))
 
     def __bool__(self) -> bool:
-        return bool(self._found)
+        return bool(self._errors)
 
-    def raise_any(self) -> None:
-        if self._found:
-            raise ContractInvalid(tuple(self._found.values()))
+    def raise_if_any(self) -> None:
+        if self._errors:
+            raise ContractInvalid(tuple(self._errors.values()))

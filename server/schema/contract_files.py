@@ -14,7 +14,7 @@ from .canonical_json import NotJson, parse
 from .contract import Contract
 from .contract_document import MAX_BYTES
 from .contract_errors import Schema, join
-from .keywords import schemas
+from .keywords import walk_schemas
 
 SUFFIX = ".schema.json"
 
@@ -35,37 +35,39 @@ def read(path: Path | str) -> Contract:
     try:
         return Contract.parse(document, Path(path).name.removesuffix(SUFFIX))
     except ContractInvalid as invalid:
-        raise ContractInvalid(tuple(map(bundle.located, invalid.errors)), str(path)) from None
+        raise ContractInvalid(tuple(map(bundle.locate, invalid.errors)), str(path)) from None
 
 
 class _Bundle:
     def __init__(self, path: Path) -> None:
-        self._path, self._folder = path, _real(path.parent)
+        self._path, self._folder = path, _real_path(path.parent)
         self._names: dict[Path, str] = {}
         #: The `$id` of each file read. References in the file resolve against it.
         self._bases: dict[Path, str] = {}
-        self._waiting: list[Path] = []
+        self._pending: list[Path] = []
         self._size = 0
 
     def document(self) -> Schema:
         root = self._read(self._path)
         taken = set(root.get("$defs", ())) if isinstance(root.get("$defs"), dict) else set()
-        self._names[_real(self._path)] = ""
-        self._redirect(root, self._path, taken)
+        self._names[_real_path(self._path)] = ""
+        self._rewrite_refs(root, self._path, taken)
         others: Schema = {}
-        while self._waiting:
-            path = self._waiting.pop()
+        while self._pending:
+            path = self._pending.pop()
             inner = {name: value for name, value in self._read(path).items() if name not in ("$schema", "$id")}
-            self._redirect(inner, path, taken)
+            self._rewrite_refs(inner, path, taken)
             others[self._names[path]] = inner
         return {**root, "$defs": {**root.get("$defs", {}), **others}} if others else root
 
-    def located(self, error: ValidationError) -> ValidationError:
+    def locate(self, error: ValidationError) -> ValidationError:
         """Map an error in the bundled document back to the file it came from."""
         for path, name in self._names.items():
             prefix = join("/$defs", name)
             if name and error.pointer is not None and (error.pointer + "/").startswith(prefix + "/"):
-                return ValidationError(error.message, pointer=f"{self._short(path)}#{error.pointer[len(prefix) :]}")
+                return ValidationError(
+                    error.message, pointer=f"{self._relative_name(path)}#{error.pointer[len(prefix) :]}"
+                )
         return error
 
     def _read(self, path: Path) -> Schema:
@@ -83,36 +85,36 @@ class _Bundle:
             raise self._invalid(path, "", str(problem)) from None
         if not isinstance(value, dict):
             raise self._invalid(path, "", "a schema file must contain a JSON object")
-        self._bases[path] = _id(value)
+        self._bases[path] = _schema_id(value)
         return value
 
-    def _redirect(self, document: Schema, path: Path, taken: set[str]) -> None:
+    def _rewrite_refs(self, document: Schema, path: Path, taken: set[str]) -> None:
         """Let every `$ref` of a file refer to the bundled document."""
-        for schema, pointer in schemas(document, ""):
+        for schema, pointer in walk_schemas(document, ""):
             if isinstance(schema.get("$ref"), str):
-                schema["$ref"] = self._ref(schema["$ref"], path, join(pointer, "$ref"), taken)
+                schema["$ref"] = self._bundled_ref(schema["$ref"], path, join(pointer, "$ref"), taken)
 
-    def _ref(self, ref: str, path: Path, pointer: str, taken: set[str]) -> str:
+    def _bundled_ref(self, ref: str, path: Path, pointer: str, taken: set[str]) -> str:
         location, _, inside = ref.partition("#")
-        target = self._target(ref, location, path, pointer) if location else _real(path)
+        target = self._target(ref, location, path, pointer) if location else _real_path(path)
         if target not in self._names:
             name = target.relative_to(self._folder).as_posix()
             while name in taken:
                 name += "_"
             taken.add(name)
             self._names[target] = name
-            self._waiting.append(target)
+            self._pending.append(target)
         base = quote(join("/$defs", self._names[target]), safe="/~$") if self._names[target] else ""
         return f"#{base}{inside}"
 
     def _target(self, ref: str, location: str, path: Path, pointer: str) -> Path:
         """Find the referenced file by relative path or by `$id` (JSON Schema 2020-12, section 8.2.1)."""
-        away = ":" in location or location.startswith("/")
-        target = _real(path.parent / unquote(location))
+        is_absolute = ":" in location or location.startswith("/")
+        target = _real_path(path.parent / unquote(location))
         uri = urljoin(self._bases[path], location)
-        if ":" in uri and (away or not target.is_file()) and uri in self._identified:
-            return self._identified[uri]
-        if away:
+        if ":" in uri and (is_absolute or not target.is_file()) and uri in self._files_by_id:
+            return self._files_by_id[uri]
+        if is_absolute:
             message = f"{ref!r} is neither a file at or below this folder nor the `$id` of one; nothing is fetched"
             raise self._invalid(path, pointer, message)
         if not target.is_relative_to(self._folder):
@@ -122,31 +124,31 @@ class _Bundle:
         return target
 
     @cached_property
-    def _identified(self) -> dict[str, Path]:
+    def _files_by_id(self) -> dict[str, Path]:
         """Schema files in or below the folder, by `$id`. Other files and invalid JSON are ignored."""
         found: dict[str, Path] = {}
-        for path in sorted(map(_real, self._folder.rglob("*.json"))):
+        for path in sorted(map(_real_path, self._folder.rglob("*.json"))):
             if path.is_relative_to(self._folder) and path.is_file() and path.stat().st_size <= MAX_BYTES * 4:
                 try:
-                    found.setdefault(_id(parse(path.read_bytes().decode())), path)
+                    found.setdefault(_schema_id(parse(path.read_bytes().decode())), path)
                 except (OSError, NotJson, UnicodeDecodeError):
                     continue
         return found
 
-    def _short(self, path: Path) -> str:
-        return _real(path).relative_to(self._folder).as_posix()
+    def _relative_name(self, path: Path) -> str:
+        return _real_path(path).relative_to(self._folder).as_posix()
 
     def _invalid(self, path: Path, pointer: str, message: str) -> ContractInvalid:
         return ContractInvalid((ValidationError(message, pointer=pointer),), str(path))
 
 
-def _real(path: Path) -> Path:
+def _real_path(path: Path) -> Path:
     """Resolve symbolic links. Unlike `Path.resolve`, this does not fail on a symlink loop; the result is then not a
     file."""
     return Path(os.path.realpath(path))
 
 
-def _id(schema: Any) -> str:
+def _schema_id(schema: Any) -> str:
     """Return the `$id` as written: URIs are compared as text, without normalisation."""
     id = schema.get("$id") if isinstance(schema, dict) else None
     return id.removesuffix("#") if isinstance(id, str) else ""

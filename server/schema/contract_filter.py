@@ -16,15 +16,15 @@ from .contract import Contract
 from .contract_column import Column
 from .contract_errors import ContractErrors, Schema, join
 from .contract_table import Table
-from .renames import present_path
-from .table_layout import Group, Nested
+from .renames import current_path
+from .table_layout import NestedList, ObjectLayout
 
 #: Keywords about a single value, which stay valid when neighbouring properties are removed.
-KEPT = frozenset(
+SINGLE_VALUE_KEYWORDS = frozenset(
     "title description default examples deprecated readOnly type enum const format contentEncoding contentMediaType "
     "multipleOf minimum exclusiveMinimum maximum exclusiveMaximum".split()
 )
-COLUMN_WORDS = frozenset({"any", "name", "declared"})
+COLUMN_OPTIONS = frozenset({"any", "name", "declared"})
 
 Path = tuple[str, ...]
 
@@ -38,7 +38,7 @@ class TableFilter(Struct, frozen=True, forbid_unknown_fields=True, omit_defaults
 
 
 #: Filters by top-level table. Nested lists are included with their rows.
-Only = Mapping[str, TableFilter]
+TableFilters = Mapping[str, TableFilter]
 
 
 class FilteredTable(NamedTuple):
@@ -50,18 +50,18 @@ class FilteredTable(NamedTuple):
     root: str
 
 
-def present_filters(origin: Contract, only: Only) -> Only:
+def current_filters(origin: Contract, only: TableFilters) -> TableFilters:
     """The same filters for tables and properties that the origin has renamed since. Conditions stay as they are."""
     found = {}
     for name, part in only.items():
-        table, *_ = present_path(origin.tables, [name])
-        paths = [present_path(origin.tables, [table, *path.split(".")])[1:] for path in part.properties or ()]
+        table, *_ = current_path(origin.tables, [name])
+        paths = [current_path(origin.tables, [table, *path.split(".")])[1:] for path in part.properties or ()]
         properties = None if part.properties is None else tuple(map(".".join, paths))
         found[table] = replace(part, properties=properties)
     return found
 
 
-def filtered_contract(origin: Contract, only: Only) -> Contract:
+def filtered_contract(origin: Contract, only: TableFilters) -> Contract:
     """Build the contract of a filtered copy. Raises ContractInvalid if the filter names something that does not
     exist."""
     errors = ContractErrors()
@@ -74,15 +74,15 @@ def filtered_contract(origin: Contract, only: Only) -> Contract:
             continue
         if table.singleton and part.where is not None:
             errors.add(join("", name, "where"), "a singleton always has its row; select properties instead")
-        parts[name] = _table(origin, table, _wanted(table, part, errors))
+        parts[name] = _table_schema(origin, table, _selection(table, part, errors))
     if not only:
         errors.add("", "select at least one table")
-    errors.raise_any()
+    errors.raise_if_any()
     title = {"title": origin.document["title"]} if "title" in origin.document else {}
     return Contract.parse({**title, "type": "object", "properties": parts})
 
 
-def sources(contract: Contract, only: Only) -> list[FilteredTable]:
+def source_queries(contract: Contract, only: TableFilters) -> list[FilteredTable]:
     """Queries that fill the tables of a filtered copy, parents first. They read the source rows from schema `main`."""
     found = []
     for table in contract.tables.values():
@@ -94,97 +94,113 @@ def sources(contract: Contract, only: Only) -> list[FilteredTable]:
             pairs = zip(root.key, table.key, strict=False)
             same = " AND ".join(f"_seen.{quoted(outer)}=_row.{quoted(inner)}" for outer, inner in pairs)
             # with defaults, as readers see them
-            seen = f"SELECT 1 FROM main.{quoted(root.name + '_full')} AS _seen WHERE {same}"
-            condition = f"EXISTS({seen} AND (\n{where}\n))"
+            full_row = f"SELECT 1 FROM main.{quoted(root.name + '_full')} AS _seen WHERE {same}"
+            condition = f"EXISTS({full_row} AND (\n{where}\n))"
         columns = ", ".join(map(quoted, table.columns))
         select = f"SELECT {columns} FROM main.{quoted(table.name)} AS _row WHERE {condition}"
         found.append(FilteredTable(table, select, root.name))
     return found
 
 
-class _Wanted(NamedTuple):
+class _Selection(NamedTuple):
     """Selected paths within a row, each including everything below it. None selects all."""
 
     paths: frozenset[Path] | None
 
-    def has(self, path: Path) -> bool:
+    def includes(self, path: Path) -> bool:
         if self.paths is None:
             return True
         return any(path[: len(each)] == each or each[: len(path)] == path for each in self.paths)
 
-    def within(self, path: Path) -> _Wanted:
+    def within(self, path: Path) -> _Selection:
         """The selection for the rows of a nested list."""
         if self.paths is None or any(path[: len(each)] == each for each in self.paths):
-            return _Wanted(None)
-        return _Wanted(frozenset(each[len(path) :] for each in self.paths if each[: len(path)] == path))
+            return _Selection(None)
+        return _Selection(frozenset(each[len(path) :] for each in self.paths if each[: len(path)] == path))
 
 
-def _wanted(table: Table, part: TableFilter, errors: ContractErrors) -> _Wanted:
+def _selection(table: Table, part: TableFilter, errors: ContractErrors) -> _Selection:
     if part.properties is None:
-        return _Wanted(None)
+        return _Selection(None)
     paths = [tuple(name.split(".")) for name in part.properties]
     for number, path in enumerate(paths):
-        if not _leads(table.root, path):
+        if not _path_exists(table.root, path):
             available = ", ".join(table.root.members)
             errors.add(
                 join("", table.name, "properties", number), f"{'.'.join(path)!r} does not exist; available: {available}"
             )
-    return _Wanted(frozenset(paths))
+    return _Selection(frozenset(paths))
 
 
-def _leads(group: Group, path: Path) -> bool:
+def _path_exists(group: ObjectLayout, path: Path) -> bool:
     """Whether a path exists. Paths below a nested list are not checked."""
     member = group.members.get(path[0])
-    if isinstance(member, Group) and len(path) > 1:
-        return _leads(member, path[1:])
-    return member is not None and (len(path) == 1 or isinstance(member, Nested))
+    if isinstance(member, ObjectLayout) and len(path) > 1:
+        return _path_exists(member, path[1:])
+    return member is not None and (len(path) == 1 or isinstance(member, NestedList))
 
 
-def _table(origin: Contract, table: Table, paths: _Wanted) -> Schema:
+def _table_schema(origin: Contract, table: Table, paths: _Selection) -> Schema:
     """Build the table schema without references or unique sets. The source enforces them, and their targets may be
     missing from the copy."""
-    always = {table.columns[name].path for name in (*table.own, *([table.order] if table.order else []))}
-    row = _object(origin, table, table.root, paths, frozenset(always))
+    always = {table.columns[name].path for name in (*table.own_key, *([table.order] if table.order else []))}
+    row = _object_schema(origin, table, table.root, paths, frozenset(always))
     if table.singleton:
         return row
-    sql: Schema = {} if table.own == ("_id",) else {"key": table.own[0] if table.hidden_key else list(table.own)}
-    kept = {".".join(path) for path in _leaves(row)}
-    if table.order is not None and table.order in kept:
+    sql: Schema = (
+        {} if table.own_key == ("_id",) else {"key": table.own_key[0] if table.hidden_key else list(table.own_key)}
+    )
+    selected = {".".join(path) for path in _leaves(row)}
+    if table.order is not None and table.order in selected:
         sql["order"] = table.order
-    if words := [name for name in table.fulltext if name in kept]:
-        sql["fulltext"] = words
-    if table.spatial and kept.issuperset(table.spatial):
+    if fulltext := [name for name in table.fulltext if name in selected]:
+        sql["fulltext"] = fulltext
+    if table.spatial and selected.issuperset(table.spatial):
         sql["spatial"] = list(table.spatial)
-    if table.origin is not None:
-        sql["name"] = table.origin
+    if table.original_name is not None:
+        sql["name"] = table.original_name
     return {"type": "array", **({"x-sql": sql} if sql else {}), "items": row}
 
 
-def _object(origin: Contract, table: Table, group: Group, paths: _Wanted, always: frozenset[Path]) -> Schema:
+def _object_schema(
+    origin: Contract, table: Table, group: ObjectLayout, paths: _Selection, always: frozenset[Path]
+) -> Schema:
     properties: Schema = {}
     required: list[str] = []
     for name, member in group.members.items():
-        if not paths.has(member.path) and not any(path[: len(member.path)] == member.path for path in always if path):
+        if not paths.includes(member.path) and not any(
+            path[: len(member.path)] == member.path for path in always if path
+        ):
             continue
-        if isinstance(member, Nested):
-            properties[name] = _table(origin, origin.tables[member.table], paths.within(member.path))
+        if isinstance(member, NestedList):
+            properties[name] = _table_schema(origin, origin.tables[member.table], paths.within(member.path))
             continue
         if isinstance(member, Column):
-            properties[name] = {word: value for word, value in member.schema.items() if word in KEPT or _shown(word)}
-            sql = {word: value for word, value in member.schema.get("x-sql", {}).items() if word in COLUMN_WORDS}
+            properties[name] = {
+                keyword: value
+                for keyword, value in member.schema.items()
+                if keyword in SINGLE_VALUE_KEYWORDS or _is_display_keyword(keyword)
+            }
+            sql = {
+                keyword: value for keyword, value in member.schema.get("x-sql", {}).items() if keyword in COLUMN_OPTIONS
+            }
             if sql:
                 properties[name]["x-sql"] = sql
-        elif (inner := _object(origin, table, member, paths, always))["properties"]:
+        elif (inner := _object_schema(origin, table, member, paths, always))["properties"]:
             properties[name] = inner
         if member.required and name in properties:
             required.append(name)
-    shown = {word: value for word, value in group.schema.items() if word in ("title", "description") or _shown(word)}
-    return {**shown, "type": "object", **({"required": required} if required else {}), "properties": properties}
+    metadata = {
+        keyword: value
+        for keyword, value in group.schema.items()
+        if keyword in ("title", "description") or _is_display_keyword(keyword)
+    }
+    return {**metadata, "type": "object", **({"required": required} if required else {}), "properties": properties}
 
 
-def _shown(word: str) -> bool:
+def _is_display_keyword(keyword: str) -> bool:
     """Whether an `x-` keyword is display metadata for editors."""
-    return word.startswith("x-") and word != "x-sql"
+    return keyword.startswith("x-") and keyword != "x-sql"
 
 
 def _leaves(schema: Schema, path: Path = ()) -> list[Path]:

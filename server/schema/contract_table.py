@@ -12,13 +12,13 @@ from ..model import ColumnType, ListLimit, Reference, Value
 from .contract_column import Column
 from .contract_errors import Schema
 from .row_validation import RowRules
-from .table_layout import Group
+from .table_layout import ObjectLayout
 
 #: SQLite's built-in row key, for tables without a primary key. No property can have this name: none starts with `_`.
 ROWID = "_rowid_"
 
 
-class Link(NamedTuple):
+class ForeignKey(NamedTuple):
     """A foreign key with its ON DELETE and ON UPDATE actions."""
 
     columns: tuple[str, ...]
@@ -38,7 +38,7 @@ class Index(NamedTuple):
 class Table:
     """A table.
 
-    `key` and `columns` are in table order. `own` is the part of the key that does not come from the parent table.
+    `key` and `columns` are in table order. `own_key` is the part of the key that does not come from the parent table.
     `order` is the column with the fractional index. `tree` is a column that refers to a parent row in the same table.
     `list_path` is the location of a nested list in its parent row. `length` limits the number of rows.
     """
@@ -48,19 +48,19 @@ class Table:
     parent: str | None
     list_path: tuple[str, ...]
     key: tuple[str, ...]
-    own: tuple[str, ...]
+    own_key: tuple[str, ...]
     columns: Mapping[str, Column]
-    root: Group
+    root: ObjectLayout
     order: str | None
     tree: str | None
-    links: tuple[Link, ...]
+    foreign_keys: tuple[ForeignKey, ...]
     indexes: tuple[Index, ...]
     length: tuple[int, int | None]
     lists: tuple[ListLimit, ...]
     document: Schema
     location: str
     #: Original table name in the imported file.
-    origin: str | None = None
+    original_name: str | None = None
     #: Integer keys are never reused.
     autoincrement: bool = False
     #: For exports: the PRIMARY KEY of the imported table if it cannot be the key here, and the table options.
@@ -71,7 +71,7 @@ class Table:
     fulltext: tuple[str, ...] = ()
     spatial: tuple[str, ...] = ()
     #: Former names of the table, or of the nested list in its object.
-    former: tuple[str, ...] = ()
+    former_names: tuple[str, ...] = ()
 
     @cached_property
     def types(self) -> Mapping[str, ColumnType]:
@@ -83,15 +83,15 @@ class Table:
 
     @cached_property
     def references(self) -> tuple[Reference, ...]:
-        return tuple(Reference(link.columns, link.table, link.target) for link in self.links)
+        return tuple(Reference(link.columns, link.table, link.target) for link in self.foreign_keys)
 
     @property
-    def text_index(self) -> str | None:
+    def fulltext_index(self) -> str | None:
         """Name of the full-text index, if any. The index is stored outside the project's own tables."""
         return f"{self.name}_fulltext" if self.fulltext else None
 
     @property
-    def space_index(self) -> str | None:
+    def spatial_index(self) -> str | None:
         """Name of the spatial index, if any."""
         return f"{self.name}_spatial" if self.spatial else None
 
@@ -99,14 +99,14 @@ class Table:
     def hidden_key(self) -> bool:
         """Whether the key is a text `_id` or an integer `_rowid_` that the client chooses and that is not a property of
         the row."""
-        return self.own in (("_id",), (ROWID,)) and not self.singleton
+        return self.own_key in (("_id",), (ROWID,)) and not self.singleton
 
     @property
     def key_columns(self) -> tuple[Column, ...]:
         return tuple(self.columns[name] for name in self.key)
 
     @property
-    def numeric(self) -> list[str]:
+    def numeric_columns(self) -> list[str]:
         """Columns declared as NUMERIC, DECIMAL or the like, which can hold texts too."""
         columns = [column for column in self.properties if column.type == "ANY" and column.name not in self.key]
         return [column.name for column in columns if column.declared and affinity(column.declared) == "NUMERIC"]
@@ -121,7 +121,7 @@ class Table:
         """Converts and validates the rows."""
         return RowRules(self.name, self.key, self.columns, self.root, self.document)
 
-    def reads(self, name: str, cell: Value) -> Value:
+    def read_value(self, name: str, cell: Value) -> Value:
         """Return the value that readers see for a stored cell: NULL becomes the column's default.
 
         Returns None for unknown properties and for columns that are nested or not plain text or numbers.

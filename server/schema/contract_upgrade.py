@@ -15,10 +15,10 @@ from ..sql_syntax import quoted
 from .contract import Contract
 from .contract_table import Table
 from .renames import Renames
-from .stored_triggers import changed
+from .stored_triggers import trigger_changes
 from .table_changes import altered_objects, columns_to_check
 from .table_ddl import column_text, create_index, create_table, create_view, reference_text
-from .table_rebuild import can_rebuild, rebuild, upgraded
+from .table_rebuild import can_rebuild, rebuild, upgraded_values
 from .upgrade_losses import Loss, losses, lost_updates
 
 
@@ -44,7 +44,7 @@ def plan(old: Contract, new: Contract) -> Upgrade:
     renames = Renames(old.tables, new.tables)
     earlier = renames.earlier
     plans = [
-        _TablePlan(old.tables[renames.origin(name)], earlier[name], table)
+        _TablePlan(old.tables[renames.earlier_name(name)], earlier[name], table)
         for name, table in new.tables.items()
         if name in earlier
     ]
@@ -52,10 +52,10 @@ def plan(old: Contract, new: Contract) -> Upgrade:
     added = [table for name, table in new.tables.items() if name not in earlier]
     reasons = [reason for each in plans for reason in altered_objects(each.old, each.new)]
     to_check = {each.new.name: each.to_check for each in plans if each.to_check is None or each.to_check}
-    fresh = [*added, *(each.new for each in plans if each.recreated)]
-    changes = [Change("i", table.name, (1,), {}, None) for table in fresh if table.singleton]
+    created = [*added, *(each.new for each in plans if each.recreated)]
+    changes = [Change("i", table.name, (1,), {}, None) for table in created if table.singleton]
     steps = _steps(dropped, added, plans, renames)
-    triggers, new_triggers = changed(old.triggers, new.triggers, bool(steps))
+    triggers, new_triggers = trigger_changes(old.triggers, new.triggers, bool(steps))
     steps = [*(f"DROP TRIGGER {quoted(name)}" for name in triggers), *steps, *new_triggers]
     kept = {each.stored.name: each.new for each in plans if not each.recreated}
     lost: list[Loss] = []
@@ -86,7 +86,7 @@ def summary(old: Contract, new: Contract) -> Iterator[str]:
                 continue
             if now.name != column.name:
                 yield f"rename {name}.{column.name} to {now.name}"
-            if not column.has_type_of(now):
+            if not column.has_same_type(now):
                 yield f"convert {after.name}.{now.name} from {column.type_name} to {now.type_name}"
         yield from (f"add {after.name}.{each.name}" for each in after.properties if each.name not in names.values())
     kept = {*renames.tables.values(), *new.shared_texts}
@@ -110,7 +110,9 @@ def earlier_tables(old: Contract, new: Contract) -> dict[str, EarlierTable | Non
         stored, table = old.tables[before], new.tables[name]
         names = {after: one for one, after in renames.columns[before].items()}
         is_same = renames.earlier[name].key == table.key and stored.singleton == table.singleton
-        values = {column: value for column, value in upgraded(stored, table, names).items() if column not in table.key}
+        values = {
+            column: value for column, value in upgraded_values(stored, table, names).items() if column not in table.key
+        }
         found[name] = EarlierTable(before, stored.key, values) if is_same else None
     return found
 
@@ -125,31 +127,33 @@ class _TablePlan:
         self.added = [column for name, column in new.columns.items() if name not in old.columns]
         self.removed = [name for name in old.columns if name not in new.columns]
         # SQLite can add a reference of a single new column without rebuilding the table.
-        self._new_links = [link for link in new.links if len(link.columns) == 1 and link.columns[0] not in old.columns]
+        self._new_foreign_keys = [
+            link for link in new.foreign_keys if len(link.columns) == 1 and link.columns[0] not in old.columns
+        ]
         self.rebuilt = not self.recreated and self._must_rebuild()
         kept_indexes = [] if self.recreated or self.rebuilt else old.indexes
         self.dropped_indexes = [index for index in kept_indexes if index not in new.indexes]
         self.created_indexes = [index for index in new.indexes if index not in kept_indexes]
         self.to_check = () if self.recreated else columns_to_check(old, new)
         shape = self.recreated or self.rebuilt or bool(self.added or self.removed)
-        self.viewed = shape or create_view(stored) != create_view(new)
+        self.recreates_view = shape or create_view(stored) != create_view(new)
 
     def _must_rebuild(self) -> bool:
         old, new = self.old, self.new
-        kept = [link for link in new.links if link not in self._new_links]
-        removed = set(old.links) - set(kept)
-        bound = {name for link in old.links for name in link.columns} | set(old.key)
+        kept = [link for link in new.foreign_keys if link not in self._new_foreign_keys]
+        removed = set(old.foreign_keys) - set(kept)
+        constrained = {name for link in old.foreign_keys for name in link.columns} | set(old.key)
         same = [(column, new.columns[name]) for name, column in old.columns.items() if name in new.columns]
         altered = [column.name for _, column in same] + [column.name for column in self.added]
         return bool(
             altered != list(new.columns)  # ADD COLUMN appends at the end
             or (old.key, old.autoincrement) != (new.key, new.autoincrement)
-            or any(not (one.has_type_of(other) and one.has_default_of(other)) for one, other in same)
+            or any(not (one.has_same_type(other) and one.has_same_default(other)) for one, other in same)
             or any(repr(one.initial) != repr(other.initial) for one, other in same)
-            or any(column.is_timed for column in self.added)
+            or any(column.has_time_default for column in self.added)
             or removed
-            or set(kept) - set(old.links)
-            or bound & set(self.removed)
+            or set(kept) - set(old.foreign_keys)
+            or constrained & set(self.removed)
         )
 
     def alter(self) -> list[str]:
@@ -159,7 +163,7 @@ class _TablePlan:
             return [f"DROP TABLE {name}", create_table(self.new)]
         if self.rebuilt:
             return rebuild(self.old, self.new)
-        links = {link.columns[0]: link for link in self._new_links}
+        links = {link.columns[0]: link for link in self._new_foreign_keys}
         steps = [f"ALTER TABLE {name} DROP COLUMN {quoted(column)}" for column in self.removed]
         for column in self.added:
             refers = reference_text(links[column.name]) if column.name in links else ""
@@ -170,16 +174,19 @@ class _TablePlan:
 def _steps(dropped: list[Table], added: list[Table], plans: list[_TablePlan], renames: Renames) -> list[str]:
     """Drop before creating, so that names can be reused. Views are dropped first and created last. A table is dropped
     before the tables it refers to."""
-    changed = [each for each in plans if each.viewed]
+    trigger_changes = [each for each in plans if each.recreates_view]
     indexes = [(table, index) for table in added for index in table.indexes]
     indexes += [(each.new, index) for each in plans for index in each.created_indexes]
     return [
-        *(f"DROP VIEW {quoted(table.name + '_full')}" for table in [*dropped, *(each.stored for each in changed)]),
+        *(
+            f"DROP VIEW {quoted(table.name + '_full')}"
+            for table in [*dropped, *(each.stored for each in trigger_changes)]
+        ),
         *(f"DROP INDEX {quoted(index.name)}" for each in plans for index in each.dropped_indexes),
         *(f"DROP TABLE {quoted(table.name)}" for table in reversed(dropped)),
         *renames.steps(),
         *(create_table(table) for table in added),
         *(step for each in plans for step in each.alter()),
         *(create_index(table, index) for table, index in indexes),
-        *(create_view(table) for table in [*added, *(each.new for each in changed)]),
+        *(create_view(table) for table in [*added, *(each.new for each in trigger_changes)]),
     ]

@@ -16,12 +16,12 @@ from msgspec.structs import replace
 
 from ..errors import MAX_ERRORS, Rejected
 from ..model import Edit, Expectation, Operation, ValidationError
-from .canonical_json import WrongValue
+from .canonical_json import InvalidValue
 from .contract import Contract
 from .contract_column import Column, describe_value
 from .contract_table import Table
 from .renames import Renames
-from .table_rebuild import converted
+from .table_rebuild import conversion_sql
 
 Values = Mapping[str, Any]
 
@@ -36,7 +36,7 @@ class Translation:
     def __init__(self, old: Contract, new: Contract) -> None:
         self._old, self._new = old, new
         self._renames = Renames(old.tables, new.tables)
-        self._table = cache(self._compared)
+        self._table = cache(self._compare_table)
 
     def __call__(self, edit: Edit) -> Edit:
         errors: list[ValidationError] = []
@@ -66,10 +66,10 @@ class Translation:
             elif table.error is not None:
                 errors.append(table.error)
             else:
-                cells = {name: value for name, value in expectation.cells.items() if name not in table.gone}
+                cells = {name: value for name, value in expectation.cells.items() if name not in table.dropped}
                 yield replace(expectation, table=table.name, cells=table.values(expectation, cells, errors))
 
-    def _compared(self, name: str) -> TableChanges | None:
+    def _compare_table(self, name: str) -> TableChanges | None:
         """Compare a table. Returns None if it has not changed or if the earlier contract does not have it either."""
         if name not in self._old.tables:
             return None
@@ -77,7 +77,7 @@ class Translation:
         names = self._renames.columns.get(name, {})
         table = TableChanges(self._renames.earlier[now], self._new.tables.get(now), names)
         is_same = now == name and all(before == after for before, after in names.items())
-        return None if is_same and not (table.error or table.gone or table.retyped or table.defaults) else table
+        return None if is_same and not (table.error or table.dropped or table.retyped or table.defaults) else table
 
 
 class TableChanges:
@@ -89,7 +89,7 @@ class TableChanges:
     def __init__(self, old: Table, new: Table | None, names: Mapping[str, str]) -> None:
         self.new, self.name, self._names = new, old.name, names
         self.error: ValidationError | None = None
-        self.gone: dict[str, Column] = {}
+        self.dropped: dict[str, Column] = {}
         self.retyped: dict[str, tuple[Column, Column]] = {}
         self.defaults: dict[str, Column] = {}
         self._sparse = [frozenset(leaf.name for leaf in group.leaves) for group in old.root.groups if group.sparse]
@@ -100,44 +100,46 @@ class TableChanges:
         else:
             for name, column in old.columns.items():
                 if name not in new.columns:
-                    self.gone[name] = column
+                    self.dropped[name] = column
                     continue
-                if not column.has_type_of(new.columns[name]):
+                if not column.has_same_type(new.columns[name]):
                     self.retyped[name] = column, new.columns[name]
-                if not column.has_default_of(new.columns[name]):
+                if not column.has_same_default(new.columns[name]):
                     self.defaults[name] = column
 
-    def values(self, of: Operation | Expectation, stated: Values, errors: list[ValidationError]) -> Values:
+    def values(self, source: Operation | Expectation, specified: Values, errors: list[ValidationError]) -> Values:
         """Translate the values of an operation or expectation."""
-        stated = {self._names.get(name, name): value for name, value in stated.items()}
-        values = dict(stated)
-        is_new = isinstance(of, Operation) and of.op == "i"  # an insert uses the default for every omitted column
-        for name in self.defaults if is_new else self.defaults.keys() & stated.keys():
+        specified = {self._names.get(name, name): value for name, value in specified.items()}
+        values = dict(specified)
+        is_new = (
+            isinstance(source, Operation) and source.op == "i"
+        )  # an insert uses the default for every omitted column
+        for name in self.defaults if is_new else self.defaults.keys() & specified.keys():
             # NULL does not stand for the default inside an optional object whose columns are all NULL.
             around = [leaves for leaves in self._sparse if name in leaves]
-            present = all(any(stated.get(leaf) is not None for leaf in leaves) for leaves in around)
+            present = all(any(specified.get(leaf) is not None for leaf in leaves) for leaves in around)
             if values.get(name) is None and present:
                 values[name] = self.defaults[name].default
-        for name in self.gone.keys() & stated.keys():
+        for name in self.dropped.keys() & specified.keys():
             if values.pop(name) is not None:
-                errors.append(self._error(of, self.gone[name], f"{self.name} no longer has the property {name}"))
+                errors.append(self._error(source, self.dropped[name], f"{self.name} no longer has the property {name}"))
         for name in self.retyped.keys() & values.keys():
             old, new = self.retyped[name]
             value, values[name] = values[name], _converted(values[name], old, new)
             if value is not None and values[name] is None:
                 changed = f"{name} of {self.name} has changed from {old.type_name} to {new.type_name}"
-                errors.append(self._error(of, old, f"{changed}, which cannot hold {describe_value(value)}"))
+                errors.append(self._error(source, old, f"{changed}, which cannot hold {describe_value(value)}"))
         return values
 
-    def _error(self, of: Operation | Expectation, column: Column, message: str) -> ValidationError:
-        return ValidationError(message, self.name, list(of.key), column.pointer)
+    def _error(self, source: Operation | Expectation, column: Column, message: str) -> ValidationError:
+        return ValidationError(message, self.name, list(source.key), column.pointer)
 
 
 def _converted(value: Any, old: Column, new: Column) -> Any:
     """Convert a value like an upgrade converts rows. Returns None if it does not fit."""
     try:
-        stored = old.stored(value)
-    except WrongValue:
+        stored = old.to_stored(value)
+    except InvalidValue:
         return None
     with closing(apsw.Connection(":memory:")) as connection:
-        return connection.execute(f"SELECT {converted('?1', old, new)}", (stored,)).fetchall()[0][0]
+        return connection.execute(f"SELECT {conversion_sql('?1', old, new)}", (stored,)).fetchall()[0][0]

@@ -13,7 +13,7 @@ from .contract_errors import Schema
 
 NUMBER = re.compile(r"[+-]?\d+(\.\d*)?([eE][+-]?\d+)?|[+-]?\.\d+([eE][+-]?\d+)?")
 #: Numbers that SQLite and Python format identically.
-ALIKE = re.compile(r"-?\d+|-?\d{1,7}\.\d{1,7}")
+SAME_FORMAT = re.compile(r"-?\d+|-?\d{1,7}\.\d{1,7}")
 HEX = re.compile(r"([+-]?)(0[xX][0-9a-fA-F]{1,16})")
 TEXT = re.compile(r"""'((?:[^']|'')*)'|"((?:[^"]|"")*)"|([^\W\d]\w*)""")
 NOW = {
@@ -22,15 +22,15 @@ NOW = {
 }  # fmt: skip
 
 
-def initial(default: str, column: Schema) -> Any:
+def initial_value(default: str, column: Schema) -> Any:
     """Convert a DEFAULT expression; None for NULL. Raises Rejected if a contract cannot express it."""
     value = _parse(default, column)
     try:
-        again = parse(canonical(value))
-        canonical(again)
+        reparsed = parse(canonical(value))
+        canonical(reparsed)
     except NotJson as problem:
         raise Rejected("invalid", f"DEFAULT {default[:80]}: cannot be expressed in a contract: {problem}") from None
-    if isinstance(again, int) and not INT_MIN <= again <= INT_MAX and column.get("type") != "number":
+    if isinstance(reparsed, int) and not INT_MIN <= reparsed <= INT_MAX and column.get("type") != "number":
         raise Rejected("invalid", f"DEFAULT {default[:80]}: the integer has more than 64 bits")
     return value
 
@@ -44,14 +44,14 @@ def _parse(default: str, column: Schema) -> Any:
     if (now := "".join(text.upper().split())) in NOW:
         return {"now": NOW[now]}
     if text.upper() in ("TRUE", "FALSE"):
-        return _fitting(int(text.upper() == "TRUE"), column)
+        return _apply_affinity(int(text.upper() == "TRUE"), column)
     if name := TEXT.fullmatch(text):  # SQLite treats a bare or quoted name as text
         single, double, bare = name.groups()
-        return _fitting(bare or (single or "").replace("''", "'") or (double or "").replace('""', '"'), column)
+        return _apply_affinity(bare or (single or "").replace("''", "'") or (double or "").replace('""', '"'), column)
     if NUMBER.fullmatch(text):
-        return _fitting(_number(text), column)
+        return _apply_affinity(_number(text), column)
     if (number := HEX.fullmatch(text)) and (value := int(number[2], 16)) <= INT_MAX:
-        return _fitting(-value if number[1] == "-" else value, column)
+        return _apply_affinity(-value if number[1] == "-" else value, column)
     raise Rejected(
         "invalid", f"DEFAULT {default}: use a literal value, CURRENT_DATE, CURRENT_TIME or CURRENT_TIMESTAMP"
     )
@@ -65,7 +65,7 @@ def _number(text: str) -> int | float:
     return int(text) if INT_MIN <= int(text) <= INT_MAX else number
 
 
-def _fitting(value: Any, column: Schema) -> Any:
+def _apply_affinity(value: Any, column: Schema) -> Any:
     """Convert a literal as the column's type affinity would: `DEFAULT '10'` on an INTEGER column is a number."""
     declared, kind = column.get("x-sql", {}).get("declared", ""), column.get("type")
     numeric = bool(declared) and affinity(declared) == "NUMERIC"
@@ -75,5 +75,5 @@ def _fitting(value: Any, column: Schema) -> Any:
         return int(value)
     if isinstance(value, int | float) and kind == "string" and "contentEncoding" not in column:
         printed = str(value + 0)  # + 0 turns -0.0 into 0.0
-        return printed if ALIKE.fullmatch(printed) else value
+        return printed if SAME_FORMAT.fullmatch(printed) else value
     return value

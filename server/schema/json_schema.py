@@ -10,12 +10,12 @@ import jsonschema_rs
 
 from ..model import ValidationError
 from .contract_errors import Schema, join
-from .keywords import MANY, NAMED, ONE
+from .keywords import SCHEMA_KEYWORDS, SCHEMA_LIST_KEYWORDS, SCHEMA_MAP_KEYWORDS
 from .patterns import engine_pattern
 
 _URN = "urn:contract"
 MAX_ERRORS = 20
-LONGEST = 300
+MAX_MESSAGE_LENGTH = 300
 
 
 class SchemaValidator:
@@ -23,10 +23,14 @@ class SchemaValidator:
 
     def __init__(self, schema: Schema, document: Schema) -> None:
         self._patterns: dict[str, str] = {}
-        ready = self._ready(schema, _URN)
-        registry = jsonschema_rs.Registry([(_URN, self._ready(document, ""))]) if has_references(ready) else None
+        prepared = self._prepare(schema, _URN)
+        registry = jsonschema_rs.Registry([(_URN, self._prepare(document, ""))]) if has_references(prepared) else None
         self._validator = jsonschema_rs.Draft202012Validator(
-            ready, registry=registry, offline=True, validate_formats=False, pattern_options=jsonschema_rs.RegexOptions()
+            prepared,
+            registry=registry,
+            offline=True,
+            validate_formats=False,
+            pattern_options=jsonschema_rs.RegexOptions(),
         )
         self.is_valid = self._validator.is_valid
 
@@ -41,9 +45,13 @@ class SchemaValidator:
     def _message(self, error: jsonschema_rs.ValidationError) -> str:
         if isinstance(error.kind, jsonschema_rs.ValidationErrorKind.Pattern):
             return f"does not match the pattern {self._patterns[error.kind.pattern]}"
-        return error.message if len(error.message) <= LONGEST else error.message[: LONGEST - 3] + "..."
+        return (
+            error.message
+            if len(error.message) <= MAX_MESSAGE_LENGTH
+            else error.message[: MAX_MESSAGE_LENGTH - 3] + "..."
+        )
 
-    def _ready(self, schema: Any, base: str) -> Any:
+    def _prepare(self, schema: Any, base: str) -> Any:
         """Copy a schema for jsonschema-rs: absolute references, translated patterns, no `x-` keywords."""
         if not isinstance(schema, dict):
             return schema
@@ -54,13 +62,13 @@ class SchemaValidator:
             elif name == "pattern":
                 copy[name] = self._pattern(value)
             elif name == "patternProperties":
-                copy[name] = {self._pattern(pattern): self._ready(inner, base) for pattern, inner in value.items()}
-            elif name in ONE:
-                copy[name] = self._ready(value, base)
-            elif name in MANY:
-                copy[name] = [self._ready(inner, base) for inner in value]
-            elif name in NAMED:
-                copy[name] = {key: self._ready(inner, base) for key, inner in value.items()}
+                copy[name] = {self._pattern(pattern): self._prepare(inner, base) for pattern, inner in value.items()}
+            elif name in SCHEMA_KEYWORDS:
+                copy[name] = self._prepare(value, base)
+            elif name in SCHEMA_LIST_KEYWORDS:
+                copy[name] = [self._prepare(inner, base) for inner in value]
+            elif name in SCHEMA_MAP_KEYWORDS:
+                copy[name] = {key: self._prepare(inner, base) for key, inner in value.items()}
             elif name not in ("$id", "$schema") and not name.startswith("x-"):
                 copy[name] = value
         return copy

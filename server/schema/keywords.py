@@ -16,10 +16,10 @@ from .vocabulary import KEYWORDS, TOP_KEYWORDS, UNSUPPORTED_KEYWORDS
 
 DIALECT = "https://json-schema.org/draft/2020-12/schema"
 
-ONE = ("items", "additionalProperties", "propertyNames", "not", "if", "then", "else")
-MANY = ("allOf", "anyOf", "oneOf", "prefixItems")
-NAMED = ("$defs", "properties", "patternProperties", "dependentSchemas")
-SMALLEST_STEP = 1e-6
+SCHEMA_KEYWORDS = ("items", "additionalProperties", "propertyNames", "not", "if", "then", "else")
+SCHEMA_LIST_KEYWORDS = ("allOf", "anyOf", "oneOf", "prefixItems")
+SCHEMA_MAP_KEYWORDS = ("$defs", "properties", "patternProperties", "dependentSchemas")
+MIN_MULTIPLE_OF = 1e-6
 
 
 def check_keywords(document: Document, errors: ContractErrors) -> None:
@@ -27,33 +27,33 @@ def check_keywords(document: Document, errors: ContractErrors) -> None:
     dialect = document.value.get("$schema", DIALECT)
     if not isinstance(dialect, str) or dialect.rstrip("#") != DIALECT:
         errors.add("/$schema", f"must be JSON Schema 2020-12: {DIALECT}")
-    for schema, pointer in schemas(document.value, ""):
+    for schema, pointer in walk_schemas(document.value, ""):
         _check(schema, pointer, document, errors)
     # jsonschema-rs decides whether the document is valid, 50 times faster than jsonschema, because every project that
     # is opened parses its contract. jsonschema then explains the errors.
-    if not _meta().is_valid(document.value):
+    if not _meta_validator().is_valid(document.value):
         meta = jsonschema.Draft202012Validator(jsonschema.Draft202012Validator.META_SCHEMA)
         for error in meta.iter_errors(document.value):
             errors.add(join("", *error.absolute_path), error.message[:300])
 
 
-def schemas(schema: Any, pointer: str) -> Iterator[tuple[Schema, str]]:
+def walk_schemas(schema: Any, pointer: str) -> Iterator[tuple[Schema, str]]:
     """Yield each schema object at or below a location with its pointer. Skips anything that is not a schema."""
     if not isinstance(schema, dict):
         return
     yield schema, pointer
-    for child, where in children(schema, pointer):
-        yield from schemas(child, where)
+    for child, where in subschemas(schema, pointer):
+        yield from walk_schemas(child, where)
 
 
-def children(schema: Schema, pointer: str) -> Iterator[tuple[Any, str]]:
-    for name in ONE:
+def subschemas(schema: Schema, pointer: str) -> Iterator[tuple[Any, str]]:
+    for name in SCHEMA_KEYWORDS:
         if name in schema:
             yield schema[name], join(pointer, name)
-    for name in MANY:
+    for name in SCHEMA_LIST_KEYWORDS:
         if isinstance(schema.get(name), list):
             yield from ((child, join(pointer, name, number)) for number, child in enumerate(schema[name]))
-    for name in NAMED:
+    for name in SCHEMA_MAP_KEYWORDS:
         if isinstance(schema.get(name), dict):
             yield from ((child, join(pointer, name, key)) for key, child in schema[name].items())
 
@@ -81,13 +81,13 @@ def _check_value(name: str, value: Any, pointer: str, document: Document, errors
             engine_pattern(value)
         elif name == "$ref" and isinstance(value, str):
             document.target(value)
-        elif name == "multipleOf" and isinstance(value, float) and value < SMALLEST_STEP:
-            errors.add(pointer, f"`multipleOf` must be at least {SMALLEST_STEP}: finer steps do not survive rounding")
+        elif name == "multipleOf" and isinstance(value, float) and value < MIN_MULTIPLE_OF:
+            errors.add(pointer, f"`multipleOf` must be at least {MIN_MULTIPLE_OF}: finer steps do not survive rounding")
     except (PatternRejected, ValueError) as problem:
         errors.add(pointer, str(problem))
 
 
 @lru_cache(maxsize=1)
-def _meta() -> jsonschema_rs.Draft202012Validator:
+def _meta_validator() -> jsonschema_rs.Draft202012Validator:
     """`jsonschema_rs.meta` is not used, because it fetches the URL in a document's `$schema`."""
     return jsonschema_rs.Draft202012Validator({"$ref": DIALECT}, offline=True)

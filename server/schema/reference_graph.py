@@ -8,9 +8,9 @@ from typing import NamedTuple
 from .contract_document import Document
 from .contract_errors import ContractErrors, Schema, join, steps
 from .cycles import cycles
-from .keywords import children, schemas
+from .keywords import subschemas, walk_schemas
 
-_SAME_PLACE = frozenset({"allOf", "anyOf", "oneOf", "not", "if", "then", "else", "dependentSchemas"})
+_IN_PLACE_KEYWORDS = frozenset({"allOf", "anyOf", "oneOf", "not", "if", "then", "else", "dependentSchemas"})
 #: Limit on how often validation may visit one location of a value.
 MAX_VISITS = 1_000
 #: Depth to which this limit is checked: the maximum depth of a stored value.
@@ -24,12 +24,12 @@ class Edge(NamedTuple):
     down: str | None
 
 
-class Graph:
+class ReferenceGraph:
     """All schemas of a document by JSON pointer, and the edges between them."""
 
     def __init__(self, document: Document, errors: ContractErrors) -> None:
-        self._edges = {pointer: list(_edges(schema, pointer)) for schema, pointer in schemas(document.value, "")}
-        for schema, pointer in schemas(document.value, ""):
+        self._edges = {pointer: list(_edges(schema, pointer)) for schema, pointer in walk_schemas(document.value, "")}
+        for schema, pointer in walk_schemas(document.value, ""):
             if not isinstance(schema.get("$ref"), str):
                 continue
             try:
@@ -40,32 +40,32 @@ class Graph:
                 self._edges[pointer].append(Edge(target, None))
             elif not isinstance(document.at(target), bool):
                 errors.add(join(pointer, "$ref"), f"{schema['$ref']!r} does not name a schema")
-        self.recursive = frozenset(node for group in cycles(self._edges, self._all) for node in group)
+        self.recursive = frozenset(node for group in cycles(self._edges, self._targets) for node in group)
 
     def check(self, errors: ContractErrors) -> None:
         """Reject schemas that apply themselves to the same location endlessly, and schemas that are too expensive to
         validate."""
-        loops = cycles(self._edges, self._in_place)
+        loops = cycles(self._edges, self._in_place_targets)
         for group in loops:
             errors.add(min(group), "the schema refers to itself for the same value, which defines nothing")
         if not loops and any(visits > MAX_VISITS for visits in self._visits()):
             errors.add("", "validation could take too long, because references or recursive alternatives multiply")
 
-    def _all(self, node: str) -> Iterable[str]:
+    def _targets(self, node: str) -> Iterable[str]:
         return (edge.target for edge in self._edges.get(node, ()))
 
-    def _in_place(self, node: str) -> Iterable[str]:
+    def _in_place_targets(self, node: str) -> Iterable[str]:
         return (edge.target for edge in self._edges.get(node, ()) if edge.down is None)
 
     def _visits(self) -> Iterable[int]:
         """For each schema, an upper bound on visits to one location, for values of the maximum depth."""
-        order = _children_first(self._edges, self._in_place)
+        order = _children_first(self._edges, self._in_place_targets)
         below: dict[str, int] = dict.fromkeys(self._edges, 1)
         for _ in range(DEPTH):
             here: dict[str, _Visits] = {}
             for node in order:
-                here[node] = _Visits.of(self._edges[node], here, below)
-            now = {node: min(visits.most(), MAX_VISITS + 1) for node, visits in here.items()}
+                here[node] = _Visits.from_edges(self._edges[node], here, below)
+            now = {node: min(visits.maximum(), MAX_VISITS + 1) for node, visits in here.items()}
             if now == below:
                 break
             below = now
@@ -80,7 +80,7 @@ class _Visits(NamedTuple):
     any: int
 
     @classmethod
-    def of(cls, edges: list[Edge], here: dict[str, _Visits], below: dict[str, int]) -> _Visits:
+    def from_edges(cls, edges: list[Edge], here: dict[str, _Visits], below: dict[str, int]) -> _Visits:
         visits, named, anything = 1, dict[str, int](), 0
         for edge in edges:
             if edge.down is None:
@@ -94,16 +94,16 @@ class _Visits(NamedTuple):
                 named[edge.down] = named.get(edge.down, 0) + below.get(edge.target, 1)
         return cls(min(visits, MAX_VISITS + 1), named, min(anything, MAX_VISITS + 1))
 
-    def most(self) -> int:
+    def maximum(self) -> int:
         return max(self.here, max(self.named.values(), default=0) + self.any)
 
 
 def _edges(schema: Schema, pointer: str) -> Iterable[Edge]:
-    for child, where in children(schema, pointer):
+    for child, where in subschemas(schema, pointer):
         keyword = steps(where[len(pointer) :])[0]
         if keyword == "$defs" or not isinstance(child, dict):
             continue
-        if keyword in _SAME_PLACE:
+        if keyword in _IN_PLACE_KEYWORDS:
             yield Edge(where, None)
         elif keyword == "properties":
             yield Edge(where, "." + steps(where)[-1])

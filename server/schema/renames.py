@@ -9,7 +9,7 @@ from ..sql_syntax import quoted
 from .contract_column import Column
 from .contract_errors import ContractErrors, join
 from .contract_table import Table
-from .table_layout import Group, Nested, updates_table
+from .table_layout import NestedList, ObjectLayout, updates_table
 
 Tables = Mapping[str, Table]
 #: The former names of tables, or of the members of an object, by their name.
@@ -28,12 +28,12 @@ class Renames:
         self._old, self._new = old, new
         self.tables: dict[str, str] = {}
         self.columns: dict[str, dict[str, str]] = {}
-        for before, after in _pairs(_top(old), _top(new)):
+        for before, after in _pairs(_top_level_names(old), _top_level_names(new)):
             self._match(old[before], new[after])
         moved = any(one != other for names in (self.tables, *self.columns.values()) for one, other in names.items())
         self.earlier = {table.name: table for table in map(self._renamed, old.values())} if moved else old
 
-    def origin(self, table: str) -> str:
+    def earlier_name(self, table: str) -> str:
         """The earlier name of a table."""
         return next((before for before, after in self.tables.items() if after == table), table)
 
@@ -59,13 +59,15 @@ class Renames:
                 updates = self._old[updates_table(old.name, column.name)]
                 self._match(updates, self._new[updates_table(new.name, names[column.name])])
 
-    def _match_members(self, old: Group, new: Group, names: dict[str, str]) -> Iterator[tuple[Nested, Nested]]:
+    def _match_members(
+        self, old: ObjectLayout, new: ObjectLayout, names: dict[str, str]
+    ) -> Iterator[tuple[NestedList, NestedList]]:
         """Add the columns and objects of a row to `names`, and yield its nested lists."""
-        for before, after in _pairs(_members(old, self._old), _members(new, self._new)):
+        for before, after in _pairs(_member_names(old, self._old), _member_names(new, self._new)):
             match old.members[before], new.members[after]:
-                case Nested() as one, Nested() as other:
+                case NestedList() as one, NestedList() as other:
                     yield one, other
-                case Group() as one, Group() as other:
+                case ObjectLayout() as one, ObjectLayout() as other:
                     names[".".join(one.path)] = ".".join(other.path)
                     yield from self._match_members(one, other, names)
                 case Column() as one, Column() as other:
@@ -74,8 +76,8 @@ class Renames:
     def _renamed(self, table: Table) -> Table:
         names = self.columns.get(table.name, {})
 
-        def renamed(columns: tuple[str, ...], of: Mapping[str, str] = names) -> tuple[str, ...]:
-            return tuple(of.get(name, name) for name in columns)
+        def renamed(columns: tuple[str, ...], mapping: Mapping[str, str] = names) -> tuple[str, ...]:
+            return tuple(mapping.get(name, name) for name in columns)
 
         def path(old: tuple[str, ...]) -> tuple[str, ...]:
             name = ".".join(old)
@@ -84,49 +86,49 @@ class Renames:
         def column(old: Column) -> Column:
             return replace(old, name=names.get(old.name, old.name), path=path(old.path))
 
-        def group(old: Group) -> Group:
+        def group(old: ObjectLayout) -> ObjectLayout:
             members = {name: member(each) for name, each in old.members.items()}
             return replace(old, path=path(old.path), members=members)
 
-        def member(old: Column | Group | Nested) -> Column | Group | Nested:
-            return group(old) if isinstance(old, Group) else column(old) if isinstance(old, Column) else old
+        def member(old: Column | ObjectLayout | NestedList) -> Column | ObjectLayout | NestedList:
+            return group(old) if isinstance(old, ObjectLayout) else column(old) if isinstance(old, Column) else old
 
         columns = {each.name: each for each in map(column, table.columns.values())}
         return replace(
             table, name=self.tables.get(table.name, table.name), key=renamed(table.key), columns=columns,
             root=group(table.root), tree=None if table.tree is None else names.get(table.tree, table.tree),
-            links=tuple(
+            foreign_keys=tuple(
                 link._replace(
                     columns=renamed(link.columns), table=self.tables.get(link.table, link.table),
                     target=renamed(link.target, self.columns.get(link.table, {})),
                 )
-                for link in table.links
+                for link in table.foreign_keys
             ),
             indexes=tuple(index._replace(columns=renamed(index.columns)) for index in table.indexes),
             lists=tuple(limit._replace(table=self.tables.get(limit.table, limit.table)) for limit in table.lists),
         )  # fmt: skip
 
 
-def present_path(tables: Tables, path: Sequence[str]) -> list[str]:
+def current_path(tables: Tables, path: Sequence[str]) -> list[str]:
     """Replace the former names in the path of a table or property. Unknown names stay."""
     found: list[str] = []
-    names, group = _top(tables), None
+    names, group = _top_level_names(tables), None
     for step in path:
         name = next((name for name, former in names.items() if step == name or step in former), step)
         member = tables.get(name) if group is None else group.members.get(name)
-        table = tables[member.table] if isinstance(member, Nested) else member
-        group = table.root if isinstance(table, Table) else table if isinstance(table, Group) else None
-        names = {} if group is None else _members(group, tables)
+        table = tables[member.table] if isinstance(member, NestedList) else member
+        group = table.root if isinstance(table, Table) else table if isinstance(table, ObjectLayout) else None
+        names = {} if group is None else _member_names(group, tables)
         found.append(name)
     return found
 
 
 def check_former_names(tables: Tables, errors: ContractErrors) -> None:
     """Report former names that are still in use or that two neighbours claim."""
-    _check(_top(tables), "/properties", errors)
+    _check(_top_level_names(tables), "/properties", errors)
     for table in tables.values():
         for group in table.root.groups:
-            _check(_members(group, tables), join(group.location, "properties"), errors)
+            _check(_member_names(group, tables), join(group.location, "properties"), errors)
 
 
 def _check(names: FormerNames, location: str, errors: ContractErrors) -> None:
@@ -140,13 +142,13 @@ def _check(names: FormerNames, location: str, errors: ContractErrors) -> None:
                 errors.add(where, f"{claimed[each]!r} was renamed from {each!r} already")
 
 
-def _top(tables: Tables) -> FormerNames:
-    return {table.name: table.former for table in tables.values() if table.parent is None}
+def _top_level_names(tables: Tables) -> FormerNames:
+    return {table.name: table.former_names for table in tables.values() if table.parent is None}
 
 
-def _members(group: Group, tables: Tables) -> FormerNames:
+def _member_names(group: ObjectLayout, tables: Tables) -> FormerNames:
     return {
-        name: tables[member.table].former if isinstance(member, Nested) else member.former
+        name: tables[member.table].former_names if isinstance(member, NestedList) else member.former_names
         for name, member in group.members.items()
     }
 
@@ -154,11 +156,11 @@ def _members(group: Group, tables: Tables) -> FormerNames:
 def _pairs(old: FormerNames, new: FormerNames) -> Iterator[tuple[str, str]]:
     """Yield the names of what both contracts have, before and after."""
     yield from ((name, name) for name in old if name in new)
-    left = {name: former for name, former in old.items() if name not in new}
+    unmatched = {name: former for name, former in old.items() if name not in new}
     for name, former in new.items():
         if name not in old:
-            back = (each for each in left if name in left[each])
-            before = next((each for each in former if each in left), next(back, None))
+            back = (each for each in unmatched if name in unmatched[each])
+            before = next((each for each in former if each in unmatched), next(back, None))
             if before is not None:
-                del left[before]
+                del unmatched[before]
                 yield before, name

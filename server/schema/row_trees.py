@@ -7,19 +7,19 @@ from typing import TYPE_CHECKING, Any
 
 from ..errors import Rejected
 from ..model import Row, ValidationError
-from .canonical_json import WrongValue
+from .canonical_json import InvalidValue
 from .contract_column import Column
-from .table_layout import Group, Nested
+from .table_layout import NestedList, ObjectLayout
 
 if TYPE_CHECKING:
     from .contract_table import Table
 
 #: Returns the items of a nested list in order, including their own lists.
-Lists = Callable[[Nested], Sequence[Any]]
+Lists = Callable[[NestedList], Sequence[Any]]
 _DIGITS = "0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz"
 
 
-def row_to_object(group: Group, row: Row, lists: Lists | None = None) -> dict[str, Any] | None:
+def row_to_object(group: ObjectLayout, row: Row, lists: Lists | None = None) -> dict[str, Any] | None:
     """Build a JSON object with defaults filled in, or None if it is absent. Nested lists are omitted without
     `lists`."""
     if group.sparse and all(row.get(leaf.name) is None for leaf in group.leaves):
@@ -34,7 +34,7 @@ def row_to_object(group: Group, row: Row, lists: Lists | None = None) -> dict[st
                 tree[name] = member.to_tree(value)
             elif member.required and member.nullable:
                 tree[name] = None
-        elif isinstance(member, Group):
+        elif isinstance(member, ObjectLayout):
             inner = row_to_object(member, row, lists)
             if inner is not None:
                 tree[name] = inner
@@ -50,24 +50,24 @@ def nested_object(
     an `_id`."""
     table = tables[name]
 
-    def lists(found: Nested) -> Sequence[Any]:
+    def lists(found: NestedList) -> Sequence[Any]:
         child = tables[found.table]
         parent = child.key[: len(table.key)]
         key = [row[name] for name in table.key]
-        mine = [item for item in rows.get(found.table, ()) if [item[name] for name in parent] == key]
+        items = [item for item in rows.get(found.table, ()) if [item[name] for name in parent] == key]
         return [
             nested_object(tables, found.table, item, rows)
-            for item in sorted(mine, key=lambda item: sort_key(child, item))
+            for item in sorted(items, key=lambda item: sort_key(child, item))
         ]
 
     tree = row_to_object(table.root, row, lists) or {}
-    return {table.own[0]: row[table.own[0]], **tree} if table.hidden_key else tree
+    return {table.own_key[0]: row[table.own_key[0]], **tree} if table.hidden_key else tree
 
 
 def sort_key(table: Table, row: Row) -> tuple[Any, ...]:
     """Sort key of a row in its list: first its order, then its key."""
     order = row.get(table.order) if table.order else None
-    return (order is not None, order or "", *((isinstance(row[k], str), row[k]) for k in table.own))
+    return (order is not None, order or "", *((isinstance(row[k], str), row[k]) for k in table.own_key))
 
 
 def flatten(
@@ -108,8 +108,8 @@ class _Flattener:
         errors: list[ValidationError],
         patch: bool,
     ) -> None:
-        self._tables, self._found, self._errors, self._patch = tables, found, errors, patch
-        self._new = {"_id": new_id, "_rowid_": new_key}
+        self._tables, self._rows, self._errors, self._patch = tables, found, errors, patch
+        self._key_factories = {"_id": new_id, "_rowid_": new_key}
 
     def row(self, table: Table, tree: Any, start: Row, pointer: str) -> None:
         """Convert one row and its lists. `start` holds the parent's key and the position in the list."""
@@ -118,52 +118,52 @@ class _Flattener:
             return
         row = dict(start)
         if table.hidden_key:
-            hidden = table.own[0]
-            given, new = tree.get(hidden), self._new[hidden]
-            if type(given) is (str if hidden == "_id" else int) and given != "":
-                row[hidden] = given
+            hidden = table.own_key[0]
+            own_id, new = tree.get(hidden), self._key_factories[hidden]
+            if type(own_id) is (str if hidden == "_id" else int) and own_id != "":
+                row[hidden] = own_id
             elif new is not None:
                 row[hidden] = new()
             tree = {name: value for name, value in tree.items() if name != hidden}
-        lists = list(self._fill(table, table.root, tree, row, pointer))
+        lists = list(self._store_properties(table, table.root, tree, row, pointer))
         absent = [key for key in table.key if row.get(key) is None]
         if absent:
             self._errors += [
                 ValidationError(f"{key} is required", table.name, pointer=f"{pointer}/{key}") for key in absent
             ]
             return
-        self._found.setdefault(table.name, []).append(row)
-        for nest, items, where in lists:
-            self._list(table, nest, items, row, where)
+        self._rows.setdefault(table.name, []).append(row)
+        for nested, items, where in lists:
+            self._store_list(table, nested, items, row, where)
 
-    def _fill(
-        self, table: Table, group: Group, tree: Mapping[str, Any], row: Row, pointer: str
-    ) -> Iterator[tuple[Nested, Any, str]]:
+    def _store_properties(
+        self, table: Table, group: ObjectLayout, tree: Mapping[str, Any], row: Row, pointer: str
+    ) -> Iterator[tuple[NestedList, Any, str]]:
         """Store the properties of an object in `row`. Yields its lists."""
         for name, value in tree.items():
             where = f"{pointer}/{name}"
             member = group.members.get(name)
             if isinstance(member, Column):
-                self._cell(table, member, value, row, where)
-            elif isinstance(member, Group) and isinstance(value, Mapping):
-                yield from self._fill(table, member, value, row, where)
-            elif isinstance(member, Nested) and isinstance(value, list | tuple):
+                self._store_cell(table, member, value, row, where)
+            elif isinstance(member, ObjectLayout) and isinstance(value, Mapping):
+                yield from self._store_properties(table, member, value, row, where)
+            elif isinstance(member, NestedList) and isinstance(value, list | tuple):
                 yield member, value, where
             elif member is not None and value is None:
                 if self._patch:  # null removes the content
-                    if isinstance(member, Group):
+                    if isinstance(member, ObjectLayout):
                         row |= dict.fromkeys(leaf.name for leaf in member.leaves)
-                    for nest in member.lists if isinstance(member, Group) else [member]:
-                        yield nest, (), where
+                    for nested in member.lists if isinstance(member, ObjectLayout) else [member]:
+                        yield nested, (), where
             else:
-                needed = "an object" if isinstance(member, Group) else "an array"
+                needed = "an object" if isinstance(member, ObjectLayout) else "an array"
                 message = "the contract has no such property" if member is None else f"must be {needed}"
                 self._errors.append(ValidationError(message, table.name, pointer=where))
 
-    def _cell(self, table: Table, column: Column, value: Any, row: Row, pointer: str) -> None:
+    def _store_cell(self, table: Table, column: Column, value: Any, row: Row, pointer: str) -> None:
         try:
             stored = column.from_tree(value)
-        except WrongValue as problem:
+        except InvalidValue as problem:
             self._errors.append(ValidationError(str(problem), table.name, pointer=pointer))
             return
         same = stored == column.default and type(stored) is type(column.default)
@@ -172,11 +172,11 @@ class _Flattener:
         elif self._patch:
             row[column.name] = None
 
-    def _list(self, parent: Table, nest: Nested, items: Sequence[Any], row: Row, pointer: str) -> None:
-        table = self._tables[nest.table]
+    def _store_list(self, parent: Table, nested: NestedList, items: Sequence[Any], row: Row, pointer: str) -> None:
+        table = self._tables[nested.table]
         above: Row = {f"_parent.{key}": row[key] for key in parent.key}
         if self._patch:
-            self._found.setdefault(table.name, [])
+            self._rows.setdefault(table.name, [])
             above = dict.fromkeys(column.name for column in table.properties) | above
         orders = first_orders(len(items)) if table.order == "_order" else []
         for number, item in enumerate(items):

@@ -12,12 +12,12 @@ from typing import Any
 
 from ..errors import Rejected
 from ..model import Key, Row, ValidationError, Value
-from .canonical_json import WrongValue
+from .canonical_json import InvalidValue
 from .contract_column import Column, describe_value
 from .contract_errors import Schema, join
 from .json_schema import SchemaValidator
 from .row_trees import row_to_object
-from .table_layout import ACROSS, Group
+from .table_layout import CROSS_PROPERTY_KEYWORDS, ObjectLayout
 
 Test = Callable[[Value], bool]
 
@@ -26,30 +26,32 @@ class RowRules:
     """Stores and validates the rows of one table."""
 
     def __init__(
-        self, table: str, key: tuple[str, ...], columns: Mapping[str, Column], root: Group, document: Schema
+        self, table: str, key: tuple[str, ...], columns: Mapping[str, Column], root: ObjectLayout, document: Schema
     ) -> None:
         self._table, self._key, self._columns, self._root, self._document = table, key, columns, root, document
         self._converters = {name: _converter(column) for name, column in columns.items() if name not in key}
         checked = [column for column in columns.values() if column.path or column.schema]
         self._validators = {column.name: SchemaValidator(column.schema, document) for column in checked}
-        tests = {name: _test(column, self._validators.get(name)) for name, column in columns.items()}
+        tests = {name: _cell_test(column, self._validators.get(name)) for name, column in columns.items()}
         tests |= {name: _key_test(tests[name]) for name in key}
-        self._across = [_ObjectConditions(group, document) for group in root.groups if group.schema.keys() & ACROSS]
-        self._needed = [found for found in _needed(root, None) if not self._takes_null(found[0])]
+        self._conditions = [
+            _ObjectConditions(group, document) for group in root.groups if group.schema.keys() & CROSS_PROPERTY_KEYWORDS
+        ]
+        self._required_columns = [found for found in _required_columns(root, None) if not self._accepts_null(found[0])]
         self._tests = {name: _or_null(test) for name, test in tests.items()}
         #: Columns that can be validated without the rest of the row.
-        self._alone = {name: test for name, test in self._tests.items() if self._stands_alone(name)}
-        for name, leaves in self._needed:
-            if leaves is None and name in self._alone:
-                self._alone[name] = tests[name]
+        self._independent = {name: test for name, test in self._tests.items() if self._is_independent(name)}
+        for name, leaves in self._required_columns:
+            if leaves is None and name in self._independent:
+                self._independent[name] = tests[name]
 
-    def _takes_null(self, name: str) -> bool:
+    def _accepts_null(self, name: str) -> bool:
         return self._columns[name].nullable and self._validators[name].is_valid(None)
 
     @cached_property
-    def filled(self) -> frozenset[str]:
+    def with_initial_value(self) -> frozenset[str]:
         """Required columns that have an initial value (`x-sql.initial`)."""
-        always = [name for name, leaves in self._needed if leaves is None]
+        always = [name for name, leaves in self._required_columns if leaves is None]
         return frozenset(name for name in always if self._columns[name].initial is not None)
 
     def store_key(self, key: Sequence[Any]) -> Key:
@@ -63,7 +65,7 @@ class RowRules:
         for name, value in zip(self._key, key, strict=True):
             try:
                 stored.append(_key_value(self._columns[name], value))
-            except WrongValue as problem:
+            except InvalidValue as problem:
                 errors.append(ValidationError(str(problem), self._table, _short_key(key), self._columns[name].pointer))
         if errors:
             raise self._rejected(tuple(errors))
@@ -78,7 +80,7 @@ class RowRules:
         try:
             for name, value in values.items():
                 row[name] = self._converters[name](value)
-        except (KeyError, WrongValue):
+        except (KeyError, InvalidValue):
             return self._store_slowly(key, values)
         return row
 
@@ -91,10 +93,10 @@ class RowRules:
                 if name in self._converters:
                     row[name] = self._converters[name](value)
                 elif name not in self._key:
-                    raise WrongValue(f"{self._table} has no column {name!r}")
+                    raise InvalidValue(f"{self._table} has no column {name!r}")
                 elif _key_value(self._columns[name], value) != key[self._key.index(name)]:
-                    raise WrongValue("an update cannot change the key; delete the row and insert it with the new key")
-            except WrongValue as problem:
+                    raise InvalidValue("an update cannot change the key; delete the row and insert it with the new key")
+            except InvalidValue as problem:
                 pointer = self._columns[name].pointer if name in self._columns else "/" + name.replace(".", "/")
                 errors.append(ValidationError(str(problem), self._table, _short_key(key), pointer))
         if errors:
@@ -106,63 +108,63 @@ class RowRules:
         where = f"{first.pointer}: " if first.pointer else ""
         return Rejected("invalid", f"{self._table} {first.key}: {where}{first.message}", errors)
 
-    def needs(self, changed: Collection[str]) -> Collection[str] | None:
+    def columns_needed(self, changed: Collection[str]) -> Collection[str] | None:
         """The columns that `check` reads if these changed. None: all columns."""
-        return changed if all(map(self._alone.__contains__, changed)) else None
+        return changed if all(map(self._independent.__contains__, changed)) else None
 
     def check(self, row: Row, changed: Collection[str] | None) -> tuple[ValidationError, ...]:
         """Validate a stored row, including its key columns. `changed` lists the changed columns (None: all)."""
         if changed is None:
-            return self._whole(row)
-        alone, get = self._alone, row.get
+            return self._check_row(row)
+        independent, get = self._independent, row.get
         for name in changed:
-            test = alone.get(name)
+            test = independent.get(name)
             if test is None:
-                return self._whole(row)
+                return self._check_row(row)
             if not test(get(name)):
-                return self._some(row, changed)
+                return self._check_columns(row, changed)
         return ()
 
     def check_cell(self, name: str, value: Value) -> tuple[ValidationError, ...]:
         """Validate the stored value of one column, ignoring the rest of the row."""
-        return tuple(self._cell(name, value, False))
+        return tuple(self._cell_errors(name, value, False))
 
-    def _whole(self, row: Row) -> tuple[ValidationError, ...]:
+    def _check_row(self, row: Row) -> tuple[ValidationError, ...]:
         tests = self._tests
         for name, value in row.items():
             if value is not None and not tests[name](value):
-                return tuple(self._explain(row))
-        for name, leaves in self._needed:
+                return tuple(self._row_errors(row))
+        for name, leaves in self._required_columns:
             if row.get(name) is None and (leaves is None or any(row.get(leaf) is not None for leaf in leaves)):
-                return tuple(self._explain(row))
-        if self._across:
-            tree = self.nest(row)
-            if not all(across.holds(tree) for across in self._across):
-                return tuple(self._explain(row))
+                return tuple(self._row_errors(row))
+        if self._conditions:
+            tree = self.to_object(row)
+            if not all(conditions.is_valid(tree) for conditions in self._conditions):
+                return tuple(self._row_errors(row))
         return ()
 
-    def _some(self, row: Row, changed: Collection[str]) -> tuple[ValidationError, ...]:
-        if self.needs(changed) is None:
-            return self._whole(row)
-        return tuple(error for name in changed for error in self._cell(name, row.get(name), None))
+    def _check_columns(self, row: Row, changed: Collection[str]) -> tuple[ValidationError, ...]:
+        if self.columns_needed(changed) is None:
+            return self._check_row(row)
+        return tuple(error for name in changed for error in self._cell_errors(name, row.get(name), None))
 
-    def _explain(self, row: Row) -> Iterator[ValidationError]:
-        wrong = False
+    def _row_errors(self, row: Row) -> Iterator[ValidationError]:
+        has_invalid_cell = False
         for name in self._columns:
-            leaves = next((leaves for needed, leaves in self._needed if needed == name), ())
+            leaves = next((leaves for needed, leaves in self._required_columns if needed == name), ())
             present = leaves is None or any(row.get(leaf) is not None for leaf in leaves)
-            for error in self._cell(name, row.get(name), present):
-                wrong = wrong or row.get(name) is not None
+            for error in self._cell_errors(name, row.get(name), present):
+                has_invalid_cell = has_invalid_cell or row.get(name) is not None
                 yield error
-        if not wrong:  # conditions between properties assume valid cells
-            tree = self.nest(row)
-            for across in self._across:
-                yield from across.errors(tree)
+        if not has_invalid_cell:  # conditions between properties assume valid cells
+            tree = self.to_object(row)
+            for conditions in self._conditions:
+                yield from conditions.errors(tree)
 
-    def _cell(self, name: str, value: Value, needed: bool | None) -> Iterator[ValidationError]:
+    def _cell_errors(self, name: str, value: Value, needed: bool | None) -> Iterator[ValidationError]:
         column = self._columns[name]
         if value is None:
-            if needed or (needed is None and not self._alone[name](None)):
+            if needed or (needed is None and not self._independent[name](None)):
                 yield ValidationError(
                     f"{column.path[-1] if column.path else name!r} is required", pointer=column.pointer
                 )
@@ -170,19 +172,19 @@ class RowRules:
         if self._tests[name](value):
             return
         try:
-            shown_value = column.to_tree(_key_value(column, value) if name in self._key else value)
-        except WrongValue as problem:
+            json_value = column.to_tree(_key_value(column, value) if name in self._key else value)
+        except InvalidValue as problem:
             yield ValidationError(str(problem), pointer=column.pointer)
             return
-        yield from self._validators[name].errors(shown_value, column.pointer)
+        yield from self._validators[name].errors(json_value, column.pointer)
 
-    def _stands_alone(self, name: str) -> bool:
+    def _is_independent(self, name: str) -> bool:
         """Whether no condition between properties and no optional object depends on this column."""
         path = self._columns[name].path
         above = [group for group in self._root.groups if path[: len(group.path)] == group.path]
-        return not path or not any(group.sparse or group.schema.keys() & ACROSS for group in above)
+        return not path or not any(group.sparse or group.schema.keys() & CROSS_PROPERTY_KEYWORDS for group in above)
 
-    def nest(self, row: Row) -> dict[str, Any]:
+    def to_object(self, row: Row) -> dict[str, Any]:
         """Convert a row to the JSON object that the contract describes, with defaults and without nested lists."""
         return row_to_object(self._root, row) or {}
 
@@ -190,42 +192,44 @@ class RowRules:
 class _ObjectConditions:
     """Conditions between the properties of one object."""
 
-    def __init__(self, group: Group, document: Schema) -> None:
+    def __init__(self, group: ObjectLayout, document: Schema) -> None:
         self._path = group.path
         self._validator = SchemaValidator(
-            {name: group.schema[name] for name in group.schema if name in ACROSS}, document
+            {name: group.schema[name] for name in group.schema if name in CROSS_PROPERTY_KEYWORDS}, document
         )
 
-    def _found(self, tree: Any) -> Any:
+    def _find_object(self, tree: Any) -> Any:
         for step in self._path:
             tree = tree.get(step) if tree is not None else None
         return tree
 
-    def holds(self, tree: Any) -> bool:
-        found = self._found(tree)
+    def is_valid(self, tree: Any) -> bool:
+        found = self._find_object(tree)
         return found is None or self._validator.is_valid(found)
 
     def errors(self, tree: Any) -> Iterator[ValidationError]:
-        found = self._found(tree)
+        found = self._find_object(tree)
         if found is not None:
             yield from self._validator.errors(found, join("", *self._path))
 
 
-def _needed(group: Group, leaves: tuple[str, ...] | None) -> Iterator[tuple[str, tuple[str, ...] | None]]:
+def _required_columns(
+    group: ObjectLayout, leaves: tuple[str, ...] | None
+) -> Iterator[tuple[str, tuple[str, ...] | None]]:
     """Yield the columns that must not be NULL: always (None), or only if one of the given sibling columns is not
     NULL."""
     if group.sparse:
         leaves = tuple(leaf.name for leaf in group.leaves)
     for member in group.members.values():
-        if isinstance(member, Group):
-            yield from _needed(member, leaves)
+        if isinstance(member, ObjectLayout):
+            yield from _required_columns(member, leaves)
         elif isinstance(member, Column) and member.required and member.default is None:
             yield member.name, leaves
 
 
 def _converter(column: Column) -> Callable[[Any], Value]:
-    """`Column.stored`, but with the default value stored as NULL."""
-    default, kind, stored = column.default, type(column.default), column.stored
+    """`Column.to_stored`, but with the default value stored as NULL."""
+    default, kind, stored = column.default, type(column.default), column.to_stored
 
     def convert(value: Any) -> Value:
         cell = stored(value)
@@ -234,7 +238,7 @@ def _converter(column: Column) -> Callable[[Any], Value]:
     return convert
 
 
-def _test(column: Column, validator: SchemaValidator | None) -> Test:
+def _cell_test(column: Column, validator: SchemaValidator | None) -> Test:
     """Return a test for a single cell. It rejects NULL."""
     if validator is None:
         return lambda value: value is not None
@@ -245,7 +249,7 @@ def _test(column: Column, validator: SchemaValidator | None) -> Test:
     def test(value: Value) -> bool:
         try:
             return value is not None and is_valid(column.to_tree(value))
-        except WrongValue:
+        except InvalidValue:
             return False
 
     return test
@@ -261,10 +265,10 @@ def _or_null(test: Test) -> Test:
 
 def _key_value(column: Column, value: Any) -> Value:
     if value is None:
-        raise WrongValue("a key cannot be null")
-    stored = column.stored(value)
+        raise InvalidValue("a key cannot be null")
+    stored = column.to_stored(value)
     if isinstance(stored, str) and "\0" in stored:
-        raise WrongValue("a key cannot contain the character U+0000")
+        raise InvalidValue("a key cannot contain the character U+0000")
     return stored
 
 

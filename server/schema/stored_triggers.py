@@ -9,7 +9,7 @@ from typing import Any
 from .contract_errors import ContractErrors, join
 from .vocabulary import CONTRACT_OPTIONS
 
-LONGEST = 16 << 10
+MAX_TRIGGER_LENGTH = 16 << 10
 _NAME = r"""(?:[^\W\d][\w$]*|"(?:[^"]|"")+"|'(?:[^']|'')+'|`(?:[^`]|``)+`|\[[^\]]+\])"""
 _HEAD = re.compile(rf"\s*CREATE\s+TRIGGER\s+(?:IF\s+NOT\s+EXISTS\s+)?(?:{_NAME}\s*\.\s*)?{_NAME}\s*", re.IGNORECASE)
 
@@ -28,18 +28,21 @@ def check_definitions(sql: Any, tables: Collection[str], errors: ContractErrors)
         where = join("/x-sql", "triggers", name)
         if name.startswith("_") or name.lower().startswith("sqlite_") or name.lower() in taken:
             errors.add(where, f"{name!r} is reserved or is the name of a table")
-        elif not isinstance(text, str) or len(text) > LONGEST or not text.startswith(_head(name)):
-            errors.add(where, f"must be a statement of at most {LONGEST:,} characters that starts with {_head(name)!r}")
+        elif not isinstance(text, str) or len(text) > MAX_TRIGGER_LENGTH or not text.startswith(_head(name)):
+            errors.add(
+                where,
+                f"must be a statement of at most {MAX_TRIGGER_LENGTH:,} characters that starts with {_head(name)!r}",
+            )
 
 
-def definition(name: str, text: str) -> str:
+def trigger_definition(name: str, text: str) -> str:
     """Normalise the text of a trigger, as stored by SQLite, for the contract."""
     found = _HEAD.match(text)
     assert found is not None, "SQLite stores a trigger as its CREATE statement"
     return _head(name) + text[found.end() :].strip()
 
 
-def changed(old: Mapping[str, str], new: Mapping[str, str], rebuilt: bool) -> tuple[list[str], list[str]]:
+def trigger_changes(old: Mapping[str, str], new: Mapping[str, str], rebuilt: bool) -> tuple[list[str], list[str]]:
     """Return the names of triggers to drop, and the statements that create new ones. `rebuilt` recreates all triggers,
     because their tables have changed."""
     if rebuilt:

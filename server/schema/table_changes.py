@@ -10,7 +10,7 @@ from .contract_document import ANNOTATIONS
 from .contract_errors import Schema
 from .contract_table import Table
 from .json_schema import has_references
-from .table_layout import ACROSS
+from .table_layout import CROSS_PROPERTY_KEYWORDS
 
 
 def altered_objects(old: Table, new: Table) -> Iterator[str]:
@@ -32,10 +32,10 @@ def columns_to_check(old: Table, new: Table) -> Collection[str] | None:
     """
     before = {group.path: group for group in old.root.groups}
     for group in new.root.groups:
-        was = before.get(group.path)
-        if _differs({} if was is None else was.schema, group.schema, ACROSS):
+        earlier = before.get(group.path)
+        if _differs({} if earlier is None else earlier.schema, group.schema, CROSS_PROPERTY_KEYWORDS):
             return None
-        if was is not None and (was.sparse, was.needed) != (group.sparse, group.needed):
+        if earlier is not None and (earlier.sparse, earlier.needs_value) != (group.sparse, group.needs_value):
             return None
     found = [
         name for name, column in new.columns.items() if column.path and _is_stricter(old.columns.get(name), column)
@@ -45,13 +45,13 @@ def columns_to_check(old: Table, new: Table) -> Collection[str] | None:
 
 def _is_stricter(old: Column | None, new: Column) -> bool:
     if old is None:
-        return new.needed or (new.initial is not None and not new.is_timed)
-    words = (old.schema.keys() | new.schema.keys()) - ANNOTATIONS
-    return (new.needed and not old.needed) or _differs(old.schema, new.schema, words)
+        return new.needs_value or (new.initial is not None and not new.has_time_default)
+    keywords = (old.schema.keys() | new.schema.keys()) - ANNOTATIONS
+    return (new.needs_value and not old.needs_value) or _differs(old.schema, new.schema, keywords)
 
 
-def _differs(old: Schema, new: Schema, words: Collection[str]) -> bool:
+def _differs(old: Schema, new: Schema, keywords: Collection[str]) -> bool:
     """Whether these keywords have other values, or refer to schemas that may have changed. Compares canonical JSON,
     because 1 equals True in Python."""
-    one, other = ({word: schema[word] for word in words if word in schema} for schema in (old, new))
+    one, other = ({keyword: schema[keyword] for keyword in keywords if keyword in schema} for schema in (old, new))
     return has_references(other) or canonical(one) != canonical(other)

@@ -9,23 +9,23 @@ from collections.abc import Iterator
 from dataclasses import dataclass, field, replace
 from typing import Any
 
-from .canonical_json import WrongValue
+from .canonical_json import InvalidValue
 from .contract_column import SCALARS, Column, column_type, former_names
 from .contract_document import Document
 from .contract_errors import ContractErrors, Schema, join
-from .reference_graph import Graph
+from .reference_graph import ReferenceGraph
 
 #: Object keywords that involve several properties at once.
-ACROSS = frozenset(
+CROSS_PROPERTY_KEYWORDS = frozenset(
     "allOf anyOf oneOf not if then else dependentRequired dependentSchemas minProperties maxProperties propertyNames "
     "const enum".split()
 )
-LOOKS_IN = frozenset("allOf anyOf oneOf not if then else enum const".split())
+CONTENT_KEYWORDS = frozenset("allOf anyOf oneOf not if then else enum const".split())
 #: Limit on the properties of all tables together. Only nested references can multiply them beyond this number.
 MAX_PROPERTIES = 12_000
 #: In bytes of UTF-8.
-LONGEST_NAME = 128
-CLOSED = "with `properties`, without additional properties, and not recursive"
+MAX_NAME_BYTES = 128
+CLOSED_OBJECT_HINT = "with `properties`, without additional properties, and not recursive"
 #: The Yjs updates of a shared text are stored like a nested list. `compacted`: the property includes this update.
 TEXT_UPDATES: Schema = {
     "x-sql": {"order": "id"},
@@ -47,7 +47,7 @@ def updates_table(table: str, column: str) -> str:
 
 
 @dataclass(frozen=True, slots=True)
-class Nested:
+class NestedList:
     """A list inside a row, stored in a child table."""
 
     path: tuple[str, ...]
@@ -57,7 +57,7 @@ class Nested:
 
 
 @dataclass(frozen=True, slots=True)
-class Group:
+class ObjectLayout:
     """An object flattened into columns. The outermost group is the row itself.
 
     `requires_values`: the object is invalid if it holds only defaults. `sparse`: the object is also optional, so it
@@ -68,10 +68,10 @@ class Group:
     schema: Schema
     location: str
     required: bool
-    members: dict[str, Column | Group | Nested] = field(default_factory=dict)
+    members: dict[str, Column | ObjectLayout | NestedList] = field(default_factory=dict)
 
     @property
-    def former(self) -> tuple[str, ...]:
+    def former_names(self) -> tuple[str, ...]:
         """Former names of the object, without those of the objects around it."""
         return former_names(self.schema.get("x-sql", {}))
 
@@ -79,30 +79,30 @@ class Group:
     def leaves(self) -> list[Column]:
         leaves: list[Column] = []
         for member in self.members.values():
-            if not isinstance(member, Nested):
-                leaves += member.leaves if isinstance(member, Group) else [member]
+            if not isinstance(member, NestedList):
+                leaves += member.leaves if isinstance(member, ObjectLayout) else [member]
         return leaves
 
     @property
-    def lists(self) -> list[Nested]:
-        lists: list[Nested] = []
+    def lists(self) -> list[NestedList]:
+        lists: list[NestedList] = []
         for member in self.members.values():
             if not isinstance(member, Column):
-                lists += member.lists if isinstance(member, Group) else [member]
+                lists += member.lists if isinstance(member, ObjectLayout) else [member]
         return lists
 
     @property
-    def groups(self) -> list[Group]:
+    def groups(self) -> list[ObjectLayout]:
         """This object and all objects below it."""
-        inner = [member for member in self.members.values() if isinstance(member, Group)]
+        inner = [member for member in self.members.values() if isinstance(member, ObjectLayout)]
         return [self, *(found for group in inner for found in group.groups)]
 
     @property
     def requires_values(self) -> bool:
-        return any(member.needed for member in self.members.values() if not isinstance(member, Nested))
+        return any(member.needs_value for member in self.members.values() if not isinstance(member, NestedList))
 
     @property
-    def needed(self) -> bool:
+    def needs_value(self) -> bool:
         """Whether the surrounding object is invalid while all columns of this one are NULL."""
         return self.required and self.requires_values
 
@@ -112,14 +112,14 @@ class Group:
 
 
 @dataclass(frozen=True, slots=True)
-class Rows:
+class RowLayout:
     """The rows of one table, before keys and references are read. `schema` is the schema of the list, or of the object
     for a singleton."""
 
     name: str
     schema: Schema
     location: str
-    root: Group
+    root: ObjectLayout
     sql: Schema
     parent: str | None
     singleton: bool
@@ -129,31 +129,31 @@ class Rows:
 class TableLayout:
     """Maps a contract document to tables. `used` holds the locations of all `x-sql` keywords that were applied."""
 
-    def __init__(self, document: Document, graph: Graph, errors: ContractErrors) -> None:
+    def __init__(self, document: Document, graph: ReferenceGraph, errors: ContractErrors) -> None:
         self._document, self._graph, self._errors = document, graph, errors
         self.used: set[str] = set()
-        self._left = MAX_PROPERTIES
+        self._properties_left = MAX_PROPERTIES
 
-    def parts(self) -> Iterator[Rows]:
+    def row_layouts(self) -> Iterator[RowLayout]:
         """Yield every table of the contract, parents before children."""
         properties = self._document.value.get("properties", {})
         self._check_names(properties, "/properties", tables=True)
         for name, schema in properties.items():
             location = join("/properties", name)
-            found, where = self._follow(schema, location)
+            found, where = self._resolve(schema, location)
             if found.get("type") == "array":
                 yield from self._table(name, found, where, None, ())
             elif found.get("type") != "object":
                 self._errors.add(location, "must be an array of objects (a table) or an object (a singleton)")
-            elif not self._flattens(found, where):
-                self._errors.add(where, f"a singleton must be an object {CLOSED}")
+            elif not self._can_flatten(found, where):
+                self._errors.add(where, f"a singleton must be an object {CLOSED_OBJECT_HINT}")
             else:
-                children: list[Rows] = []
+                children: list[RowLayout] = []
                 root = self._group((), found, where, True, name, children)
-                yield Rows(name, found, where, root, found.get("x-sql", {}), None, True)
+                yield RowLayout(name, found, where, root, found.get("x-sql", {}), None, True)
                 yield from children
 
-    def _follow(self, schema: Any, location: str) -> tuple[Schema, str]:
+    def _resolve(self, schema: Any, location: str) -> tuple[Schema, str]:
         """Resolve the references of a schema, and mark the `x-sql` keywords on the way as used."""
         current, pointer = schema, location
         while isinstance(current, dict):
@@ -162,46 +162,52 @@ class TableLayout:
                 break
             pointer = self._document.target(current["$ref"])
             current = self._document.at(pointer)
-        return self._document.follow(schema, location, self._errors)
+        return self._document.resolve(schema, location, self._errors)
 
     def _table(
         self, name: str, schema: Schema, location: str, parent: str | None, path: tuple[str, ...]
-    ) -> Iterator[Rows]:
-        items, where = self._follow(schema.get("items", {}), join(location, "items"))
-        if "prefixItems" in schema or not self._flattens(items, where):
-            self._errors.add(where, f"the rows of a table must be objects {CLOSED}")
+    ) -> Iterator[RowLayout]:
+        items, where = self._resolve(schema.get("items", {}), join(location, "items"))
+        if "prefixItems" in schema or not self._can_flatten(items, where):
+            self._errors.add(where, f"the rows of a table must be objects {CLOSED_OBJECT_HINT}")
             return
         if schema.get("default", []) != []:
             self._errors.add(join(location, "default"), "a list cannot have a default, because it starts empty")
-        for keyword in sorted(schema.keys() & LOOKS_IN):
+        for keyword in sorted(schema.keys() & CONTENT_KEYWORDS):
             self._errors.add(join(location, keyword), f"`{keyword}` cannot be used here: list items are separate rows")
-        children: list[Rows] = []
+        children: list[RowLayout] = []
         root = self._group((), items, where, True, name, children)
         sql = {**items.get("x-sql", {}), **schema.get("x-sql", {})}
-        yield Rows(name, schema, location, root, sql, parent, False, path)
+        yield RowLayout(name, schema, location, root, sql, parent, False, path)
         yield from children
 
-    def _flattens(self, schema: Schema, location: str) -> bool:
+    def _can_flatten(self, schema: Schema, location: str) -> bool:
         if schema.get("type") != "object" or "properties" not in schema or "patternProperties" in schema:
             return False
         return schema.get("additionalProperties", False) is False and location not in self._graph.recursive
 
     def _group(
-        self, path: tuple[str, ...], schema: Schema, location: str, required: bool, table: str, children: list[Rows]
-    ) -> Group:
-        group = Group(path, schema, location, required)
-        self._left -= len(schema["properties"])
-        if self._left < 0:  # stop immediately, because continuing could take exponential time
+        self,
+        path: tuple[str, ...],
+        schema: Schema,
+        location: str,
+        required: bool,
+        table: str,
+        children: list[RowLayout],
+    ) -> ObjectLayout:
+        group = ObjectLayout(path, schema, location, required)
+        self._properties_left -= len(schema["properties"])
+        if self._properties_left < 0:  # stop immediately, because continuing could take exponential time
             self._errors.add(
                 "", f"its tables have more than {MAX_PROPERTIES:,} properties, because references multiply them"
             )
-            self._errors.raise_any()
+            self._errors.raise_if_any()
         self._check_names(schema["properties"], join(location, "properties"))
         if path and schema.get("default", {}) != {}:
             self._errors.add(join(location, "default"), "set the defaults on the properties of this object")
         needed = set(schema.get("required", ()))
         for name, inner in schema["properties"].items():
-            found, where = self._follow(inner, join(location, "properties", name))
+            found, where = self._resolve(inner, join(location, "properties", name))
             group.members[name] = self._member((*path, name), found, where, name in needed, table, children)
         for name in sorted(needed - schema["properties"].keys()):
             self._errors.add(join(location, "required"), f"`{name}` is required, but not defined in `properties`")
@@ -211,14 +217,20 @@ class TableLayout:
         return group
 
     def _member(
-        self, path: tuple[str, ...], schema: Schema, location: str, required: bool, table: str, children: list[Rows]
-    ) -> Column | Group | Nested:
-        if self._flattens(schema, location):
+        self,
+        path: tuple[str, ...],
+        schema: Schema,
+        location: str,
+        required: bool,
+        table: str,
+        children: list[RowLayout],
+    ) -> Column | ObjectLayout | NestedList:
+        if self._can_flatten(schema, location):
             return self._group(path, schema, location, required, table, children)
         if schema.get("type") == "array" and self._is_table(schema, location):
             name = f"{table}.{'.'.join(path)}"
             children.extend(self._table(name, schema, location, table, path))
-            return Nested(path, name, schema.get("minItems", 0), schema.get("maxItems"))
+            return NestedList(path, name, schema.get("minItems", 0), schema.get("maxItems"))
         column = self._column(path, schema, location, required)
         if column.shared_text:
             children.extend(self._table(updates_table(table, column.name), TEXT_UPDATES, location, table, path))
@@ -227,7 +239,7 @@ class TableLayout:
     def _is_table(self, schema: Schema, location: str) -> bool:
         if "prefixItems" in schema or not isinstance(schema.get("items"), dict) or location in self._graph.recursive:
             return False
-        return self._flattens(*self._document.follow(schema["items"], join(location, "items"), self._errors))
+        return self._can_flatten(*self._document.resolve(schema["items"], join(location, "items"), self._errors))
 
     def _column(self, path: tuple[str, ...], schema: Schema, location: str, required: bool) -> Column:
         types = schema.get("type", [])
@@ -247,7 +259,7 @@ class TableLayout:
             return column
         try:
             stored = column.from_tree(default)
-        except WrongValue as problem:
+        except InvalidValue as problem:
             self._errors.add(where, str(problem))
             return column
         if stored is None:
@@ -258,8 +270,8 @@ class TableLayout:
         seen: dict[str, str] = {}
         for name, schema in properties.items():
             where = join(location, name)
-            listed = tables or (isinstance(schema, dict) and schema.get("type") == "array")
-            reason = _unfit(name, listed)
+            is_table = tables or (isinstance(schema, dict) and schema.get("type") == "array")
+            reason = _name_error(name, is_table)
             if reason:
                 self._errors.add(where, reason)
             duplicate = seen.setdefault(name.lower(), name)
@@ -267,9 +279,9 @@ class TableLayout:
                 self._errors.add(where, f"{name!r} and {duplicate!r} differ only in case, which SQL ignores")
 
 
-def _unfit(name: str, table: bool) -> str | None:
-    if not name or len(name.encode("utf-8", "replace")) > LONGEST_NAME:
-        return f"a name must have 1 to {LONGEST_NAME} bytes"
+def _name_error(name: str, table: bool) -> str | None:
+    if not name or len(name.encode("utf-8", "replace")) > MAX_NAME_BYTES:
+        return f"a name must have 1 to {MAX_NAME_BYTES} bytes"
     if "." in name:
         return "a name cannot contain a dot: dots join the names of nested properties"
     if name.startswith("_"):

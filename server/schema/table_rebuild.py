@@ -12,20 +12,20 @@ from dataclasses import replace
 from ..sql_syntax import literal, quoted
 from .contract_column import SCALARS, Column
 from .contract_table import Table
-from .table_ddl import create_table, shown_value
+from .table_ddl import create_table, value_with_default
 
 _PREFIX = "_new."
 _INFINITY = "9e999"
 
 
-def converted(value: str, old: Column, new: Column) -> str:
+def conversion_sql(value: str, old: Column, new: Column) -> str:
     """Return an SQL expression that converts `value` from the old column's type to the new one; NULL if that would lose
     information.
 
     Every node and browser evaluates it, as part of a schema change. It relies on SQLite's comparison of a number with a
     text: `CAST(value AS REAL)=value` is true for '3.20' and false for '3 m'.
     """
-    if old.has_type_of(new):
+    if old.has_same_type(new):
         return value
     if "base64" in (old.form, new.form):
         blob = f"CASE WHEN TYPEOF({value})='blob' THEN {value} END"
@@ -34,7 +34,7 @@ def converted(value: str, old: Column, new: Column) -> str:
         return _to_json(value, old, new)
     if old.form == "json":
         scalar = replace(old, type="ANY", form="plain", kinds=SCALARS - {"boolean"})
-        return converted(_from_json(value), scalar, new)
+        return conversion_sql(_from_json(value), scalar, new)
     if new.form == "boolean":
         return f"CASE WHEN {value} IN (1,'1','true') THEN 1 WHEN {value} IN (0,'0','false') THEN 0 END"
     if new.type == "ANY":
@@ -79,9 +79,9 @@ def _to_json(value: str, old: Column, new: Column) -> str:
 
 def _from_json(value: str) -> str:
     """The scalar in a JSON text, or in the only item of its list."""
-    place = f"CASE WHEN JSON_ARRAY_LENGTH({value})=1 THEN '$[0]' ELSE '$' END"
-    kind = f"JSON_TYPE({value},{place})"
-    item = f"CASE WHEN {kind} IN ('true','false') THEN {kind} ELSE JSON_EXTRACT({value},{place}) END"
+    path = f"CASE WHEN JSON_ARRAY_LENGTH({value})=1 THEN '$[0]' ELSE '$' END"
+    kind = f"JSON_TYPE({value},{path})"
+    item = f"CASE WHEN {kind} IN ('true','false') THEN {kind} ELSE JSON_EXTRACT({value},{path}) END"
     return f"CASE WHEN JSON_VALID({value}) AND {kind} NOT IN ('array','object') THEN {item} END"
 
 
@@ -93,7 +93,7 @@ def can_rebuild(old: Table, new: Table) -> bool:
 
 def rebuild(old: Table, new: Table) -> list[str]:
     target, name = quoted(_PREFIX + new.name), quoted(new.name)
-    values = upgraded(old, new, {})
+    values = upgraded_values(old, new, {})
     columns = ", ".join(map(quoted, values))
     order = ", ".join(map(quoted, old.key))
     steps = [create_table(new, _PREFIX + new.name)]
@@ -108,20 +108,20 @@ def rebuild(old: Table, new: Table) -> list[str]:
     ]
 
 
-def upgraded(old: Table, new: Table, names: Mapping[str, str]) -> dict[str, str]:
+def upgraded_values(old: Table, new: Table, names: Mapping[str, str]) -> dict[str, str]:
     """SQL expressions for the columns of a new row, given the old one. `names`: the old names of renamed columns."""
     values = {}
     for column in new.columns.values():
         before = old.columns.get(names.get(column.name, column.name))
         if before is not None:
-            value = converted(shown_before(old, before, column), before, column)
-            same = before.has_default_of(column) or column.default is None
+            value = conversion_sql(value_before_upgrade(old, before, column), before, column)
+            same = before.has_same_default(column) or column.default is None
             values[column.name] = value if same else f"nullif({value},{literal(column.default)})"
-        elif column.is_timed:  # the current time would differ between nodes
+        elif column.has_time_default:  # the current time would differ between nodes
             values[column.name] = "NULL"
     return values
 
 
-def shown_before(table: Table, old: Column, new: Column) -> str:
+def value_before_upgrade(table: Table, old: Column, new: Column) -> str:
     """SQL expression for the value to convert: if the default changes, the old one counts as a value."""
-    return quoted(old.name) if old.has_default_of(new) else shown_value(table, old)
+    return quoted(old.name) if old.has_same_default(new) else value_with_default(table, old)

@@ -8,7 +8,7 @@ from typing import NamedTuple
 from ..sql_syntax import quoted
 from .contract_column import Column
 from .contract_table import Table
-from .table_rebuild import converted, shown_before
+from .table_rebuild import conversion_sql, value_before_upgrade
 
 
 class Loss(NamedTuple):
@@ -34,9 +34,9 @@ def losses(old: Table, new: Table | None, names: dict[str, str]) -> Iterator[Los
         value = quoted(column.name)
         if after is None and column.name != "_id":
             yield Loss(old.name, column, "cannot be kept", _query(old, value, f"{value} IS NOT NULL"))
-        elif after is not None and not column.has_type_of(after):
-            value = shown_before(old, column, after)
-            lost = f"{value} IS NOT NULL AND {converted(value, column, after)} IS NULL"
+        elif after is not None and not column.has_same_type(after):
+            value = value_before_upgrade(old, column, after)
+            lost = f"{value} IS NOT NULL AND {conversion_sql(value, column, after)} IS NULL"
             if column.form == "json":  # an empty list becomes a missing value
                 lost += f" AND {value}<>'[]'"
             yield Loss(old.name, column, f"cannot be converted to {after.type_name}", _query(old, value, lost))

@@ -94,7 +94,7 @@ class DryRun:
         #: `defer_foreign_keys` delays even RESTRICT, but makes SQLite recompile all statements. Use it only if needed.
         self._restricting = connection.execute(RESTRICTING).fetchone() is not None
         widest = max((len(shape.key) for shape in self._shapes.values()), default=1)
-        numeric = {table.name: table.numeric for table in contract.tables.values()}
+        numeric = {table.name: table.numeric_columns for table in contract.tables.values()}
         self._capture = ChangeCapture(connection, widest, numeric)
         self._logged_since = touched_since
         self._translated = translated

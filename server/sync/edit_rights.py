@@ -113,7 +113,7 @@ class _Owners:
         key = change.key[: len(self._tables[name].key)]
         found = self._known.get((name, key, owner))
         if found is None:
-            reads = self._tables[name].reads
+            reads = self._tables[name].read_value
             found = self._known[name, key, owner] = {reads(owner, cell) for cell in self._cells(name, key, owner)}
         return found
 

@@ -125,7 +125,7 @@ class RowChecks:
         Returns False if the contract needs other columns of the row for its checks.
         """
         new, table = change.new or {}, self._contract.tables.get(change.table)
-        needed = None if table is None else table.rules.needs(new)
+        needed = None if table is None else table.rules.columns_needed(new)
         if table is None or needed is None or not new.keys() >= set(needed):
             return False
         touch = TouchedRow(existed=True)
@@ -171,7 +171,7 @@ class RowChecks:
     def _read(self, name: str, key: Key, touch: TouchedRow) -> Row | None:
         shape = self._shapes[name]
         table = self._contract.tables.get(name)
-        needed = table.rules.needs(touch.columns) if table is not None and touch.columns is not None else None
+        needed = table.rules.columns_needed(touch.columns) if table is not None and touch.columns is not None else None
         columns = shape.columns if needed is None else tuple(sorted({*needed, *(touch.columns or ())} - set(shape.key)))
         found = self._connection.execute(row_sql.select(name, shape.key, columns), key).fetchone()
         if found is None:

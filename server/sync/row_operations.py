@@ -119,7 +119,7 @@ class RowOperations:
     def _insert(self, table: Table, key: Key, row: Row, operation: Operation) -> None:
         """List all columns not filled by SQLite, so that most inserts into a table share one prepared statement."""
         cells = dict(zip(table.key, key, strict=True)) | row
-        left = {name for name in table.rules.filled if cells.get(name) is None}
+        left = {name for name in table.rules.with_initial_value if cells.get(name) is None}
         columns = tuple(name for name in table.types if name not in left) if left else tuple(table.types)
         if operation.op == "s":
             sql = row_sql.upsert(table.name, table.key, columns, tuple(row))

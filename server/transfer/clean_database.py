@@ -75,7 +75,7 @@ def _create_tables(source: Path, target: Path, contract: Contract) -> tuple[apsw
             row: Any = connection.execute(f"SELECT {maxima} FROM project.{quoted(table.source)}").fetchone()
             altered = [column.name for column, changes in zip(doubtful, row, strict=True) if changes]
         connection.execute(create_plain(contract, contract.tables[table.source], altered))
-        if table.counts:
+        if table.autoincrement:
             connection.execute(SET_SEQUENCE, (table.name, table.source))
     return connection, tables
 
@@ -99,7 +99,7 @@ def _finish(connection: apsw.Connection, contract: Contract, tables: list[PlainT
 
 
 def _fill(connection: apsw.Connection, table: PlainTable) -> None:
-    if table.numbered:
+    if table.keeps_rowid:
         columns, rows = f"(_rowid_, {_names(table)})", _rows(table).replace("SELECT ", "SELECT _rowid_, ", 1)
     else:
         columns, rows = "", _rows(table)

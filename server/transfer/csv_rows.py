@@ -8,7 +8,7 @@ from collections import Counter
 from collections.abc import Sequence
 from typing import Any
 
-from ..schema.canonical_json import WrongValue
+from ..schema.canonical_json import InvalidValue
 from ..schema.contract_column import Column
 from ..schema.contract_table import Table
 from . import csv_format
@@ -59,7 +59,7 @@ def rows(content: bytes, table: Table, errors: list[DocumentError]) -> Trees:
 
 
 def _columns(table: Table, names: Sequence[str], location: str, errors: list[DocumentError]) -> list[Column | None]:
-    known = {column.origin: column for column in table.columns.values()} | dict(table.columns)
+    known = {column.original_name: column for column in table.columns.values()} | dict(table.columns)
     found = [known.get(name) or known.get(name.strip()) for name in names]
     for name, column in zip(names, found, strict=True):
         if column is None:
@@ -86,8 +86,8 @@ def _from_cells(
         nothing = cell.text == "" and not (cell.in_quotes and (column.form == "base64" or _takes_text(column)))
         try:
             value = None if nothing else _from_cell(column, cell)
-            put(tree, column.path or (column.name,), value if column.path else column.stored(value))
-        except (ValueError, WrongValue) as problem:
+            put(tree, column.path or (column.name,), value if column.path else column.to_stored(value))
+        except (ValueError, InvalidValue) as problem:
             errors.append(DocumentError(f"{location}, {column.pointer}", str(problem)))
     return tree
 
@@ -115,8 +115,8 @@ def _from_cell(column: Column, cell: csv_format.CsvCell) -> Any:
         return bytes.fromhex(literal[1])
     if _takes_text(column):
         try:
-            return text if (number := _number(text)) is None else column.stored(number)
-        except WrongValue:
+            return text if (number := _number(text)) is None else column.to_stored(number)
+        except InvalidValue:
             return text
     number = _number(text.strip(" \t"))
     if number is None:

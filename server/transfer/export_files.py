@@ -17,7 +17,7 @@ import apsw
 
 from ..schema.contract import Contract
 from ..schema.contract_table import Table
-from ..schema.plain_tables import plain_name, plain_tables, shown_columns
+from ..schema.plain_tables import exported_columns, plain_name, plain_tables
 from . import csv_format, json_tree, sql_text
 from .clean_database import Left, cleaned, open_with_views
 
@@ -73,6 +73,7 @@ def _zip(connection: apsw.Connection, tables: Sequence[Table], out: IO[bytes]) -
 
 def _commas(connection: apsw.Connection, table: Table) -> Iterator[bytes]:
     headings = [
-        csv_format.CsvHeading(column.origin, column.type, column.form == "any") for column in shown_columns(table)
+        csv_format.CsvHeading(column.original_name, column.type, column.form == "any")
+        for column in exported_columns(table)
     ]
     return csv_format.written(connection, plain_name(table), headings)

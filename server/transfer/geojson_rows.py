@@ -53,13 +53,13 @@ class _FeatureMapper:
 
     def __init__(self, table: Table) -> None:
         self._table = table
-        self._names = {column.origin.lower(): column for column in table.properties}
+        self._names = {column.original_name.lower(): column for column in table.properties}
         self._names |= {column.name.lower(): column for column in table.properties}
         self._point = self._found_point()
         self._geometry = next((self._names[name] for name in GEOMETRIES if name in self._names), None)
         rest = self._names.get("properties")
         self._rest = rest if rest is not None and rest.form == "json" else None
-        key = [table.columns[name] for name in table.own]
+        key = [table.columns[name] for name in table.own_key]
         self._id = key[0] if len(key) == 1 and key[0].path else None
 
     def tree(self, feature: Mapping[str, Any]) -> tuple[dict[str, Any], list[str]]:

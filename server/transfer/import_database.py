@@ -18,7 +18,7 @@ from ..errors import FileRejected
 from ..imported_schema import LeftOut, TablePlan
 from ..model import Base
 from ..platforms import system
-from ..schema.contract_inference import Inferred, infer
+from ..schema.contract_inference import InferenceResult, infer
 from ..schema.contract_table import ROWID
 from ..schema.table_ddl import create_index, create_table, create_view
 from ..sql_syntax import quoted
@@ -52,7 +52,7 @@ class ImportedDatabase(Struct, frozen=True):
     left: tuple[LeftOut, ...]
 
 
-def infer_file_contract(path: Path, seconds: float) -> Inferred:
+def infer_file_contract(path: Path, seconds: float) -> InferenceResult:
     """Infer the contract of a foreign file without importing it. Raises FileRejected and OSError."""
     clock = Clock(seconds)
     with foreign_database(path, clock) as source:
@@ -76,7 +76,7 @@ def build(path: Path, target: Path, seconds: float, report_progress: ReportProgr
     connection.close()
     rows = {plan.name: plan.rows for plan in inferred.plans}
     found, size = _sync_and_hash(target)
-    return ImportedDatabase(Base(found, size, total), contract.document, rows, (*inferred.left, *left))
+    return ImportedDatabase(Base(found, size, total), contract.document, rows, (*inferred.left_out, *left))
 
 
 def _open_target(path: Path) -> apsw.Connection:
@@ -93,7 +93,9 @@ def _open_target(path: Path) -> apsw.Connection:
     return connection
 
 
-def _copied(source: apsw.Connection, path: Path, inferred: Inferred, report_progress: ReportProgress) -> list[LeftOut]:
+def _copied(
+    source: apsw.Connection, path: Path, inferred: InferenceResult, report_progress: ReportProgress
+) -> list[LeftOut]:
     """Create tables, copy rows, then create indexes and views, in the order of the contract."""
     target = _open_target(path)
     try:
@@ -124,7 +126,7 @@ def _rows(
     source: apsw.Connection,
     target: apsw.Connection,
     plan: TablePlan,
-    inferred: Inferred,
+    inferred: InferenceResult,
     report_progress: ReportProgress,
 ) -> list[LeftOut]:
     whole = sum(each.rows for each in inferred.plans)

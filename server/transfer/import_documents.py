@@ -186,9 +186,9 @@ def _row_errors(table: Table, row: Row, changes: bool) -> Iterator[ValidationErr
     """Validate a row, or with `changes` only the columns that it names: the server checks conditions between
     properties, because it has the other cells. Columns with an initial value may be missing."""
     rules = table.rules
-    initial = {table.columns[name].pointer for name in rules.filled if row.get(name) is None}
+    initial = {table.columns[name].pointer for name in rules.with_initial_value if row.get(name) is None}
     if changes:
-        alone = [name for name in row if rules.needs((name,)) is not None]
+        alone = [name for name in row if rules.columns_needed((name,)) is not None]
         cells = [error for name in row if name not in alone for error in rules.check_cell(name, row[name])]
         errors = (*rules.check(row, alone), *cells)
     else:
@@ -203,7 +203,7 @@ def _pop_hidden(table: Table, tree: Any) -> Row:
         return {"_id": tree.pop("_id")}
     if table.parent is None or not isinstance(tree, dict):
         return {}
-    hidden = [name for name, column in table.columns.items() if not column.path and name not in table.own]
+    hidden = [name for name, column in table.columns.items() if not column.path and name not in table.own_key]
     return {name: value for name in hidden if (value := tree.pop(name, None)) is not None}
 
 
@@ -227,7 +227,7 @@ def _parents_first(contract: Contract) -> list[Table]:
         if table.name in done or table.name in above:
             return
         nested = [each for each in contract.tables.values() if each.name.startswith(table.name + ".")]
-        for link in [link for each in (table, *nested) for link in each.links]:
+        for link in [link for each in (table, *nested) for link in each.foreign_keys]:
             top = contract.tables[link.table.split(".")[0]]
             visit(top, (*above, table.name))
         done[table.name] = table

@@ -46,7 +46,7 @@ class _Reading:
 
     def __init__(self, connection: apsw.Connection, contract: Contract, table: Table) -> None:
         self._table = table
-        self._above = len(table.key) - len(table.own)
+        self._above = len(table.key) - len(table.own_key)
         self._lists = {
             nest.table: _Reading(connection, contract, contract.tables[nest.table]) for nest in table.root.lists
         }
@@ -101,7 +101,7 @@ class _Reading:
         table = self._table
         key = tuple(row[name] for name in table.key)
         tree = row_to_object(table.root, row, lambda nest: self._lists[nest.table].of(key)) or {}
-        return {"_id": row["_id"], **tree} if table.own == ("_id",) and not table.singleton else tree
+        return {"_id": row["_id"], **tree} if table.own_key == ("_id",) and not table.singleton else tree
 
 
 def _is_bare(member: object) -> bool:

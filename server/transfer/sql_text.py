@@ -34,7 +34,7 @@ def written(connection: apsw.Connection, tables: Iterable[PlainTable], left: Lef
     out.write(b"BEGIN TRANSACTION;\n")
     for table, statement in zip(tables, _statements(connection, "table"), strict=True):
         out.write(f"{statement};\n".encode())
-        if table.counts:
+        if table.autoincrement:
             out.writelines(f"{count};\n".encode() for (count,) in connection.execute(SET_SEQUENCE, (table.name,)))
         head = f"INSERT INTO {quoted(table.name)} VALUES".encode()
         values = f"'(' || {joined([_literal(column) for column in table.columns])} || ')'"

@@ -59,7 +59,7 @@ class Transfer:
         with _limited(Path(source), seconds):
             found = import_database.infer_file_contract(Path(source), seconds)
         rows = {plan.name: plan.rows for plan in found.plans}
-        return InferredContract(found.contract.document, rows, tuple(found.left))
+        return InferredContract(found.contract.document, rows, tuple(found.left_out))
 
     def export(self, request: Request, source: str, form: str) -> None:
         """Send the triggers that are left out, with the reason, and then the data."""

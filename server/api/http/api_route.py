@@ -47,7 +47,7 @@ class ProjectCall(RouteCall):
         super().__init__(server, request, identity)
         self.record = record
 
-    def check_again(self, access: Access | None) -> None:
+    def reauthorize(self, access: Access | None) -> None:
         """Check access after the body was received: meanwhile, the project may have been renamed or deleted. Raises
         NotFound, Forbidden."""
         authorizer, self.record = self.server.authorizer, self.server.catalog.projects.get(self.record.id)
@@ -94,14 +94,14 @@ class ApiRoute(Route):
             self.app = partial(_serve, respond)
 
     async def _respond(self, request: Request) -> Response:
-        call = await self._authorized(backend(request), request)
+        call = await self._authorize(backend(request), request)
         arguments: dict[str, Any] = {}
         if self.query is not None:
             arguments["query"] = query(request, self.query)
         if self._takes_body:
             arguments["body"] = await read_json(request, self.body)
             if isinstance(call, ProjectCall):
-                call.check_again(self.access)
+                call.reauthorize(self.access)
         result = await self.handler(call, **arguments)
         if result is None:
             return Response(status_code=204)
@@ -110,11 +110,11 @@ class ApiRoute(Route):
             response.headers["location"] = call.location
         return response
 
-    async def _authorized(self, server: Backend, request: Request) -> RouteCall:
-        """Raises as `Backend.enter`."""
+    async def _authorize(self, server: Backend, request: Request) -> RouteCall:
+        """Raises as `Backend.authorize`."""
         match self.access:
             case ("reader" | "editor" | "owner") as role if self.path.startswith("/v1/projects/{project}"):
-                record, identity, _ = await server.enter(request, role, whole=role == "owner")
+                record, identity, _ = await server.authorize(request, role, project_level=role == "owner")
                 return ProjectCall(server, request, identity, record)
         identity = await server.identity(request)
         if self.access == "user":

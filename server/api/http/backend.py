@@ -75,7 +75,7 @@ class Backend:
         self._rates = Rates(settings.limits.requests, settings.limits.requests_burst)
         self.stopping = False
         #: Wakes streaming responses, also when they have to end.
-        self.waiting: set[asyncio.Event] = set()
+        self.stream_events: set[asyncio.Event] = set()
 
     def stop(self) -> None:
         """End streaming responses."""
@@ -84,24 +84,24 @@ class Backend:
 
     def wake(self) -> None:
         """Let streaming responses check whether they may continue."""
-        for event in self.waiting:
+        for event in self.stream_events:
             event.set()
 
     @asynccontextmanager
-    async def listening(self, project: Project) -> AsyncIterator[asyncio.Event]:
+    async def watch(self, project: Project) -> AsyncIterator[asyncio.Event]:
         """An event that is set after every commit, when the project is closed or deleted, and on shutdown."""
         changed = asyncio.Event()
         subscription, holder = project.feed.subscribe(changed.set), _FeedHolder(changed)
-        self.waiting.add(changed)
+        self.stream_events.add(changed)
         project.holders.add(holder)
         try:
             yield changed
         finally:
             project.holders.discard(holder)
-            self.waiting.discard(changed)
+            self.stream_events.discard(changed)
             subscription.close()
 
-    def stopped(self, project: str, problem: ShareliteError) -> None:
+    def on_project_stopped(self, project: str, problem: ShareliteError) -> None:
         """Called when an open project stops accepting requests: it is reopened, or gone."""
         if isinstance(problem, ProjectStopped):
             self.metrics.stopped.inc()
@@ -126,10 +126,13 @@ class Backend:
         self.charge(request, identity, 1.0)
         return identity
 
-    async def enter(self, request: Request, needed: Role, whole: bool = False) -> tuple[ProjectRecord, Identity, Role]:
-        """The project in the URL, if the caller has the required role and this node is as recent as requested. `whole`:
-        for operations on the project as a whole, such as renaming. Raises Unauthenticated, Forbidden, NotFound (also
-        for hidden projects), BadRequest, or Unavailable if this node cannot reach or prove the consistency level."""
+    async def authorize(
+        self, request: Request, needed: Role, project_level: bool = False
+    ) -> tuple[ProjectRecord, Identity, Role]:
+        """The project in the URL, if the caller has the required role and this node is as recent as requested.
+        `project_level`: for operations on the project as a whole, such as renaming. Raises Unauthenticated, Forbidden,
+        NotFound (also for hidden projects), BadRequest, or Unavailable if this node cannot reach or prove the
+        consistency level."""
         identity = await self.identity(request)
         project = request.path_params["project"]
         level = _option(request, "level") or "any"
@@ -141,23 +144,23 @@ class Backend:
         name = project.removeprefix("name:")
         try:
             record = await (self.catalog.find(project) if name == project else self.catalog.find_named(name))
-            role = (self.authorizer.require_project_role if whole else self.authorizer.require_content_role)(
+            role = (self.authorizer.require_project_role if project_level else self.authorizer.require_content_role)(
                 identity, record, needed
             )
         except NotFound:  # the same for hidden projects, whose ids are not revealed
             raise Unauthenticated if identity.anonymous else NotFound("project", project[:64]) from None
         if self.node is not None and index is not None:
             await self.node.wait_for_index(record.id, index)
-        least = _option(request, "at_least")
-        if least is not None:
-            if not (least.isascii() and least.isdecimal() and len(least) <= 16):
+        min_version = _option(request, "at_least")
+        if min_version is not None:
+            if not (min_version.isascii() and min_version.isdecimal() and len(min_version) <= 16):
                 raise BadRequest("at_least: must be a version, an integer from 0")
             async with self.catalog.hold(record.id) as opened:
-                await wait_for_version(opened, int(least))
+                await wait_for_version(opened, int(min_version))
         return record, identity, role
 
-    def enter_again(self, identity: Identity, project: str, needed: Role) -> Role:
-        """Like `enter`, once the body has arrived: the user may have lost access meanwhile (SPEC P360)."""
+    def reauthorize(self, identity: Identity, project: str, needed: Role) -> Role:
+        """Like `authorize`, once the body has arrived: the user may have lost access meanwhile (SPEC P360)."""
         return self.authorizer.require_content_role(identity, self.catalog.projects.get(project), needed)
 
     def contracts(self, identity: Identity) -> Sequence[ContractRecord]:
@@ -166,10 +169,10 @@ class Backend:
         newest = self.catalog.contracts.newest()
         if identity.role_everywhere() == "owner":
             return newest
-        named = {
+        visible = {
             each.contract for each in self.catalog.projects.ready() if self.authorizer.role(identity, each) is not None
         }
-        return [record for record in newest if record.name in named]
+        return [record for record in newest if record.name in visible]
 
     def contract(self, identity: Identity, name: str, version: int | None = None) -> ContractRecord:
         """One of `contracts`. Earlier versions may describe data that no readable project has, so only owners of `*`

@@ -9,7 +9,7 @@ from ...backup.restore_point import Point
 from ...errors import BadRequest, ShareliteError
 from .api_route import RouteCall
 from .backend import Backend, Backup
-from .request_body import Version, Whole
+from .request_body import NonNegative, Version
 
 
 class NoBackup(ShareliteError):
@@ -50,7 +50,7 @@ class RestoreBody(Struct, forbid_unknown_fields=True):
 
     project: str
     version: Version | None = None
-    at: Whole | None = None
+    at: NonNegative | None = None
     name: str | None = None
     replace: bool = False
 
@@ -71,8 +71,8 @@ async def get_backup(call: RouteCall) -> BackupStatus:
         position, problem = scheduler.uploaded(record.id), scheduler.problems.get(record.id)
         version, snapshot = (None, None) if position is None else (position.version, position.snapshot)
         projects.append(BackedUpProject(record.id, record.name, version, snapshot, problem))
-    how_far = asdict(progress(backup))
-    return BackupStatus(**how_far, address=scheduler.address, problem=scheduler.problem, projects=projects)
+    lag = asdict(progress(backup))
+    return BackupStatus(**lag, address=scheduler.address, problem=scheduler.problem, projects=projects)
 
 
 async def restore(call: RouteCall, body: RestoreBody) -> RestoredProject:

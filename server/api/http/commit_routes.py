@@ -16,7 +16,7 @@ from starlette.responses import Response
 from ...auth import LEEWAY_SECONDS
 from ...errors import BadRequest, CursorBeforeRemoval, CursorGone, Restoring, ShareliteError
 from .backend import Backend, backend
-from .request_body import Whole, query
+from .request_body import NonNegative, query
 from .responses import Stream
 
 if TYPE_CHECKING:
@@ -31,7 +31,7 @@ EVENT_ID = re.compile(r"([0-9]{1,16})(?:@([0-9a-f]+))?(?:@([0-9a-f]{16}))?", re.
 class CommitQuery(Struct):
     """`epoch`, `digest`: of the log that the version `after` belongs to. If it is another log, the status is 410."""
 
-    after: Whole = 0
+    after: NonNegative = 0
     epoch: str | None = None
     digest: Annotated[str, Meta(pattern="^[0-9a-f]{16}$")] | None = None
     limit: Annotated[int, Meta(ge=1, le=1000)] = 100
@@ -44,7 +44,7 @@ async def list_commits(request: Request) -> Response:
     header Sharelite-Epoch identifies the log that the versions belong to.
     """
     server = backend(request)
-    record, identity, _ = await server.enter(request, "reader")
+    record, identity, _ = await server.authorize(request, "reader")
     parameters = query(request, CommitQuery)
     after, epoch, digest = parameters.after, parameters.epoch, parameters.digest
     accept = request.headers.get("accept", "")
@@ -54,8 +54,8 @@ async def list_commits(request: Request) -> Response:
         if event is None:
             raise BadRequest("Last-Event-ID: must be the id of an event from this address")
         after, epoch, digest = int(event[1]), event[2] or epoch, event[3] or digest
-    async with AsyncExitStack() as held:
-        project = await held.enter_async_context(server.catalog.hold(record.id))
+    async with AsyncExitStack() as stack:
+        project = await stack.enter_async_context(server.catalog.hold(record.id))
         if epoch not in (None, project.epoch):
             raise CursorGone(f"the project was restored, and version {after} belongs to its earlier log")
         await project.catch_up_to(after)  # the client may have this version from another node
@@ -64,9 +64,9 @@ async def list_commits(request: Request) -> Response:
             raise CursorBeforeRemoval(project.oldest)
         response: Response
         if live:
-            response = Stream(_events(server, project, after, identity), "text/event-stream", held)
+            response = Stream(_events(server, project, after, identity), "text/event-stream", stack)
         elif "application/x-ndjson" in accept:
-            response = Stream(lines(project, after, project.version), "application/x-ndjson", held)
+            response = Stream(commit_lines(project, after, project.version), "application/x-ndjson", stack)
         else:
             page = await project.commits(after, parameters.limit)
             digest = page[-1].digest if page else project.feed.digest
@@ -77,7 +77,7 @@ async def list_commits(request: Request) -> Response:
         return response
 
 
-async def lines(project: Project, after: int, until: int) -> AsyncGenerator[bytes]:
+async def commit_lines(project: Project, after: int, until: int) -> AsyncGenerator[bytes]:
     """One commit per line, up to the version at the start of the request."""
     while after < until:
         page = await project.commits(after, min(1000, until - after))
@@ -90,7 +90,7 @@ async def _events(server: Backend, project: Project, cursor: int, identity: Iden
     epoch = project.epoch.encode()
     expires = None if identity.expires is None else identity.expires + LEEWAY_SECONDS
     try:
-        async with server.listening(project) as changed:
+        async with server.watch(project) as changed:
             while not server.stopping and (expires is None or time.time() < expires):
                 server.authorizer.require_content_role(identity, server.catalog.require_available(project), "reader")
                 changed.clear()

@@ -82,19 +82,19 @@ class ErrorDetails(Struct):
     errors: tuple[ValidationError, ...]
 
 
-def body(code: str, message: str, errors: tuple[ValidationError, ...] = (), **more: Any) -> bytes:
+def body(code: str, message: str, errors: tuple[ValidationError, ...] = (), **extra: Any) -> bytes:
     """The JSON body of all error responses."""
-    return msgspec.json.encode({"error": ErrorDetails(code, message, errors), **more})
+    return msgspec.json.encode({"error": ErrorDetails(code, message, errors), **extra})
 
 
-def response(problem: ShareliteError, **more: Any) -> Response:
+def response(problem: ShareliteError, **extra: Any) -> Response:
     if isinstance(problem, StatementRejected):
-        more["version"] = problem.version
-    return plain(problem.code, str(problem), problem.errors, getattr(problem, "retry_after", None), **more)
+        extra["version"] = problem.version
+    return plain(problem.code, str(problem), problem.errors, getattr(problem, "retry_after", None), **extra)
 
 
 def plain(
-    code: str, message: str, errors: tuple[ValidationError, ...] = (), retry_after: float | None = None, **more: Any
+    code: str, message: str, errors: tuple[ValidationError, ...] = (), retry_after: float | None = None, **extra: Any
 ) -> Response:
     headers = {"cache-control": "no-store"}
     if code == "unauthenticated":
@@ -103,7 +103,7 @@ def plain(
         headers["retry-after"] = str(max(1, round(retry_after)))
     if code == "timeout":
         headers["connection"] = "close"
-    return Response(body(code, message, errors, **more), STATUS.get(code, 500), headers, "application/json")
+    return Response(body(code, message, errors, **extra), STATUS.get(code, 500), headers, "application/json")
 
 
 def to_response(scope: Scope, problem: Exception) -> Response:
@@ -116,12 +116,12 @@ def to_response(scope: Scope, problem: Exception) -> Response:
         "not_found": f"no route for {scope['path'][:200]!r}; /openapi.json lists all routes",
         "method_not_allowed": f"this route does not support the method {scope.get('method')}",
     }
-    rejected = plain(code, messages.get(code, problem.detail))
-    rejected.status_code = problem.status_code
-    rejected.headers.update(problem.headers or {})
-    if "allow" in rejected.headers:
+    error = plain(code, messages.get(code, problem.detail))
+    error.status_code = problem.status_code
+    error.headers.update(problem.headers or {})
+    if "allow" in error.headers:
         # Each method has a route of its own, and Starlette reports only those of the first.
         path, routes = scope["route"].path, [route for route in scope["app"].routes if isinstance(route, Route)]
         methods = {method for route in routes if route.path == path for method in route.methods or ()}
-        rejected.headers["allow"] = ", ".join(sorted(methods))
-    return rejected
+        error.headers["allow"] = ", ".join(sorted(methods))
+    return error

@@ -14,14 +14,14 @@ from starlette.responses import Response
 
 from ...sql.reads import VersionGone
 from .backend import backend
-from .commit_routes import lines
+from .commit_routes import commit_lines
 from .request_body import Version, query
-from .responses import GENERATED, Stream, started
+from .responses import STREAMING_HEADERS, Stream, prefetch_first
 
 #: Limits for the header that lists what is not exported: number of triggers, and characters of each name and reason.
 MAX_LISTED, MAX_NAME_LENGTH = 20, 100
 #: File extension and media type of each format. `csv` becomes `zip` for several tables.
-FORMS = {
+FORMATS = {
     "db": (".db", "application/vnd.sqlite3"),
     "sql": (".sql", "application/sql"),
     "json": (".json", "application/json"),
@@ -45,14 +45,14 @@ async def export(request: Request) -> Response:
     Sharelite-Left-Out the triggers that are not exported, as JSON with the reason.
     """
     server = backend(request)
-    record, _, _ = await server.enter(request, "reader")
+    record, _, _ = await server.authorize(request, "reader")
     options = query(request, ExportQuery)
     form, at = options.format, options.version
-    async with AsyncExitStack() as held:
-        project = await held.enter_async_context(server.catalog.hold(record.id))
+    async with AsyncExitStack() as stack:
+        project = await stack.enter_async_context(server.catalog.hold(record.id))
         if form == "csv" and len(project.contract.tables) != 1:
             form = "zip"
-        ending, kind = FORMS[form]
+        extension, media_type = FORMATS[form]
         if at is not None:
             await project.history.version(at)
         left_out: dict[str, str] = {}
@@ -60,21 +60,21 @@ async def export(request: Request) -> Response:
             version = at or project.version
             if project.oldest:
                 raise VersionGone(1, project.version, project.oldest)
-            content = lines(project, 0, version)
+            content = commit_lines(project, 0, version)
         else:
             result = await server.exports.export(project, form, at)
-            version, content = result.version, await started(result.content)
+            version, content = result.version, await prefetch_first(result.content)
             left_out = _left_out_header(result.left)
-        name = f"{quote(record.name, safe='')}-{version}{ending}"
+        name = f"{quote(record.name, safe='')}-{version}{extension}"
         headers = {
             "sharelite-version": str(version),
             "sharelite-epoch": project.epoch,
             "content-disposition": f"attachment; filename*=UTF-8''{name}",
         }
-        return Stream(content, kind, held, {**GENERATED, **headers, **left_out})
+        return Stream(content, media_type, stack, {**STREAMING_HEADERS, **headers, **left_out})
 
 
 def _left_out_header(left: Mapping[str, str]) -> dict[str, str]:
     """The triggers that are not exported, as an ASCII header of limited size."""
-    some = [{"trigger": name[:MAX_NAME_LENGTH], "reason": reason[:MAX_NAME_LENGTH]} for name, reason in left.items()]
-    return {"sharelite-left-out": json.dumps(some[:MAX_LISTED]).replace("\x7f", "\\u007f")} if some else {}
+    entries = [{"trigger": name[:MAX_NAME_LENGTH], "reason": reason[:MAX_NAME_LENGTH]} for name, reason in left.items()]
+    return {"sharelite-left-out": json.dumps(entries[:MAX_LISTED]).replace("\x7f", "\\u007f")} if entries else {}

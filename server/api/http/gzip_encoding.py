@@ -27,8 +27,8 @@ def accepts_gzip(headers: Headers) -> bool:
 
 
 @lru_cache(maxsize=256)
-def compressed_file(path: Path, changed: float) -> bytes:
-    """`changed`: when the file was last modified, so that a new build is compressed again."""
+def compressed_file(path: Path, modified_at: float) -> bytes:
+    """`modified_at`: when the file was last modified, so that a new build is compressed again."""
     return gzip.compress(path.read_bytes(), mtime=0)
 
 

@@ -25,7 +25,7 @@ from ...sync.row_merge import MergeConflict, Prefer
 from ...sync.version_diff import inverse
 from ...sync.wire_format import SAFE, decode_key, encode_change, encode_key, encode_value
 from .api_route import ProjectCall
-from .request_body import Whole
+from .request_body import NonNegative
 
 logger = logging.getLogger(__name__)
 #: Changes and conflicts that a response lists in full.
@@ -108,9 +108,9 @@ class MergeInfo(CommitResult, kw_only=True):
 class DiffQuery(Struct):
     """Without `to`: the current version. `after`: the value of `next` on the previous page."""
 
-    start: Whole = field(default=0, name="from")
-    end: Whole = field(default=0, name="to")
-    after: Whole = 0
+    start: NonNegative = field(default=0, name="from")
+    end: NonNegative = field(default=0, name="to")
+    after: NonNegative = 0
     limit: Annotated[int, Meta(ge=1, le=1000)] = 100
 
 
@@ -140,7 +140,7 @@ class HistoryQuery(Struct):
     table: str = ""
     key: str = ""
     property: str | None = None
-    before: Whole = SAFE - 1
+    before: NonNegative = SAFE - 1
     limit: Annotated[int, Meta(ge=1, le=100)] = 20
 
 
@@ -162,7 +162,7 @@ async def name_version(call: ProjectCall, body: NewName) -> NamedVersion:
 async def rename_version(call: ProjectCall, body: Rename) -> NamedVersion:
     """Rename a named version."""
     async with call.project() as project:
-        return await project.history.rename(_id(call), valid_name(body.name))
+        return await project.history.rename(_named_version_id(call), valid_name(body.name))
 
 
 async def remove_name(call: ProjectCall) -> None:
@@ -171,7 +171,7 @@ async def remove_name(call: ProjectCall) -> None:
     The version itself is kept.
     """
     async with call.project() as project:
-        await project.history.forget(_id(call))
+        await project.history.forget(_named_version_id(call))
 
 
 async def rollback(call: ProjectCall, body: RollbackRequest) -> RollbackInfo:
@@ -183,11 +183,11 @@ async def rollback(call: ProjectCall, body: RollbackRequest) -> RollbackInfo:
             call.user,
             id=id,
             tag=tag,
-            body_hash=_hash("rollback", body.to, body.partial, tag),
+            body_hash=_body_hash("rollback", body.to, body.partial, tag),
             fitting=body.partial,
             dry_run=body.dry_run,
         )
-        result = _commit_result(done, _types(project))
+        result = _commit_result(done, _column_types(project))
     if done.outcome.kind == "committed":
         extra = {"project": call.record.id, "user": call.user, "version": done.outcome.version}
         logger.info("rolled back to version %d", done.restored, extra=extra)
@@ -209,11 +209,11 @@ async def merge(call: ProjectCall, body: MergeRequest) -> MergeInfo:
             call.user,
             id=id,
             tag=tag,
-            body_hash=_hash("merge", other.id, body.prefer, tag),
+            body_hash=_body_hash("merge", other.id, body.prefer, tag),
             prefer=body.prefer,
             dry_run=body.dry_run,
         )
-        types = _types(project)
+        types = _column_types(project)
     if done.outcome.kind == "committed":
         extra = {"project": call.record.id, "user": call.user, "version": done.outcome.version}
         logger.info("merged version %d of project %s", done.source.version, done.source.project, extra=extra)
@@ -222,16 +222,16 @@ async def merge(call: ProjectCall, body: MergeRequest) -> MergeInfo:
     return MergeInfo(**result, source=done.source, conflicts=conflicts, conflicting=len(done.conflicts))
 
 
-def _hash(*parts: Any) -> bytes:
+def _body_hash(*parts: Any) -> bytes:
     """Distinguishes a retry from another request that reuses the id."""
     return hashlib.sha256(msgspec.json.encode(parts)).digest()[:16]
 
 
 def _commit_result(done: RollbackResult | MergeOutcome, types: Mapping[str, Mapping[str, str]]) -> dict[str, Any]:
-    words = {"i": "inserted", "u": "updated", "d": "deleted"}
+    labels = {"i": "inserted", "u": "updated", "d": "deleted"}
     rows: dict[str, dict[str, int]] = {}
     for change in done.changes:
-        rows.setdefault(change.table, dict.fromkeys(words.values(), 0))[words[change.op]] += 1
+        rows.setdefault(change.table, dict.fromkeys(labels.values(), 0))[labels[change.op]] += 1
     return {
         "version": done.outcome.version,
         "changed": done.outcome.kind == "committed",
@@ -259,7 +259,7 @@ async def diff(call: ProjectCall, query: DiffQuery) -> DiffPage:
         for version in (start, end):
             await project.history.version(version)
         span = await project.history.between(min(start, end), max(start, end))
-        types = _types(project)
+        types = _column_types(project)
 
         def page(log: apsw.Connection) -> DiffPage:
             found = list(islice(span, query.after, query.after + limit + 1))
@@ -271,8 +271,8 @@ async def diff(call: ProjectCall, query: DiffQuery) -> DiffPage:
                 known = types if change.table in types else {change.table: {}}
                 rows.append(RowDifference(encode_change(change, known), trace.version, last))
                 versions |= {trace.version, *last.values()}
-            following = query.after + limit if len(found) > limit else None
-            return DiffPage(start, end, rows, commit_summaries(log, versions), following, span.rewritten or None)
+            next_page = query.after + limit if len(found) > limit else None
+            return DiffPage(start, end, rows, commit_summaries(log, versions), next_page, span.rewritten or None)
 
         return await project.readers.log(page)
 
@@ -294,12 +294,12 @@ async def list_history(call: ProjectCall, query: HistoryQuery) -> Page:
         )
 
 
-def _id(call: ProjectCall) -> int:
+def _named_version_id(call: ProjectCall) -> int:
     text = call.request.path_params["named_version"]
     if not (text.isascii() and text.isdecimal() and len(text) <= 16):
         raise Rejected("not_found", f"there is no named version with the id {text[:20]!r}")
     return int(text)
 
 
-def _types(project: Project) -> Mapping[str, Mapping[str, str]]:
+def _column_types(project: Project) -> Mapping[str, Mapping[str, str]]:
     return {name: table.types for name, table in project.contract.tables.items()}

@@ -9,7 +9,7 @@ from msgspec import UNSET, Meta, Struct, UnsetType
 
 from ...transfer.import_service import Import, ImportReport, State
 from .api_route import RouteCall
-from .request_body import Whole, read_bytes
+from .request_body import NonNegative, read_bytes
 
 logger = logging.getLogger(__name__)
 
@@ -18,7 +18,7 @@ class NewImport(Struct, forbid_unknown_fields=True):
     """`name`: of the new project; `size`: of the file in bytes."""
 
     name: str
-    size: Whole
+    size: NonNegative
     public: bool = False
 
 
@@ -31,7 +31,7 @@ class FinishImport(Struct, forbid_unknown_fields=True):
 class PieceQuery(Struct):
     """`offset`: the number of bytes sent before this piece."""
 
-    offset: Whole = 0
+    offset: NonNegative = 0
 
 
 class ImportProgress(Struct):

@@ -30,7 +30,9 @@ if TYPE_CHECKING:
 
 SAFE_METHODS = frozenset({"GET", "HEAD", "OPTIONS"})
 #: Request headers that routes use.
-HEADERS = frozenset({b"content-type", b"content-encoding", b"accept", b"if-match", b"if-none-match", b"x-request-id"})
+FORWARDED_HEADERS = frozenset(
+    {b"content-type", b"content-encoding", b"accept", b"if-match", b"if-none-match", b"x-request-id"}
+)
 #: Routes that forward requests to the leader themselves, where necessary.
 FORWARDED_BY_ROUTE = re.compile(r"/v1/projects/[^/]+/(mutations|sql)|/v1/cluster")
 #: Routes whose writes prove leadership by themselves, and routes about the cluster.
@@ -83,7 +85,7 @@ async def _forward(request: Request, path: str, server: Backend, node: ClusterNo
     if body is None:
         query = f"?{request.url.query}" if request.url.query else ""
         return RedirectResponse(f"{node.leader_url()}{request.url.path}{query}", 307)
-    headers = [(name, value) for name, value in request.scope["headers"] if name in HEADERS]
+    headers = [(name, value) for name, value in request.scope["headers"] if name in FORWARDED_HEADERS]
     index, status, response_headers, content = await forward_to_leader(
         node, identity, request.method, path, body, request.scope["query_string"], headers
     )

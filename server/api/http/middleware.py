@@ -75,23 +75,23 @@ class RequestGuard:
         if size + len(scope["query_string"]) > self._settings.limits.header:
             return HttpError("header_too_large", f"headers: at most {self._settings.limits.header:,} bytes")
         host, hosts = headers.get(b"host", b"").decode("latin-1"), self._settings.hosts
-        if not _is_valid(host):
+        if not _is_valid_host(host):
             return BadRequest("the Host header is invalid")
         if hosts is not None and host_name(host) not in hosts:
             return HttpError("misdirected", "this host name is not allowed; add it with --name")
         unsafe = scope["type"] == "websocket" or scope["method"] not in SAFE_METHODS
-        if unsafe and b"origin" in headers and not self._is_allowed(headers):
+        if unsafe and b"origin" in headers and not self._is_allowed_origin(headers):
             return HttpError("forbidden", "pages of this origin cannot send requests to this server; see --origin")
         return None
 
-    def origin(self, scope: Scope, headers: dict[bytes, bytes]) -> bytes | None:
+    def allowed_origin(self, scope: Scope, headers: dict[bytes, bytes]) -> bytes | None:
         """The origin that may read the response. Any for snapshots: only their URL grants access, browsers send no
         credentials for them, and shared caches may serve a response to several pages."""
         if scope["path"].removeprefix(scope.get("root_path", "")).startswith(SNAPSHOTS):
             return b"*"
-        return headers[b"origin"] if b"origin" in headers and self._is_allowed(headers) else None
+        return headers[b"origin"] if b"origin" in headers and self._is_allowed_origin(headers) else None
 
-    def _is_allowed(self, headers: dict[bytes, bytes]) -> bool:
+    def _is_allowed_origin(self, headers: dict[bytes, bytes]) -> bool:
         """Whether the request comes from one of our own pages or an allowed origin. Origins are compared exactly."""
         origin, host = headers[b"origin"].decode("latin-1"), headers.get(b"host", b"").decode("latin-1")
         return origin in self._settings.origins or origin in (f"http://{host}", f"https://{host}")
@@ -112,7 +112,7 @@ class RequestGuard:
             logger.log(level, "request", extra=extra)
 
 
-def _is_valid(host: str) -> bool:
+def _is_valid_host(host: str) -> bool:
     """Whether URLs can contain this host. Starlette puts it into the URL of the request."""
     try:
         urlsplit(f"http://{host}")
@@ -134,10 +134,10 @@ class _GuardedRequest:
         self._guard, self._scope, self._send = guard, scope, send
         #: The first value of each header.
         self._headers = headers = dict(reversed(scope["headers"]))
-        asked = headers.get(b"x-request-id", b"").decode("latin-1")
-        self.id = asked if REQUEST_ID.match(asked) else os.urandom(8).hex()
+        requested_id = headers.get(b"x-request-id", b"").decode("latin-1")
+        self.id = requested_id if REQUEST_ID.match(requested_id) else os.urandom(8).hex()
         self._status = 0
-        self._origin = guard.origin(scope, headers)
+        self._origin = guard.allowed_origin(scope, headers)
         self._start = time.perf_counter()
 
     async def run(self, app: ASGIApp, receive: Receive) -> None:

@@ -49,7 +49,7 @@ def document(routes: Iterable[BaseRoute]) -> JSON:
     codes: dict[int, list[str]] = {}
     for code, status in STATUS.items():
         codes.setdefault(status, []).append(code)
-    listed = "; ".join(f"{status}: {', '.join(some)}" for status, some in sorted(codes.items()))
+    summary = "; ".join(f"{status}: {', '.join(names)}" for status, names in sorted(codes.items()))
     error = _content(ErrorResponse, schemas)
     return {
         "openapi": "3.1.0",
@@ -64,7 +64,7 @@ def document(routes: Iterable[BaseRoute]) -> JSON:
         "paths": paths,
         "components": {
             "schemas": schemas,
-            "responses": {"Error": {"description": f"Codes by status: {listed}", "content": error}},
+            "responses": {"Error": {"description": f"Codes by status: {summary}", "content": error}},
             "securitySchemes": {"bearer": {"type": "http", "scheme": "bearer", "bearerFormat": "JWT"}},
         },
     }

@@ -164,12 +164,12 @@ async def create_project(call: RouteCall, body: NewProject) -> ProjectInfo:
     server = call.server
     server.authorizer.require_role(call.identity, "owner", body.name)
     request = None if body.id is None else f"{body.id[0]}:{body.id[1]}"
-    record = await _created_before(call, request)
+    record = await _find_earlier_attempt(call, request)
     if record is None:
         try:
             record = await _create(call, body, request)
         except AlreadyExists:
-            record = await _created_before(call, request)  # by another attempt that ran at the same time
+            record = await _find_earlier_attempt(call, request)  # by another attempt that ran at the same time
             if record is None:
                 raise
     logger.info("project created", extra={"project": record.id, "user": call.user})
@@ -177,7 +177,7 @@ async def create_project(call: RouteCall, body: NewProject) -> ProjectInfo:
     return await _info(server, record, call.identity)
 
 
-async def _created_before(call: RouteCall, request: str | None) -> ProjectRecord | None:
+async def _find_earlier_attempt(call: RouteCall, request: str | None) -> ProjectRecord | None:
     """The project that an earlier attempt of this request has created, complete and up to date, or None."""
     record = None if request is None else await call.server.catalog.created(call.user, request)
     if record is not None and record.follows:
@@ -252,7 +252,7 @@ async def list_tables(call: ProjectCall, query: VersionQuery) -> TableList:
         contract = await project.history.contract(query.version)
     tables = []
     for table in contract.tables.values():
-        references = [TableReference(link.columns, link.table, link.target) for link in table.links]
+        references = [TableReference(link.columns, link.table, link.target) for link in table.foreign_keys]
         tables.append(TableInfo(table.name, table.key, table.fulltext, references))
     return TableList(contract.hash, tables)
 
@@ -263,9 +263,9 @@ async def push_mutation(request: Request) -> Response:
     With an id it can safely be repeated. This also works for mutations that are too large for a websocket message.
     """
     server = backend(request)
-    record, identity, _ = await server.enter(request, "reader")
+    record, identity, _ = await server.authorize(request, "reader")
     try:
-        _editor(server, identity, record)
+        _require_editor(server, identity, record)
     except (Forbidden, ReadOnlyCopy) as problem:
         # With a version, the answer is about the mutation: the client does not send it again.
         version = (await server.catalog.summary(record.id)).version
@@ -273,7 +273,7 @@ async def push_mutation(request: Request) -> Response:
     limits = server.settings.limits
     raw = await request_body.read(request, limits.mutation, limits.body_seconds)
     # The user may have lost access while sending a large body.
-    role, edits = _editor(server, identity, server.catalog.projects.get(record.id))
+    role, edits = _require_editor(server, identity, server.catalog.projects.get(record.id))
     if len(raw) > request_body.LARGE_BYTES:
         mutation = await asyncio.to_thread(decode_push, raw, identity.user)
     else:
@@ -296,7 +296,7 @@ async def push_mutation(request: Request) -> Response:
     return error_responses.plain(rejection.code, rejection.message, rejection.errors, version=outcome.version)
 
 
-def _editor(server: Backend, identity: Identity, record: ProjectRecord) -> tuple[Role, tuple[str, ...]]:
+def _require_editor(server: Backend, identity: Identity, record: ProjectRecord) -> tuple[Role, tuple[str, ...]]:
     """The role of a user who may edit the project, and what a reader may edit. Raises as
     `Authorizer.require_content_role`."""
     edits = server.authorizer.edits(identity, record)
@@ -305,7 +305,7 @@ def _editor(server: Backend, identity: Identity, record: ProjectRecord) -> tuple
 
 async def _info(server: Backend, record: ProjectRecord, identity: Identity) -> ProjectInfo:
     """A project as the caller sees it. If its files are unreadable, it is listed with the problem."""
-    users = server.sockets.connected(record.id)
+    users = server.sockets.connected_users(record.id)
     copy, problem = record.filtered_copy, server.filtered_copies.problems.get(record.id)
     origin = None if copy is None else server.catalog.projects.known(copy.of)
     if origin is None or server.authorizer.role(identity, origin) is None:

@@ -16,7 +16,7 @@ from .error_responses import HttpError
 
 T = TypeVar("T")
 #: Numbers that JavaScript represents exactly; a version that exists is at least 1.
-Whole = Annotated[int, Meta(ge=0, lt=SAFE)]
+NonNegative = Annotated[int, Meta(ge=0, lt=SAFE)]
 Version = Annotated[int, Meta(ge=1, lt=SAFE)]
 #: Minimum transfer rate in bytes per second, after an initial grace period.
 MIN_BYTES_PER_SECOND = 100 * 1024

@@ -11,7 +11,7 @@ from starlette.responses import Response, StreamingResponse
 from starlette.types import Receive, Scope, Send
 
 #: Headers of responses that are generated while they are sent: neither caches nor proxies may hold them back.
-GENERATED: Mapping[str, str] = {"cache-control": "no-store", "x-accel-buffering": "no"}
+STREAMING_HEADERS: Mapping[str, str] = {"cache-control": "no-store", "x-accel-buffering": "no"}
 
 
 def json_response(value: Any, status: int = 200) -> Response:
@@ -19,17 +19,17 @@ def json_response(value: Any, status: int = 200) -> Response:
     return Response(msgspec.json.encode(value), status, {"cache-control": "no-store"}, "application/json")
 
 
-async def started(content: AsyncGenerator[bytes]) -> AsyncGenerator[bytes]:
+async def prefetch_first(content: AsyncGenerator[bytes]) -> AsyncGenerator[bytes]:
     """Wait for the first piece, so that early failures become error responses instead of broken connections."""
     first = await anext(content, b"")
 
-    async def whole() -> AsyncGenerator[bytes]:
+    async def all_pieces() -> AsyncGenerator[bytes]:
         async with aclosing(content):
             yield first
             async for piece in content:
                 yield piece
 
-    return whole()
+    return all_pieces()
 
 
 class Stream(StreamingResponse):
@@ -39,14 +39,14 @@ class Stream(StreamingResponse):
         self,
         content: AsyncGenerator[bytes],
         media_type: str,
-        held: AsyncExitStack,
-        headers: Mapping[str, str] = GENERATED,
+        stack: AsyncExitStack,
+        headers: Mapping[str, str] = STREAMING_HEADERS,
     ) -> None:
         super().__init__(content, 200, headers, media_type)
-        self._content, self._held = content, held.pop_all()
+        self._content, self._stack = content, stack.pop_all()
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
-        async with self._held, aclosing(self._content):
+        async with self._stack, aclosing(self._content):
             if scope["method"] == "HEAD":  # creating the body would be wasted work, and it may be endless
                 await send({"type": "http.response.start", "status": self.status_code, "headers": self.raw_headers})
                 await send({"type": "http.response.body", "body": b""})

@@ -38,7 +38,7 @@ TRANSACTION = PROJECT + "/transactions/{transaction}"
 NAMED_VERSION = PROJECT + "/versions/{named_version}"
 IMPORT = "/v1/imports/{import_id}"
 DATABASE, EVENTS, NDJSON = "application/vnd.sqlite3", "text/event-stream", "application/x-ndjson"
-EXPORTS = tuple([kind for _, kind in export_routes.FORMS.values()])
+EXPORTS = tuple([kind for _, kind in export_routes.FORMATS.values()])
 
 get, post = partial(ApiRoute, "GET"), partial(ApiRoute, "POST")
 put, patch, delete = partial(ApiRoute, "PUT"), partial(ApiRoute, "PATCH"), partial(ApiRoute, "DELETE")
@@ -125,25 +125,25 @@ def all_routes() -> list[BaseRoute]:
 
 
 @cache
-def _description() -> bytes:
+def _openapi_json() -> bytes:
     return msgspec.json.encode(document(all_routes()))
 
 
 async def _openapi(request: Request) -> Response:
-    return Response(_description(), media_type="application/json")
+    return Response(_openapi_json(), media_type="application/json")
 
 
 async def _live(websocket: WebSocket) -> None:
-    if server := await _running(websocket):
+    if server := await _running_backend(websocket):
         await server.sockets.live(websocket)
 
 
 async def _sql(websocket: WebSocket) -> None:
-    if server := await _running(websocket):
+    if server := await _running_backend(websocket):
         await server.sql_sockets.serve(websocket)
 
 
-async def _running(websocket: WebSocket) -> Backend | None:
+async def _running_backend(websocket: WebSocket) -> Backend | None:
     """The running server. While it starts or stops, the websocket is closed and None returned."""
     server: Backend | None = websocket.app.state.backend
     if server is not None and not server.stopping:

@@ -120,15 +120,15 @@ class SnapshotFile:
         if match is None:
             raise NotFound("snapshot", file[:100])
         version, hash = int(match[1]), match[2]
-        if await _oldest(server, record) > version:
-            await (await _gone(server, record, version, hash, scope))(scope, receive, send)
+        if await _oldest_readable_version(server, record) > version:
+            await (await _gone_response(server, record, version, hash, scope))(scope, receive, send)
             return
         snapshots = server.snapshot_stores.of(record.id)
         snapshot = snapshots.cached(version, hash) or await asyncio.to_thread(snapshots.find, version, hash)
         if snapshot is None:
             snapshot = await _fetch_from_peer(server, record, version, hash, scope)
         if snapshot is None:
-            await (await _gone(server, record, version, hash, scope))(scope, receive, send)
+            await (await _gone_response(server, record, version, hash, scope))(scope, receive, send)
             return
         headers = [(b"cache-control", f"{caching}, immutable, no-transform".encode())]
         await send_snapshot(server, snapshots, snapshot, headers, scope, receive, send)
@@ -164,12 +164,12 @@ async def _authorize(server: Backend, scope: Scope, project: str) -> tuple[Proje
         visibility, seconds = "public", int(server.signer.check(project, signature[1].decode("latin-1"), now) - now)
         record = await server.catalog.find(project)
     else:
-        record, _, _ = await server.enter(Request(scope), "reader")
+        record, _, _ = await server.authorize(Request(scope), "reader")
         visibility, seconds = "private" if server.authorizer.role(VISITOR, record) is None else "public", MAX_AGE
     return record, f"{visibility}, max-age={min(seconds, FILTERED_COPY_MAX_AGE if record.follows else MAX_AGE)}"
 
 
-async def _oldest(server: Backend, record: ProjectRecord) -> int:
+async def _oldest_readable_version(server: Backend, record: ProjectRecord) -> int:
     """The first version whose snapshot may be read."""
     if not record.follows:
         return 0
@@ -180,29 +180,33 @@ async def _oldest(server: Backend, record: ProjectRecord) -> int:
 async def newest_snapshot(server: Backend, record: ProjectRecord) -> Snapshot | None:
     """The newest snapshot that may be read; None if there is none yet. Raises Damaged."""
     snapshot = await asyncio.to_thread(server.snapshot_stores.of(record.id).newest)
-    return None if snapshot is None or snapshot.manifest.version < await _oldest(server, record) else snapshot
+    return (
+        None
+        if snapshot is None or snapshot.manifest.version < await _oldest_readable_version(server, record)
+        else snapshot
+    )
 
 
 async def send_snapshot(
     server: Backend,
     snapshots: Snapshots,
     snapshot: Snapshot,
-    more: list[tuple[bytes, bytes]],
+    extra_headers: list[tuple[bytes, bytes]],
     scope: Scope,
     receive: Receive,
     send: Send,
     compressor: ChunkCompressor | None = None,
 ) -> None:
-    """Respond to a GET or HEAD request for a snapshot, with preconditions and ranges. `more`: additional headers;
-    `compressor`: compress the whole snapshot for clients that accept it."""
+    """Respond to a GET or HEAD request for a snapshot, with preconditions and ranges. `extra_headers`: additional
+    headers; `compressor`: compress the whole snapshot for clients that accept it."""
     size = snapshot.manifest.size
     response = evaluate(scope["method"], range_headers(scope["headers"]), snapshot.hash, size)
-    headers = [(b"etag", f'"{snapshot.hash}"'.encode()), (b"accept-ranges", b"bytes"), *more]
+    headers = [(b"etag", f'"{snapshot.hash}"'.encode()), (b"accept-ranges", b"bytes"), *extra_headers]
     if response.status in (412, 416):
-        await _rejected(response, size, snapshot)(scope, receive, send)
+        await _range_error(response, size, snapshot)(scope, receive, send)
         return
-    packed = compressor is not None and response.status == 200 and accepts_gzip(Headers(scope=scope))
-    if packed:
+    is_compressed = compressor is not None and response.status == 200 and accepts_gzip(Headers(scope=scope))
+    if is_compressed:
         headers[0] = (b"etag", f'"{snapshot.hash}{COMPRESSED}"'.encode())
         headers += [(b"content-type", MEDIA_TYPE), (b"content-encoding", b"gzip"), (b"vary", b"Accept-Encoding")]
     elif response.status != 304:
@@ -214,7 +218,7 @@ async def send_snapshot(
     try:
         with snapshots.reading(snapshot):
             plain = SnapshotBody(server.snapshot_stores.chunks, snapshot, response)
-            pieces = CompressedBody(plain, compressor) if compressor is not None and packed else plain
+            pieces = CompressedBody(plain, compressor) if compressor is not None and is_compressed else plain
             first = b"" if bodiless else await pieces.next()
             await send({"type": "http.response.start", "status": response.status, "headers": headers})
             if bodiless or not pieces.more:
@@ -258,7 +262,7 @@ class SnapshotBody:
     def __init__(self, chunks: ChunkStore, snapshot: Snapshot, response: RangeResponse) -> None:
         self._chunks, self._manifest = chunks, snapshot.manifest
         self._position, self._end = response.start, response.end
-        self._ahead: list[bytes] = []
+        self._read_ahead: list[bytes] = []
 
     @property
     def more(self) -> bool:
@@ -271,13 +275,13 @@ class SnapshotBody:
 
     async def next(self) -> bytes:
         """The next piece. If it is not cached, a thread reads it together with the following ones. Raises Damaged."""
-        piece = self._ahead.pop(0) if self._ahead else self._chunks.read_cached(*next(self._spans()))
+        piece = self._read_ahead.pop(0) if self._read_ahead else self._chunks.read_cached(*next(self._spans()))
         if piece is None:
             read = self._chunks.read_part
-            self._ahead = await asyncio.to_thread(
+            self._read_ahead = await asyncio.to_thread(
                 lambda: [read(*span) for span in islice(self._spans(), READ_AHEAD_CHUNKS)]
             )
-            piece = self._ahead.pop(0)
+            piece = self._read_ahead.pop(0)
         self._position += len(piece)
         return piece
 
@@ -291,7 +295,7 @@ class SnapshotBody:
             position += length
 
 
-def _rejected(response: RangeResponse, size: int, snapshot: Snapshot) -> Response:
+def _range_error(response: RangeResponse, size: int, snapshot: Snapshot) -> Response:
     if response.status == 412:
         rejection = error_responses.plain("precondition_failed", f"this snapshot has the ETag {snapshot.hash}")
     else:
@@ -303,7 +307,7 @@ def _rejected(response: RangeResponse, size: int, snapshot: Snapshot) -> Respons
     return rejection
 
 
-async def _gone(server: Backend, record: ProjectRecord, version: int, hash: str, scope: Scope) -> Response:
+async def _gone_response(server: Backend, record: ProjectRecord, version: int, hash: str, scope: Scope) -> Response:
     """410 for a snapshot that was published once, with the newest one; 404 for unknown snapshots. Raises NotFound, or
     Unavailable if an unreachable cluster node may have the snapshot."""
     newest = await newest_snapshot(server, record)
@@ -347,7 +351,7 @@ class Database:
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
         request = Request(scope)
         server = backend(request)
-        record, identity, role = await server.enter(request, "reader")
+        record, identity, role = await server.authorize(request, "reader")
         snapshot = await self._snapshot(server, record, query(request, VersionQuery).version)
         manifest = snapshot.manifest
         loaded = server.signer.sign_loaded(record.id, manifest.epoch, manifest.version) if record.follows else None
@@ -399,7 +403,7 @@ async def get_snapshot(call: ProjectCall, query: VersionQuery) -> SnapshotInfo:
 async def list_snapshots(call: ProjectCall) -> SnapshotList:
     """List the published snapshots that this node stores, newest first."""
     names = await asyncio.to_thread(call.server.snapshot_stores.of(call.record.id).names)
-    oldest = await _oldest(call.server, call.record)
+    oldest = await _oldest_readable_version(call.server, call.record)
     return SnapshotList([ListedSnapshot(name.version, name.hash) for name in reversed(names) if name.version >= oldest])
 
 
@@ -414,13 +418,13 @@ async def list_changed_pages(call: ProjectCall, query: PagesQuery) -> ChangedPag
     snapshots = snapshot_stores.of(call.record.id)
 
     def compare() -> ChangedPages:
-        start, end = _named(snapshots, query.start), _named(snapshots, query.end)
+        start, end = _find_manifest(snapshots, query.start), _find_manifest(snapshots, query.end)
         return ChangedPages(start.version, end.version, differing(snapshot_stores.chunks, start, end))
 
     return await asyncio.to_thread(compare)
 
 
-def _named(snapshots: Snapshots, name: str) -> Manifest:
+def _find_manifest(snapshots: Snapshots, name: str) -> Manifest:
     """The snapshot with this version and hash. Raises BadRequest, SnapshotGone."""
     match = SNAPSHOT.fullmatch(name)
     if match is None:

@@ -35,15 +35,15 @@ NDJSON = "application/x-ndjson"
 async def run(request: Request) -> Response:
     """Run statements in one transaction or separately."""
     server = backend(request)
-    record, identity, _ = await server.enter(request, "reader")
+    record, identity, _ = await server.authorize(request, "reader")
     raw = await _read_statements(request, server)
     sql = await _decode(raw)
-    allow(server, identity, record.id, sql)
+    authorize_sql(server, identity, record.id, sql)
     if sql.defines and server.node is not None and not server.node.cluster.leading:
         return await _define_on_leader(server.node, record, identity, raw)
     if NDJSON.encode() in dict(request.scope["headers"]).get(b"accept", b""):
-        async with AsyncExitStack() as held:
-            return await _lines(await held.enter_async_context(server.catalog.hold(record.id)), sql, held)
+        async with AsyncExitStack() as stack:
+            return await _ndjson_response(await stack.enter_async_context(server.catalog.hold(record.id)), sql, stack)
     async with server.catalog.hold(record.id) as project:
         try:
             return json_bytes(await project_sql.run(project, sql, identity.user))
@@ -61,19 +61,19 @@ async def _define_on_leader(node: ClusterNode, record: ProjectRecord, identity: 
 
 async def begin(request: Request) -> Response:
     server = backend(request)
-    record, identity, _ = await server.enter(request, "reader")
+    record, identity, _ = await server.authorize(request, "reader")
     options = await request_body.decode(await _read_body(request, server), sql_requests.BeginTransaction)
-    role = server.enter_again(identity, record.id, "editor" if options.mode == "immediate" else "reader")
+    role = server.reauthorize(identity, record.id, "editor" if options.mode == "immediate" else "reader")
     async with server.catalog.hold(record.id) as project:  # the transaction keeps the project open afterwards
-        of_socket = IDENTITY in request.scope and request.headers.get(FROM_WEBSOCKET) is not None
-        client = None if of_socket else counted_as(identity, request)
+        from_websocket = IDENTITY in request.scope and request.headers.get(FROM_WEBSOCKET) is not None
+        client = None if from_websocket else counted_as(identity, request)
         begun = await server.transactions.begin(project, identity.user, allowed(options.mode, role), client)
-    response = json_response(begun_as(begun), 201)
+    response = json_response(begin_response(begun), 201)
     response.headers["location"] = f"{request.url.path}/{begun.id}"
     return response
 
 
-def begun_as(transaction: InteractiveTransaction) -> dict[str, Any]:
+def begin_response(transaction: InteractiveTransaction) -> dict[str, Any]:
     """The response to a begun transaction."""
     return {
         "transaction": transaction.id,
@@ -86,11 +86,11 @@ def begun_as(transaction: InteractiveTransaction) -> dict[str, Any]:
 async def run_in_transaction(request: Request) -> Response:
     """Run statements in an open transaction."""
     server = backend(request)
-    record, identity, _ = await server.enter(request, "reader")
+    record, identity, _ = await server.authorize(request, "reader")
     transaction = server.transactions.get(request.path_params["transaction"], record.id, identity.user)
     sql = await _decode(await _read_statements(request, server))
     sql.check_inside()
-    allow(server, identity, record.id, sql)
+    authorize_sql(server, identity, record.id, sql)
     try:
         return json_bytes(await transaction.run(sql))
     except ShareliteError as problem:
@@ -100,40 +100,40 @@ async def run_in_transaction(request: Request) -> Response:
 async def commit(request: Request) -> Response:
     """Commit a transaction. With an id, the request can be repeated even if the transaction is gone."""
     server = backend(request)
-    record, identity, _ = await server.enter(request, "reader")
+    record, identity, _ = await server.authorize(request, "reader")
     options = await request_body.decode(await _read_body(request, server), sql_requests.FinishTransaction)
     id, tag = sql_requests.mutation_id(options.id), sql_requests.short_tag(options.tag)
     name = request.path_params["transaction"]
     writes = id is not None or server.transactions.writing(name)
-    server.enter_again(identity, record.id, "editor" if writes else "reader")
+    server.reauthorize(identity, record.id, "editor" if writes else "reader")
     try:
         async with server.catalog.hold(record.id) as project:
-            outcome = await _committed(server, project, identity, name, id, tag)
+            outcome = await _commit_or_repeat(server, project, identity, name, id, tag)
     except project_sql.StatementRejected as rejected:
         return error_responses.response(rejected, version=rejected.version)
-    return json_response(committed_as(outcome))
+    return json_response(commit_response(outcome))
 
 
-async def _committed(
+async def _commit_or_repeat(
     server: Backend, project: Project, identity: Identity, name: str, id: MutationId | None, tag: str | None
 ) -> Outcome:
     try:
         transaction = server.transactions.get(name, project.id, identity.user)
         return await transaction.commit(id, tag)
-    except LeaseExpired as over:
+    except LeaseExpired as expired:
         if id is None:
             raise
-        return await repeat(project, identity.user, id, name, over.why)
+        return await repeat(project, identity.user, id, name, expired.why)
 
 
-def committed_as(outcome: Outcome) -> dict[str, Any]:
+def commit_response(outcome: Outcome) -> dict[str, Any]:
     return {"version": outcome.version, "changed": outcome.kind == "committed"}
 
 
 async def rollback(request: Request) -> Response:
     """Roll back a transaction, interrupting a running statement."""
     server = backend(request)
-    record, identity, _ = await server.enter(request, "reader")
+    record, identity, _ = await server.authorize(request, "reader")
     await server.transactions.get(request.path_params["transaction"], record.id, identity.user).leave(
         "it was rolled back"
     )
@@ -144,7 +144,7 @@ async def _read_body(request: Request, server: Backend) -> bytes:
     return await request_body.read(request, server.settings.limits.body, server.settings.limits.body_seconds) or b"{}"
 
 
-async def _lines(project: Project, sql: sql_requests.SqlRequest, held: AsyncExitStack) -> Response:
+async def _ndjson_response(project: Project, sql: sql_requests.SqlRequest, stack: AsyncExitStack) -> Response:
     """Rows as NDJSON. Errors before the first row become normal error responses."""
     project_sql.check(sql)
     if not sql.reads:
@@ -159,7 +159,7 @@ async def _lines(project: Project, sql: sql_requests.SqlRequest, held: AsyncExit
             async for line in lines:
                 yield line
 
-    return Stream(all_lines(), NDJSON, held)
+    return Stream(all_lines(), NDJSON, stack)
 
 
 async def _read_statements(request: Request, server: Backend) -> bytes:
@@ -173,11 +173,11 @@ async def _decode(raw: bytes) -> sql_requests.SqlRequest:
     return sql_requests.decode(raw)
 
 
-def allow(server: Backend, identity: Identity, project: str, sql: sql_requests.SqlRequest) -> None:
+def authorize_sql(server: Backend, identity: Identity, project: str, sql: sql_requests.SqlRequest) -> None:
     """Check access when the request is complete. Editors can write, only owners can change tables. Raises NotFound,
     Forbidden."""
     needed: Role = "owner" if sql.defines else "editor" if sql.writes else "reader"
-    server.enter_again(identity, project, needed)
+    server.reauthorize(identity, project, needed)
 
 
 def json_bytes(body: bytes, status: int = 200) -> Response:

@@ -24,7 +24,7 @@ from .responses import json_response
 
 STATIC = Path(__file__).parents[2] / "static"
 #: File names with a content hash, which are immutable.
-HASHED = re.compile(r"[-.][A-Za-z0-9_-]{8,}\.(?:js|css|wasm|woff2|png|svg|jpg|webp)\Z")
+HASHED_NAME = re.compile(r"[-.][A-Za-z0-9_-]{8,}\.(?:js|css|wasm|woff2|png|svg|jpg|webp)\Z")
 #: The files to compress, and their types. Python would ask the registry of Windows, where scripts may be text/plain.
 MEDIA_TYPES = {
     ".bin": "application/octet-stream", ".css": "text/css; charset=utf-8", ".html": "text/html; charset=utf-8",
@@ -32,7 +32,7 @@ MEDIA_TYPES = {
     ".wasm": "application/wasm",
 }  # fmt: skip
 #: Our pages load resources only from this server.
-POLICY = (
+CONTENT_SECURITY_POLICY = (
     "default-src 'self'; script-src 'self' 'wasm-unsafe-eval'; style-src 'self' 'unsafe-inline'; "
     "img-src 'self' data: blob:; connect-src 'self' ws: wss: blob:; worker-src 'self' blob:; "
     "object-src 'none'; base-uri 'self'; frame-ancestors 'none'"
@@ -75,9 +75,9 @@ class BuiltFiles(StaticFiles):
                 headers = {"content-encoding": "gzip", "vary": "Accept-Encoding", "etag": etag}
                 response = Response(body, response.status_code, headers)
             response.headers["content-type"] = MEDIA_TYPES[file.suffix]
-        is_immutable = HASHED.search(path) is not None
+        is_immutable = HASHED_NAME.search(path) is not None
         response.headers["cache-control"] = "public, max-age=31536000, immutable" if is_immutable else "no-cache"
-        response.headers["content-security-policy"] = POLICY
+        response.headers["content-security-policy"] = CONTENT_SECURITY_POLICY
         return response
 
 
@@ -86,7 +86,9 @@ async def console(request: Request) -> Response:
     page = STATIC / "console" / "index.html"
     if not page.is_file():
         raise ClientNotBuilt("the console")
-    return FileResponse(page, 200, {"cache-control": "no-cache", "content-security-policy": POLICY}, "text/html")
+    return FileResponse(
+        page, 200, {"cache-control": "no-cache", "content-security-policy": CONTENT_SECURITY_POLICY}, "text/html"
+    )
 
 
 async def healthz(request: Request) -> Response:

@@ -9,7 +9,7 @@ from msgspec import UNSET, Meta, Struct, UnsetType
 
 from ...sql.sql_requests import Level
 from ...sync.row_history import CommitSummary
-from .request_body import Version, Whole
+from .request_body import NonNegative, Version
 
 #: The id of a client and its counter: 1, 2, 3 ...
 MutationId = tuple[Annotated[str, Meta(pattern="^[0-9a-f]{32}$")], Version]
@@ -32,7 +32,7 @@ class Push(Struct):
     """
 
     id: MutationId | None = None
-    acked: Whole = 0
+    acked: NonNegative = 0
     contract: str | None = None
     changes: list[list[Any]] | UnsetType = UNSET
     expect: list[list[Any]] | UnsetType = UNSET
@@ -61,11 +61,11 @@ class SqlRequestBody(StatementsBody):
 
     transaction: bool = True
     id: MutationId | None = None
-    acked: Whole = 0
+    acked: NonNegative = 0
     tag: Tag | None = None
     level: Level = "any"
-    version: Whole | None = None
-    at: Whole | None = None
+    version: NonNegative | None = None
+    at: NonNegative | None = None
 
 
 class SqlResult(Struct):

@@ -50,17 +50,17 @@ class LiveConnection:
         self._sockets, self._websocket, self._id = sockets, websocket, project
         self._project: Project | None = None
         #: Keeps the project open from the greeting until the connection ends.
-        self._held = AsyncExitStack()
+        self._stack = AsyncExitStack()
         self._room: ProjectRoom | None = None
         self._waiter: asyncio.Future[None] | None = None
-        self._space: asyncio.Future[None] | None = None
+        self._capacity: asyncio.Future[None] | None = None
         self._sending_since = 0.0
         self._dropped = False
 
     async def run(self) -> None:
         self.task = asyncio.current_task()
         sender = asyncio.create_task(self._send_all())
-        sender.add_done_callback(self._sender_ended)
+        sender.add_done_callback(self._on_sender_done)
         try:
             # In a separate task, so that a message wakes only this loop and not all middleware around it.
             await asyncio.create_task(self._receive_all())
@@ -72,7 +72,7 @@ class LiveConnection:
             sender.cancel()
             if self._room is not None:
                 self._sockets.leave(self, self._room)
-            await self._held.aclose()
+            await self._stack.aclose()
 
     def wake(self) -> None:
         """Let the sender check for new messages."""
@@ -101,10 +101,10 @@ class LiveConnection:
             self.session.set_rights(*self._rights(self._identity, record))
         except ShareliteError as problem:
             self.session.goodbye(problem)
-        self._reserve()
+        self._reserve_client_id()
         self._wake_all()
 
-    def _reserve(self) -> None:
+    def _reserve_client_id(self) -> None:
         """Apply the session's current rights to the reservation of its client id."""
         if self._room is not None:
             self._room.reserve(self.session, self.session.sender)
@@ -137,9 +137,9 @@ class LiveConnection:
             else:
                 self.wake()
             if session.full:
-                self._space = self._loop.create_future()
-                await self._space
-                self._space = None
+                self._capacity = self._loop.create_future()
+                await self._capacity
+                self._capacity = None
 
     def _admit(self, admit: AdmitMutation) -> None:
         assert self._project is not None
@@ -148,9 +148,9 @@ class LiveConnection:
         except ShareliteError as problem:
             self._queue_answer(admit, problem)
         else:
-            future.add_done_callback(partial(self._answered, admit))
+            future.add_done_callback(partial(self._on_outcome, admit))
 
-    def _answered(self, admit: AdmitMutation, future: asyncio.Future[Outcome]) -> None:
+    def _on_outcome(self, admit: AdmitMutation, future: asyncio.Future[Outcome]) -> None:
         problem = None if future.cancelled() else future.exception()
         if future.cancelled() or (problem is not None and not isinstance(problem, ShareliteError)):
             logger.error("mutation ended without an outcome", exc_info=problem, extra={"mutation": admit.id})
@@ -161,12 +161,12 @@ class LiveConnection:
         self._sockets.count(admit, answer)
         if self.session.answer(admit.id, admit.seen, answer):
             self.wake()
-        self._check_space()
+        self._resume_reading()
 
-    def _check_space(self) -> None:
+    def _resume_reading(self) -> None:
         """Continue reading if the client has fewer unanswered pushes again."""
-        if self._space is not None and not self._space.done() and not self.session.full:
-            self._space.set_result(None)
+        if self._capacity is not None and not self._capacity.done() and not self.session.full:
+            self._capacity.set_result(None)
 
     async def _authenticate(self, action: Authenticate) -> None:
         """Verify a token, then admit the client, extend its session or disconnect it."""
@@ -185,7 +185,7 @@ class LiveConnection:
                 await self._greet(identity, expires)
             else:
                 session.renew(identity.user, role, expires, edits)
-                self._reserve()
+                self._reserve_client_id()
         except ShareliteError as problem:
             session.goodbye(problem)
         except Exception:
@@ -199,7 +199,7 @@ class LiveConnection:
 
     async def _greet(self, identity: Identity, expires: float | None) -> None:
         if self._project is None:
-            self._project = await self._held.enter_async_context(self._sockets.catalog.hold(self._id))
+            self._project = await self._stack.enter_async_context(self._sockets.catalog.hold(self._id))
         project = self._project
         await self._sockets.catalog.upgrade_contract(project)
         cursor, digest = self.session.asked_cursor
@@ -240,7 +240,7 @@ class LiveConnection:
                 gone=cursor_gone,
             )
         )
-        self._reserve()  # the rights may have changed since an earlier greeting
+        self._reserve_client_id()  # the rights may have changed since an earlier greeting
         self._room.wake()
 
     async def _send_all(self) -> None:
@@ -248,7 +248,7 @@ class LiveConnection:
         websocket, take = self._websocket, self.session.take
         while True:
             item = take()
-            self._check_space()
+            self._resume_reading()
             if item is None:
                 self._waiter = self._loop.create_future()
                 await self._waiter
@@ -280,7 +280,7 @@ class LiveConnection:
         except ShareliteError as problem:
             self.session.goodbye(problem)
 
-    def _sender_ended(self, sender: asyncio.Task[None]) -> None:
+    def _on_sender_done(self, sender: asyncio.Task[None]) -> None:
         """Close the connection when the sender ends. A disconnected client is expected; other errors are logged."""
         problem = None if sender.cancelled() else sender.exception()
         if problem is not None:

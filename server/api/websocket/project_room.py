@@ -22,7 +22,7 @@ if TYPE_CHECKING:
     from .live_connection import LiveConnection
 
 #: Shorter pauses are skipped, because the timers of the event loop are not precise enough.
-NO_PAUSE = 0.001
+MIN_PAUSE = 0.001
 #: Clients that are served in one iteration of the event loop.
 CLIENTS_PER_ITERATION = 4
 
@@ -53,7 +53,7 @@ class ProjectRoom:
         self._pacing = Pacing()
         self._subscription = project.feed.subscribe(self.wake)
         self._scheduled = False
-        self._passing = False
+        self._in_pass = False
         self._started = 0.0
         self._contract: tuple[str, Raw] = ("", Raw())
 
@@ -106,33 +106,33 @@ class ProjectRoom:
         if self._scheduled:
             return
         self._scheduled = True
-        if self._passing:
+        if self._in_pass:
             return
         wait = self._pacing.wait(self._loop.time())
-        if wait < NO_PAUSE:
-            self._loop.call_soon(self._pass)
+        if wait < MIN_PAUSE:
+            self._loop.call_soon(self._start_pass)
         else:
-            self._loop.call_later(wait, self._pass)
+            self._loop.call_later(wait, self._start_pass)
 
-    def _pass(self) -> None:
-        """Wake all senders. They run next, in this order, followed by `_passed`."""
-        self._scheduled, self._passing = False, True
+    def _start_pass(self) -> None:
+        """Wake all senders. They run next, in this order, followed by `_finish_pass`."""
+        self._scheduled, self._in_pass = False, True
         self._started = self._loop.time()
         shares, project = self.project.shares, self.project.id
         connections = list(self.connections)
         _wake(connections[:CLIENTS_PER_ITERATION])
         if len(connections) <= CLIENTS_PER_ITERATION:
-            self._loop.call_soon(self._passed)
+            self._loop.call_soon(self._finish_pass)
             return
         for start in range(CLIENTS_PER_ITERATION, len(connections), CLIENTS_PER_ITERATION):
             shares.run(project, partial(_wake, connections[start : start + CLIENTS_PER_ITERATION]))
-        shares.run(project, partial(self._loop.call_soon, self._passed))
+        shares.run(project, partial(self._loop.call_soon, self._finish_pass))
 
-    def _passed(self) -> None:
+    def _finish_pass(self) -> None:
         now = self._loop.time()
         self._pacing.passed(self._started, now)
         self._metrics.passes.observe(now - self._started)
-        self._passing = False
+        self._in_pass = False
         if self._scheduled:
             self._scheduled = False
             self.wake()

@@ -26,7 +26,7 @@ from ...project.interactive_transactions import InteractiveTransaction, allowed,
 from ...sql import sql_requests, statement_kind
 from ...sql.transaction_lease import WRITING, LeaseExpired
 from ...sync.session_actions import close_code
-from .remote_transaction import Leader, RemoteRejection, RemoteTransaction
+from .remote_transaction import LeaderClient, RemoteRejection, RemoteTransaction
 
 if TYPE_CHECKING:
     from ...catalog.catalog import Catalog
@@ -121,14 +121,14 @@ class SqlConnection:
         self._identity: Identity | None = None
         self._transaction: InteractiveTransaction | RemoteTransaction | None = None
         self._prepared: dict[int, str] = {}
-        self._number = 0
+        self._last_prepared_id = 0
         #: Keeps the project open until the connection ends or the project stops.
-        self._held = AsyncExitStack()
+        self._stack = AsyncExitStack()
         self._opened: Project | None = None
-        self._dismissed: ShareliteError | None = None
+        self._disconnect_reason: ShareliteError | None = None
 
     async def run(self) -> None:
-        tasks = [asyncio.create_task(self._receive()), asyncio.create_task(self._work())]
+        tasks = [asyncio.create_task(self._receive()), asyncio.create_task(self._process_messages())]
         try:
             await asyncio.wait(tasks, return_when=asyncio.FIRST_COMPLETED)
         finally:
@@ -138,7 +138,7 @@ class SqlConnection:
             await self._abandon("its connection was closed")
             if self._identity is not None:
                 self._sql_sockets.leave(counted_as(self._identity, self._websocket))
-            await self._held.aclose()
+            await self._stack.aclose()
 
     async def leave(self) -> None:
         """Close the connection because the server shuts down."""
@@ -148,7 +148,7 @@ class SqlConnection:
     def disconnect(self, project: str, problem: ShareliteError) -> None:
         """Send a goodbye message after the current response."""
         if self._opened is not None and self._opened.id == project:
-            self._dismissed = problem
+            self._disconnect_reason = problem
             with suppress(asyncio.QueueFull):  # the queue has messages, so the worker wakes anyway
                 self._messages.put_nowait(None)
 
@@ -160,11 +160,11 @@ class SqlConnection:
                 return
             await self._messages.put(message.get("text"))
 
-    async def _work(self) -> None:
+    async def _process_messages(self) -> None:
         try:
             await self._handshake()
             while True:
-                await self._answer(await self._next())
+                await self._handle_message(await self._next_message())
         except ShareliteError as problem:
             with suppress(WebSocketDisconnect, RuntimeError, TimeoutError):
                 await self._send_message("goodbye", code=problem.code, message=str(problem))
@@ -175,10 +175,10 @@ class SqlConnection:
             logger.exception("SQL connection failed", extra={"project": self._id})
             await self._close(1011, "internal")
 
-    async def _next(self) -> str:
+    async def _next_message(self) -> str:
         text = await self._messages.get()
-        if self._dismissed is not None:
-            raise self._dismissed.with_traceback(None)
+        if self._disconnect_reason is not None:
+            raise self._disconnect_reason.with_traceback(None)
         if text is None:
             raise BadRequest("send messages as text, not as bytes")
         return text
@@ -187,7 +187,7 @@ class SqlConnection:
         seconds = self._sql_sockets.settings.limits.hello_seconds
         try:
             async with asyncio.timeout(seconds):
-                hello = _read(await self._next())
+                hello = _parse_message(await self._next_message())
         except TimeoutError:
             raise BadRequest(f"no `hello` message within {seconds:g} s") from None
         if hello.type != "hello" or hello.protocol != 1:
@@ -195,9 +195,9 @@ class SqlConnection:
         identity = await self._sql_sockets.authorizer.identify(hello.token, self._websocket)
         self._sql_sockets.enter(counted_as(identity, self._websocket))
         self._identity = identity
-        with suppress(NotFound):  # _role raises the proper error
+        with suppress(NotFound):  # _require_role raises the proper error
             await self._sql_sockets.catalog.find(self._id)
-        role = self._role("reader")
+        role = self._require_role("reader")
         project = await self._project()
         limits = {"idle": WRITING.idle, "total": WRITING.total, "message": self._sql_sockets.settings.limits.frame}
         await self._send_message(
@@ -205,7 +205,7 @@ class SqlConnection:
             version=project.version, epoch=project.epoch, user=identity.user, role=role, limits=limits,
         )  # fmt: skip
 
-    def _role(self, needed: Any) -> str:
+    def _require_role(self, needed: Any) -> str:
         """The current role. It is checked for every request, because tokens expire and projects are renamed or deleted.
         Raises an error if access is denied."""
         assert self._identity is not None
@@ -222,14 +222,14 @@ class SqlConnection:
 
     async def _project(self) -> Project:
         if self._opened is None or self._opened.ended is not None:
-            await self._held.aclose()
+            await self._stack.aclose()
             self._opened = None
-            self._opened = await self._held.enter_async_context(self._sql_sockets.catalog.hold(self._id))
+            self._opened = await self._stack.enter_async_context(self._sql_sockets.catalog.hold(self._id))
         return self._opened
 
-    async def _answer(self, text: str) -> None:
-        message = _read(text)
-        self._role("reader")
+    async def _handle_message(self, text: str) -> None:
+        message = _parse_message(text)
+        self._require_role("reader")
         try:
             match message.type:
                 case "sql":
@@ -270,7 +270,7 @@ class SqlConnection:
         else:
             request = sql_requests.decode(text, self._prepared)
         if request.writes:
-            self._role("owner" if request.defines else "editor")
+            self._require_role("owner" if request.defines else "editor")
         transaction, leader = self._transaction, self._leader()
         assert self._identity is not None
         if isinstance(transaction, RemoteTransaction):
@@ -297,10 +297,10 @@ class SqlConnection:
             body = await project_sql.run(project, request, self._identity.user)
         await self._send_answer(message.n, body)
 
-    def _leader(self) -> Leader | None:
+    def _leader(self) -> LeaderClient | None:
         """The leader of the cluster; None if this node can handle the request itself."""
         node = self._sql_sockets.node
-        return None if node is None or node.cluster.leading else Leader(node, self._id)
+        return None if node is None or node.cluster.leading else LeaderClient(node, self._id)
 
     async def _send_answer(self, n: int, body: bytes) -> None:
         await self._send_text(b'{"type":"answer","n":%d,%b' % (n, body[1:]))
@@ -322,14 +322,14 @@ class SqlConnection:
             project = await self._project()
             await project_sql.wait_for_version(project, message.version)
             more = (await project_sql.describe(project, message.sql))._asdict()
-        self._number += 1
-        self._prepared[self._number] = message.sql
-        await self._send_message("answer", n=message.n, prepared=self._number, **more)
+        self._last_prepared_id += 1
+        self._prepared[self._last_prepared_id] = message.sql
+        await self._send_message("answer", n=message.n, prepared=self._last_prepared_id, **more)
 
     async def _begin(self, message: _Message) -> None:
         if self._transaction is not None:
             raise BadRequest("a transaction is already open; commit it or roll it back")
-        mode = allowed(message.mode, self._role("editor" if message.mode == "immediate" else "reader"))
+        mode = allowed(message.mode, self._require_role("editor" if message.mode == "immediate" else "reader"))
         assert self._identity is not None
         if mode != "read_only" and (leader := self._leader()) is not None:
             self._transaction, body = await RemoteTransaction.begin(leader, self._identity, mode)
@@ -349,7 +349,7 @@ class SqlConnection:
         transaction, leader = self._transaction, self._leader()
         if id is not None or (isinstance(transaction, InteractiveTransaction) and transaction.writing):
             try:
-                self._role("editor")
+                self._require_role("editor")
             except ShareliteError:
                 await self._rollback()  # the client considers the transaction finished in any case
                 raise
@@ -362,13 +362,13 @@ class SqlConnection:
             if transaction is None:
                 raise LeaseExpired("this connection has no open transaction")
             outcome = await transaction.commit(id, tag)
-        except LeaseExpired as over:
+        except LeaseExpired as expired:
             if id is None or name is None:
                 raise
             if leader is not None:
                 await self._send_answer(message.n, await leader.commit(self._identity, name, message.id, tag))
                 return
-            why = () if transaction is None else (over.why,)
+            why = () if transaction is None else (expired.why,)
             outcome = await repeat(await self._project(), self._identity.user, id, name, *why)
         await self._send_message("answer", n=message.n, version=outcome.version, changed=outcome.kind == "committed")
 
@@ -407,7 +407,7 @@ class SqlConnection:
             await self._websocket.close(code, reason)
 
 
-def _read(text: str) -> _Message:
+def _parse_message(text: str) -> _Message:
     try:
         return _decode(text)
     except (msgspec.DecodeError, UnicodeError, RecursionError) as problem:

@@ -53,10 +53,10 @@ class WebSockets:
         self._connections: set[LiveConnection] = set()
         #: The number of connections of each client, see `counted_as`.
         self._clients: dict[str, int] = {}
-        self._clock: asyncio.Task[None] | None = None
+        self._timer: asyncio.Task[None] | None = None
 
     def start(self) -> None:
-        self._clock = asyncio.create_task(self._tick())
+        self._timer = asyncio.create_task(self._tick())
 
     async def live(self, websocket: WebSocket) -> None:
         """Handle one websocket from handshake to close."""
@@ -92,7 +92,7 @@ class WebSockets:
         since = self._signer.loaded(project.id, project.epoch, loaded or "")
         return project.oldest if since is None else min(since, project.oldest)
 
-    def connected(self, project: str) -> list[str]:
+    def connected_users(self, project: str) -> list[str]:
         """The users connected to a project, one entry for each connection."""
         room = self._rooms.get(project)
         return sorted(connection.user for connection in room.connections) if room else []
@@ -103,7 +103,7 @@ class WebSockets:
         limits = self.settings.limits
         room = self._rooms.get(project.id)
         if room is not None and room.project is not project:
-            self._forget(room)  # its clients were disconnected when the project stopped, but have not left yet
+            self._close_room(room)  # its clients were disconnected when the project stopped, but have not left yet
             room = None
         if room is None:
             forwarder = None if self._relay is None else self._relay.forwarder(project.id)
@@ -144,20 +144,20 @@ class WebSockets:
 
     async def stop(self) -> None:
         """Send all clients a goodbye message, wait briefly for them to close, and drop the rest."""
-        if self._clock is not None:
-            self._clock.cancel()
-            await asyncio.wait([self._clock])
-            self._clock = None
+        if self._timer is not None:
+            self._timer.cancel()
+            await asyncio.wait([self._timer])
+            self._timer = None
         for connection in self._connections:
             # Spread out the reconnects.
             connection.session.shut_down(round(self.settings.retry_after * random.uniform(0.5, 1.5), 2))
             connection.wake()
         deadline = asyncio.get_running_loop().time() + CLOSE_SECONDS
         while running := [each.task for each in self._connections if each.task is not None]:
-            left = deadline - asyncio.get_running_loop().time()
-            if left <= 0:
+            remaining = deadline - asyncio.get_running_loop().time()
+            if remaining <= 0:
                 break
-            await asyncio.wait(running, timeout=left, return_when=asyncio.FIRST_COMPLETED)
+            await asyncio.wait(running, timeout=remaining, return_when=asyncio.FIRST_COMPLETED)
         for connection in list(self._connections):
             connection.drop()
 
@@ -176,9 +176,9 @@ class WebSockets:
 
     def _close_if_empty(self, room: ProjectRoom) -> None:
         if not room.connections and self._rooms.get(room.project.id) is room:
-            self._forget(room)
+            self._close_room(room)
 
-    def _forget(self, room: ProjectRoom) -> None:
+    def _close_room(self, room: ProjectRoom) -> None:
         del self._rooms[room.project.id]
         room.close()
         self.metrics.watched.dec()

@@ -73,7 +73,7 @@ def test_a_row_is_valid_iff_json_schema_accepts_its_tree(case: Case) -> None:  #
     contract, row = case
     table, schema = contract.tables["t"], contract.document["properties"]["t"]["items"]
     tree = expected_tree(schema, row, "", True)
-    assert table.rules.nest(row) == tree
+    assert table.rules.to_object(row) == tree
     accepted = jsonschema.Draft202012Validator(schema).is_valid(tree)
     assert (table.rules.check(row, None) == ()) is accepted
 
@@ -89,7 +89,7 @@ def test_checking_changed_columns_finds_the_same_errors_as_checking_the_row(
     after["id"] = row["id"]
     if table.rules.check(row, None):
         return
-    needed = table.rules.needs(changed)
+    needed = table.rules.columns_needed(changed)
     seen = after if needed is None else {"id": after["id"], **{name: after[name] for name in needed}}
     whole = {(error.pointer, error.message) for error in table.rules.check(after, None)}
     assert {(error.pointer, error.message) for error in table.rules.check(seen, changed)} == whole
@@ -103,9 +103,9 @@ def test_a_view_returns_the_same_values_as_the_tree(case: Case) -> None:  # C10,
     insert(connection, "t", row)
     (seen,) = rows(connection, "t_full")
     present = {name: value for name, value in seen.items() if value is not None}
-    assert table.rules.nest(present) == table.rules.nest(row)
+    assert table.rules.to_object(present) == table.rules.to_object(row)
     values = [column for column in table.properties if column.default is not None]
-    inside = {column.name for column in values if _at(table.rules.nest(row), column.path) is not ...}
+    inside = {column.name for column in values if _at(table.rules.to_object(row), column.path) is not ...}
     assert inside <= present.keys()
 
 

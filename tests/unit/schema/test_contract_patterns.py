@@ -8,7 +8,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from sharelite.schema.ambiguity import MAX_CHOICES, Alternatives, Node, Repeat, Sequence, Set
+from sharelite.schema.ambiguity import MAX_CHOICES, Alternation, CharacterSet, Concatenation, Node, Repeat
 from sharelite.schema.patterns import PatternRejected, engine_pattern, read_pattern
 
 GOOD = [
@@ -74,17 +74,17 @@ class Backtracking:
         self.text, self.most, self.steps = text, most, 0
 
     def match(self, node: Node, at: int, then: Callable[[int], bool]) -> bool:
-        if isinstance(node, Set):
+        if isinstance(node, CharacterSet):
             self.steps += 1
             assert self.steps <= self.most, f"more than {self.most} steps"
             here = ord(self.text[at]) if at < len(self.text) else -1
             return any(low <= here <= high for low, high in node.ranges) and then(at + 1)
-        if isinstance(node, Alternatives):
+        if isinstance(node, Alternation):
             return any(self.match(inner, at, then) for inner in node.nodes)
-        if isinstance(node, Sequence):
+        if isinstance(node, Concatenation):
             if not node.nodes:
                 return then(at)
-            rest = Sequence(node.nodes[1:])
+            rest = Concatenation(node.nodes[1:])
             return self.match(node.nodes[0], at, lambda end: self.match(rest, end, then))
         if isinstance(node, Repeat):
             return self.repeat(node, 0, at, then)

@@ -156,18 +156,18 @@ def test_keys_written_by_sql_are_validated() -> None:  # C9, C12
 def test_one_changed_property_of_many_needs_that_column_only() -> None:  # C16
     table = contract("contracts/annotation.schema.json").tables["annotation"]
     changed = frozenset({"text.font.size"})
-    assert table.rules.needs(changed) == changed
+    assert table.rules.columns_needed(changed) == changed
     assert table.rules.check({"id": "a", "text.font.size": 15.5}, changed) == ()
     assert [error.pointer for error in table.rules.check({"text.font.size": 1.0}, changed)] == ["/text/font/size"]
     assert [error.pointer for error in table.rules.check({"name": None}, {"name"})] == ["/name"]
 
 
 def test_a_property_under_a_condition_needs_the_whole_row() -> None:  # C16
-    assert person().rules.needs({"age"}) is None
-    assert everything().tables["person.children"].rules.needs({"age"}) == {"age"}
+    assert person().rules.columns_needed({"age"}) is None
+    assert everything().tables["person.children"].rules.columns_needed({"age"}) == {"age"}
     counted = {"type": "object", "properties": {"a": {"type": "string"}}, "minProperties": 0}
     table = Contract.parse(one_table({"o": counted}))
-    assert table.tables["t"].rules.needs({"o.a"}) is None
+    assert table.tables["t"].rules.columns_needed({"o.a"}) is None
 
 
 def test_patterns_match_the_same_texts_as_in_a_browser() -> None:  # C5

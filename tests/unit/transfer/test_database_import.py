@@ -147,7 +147,7 @@ def test_not_null_is_kept_if_the_default_can_be_imported(tmp_path: Path) -> None
 def test_references_ignore_the_case_of_names(tmp_path: Path) -> None:  # J6
     sql = "CREATE TABLE users(id INTEGER PRIMARY KEY); CREATE TABLE pet(owner INTEGER REFERENCES Users(ID))"
     found, _ = of(tmp_path, sql)
-    assert [link.target for link in Contract.parse(found.contract).tables["pet"].links] == [("id",)]
+    assert [link.target for link in Contract.parse(found.contract).tables["pet"].foreign_keys] == [("id",)]
 
 
 def test_autoincrement_keys_of_the_file_are_not_reused(tmp_path: Path) -> None:  # J5, Q18
@@ -162,9 +162,13 @@ def test_invalid_names_are_changed_and_the_originals_recorded(tmp_path: Path) ->
     sql = """CREATE TABLE "a.b"("_x", "x", "c.d" INTEGER PRIMARY KEY);
         CREATE TABLE "a-b"("Ä", "ä", ""); CREATE TABLE p_full(a)"""
     tables = Contract.parse(of(tmp_path, sql)[0].contract).tables
-    assert {name: table.origin for name, table in tables.items()} == {"a-b_2": "a.b", "a-b": None, "p_full_": "p_full"}
-    assert [column.origin for column in tables["a-b_2"].properties] == ["_x", "x", "c.d"]
-    assert [column.origin for column in tables["a-b"].properties] == ["Ä", "ä", ""]
+    assert {name: table.original_name for name, table in tables.items()} == {
+        "a-b_2": "a.b",
+        "a-b": None,
+        "p_full_": "p_full",
+    }
+    assert [column.original_name for column in tables["a-b_2"].properties] == ["_x", "x", "c.d"]
+    assert [column.original_name for column in tables["a-b"].properties] == ["Ä", "ä", ""]
 
 
 def test_omitted_parts_are_listed_with_a_reason(tmp_path: Path) -> None:  # J5
@@ -222,7 +226,7 @@ def test_valid_references_are_imported_with_their_actions(tmp_path: Path) -> Non
         INSERT INTO c VALUES(1,'x','u',NULL),(NULL,'x',7,NULL);
         CREATE TABLE empty(u INTEGER REFERENCES p(u))"""
     tables = Contract.parse(of(tmp_path, sql)[0].contract).tables
-    assert [(link.columns, link.target, link.on_delete, link.on_update) for link in tables["c"].links] == [
+    assert [(link.columns, link.target, link.on_delete, link.on_update) for link in tables["c"].foreign_keys] == [
         (("u",), ("u",), "NO ACTION", "SET NULL"), (("a", "b"), ("a", "b"), "CASCADE", "NO ACTION"),
     ]  # fmt: skip
     assert tables["empty"].types["u"] == tables["p"].types["u"] == "ANY"
@@ -232,7 +236,7 @@ def test_a_reference_that_holds_only_without_regard_to_case_is_dropped(tmp_path:
     sql = """CREATE TABLE p(a TEXT COLLATE NOCASE PRIMARY KEY); INSERT INTO p VALUES('Rome');
         CREATE TABLE c(a TEXT REFERENCES p(a)); INSERT INTO c VALUES('rome')"""
     found, base = of(tmp_path, sql)
-    assert not Contract.parse(found.contract).tables["c"].links
+    assert not Contract.parse(found.contract).tables["c"].foreign_keys
     assert ("reference", "c (a) to p") in {(left.kind, left.name) for left in found.left}
     assert rows(base, "PRAGMA foreign_key_check") == []
 
