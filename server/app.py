@@ -57,7 +57,7 @@ from .storage.node_identity import ClusterIdentity, NodeIdentity, finish_leaving
 from .storage.snapshots.chunk_worker import ChunkWorker
 from .storage.snapshots.signed_urls import Signer, signer
 from .storage.snapshots.snapshot_store import SnapshotStores
-from .sync.server_functions import SECONDS, ServerFunction
+from .sync.server_functions import DEFAULT_TIMEOUT_SECONDS, ServerFunction
 from .transfer.export_service import ExportService
 from .transfer.import_service import ImportService
 
@@ -103,7 +103,7 @@ def create_app(
     of the loopback address.
     """
     if authenticate is None:
-        authenticate = local if keys is None else _by_keys(Path(keys))
+        authenticate = local if keys is None else _key_authenticator(Path(keys))
     if hosts is None and authenticate is local:
         hosts = LOOPBACK_HOSTS
     settings = Settings(
@@ -120,7 +120,7 @@ def create_app(
     return Sharelite(settings, authenticate, cluster)
 
 
-def _by_keys(path: Path) -> Authenticate:
+def _key_authenticator(path: Path) -> Authenticate:
     """Imports the token module only if needed: it takes a seventh of the start time."""
     from .tokens import load_keys
 
@@ -183,9 +183,9 @@ class Sharelite(Starlette):
         if backend is None:
             step()
         else:
-            backend.catalog.shares.run(project, step)
+            backend.catalog.scheduler.run(project, step)
 
-    def function(self, name: str, seconds: float = SECONDS) -> Callable[[Function], Function]:
+    def function(self, name: str, seconds: float = DEFAULT_TIMEOUT_SECONDS) -> Callable[[Function], Function]:
         """Register a server function before the start. `call` mutations run it inside the dry run.
 
         `seconds` is its time limit; the project accepts no other writes while it runs. Raises ValueError if the name is
@@ -247,7 +247,7 @@ class Sharelite(Starlette):
             queries = await stack.enter_async_context(QueryProcesses())
             writes = stack.enter_context(ThreadPoolExecutor(WRITE_THREADS, "write"))
             reads = stack.enter_context(ThreadPoolExecutor(READ_THREADS, "read"))
-            workers = Workers.of(writes, reads, queries, in_cluster=cluster is not None)
+            workers = Workers.create(writes, reads, queries, in_cluster=cluster is not None)
             chunk_worker = stack.enter_context(closing(ChunkWorker(data / "chunks")))
             finish_leaving(Files(), data)
             snapshots = SnapshotStores(Files(in_cluster=cluster is not None), data, chunk_worker)
@@ -309,7 +309,7 @@ class Sharelite(Starlette):
 
         def replaced(project: str) -> None:
             scheduler.forget(project)
-            filtered_copies.replaced(project)
+            filtered_copies.invalidate(project)
 
         catalog.on_missing_rows.append(scheduler.fetch_rows)
         catalog.on_close.append(scheduler.closed)
@@ -334,24 +334,24 @@ class Sharelite(Starlette):
             await catalog.close()
 
     @asynccontextmanager
-    async def _node(self, within: InCluster, workers: Workers, snapshots: SnapshotStores) -> AsyncIterator[_Parts]:
+    async def _node(self, member: InCluster, workers: Workers, snapshots: SnapshotStores) -> AsyncIterator[_Parts]:
         """A cluster node. It hands over leadership before anything is closed."""
         contracts = self._contracts()
         files, data = Files(in_cluster=True), self.settings.data
-        known = identity(files, data, within.config.cluster, within.config.node)
-        logger.info("node", extra={"node": known.node, "incarnation": known.incarnation})
-        config = within.config
-        links = NodeLinks(config.key, config.cluster, known.node)
+        node_identity = identity(files, data, member.config.cluster, member.config.node)
+        logger.info("node", extra={"node": node_identity.node, "incarnation": node_identity.incarnation})
+        config = member.config
+        links = NodeLinks(config.key, config.cluster, node_identity.node)
         try:
             await links.listen(config.me.peer)
             links.connect({name: address.peer for name, address in config.nodes.items()})
-            known, joins = await resolve_identity(config, known, files, data, links)
+            node_identity, joins = await resolve_identity(config, node_identity, files, data, links)
         except BaseException:
             await links.close()
             raise
-        me = NodeRecord(known.node, known.incarnation, config.me.raft, config.me.peer, config.me.url)
+        me = NodeRecord(node_identity.node, node_identity.incarnation, config.me.raft, config.me.peer, config.me.url)
         node = ClusterNode(
-            config, within.port(config, known, data, joins), workers.batches, links, files, data,
+            config, member.port(config, node_identity, data, joins), workers.batches, links, files, data,
             stop_server=lambda why: self.ended(why),
             after_election=lambda catalog: self._put_contracts(catalog, contracts),
         )  # fmt: skip
@@ -383,7 +383,7 @@ class Sharelite(Starlette):
 
 
 class _Parts(NamedTuple):
-    """What a standalone server and a cluster node provide in their own ways."""
+    """The parts that differ between a standalone server and a cluster node."""
 
     catalog: Catalog
     signer: Signer

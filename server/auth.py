@@ -21,7 +21,7 @@ Role = Literal["reader", "editor", "owner"]
 RANK: Mapping[str | None, int] = {None: 0, "reader": 1, "editor": 2, "owner": 3}
 ANONYMOUS = "anonymous"
 #: A path, optionally followed by `@` and the property that holds the owner of a row.
-PART = re.compile(r"[^@]+(@[^@.]+)?")
+EDIT_RIGHT = re.compile(r"[^@]+(@[^@.]+)?")
 #: Tolerance for clock differences in seconds: identities stay valid for this long after they expire.
 LEEWAY_SECONDS = 30
 
@@ -40,7 +40,7 @@ class Identity(Struct, frozen=True):
 
     def __post_init__(self) -> None:
         for edit in chain.from_iterable(paths for _, paths in self.edits):
-            if not names_a_part(edit):
+            if not is_valid_edit_right(edit):
                 raise ValueError(f"edits: expected a form like wall, wall.status or comment@author, got {edit!r}")
 
     @property
@@ -53,8 +53,8 @@ class Identity(Struct, frozen=True):
 
     def may_edit(self, name: str, id: str | None = None) -> tuple[str, ...]:
         """What the user may edit in a project despite being a reader."""
-        fitting = (paths for grant, paths in self.edits if covers(grant, name, id))
-        return tuple(dict.fromkeys(chain.from_iterable(fitting)))
+        matching = (paths for grant, paths in self.edits if covers(grant, name, id))
+        return tuple(dict.fromkeys(chain.from_iterable(matching)))
 
     def role_everywhere(self) -> Role | None:
         """The role for things that belong to no single project, such as contracts."""
@@ -69,15 +69,15 @@ def _role(identity: Identity, name: str, id: str | None) -> Role | None:
     return "reader" if identity.may_edit(name, id) else None
 
 
-def names_a_part(edit: str) -> bool:
+def is_valid_edit_right(edit: str) -> bool:
     """Whether the text is a valid entry of `edits`."""
-    return edit.isprintable() and PART.fullmatch(edit) is not None
+    return edit.isprintable() and EDIT_RIGHT.fullmatch(edit) is not None
 
 
 #: A custom authentication function: takes the bearer token (or None) and the request, returns None for unknown users.
 Authenticate = Callable[[str | None, HTTPConnection], Awaitable[Identity | None]]
 LOCAL = Identity("local", (("*", "owner"),))
-VISITOR = Identity(ANONYMOUS, ())
+ANONYMOUS_IDENTITY = Identity(ANONYMOUS, ())
 
 
 async def local(token: str | None, connection: HTTPConnection) -> Identity | None:
@@ -85,7 +85,7 @@ async def local(token: str | None, connection: HTTPConnection) -> Identity | Non
     return LOCAL
 
 
-def counted_as(identity: Identity, connection: HTTPConnection) -> str:
+def rate_limit_key(identity: Identity, connection: HTTPConnection) -> str:
     """The name under which limits count a client: its user, or its address if it has no token."""
     address = connection.client.host if connection.client is not None else ""
     return f"address {address}" if identity.anonymous else f"user {identity.user}"
@@ -101,7 +101,7 @@ class NamedProject(Protocol):
     @property
     def public(self) -> bool: ...
     @property
-    def follows(self) -> bool: ...
+    def is_filtered_copy(self) -> bool: ...
 
 
 class Authorizer:
@@ -117,7 +117,7 @@ class Authorizer:
         identity = await self._authenticate(token, connection)
         if identity is None and token is not None:
             raise Unauthenticated
-        return identity or VISITOR
+        return identity or ANONYMOUS_IDENTITY
 
     def role(self, identity: Identity, project: NamedProject) -> Role | None:
         public_role: Role | None = "reader" if project.public else self._public.role(project.name, project.id)
@@ -125,7 +125,7 @@ class Authorizer:
 
     def edits(self, identity: Identity, project: NamedProject) -> tuple[str, ...]:
         """What a reader may edit in a project. Nothing in a filtered copy, which is edited through its origin."""
-        return () if project.follows else identity.may_edit(project.name, project.id)
+        return () if project.is_filtered_copy else identity.may_edit(project.name, project.id)
 
     def require_content_role(self, identity: Identity, project: NamedProject, needed: Role) -> Role:
         """The user's role for the content of a project. Filtered copies are read-only.
@@ -133,7 +133,7 @@ class Authorizer:
         Raises NotFound for projects that the user may not read, as if they did not exist, Forbidden, Unauthenticated,
         ReadOnlyCopy.
         """
-        if not project.follows:
+        if not project.is_filtered_copy:
             return self.require_project_role(identity, project, needed)
         self.require_project_role(identity, project, "reader")
         if needed != "reader":

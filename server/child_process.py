@@ -29,20 +29,20 @@ MAX_MESSAGE_BYTES = 128 << 20
 _LENGTH = 4
 
 
-def framed(message: bytes) -> bytes:
+def frame_message(message: bytes) -> bytes:
     """Prefix a message with its length. Raises TooLarge."""
     _check(len(message), MAX_MESSAGE_BYTES)
     return len(message).to_bytes(_LENGTH, "big") + message
 
 
-def messages(buffer: bytearray, longest: int = MAX_MESSAGE_BYTES) -> Iterator[bytes]:
+def split_messages(buffer: bytearray, max_bytes: int = MAX_MESSAGE_BYTES) -> Iterator[bytes]:
     """Remove and yield the complete messages at the start of a buffer. Raises TooLarge as soon as a length exceeds
-    `longest`."""
+    `max_bytes`."""
     start = 0
     try:
         while len(buffer) - start >= _LENGTH:
             size = int.from_bytes(buffer[start : start + _LENGTH], "big")
-            _check(size, longest)
+            _check(size, max_bytes)
             end = start + _LENGTH + size
             if len(buffer) < end:
                 return
@@ -53,9 +53,9 @@ def messages(buffer: bytearray, longest: int = MAX_MESSAGE_BYTES) -> Iterator[by
         del buffer[:start]
 
 
-def _check(size: int, longest: int) -> None:
-    if size > longest:
-        raise TooLarge("a message between processes", size, longest)
+def _check(size: int, max_bytes: int) -> None:
+    if size > max_bytes:
+        raise TooLarge("a message between processes", size, max_bytes)
 
 
 class SocketWriter:
@@ -67,21 +67,21 @@ class SocketWriter:
     def __init__(self, sock: socket.socket, waker: socket.socket | None = None) -> None:
         self._sock, self._waker = sock, waker
         self._lock = threading.Lock()
-        self._rest = bytearray()
+        self._buffer = bytearray()
 
     @property
     def waiting(self) -> int:
-        return len(self._rest)
+        return len(self._buffer)
 
     def send(self, data: bytes) -> bool:
         """Send data; True if all of it was sent. Raises OSError if either end is closed."""
         with self._lock:
-            if not self._rest:
-                sent = self._try(data)
+            if not self._buffer:
+                sent = self._try_send(data)
                 if sent == len(data):
                     return True
                 data = data[sent:]
-            self._rest += data
+            self._buffer += data
             if self._waker is not None:
                 with suppress(BlockingIOError):  # it has not read the previous ones
                     self._waker.send(b"w")
@@ -90,11 +90,11 @@ class SocketWriter:
     def flush(self) -> bool:
         """Send waiting data; True if none is left."""
         with self._lock:
-            while self._rest:
-                sent = self._try(bytes(self._rest[:IO_BYTES]))
+            while self._buffer:
+                sent = self._try_send(bytes(self._buffer[:IO_BYTES]))
                 if not sent:
                     return False
-                del self._rest[:sent]
+                del self._buffer[:sent]
             return True
 
     def close(self) -> None:
@@ -104,7 +104,7 @@ class SocketWriter:
             if self._waker is not None:
                 self._waker.close()
 
-    def _try(self, data: bytes) -> int:
+    def _try_send(self, data: bytes) -> int:
         try:
             return self._sock.send(data)
         except (BlockingIOError, InterruptedError):
@@ -120,16 +120,16 @@ class ChildProcess:
         """Start the process, which takes some milliseconds. With `new_session`, `kill` also ends its own children.
         Raises OSError."""
         with ExitStack() as on_failure:
-            self._socket, its_end = map(on_failure.enter_context, system.socket_pair())
+            self._socket, child_end = map(on_failure.enter_context, system.socket_pair())
             self._wake, waker = map(on_failure.enter_context, system.socket_pair())
-            for end in (self._socket, its_end):
+            for end in (self._socket, child_end):
                 with suppress(OSError):  # Linux reduces a size above its limit, but macOS rejects it
                     end.setsockopt(socket.SOL_SOCKET, socket.SO_SNDBUF, BUFFER_BYTES)
             # With `-m`, the module would be `__main__`, and the server could not unpickle its classes.
             code = f"import sys; from {module} import main; main(*sys.argv[1:])"
-            self._process = system.start_child(("-c", code, *arguments), its_end, env, new_session=new_session)
+            self._process = system.start_child(("-c", code, *arguments), child_end, env, new_session=new_session)
             on_failure.pop_all()
-        its_end.close()
+        child_end.close()
         for end in (self._socket, self._wake, waker):
             end.setblocking(False)
         self._writer = SocketWriter(self._socket, waker)
@@ -140,14 +140,14 @@ class ChildProcess:
         return self._process.pid
 
     def send(self, message: bytes) -> None:
-        """Send a `framed` message without waiting. It is lost if the process has ended; then `read` returns."""
+        """Send a framed message without waiting. It is lost if the process has ended; then `read` returns."""
         with suppress(OSError):
             self._writer.send(message)
 
-    def read(self, receive: Callable[[bytes], None], longest: int = MAX_MESSAGE_BYTES) -> int:
+    def read(self, receive: Callable[[bytes], None], max_bytes: int = MAX_MESSAGE_BYTES) -> int:
         """Pass each message from the process to `receive` until the process ends. Returns its exit status.
 
-        Kills the process if `receive` fails, or if a message has more than `longest` bytes: raises TooLarge.
+        Kills the process if `receive` fails, or if a message is longer than `max_bytes`: raises TooLarge.
         """
         received = bytearray()
         try:
@@ -155,7 +155,7 @@ class ChildProcess:
                 selector.register(self._wake, selectors.EVENT_READ)
                 selector.register(self._socket, selectors.EVENT_READ)
                 while self._transfer(selector, received):
-                    for message in messages(received, longest):
+                    for message in split_messages(received, max_bytes):
                         receive(message)
         finally:
             self.kill()

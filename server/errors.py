@@ -42,17 +42,17 @@ class Rejected(ShareliteError):
 
     def rejection(self) -> Rejection:
         """Return the rejection as recorded and sent, with its size limited."""
-        return Rejection(self.code, _short(self.message), tuple(map(_brief, self.errors[:MAX_ERRORS])))
+        return Rejection(self.code, _truncate(self.message), tuple(map(_truncate_error, self.errors[:MAX_ERRORS])))
 
 
-def _brief(error: ValidationError) -> ValidationError:
+def _truncate_error(error: ValidationError) -> ValidationError:
     """Shorten the texts, and drop a key that is too long: half a key would name another row."""
     key = error.key if error.key is None or len(repr(error.key)) <= MAX_TEXT_LENGTH else None
-    table, pointer = error.table and _short(error.table), error.pointer and _short(error.pointer)
-    return ValidationError(_short(error.message), table, key, pointer)
+    table, pointer = error.table and _truncate(error.table), error.pointer and _truncate(error.pointer)
+    return ValidationError(_truncate(error.message), table, key, pointer)
 
 
-def _short(text: str) -> str:
+def _truncate(text: str) -> str:
     """Shorten a text, and replace surrogates, which cannot be encoded, by question marks."""
     text = text.encode("utf-8", "replace").decode()
     return text if len(text) <= MAX_TEXT_LENGTH else text[: MAX_TEXT_LENGTH - 3] + "..."
@@ -95,7 +95,7 @@ class NotWritable(DiskError):
     """A file belongs to another user, for example after a copy or a restore."""
 
     def __init__(self, path: str) -> None:
-        super().__init__(f"{in_data(path)} is not writable: check its owner and permissions", 5.0)
+        super().__init__(f"{relative_to_data(path)} is not writable: check its owner and permissions", 5.0)
 
 
 class NotLeading(Unavailable):
@@ -249,7 +249,7 @@ class Restoring(Quarantined):
 FOLDERS = frozenset({"catalog", "chunks", "projects", "raft"})
 
 
-def in_data(path: str) -> str:
+def relative_to_data(path: str) -> str:
     """Return a path relative to the data directory, so that messages do not reveal where that is."""
     parts = path.replace("\\", "/").split("/")
     first = max((index for index, part in enumerate(parts) if part in FOLDERS), default=len(parts) - 1)
@@ -263,7 +263,7 @@ class Damaged(ShareliteError):
 
     def __init__(self, path: str, why: str) -> None:
         self.path, self.why = path, why
-        self.message = f"{in_data(path)}: {why}"
+        self.message = f"{relative_to_data(path)}: {why}"
 
 
 def is_damage(problem: BaseException) -> bool:

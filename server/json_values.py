@@ -13,7 +13,7 @@ from typing import Any
 
 from .model import Base, Change, Commit, MergeSource, MutationId, Row, Value
 
-SAFE = 2**53
+SAFE_INTEGER = 2**53
 INT64 = 2**63
 
 
@@ -60,7 +60,7 @@ def encode_value(value: Value, any_column: bool = True) -> Any:
     if kind is str or value is None:
         return value
     if kind is int:
-        return value if -SAFE < value < SAFE else {"$i": str(value)}  # type: ignore[operator]
+        return value if -SAFE_INTEGER < value < SAFE_INTEGER else {"$i": str(value)}  # type: ignore[operator]
     if kind is float:
         return {"$r": value} if any_column and value.is_integer() else value  # type: ignore[union-attr]
     return {"$b": base64.b64encode(value).decode()}  # type: ignore[arg-type]
@@ -81,7 +81,7 @@ def encode_sql_value(value: Value) -> Any:
     return encode_value(value)
 
 
-def commit_of(raw: dict[str, Any], cursor: str | None = None) -> Commit:
+def commit_from_json(raw: dict[str, Any], cursor: str | None = None) -> Commit:
     """Decode a commit from parsed JSON."""
     return Commit(
         version=raw["v"],

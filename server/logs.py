@@ -21,12 +21,12 @@ from rich.logging import RichHandler
 request_id: ContextVar[str] = ContextVar("request_id", default="")
 REQUEST_ID = re.compile(r"[A-Za-z0-9._-]{1,64}\Z")
 #: Standard attributes of a log record. All others were passed as `extra` and are added to the line.
-PLAIN = frozenset(vars(logging.makeLogRecord({}))) | {"message", "asctime", "taskName"}
+STANDARD_FIELDS = frozenset(vars(logging.makeLogRecord({}))) | {"message", "asctime", "taskName"}
 
-Form = Literal["json", "rich"]
+LogFormat = Literal["json", "rich"]
 
 
-class JsonLines(logging.Formatter):
+class JsonFormatter(logging.Formatter):
     """Formats a record as one JSON object."""
 
     def format(self, record: logging.LogRecord) -> str:
@@ -38,17 +38,17 @@ class JsonLines(logging.Formatter):
         }
         if current := request_id.get():
             line["request"] = current
-        line |= more(record)
+        line |= extra_fields(record)
         if record.exc_info:
             line["exception"] = self.formatException(record.exc_info)
         return json.dumps(line, default=str, ensure_ascii=False)
 
 
-class Readable(logging.Formatter):
+class TextFormatter(logging.Formatter):
     """Appends the extra fields to the message."""
 
     def format(self, record: logging.LogRecord) -> str:
-        fields = " ".join(f"{name}={_printable(str(value))}" for name, value in more(record).items())
+        fields = " ".join(f"{name}={_printable(str(value))}" for name, value in extra_fields(record).items())
         return f"{super().format(record)}  {fields}" if fields else super().format(record)
 
 
@@ -57,19 +57,19 @@ def _printable(text: str) -> str:
     return text if text.isprintable() else repr(text)
 
 
-def more(record: logging.LogRecord) -> dict[str, Any]:
-    return {name: value for name, value in vars(record).items() if name not in PLAIN}
+def extra_fields(record: logging.LogRecord) -> dict[str, Any]:
+    return {name: value for name, value in vars(record).items() if name not in STANDARD_FIELDS}
 
 
-def set_up(form: Form, level: str = "INFO", stream: TextIO | None = None) -> logging.Handler:
+def set_up(form: LogFormat, level: str = "INFO", stream: TextIO | None = None) -> logging.Handler:
     """Log to a stream (default: standard error)."""
     handler: logging.Handler
     if form == "json":
         handler = logging.StreamHandler(stream or sys.stderr)
-        handler.setFormatter(JsonLines())
+        handler.setFormatter(JsonFormatter())
     else:
         handler = RichHandler(console=Console(file=stream or sys.stderr), show_path=False, rich_tracebacks=False)
-        handler.setFormatter(Readable("%(message)s"))
+        handler.setFormatter(TextFormatter("%(message)s"))
     root = logging.getLogger()
     root.handlers[:] = [handler]
     root.setLevel(level)

@@ -11,77 +11,83 @@ from typing import Any
 from prometheus_client import CONTENT_TYPE_LATEST, CollectorRegistry, Counter, Gauge, Histogram, generate_latest
 
 CONTENT_TYPE = CONTENT_TYPE_LATEST
-SECONDS = (0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5, 10.0)
+LATENCY_BUCKETS = (0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5, 10.0)
 
 
 class Metrics:
     """All metrics of one server."""
 
     def __init__(self) -> None:
-        self._registry = all = CollectorRegistry()
+        self._registry = registry = CollectorRegistry()
         self.requests = Counter(
-            "sharelite_requests", "HTTP requests answered", ("method", "route", "status"), registry=all
+            "sharelite_requests", "HTTP requests answered", ("method", "route", "status"), registry=registry
         )
         self.request_seconds = Histogram(
-            "sharelite_request_seconds", "Time to answer an HTTP request", ("route",), buckets=SECONDS, registry=all
+            "sharelite_request_seconds",
+            "Time to answer an HTTP request",
+            ("route",),
+            buckets=LATENCY_BUCKETS,
+            registry=registry,
         )
-        self.sockets = Gauge("sharelite_sockets", "Open websockets", registry=all)
-        self.watched = Gauge("sharelite_projects_watched", "Projects with at least one websocket", registry=all)
+        self.sockets = Gauge("sharelite_sockets", "Open websockets", registry=registry)
+        self.watched = Gauge("sharelite_projects_watched", "Projects with at least one websocket", registry=registry)
         self.projects = Gauge(
-            "sharelite_projects", "Projects by state: opening, open, closing, failed", ("state",), registry=all
+            "sharelite_projects", "Projects by state: opening, open, closing, failed", ("state",), registry=registry
         )
-        self.stopped = Counter("sharelite_projects_stopped", "Projects that stopped after an I/O error", registry=all)
+        self.stopped = Counter(
+            "sharelite_projects_stopped", "Projects that stopped after an I/O error", registry=registry
+        )
         self.goodbyes = Counter(
-            "sharelite_goodbyes", "Websockets that the server closed, by reason", ("code",), registry=all
+            "sharelite_goodbyes", "Websockets that the server closed, by reason", ("code",), registry=registry
         )
         self.mutations = Counter(
             "sharelite_mutations",
             "Mutations by result: committed, no_op or the code of the rejection",
             ("answer",),
-            registry=all,
+            registry=registry,
         )
-        self.passes = Histogram(
+        self.fanout_seconds = Histogram(
             "sharelite_fanout_seconds",
             "Time to send new commits to all websockets of a project",
-            buckets=SECONDS,
-            registry=all,
+            buckets=LATENCY_BUCKETS,
+            registry=registry,
         )
-        self._figures: dict[str, Gauge] = {}
+        self._gauges: dict[str, Gauge] = {}
         self.committed = self.mutations.labels("committed")
         self.no_ops = self.mutations.labels("no_op")
 
-    def cluster(self, leading: bool, term: int, delivered: int, waiting: int, differing: int) -> None:
+    def set_cluster(self, leading: bool, term: int, delivered: int, waiting: int, differing: int) -> None:
         """Set the metrics of this cluster node."""
-        figures = {
+        gauges = {
             "leading": ("Whether this node leads its cluster", leading),
             "term": ("Raft term", term),
             "delivered": ("Index of the newest Raft entry that was delivered to this node", delivered),
             "waiting_bytes": ("Bytes that were delivered but not yet written to the project files", waiting),
             "differing_projects": ("Projects whose rows differ from those of the cluster", differing),
         }
-        self._set("cluster", figures)
+        self._set("cluster", gauges)
 
-    def _set(self, what: str, figures: Mapping[str, tuple[str, float]]) -> None:
-        for name, (text, value) in figures.items():
-            name = f"sharelite_{what}_{name}"
-            if name not in self._figures:
-                self._figures[name] = Gauge(name, text, registry=self._registry)
-            self._figures[name].set(value)
+    def _set(self, prefix: str, gauges: Mapping[str, tuple[str, float]]) -> None:
+        for name, (text, value) in gauges.items():
+            name = f"sharelite_{prefix}_{name}"
+            if name not in self._gauges:
+                self._gauges[name] = Gauge(name, text, registry=self._registry)
+            self._gauges[name].set(value)
 
-    def backup(self, behind: float, waiting: int, failing: bool) -> None:
+    def set_backup(self, behind: float, waiting: int, failing: bool) -> None:
         """Set the metrics of the backup."""
-        figures = {
+        gauges = {
             "behind_seconds": ("Age of the oldest change that is missing from the backup", behind),
             "waiting_projects": ("Projects with changes that are missing from the backup", waiting),
             "failing": ("Whether the backup is unreachable or contains a different log of a project", failing),
         }
-        self._set("backup", figures)
+        self._set("backup", gauges)
 
-    def count(self, projects: Mapping[Any, int]) -> None:
+    def set_projects(self, projects: Mapping[Any, int]) -> None:
         """Set the number of projects in each state."""
         for state, number in projects.items():
             self.projects.labels(state).set(number)
 
-    def page(self) -> bytes:
+    def render(self) -> bytes:
         """Render the metrics in the Prometheus text format."""
         return generate_latest(self._registry)

@@ -10,7 +10,7 @@ import unicodedata
 from typing import Any
 
 from .errors import BadRequest, Rejected
-from .json_values import SAFE
+from .json_values import SAFE_INTEGER
 from .model import MutationId, ValidationError
 
 MAX_BYTES = 200
@@ -31,7 +31,7 @@ def mutation_id(value: Any) -> MutationId | None:
         return None
     if type(value) is list and len(value) == 2:
         client, counter = value
-        if type(counter) is int and 0 < counter < SAFE and type(client) is str and is_project_id(client):
+        if type(counter) is int and 0 < counter < SAFE_INTEGER and type(client) is str and is_project_id(client):
             return MutationId(client, counter)
     raise BadRequest('id: must be ["<32 hexadecimal digits>", <counter from 1>]')
 
@@ -40,7 +40,7 @@ def valid_project_name(name: str) -> str:
     """Validate a project name. It must not look like an id, because URLs and tokens accept either."""
     name = valid_name(name)
     if is_project_id(folded(name)):
-        raise _bad("has the form of a project id (32 hexadecimal digits)")
+        raise _invalid_name("has the form of a project id (32 hexadecimal digits)")
     return name
 
 
@@ -48,16 +48,16 @@ def valid_name(name: str) -> str:
     """Return the name in Unicode normalization form C. Raises Rejected `invalid` with the reason."""
     name = unicodedata.normalize("NFC", name) if isinstance(name, str) else ""
     if not name or name != name.strip():
-        raise _bad("is empty, or begins or ends with a space")
+        raise _invalid_name("is empty, or begins or ends with a space")
     if len(name.encode("utf-8", "surrogatepass")) > MAX_BYTES:
-        raise _bad(f"has more than {MAX_BYTES} bytes")
+        raise _invalid_name(f"has more than {MAX_BYTES} bytes")
     if any(unicodedata.category(character) in INVISIBLE_CATEGORIES for character in name):
-        raise _bad("contains an invisible character")
+        raise _invalid_name("contains an invisible character")
     if name in (".", "..") or any(character in name for character in '/\\"*<>?|`'):
-        raise _bad('is . or .., or contains one of / \\ " * < > ? | `')
+        raise _invalid_name('is . or .., or contains one of / \\ " * < > ? | `')
     scripts = {_script(character) for character in name if character.isalpha()}
     if len(scripts & {"LATIN", "CYRILLIC", "GREEK"}) > 1:
-        raise _bad("mixes alphabets with similar letters")
+        raise _invalid_name("mixes alphabets with similar letters")
     return name
 
 
@@ -80,5 +80,5 @@ def _script(character: str) -> str:
     return unicodedata.name(character, "").split(" ", 1)[0]
 
 
-def _bad(why: str) -> Rejected:
+def _invalid_name(why: str) -> Rejected:
     return Rejected("invalid", f"the name {why}", (ValidationError(why, pointer="/name"),))

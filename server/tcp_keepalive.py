@@ -6,8 +6,8 @@ import errno
 import socket
 
 
-def limit_silence(sock: socket.socket, seconds: int) -> None:
-    """Let the system close a connection if the other end acknowledges nothing for so many seconds.
+def enable_keepalive(sock: socket.socket, seconds: int) -> None:
+    """Let the system close a connection if the other end acknowledges nothing for this many seconds.
 
     By default, it keeps trying for many minutes. Systems that lack an option use their own limit for that case.
     """

@@ -30,7 +30,7 @@ MAX_TOKEN_LENGTH = 8 * 1024
 #: Minimum interval between downloads of a key set for an unknown `kid`.
 REFRESH_SECONDS = 60.0
 #: Key sets are reloaded after LIFETIME_SECONDS, so that revoked keys expire. If reloading fails, the old keys are
-#: trusted until LONGEST_SECONDS.
+#: trusted for MAX_KEY_AGE_SECONDS.
 LIFETIME_SECONDS = 600.0
 MAX_KEY_AGE_SECONDS = 3600.0
 #: Time limit of a download, and how long requests with a known key wait for it.
@@ -91,21 +91,21 @@ class KeySet:
         self._requested_at = self._loaded_at = float("-inf")
         self._download: asyncio.Task[None] | None = None
 
-    def knows(self, kid: str) -> bool:
+    def has_key(self, kid: str) -> bool:
         """Whether a key with this id can be used now."""
         return kid in self._keys and time.monotonic() - self._loaded_at < MAX_KEY_AGE_SECONDS
 
     async def key(self, kid: str) -> Key | None:
-        """The key with this id. Waits for a new key set if the key is unknown, and shortly if the key is old."""
+        """The key with this id. Waits for a new key set if the key is unknown, and briefly if the key is old."""
         now = time.monotonic()
-        if not self.knows(kid) or now - self._loaded_at >= LIFETIME_SECONDS:
+        if not self.has_key(kid) or now - self._loaded_at >= LIFETIME_SECONDS:
             if now - self._requested_at >= REFRESH_SECONDS:
                 self._requested_at = now
                 # A task of its own: it continues if the client that caused it disconnects.
                 self._download = asyncio.create_task(self._renew())
             if self._download is not None and not self._download.done():
-                await asyncio.wait([self._download], timeout=WAIT_SECONDS if self.knows(kid) else None)
-        return self._keys[kid] if self.knows(kid) else None
+                await asyncio.wait([self._download], timeout=WAIT_SECONDS if self.has_key(kid) else None)
+        return self._keys[kid] if self.has_key(kid) else None
 
     async def _renew(self) -> None:
         started = self._requested_at
@@ -124,8 +124,8 @@ class KeySet:
 
     def _read(self, document: Any) -> Iterable[tuple[str, Key]]:
         for entry in document["keys"]:
-            fits = entry.get("use", "sig") == "sig" and entry.get("alg", self._algorithm) == self._algorithm
-            if fits and isinstance(entry.get("kid"), str):
+            is_usable = entry.get("use", "sig") == "sig" and entry.get("alg", self._algorithm) == self._algorithm
+            if is_usable and isinstance(entry.get("kid"), str):
                 key = jwt.PyJWK(entry, self._algorithm).key
                 yield entry["kid"], Key(self._algorithm, key, self._audience, self._issuer)
 
@@ -161,7 +161,7 @@ class Keyring:
         if kid in self.keys:
             return self.keys[kid]
         # Do not wait for other providers if one is known to have the key.
-        for each in sorted(self._sets, key=lambda each: not each.knows(kid)):
+        for each in sorted(self._sets, key=lambda each: not each.has_key(kid)):
             if key := await each.key(kid):
                 return key
         return None
@@ -180,12 +180,14 @@ def _header(token: str) -> dict[str, Any]:
 def _json_object(segment: str) -> dict[str, Any]:
     """Decode a segment as a JSON object without duplicate members, which other parsers may interpret differently."""
 
-    def once(pairs: list[tuple[str, Any]]) -> dict[str, Any]:
+    def reject_duplicates(pairs: list[tuple[str, Any]]) -> dict[str, Any]:
         if len(dict(pairs)) != len(pairs):
             raise ValueError("duplicate member")
         return dict(pairs)
 
-    value = json.loads(base64.urlsafe_b64decode(segment + "=" * (-len(segment) % 4)), object_pairs_hook=once)
+    value = json.loads(
+        base64.urlsafe_b64decode(segment + "=" * (-len(segment) % 4)), object_pairs_hook=reject_duplicates
+    )
     if not isinstance(value, dict):
         raise ValueError("not an object")
     return value
@@ -215,8 +217,8 @@ def load_keys(path: Path) -> Keyring:
     try:
         document = json.loads(path.read_text("utf-8"))
         entries = document["keys"]
-        keys = {str(entry["kid"]): _record(entry, document) for entry in entries if "jwks" not in entry}
-        sets = tuple(_key_set(entry, document, path.parent) for entry in entries if "jwks" in entry)
+        keys = {str(entry["kid"]): _parse_key(entry, document) for entry in entries if "jwks" not in entry}
+        sets = tuple(_parse_key_set(entry, document, path.parent) for entry in entries if "jwks" in entry)
     except FileNotFoundError:
         raise KeysInvalid(path, "file not found; create it with `sharelite token --create` (see its --help)") from None
     except OSError as problem:
@@ -232,9 +234,9 @@ def load_keys(path: Path) -> Keyring:
     return Keyring(keys, sets)
 
 
-def _record(entry: Mapping[str, Any], document: Mapping[str, Any]) -> Key:
+def _parse_key(entry: Mapping[str, Any], document: Mapping[str, Any]) -> Key:
     algorithm = entry["alg"]
-    audience, issuer = _expected(entry, document)
+    audience, issuer = _audience_and_issuer(entry, document)
     if algorithm == "HS256":
         secret = base64.urlsafe_b64decode(entry["secret"] + "=" * (-len(entry["secret"]) % 4))
         if len(secret) < 32:
@@ -248,7 +250,7 @@ def _record(entry: Mapping[str, Any], document: Mapping[str, Any]) -> Key:
     return Key(algorithm, verifying, audience, issuer, signing)
 
 
-def _key_set(entry: Mapping[str, Any], document: Mapping[str, Any], folder: Path) -> KeySet:
+def _parse_key_set(entry: Mapping[str, Any], document: Mapping[str, Any], folder: Path) -> KeySet:
     source, algorithm = entry["jwks"], entry["alg"]
     if algorithm not in KEY_SET_ALGORITHMS:
         raise ValueError(f"jwks {source}: alg must be one of {', '.join(KEY_SET_ALGORITHMS)}, not {algorithm!r}")
@@ -256,10 +258,10 @@ def _key_set(entry: Mapping[str, Any], document: Mapping[str, Any], folder: Path
     if address.scheme == "http" and address.hostname not in ("127.0.0.1", "localhost"):
         raise ValueError(f"jwks {source}: the URL must start with https://")
     location = source if address.scheme in ("http", "https") else folder / source
-    return KeySet(location, algorithm, *_expected(entry, document))
+    return KeySet(location, algorithm, *_audience_and_issuer(entry, document))
 
 
-def _expected(entry: Mapping[str, Any], document: Mapping[str, Any]) -> tuple[str | None, str | None]:
+def _audience_and_issuer(entry: Mapping[str, Any], document: Mapping[str, Any]) -> tuple[str | None, str | None]:
     return entry.get("audience", document.get("audience")), entry.get("issuer", document.get("issuer"))
 
 

@@ -26,7 +26,7 @@ from typing import Any, NoReturn
 import apsw
 from msgspec import Struct
 
-from .child_process import IO_BYTES, MAX_MESSAGE_BYTES, ChildProcess, framed, messages
+from .child_process import IO_BYTES, MAX_MESSAGE_BYTES, ChildProcess, frame_message, split_messages
 from .errors import ShareliteError, Unavailable
 from .platforms import system
 
@@ -85,19 +85,23 @@ class WorkerProcess:
         env: Mapping[str, str] | None = None,
         idle_seconds: float | None = None,
         cancel_seconds: float | None = None,
-        longest: int = MAX_MESSAGE_BYTES,
-        when_stuck: Callable[..., None] = lambda *arguments: None,
+        max_message_bytes: int = MAX_MESSAGE_BYTES,
+        on_stuck: Callable[..., None] = lambda *arguments: None,
     ) -> None:
         """The process is killed after `idle_seconds` without requests, if it works on a cancelled request for more than
-        `cancel_seconds`, and if it sends a message of more than `longest` bytes. `when_stuck` is called with the
+        `cancel_seconds`, and if it sends a message longer than `max_message_bytes`. `on_stuck` is called with the
         arguments of such a cancelled request before the process is killed, on any thread."""
         self._command, self._env = (module, *arguments), env
-        self._idle_seconds, self._cancel_seconds, self._longest = idle_seconds, cancel_seconds, longest
-        self._when_stuck = when_stuck
+        self._idle_seconds, self._cancel_seconds, self._max_message_bytes = (
+            idle_seconds,
+            cancel_seconds,
+            max_message_bytes,
+        )
+        self._on_stuck = on_stuck
         self._lock = threading.Lock()
         #: Held by the request that waits for a start; the others would each occupy a thread.
         self._starting = asyncio.Lock()
-        self._current: _Run | None = None
+        self._current: _ProcessHandle | None = None
         self._closed = False
 
     @property
@@ -106,7 +110,7 @@ class WorkerProcess:
         run = self._current
         return None if run is None or run.ended else run.process.pid
 
-    def start(self) -> _Run:
+    def start(self) -> _ProcessHandle:
         """Start the process if it is not running, and wait until it can take requests. Raises ProcessEnded after
         `close`."""
         with self._lock:
@@ -114,14 +118,14 @@ class WorkerProcess:
                 raise ProcessEnded
             if self._current is None or self._current.ended:
                 process = ChildProcess(*self._command, env=self._env)
-                limits = self._idle_seconds, self._cancel_seconds, self._longest
-                self._current = _Run(process, *limits, self._when_stuck)
+                limits = self._idle_seconds, self._cancel_seconds, self._max_message_bytes
+                self._current = _ProcessHandle(process, *limits, self._on_stuck)
             run = self._current
         run.ready.wait(START_SECONDS)
         run.ready.set()  # now the limits of the requests apply
         return run
 
-    async def started(self) -> _Run:
+    async def start_async(self) -> _ProcessHandle:
         """Like `start`, without blocking the event loop."""
         async with self._starting:
             run = self._current
@@ -131,7 +135,7 @@ class WorkerProcess:
 
     async def request(self, method: str, *arguments: Any) -> WorkerCall:
         """Send a request. Use the call in a `with` block."""
-        return WorkerCall(await self.started(), method, arguments)
+        return WorkerCall(await self.start_async(), method, arguments)
 
     async def ask(self, method: str, *arguments: Any, receive: Callable[[Any], Awaitable[None]] | None = None) -> Any:
         """Send a request and return its result. `receive` gets the parts that come before it.
@@ -144,26 +148,26 @@ class WorkerProcess:
                     await receive(part)
             return call.result
 
-    def run(self, method: str, *arguments: Any, cancelled: threading.Event, silence: float) -> Any:
-        """Like `ask`, but blocks the thread. Raises Cancelled, and NoProgress after `silence` seconds without a
-        message."""
+    def run(self, method: str, *arguments: Any, cancelled: threading.Event, progress_timeout: float) -> Any:
+        """Like `ask`, but blocks the thread. Raises Cancelled, and NoProgress after `progress_timeout` seconds without
+        a message."""
         run = self.start()
         answers: queue.SimpleQueue[tuple[int, Any]] = queue.SimpleQueue()
         number = run.request(lambda *answer: answers.put(answer), method, arguments)
-        heard = time.monotonic()
+        last_message_at = time.monotonic()
         try:
             while not cancelled.is_set():
                 try:
                     kind, value = answers.get(timeout=POLL_SECONDS)
                 except queue.Empty:
-                    if time.monotonic() - heard > silence:
+                    if time.monotonic() - last_message_at > progress_timeout:
                         run.kill()
-                        raise NoProgress(silence) from None
+                        raise NoProgress(progress_timeout) from None
                     continue
                 if kind != PART:
                     return _result(kind, value)
-                heard = time.monotonic()
-                run.proceed(number)
+                last_message_at = time.monotonic()
+                run.acknowledge_part(number)
             raise Cancelled
         finally:
             run.finish(number)
@@ -182,7 +186,7 @@ class WorkerCall:
 
     result: Any
 
-    def __init__(self, run: _Run, method: str, arguments: tuple[Any, ...]) -> None:
+    def __init__(self, run: _ProcessHandle, method: str, arguments: tuple[Any, ...]) -> None:
         self._run, self._loop = run, asyncio.get_running_loop()
         self._answers: asyncio.Queue[tuple[int, Any]] = asyncio.Queue()
         self._continues = False
@@ -199,7 +203,7 @@ class WorkerCall:
 
     async def __anext__(self) -> Any:
         if self._continues:
-            self._run.proceed(self._number)
+            self._run.acknowledge_part(self._number)
         kind, value = await self._answers.get()
         self._continues = kind == PART
         if self._continues:
@@ -226,7 +230,7 @@ class _Pending(Struct):
     parts: int = 0
 
 
-class _Run:
+class _ProcessHandle:
     """One run of the process. Its thread reads the answers."""
 
     def __init__(
@@ -234,14 +238,18 @@ class _Run:
         process: ChildProcess,
         idle_seconds: float | None,
         cancel_seconds: float | None,
-        longest: int,
-        when_stuck: Callable[..., None],
+        max_message_bytes: int,
+        on_stuck: Callable[..., None],
     ) -> None:
         self.process, self.ended = process, False
         #: The arguments of ProcessEnded.
-        self._end = 0, ""
-        self._idle_seconds, self._cancel_seconds, self._longest = idle_seconds, cancel_seconds, longest
-        self._when_stuck = when_stuck
+        self._exit = 0, ""
+        self._idle_seconds, self._cancel_seconds, self._max_message_bytes = (
+            idle_seconds,
+            cancel_seconds,
+            max_message_bytes,
+        )
+        self._on_stuck = on_stuck
         self._lock = threading.Lock()
         #: Set when the process can take requests, or has ended.
         self.ready = threading.Event()
@@ -255,21 +263,21 @@ class _Run:
     def request(self, deliver: Deliver, method: str, arguments: tuple[Any, ...]) -> int:
         """Send a request and return its number. Raises ProcessEnded, TooLarge."""
         number = next(self._numbers)
-        message = _encoded(number, method, arguments)
+        message = _encode(number, method, arguments)
         with self._lock:
             if self.ended:
-                raise ProcessEnded(*self._end)
+                raise ProcessEnded(*self._exit)
             self._stop_timer(0)
             self._calls[number] = _Pending(deliver, arguments)
         self.process.send(message)
         return number
 
-    def proceed(self, number: int) -> None:
+    def acknowledge_part(self, number: int) -> None:
         """Let the process send the next part."""
         with self._lock:
             if (call := self._calls.get(number)) is not None:
                 call.parts -= 1
-        self.process.send(_encoded(number, CONTINUE))
+        self.process.send(_encode(number, CONTINUE))
 
     def finish(self, number: int) -> None:
         """Cancel the request if it has no result yet."""
@@ -278,7 +286,7 @@ class _Run:
                 return
             if self._cancel_seconds is not None:
                 self._start_timer(number, self._cancel_seconds, call.arguments)
-        self.process.send(_encoded(number, CANCEL))
+        self.process.send(_encode(number, CANCEL))
 
     def kill(self) -> None:
         self.ended = True  # requests from now on start a new process
@@ -286,10 +294,10 @@ class _Run:
 
     def _read(self) -> None:
         try:
-            self._end = self.process.read(self._receive, self._longest), ""
+            self._exit = self.process.read(self._receive, self._max_message_bytes), ""
         except Exception as problem:
             logger.exception("invalid message from a child process")
-            self._end = 0, str(problem)
+            self._exit = 0, str(problem)
         with self._lock:
             self.ended = True
             calls, self._calls = self._calls, {}
@@ -297,10 +305,10 @@ class _Run:
                 self._stop_timer(number)
         self.ready.set()
         for call in calls.values():
-            call.deliver(ERROR, ProcessEnded(*self._end))
+            call.deliver(ERROR, ProcessEnded(*self._exit))
 
     def _receive(self, message: bytes) -> None:
-        number, kind, value = _Answer(io.BytesIO(message)).load()
+        number, kind, value = _RestrictedUnpickler(io.BytesIO(message)).load()
         if kind == LOG:
             level, name, text = value
             logging.getLogger(name).log(level, "%s", text)
@@ -338,16 +346,16 @@ class _Run:
         with self._lock:
             if number in self._timers:
                 if number:
-                    self._when_stuck(*arguments)
+                    self._on_stuck(*arguments)
                 self.kill()
 
 
-def _encoded(*message: Any) -> bytes:
+def _encode(*message: Any) -> bytes:
     """Raises TooLarge."""
-    return framed(pickle.dumps(message, pickle.HIGHEST_PROTOCOL))
+    return frame_message(pickle.dumps(message, pickle.HIGHEST_PROTOCOL))
 
 
-class _Answer(pickle.Unpickler):
+class _RestrictedUnpickler(pickle.Unpickler):
     """Reads a message from the child. It may contain data and exceptions, but calls no other functions."""
 
     def find_class(self, module: str, name: str) -> Any:
@@ -398,22 +406,22 @@ class Request:
         self._window.release()
 
 
-def serve(service: object, at_once: int | None = None) -> None:
+def serve(service: object, concurrency: int | None = None) -> None:
     """Answer each request by calling the method of `service` with this name: `method(request, *arguments)`.
 
-    Requests run in parallel, `at_once` at most. The process exits when the server ends.
+    Requests run in parallel, `concurrency` at most. The process exits when the server ends.
     """
     signal.signal(signal.SIGINT, signal.SIG_IGN)
-    _Server(service, at_once).work()
+    _Server(service, concurrency).work()
 
 
 class _Server:
     """Worker threads that take turns reading: one waits for the next request while the others work."""
 
-    def __init__(self, service: object, at_once: int | None) -> None:
+    def __init__(self, service: object, concurrency: int | None) -> None:
         self._service, self._socket, self._received = service, system.inherited_socket(), bytearray()
-        self._reading, self._writing, self._counting = threading.Lock(), threading.Lock(), threading.Lock()
-        self._room = threading.Semaphore(at_once or 1 << 30)
+        self._read_lock, self._write_lock, self._idle_lock = threading.Lock(), threading.Lock(), threading.Lock()
+        self._slots = threading.Semaphore(concurrency or 1 << 30)
         self._requests: dict[int, Request] = {}
         self._idle = 0
         system.after_fork(self._forked)
@@ -424,30 +432,30 @@ class _Server:
         """Answer requests until the process ends. If a thread fails outside of a request, the process ends too, because
         the server would wait for its answers."""
         try:
-            self._take_turns()
+            self._serve_forever()
         except BaseException:
             logger.exception("the process cannot continue")
             system.exit_with_children()
 
-    def _take_turns(self) -> NoReturn:
+    def _serve_forever(self) -> NoReturn:
         while True:
-            with self._counting:
+            with self._idle_lock:
                 self._idle += 1
-            with self._reading:
+            with self._read_lock:
                 request, method, arguments = self._next()
-            with self._counting:
+            with self._idle_lock:
                 self._idle -= 1
                 if not self._idle:
                     threading.Thread(target=self.work, daemon=True).start()
-            with self._room:
+            with self._slots:
                 self._answer(request, method, arguments)
 
     def send(self, *message: Any) -> None:
         """Raises TooLarge."""
-        self._send(_encoded(*message))
+        self._send(_encode(*message))
 
     def _send(self, message: bytes) -> None:
-        with self._writing:
+        with self._write_lock:
             try:
                 self._socket.sendall(message)
             except OSError:
@@ -459,11 +467,11 @@ class _Server:
             if arguments:
                 request = self._requests[number] = Request(number, self.send)
                 return request, what, arguments[0]
-            if (known := self._requests.get(number)) is not None:
-                known.control(what)
+            if (running := self._requests.get(number)) is not None:
+                running.control(what)
 
     def _read(self) -> bytes:
-        while (message := next(messages(self._received), None)) is None:
+        while (message := next(split_messages(self._received), None)) is None:
             try:
                 data = self._socket.recv(IO_BYTES)
             except ConnectionResetError:  # Windows: the server was killed
@@ -477,11 +485,11 @@ class _Server:
         try:
             request.check()
             result = getattr(self._service, method)(request, *arguments)
-            answer = _encoded(request.number, RESULT, result)
+            answer = _encode(request.number, RESULT, result)
         except Exception as problem:
             if not isinstance(problem, ShareliteError | OSError | apsw.Error):
                 logger.exception("%s failed", method)
-            answer = _encoded(request.number, ERROR, _sendable(problem))
+            answer = _encode(request.number, ERROR, _sendable(problem))
         del self._requests[request.number]
         self._send(answer)
 
@@ -505,7 +513,7 @@ class _LogToServer(logging.Handler):
 def _sendable(problem: Exception) -> Exception:
     """Replace an exception that cannot be pickled."""
     try:
-        _Answer(io.BytesIO(pickle.dumps(problem, pickle.HIGHEST_PROTOCOL))).load()
+        _RestrictedUnpickler(io.BytesIO(pickle.dumps(problem, pickle.HIGHEST_PROTOCOL))).load()
     except Exception:
         return ShareliteError(f"{type(problem).__name__}: {problem}")
     return problem

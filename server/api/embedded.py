@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING
 
 from ..errors import CursorGone, ReadOnlyCopy, Restoring, Unavailable
 from ..model import Commit, Mutation, Outcome, Result, Sql, Statement
-from ..project.project_sql import StatementRejected, check, results_of
+from ..project.project_sql import StatementRejected, check, read_results
 from ..sql.sql_requests import SqlRequest
 from ..sync.wire_format import decode_commit
 
@@ -24,7 +24,7 @@ PAGE_COMMITS = 100
 
 def find_project(catalog: Catalog, project: str) -> ProjectRecord:
     """A project by name or id. Raises NotFound."""
-    return catalog.projects.named(project) or catalog.projects.get(project)
+    return catalog.projects.by_name(project) or catalog.projects.get(project)
 
 
 async def follow(backend: Backend, project: str, after: int | None) -> AsyncGenerator[Commit]:
@@ -63,10 +63,10 @@ async def run(
     check(SqlRequest(statements))
     record = find_project(catalog, project)
     async with catalog.hold(record.id) as opened:
-        read = await results_of(opened, statements)
+        read = await read_results(opened, statements)
         if read is not None:
             return read
-        if record.follows:
+        if record.is_filtered_copy:
             raise ReadOnlyCopy
         outcome: Outcome = await opened.mutate(Mutation(user, Sql(statements, answered=True), tag=tag))
     if outcome.rejection is not None:

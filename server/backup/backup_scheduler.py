@@ -164,7 +164,7 @@ class BackupScheduler:
 
     async def _tick(self) -> None:
         now = asyncio.get_running_loop().time()
-        if not self._catalog.leads:
+        if not self._catalog.is_leader:
             self._leading = False
             self._seen.clear()
             for task in self._uploads.values():  # the new leader continues them
@@ -247,7 +247,7 @@ class BackupScheduler:
         own = self._catalog.own
         if own is not None and not self._owns_backup:  # the catalog must be uploaded first
             self._seen.setdefault(own.id, BackupState(own.position.seq, now, now - self._policy.quiet))
-        for project in [*([own] if own is not None else []), *self._catalog.opened()]:
+        for project in [*([own] if own is not None else []), *self._catalog.open_projects()]:
             self._mark_changed(project.id, project.position.seq, now)
         for id in [id for id, at in self._next_snapshot.items() if now >= at]:
             del self._next_snapshot[id]
@@ -266,7 +266,7 @@ class BackupScheduler:
     def _record_deletions(self) -> None:
         """Also covers projects that were created and deleted between two checks."""
         for project in (self._known.keys() | self._seen.keys() | self._reports.keys()) - {CATALOG_ID}:
-            if self._catalog.projects.known(project) is None and self._can_upload(project):
+            if self._catalog.projects.get_any(project) is None and self._can_upload(project):
                 self._known.pop(project, None)
                 self._uploads[project] = asyncio.create_task(self._delete(project))
 
@@ -317,7 +317,7 @@ class BackupScheduler:
             del self._uploads[project]
 
     def _failed(self, project: str, seen: BackupState, problem: ShareliteError, now: float) -> None:
-        if self._catalog.projects.known(project) is None and project != CATALOG_ID:
+        if self._catalog.projects.get_any(project) is None and project != CATALOG_ID:
             return  # deleted meanwhile; `_record_deletions` handles it
         if problem.code == "backup":  # the storage is unavailable for all projects
             self._failures += 1
@@ -351,7 +351,8 @@ class BackupScheduler:
                 self._next_snapshot[project] = now + snapshot.manifest.count() * SECONDS_PER_CHUNK
             task = UploadTask(
                 project, str(self._data / "projects" / project), record.name, record.contract,
-                record.public and not record.follows,  # a filtered copy restored as a new project exposes its whole log
+                # A filtered copy that is restored as a new project exposes its whole log.
+                record.public and not record.is_filtered_copy,
                 record.created, record.by, None if snapshot is None else str(snapshots.path(snapshot)),
                 self._catalog.in_cluster,
             )  # fmt: skip

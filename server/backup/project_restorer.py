@@ -20,7 +20,7 @@ from typing import Any
 import apsw
 from msgspec import Struct
 
-from ..catalog.project_folders import WHOLE
+from ..catalog.project_folders import COMPLETE_MARKER
 from ..errors import Damaged, NotFound, ShareliteError, is_damage
 from ..names import is_project_id
 from ..storage.files import Files
@@ -29,7 +29,7 @@ from ..storage.project_databases import ProjectDatabases
 from ..sync import digests
 from ..sync.apply_changes import POSITION
 from ..sync.log_entry import LogRecord
-from ..sync.log_recovery import based_on, catch_up_with_log
+from ..sync.log_recovery import catch_up_with_log, decode_base
 from ..sync.project_log import ProjectLog
 from ..sync.stored_tables import read_tables
 from .backup_layout import (
@@ -152,7 +152,7 @@ class Restorer:
             restored = self._restore_files(point, ProjectDatabases(self._files, folder, id), epoch, log.snapshots)
             for path in folder.iterdir():
                 self._files.sync_file(path)
-            self._files.write(folder / WHOLE, b"")
+            self._files.write(folder / COMPLETE_MARKER, b"")
             return restored
         except BaseException as problem:
             self._files.remove_folder(folder)
@@ -222,7 +222,7 @@ class Restorer:
 
     def _restore_base(self, first: LogRecord, folder: Path) -> None:
         """Restore the file on which the log is based, before writing the log entry that refers to it."""
-        base = based_on(first.body) if first.kind == "base" else None
+        base = decode_base(first.body) if first.kind == "base" else None
         if base is not None:
             name = of_base(self._index.id, base.hash)
             path = folder / f"base-{base.hash}.db"

@@ -13,7 +13,7 @@ from typing import Any
 
 from msgspec import Struct
 
-from ..catalog.project_folders import CATALOG_ID, RESTORED
+from ..catalog.project_folders import CATALOG_ID, RESTORE_FOLDER
 from ..errors import Damaged, ShareliteError
 from ..storage.files import Files
 from ..storage.object_store import ObjectNotFound, ObjectStore, in_parallel
@@ -46,9 +46,9 @@ def restore_everything(
     """
     if (data / "catalog" / "log.db").exists():
         raise Unrestorable(f"{data} already has projects; use another directory, or restore a single --project")
-    for folder in (RESTORED, "projects", "catalog"):
+    for folder in (RESTORE_FOLDER, "projects", "catalog"):
         files.remove_folder(data / folder)
-    catalog = data / RESTORED / CATALOG_ID
+    catalog = data / RESTORE_FOLDER / CATALOG_ID
     point = Point(at=at)
     Restorer(backup, files, _document(backup, CATALOG_ID)).restore(point, catalog, CATALOG_ID, secrets.token_hex(16))
     with closing(files.data(catalog / "data.db", "read")) as reader:
@@ -61,9 +61,9 @@ def restore_everything(
     files.make_folder(data / "projects")
     for outcome in outcomes:
         if not (outcome.missing or outcome.problem):
-            files.move(data / RESTORED / outcome.id, data / "projects" / outcome.id)
+            files.move(data / RESTORE_FOLDER / outcome.id, data / "projects" / outcome.id)
     files.move(catalog, data / "catalog")
-    files.remove_folder(data / RESTORED)
+    files.remove_folder(data / RESTORE_FOLDER)
     return outcomes
 
 
@@ -74,7 +74,7 @@ def _restore(backup: ObjectStore, files: Files, data: Path, project: tuple[str, 
     except ObjectNotFound:
         return RestoreOutcome(id, name, missing=True)
     try:
-        found = Restorer(backup, files, index).restore(point, data / RESTORED / id, id, secrets.token_hex(16))
+        found = Restorer(backup, files, index).restore(point, data / RESTORE_FOLDER / id, id, secrets.token_hex(16))
     except (ShareliteError, Damaged) as problem:
         return RestoreOutcome(id, name, problem=str(problem))
     return RestoreOutcome(id, name, found.version, without=found.without)

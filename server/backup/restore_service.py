@@ -14,7 +14,7 @@ from msgspec import Struct
 
 from ..catalog.catalog import Catalog
 from ..catalog.catalog_records import ProjectRecord
-from ..catalog.project_folders import RESTORED
+from ..catalog.project_folders import RESTORE_FOLDER
 from ..errors import AlreadyExists, Conflict, Rejected
 from ..names import valid_project_name
 from ..project.worker_pool import uncancelled
@@ -68,9 +68,9 @@ class RestoreService:
         `project` is looked up on this server first, then in the backup. Raises AlreadyExists, NotFound and
         Unrestorable.
         """
-        if name is not None and self._catalog.projects.named(valid_project_name(name)) is not None:
+        if name is not None and self._catalog.projects.by_name(valid_project_name(name)) is not None:
             raise AlreadyExists("project", name)
-        id, known = secrets.token_hex(16), self._catalog.projects.named(project)
+        id, known = secrets.token_hex(16), self._catalog.projects.by_name(project)
         ready = await self._restore_files(project if known is None else known.id, point, id)
         record = ProjectRecord(id, name or ready.name, "creating", 0, by, ready.contract, ready.public)
         return await self._catalog.create_from_backup(record, self._folder(id)), ready.restored
@@ -100,4 +100,4 @@ class RestoreService:
         return await self.make(RestoreRequest(project, point, str(self._folder(id)), id, secrets.token_hex(16)))
 
     def _folder(self, id: str) -> Path:
-        return self._data / RESTORED / id
+        return self._data / RESTORE_FOLDER / id

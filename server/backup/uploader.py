@@ -19,7 +19,7 @@ import msgspec
 from msgspec import Struct
 from msgspec.structs import replace
 
-from ..catalog.project_folders import WHOLE
+from ..catalog.project_folders import COMPLETE_MARKER
 from ..config import BackupPolicy
 from ..errors import Damaged, ShareliteError
 from ..model import Base
@@ -30,8 +30,8 @@ from ..storage.snapshots.chunk_store import ChunkStore
 from ..storage.snapshots.manifest import CHUNK, SnapshotHash, read_manifest
 from ..storage.snapshots.snapshot_store import BASE_SNAPSHOT
 from ..sync import digests
-from ..sync.log_recovery import based_on
-from ..sync.project_log import entries, last_commit_time, last_complete_position, records
+from ..sync.log_recovery import decode_base
+from ..sync.project_log import last_commit_time, last_complete_position, read_entries, read_records
 from .backup_layout import (
     FORMAT,
     PROJECTS,
@@ -192,7 +192,7 @@ class Uploader:
             raise BackupConflict(self._backup.address, task, "is a different project in the backup")
         if epoch in {former.epoch for former in index.former}:
             raise BackupConflict(self._backup.address, task, "has a later log in the backup")
-        marker = Path(task.folder) / WHOLE  # states when this log replaced the former one, perhaps long ago
+        marker = Path(task.folder) / COMPLETE_MARKER  # states when this log replaced the former one, perhaps long ago
         replaced = int((marker.read_text("utf-8") if marker.exists() else "") or _now())
         former = FormerLog(index.epoch, replaced, index.log, index.snapshots)
         return replace(new, former=(*index.former, former), base=index.base)
@@ -200,7 +200,7 @@ class Uploader:
     def _upload_base(self, task: UploadTask, index: BackupIndex, reader: apsw.Connection) -> BackupIndex:
         """Upload the imported file on which the log is based, if there is one."""
         row: Any = reader.execute(FIRST).fetchone()
-        base = None if row is None else based_on(row[0])
+        base = None if row is None else decode_base(row[0])
         if base is None or index.base == of_base(task.id, base.hash):
             return index
         name = of_base(task.id, base.hash)
@@ -303,7 +303,7 @@ def _is_ahead(stored: BackupIndex, index: BackupIndex) -> bool:
 def deleted(reader: apsw.Connection) -> set[str]:
     """Projects that the log of a catalog has deleted. IDs are never reused."""
     found: set[str] = set()
-    for _, entry in entries(reader):
+    for _, entry in read_entries(reader):
         for commit in entry.commits:
             if b'"d","project"' in commit.json:
                 changes = msgspec.json.decode(commit.json)["changes"]
@@ -321,7 +321,7 @@ def _rows(reader: apsw.Connection, after: int, last: int, most: int | None = Non
     so that a damaged log never reaches the backup."""
     rows: list[LogRow] = []
     while after < last and not (rows and most is not None):
-        before, found = records(reader, after, PAGE_BYTES if most is None else most)
+        before, found = read_records(reader, after, PAGE_BYTES if most is None else most)
         chained = before or digests.START
         for seq, kind, version, body, stated in found:
             if seq > last:

@@ -103,12 +103,12 @@ class ProjectRecord(Struct, frozen=True):
     request: str | None = None
 
     @property
-    def follows(self) -> bool:
+    def is_filtered_copy(self) -> bool:
         """Whether the project is a filtered copy, which clients cannot change."""
         return self.filtered_copy is not None
 
 
-def fields(row: Mapping[str, Any]) -> dict[str, Any]:
+def record_fields(row: Mapping[str, Any]) -> dict[str, Any]:
     """Convert a catalog row, or some of its columns, to fields of ProjectRecord."""
     found = {name: value for name, value in row.items() if name in ProjectRecord.__struct_fields__}
     if "public" in found:

@@ -46,17 +46,17 @@ class ContractRegistry:
     def __init__(
         self,
         projects: ProjectIndex,
-        openings: OpenProjects,
+        open_projects: OpenProjects,
         hold: Hold,
         mutate: Callable[[Operation, str], Awaitable[None]],
-        leads: Callable[[], bool],
+        is_leader: Callable[[], bool],
     ) -> None:
-        self._projects, self._open_projects, self._hold = projects, openings, hold
-        self._mutate, self._leads = mutate, leads
+        self._projects, self._open_projects, self._hold = projects, open_projects, hold
+        self._mutate, self._is_leader = mutate, is_leader
         self._versions: dict[str, list[ContractRecord]] = {}
         self._put_lock = asyncio.Lock()
 
-    def read(self, rows: Iterable[Sequence[Any]]) -> None:
+    def load(self, rows: Iterable[Sequence[Any]]) -> None:
         """Replace all contracts by the rows of the query `CONTRACTS`."""
         self._versions = {}
         for name, version, digest, document, created, by in rows:
@@ -85,21 +85,21 @@ class ContractRegistry:
 
         Upgrades open projects that use it, if no data is lost. Raises ContractInvalid.
         """
-        record = await self._store(await self._parsed(name, document), by)
-        followers = {project.id for project in self._projects.ready() if project.contract == name}
-        for project in self._open_projects.opened():  # the others are upgraded when they are opened
-            if project.id in followers and self._open_projects.get(project.id) is project:
+        record = await self._store(await self._parse(name, document), by)
+        users = {project.id for project in self._projects.ready() if project.contract == name}
+        for project in self._open_projects.all():  # the others are upgraded when they are opened
+            if project.id in users and self._open_projects.get(project.id) is project:
                 async with self._open_projects.hold(project.id) as opened:
-                    await self.follow(opened, self._projects.get(project.id))
+                    await self.upgrade_to_newest(opened, self._projects.get(project.id))
         return record
 
-    async def _parsed(self, name: str, document: dict[str, Any]) -> Contract:
+    async def _parse(self, name: str, document: dict[str, Any]) -> Contract:
         return await asyncio.to_thread(Contract.parse, document, valid_contract_name(name))
 
     async def _store(self, contract: Contract, by: str) -> ContractRecord:
         name = contract.name
         async with self._put_lock:
-            record = self._next(contract, by)
+            record = self._next_version(contract, by)
             if record.version > len(self._versions.get(name, [])):
                 text = json.dumps(record.document, separators=(",", ":"))
                 values = {"hash": record.hash, "document": text, "created": record.created, "by": by}
@@ -113,10 +113,10 @@ class ContractRegistry:
     ) -> tuple[ContractRecord, Sequence[ProjectUpgrade]]:
         """Like `put`, but upgrades closed projects too and reports about each project. `lose_data`: also where values
         are lost. A dry run changes nothing. Raises ContractInvalid, and NotLeading for `lose_data`."""
-        if lose_data and not self._leads():
+        if lose_data and not self._is_leader():
             raise NotLeading
-        contract = await self._parsed(name, document)
-        record = self._next(contract, by) if dry_run else await self._store(contract, by)
+        contract = await self._parse(name, document)
+        record = self._next_version(contract, by) if dry_run else await self._store(contract, by)
         found = [project for project in self._projects.ready() if project.contract == name]
         return record, [await self._upgrade(project, contract, by, dry_run, lose_data) for project in found]
 
@@ -129,23 +129,25 @@ class ContractRegistry:
             async with self._hold(record.id) as project:
                 version = project.version
                 # A follower only reports. The leader upgrades the project when it has the new contract.
-                report = await project.upgrade(contract, by, lose_data=lose_data, dry_run=dry_run or not self._leads())
+                report = await project.upgrade(
+                    contract, by, lose_data=lose_data, dry_run=dry_run or not self._is_leader()
+                )
         except (ShareliteError, apsw.Error) as problem:
             report = UpgradeReport(version, problem=str(problem), errors=getattr(problem, "errors", ()))
         return ProjectUpgrade(record, report)
 
-    def _next(self, contract: Contract, by: str) -> ContractRecord:
+    def _next_version(self, contract: Contract, by: str) -> ContractRecord:
         """The newest version of a contract if it is identical, otherwise the next one."""
-        known = self._versions.get(contract.name, [])
-        if known and known[-1].hash == contract.hash:
-            return known[-1]
+        versions = self._versions.get(contract.name, [])
+        if versions and versions[-1].hash == contract.hash:
+            return versions[-1]
         now = time.time_ns() // 1_000_000
-        return ContractRecord(contract.name, len(known) + 1, contract.hash, contract.document, now, by)
+        return ContractRecord(contract.name, len(versions) + 1, contract.hash, contract.document, now, by)
 
-    async def follow(self, project: Project, record: ProjectRecord) -> None:
+    async def upgrade_to_newest(self, project: Project, record: ProjectRecord) -> None:
         """Upgrade an open project to the newest version of its contract, if no values are lost and its rows are valid.
         Otherwise log a warning."""
-        if record.contract is None or not self._leads():
+        if record.contract is None or not self._is_leader():
             return
         newest = self.get(record.contract)
         if newest.hash == project.contract.hash:

@@ -24,7 +24,7 @@ from ..storage.snapshots.snapshot_store import BASE_SNAPSHOT, FOLDER
 from ..sync import digests
 from ..sync.apply_changes import POSITION, describe_file_error
 from ..sync.log_recovery import catch_up_with_log
-from ..sync.project_log import ENTRIES_AFTER, ProjectLog, published
+from ..sync.project_log import ENTRIES_AFTER, ProjectLog, published_snapshots
 from ..sync.stored_tables import read_tables
 from .project_folders import CATALOG_ID
 
@@ -61,17 +61,17 @@ class Verifier:
         self._files = Files()
         self.findings: list[Finding] = []
         #: The snapshots that need each chunk, and the chunk's expected length: (project, version, length).
-        self._needed: dict[bytes, list[tuple[str, int, int]]] = defaultdict(list)
-        self.unneeded = 0
+        self._references: dict[bytes, list[tuple[str, int, int]]] = defaultdict(list)
+        self.unreferenced = 0
 
     def run(self, replay: bool) -> list[Finding]:
         """Verify everything. `replay`: also rebuild each database from its log, and compare the rows."""
         projects = list(self._all_projects())
         self._progress("projects", len(projects))
         for project in projects:
-            self._project(project, replay)
+            self._verify_project(project, replay)
             self._progress(None, 1)
-        self._chunks()
+        self._verify_chunks()
         return self.findings
 
     def _all_projects(self) -> Iterator[VerifiedProject]:
@@ -88,14 +88,19 @@ class Verifier:
         for id in sorted(names.keys() - set(self._files.folders(self._data / "projects"))):
             self.findings.append(Finding(names[id], "has no files"))
 
-    def _project(self, project: VerifiedProject, replay: bool) -> None:
-        for check in (self._log, self._database, self._snapshots, *([self._replayed] if replay else [])):
+    def _verify_project(self, project: VerifiedProject, replay: bool) -> None:
+        for check in (
+            self._verify_log,
+            self._verify_database,
+            self._verify_snapshots,
+            *([self._verify_replay] if replay else []),
+        ):
             try:
                 check(project)
             except (apsw.Error, Damaged, OSError, ValueError) as problem:
                 self._report(project, describe_file_error(problem))
 
-    def _log(self, project: VerifiedProject) -> None:
+    def _verify_log(self, project: VerifiedProject) -> None:
         """Verify the chain of digests over all log entries."""
         with closing(self._databases(project).log_reader()) as reader:
             self._check_integrity(project, reader, "log.db")
@@ -111,7 +116,7 @@ class Verifier:
                     self._report(project, f"log.db: entry {seq} does not match its digest")
                 before = (seq, digest)
 
-    def _database(self, project: VerifiedProject) -> None:
+    def _verify_database(self, project: VerifiedProject) -> None:
         """Run SQLite's integrity check, compare the row digest, and check that the position belongs to the log."""
         if not (project.folder / "data.db").exists():
             return
@@ -126,14 +131,14 @@ class Verifier:
             if seq and (row is None or row[0] != position[2]):
                 self._report(project, f"data.db is at entry {seq}, which is not in its log")
 
-    def _snapshots(self, project: VerifiedProject) -> None:
-        """Verify the manifests, and collect their chunks for `_chunks`."""
+    def _verify_snapshots(self, project: VerifiedProject) -> None:
+        """Verify the manifests, and collect their chunks for `_verify_chunks`."""
         with closing(self._databases(project).log_reader()) as reader:
-            known = {snapshot.seq: snapshot.hash for snapshot in published(reader)}
+            logged = {snapshot.seq: snapshot.hash for snapshot in published_snapshots(reader)}
         for path in project.folder.glob(f"base-*{BASE_SNAPSHOT}"):
             manifest = read_manifest(path)
             for index in range(manifest.count()):
-                self._needed[manifest.chunk(index)].append((project.name, 1, manifest.length(index)))
+                self._references[manifest.chunk(index)].append((project.name, 1, manifest.length(index)))
         for path in sorted((project.folder / FOLDER).glob("*")):
             name = parse_name(path.name)
             if name is None:
@@ -146,15 +151,15 @@ class Verifier:
             mismatch = ""
             if manifest.hash != name.hash or manifest.count() != -(-manifest.size // CHUNK):
                 mismatch = "belongs to another snapshot"
-            elif known.get(name.seq, name.hash) != name.hash:  # the log does not mention every snapshot
+            elif logged.get(name.seq, name.hash) != name.hash:  # the log does not mention every snapshot
                 mismatch = "does not match the log"
             if mismatch:
                 self.findings.append(Finding(project.name, f"{path.name} {mismatch}", (name.version,)))
             for index in range(manifest.count()):
                 needs = (project.name, name.version, manifest.length(index))
-                self._needed[manifest.chunk(index)].append(needs)
+                self._references[manifest.chunk(index)].append(needs)
 
-    def _replayed(self, project: VerifiedProject) -> None:
+    def _verify_replay(self, project: VerifiedProject) -> None:
         """Rebuild the database from the log and compare its rows with the existing one, if any."""
         if not (project.folder / "data.db").exists():
             return
@@ -167,38 +172,38 @@ class Verifier:
             )
             log = ProjectLog(databases.log(), project.id, "", str(databases.log_path))
             try:
-                apply = catch_up_with_log(databases, log)
+                writer = catch_up_with_log(databases, log)
                 with closing(self._databases(project).data("read")) as reader:
                     position: Any = reader.execute(POSITION).fetchone()
-                same = apply.position.seq == int.from_bytes(position[0], "big")
-                if same and apply.row_digest != int.from_bytes(position[3], "big"):
+                same = writer.position.seq == int.from_bytes(position[0], "big")
+                if same and writer.row_digest != int.from_bytes(position[3], "big"):
                     self._report(project, "data.db: the rows differ from those that the log produces")
             finally:
                 databases.close()
 
-    def _chunks(self) -> None:
+    def _verify_chunks(self) -> None:
         folder = self._data / "chunks"
-        there = {path.name for path in folder.glob("[!.]*")}
-        self.unneeded = len(there - {chunk.hex() for chunk in self._needed})
-        self._progress("chunks", len(self._needed))
+        stored = {path.name for path in folder.glob("[!.]*")}
+        self.unreferenced = len(stored - {chunk.hex() for chunk in self._references})
+        self._progress("chunks", len(self._references))
         with ThreadPoolExecutor(CONCURRENCY) as pool:
-            for chunk, problem in zip(self._needed, pool.map(self._problem, self._needed), strict=True):
+            for chunk, problem in zip(self._references, pool.map(self._check_chunk, self._references), strict=True):
                 versions: dict[str, set[int]] = defaultdict(set)
-                for name, version, _ in self._needed[chunk] if problem else ():
+                for name, version, _ in self._references[chunk] if problem else ():
                     versions[name].add(version)
                 for name, affected in versions.items():
                     self.findings.append(Finding(name, f"chunk {chunk.hex()} {problem}", tuple(sorted(affected))))
                 self._progress(None, 1)
 
-    def _problem(self, chunk: bytes) -> str:
+    def _check_chunk(self, chunk: bytes) -> str:
         try:
             content = (self._data / "chunks" / chunk.hex()).read_bytes()
         except FileNotFoundError:
             return "is missing"
         except OSError as problem:
             return f"cannot be read: {problem.strerror}"
-        right = hashlib.sha256(content).digest() == chunk and len(content) == self._needed[chunk][0][2]
-        return "" if right else "does not match its hash"
+        is_intact = hashlib.sha256(content).digest() == chunk and len(content) == self._references[chunk][0][2]
+        return "" if is_intact else "does not match its hash"
 
     def _check_integrity(self, project: VerifiedProject, reader: apsw.Connection, file: str) -> None:
         for (line,) in reader.execute("PRAGMA integrity_check(10)"):

@@ -18,21 +18,21 @@ class LocalReplicas:
     def __init__(
         self,
         projects: ProjectIndex,
-        openings: OpenProjects,
+        open_projects: OpenProjects,
         folders: ProjectFolders,
         summaries: ProjectSummaries,
         workers: Workers,
     ) -> None:
-        self._projects, self._open_projects = projects, openings
+        self._projects, self._open_projects = projects, open_projects
         self._folders, self._summaries, self._workers = folders, summaries, workers
 
     async def open_catalog(self, apply_queue: ApplyQueue) -> Project:
         """Open the catalog's project and apply what the cluster has delivered. Raises FilesNotHere, Damaged."""
         return await self._workers.run_on_pipeline_thread(self._folders.open, CATALOG_ID, apply_queue)
 
-    async def begin_catalog(self, apply_queue: ApplyQueue) -> None:
+    async def create_catalog(self, apply_queue: ApplyQueue) -> None:
         """Create the catalog of a new cluster, on its leader. Raises NotLeading, MutationOutcomeUnknown."""
-        await self._workers.run_on_pipeline_thread(self._folders.begin_catalog, apply_queue)
+        await self._workers.run_on_pipeline_thread(self._folders.create_catalog, apply_queue)
 
     async def finish_reset(self) -> None:
         """Set the catalog's files aside if `abandon_catalog` was called. Call it before the node starts."""
@@ -53,7 +53,7 @@ class LocalReplicas:
         return await self._workers.run_on_pipeline_thread(self._folders.describe, project)
 
     async def accept(self, project: str, error: ShareliteError) -> None:
-        """Accept the rows of a project as correct, and reopen it. Clients that wait meanwhile get the error `error`.
+        """Accept the rows of a project as correct, and reopen it. Waiting clients get `error`.
         Raises Quarantined if the project still differs."""
         self._folders.accept(project)
         await self._open_projects.retire(project, error)
@@ -81,21 +81,21 @@ class LocalReplicas:
         """Close a project and set its files aside for inspection, so that it is rebuilt. Waiting clients get
         `error`."""
         await self._open_projects.retire(project, error)
-        await self._workers.run_on_pipeline_thread(self._summaries.forget, project)
+        await self._workers.run_on_pipeline_thread(self._summaries.delete, project)
         await self._workers.run_on_pipeline_thread(self._folders.set_aside_files, project)
 
-    async def close_and_rename(self, project: str, ending: str) -> None:
+    async def close_and_rename(self, project: str, suffix: str) -> None:
         """Close a project and rename its files, if it has any, so that another node's files can be copied here."""
         if not await self._workers.run_on_pipeline_thread(self._folders.has_files, project):
             return
         await self._open_projects.retire(project, Unavailable("the project is being copied from another node", 2.0))
-        await self._workers.run_on_pipeline_thread(self._summaries.forget, project)
-        await self._workers.run_on_pipeline_thread(self._folders.close_and_rename, project, ending)
+        await self._workers.run_on_pipeline_thread(self._summaries.delete, project)
+        await self._workers.run_on_pipeline_thread(self._folders.close_and_rename, project, suffix)
 
     async def unknown_folders(self) -> set[str]:
         """Project folders that belong to no known project."""
         found: list[str] = await self._workers.run_on_pipeline_thread(self._folders.folders)
-        return {project for project in found if self._projects.known(project) is None}
+        return {project for project in found if self._projects.get_any(project) is None}
 
     async def close(self, project: str) -> None:
         """Close a project permanently. Clients are disconnected after at most 5 s."""
@@ -105,5 +105,5 @@ class LocalReplicas:
         """Delete this node's files of a deleted project."""
         self._projects.drop(project)
         await self.close(project)
-        await self._workers.run_on_pipeline_thread(self._summaries.forget, project)
+        await self._workers.run_on_pipeline_thread(self._summaries.delete, project)
         await self._workers.run_on_pipeline_thread(self._folders.remove, project)

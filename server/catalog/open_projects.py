@@ -34,9 +34,9 @@ class HeldProject(AbstractAsyncContextManager[Project]):
     """See `OpenProjects.hold`. Every request needs one, so it is a class: an async generator costs more."""
 
     def __init__(
-        self, openings: OpenProjects, project: str, check: Callable[[str], Awaitable[None]] | None = None
+        self, open_projects: OpenProjects, project: str, check: Callable[[str], Awaitable[None]] | None = None
     ) -> None:
-        self._open_projects, self._id, self._check = openings, project, check
+        self._open_projects, self._id, self._check = open_projects, project, check
 
     async def __aenter__(self) -> Project:
         if self._check is not None:
@@ -64,37 +64,37 @@ class OpenProjects:
 
     def __init__(
         self,
-        most: int,
+        max_open: int,
         idle_seconds: float,
         open: Callable[[str], Awaitable[Project]],
         close: Callable[[Project], Awaitable[None]],
         release_memory: Callable[[], Awaitable[None]],
     ) -> None:
-        self._lifecycles = ProjectLifecycles(most, idle_seconds, lambda project: self._projects[project].is_busy)
+        self._lifecycles = ProjectLifecycles(max_open, idle_seconds, lambda project: self._projects[project].is_busy)
         self._tick_seconds = min(TICK_SECONDS, idle_seconds / 2)
         self._opener, self._closer, self._release_memory = open, close, release_memory
         self._has_freed_memory = False
         self._projects: dict[str, Project] = {}
         #: Waiting clients. Each future resolves to the project and its generation.
         self._waiting: dict[str, list[asyncio.Future[tuple[Project, int]]]] = {}
-        self._gone: dict[str, asyncio.Future[None]] = {}
+        self._closed_futures: dict[str, asyncio.Future[None]] = {}
         self._tasks: set[asyncio.Task[None]] = set()
-        self._clock: asyncio.Task[None] | None = None
-        self._acting = False
+        self._tick_task: asyncio.Task[None] | None = None
+        self._running_actions = False
         self.on_stop: list[Callable[[str, ShareliteError], None]] = []
 
     def start(self) -> None:
-        self._clock = asyncio.create_task(self._tick())
+        self._tick_task = asyncio.create_task(self._tick())
 
     async def end(self, error: ShareliteError) -> None:
-        """Close all projects, even those in use. New requests get the error `error`."""
-        if self._clock is not None:
-            self._clock.cancel()
-            await asyncio.wait([self._clock])
-            self._clock = None
-        left = self._lifecycles.end(error, self._now())
-        closed = [self._closed_future(project) for project in left]
-        self._act()
+        """Close all projects, even those in use. New requests get `error`."""
+        if self._tick_task is not None:
+            self._tick_task.cancel()
+            await asyncio.wait([self._tick_task])
+            self._tick_task = None
+        remaining = self._lifecycles.end(error, self._now())
+        closed = [self._closed_future(project) for project in remaining]
+        self._run_actions()
         if closed:
             await asyncio.wait(closed)
 
@@ -113,7 +113,7 @@ class OpenProjects:
         """Whether a project is closed: not open, opening, closing or failed."""
         return self._lifecycles.state(project) is None
 
-    def opened(self) -> Sequence[Project]:
+    def all(self) -> Sequence[Project]:
         """The projects that are open now."""
         return list(self._projects.values())
 
@@ -132,7 +132,7 @@ class OpenProjects:
         """Close a project permanently. Clients are disconnected after at most 5 s."""
         closed = self._closed_future(project)
         self._lifecycles.retire(project, error, self._now())
-        self._act()
+        self._run_actions()
         if project in self._projects:
             self._projects[project].readers.end_comparisons(error)
             for listener in self.on_stop:
@@ -143,7 +143,7 @@ class OpenProjects:
         """Close a project that has stopped after an error. Its next use reopens it."""
         if self._projects.get(opened.id) is opened:
             self._lifecycles.stopped(opened.id, problem, self._now())
-            self._act()
+            self._run_actions()
             opened.readers.end_comparisons(problem)
             for listener in self.on_stop:
                 listener(opened.id, problem)
@@ -154,7 +154,7 @@ class OpenProjects:
             if self._lifecycles.use(project, self._now()):
                 return self._projects[project], self._lifecycles.generation(project)
         finally:
-            self._act()
+            self._run_actions()
         future: asyncio.Future[tuple[Project, int]] = asyncio.get_running_loop().create_future()
         self._waiting.setdefault(project, []).append(future)
         try:
@@ -170,26 +170,26 @@ class OpenProjects:
 
     def leave(self, project: str, generation: int) -> None:
         self._lifecycles.leave(project, generation, self._now())
-        self._act()
+        self._run_actions()
 
-    def _act(self) -> None:
+    def _run_actions(self) -> None:
         """Execute all pending actions, and those that follow from them, in order."""
-        if self._acting:
+        if self._running_actions:
             return
-        self._acting = True
+        self._running_actions = True
         try:
             while actions := self._lifecycles.take():
                 for action in actions:
-                    self._do(action)
+                    self._run_action(action)
         finally:
-            self._acting = False
+            self._running_actions = False
 
-    def _do(self, action: Action) -> None:
+    def _run_action(self, action: Action) -> None:
         match action:
             case OpenProject(project):
-                self._begin(self._open(project))
+                self._spawn(self._open(project))
             case CloseProject(project):
-                self._begin(self._close(project, self._projects.pop(project)))
+                self._spawn(self._close(project, self._projects.pop(project)))
             case EnterProject(project):
                 generation = self._lifecycles.generation(project)
                 for future in self._waiting.pop(project):
@@ -203,9 +203,9 @@ class OpenProjects:
                         future.set_exception(problem)
             case ProjectGone(project):
                 self._closed_future(project).set_result(None)
-                del self._gone[project]
+                del self._closed_futures[project]
 
-    def _begin(self, work: Coroutine[None, None, None]) -> None:
+    def _spawn(self, work: Coroutine[None, None, None]) -> None:
         task = asyncio.create_task(work)
         self._tasks.add(task)
         task.add_done_callback(self._tasks.discard)
@@ -219,7 +219,7 @@ class OpenProjects:
         else:
             self._projects[project] = opened
             self._lifecycles.opened(project, self._now())
-        self._act()
+        self._run_actions()
 
     async def _close(self, project: str, opened: Project) -> None:
         try:
@@ -228,19 +228,19 @@ class OpenProjects:
             logger.exception("cannot close the project cleanly", extra={"project": project})
         self._has_freed_memory = True
         self._lifecycles.closed(project, self._now())
-        self._act()
+        self._run_actions()
 
     async def _tick(self) -> None:
         while True:
             await asyncio.sleep(self._tick_seconds)
             self._lifecycles.tick(self._now())
-            self._act()
+            self._run_actions()
             if self._has_freed_memory and not self._lifecycles.count("closing"):
                 self._has_freed_memory = False
                 await self._release_memory()
 
     def _closed_future(self, project: str) -> asyncio.Future[None]:
-        return self._gone.setdefault(project, asyncio.get_running_loop().create_future())
+        return self._closed_futures.setdefault(project, asyncio.get_running_loop().create_future())
 
     def _now(self) -> float:
         return asyncio.get_running_loop().time()

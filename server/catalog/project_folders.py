@@ -19,7 +19,7 @@ from ..pipeline.interfaces import Replicator
 from ..pipeline.log_rebuild import rebuild_log
 from ..pipeline.write_pipeline import WritePipeline
 from ..platforms import system
-from ..project.open_pipeline import begin, open_pipeline
+from ..project.open_pipeline import commit_first_version, open_pipeline
 from ..project.project import Project
 from ..project.project_interfaces import LeaderAccess
 from ..project.snapshot_publisher import Publisher
@@ -32,21 +32,21 @@ from ..storage.project_summaries import ProjectSummary
 from ..storage.snapshots.manifest import Manifest, encode
 from ..storage.snapshots.snapshot_store import FOLDER, SnapshotStores
 from ..sync.apply_changes import POSITION, DatabaseWriter, errors_as_mismatch, has_wrong_content
-from ..sync.named_versions import listed
-from ..sync.project_log import ProjectLog, entries, last_commit_time, last_position, published
+from ..sync.named_versions import list_named_versions
+from ..sync.project_log import ProjectLog, last_commit_time, last_position, published_snapshots, read_entries
 from ..sync.server_functions import ServerFunction
 from .catalog_records import CONTRACT
 
 CATALOG_ID = "0" * 32
 #: Folder in which restored projects are prepared; suffix of the folder that one replaces; and the file that marks a
 #: restored folder as complete. The file holds the time of the replacement, as Unix time in ms.
-RESTORED, FORMER, WHOLE = "restored", ".former", "whole"
+RESTORE_FOLDER, FORMER_SUFFIX, COMPLETE_MARKER = "restored", ".former", "whole"
 #: Marks a project whose files were deleted except for the log.
 LOG_ONLY_MARKER = "log-only"
 #: Marks that the catalog must be fetched again from the cluster.
 REFETCH_MARKER = "catalog-differs"
 #: Marks a replica that is out of service, so that it stays so after a restart. The file holds the reason.
-WITHDRAWN = "withdrawn"
+WITHDRAWN_MARKER = "withdrawn"
 
 
 class FilesNotHere(Unavailable):
@@ -112,7 +112,7 @@ class ProjectFolders:
                 self._leader.replicate_base(project, base.hash)
         with self._new_files(databases, apply_queue) as pipeline:
             if origin is None:
-                begin(pipeline, contract, by)
+                commit_first_version(pipeline, contract, by)
             else:
                 pipeline.start_from_base(contract, contract.document, origin[0], by, source)
         self._files.sync_folder(databases.data_path.parent)
@@ -137,7 +137,7 @@ class ProjectFolders:
             closing(self._files.log(restored / "log.db", read_only=True)) as reader,
             self._new_files(databases, apply_queue) as pipeline,
         ):
-            for records, entry in entries(reader):
+            for records, entry in read_entries(reader):
                 pipeline.append_restored(records, entry)
             summary = ProjectSummary(pipeline.position.version, databases.size(), pipeline.updated)
         self._files.sync_folder(databases.data_path.parent)
@@ -148,8 +148,8 @@ class ProjectFolders:
         """Replace the files of a closed project by a restored folder. After a crash, `finish_restores` completes
         this."""
         databases = self._databases(project)
-        former = restored.with_name(restored.name + FORMER)
-        self._files.write(restored / WHOLE, str(time.time_ns() // 1_000_000).encode())
+        former = restored.with_name(restored.name + FORMER_SUFFIX)
+        self._files.write(restored / COMPLETE_MARKER, str(time.time_ns() // 1_000_000).encode())
         with system.replacing(folder := databases.data_path.parent):
             if folder.exists():
                 self._files.move(folder, former)
@@ -159,7 +159,7 @@ class ProjectFolders:
         self._snapshot_stores.forget(project)
         return self._summary(databases)
 
-    def lacks_rows(self, project: str) -> bool:
+    def is_log_only(self, project: str) -> bool:
         """Whether `keep_only_log` has deleted the rows of this project. False for a new fork, which has no rows yet
         either."""
         path = self._databases(project).data_path
@@ -170,20 +170,20 @@ class ProjectFolders:
         databases = self._databases(project)
         self._files.write(databases.data_path.with_name(LOG_ONLY_MARKER), b"")
         with system.replacing(databases.data_path.parent):
-            databases.forget_search()
-            for ending in ("", "-wal", "-shm"):  # data.db first: without its write-ahead log it may be inconsistent
-                self._files.remove(databases.data_path.with_name(databases.data_path.name + ending))
+            databases.delete_search()
+            for suffix in ("", "-wal", "-shm"):  # data.db first: without its write-ahead log it may be inconsistent
+                self._files.remove(databases.data_path.with_name(databases.data_path.name + suffix))
             self._files.remove_folder(databases.data_path.parent / FOLDER)
         self._snapshot_stores.forget(project)
 
     def finish_restores(self) -> None:
         """Complete or undo interrupted restores. Call it before any project is opened."""
-        folder = self._data / RESTORED
+        folder = self._data / RESTORE_FOLDER
         for name in self._files.folders(folder):
-            project = name.removesuffix(FORMER)
+            project = name.removesuffix(FORMER_SUFFIX)
             target, restored = self._data / "projects" / project, folder / project
-            if name.endswith(FORMER) and not target.exists():
-                self._files.move(restored if (restored / WHOLE).exists() else folder / name, target)
+            if name.endswith(FORMER_SUFFIX) and not target.exists():
+                self._files.move(restored if (restored / COMPLETE_MARKER).exists() else folder / name, target)
         self._files.remove_folder(folder)
 
     def _summary(self, databases: ProjectDatabases) -> ProjectSummary:
@@ -219,14 +219,14 @@ class ProjectFolders:
         if project in self._accepted:
             self._accepted.discard(project)
             _accept_rows(databases)
-            self._without_snapshots(databases)
+            self._delete_snapshots(databases)
         pipeline = self._new_pipeline(databases, "" if first is None else first.epoch, apply_queue)
         try:
             if apply_queue is not None:
                 pipeline.catch_up()
                 _check_version(databases, pipeline.position.version)
                 self._files.sync_folder(databases.data_path.parent)
-            return self._opened(pipeline, databases, apply_queue)
+            return self._build_project(pipeline, databases, apply_queue)
         except BaseException:
             pipeline.close()
             raise
@@ -247,23 +247,23 @@ class ProjectFolders:
             pipeline = self._new_pipeline(databases, secrets.token_hex(16), None)
             try:
                 if pipeline.position.version == 0:
-                    begin(pipeline, Contract.parse(CONTRACT, "catalog"), "sharelite")
+                    commit_first_version(pipeline, Contract.parse(CONTRACT, "catalog"), "sharelite")
                     self._files.sync_folder(databases.data_path.parent)
-                return self._opened(pipeline, databases, None)
+                return self._build_project(pipeline, databases, None)
             except BaseException:
                 pipeline.close()
                 raise
 
-    def begin_catalog(self, apply_queue: ApplyQueue) -> None:
+    def create_catalog(self, apply_queue: ApplyQueue) -> None:
         """Create the catalog of a new cluster. Raises MutationOutcomeUnknown, and NotLeading also if another node was
         first; then `open` takes that node's epoch."""
         with self._new_files(self._databases(CATALOG_ID), apply_queue) as pipeline:
             if pipeline.position.version == 0:
-                begin(pipeline, Contract.parse(CONTRACT, "catalog"), "sharelite")
+                commit_first_version(pipeline, Contract.parse(CONTRACT, "catalog"), "sharelite")
 
     def is_complete(self, project: str) -> bool:
         """Whether the files of an interrupted creation have their first version. An unreadable log counts as none,
-        because no client was told of the project yet."""
+        because no client has seen the project yet."""
         databases = self._databases(project)
         try:
             with system.using(databases.log_path.parent):
@@ -283,34 +283,34 @@ class ProjectFolders:
         self.close_and_rename(project, ".diverged")
         databases = self._databases(project)
         self._files.make_folder(databases.data_path.parent)
-        self._without_snapshots(databases)
+        self._delete_snapshots(databases)
 
     def withdraw(self, project: str, why: str) -> None:
         """Mark a replica as out of service, durably."""
-        marker = self._databases(project).data_path.with_name(WITHDRAWN)
+        marker = self._databases(project).data_path.with_name(WITHDRAWN_MARKER)
         if self._files.read(marker) != why.encode():
             self._files.make_folder(marker.parent)
             self._files.write(marker, why.encode())
 
     def restore_to_service(self, project: str) -> None:
         """Remove the mark of `withdraw`, durably."""
-        self._files.remove(self._databases(project).data_path.with_name(WITHDRAWN))
+        self._files.remove(self._databases(project).data_path.with_name(WITHDRAWN_MARKER))
 
     def withdrawn(self) -> dict[str, str]:
         """The projects marked by `withdraw`, with the reasons."""
-        markers = (self._data / "projects").glob(f"*/{WITHDRAWN}")
+        markers = (self._data / "projects").glob(f"*/{WITHDRAWN_MARKER}")
         return {marker.parent.name: marker.read_text("utf-8") for marker in markers}
 
     def has_files(self, project: str) -> bool:
         return self._databases(project).log_path.exists()
 
-    def close_and_rename(self, project: str, ending: str) -> None:
+    def close_and_rename(self, project: str, suffix: str) -> None:
         """Rename the files of a closed project. The log goes first: without it, the project counts as missing. If a
         crash interrupts this, the next call renames the rest."""
         databases = self._databases(project)
         with system.replacing(self._folder(project)):
             for path in (databases.log_path, databases.data_path):
-                aside = path.with_name(path.name + ending)
+                aside = path.with_name(path.name + suffix)
                 if path.exists():  # the write-ahead log there belongs to an older file
                     for part in ("-wal", "-shm"):
                         aside.with_name(aside.name + part).unlink(missing_ok=True)
@@ -318,9 +318,9 @@ class ProjectFolders:
                     old = path.with_name(path.name + part)
                     if old.exists():
                         old.replace(aside.with_name(aside.name + part))
-        databases.kept.forget()
-        databases.forget_search()
-        self._files.remove(databases.unfit)
+        databases.dirty_pages.forget()
+        databases.delete_search()
+        self._files.remove(databases.damage_marker)
 
     def describe(self, project: str) -> ReplicaFiles:
         """Describe the files of a project, open or not. Raises apsw errors if they cannot be read."""
@@ -339,7 +339,7 @@ class ProjectFolders:
         differ."""
         self._accepted.add(project)
 
-    def _without_snapshots(self, databases: ProjectDatabases) -> None:
+    def _delete_snapshots(self, databases: ProjectDatabases) -> None:
         with system.replacing(databases.data_path.parent):
             self._files.remove_folder(databases.data_path.parent / FOLDER)
         self._files.sync_folder(databases.data_path.parent)
@@ -360,18 +360,18 @@ class ProjectFolders:
         """The ids of all projects that have a folder."""
         return self._files.folders(self._data / "projects")
 
-    def named(self, project: str) -> set[int]:
+    def named_versions(self, project: str) -> set[int]:
         """The versions of a project that have a name."""
         try:
             with self._files.reading_log(self._folder(project)) as reader:
-                return {named_version.version for named_version in listed(reader)}
+                return {named_version.version for named_version in list_named_versions(reader)}
         except apsw.CantOpenError:  # it was just deleted
             return set()
 
     def was_published(self, project: str, version: int, hash: str) -> bool:
         """Whether a snapshot was ever published, according to the log."""
         with self._files.reading_log(self._folder(project)) as reader:
-            return any((snapshot.version, snapshot.hash) == (version, hash) for snapshot in published(reader))
+            return any((snapshot.version, snapshot.hash) == (version, hash) for snapshot in published_snapshots(reader))
 
     @contextmanager
     def _new_files(self, databases: ProjectDatabases, apply_queue: ApplyQueue | None) -> Iterator[WritePipeline]:
@@ -391,9 +391,11 @@ class ProjectFolders:
         functions = {} if databases.project == CATALOG_ID else self._functions
         return open_pipeline(databases, self._replicator, functions, epoch, apply_queue)
 
-    def _opened(self, pipeline: WritePipeline, databases: ProjectDatabases, apply_queue: ApplyQueue | None) -> Project:
+    def _build_project(
+        self, pipeline: WritePipeline, databases: ProjectDatabases, apply_queue: ApplyQueue | None
+    ) -> Project:
         contract = Contract.parse(databases.contract())
-        pipeline.follow(contract)
+        pipeline.set_contract(contract)
         stores = self._snapshot_stores
         publisher = Publisher(
             pipeline, databases, stores.of(databases.project), stores.chunks, stores.chunk_maker,
@@ -423,8 +425,8 @@ def _accept_rows(databases: ProjectDatabases) -> None:
         with errors_as_mismatch("its rows cannot be accepted"):
             databases.resync()
             log = ProjectLog(databases.log(), databases.project, "", str(databases.log_path))
-            apply = DatabaseWriter(databases.writer(), log.project, log.epoch)
-            apply.accept(max(log.position, apply.position))
+            writer = DatabaseWriter(databases.writer(), log.project, log.epoch)
+            writer.accept(max(log.position, writer.position))
             databases.truncate_wal()
     finally:
         databases.close()

@@ -11,17 +11,17 @@ import msgspec
 from ..errors import NotFound
 from ..model import Operation
 from ..names import folded
-from .catalog_records import ProjectRecord, fields
+from .catalog_records import ProjectRecord, record_fields
 
 PROJECTS = "SELECT * FROM project ORDER BY created, id"
 
 
-def stored(catalog: apsw.Connection) -> list[ProjectRecord]:
+def read_projects(catalog: apsw.Connection) -> list[ProjectRecord]:
     """Read all projects from the catalog's database, which an earlier release may have written."""
     found, cursor = [], catalog.execute(PROJECTS)
     for row in cursor:
         names = [name for name, _ in cursor.get_description()]
-        found.append(ProjectRecord(**fields(dict(zip(names, row, strict=True)))))
+        found.append(ProjectRecord(**record_fields(dict(zip(names, row, strict=True)))))
     return found
 
 
@@ -33,7 +33,7 @@ class ProjectIndex:
         self._names: dict[str, str] = {}
         self._filtered_copies: dict[str, ProjectRecord] = {}
 
-    def read(self, records: Iterable[ProjectRecord]) -> None:
+    def load(self, records: Iterable[ProjectRecord]) -> None:
         """Replace all records."""
         self._records.clear()
         self._names.clear()
@@ -46,7 +46,7 @@ class ProjectIndex:
         self._drop_name(record.id)
         self._records[record.id] = record
         self._names[folded(record.name)] = record.id
-        if record.follows and record.state == "ready":
+        if record.is_filtered_copy and record.state == "ready":
             self._filtered_copies[record.id] = record
         else:
             self._filtered_copies.pop(record.id, None)
@@ -71,7 +71,7 @@ class ProjectIndex:
         """All projects, including those that are being created or deleted."""
         return list(self._records.values())
 
-    def known(self, project: str) -> ProjectRecord | None:
+    def get_any(self, project: str) -> ProjectRecord | None:
         """Find a project, including those that are being created or deleted."""
         return self._records.get(project)
 
@@ -82,21 +82,21 @@ class ProjectIndex:
             raise NotFound("project", project)
         return record
 
-    def named(self, name: str) -> ProjectRecord | None:
+    def by_name(self, name: str) -> ProjectRecord | None:
         record = self._records.get(self._names.get(folded(name), ""))
         return record if record is not None and record.state == "ready" else None
 
-    def requested(self, by: str, request: str) -> ProjectRecord | None:
+    def by_request(self, by: str, request: str) -> ProjectRecord | None:
         """Find the project that a request created, or is creating."""
         return next((record for record in self._records.values() if (record.request, record.by) == (request, by)), None)
 
     def _drop_name(self, project: str) -> None:
-        known = self._records.get(project)
-        if known is not None and self._names.get(folded(known.name)) == project:
-            del self._names[folded(known.name)]
+        record = self._records.get(project)
+        if record is not None and self._names.get(folded(record.name)) == project:
+            del self._names[folded(record.name)]
 
 
-def written(op: Literal["i", "u"], project: str, fields: Mapping[str, Any]) -> Operation:
+def project_operation(op: Literal["i", "u"], project: str, fields: Mapping[str, Any]) -> Operation:
     """The operation that inserts (`i`) or updates (`u`) a catalog row, from fields of its ProjectRecord."""
     values = {name: value for name, value in fields.items() if name != "id"}
     if "name" in values:

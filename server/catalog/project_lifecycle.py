@@ -32,8 +32,8 @@ MAX_CLOSING = 2
 class TooManyOpen(Unavailable):
     """The limit of open projects is reached, and all of them are in use."""
 
-    def __init__(self, most: int) -> None:
-        super().__init__(f"{most:,} projects are open and all of them are in use", 5.0)
+    def __init__(self, max_open: int) -> None:
+        super().__init__(f"{max_open:,} projects are open and all of them are in use", 5.0)
 
 
 class OpenProject(Struct, frozen=True):
@@ -93,14 +93,14 @@ class ProjectLifecycles:
     a project has background work and must stay open.
     """
 
-    def __init__(self, most: int, idle_seconds: float, working: Callable[[str], bool]) -> None:
-        self._most, self._idle_seconds, self._working = most, idle_seconds, working
+    def __init__(self, max_open: int, idle_seconds: float, is_busy: Callable[[str], bool]) -> None:
+        self._max_open, self._idle_seconds, self._is_busy = max_open, idle_seconds, is_busy
         self._lifecycles: dict[str, _Lifecycle] = {}
         #: Open projects without users, and since when. The longest idle one comes first.
         self._idle: dict[str, float] = {}
         #: Projects that close when their last user leaves, or at this time.
         self._draining: dict[str, float] = {}
-        self._taken = self._closing = 0
+        self._open_count = self._closing = 0
         self._generations = count(1)
         self._ended: ShareliteError | None = None
         self._actions: list[Action] = []
@@ -149,7 +149,7 @@ class ProjectLifecycles:
             self._idle.pop(project, None)
             return True
         if lifecycle is None or lifecycle.state == "failed":
-            lifecycle = self._begin(project, lifecycle, now)
+            lifecycle = self._begin_opening(project, lifecycle, now)
         lifecycle.waiting += 1
         return False
 
@@ -184,7 +184,7 @@ class ProjectLifecycles:
     def failed(self, project: str, problem: Exception, now: float) -> None:
         """Opening the project has failed."""
         lifecycle = self._lifecycles[project]
-        self._taken -= 1
+        self._open_count -= 1
         lifecycle.state, lifecycle.problem = "failed", problem
         if isinstance(problem, DiskError):  # reported to operators, and retried automatically
             lifecycle.failure = problem
@@ -194,7 +194,7 @@ class ProjectLifecycles:
         lifecycle.failures += 1
         self._reject(project, lifecycle, problem)
         if lifecycle.retired is not None:
-            self._gone(project)
+            self._remove_retired(project)
 
     def stopped(self, project: str, problem: ShareliteError, now: float) -> None:
         """The project has stopped after an error. It closes, and its next use reopens it."""
@@ -208,15 +208,15 @@ class ProjectLifecycles:
         self._closing -= 1
         lifecycle.holders = lifecycle.generation = 0
         if lifecycle.retired is not None:
-            self._gone(project)
+            self._remove_retired(project)
         elif lifecycle.waiting:
             try:
-                self._begin(project, lifecycle, now)
+                self._begin_opening(project, lifecycle, now)
             except TooManyOpen as problem:
                 self._reject(project, lifecycle, problem)
-                self._forget(project, lifecycle)
+                self._remove_closed(project, lifecycle)
         else:
-            self._forget(project, lifecycle)
+            self._remove_closed(project, lifecycle)
         self._sweep(now)
 
     def retire(self, project: str, error: ShareliteError, now: float) -> None:
@@ -230,7 +230,7 @@ class ProjectLifecycles:
         if lifecycle.state == "open":
             self._drain(project, lifecycle, now)
         elif lifecycle.state == "failed":
-            self._gone(project)
+            self._remove_retired(project)
 
     def end(self, error: ShareliteError, now: float) -> list[str]:
         """Close all projects, even those in use. Returns those for which `ProjectGone` will follow."""
@@ -248,12 +248,12 @@ class ProjectLifecycles:
         for project, lifecycle in list(self._lifecycles.items()):
             if lifecycle.failure is not None and lifecycle.state == "failed" and lifecycle.not_before <= now:
                 try:
-                    self._begin(project, lifecycle, now)
+                    self._begin_opening(project, lifecycle, now)
                 except TooManyOpen:
                     break
         self._sweep(now)
 
-    def _begin(self, project: str, lifecycle: _Lifecycle | None, now: float) -> _Lifecycle:
+    def _begin_opening(self, project: str, lifecycle: _Lifecycle | None, now: float) -> _Lifecycle:
         """Start to open a project. Raises TooManyOpen, or the error of an opening that has just failed."""
         if (
             lifecycle is not None
@@ -262,22 +262,22 @@ class ProjectLifecycles:
             and now < lifecycle.not_before
         ):
             raise lifecycle.problem.with_traceback(None)
-        if self._taken >= self._most:  # make room: close the least recently used idle project
-            idle = next((other for other in self._idle if not self._working(other)), None)
+        if self._open_count >= self._max_open:  # make room: close the least recently used idle project
+            idle = next((other for other in self._idle if not self._is_busy(other)), None)
             if idle is None:
-                raise TooManyOpen(self._most)
+                raise TooManyOpen(self._max_open)
             self._drain(idle, self._lifecycles[idle], now)
         if lifecycle is None:
             lifecycle = self._lifecycles[project] = _Lifecycle()
         lifecycle.state, lifecycle.generation = "opening", next(self._generations)
-        self._taken += 1
+        self._open_count += 1
         self._actions.append(OpenProject(project))
         return lifecycle
 
     def _drain(self, project: str, lifecycle: _Lifecycle, now: float) -> None:
         """Close a project as soon as its last user has left. This cannot be undone."""
         lifecycle.state = "closing"
-        self._taken -= 1
+        self._open_count -= 1
         self._idle.pop(project, None)
         self._draining[project] = now + GRACE_SECONDS
         if not lifecycle.holders:
@@ -288,14 +288,14 @@ class ProjectLifecycles:
         self._closing += 1
         self._actions.append(CloseProject(project))
 
-    def _forget(self, project: str, lifecycle: _Lifecycle) -> None:
-        """Forget a closed project, unless it must be reopened automatically."""
+    def _remove_closed(self, project: str, lifecycle: _Lifecycle) -> None:
+        """Remove a closed project, unless it must be reopened automatically."""
         if lifecycle.failure is None:
             del self._lifecycles[project]
         else:
             lifecycle.state, lifecycle.problem, lifecycle.not_before = "failed", None, 0.0
 
-    def _gone(self, project: str) -> None:
+    def _remove_retired(self, project: str) -> None:
         del self._lifecycles[project]
         self._actions.append(ProjectGone(project))
 
@@ -310,7 +310,7 @@ class ProjectLifecycles:
         for project, since in list(self._idle.items()):
             if self._closing >= MAX_CLOSING or since + self._idle_seconds > now:
                 return
-            if self._working(project):
+            if self._is_busy(project):
                 del self._idle[project]
                 self._idle[project] = now
             else:

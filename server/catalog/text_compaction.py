@@ -31,13 +31,13 @@ USER, TAG = "sharelite", "text"
 TICK_SECONDS = 0.25
 #: A text is compacted after a pause in typing, or when its oldest new update has this age. Each time, the log gets the
 #: whole value.
-PAUSE_SECONDS, LATEST_SECONDS = 1.0, 10.0
+PAUSE_SECONDS, MAX_DELAY_SECONDS = 1.0, 10.0
 #: Time limits of the process for one update and for one text, and how long it stays without work.
 UPDATE_SECONDS, TEXT_SECONDS, IDLE_SECONDS = 10.0, 120.0, 60.0
 #: Seconds before a project is tried again after an error.
 RETRY_SECONDS = 5.0
 #: Unchanged texts that are checked in one tick.
-CHECKED = 50
+CHECKS_PER_TICK = 50
 
 
 class ProjectTexts:
@@ -66,19 +66,19 @@ class ProjectTexts:
             for text in await asyncio.to_thread(set[TextId], shared_text.changed_texts(self.contract, commits)):
                 self.changed[text] = self.changed.get(text, (now, now))[0], now
             self.version = commits[-1].version
-        for _ in range(min(CHECKED, len(self.unchecked))):
+        for _ in range(min(CHECKS_PER_TICK, len(self.unchecked))):
             self.changed.setdefault(self.unchecked.popleft(), (0.0, 0.0))
         times = self.changed.items()
-        return [text for text, (first, last) in times if now >= min(first + LATEST_SECONDS, last + PAUSE_SECONDS)]
+        return [text for text, (first, last) in times if now >= min(first + MAX_DELAY_SECONDS, last + PAUSE_SECONDS)]
 
 
 class TextCompaction:
-    """Projects take turns with one child process, one text at a time."""
+    """Compacts one text at a time, in a child process that all projects share."""
 
     def __init__(self, catalog: Catalog) -> None:
         self._catalog = catalog
         self._process = WorkerProcess(MODULE, idle_seconds=IDLE_SECONDS)
-        self._turn = asyncio.Lock()
+        self._process_lock = asyncio.Lock()
         self._working: set[str] = set()
         self._task: asyncio.Task[None] | None = None
 
@@ -92,13 +92,15 @@ class TextCompaction:
         await asyncio.to_thread(self._process.close)
 
     async def _run(self) -> None:
-        known: dict[tuple[Project, str], ProjectTexts] = {}
+        states: dict[tuple[Project, str], ProjectTexts] = {}
         async with asyncio.TaskGroup() as tasks:
             while True:
-                led = [each for each in self._catalog.opened() if each.contract.shared_texts and each.leads]
-                names = [(project, project.contract.hash) for project in led]
-                known = {name: known.get(name) or ProjectTexts(name[0]) for name in names}
-                for texts in known.values():
+                projects = [
+                    each for each in self._catalog.open_projects() if each.contract.shared_texts and each.is_leader
+                ]
+                names = [(project, project.contract.hash) for project in projects]
+                states = {name: states.get(name) or ProjectTexts(name[0]) for name in names}
+                for texts in states.values():
                     if texts.has_work and texts.project.id not in self._working:
                         self._working.add(texts.project.id)
                         tasks.create_task(self._work(texts))
@@ -141,20 +143,20 @@ class TextCompaction:
 
     async def _merge(self, stored: StoredText) -> Compaction:
         """An update is invalid if the process fails twice while reading it. A single failure may have other causes."""
-        if isinstance(first := await self._ask(stored), Compaction):
+        if isinstance(first := await self._run_process(stored), Compaction):
             return first
-        if isinstance(second := await self._ask(stored), Compaction):
+        if isinstance(second := await self._run_process(stored), Compaction):
             return second
         if first is None or first != second:
             raise Rejected("failed", "its updates cannot be merged; delete them to start from its value")
         return Compaction(stored.value, (first,))
 
-    async def _ask(self, stored: StoredText) -> Compaction | str | None:
+    async def _run_process(self, stored: StoredText) -> Compaction | str | None:
         """Returns the result, or the id of the update that the process was reading when it failed."""
         reading: str | None = None
         clock = asyncio.get_running_loop().time
-        async with self._turn:
-            run, end = await self._process.started(), clock() + TEXT_SECONDS
+        async with self._process_lock:
+            run, end = await self._process.start_async(), clock() + TEXT_SECONDS
             try:
                 with await self._process.request("compact", stored) as call:
                     async with asyncio.timeout(UPDATE_SECONDS) as limit:

@@ -13,7 +13,7 @@ import click
 from ..cluster.cluster_config import ClusterConfig, NodeAddress, is_loopback, new_key, read_cluster_config, to_toml
 from ..storage.directory_lock import DirectoryLock
 from ..storage.files import Files
-from ..storage.node_identity import identity, in_cluster, renamed
+from ..storage.node_identity import identity, in_cluster, update_identity
 from .command_failed import CommandFailed
 from .remote_server import RemoteServer, pass_server, server_options
 from .text_table import print_table
@@ -76,7 +76,7 @@ def init(
                 node = identity(Files(), data).node
                 why = f"already belongs to node {node} of a cluster; start it with that node's configuration"
                 raise CommandFailed(f"{data} {why}")
-            name = renamed(Files(), data, next(iter(addresses))).cluster
+            name = update_identity(Files(), data, next(iter(addresses))).cluster
     _write(folder / KEY_FILE, new_key() + "\n", secret=True)
     for node in addresses:
         _write(folder / f"{node}.toml", to_toml(ClusterConfig(name, node, b"", addresses), KEY_FILE))

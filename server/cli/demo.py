@@ -89,7 +89,7 @@ async def fill(catalog: Catalog, cities: int = CITIES) -> str:
     CitiesMissing."""
     contract = packaged_contract()
     await catalog.contracts.put(CONTRACT, contract.document, BY)
-    record = catalog.projects.named(PROJECT) or await catalog.create(PROJECT, CONTRACT, BY)
+    record = catalog.projects.by_name(PROJECT) or await catalog.create(PROJECT, CONTRACT, BY)
     async with catalog.hold(record.id) as project:
         if not await project.read(lambda connection: connection.execute(LOADED, (SCENE["title"],)).fetchall()):
             await load(project, Cities(cities))

@@ -85,7 +85,7 @@ async def _from_data(data: Path, project: str, folder: Path) -> None:
         backend: Backend = app.state.backend
         catalog = backend.catalog
         projects = catalog.projects
-        record = next((each for each in projects.ready() if each.id == project), None) or projects.named(project)
+        record = next((each for each in projects.ready() if each.id == project), None) or projects.by_name(project)
         if record is None:
             raise NotFound("project", project)
         async with catalog.hold(record.id) as opened:

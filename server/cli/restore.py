@@ -130,7 +130,7 @@ async def _restore_project(
         if backend.backup is not None:
             restores = backend.backup.restores
             restores.make = make
-            record = backend.catalog.projects.named(project) or backend.catalog.projects.get(project)
+            record = backend.catalog.projects.by_name(project) or backend.catalog.projects.get(project)
             done = await restores.in_place(record, point)
         else:
             restores = RestoreService(backend.catalog, data, make, _skip_upload, lambda project: None)

@@ -157,7 +157,7 @@ def serve(
     backup_idle_days: float | None,
     open_projects: int,
     idle_seconds: float,
-    form: logs.Form | None,
+    form: logs.LogFormat | None,
     log_level: str,
 ) -> None:
     """Start a server on the data directory DATA, which is created if it does not exist.

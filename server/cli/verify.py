@@ -46,7 +46,7 @@ def verify(data: Path, replay: bool) -> None:
         places = "one place" if len(findings) == 1 else f"{len(findings)} places"
         out.print(f"[bold red]{escape(str(data))} is damaged[/] in {places}. {REPAIR_HINT}")
         sys.exit(1)
-    spare = f" {verifier.unneeded} unreferenced chunks will be garbage-collected." if verifier.unneeded else ""
+    spare = f" {verifier.unreferenced} unreferenced chunks will be garbage-collected." if verifier.unreferenced else ""
     out.print(f"[bold]{escape(str(data))}[/]: OK.{spare}")
     if in_cluster(data):
         out.print(CLUSTER_HINT)

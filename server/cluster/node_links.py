@@ -20,7 +20,7 @@ from websockets.exceptions import ConnectionClosedOK, WebSocketException
 from websockets.frames import CloseCode
 
 from ..errors import NotProcessed, ShareliteError, TooLarge
-from ..tcp_keepalive import limit_silence
+from ..tcp_keepalive import enable_keepalive
 from .cluster_config import CannotListen
 from .peer_encryption import (
     LENGTH_BYTES,
@@ -163,7 +163,7 @@ class LinkConnection:
                 async with asyncio.timeout(CONNECT_SECONDS):
                     socket = await connect(f"ws://{self.address}/", **_OPTIONS)
                 async with socket:
-                    limit_silence(socket.transport.get_extra_info("socket"), DEAD_SECONDS)
+                    enable_keepalive(socket.transport.get_extra_info("socket"), DEAD_SECONDS)
                     async with asyncio.timeout(HANDSHAKE_SECONDS):
                         session = await _authenticate(socket, self._secrets, self.node)
                     pause, self.rejected = MIN_RETRY_SECONDS, False
@@ -298,7 +298,7 @@ class NodeLinks:
             await self._server.wait_closed()
 
     async def _serve(self, socket: ServerConnection) -> None:
-        limit_silence(socket.transport.get_extra_info("socket"), DEAD_SECONDS)
+        enable_keepalive(socket.transport.get_extra_info("socket"), DEAD_SECONDS)
         responder = Responder(self._secrets)
         try:
             async with asyncio.timeout(HANDSHAKE_SECONDS):

@@ -12,7 +12,7 @@ from contextlib import aclosing
 import httpx
 import msgspec
 
-from ..json_values import commit_of
+from ..json_values import commit_from_json
 from ..model import Commit
 from .exceptions import DatabaseError, OperationalError, rejection, untrusted
 from .failover import MIN_RETRY_SECONDS, project_id
@@ -96,7 +96,7 @@ async def _events(
                 raise SocketLost(code)
             elif line.startswith("data: "):
                 cursor = id
-                yield commit_of(msgspec.json.decode(line.removeprefix("data: ")), cursor)
+                yield commit_from_json(msgspec.json.decode(line.removeprefix("data: ")), cursor)
 
 
 def _check(status: int, body: bytes) -> None:

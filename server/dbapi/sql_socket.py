@@ -14,7 +14,7 @@ from websockets.protocol import State
 from websockets.sync.client import connect
 
 from ..json_values import decode_sql_value
-from ..tcp_keepalive import limit_silence
+from ..tcp_keepalive import enable_keepalive
 from .exceptions import DataError, InternalError, rejection, untrusted
 from .type_conversion import decode_rows
 
@@ -56,7 +56,7 @@ class SqlSocket:
         try:
             opened = connect(url, open_timeout=timeout, compression=None, max_size=None, close_timeout=1, ssl=context)
             self._socket = self._held.enter_context(opened)
-            limit_silence(self._socket.socket, SILENT_SECONDS)
+            enable_keepalive(self._socket.socket, SILENT_SECONDS)
         except (OSError, InvalidHandshake, ConnectionClosed) as problem:
             raise untrusted(host, problem) or SocketLost(str(problem)) from problem
         self._kept, self._n = kept, 0

@@ -9,7 +9,7 @@ from typing import Any
 
 import msgspec
 
-from ..json_values import INT64, SAFE, decode_sql_value, encode_sql_value
+from ..json_values import INT64, SAFE_INTEGER, decode_sql_value, encode_sql_value
 from ..model import Value
 from .exceptions import DataError, ProgrammingError
 
@@ -27,7 +27,7 @@ def encode(value: Any) -> Any:
         return None
     if isinstance(value, str):
         return _text(value)
-    if type(value) is int and -SAFE < value < SAFE:
+    if type(value) is int and -SAFE_INTEGER < value < SAFE_INTEGER:
         return value
     if isinstance(value, int):
         if not -INT64 <= value < INT64:

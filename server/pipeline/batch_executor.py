@@ -16,14 +16,14 @@ from ..sync import wire_format
 from ..sync.dry_run import DryRun, ExecutionResult
 from ..sync.log_entry import LogEntry, PreparedEntry, RecordedOutcome, encode
 from ..sync.open_transaction import WriteConflict
-from ..sync.project_log import ProjectLog, commits
+from ..sync.project_log import ProjectLog, read_commits
 from ..sync.recent_changes import RecentChanges
 from ..sync.server_functions import ServerFunction
 
-SCAN = 1000
+SCAN_COMMITS = 1000
 SCAN_BYTES = 8 << 20
 #: Number of older contracts whose edits can be translated without reading the contract again.
-FORMER_KEPT = 32
+MAX_CACHED_TRANSLATORS = 32
 
 #: Given an older contract document and the current one, returns a function that translates edits made under the older
 #: contract.
@@ -31,7 +31,7 @@ Translations = Callable[[dict[str, Any], Contract], Callable[[Edit], Edit]]
 
 
 class BatchExecutor:
-    """Dry-runs batches against the current contract. Worker thread only; call `follow` first."""
+    """Dry-runs batches against the current contract. Worker thread only; call `set_contract` first."""
 
     def __init__(
         self,
@@ -41,25 +41,25 @@ class BatchExecutor:
         translations: Translations,
     ) -> None:
         self._databases, self.log, self._functions, self._translations = databases, log, functions, translations
-        self.recent = RecentChanges(self._commits)
-        self._former: dict[str, Callable[[Edit], Edit] | None] = {}
+        self.recent = RecentChanges(self._read_commits)
+        self._translators: dict[str, Callable[[Edit], Edit] | None] = {}
         self.contract: Contract | None = None
         self._types: wire_format.Types = {}
         self._dry_run: DryRun | None = None
 
-    def follow(self, contract: Contract) -> None:
+    def set_contract(self, contract: Contract) -> None:
         """Use this contract from now on."""
         self.close()
         self.contract, self._types = contract, _types(contract)
-        self._former.clear()
+        self._translators.clear()
 
     @property
     def dry_runner(self) -> DryRun:
         """The dry run on the current data.db, opened on first use."""
         if self._dry_run is None:
-            assert self.contract is not None, "follow() comes first"
+            assert self.contract is not None, "set_contract() comes first"
             runner = StatementRunner(self._databases.data("dry_run"))
-            self._dry_run = DryRun(runner, self.contract, self._functions, self._touched_since, self._translated)
+            self._dry_run = DryRun(runner, self.contract, self._functions, self._touched_since, self._translate)
         return self._dry_run
 
     def close(self) -> None:
@@ -71,64 +71,64 @@ class BatchExecutor:
     def dry_run(self, mutations: Sequence[Mutation]) -> tuple[PreparedEntry, list[Outcome]]:
         """Run the mutations, roll them back, and build the log entry that holds their commits and outcomes."""
         self.recent.trim()
-        done = mutations[0].body
-        results = [self._finished(done)] if isinstance(done, PreparedChanges) else self.dry_runner.run(mutations)
+        body = mutations[0].body
+        results = [self._prepared_result(body)] if isinstance(body, PreparedChanges) else self.dry_runner.run(mutations)
         at, version = now(), self.log.position.version
-        made: list[Commit] = []
+        commits: list[Commit] = []
         outcomes: list[Outcome] = []
-        for mutation, found in zip(mutations, results, strict=True):
-            if found.rejection is not None:
-                outcomes.append(Outcome("rejected", version, found.rejection))
-            elif not found.changes and not _merges(mutation):
-                outcomes.append(Outcome("no_op", version, results=found.results))
+        for mutation, result in zip(mutations, results, strict=True):
+            if result.rejection is not None:
+                outcomes.append(Outcome("rejected", version, result.rejection))
+            elif not result.changes and not _is_merge(mutation):
+                outcomes.append(Outcome("no_op", version, results=result.results))
             else:
                 version += 1
-                made.append(_commit(version, at, mutation, found))
-                outcomes.append(Outcome("committed", version, results=found.results))
+                commits.append(_build_commit(version, at, mutation, result))
+                outcomes.append(Outcome("committed", version, results=result.results))
         recorded = [
             RecordedOutcome(mutation.id, mutation.user, mutation.body_hash, outcome)
             for mutation, outcome in zip(mutations, outcomes, strict=True)
             if mutation.id is not None
         ]
-        assert self.contract is not None, "follow() comes first"
-        return self.entry(at, made, self.contract, recorded), outcomes
+        assert self.contract is not None, "set_contract() comes first"
+        return self.prepare_entry(at, commits, self.contract, recorded), outcomes
 
-    def entry(
-        self, at: int, made: Sequence[Commit], contract: Contract, recorded: Sequence[RecordedOutcome] = ()
+    def prepare_entry(
+        self, at: int, commits: Sequence[Commit], contract: Contract, recorded: Sequence[RecordedOutcome] = ()
     ) -> PreparedEntry:
         """Build the next log entry. `contract` encodes its commits."""
         position, types = self.log.position, self._types if contract is self.contract else _types(contract)
-        encoded = tuple([wire_format.encode_commit(commit, types) for commit in made])
+        encoded = tuple([wire_format.encode_commit(commit, types) for commit in commits])
         entry = LogEntry(position.seq + 1, position.version, at, encoded, tuple(recorded))
-        return PreparedEntry(entry, tuple(encode(entry)), tuple(made))
+        return PreparedEntry(entry, tuple(encode(entry)), tuple(commits))
 
-    def _finished(self, done: PreparedChanges) -> ExecutionResult:
+    def _prepared_result(self, prepared: PreparedChanges) -> ExecutionResult:
         """Return the changes of a finished interactive transaction, or a conflict if another commit came first."""
-        if done.rejection is None and done.base != self.log.position.version:
-            return ExecutionResult(rejection=WriteConflict(done.base, self.log.position.version).rejection())
-        return ExecutionResult(done.changes, rejection=done.rejection)
+        if prepared.rejection is None and prepared.base != self.log.position.version:
+            return ExecutionResult(rejection=WriteConflict(prepared.base, self.log.position.version).rejection())
+        return ExecutionResult(prepared.changes, rejection=prepared.rejection)
 
-    def _translated(self, former: str, edit: Edit) -> Edit:
+    def _translate(self, contract_hash: str, edit: Edit) -> Edit:
         """Translate an edit made under an older contract. If that contract is unknown, return the edit unchanged.
 
         Raises Rejected.
         """
-        if former not in self._former:
-            document = self.log.contract(former)
-            assert self.contract is not None, "follow() comes first"
-            if len(self._former) >= FORMER_KEPT:
-                self._former.clear()
-            self._former[former] = None if document is None else self._translations(document, self.contract)
-        translate = self._former[former]
+        if contract_hash not in self._translators:
+            document = self.log.contract(contract_hash)
+            assert self.contract is not None, "set_contract() comes first"
+            if len(self._translators) >= MAX_CACHED_TRANSLATORS:
+                self._translators.clear()
+            self._translators[contract_hash] = None if document is None else self._translations(document, self.contract)
+        translate = self._translators[contract_hash]
         return edit if translate is None else translate(edit)
 
     def _touched_since(self, table: str, key: Key, version: int) -> bool:
         return self.recent.touched(table, key, version, self.log.position.version)
 
-    def _commits(self, after: int) -> list[EncodedCommit]:
+    def _read_commits(self, after: int) -> list[EncodedCommit]:
         connection = self._databases.log_reader()
         try:
-            return commits(connection, after, SCAN, SCAN_BYTES)
+            return read_commits(connection, after, SCAN_COMMITS, SCAN_BYTES)
         finally:
             connection.close()
 
@@ -137,20 +137,20 @@ def _types(contract: Contract) -> wire_format.Types:
     return {name: table.types for name, table in contract.tables.items()}
 
 
-def _merges(mutation: Mutation) -> bool:
+def _is_merge(mutation: Mutation) -> bool:
     """A merge is committed even if it changes no rows, to record that both sides made the same changes."""
     return isinstance(mutation.body, PreparedChanges) and mutation.body.source is not None
 
 
-def _commit(version: int, at: int, mutation: Mutation, found: ExecutionResult) -> Commit:
+def _build_commit(version: int, at: int, mutation: Mutation, result: ExecutionResult) -> Commit:
     body = mutation.body
     kind: CommitKind = "edit" if isinstance(body, Edit) else "call" if isinstance(body, FunctionCall) else "sql"
-    made = Commit(version, at, mutation.user, kind, found.changes, mutation.id, mutation.tag, found.skipped)
+    commit = Commit(version, at, mutation.user, kind, result.changes, mutation.id, mutation.tag, result.skipped)
     if isinstance(body, PreparedChanges) and body.restored is not None:
-        return msgspec.structs.replace(made, kind="rollback", restored=body.restored)
+        return msgspec.structs.replace(commit, kind="rollback", restored=body.restored)
     if isinstance(body, PreparedChanges) and body.source is not None:
-        return msgspec.structs.replace(made, kind="merge", source=body.source)
-    return made
+        return msgspec.structs.replace(commit, kind="merge", source=body.source)
+    return commit
 
 
 def now() -> int:

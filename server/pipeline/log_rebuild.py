@@ -23,7 +23,7 @@ def rebuild_log(databases: ProjectDatabases) -> bool:
     """Rebuild log.db if it is damaged, and return whether that was done. The file must be closed. If an entry itself is
     damaged, the file stays unchanged and an error is logged."""
     try:
-        rebuilt = _rebuilt(databases)
+        rebuilt = _rebuild_if_damaged(databases)
     except Exception as problem:
         logger.critical(
             "project %s: log.db is damaged and cannot be rebuilt: %s. Restore the project from its backup",
@@ -35,7 +35,7 @@ def rebuild_log(databases: ProjectDatabases) -> bool:
     return rebuilt
 
 
-def _rebuilt(databases: ProjectDatabases) -> bool:
+def _rebuild_if_damaged(databases: ProjectDatabases) -> bool:
     """Raises Damaged or apsw errors."""
     old = databases.log_reader()
     try:

@@ -47,7 +47,7 @@ class ProjectFiles:
 
     def update_data(self) -> None:
         """Bring data.db up to date with the log. Rebuild it if another process wrote to it. Raises apsw errors."""
-        if not self.database.untouched():
+        if not self.database.is_only_writer():
             self.rebuild("another process wrote to it")
         elif self.database.position.seq < self.log.position.seq:
             try:
@@ -70,7 +70,7 @@ class ProjectFiles:
         except apsw.FullError:
             self.mark_lagging(any(commit.contract is not None for commit in prepared.commits))
 
-    def follow_base(self, ahead: bool = False) -> None:
+    def reopen_from_base(self, ahead: bool = False) -> None:
         """Open data.db again after the log has received a base, as a copy of it.
 
         `ahead`: data.db may be ahead of the log.

@@ -18,7 +18,7 @@ from ..schema.contract import Contract
 from ..sync import wire_format
 from ..sync.apply_changes import DatabaseWriter, Mismatch, errors_as_mismatch
 from ..sync.log_entry import LogEntry, LogRecord, PreparedEntry, decode
-from ..sync.log_recovery import based_on
+from ..sync.log_recovery import decode_base
 from ..sync.project_log import LogPosition, ProjectLog, with_digest
 from .batch_executor import BatchExecutor
 from .interfaces import DeliveredRecord, Inbox
@@ -49,10 +49,10 @@ class ReplicaApplier:
         files: ProjectFiles,
         executor: BatchExecutor,
         parse: Callable[[dict[str, Any]], Contract] | None,
-        forget: Callable[[], None],
+        clear_id_cache: Callable[[], None],
     ) -> None:
         self._inbox, self._files, self._executor = inbox, files, executor
-        self._parse, self._forget = parse, forget
+        self._parse, self._clear_id_cache = parse, clear_id_cache
         #: Called on the worker thread after an entry of another node that requests a snapshot or reports a published
         #: one.
         self.on_snapshot_entry: list[Callable[[LogEntry], None]] = []
@@ -88,32 +88,34 @@ class ReplicaApplier:
             return False
         files.update_data()
         try:
-            wanted = _decode_leading(records)
-            taken = _apply_together(files.log, files.database, wanted) if len(wanted) > 1 else []
+            decoded_records = _decode_leading(records)
+            applied = (
+                _apply_in_transaction(files.log, files.database, decoded_records) if len(decoded_records) > 1 else []
+            )
         except (Mismatch, Damaged, apsw.FullError):  # applying them one by one finds it again
             return False
-        if taken and files.database.position != files.log.position:
+        if applied and files.database.position != files.log.position:
             files.mark_lagging()
-        for (position, rows), decoded in zip(taken, wanted, strict=False):
+        for (position, rows), decoded in zip(applied, decoded_records, strict=False):
             inbox.record_digests(position.seq, position.digest, rows)
             inbox.pop()
             delivered.commits += with_digest(decoded.entry.commits, position.digest)
-        self._forget()
+        self._clear_id_cache()
         self._is_suspect = False
-        return bool(taken)
+        return bool(applied)
 
     def _apply_one(self, inbox: Inbox, record: DeliveredRecord, delivered: Delivered) -> None:
         files = self._files
         if files.database.position.seq <= files.log.position.seq:
             files.update_data()
             self._compare(inbox, record.rows)
-        if record.kind == "base" and (base := based_on(record.body)) is not None:
+        if record.kind == "base" and (base := decode_base(record.body)) is not None:
             inbox.fetch_base(base.hash)  # the file must exist before the log names it
         entry = files.log.receive(LogRecord(record.seq, record.kind, record.version, record.body))
-        self._forget()
+        self._clear_id_cache()
         commits = () if entry is None else tuple([wire_format.decode_commit(each.json) for each in entry.commits])
         try:
-            self._follow_log(entry, commits)
+            self._apply_to_data(entry, commits)
         except apsw.FullError:
             files.mark_lagging()
         if entry is not None and entry.kind in ("publish", "published"):
@@ -123,34 +125,34 @@ class ReplicaApplier:
         for commit in commits:
             if commit.contract is not None and self._parse is not None:
                 delivered.contract = self._parse(commit.contract)
-                self._executor.follow(delivered.contract)
+                self._executor.set_contract(delivered.contract)
 
-    def _follow_log(self, entry: LogEntry | None, commits: tuple[Commit, ...]) -> None:
+    def _apply_to_data(self, entry: LogEntry | None, commits: tuple[Commit, ...]) -> None:
         """Bring data.db to the position of the log. After a power cut it may already be there, or ahead."""
         files = self._files
         position, applied = files.log.position, files.database.position
         if entry is not None and entry.kind == "base":
-            files.follow_base(ahead=True)
+            files.reopen_from_base(ahead=True)
         elif applied.seq < position.seq and entry is None:
-            files.database.move(position)
+            files.database.advance(position)
         elif applied.seq < position.seq and entry is not None:
             files.apply_or_rebuild(PreparedEntry(entry, (), commits))
         elif applied.seq == position.seq and applied.digest != position.digest:
             files.rebuild("its position is not in the log")
 
-    def _compare(self, inbox: Inbox, stated: bytes) -> None:
+    def _compare(self, inbox: Inbox, expected: bytes) -> None:
         """Compare the rows with those of the proposer.
 
         If they differ, rebuild data.db from the log. If they still differ, ask the cluster which node is right.
         """
         files = self._files
         seq = files.log.position.seq
-        if not stated or files.rows == stated:
+        if not expected or files.rows == expected:
             self._is_suspect = False
         elif not self._is_suspect:
             self._is_suspect = True
             files.rebuild("its rows differ from those of the cluster")
-            if files.rows != stated:
+            if files.rows != expected:
                 inbox.report_divergence(seq, seq)
         files.record_digests()
 
@@ -185,7 +187,9 @@ def _decode_leading(records: Sequence[DeliveredRecord]) -> list[DecodedRecord]:
     return found
 
 
-def _apply_together(log: ProjectLog, apply: DatabaseWriter, wanted: Sequence[DecodedRecord]) -> list[AppliedPosition]:
+def _apply_in_transaction(
+    log: ProjectLog, writer: DatabaseWriter, decoded_records: Sequence[DecodedRecord]
+) -> list[AppliedPosition]:
     """Append records to the log and apply them to data.db in one transaction each. The log commits first.
 
     Both files must be at the same position. Stops at the first record that does not fit and returns the positions
@@ -194,20 +198,20 @@ def _apply_together(log: ProjectLog, apply: DatabaseWriter, wanted: Sequence[Dec
     """
     reached: list[AppliedPosition] = []
     try:
-        with errors_as_mismatch("entries cannot be applied"), apply.batch(), log.batch():
-            for record, entry, commits in wanted:
+        with errors_as_mismatch("entries cannot be applied"), writer.batch(), log.batch():
+            for record, entry, commits in decoded_records:
                 if not record.fits(log.position):
                     break
-                if record.rows and record.rows != _rows(apply):
+                if record.rows and record.rows != _rows(writer):
                     raise Mismatch(f"the rows before entry {record.seq} differ from those of the cluster")
                 log.append((LogRecord(record.seq, record.kind, record.version, record.body),), entry)
-                apply.apply(entry, commits, log.position)
-                reached.append(AppliedPosition(log.position, _rows(apply)))
+                writer.apply(entry, commits, log.position)
+                reached.append(AppliedPosition(log.position, _rows(writer)))
     except apsw.FullError:
         if not reached or log.position != reached[-1].position:
             raise
     return reached
 
 
-def _rows(apply: DatabaseWriter) -> bytes:
-    return apply.row_digest.to_bytes(16, "big")
+def _rows(writer: DatabaseWriter) -> bytes:
+    return writer.row_digest.to_bytes(16, "big")

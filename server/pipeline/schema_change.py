@@ -21,7 +21,7 @@ from ..sync.row_checks import TreeCheck, check_lengths, dangling_condition
 from ..sync.schema_steps import run_steps
 from ..sync.stored_tables import read_tables
 
-TRIGGERED = "SELECT DISTINCT tbl_name FROM main.sqlite_schema WHERE type='trigger'"
+TABLES_WITH_TRIGGERS = "SELECT DISTINCT tbl_name FROM main.sqlite_schema WHERE type='trigger'"
 
 
 class SchemaChange(Struct, frozen=True):
@@ -69,12 +69,12 @@ def _check_triggers(statements: StatementRunner) -> None:
     Triggers run with every mutation, so they are checked once, here: SQLite compiles a statement together with the
     triggers that it would fire. Raises Rejected.
     """
-    named: list[Any] = statements.connection.execute(TRIGGERED).fetchall()
-    known = read_tables(statements.connection)
-    for (table,) in named:
-        if table not in known:
+    triggered: list[Any] = statements.connection.execute(TABLES_WITH_TRIGGERS).fetchall()
+    tables = read_tables(statements.connection)
+    for (table,) in triggered:
+        if table not in tables:
             raise Rejected("invalid", f"a trigger refers to {table}, which is not a table")
-        name, columns = quoted(table), (*known[table].key, *known[table].columns)
+        name, columns = quoted(table), (*tables[table].key, *tables[table].columns)
         sets = ", ".join(f"{quoted(column)}={quoted(column)}" for column in columns)
         for text in (f"INSERT INTO {name} DEFAULT VALUES", f"UPDATE {name} SET {sets}", f"DELETE FROM {name}"):
             statements.describe(text)
@@ -86,14 +86,13 @@ def _duplicates(connection: apsw.Connection, contract: Contract, steps: Collecti
     for table in contract.tables.values():
         for index in table.indexes:
             if index.unique and create_index(table, index) in steps:
-                columns, name = row_sql.listed(index.columns), f"main.{quoted(table.name)}"
-                given = " AND ".join(f"{quoted(column)} IS NOT NULL" for column in index.columns)
-                equal = f"SELECT {columns} FROM {name} WHERE {given} GROUP BY {columns} HAVING count(*)>1"
-                found = (
-                    f"SELECT {row_sql.listed(table.key)} FROM {name} WHERE ({columns}) IN ({equal}) LIMIT {MAX_ERRORS}"
-                )
+                columns, name = row_sql.column_list(index.columns), f"main.{quoted(table.name)}"
+                not_null = " AND ".join(f"{quoted(column)} IS NOT NULL" for column in index.columns)
+                equal = f"SELECT {columns} FROM {name} WHERE {not_null} GROUP BY {columns} HAVING count(*)>1"
+                keys = row_sql.column_list(table.key)
+                sql = f"SELECT {keys} FROM {name} WHERE ({columns}) IN ({equal}) LIMIT {MAX_ERRORS}"
                 message = f"another row has the same {', '.join(index.columns)}, which must be unique"
-                errors += _errors_of(connection, table, found, message, index.columns[-1])
+                errors += _errors_of(connection, table, sql, message, index.columns[-1])
     return errors
 
 
@@ -105,7 +104,7 @@ def _invalid_rows(connection: apsw.Connection, change: SchemaChange) -> list[Val
         table = change.contract.tables[name]
         needed = None if changed is None else table.rules.columns_needed(changed)
         columns = tuple(table.types if needed is None else dict.fromkeys([*table.key, *needed]))
-        for row in connection.execute(f"SELECT {row_sql.listed(columns)} FROM main.{quoted(name)}"):
+        for row in connection.execute(f"SELECT {row_sql.column_list(columns)} FROM main.{quoted(name)}"):
             values = dict(zip(columns, row, strict=True))
             key = [values[column] for column in table.key]
             errors += [
@@ -121,9 +120,9 @@ def _invalid_rows(connection: apsw.Connection, change: SchemaChange) -> list[Val
         check_lengths(connection, table)
         for reference in table.references:
             dangling = dangling_condition(reference)
-            found = f"SELECT {row_sql.listed(table.key)} FROM main.{quoted(table.name)} a WHERE {dangling}"
+            sql = f"SELECT {row_sql.column_list(table.key)} FROM main.{quoted(table.name)} a WHERE {dangling}"
             message = f"refers to a row of {reference.table} that does not exist"
-            errors += _errors_of(connection, table, f"{found} LIMIT {MAX_ERRORS}", message, reference.columns[-1])
+            errors += _errors_of(connection, table, f"{sql} LIMIT {MAX_ERRORS}", message, reference.columns[-1])
     return errors
 
 

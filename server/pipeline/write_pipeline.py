@@ -71,12 +71,12 @@ class WritePipeline:
         self._executor = BatchExecutor(databases, log, functions, translations)
         self._files = ProjectFiles(databases, log, inbox, self._executor.close)
         self._ids = MutationIds(log)
-        self._replica = ReplicaApplier(inbox, self._files, self._executor, parse, self._ids.forget)
+        self._replica = ReplicaApplier(inbox, self._files, self._executor, parse, self._ids.clear_cache)
 
     @property
-    def connected(self) -> dict[str, str]:
+    def client_users(self) -> dict[str, str]:
         """The users of connected clients that can edit, whose ids no other user can take."""
-        return self._ids.connected
+        return self._ids.client_users
 
     @property
     def position(self) -> LogPosition:
@@ -103,9 +103,9 @@ class WritePipeline:
         """See `ReplicaApplier.on_snapshot_entry`."""
         return self._replica.on_snapshot_entry
 
-    def follow(self, contract: Contract) -> None:
+    def set_contract(self, contract: Contract) -> None:
         """Validate mutations against this contract from now on."""
-        self._executor.follow(contract)
+        self._executor.set_contract(contract)
 
     def run(self, batch: Sequence[Mutation]) -> BatchResult:
         """Run `steps` to the end on this thread."""
@@ -131,18 +131,18 @@ class WritePipeline:
                     result = yield from self._replicate(prepared)  # durable and ordered when this returns
                 if result == "committed":
                     if pending:
-                        self._ids.logged()
+                        self._ids.mark_logged()
                         self._files.apply(prepared)  # the same code as on followers and in recovery
                         for index, outcome in zip(pending, outcomes, strict=True):
                             answers[index] = outcome
                         delivered.commits += with_digest(prepared.entry.commits, self._log.position.digest)
                     break
-                self._ids.forget()
+                self._ids.clear_cache()
                 if result != "superseded":  # known answers are void too: this log may be out of date
                     answers = [_error_for(result)] * len(batch)
                     break
         except (apsw.FullError, Unavailable) as problem:  # nothing of the batch was logged
-            self._ids.forget()
+            self._ids.clear_cache()
             full = problem if isinstance(problem, Unavailable) else DiskFull()
             if not delivered.commits:
                 raise full from None
@@ -171,7 +171,7 @@ class WritePipeline:
         return OpenTransaction(self._executor.dry_runner, version), result
 
     @property
-    def behind(self) -> bool:
+    def has_unapplied(self) -> bool:
         """Whether the cluster has delivered entries that are not applied yet."""
         return self._inbox is not None and self._inbox.peek() is not None
 
@@ -206,12 +206,12 @@ class WritePipeline:
             self._log.position.version + 1, at, by, "schema", tuple(first),  # type: ignore[arg-type]
             contract=change.document, contract_hash=change.contract.hash, steps=change.steps,
         )  # fmt: skip
-        prepared = self._executor.entry(at, (commit,), change.contract)
+        prepared = self._executor.prepare_entry(at, (commit,), change.contract)
         self._commit(prepared)
         self._files.apply(prepared)
-        self.follow(change.contract)
-        made = with_digest(prepared.entry.commits, self._log.position.digest)
-        return BatchResult((Outcome("committed", commit.version),), made)
+        self.set_contract(change.contract)
+        commits = with_digest(prepared.entry.commits, self._log.position.digest)
+        return BatchResult((Outcome("committed", commit.version),), commits)
 
     def start_from_base(
         self, contract: Contract, document: dict[str, object], base: Base, by: str, source: MergeSource | None = None
@@ -228,8 +228,8 @@ class WritePipeline:
         entry = LogEntry(1, 0, at, (wire_format.encode_commit(commit, {}),), (), "base")
         self._commit(PreparedEntry(entry, tuple(encode(entry)), (commit,)))
         if not base.snapshot:
-            self._files.follow_base()
-            self.follow(contract)
+            self._files.reopen_from_base()
+            self.set_contract(contract)
 
     def append_restored(self, records: Sequence[LogRecord], entry: LogEntry) -> None:
         """Append the next entry of a restored log unchanged. Raises MutationOutcomeUnknown or NotLeading."""
@@ -238,17 +238,17 @@ class WritePipeline:
         )
         self._commit(prepared)
         if entry.kind == "base":
-            self._files.follow_base()
+            self._files.reopen_from_base()
         else:
             self._files.apply_or_rebuild(prepared)
 
-    def append(self, make: Callable[[LogPosition, int], LogEntry]) -> LogPosition:
-        """Append an entry without mutations. `make` builds it from the current position and time.
+    def append(self, build_entry: Callable[[LogPosition, int], LogEntry]) -> LogPosition:
+        """Append an entry without mutations. `build_entry` builds it from the current position and time.
 
         Raises Unavailable or Superseded if it was not logged, MutationOutcomeUnknown if that is not known.
         """
         self.update_data()
-        entry = make(self._log.position, now())
+        entry = build_entry(self._log.position, now())
         prepared = PreparedEntry(entry, tuple(encode(entry)), ())
         self._commit(prepared, superseded=Superseded)
         self._files.apply(prepared)

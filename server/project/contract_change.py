@@ -41,21 +41,21 @@ class UpgradeReport(Struct, frozen=True):
 
 
 @uncancelled
-async def follow(
+async def upgrade_contract(
     project: Project,
     pipeline: WritePipeline,
     workers: Workers,
-    wanted: Contract | Callable[[Contract], Contract],
+    target: Contract | Callable[[Contract], Contract],
     by: str,
     lose_data: bool,
     dry_run: bool = False,
 ) -> UpgradeReport:
-    """Upgrade to `wanted`: a contract, or a function that derives it from the current one on a worker. Raises
+    """Upgrade to `target`: a contract, or a function that derives it from the current one on a worker. Raises
     Rejected."""
     async with project.exclusive():
         await project.catch_up()
         contract = (
-            wanted if isinstance(wanted, Contract) else await workers.run_on_pipeline_thread(wanted, project.contract)
+            target if isinstance(target, Contract) else await workers.run_on_pipeline_thread(target, project.contract)
         )
         if contract.hash == project.contract.hash:
             return UpgradeReport(project.version)

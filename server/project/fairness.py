@@ -28,9 +28,9 @@ class FairScheduler:
         self._waiting.setdefault(project, deque()).append(step)
         if not self._scheduled:
             self._scheduled = True
-            asyncio.get_running_loop().call_soon(self._pass)
+            asyncio.get_running_loop().call_soon(self._run_pass)
 
-    def _pass(self) -> None:
+    def _run_pass(self) -> None:
         try:
             for _ in range(STEPS_PER_PASS):
                 if not self._waiting:
@@ -44,4 +44,4 @@ class FairScheduler:
         finally:  # after everything that the steps have scheduled
             self._scheduled = bool(self._waiting)
             if self._waiting:
-                asyncio.get_running_loop().call_soon(self._pass)
+                asyncio.get_running_loop().call_soon(self._run_pass)

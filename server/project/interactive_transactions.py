@@ -20,12 +20,12 @@ import apsw
 from ..errors import BadRequest, DiskFull, RateLimited, Rejected, ShareliteError
 from ..model import Mutation, MutationId, Outcome, PreparedChanges, Result, Sql, Statement
 from ..sql import sql_responses, statement_kind
-from ..sql.reads import VersionGone, read_inside
+from ..sql.reads import VersionGone, read_in_transaction
 from ..sql.sql_requests import Mode, SqlRequest
 from ..sql.transaction_lease import READING, WRITING, Lease, LeaseExpired
 from ..sync.open_transaction import OpenTransaction, WriteConflict, savepoint_number
 from .project import Project
-from .project_sql import ONLY_READS, More, StatementRejected, encoded, uses_search_index
+from .project_sql import SEARCH_NEEDS_READ_ONLY, OnRows, StatementRejected, encode_results, uses_search_index
 from .worker_pool import uncancelled
 
 #: Limits for HTTP: open transactions in total and per client, and ended ones that are remembered to report why.
@@ -49,19 +49,19 @@ class InteractiveTransaction:
         self._project, self._mode = project, mode
         self._loop = asyncio.get_running_loop()
         self._lease = Lease(self._loop.time(), READING)
-        self._one_at_a_time = asyncio.Lock()
+        self._lock = asyncio.Lock()
         self._busy = False
-        #: Names the read session; None before the first read. `_searching`: it has the search indexes attached.
+        #: Names the read session; None before the first read.
         self._session: str | None = None
-        self._searching = False
-        self._reading: asyncio.Task[tuple[int, bytes]] | None = None
+        self._has_search_indexes = False
+        self._read_task: asyncio.Task[tuple[int, bytes]] | None = None
         #: Why the last read was stopped.
-        self._stopped = ""
+        self._stop_reason = ""
         #: The version that it reads; None before the first read.
         self._base: int | None = None
-        self._held: OpenTransaction | None = None
+        self._transaction: OpenTransaction | None = None
         self._savepoints: list[str] = []
-        self._alarm: asyncio.TimerHandle | None = None
+        self._timer: asyncio.TimerHandle | None = None
         project.holders.add(self)
         self._set_timeout()
 
@@ -74,20 +74,20 @@ class InteractiveTransaction:
             try:
                 await transaction._begin_writing()
             except BaseException:
-                await transaction.leave("it could not begin")
+                await transaction.abort("it could not begin")
                 raise
         return transaction
 
     @property
     def version(self) -> int:
         """The version that it reads; before the first read, the current one."""
-        if self._held is not None:
-            return self._held.base
+        if self._transaction is not None:
+            return self._transaction.base
         return self._project.version if self._base is None else self._base
 
     @property
     def writing(self) -> bool:
-        return self._held is not None
+        return self._transaction is not None
 
     @uncancelled
     async def _begin_writing(self) -> None:
@@ -95,14 +95,16 @@ class InteractiveTransaction:
             await self._lease_pipeline()
 
     @uncancelled
-    async def run(self, request: SqlRequest, more: More | None = None) -> bytes:
-        """Run statements and return the response body. Rows of long reads go to `more` first. Cancelling the caller
+    async def run(self, request: SqlRequest, on_rows: OnRows | None = None) -> bytes:
+        """Run statements and return the response body. Rows of long reads go to `on_rows` first. Cancelling the caller
         does not stop them. Raises Rejected, LeaseExpired, NotProcessed; check `ended` to see whether the transaction is
         over."""
         async with self._statement():
-            found = [await self._answer(statement, index, more) for index, statement in enumerate(request.statements)]
-            return sql_responses.answer(
-                self.version, found, b',"writing":true' if self.writing else b',"writing":false'
+            results = [
+                await self._execute(statement, index, on_rows) for index, statement in enumerate(request.statements)
+            ]
+            return sql_responses.response_body(
+                self.version, results, b',"writing":true' if self.writing else b',"writing":false'
             )
 
     @uncancelled
@@ -124,7 +126,7 @@ class InteractiveTransaction:
         await self._finish(LeaseExpired("it was rolled back"))
 
     @uncancelled
-    async def leave(self, why: str) -> None:
+    async def abort(self, why: str) -> None:
         """End the transaction now, interrupting a running statement."""
         await self._interrupt_until_ended(LeaseExpired(why))
 
@@ -138,13 +140,13 @@ class InteractiveTransaction:
         await ending
 
     async def _finish(self, why: LeaseExpired) -> None:
-        async with self._one_at_a_time:
+        async with self._lock:
             await self._end(why)
 
     @asynccontextmanager
     async def _statement(self) -> AsyncIterator[None]:
         """Held while a statement runs. Only one runs at a time, and it pauses the idle timeout."""
-        async with self._one_at_a_time:
+        async with self._lock:
             if self.ended is not None:
                 raise self.ended
             self._set_busy(True)
@@ -158,7 +160,7 @@ class InteractiveTransaction:
         self._lease.touch(self._loop.time())
         self._set_timeout()
 
-    async def _answer(self, statement: Statement, index: int, more: More | None) -> bytes:
+    async def _execute(self, statement: Statement, index: int, on_rows: OnRows | None) -> bytes:
         kind = statement_kind.kind(statement.sql)
         try:
             if kind == "transaction":
@@ -168,57 +170,57 @@ class InteractiveTransaction:
                     "failed", "tables cannot be changed in a transaction; send the statement in a separate request"
                 )
             searches = await uses_search_index(self._project, (statement,))
-            if searches and (self._held is not None or kind != "read"):
-                raise Rejected("failed", ONLY_READS)
-            if self._held is None and kind in ("read", "empty"):
-                return await self._read(statement, index, more, searches)
-            if self._held is None:
+            if searches and (self._transaction is not None or kind != "read"):
+                raise Rejected("failed", SEARCH_NEEDS_READ_ONLY)
+            if self._transaction is None and kind in ("read", "empty"):
+                return await self._read(statement, index, on_rows, searches)
+            if self._transaction is None:
                 await self._lease_pipeline()
-            (found,) = await encoded([await self._write(statement)])
+            (found,) = await encode_results([await self._write(statement)])
             return found
         except WriteConflict:
             raise
         except Rejected as rejected:
             raise rejected.at(f"/statements/{index}") from None
 
-    async def _read(self, statement: Statement, index: int, more: More | None, searches: bool) -> bytes:
+    async def _read(self, statement: Statement, index: int, on_rows: OnRows | None, searches: bool) -> bytes:
         """Run a read. The search indexes exist for the current version only. Raises Rejected, LeaseExpired."""
-        before = self._session
-        if before is None or (searches and not self._searching):
-            self._session, self._searching = secrets.token_hex(8), searches
+        previous_session = self._session
+        if previous_session is None or (searches and not self._has_search_indexes):
+            self._session, self._has_search_indexes = secrets.token_hex(8), searches
         readers = self._project.readers
-        self._reading = asyncio.ensure_future(
-            readers.ask(
-                read_inside, self._base, statement, index,
-                searches=self._searching, session=str(self._session), more=more,
+        self._read_task = asyncio.ensure_future(
+            readers.query_in_process(
+                read_in_transaction, self._base, statement, index,
+                searches=self._has_search_indexes, session=str(self._session), on_rows=on_rows,
             )
         )  # fmt: skip
         try:
-            self._base, answer = await self._reading
+            self._base, answer = await self._read_task
             return answer
         except asyncio.CancelledError:
-            if not self._stopped:
+            if not self._stop_reason:
                 raise
-            raise Rejected("over_budget", self._stopped) from None
+            raise Rejected("over_budget", self._stop_reason) from None
         except VersionGone as gone:
-            if searches and before != self._session:
+            if searches and previous_session != self._session:
                 await readers.end_session(str(self._session))
-                self._session, self._searching = before, False
+                self._session, self._has_search_indexes = previous_session, False
                 raise Rejected(
                     "conflict",
-                    f"it reads version {gone.wanted}, but the search indexes are at {gone.present}; begin again",
+                    f"it reads version {gone.requested}, but the search indexes are at {gone.current}; begin again",
                 ) from None
             ended = LeaseExpired("its read process was stopped, and the project has changed since; begin again")
             await self._end(ended)
             raise ended from None
         finally:
-            self._reading = None
-            if before is not None and before != self._session:
-                await readers.end_session(before)
+            self._read_task = None
+            if previous_session is not None and previous_session != self._session:
+                await readers.end_session(previous_session)
 
     async def _write(self, statement: Statement) -> Result:
-        assert self._held is not None, "it has leased the pipeline"
-        dry_run = self._held.dry_run
+        assert self._transaction is not None, "it has leased the pipeline"
+        dry_run = self._transaction.dry_run
 
         def run() -> Result:
             try:
@@ -241,28 +243,28 @@ class InteractiveTransaction:
             raise Rejected("forbidden", "this transaction is read-only; begin another one to write")
         await self._project.lease()
         try:
-            held = await self._project.begin_transaction(self._base)
+            transaction = await self._project.begin_transaction(self._base)
         except BaseException as problem:
             self._project.release()
             if isinstance(problem, WriteConflict):
                 await self._end(problem)
             raise
-        self._held = held
+        self._transaction = transaction
         self._lease.begin(self._loop.time(), WRITING)
         self._set_timeout()
         await self._end_reads()
         for name in self._savepoints:
-            await self._project.run_exclusive(partial(held.savepoint, name))
+            await self._project.run_exclusive(partial(transaction.savepoint, name))
 
     async def _savepoint(self, sql: str) -> Result:
         found = statement_kind.savepoint(sql)
         if found is None:
             raise BadRequest("COMMIT and ROLLBACK are not statements of a transaction; use its own requests")
         verb, name = found
-        held = self._held
-        if held is not None:
+        transaction = self._transaction
+        if transaction is not None:
             work: Callable[[str], None] = {
-                "SAVEPOINT": held.savepoint, "RELEASE": held.release, "ROLLBACK": held.rollback_to,
+                "SAVEPOINT": transaction.savepoint, "RELEASE": transaction.release, "ROLLBACK": transaction.rollback_to,
             }[verb]  # fmt: skip
             await self._project.run_exclusive(lambda: work(name))
         elif verb == "SAVEPOINT":
@@ -273,17 +275,19 @@ class InteractiveTransaction:
         return Result((), (), [], 0, None, 0.0)
 
     async def _commit_changes(self, id: MutationId | None, tag: str | None) -> Outcome:
-        held = self._held
-        if held is None:
+        transaction = self._transaction
+        if transaction is None:
             if id is None:
                 return Outcome("no_op", self.version)
             return await self._project.mutate(Mutation(self.user, Sql(()), id, None, tag, body_hash(self.id)))
         try:
-            done = await self._project.run_exclusive(held.finish)
-            self._held = None
-            return await self._project.commit_transaction(Mutation(self.user, done, id, None, tag, body_hash(self.id)))
+            prepared = await self._project.run_exclusive(transaction.finish)
+            self._transaction = None
+            return await self._project.commit_transaction(
+                Mutation(self.user, prepared, id, None, tag, body_hash(self.id))
+            )
         finally:
-            if self._held is None:
+            if self._transaction is None:
                 self._project.release()
 
     async def _end(self, why: ShareliteError) -> None:
@@ -291,14 +295,14 @@ class InteractiveTransaction:
         if self.ended is not None:
             return
         self.ended = why
-        if self._alarm is not None:
-            self._alarm.cancel()
-        held, self._held = self._held, None
+        if self._timer is not None:
+            self._timer.cancel()
+        transaction, self._transaction = self._transaction, None
         try:
-            if held is not None:
-                await self._project.run_exclusive(held.dry_run.end)
+            if transaction is not None:
+                await self._project.run_exclusive(transaction.dry_run.end)
         finally:
-            if held is not None:
+            if transaction is not None:
                 self._project.release()
             await self._end_reads()
             self._project.holders.discard(self)
@@ -309,25 +313,25 @@ class InteractiveTransaction:
             await self._project.readers.end_session(session)
 
     def _set_timeout(self) -> None:
-        if self._alarm is not None:
-            self._alarm.cancel()
+        if self._timer is not None:
+            self._timer.cancel()
         if self.ended is None:
-            self._alarm = self._loop.call_at(self._lease.left(self._busy), self._on_timeout)
+            self._timer = self._loop.call_at(self._lease.deadline(self._busy), self._on_timeout)
 
     def _on_timeout(self) -> None:
-        over = self._lease.over(self._loop.time(), self._busy)
-        if over is None:
+        expired = self._lease.expired(self._loop.time(), self._busy)
+        if expired is None:
             self._set_timeout()
             return
-        ending = self._loop.create_task(self._interrupt_until_ended(over))
+        ending = self._loop.create_task(self._interrupt_until_ended(expired))
         ending.add_done_callback(lambda done: done.cancelled() or done.exception())
 
     def _interrupt(self, why: str) -> None:
-        if self._reading is not None:
-            self._stopped = why
-            self._reading.cancel()
-        if self._held is not None:
-            self._held.dry_run.stop(why)
+        if self._read_task is not None:
+            self._stop_reason = why
+            self._read_task.cancel()
+        if self._transaction is not None:
+            self._transaction.dry_run.stop(why)
 
 
 class InteractiveTransactions:
@@ -335,15 +339,15 @@ class InteractiveTransactions:
 
     def __init__(self) -> None:
         self._open: dict[str, InteractiveTransaction] = {}
-        #: Whose limit each transaction counts towards.
+        #: The client that each transaction counts towards, for `MAX_PER_CLIENT`.
         self._clients: dict[str, str] = {}
         #: Ended transactions that are still remembered, to report why they ended.
-        self._over: deque[str] = deque()
+        self._ended: deque[str] = deque()
 
     async def begin(self, project: Project, user: str, mode: Mode, client: str | None) -> InteractiveTransaction:
         """Begin a transaction. `client`: whose limit it counts towards; None if it belongs to a websocket on another
         node. Raises RateLimited if too many are open."""
-        self._forget()
+        self._prune()
         counted = [client for id, client in self._clients.items() if self._open[id].ended is None]
         if client is not None and (counted.count(client) >= MAX_PER_CLIENT or len(counted) >= MAX_OPEN):
             raise RateLimited("open transactions", 2.0)
@@ -360,39 +364,39 @@ class InteractiveTransactions:
             raise LeaseExpired("there is no open transaction with this id")
         return transaction
 
-    def writing(self, id: str) -> bool:
+    def is_writing(self, id: str) -> bool:
         """Whether this transaction is open and has started to write."""
         transaction = self._open.get(id)
         return transaction is not None and transaction.writing
 
     async def close(self) -> None:
         for transaction in list(self._open.values()):
-            await transaction.leave("the server is shutting down")
+            await transaction.abort("the server is shutting down")
 
-    def _forget(self) -> None:
-        over = [id for id, each in self._open.items() if each.ended is not None and id not in self._over]
-        self._over += over
-        while len(self._over) > MAX_REMEMBERED:
-            self._open.pop(gone := self._over.popleft(), None)
+    def _prune(self) -> None:
+        ended = [id for id, each in self._open.items() if each.ended is not None and id not in self._ended]
+        self._ended += ended
+        while len(self._ended) > MAX_REMEMBERED:
+            self._open.pop(gone := self._ended.popleft(), None)
             self._clients.pop(gone, None)
 
 
-def allowed(mode: Mode, role: str) -> Mode:
+def allowed_mode(mode: Mode, role: str) -> Mode:
     """The mode that a role permits: readers always get a read-only transaction."""
     return "read_only" if role == "reader" else mode
 
 
 @uncancelled
-async def repeat(
+async def resolve_lost_commit(
     project: Project, user: str, id: MutationId, transaction: str, why: str = "the transaction has ended"
 ) -> Outcome:
     """Return the outcome of the commit of a lost transaction. If it was never committed, this records a rejection under
     its id, so that it cannot be committed later. Raises StatementRejected, NotProcessed."""
     gone = LeaseExpired(f"{why}, and it was not committed")
-    done = PreparedChanges(0, rejection=Rejected(gone.code, str(gone)).rejection())
+    prepared = PreparedChanges(0, rejection=Rejected(gone.code, str(gone)).rejection())
     await project.lease()
     try:
-        outcome = await project.commit_transaction(Mutation(user, done, id, body_hash=body_hash(transaction)))
+        outcome = await project.commit_transaction(Mutation(user, prepared, id, body_hash=body_hash(transaction)))
     finally:
         project.release()
     if outcome.rejection is not None:

@@ -26,19 +26,19 @@ def open_pipeline(
     """Open a project's files and bring data.db up to date with the log. Blocks: call it on a worker."""
     databases.resync()
     try:
-        return WritePipeline(databases, replicator, functions, epoch, translations, inbox, Contract.parse)
+        return WritePipeline(databases, replicator, functions, epoch, create_translation, inbox, Contract.parse)
     except BaseException:
         databases.close()
         raise
 
 
-def translations(former: dict[str, Any], present: Contract) -> Translation:
+def create_translation(former: dict[str, Any], current: Contract) -> Translation:
     """Translate edits that were made under an older contract into the current one."""
-    assert isinstance(present, Contract), "a project follows a contract"
-    return Translation(Contract.parse(former), present)
+    assert isinstance(current, Contract), "a project follows a contract"
+    return Translation(Contract.parse(former), current)
 
 
-def begin(pipeline: WritePipeline, contract: Contract, by: str) -> None:
+def commit_first_version(pipeline: WritePipeline, contract: Contract, by: str) -> None:
     """Commit the first version of a new project: its contract and singletons."""
     first: Sequence[Change] = singletons(contract)
     pipeline.change_schema(schema_change(contract, create_steps(contract), {}), by, first=first)

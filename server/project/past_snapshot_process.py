@@ -15,7 +15,7 @@ from ..storage.snapshots.chunk_store import ChunkStore
 from ..storage.snapshots.copy_on_write import Below, CopyOnWrite, PlainFile, altered
 from ..storage.snapshots.manifest import read_manifest
 from ..storage.snapshots.snapshot_vfs import SnapshotVfsFile
-from ..sync.apply_changes import DatabaseWriter, Mismatch, create
+from ..sync.apply_changes import DatabaseWriter, Mismatch, create_position_table
 from ..sync.past_rows import PastState, apply_until
 from ..worker_process import Request, serve
 
@@ -29,7 +29,7 @@ class PastSnapshotTask(Struct, frozen=True):
     log: str
     chunks: str
     scratch: str
-    wanted: PastState
+    target: PastState
     seconds: int
     snapshot: str | None = None
     base: str | None = None
@@ -61,17 +61,17 @@ def _build(task: PastSnapshotTask) -> PastSnapshot:
     files = Files()
     chunks = ChunkStore(files, Path(task.chunks))
     snapshot = None if task.snapshot is None else read_manifest(task.snapshot)
-    below: Below | None = None if snapshot is None else SnapshotVfsFile(snapshot, chunks)
+    source: Below | None = None if snapshot is None else SnapshotVfsFile(snapshot, chunks)
     if task.base is not None:
-        below = PlainFile(Path(task.base))
-    file = CopyOnWrite(below, Path(task.scratch))
+        source = PlainFile(Path(task.base))
+    file = CopyOnWrite(source, Path(task.scratch))
     log = files.log(Path(task.log), read_only=True)
     try:
         with altered(files, file) as connection:
-            create(connection, task.project, task.epoch)
-            apply = DatabaseWriter(connection, task.project, task.epoch)
-            at = apply_until(apply, log, task.wanted)
-            position = apply.position
+            create_position_table(connection, task.project, task.epoch)
+            writer = DatabaseWriter(connection, task.project, task.epoch)
+            at = apply_until(writer, log, task.target)
+            position = writer.position
         with chunks.batch() as batch:
             hashes = file.chunks(position.seq, snapshot, batch)
         return PastSnapshot(position.seq, position.version, at, file.xFileSize(), hashes)

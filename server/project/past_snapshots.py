@@ -13,7 +13,7 @@ from ..errors import Damaged, Rejected, Unavailable
 from ..model import Base
 from ..storage.checksums import PAGE_SIZE
 from ..storage.files import Files
-from ..storage.project_databases import ProjectDatabases, document
+from ..storage.project_databases import ProjectDatabases, read_contract
 from ..storage.snapshots.chunk_store import ChunkStore
 from ..storage.snapshots.copy_on_write import CopyOnWrite, altered
 from ..storage.snapshots.manifest import FORMAT, Manifest, Snapshot
@@ -21,12 +21,12 @@ from ..storage.snapshots.snapshot_store import Snapshots
 from ..storage.snapshots.snapshot_vfs import SnapshotVfsFile
 from ..sync.apply_changes import detach_base
 from ..sync.past_rows import find_state
-from ..sync.project_log import base_of
+from ..sync.project_log import read_base
 from ..worker_process import Cancelled, NoProgress, ProcessEnded, WorkerProcess
 from .past_snapshot_process import PastSnapshot, PastSnapshotTask
 
 #: Limit of processor seconds for one snapshot, and the factor that gives the wall-clock limit.
-SECONDS, WAIT_SECONDS = 120, 4
+CPU_SECONDS, WALL_CLOCK_FACTOR = 120, 4
 
 
 class PastSnapshots:
@@ -50,13 +50,13 @@ class PastSnapshots:
         found = self._snapshots.of_version(version)
         return self._build(version) if found is None else found
 
-    def base(self, snapshot: Snapshot) -> tuple[Base, Manifest, dict[str, Any]]:
+    def create_base(self, snapshot: Snapshot) -> tuple[Base, Manifest, dict[str, Any]]:
         """Create the base of a fork from a snapshot: a copy without the project's identity, with durable chunks.
         Returns it with its manifest and contract document. Raises Damaged, OSError."""
         file = CopyOnWrite(SnapshotVfsFile(snapshot.manifest, self._chunks), self._chunks.folder.parent)
         try:
             with altered(Files(), file) as connection:
-                rows, contract = detach_base(connection), document(connection)
+                rows, contract = detach_base(connection), read_contract(connection)
             with self._chunks.batch() as batch:
                 hashes = file.chunks(0, snapshot.manifest, batch)
         finally:
@@ -67,14 +67,14 @@ class PastSnapshots:
     def _build(self, version: int) -> Snapshot:
         log = self._databases.log_reader()
         try:
-            state, base = find_state(log, version), base_of(log)
+            state, base = find_state(log, version), read_base(log)
         finally:
             log.close()
-        before = [name for name in self._snapshots.names() if name.seq <= state.seq and name.version <= version]
-        start = self._snapshots.load(before[-1]) if before else None
-        below = None if start is None else self._snapshots.path(start)
-        if below is None and base is not None and self._databases.base_snapshot(base.hash).exists():
-            below, base = self._databases.base_snapshot(base.hash), None
+        earlier = [name for name in self._snapshots.names() if name.seq <= state.seq and name.version <= version]
+        start = self._snapshots.load(earlier[-1]) if earlier else None
+        source = None if start is None else self._snapshots.path(start)
+        if source is None and base is not None and self._databases.base_snapshot(base.hash).exists():
+            source, base = self._databases.base_snapshot(base.hash), None
         task = PastSnapshotTask(
             self._databases.project,
             self._epoch,
@@ -82,9 +82,9 @@ class PastSnapshots:
             str(self._chunks.folder),
             str(self._chunks.folder.parent),
             state,
-            SECONDS,
-            None if below is None else str(below),
-            None if below is not None or base is None else str(self._databases.base_path(base.hash)),
+            CPU_SECONDS,
+            None if source is None else str(source),
+            None if source is not None or base is None else str(self._databases.base_path(base.hash)),
         )
         with self._chunks.batch(everything=True):
             built = _run(task, self._cancelled)
@@ -99,10 +99,12 @@ class PastSnapshots:
 
 def _run(task: PastSnapshotTask, cancelled: threading.Event) -> PastSnapshot:
     """Run the process. Raises Rejected, Damaged, and Unavailable if the project closes or the disk fails."""
-    version = task.wanted.version
+    version = task.target.version
     with closing(WorkerProcess(f"{__package__}.past_snapshot_process")) as process:
         try:
-            built: PastSnapshot = process.run("build", task, cancelled=cancelled, silence=task.seconds * WAIT_SECONDS)
+            built: PastSnapshot = process.run(
+                "build", task, cancelled=cancelled, progress_timeout=task.seconds * WALL_CLOCK_FACTOR
+            )
             return built
         except Cancelled:
             raise Unavailable("the project is being closed") from None

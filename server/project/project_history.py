@@ -22,17 +22,17 @@ from ..schema.contract import Contract
 from ..schema.contract_upgrade import earlier_tables, plan
 from ..sql.reads import VersionGone, consistent_read
 from ..sql.statement_runner import StatementRunner
-from ..storage.project_databases import document
+from ..storage.project_databases import read_contract
 from ..sync.database_diff import changes_back_to
 from ..sync.log_entry import LogEntry
-from ..sync.named_versions import listed
+from ..sync.named_versions import list_named_versions
 from ..sync.open_transaction import OpenTransaction
-from ..sync.project_log import LogPosition, commits, is_known_id
+from ..sync.project_log import LogPosition, is_known_id, read_commits
 from ..sync.version_diff import VersionDiff, inverse
 from ..sync.wire_format import decode_commit
 from .contract_change import lost_values
 from .project_sql import StatementRejected
-from .rollback_plan import RollbackPlan, written
+from .rollback_plan import RollbackPlan, write_changes
 from .worker_pool import uncancelled
 
 if TYPE_CHECKING:
@@ -44,28 +44,28 @@ if TYPE_CHECKING:
 #: Maximum named versions of a project.
 MAX_NAMED_VERSIONS = 10_000
 #: Seconds for which a comparison is cached, so that a client can fetch it page by page.
-KEPT_SECONDS = 30.0
+CACHE_SECONDS = 30.0
 #: Returns the named version to write, given the existing ones, the log position and the time.
-Wanted = Callable[[Sequence[NamedVersion], LogPosition, int], NamedVersion]
+NamedVersionFactory = Callable[[Sequence[NamedVersion], LogPosition, int], NamedVersion]
 
 
 class RollbackResult(Struct, frozen=True):
-    """The result of a rollback or its dry run. `restored`: the version that was restored; `left`: rows that could not
-    be restored, and why."""
+    """The result of a rollback or its dry run. `restored`: the version that was restored; `skipped`: rows that could
+    not be restored, and why."""
 
     outcome: Outcome
     restored: int
     changes: tuple[Change, ...]
-    left: tuple[ValidationError, ...]
+    skipped: tuple[ValidationError, ...]
 
 
 class WriteResult(NamedTuple):
-    """The result of writing changes. `left`: changes that could not be made, and why; `repeated`: the mutation id was
-    known, and this is the original result."""
+    """The result of writing changes. `skipped`: changes that could not be made, and why; `repeated`: the mutation id
+    was known, and this is the original result."""
 
     outcome: Outcome
     changes: tuple[Change, ...]
-    left: tuple[ValidationError, ...]
+    skipped: tuple[ValidationError, ...]
     repeated: bool
 
 
@@ -82,82 +82,82 @@ class History:
     """The history of one open project."""
 
     def __init__(
-        self, project: Project, pipeline: WritePipeline, publisher: Publisher, building: asyncio.Semaphore
+        self, project: Project, pipeline: WritePipeline, publisher: Publisher, build_limit: asyncio.Semaphore
     ) -> None:
-        """`building`: limits how many past snapshots the node builds at the same time."""
-        self._project, self._pipeline, self._publisher, self._building = project, pipeline, publisher, building
-        self._showing = asyncio.Lock()
+        """`build_limit`: limits how many past snapshots the node builds at the same time."""
+        self._project, self._pipeline, self._publisher, self._build_limit = project, pipeline, publisher, build_limit
+        self._snapshot_lock = asyncio.Lock()
         #: Held during a merge with a project whose id is greater. Merges in both directions share this lock.
-        self.merging = asyncio.Lock()
-        self._kept: VersionDiff | None = None
-        self._forgetting: asyncio.TimerHandle | None = None
+        self.merge_lock = asyncio.Lock()
+        self._cached_diff: VersionDiff | None = None
+        self._cache_timer: asyncio.TimerHandle | None = None
 
     async def named_versions(self) -> list[NamedVersion]:
         """All named versions, sorted by version."""
-        return await self._project.readers.log(listed)
+        return await self._project.readers.log(list_named_versions)
 
-    async def name(self, name: str, by: str, version: int | None = None) -> NamedVersion:
+    async def name_version(self, name: str, by: str, version: int | None = None) -> NamedVersion:
         """Name a version (None: the current one). Giving a version the name it already has changes nothing. Raises
         Rejected, NotProcessed."""
 
-        def named_version(present: Sequence[NamedVersion], position: LogPosition, at: int) -> NamedVersion:
-            named = position.version if version is None else version
-            if not 1 <= named <= position.version:
-                raise Rejected("version_gone", f"there is no version {named}; the project is at {position.version}")
-            if (duplicate := _named(present, name)) is not None:
-                if duplicate.version == named and version is not None:
-                    raise _Same(duplicate)
+        def named_version(existing: Sequence[NamedVersion], position: LogPosition, at: int) -> NamedVersion:
+            number = position.version if version is None else version
+            if not 1 <= number <= position.version:
+                raise Rejected("version_gone", f"there is no version {number}; the project is at {position.version}")
+            if (duplicate := _find_by_name(existing, name)) is not None:
+                if duplicate.version == number and version is not None:
+                    raise _Unchanged(duplicate)
                 raise _name_exists(name)
-            if len(present) >= MAX_NAMED_VERSIONS:
+            if len(existing) >= MAX_NAMED_VERSIONS:
                 raise Rejected("too_large", f"a project has at most {MAX_NAMED_VERSIONS:,} named versions; delete some")
-            return NamedVersion(position.seq + 1, name, named, at, by)
+            return NamedVersion(position.seq + 1, name, number, at, by)
 
         return await self._append_named_version(named_version)
 
-    async def rename(self, id: int, name: str) -> NamedVersion:
+    async def rename_version(self, id: int, name: str) -> NamedVersion:
         """Rename a named version. Raises Rejected `not_found` or `already_exists`, NotProcessed."""
 
-        def named_version(present: Sequence[NamedVersion], position: LogPosition, at: int) -> NamedVersion:
-            found = _of(present, id)
+        def named_version(existing: Sequence[NamedVersion], position: LogPosition, at: int) -> NamedVersion:
+            found = _find_by_id(existing, id)
             if found.name == name:
-                raise _Same(found)
-            if (duplicate := _named(present, name)) is not None and duplicate.id != id:
+                raise _Unchanged(found)
+            if (duplicate := _find_by_name(existing, name)) is not None and duplicate.id != id:
                 raise _name_exists(name)
             return NamedVersion(id, name, found.version, found.at, found.by)
 
         return await self._append_named_version(named_version)
 
-    async def forget(self, id: int) -> None:
+    async def delete_name(self, id: int) -> None:
         """Delete a name; its version remains. Raises Rejected `not_found`, NotProcessed."""
 
-        def named_version(present: Sequence[NamedVersion], position: LogPosition, at: int) -> NamedVersion:
-            found = _of(present, id)
+        def named_version(existing: Sequence[NamedVersion], position: LogPosition, at: int) -> NamedVersion:
+            found = _find_by_id(existing, id)
             return NamedVersion(id, "", found.version, found.at, found.by)
 
         await self._append_named_version(named_version)
 
-    async def version(self, named: int | str) -> int:
+    async def resolve_version(self, version: int | str) -> int:
         """Resolve a version number or the name of a named version. Raises Rejected `not_found`, VersionGone, and
         Unavailable on a node that is behind and cannot catch up."""
-        if isinstance(named, str):
-            found = _named(await self.named_versions(), named)
+        if isinstance(version, str):
+            found = _find_by_name(await self.named_versions(), version)
             if found is None:
-                raise Rejected("not_found", f"there is no named version {named!r}")
-            named = found.version
-        await self._project.catch_up_to(named)
-        if not max(1, self._project.oldest) <= named <= self._project.version:
-            raise VersionGone(named, self._project.version, self._project.oldest)
-        return named
+                raise Rejected("not_found", f"there is no named version {version!r}")
+            version = found.version
+        await self._project.catch_up_to(version)
+        if not max(1, self._project.oldest_version) <= version <= self._project.version:
+            raise VersionGone(version, self._project.version, self._project.oldest_version)
+        return version
 
     async def snapshot(self, version: int) -> Snapshot:
         """Return a snapshot of exactly this version, building it if necessary. Raises VersionGone, Rejected
         `version_gone` or `over_budget`, Damaged, Unavailable."""
-        await self.version(version)
+        await self.resolve_version(version)
         if self._project.snapshots.newest_version <= version:  # so that the newest snapshot is not of an old version
             newest = await self._project.snapshot()
             if newest.manifest.version == version:  # else another client has committed meanwhile
                 return newest
-        async with self._showing, self._building:  # waiting must not occupy a reader thread
+        async with self._snapshot_lock, self._build_limit:  # waiting must not occupy a reader thread
             return await self._project.readers.run(self._publisher.past_snapshots.snapshot, version)
 
     async def contract(self, version: int | None) -> Contract:
@@ -169,7 +169,7 @@ class History:
 
     def _contract_at(self, version: int) -> Contract:
         with self._open_snapshot(version) as snapshot:
-            return Contract.parse(document(snapshot))
+            return Contract.parse(read_contract(snapshot))
 
     @contextmanager
     def _open_snapshot(self, version: int) -> Iterator[apsw.Connection]:
@@ -184,28 +184,28 @@ class History:
         new project must reference them. Raises what `snapshot` raises."""
         snapshot = await (self._project.snapshot() if version is None else self.snapshot(version))
         with self._publisher.snapshots.reading(snapshot), self._publisher.protect_chunks():
-            found = await self._project.readers.run(self._publisher.past_snapshots.base, snapshot)
+            found = await self._project.readers.run(self._publisher.past_snapshots.create_base, snapshot)
             yield ForkSource(snapshot.manifest.version, *found)
 
-    async def between(self, start: int, end: int) -> VersionDiff:
+    async def diff(self, start: int, end: int) -> VersionDiff:
         """The combined changes from one version to a later one. Raises Rejected `too_large` or `over_budget`."""
-        kept = self._kept
-        if kept is None or (kept.start, kept.end) != (start, end):
-            kept = await self._project.readers.log(lambda log: VersionDiff(start).read(log, end))
-            if kept.rewritten:
-                kept.state(await self._compared(start, end))
-            self._keep(kept)
-        return kept
+        diff = self._cached_diff
+        if diff is None or (diff.start, diff.end) != (start, end):
+            diff = await self._project.readers.log(lambda log: VersionDiff(start).read(log, end))
+            if diff.rewritten:
+                diff.override(await self._diff_snapshots(start, end))
+            self._cache_diff(diff)
+        return diff
 
-    async def _compared(self, start: int, end: int) -> list[Change]:
+    async def _diff_snapshots(self, start: int, end: int) -> list[Change]:
         """Compare the snapshots of two versions, as if the earlier one had been upgraded to the later contract."""
         for version in (start, end):
             await self.snapshot(version)
 
         def work() -> list[Change]:
             with self._open_snapshot(start) as before, self._open_snapshot(end) as after:
-                former, present = (Contract.parse(document(each)) for each in (before, after))
-                earlier = earlier_tables(former, present)
+                former, current = (Contract.parse(read_contract(each)) for each in (before, after))
+                earlier = earlier_tables(former, current)
                 return [inverse(change) for change in changes_back_to(after, before, earlier)]
 
         return await self._project.readers.run(work)
@@ -218,23 +218,23 @@ class History:
         id: MutationId | None = None,
         tag: str | None = None,
         body_hash: bytes = b"",
-        fitting: bool = False,
+        skip_invalid: bool = False,
         dry_run: bool = False,
     ) -> RollbackResult:
-        """Restore all rows to a past version or named version with a new commit. `fitting`: skip rows that can no
-        longer be restored, instead of failing. Raises what `version` raises, StatementRejected, NotProcessed.
+        """Restore all rows to a past version or named version with a new commit. `skip_invalid`: skip rows that can no
+        longer be restored, instead of failing. Raises what `resolve_version` raises, StatementRejected, NotProcessed.
 
         This also undoes commits that arrive while it runs. History is kept, so a rollback can itself be rolled back.
         """
-        if not self._project.leads:
+        if not self._project.is_leader:
             raise NotLeading
-        make = partial(Mutation, by, id=id, tag=tag, body_hash=body_hash)
-        if not dry_run and (outcome := await self.first_outcome(make(PreparedChanges(0)))) is not None:
-            return await self._repeated(to, outcome)
-        return await self._roll_back_to(await self.version(to), make, fitting, dry_run)
+        make_mutation = partial(Mutation, by, id=id, tag=tag, body_hash=body_hash)
+        if not dry_run and (outcome := await self.original_outcome(make_mutation(PreparedChanges(0)))) is not None:
+            return await self._repeated_result(to, outcome)
+        return await self._roll_back_to(await self.resolve_version(to), make_mutation, skip_invalid, dry_run)
 
     @uncancelled
-    async def first_outcome(self, mutation: Mutation) -> Outcome | None:
+    async def original_outcome(self, mutation: Mutation) -> Outcome | None:
         """The original outcome of a repeated mutation id; None if the id is new. Raises StatementRejected."""
         if mutation.id is None or not await self._project.readers.log(partial(is_known_id, mutation.id)):
             return None
@@ -244,19 +244,19 @@ class History:
             raise StatementRejected(outcome)
         return outcome
 
-    async def _repeated(self, to: int | str, outcome: Outcome) -> RollbackResult:
+    async def _repeated_result(self, to: int | str, outcome: Outcome) -> RollbackResult:
         """Return the original result of a rollback, even if the named version has changed since."""
         if outcome.kind == "committed":
             return await self._recorded_result(outcome)
         if isinstance(to, int):
-            return RollbackResult(outcome, await self.version(to), (), ())
+            return RollbackResult(outcome, await self.resolve_version(to), (), ())
         # The rows were already those of a version: the named one, if it still has the same rows.
-        found, version = _named(await self.named_versions(), to), outcome.version
+        found, version = _find_by_name(await self.named_versions(), to), outcome.version
         if found is None or found.version > version:
             return RollbackResult(outcome, version, (), ())
-        if await self._project.readers.run(any, await self.between(found.version, version)):
+        if await self._project.readers.run(any, await self.diff(found.version, version)):
             return RollbackResult(outcome, version, (), ())
-        return RollbackResult(outcome, await self.version(found.version), (), ())
+        return RollbackResult(outcome, await self.resolve_version(found.version), (), ())
 
     async def _recorded_result(self, outcome: Outcome) -> RollbackResult:
         commit = await self._project.readers.log(partial(commit_at, outcome.version))
@@ -265,114 +265,116 @@ class History:
 
     @uncancelled
     async def _roll_back_to(
-        self, version: int, make: Callable[[PreparedChanges], Mutation], fitting: bool, dry_run: bool
+        self, version: int, make_mutation: Callable[[PreparedChanges], Mutation], skip_invalid: bool, dry_run: bool
     ) -> RollbackResult:
         project = self._project
-        present = project.version  # newer commits may not be in data.db yet
+        current = project.version  # newer commits may not be in data.db yet
         plan: RollbackPlan | Rejected
         try:
-            span = await project.readers.log(lambda log: VersionDiff(version).read(log, present))
-            plan = await self._rewritten(version, fitting) if span.rewritten else RollbackPlan(span)
+            diff = await project.readers.log(lambda log: VersionDiff(version).read(log, current))
+            plan = await self._plan_from_snapshot(version, skip_invalid) if diff.rewritten else RollbackPlan(diff)
         except Rejected as rejected:
             plan = rejected
 
-        async def changes(held: OpenTransaction) -> Callable[[], list[Change]]:
+        async def changes(transaction: OpenTransaction) -> Callable[[], list[Change]]:
             """Extend the plan by the commits that arrived before the pipeline was held."""
             nonlocal plan
             if isinstance(plan, RollbackPlan):
                 since = plan.since
                 try:
-                    await project.readers.log(lambda log: since.read(log, held.base))
+                    await project.readers.log(lambda log: since.read(log, transaction.base))
                     if since.rewritten:
                         raise Rejected("conflict", "the contract has changed in the meantime; repeat the rollback")
                 except Rejected as rejected:
                     plan = rejected
             return partial(_changes, plan)
 
-        found = await self.write(changes, lambda done: make(replace(done, restored=version)), fitting, dry_run)
-        if found.repeated:
-            return await self._recorded_result(found.outcome)
+        result = await self.write(
+            changes, lambda prepared: make_mutation(replace(prepared, restored=version)), skip_invalid, dry_run
+        )
+        if result.repeated:
+            return await self._recorded_result(result.outcome)
         assert isinstance(plan, RollbackPlan), "a rejection has been raised"
-        return RollbackResult(found.outcome, version, found.changes, (*plan.left, *found.left))
+        return RollbackResult(result.outcome, version, result.changes, (*plan.skipped, *result.skipped))
 
     async def write(
         self,
         changes: Callable[[OpenTransaction], Awaitable[Callable[[], Sequence[Change]]]],
-        make: Callable[[PreparedChanges], Mutation],
-        fitting: bool,
+        make_mutation: Callable[[PreparedChanges], Mutation],
+        skip_invalid: bool,
         dry_run: bool,
     ) -> WriteResult:
         """Commit exact row changes as exclusive work.
 
         `changes` is awaited while the pipeline is held, so nothing can change in between. It returns a function that
-        computes the changes on a worker. `fitting`: skip changes that cannot be made. Raises StatementRejected.
+        computes the changes on a worker. `skip_invalid`: skip changes that cannot be made. Raises StatementRejected.
         """
         project = self._project
         async with project.exclusive():
-            held = await project.begin_transaction(None)
+            transaction = await project.begin_transaction(None)
             try:
-                edit = await changes(held)
+                edit = await changes(transaction)
             except BaseException:
-                await project.run_exclusive(held.dry_run.end)
+                await project.run_exclusive(transaction.dry_run.end)
                 raise
-            done, left = await project.run_exclusive(partial(written, held, edit, fitting))
+            prepared, skipped = await project.run_exclusive(partial(write_changes, transaction, edit, skip_invalid))
             if dry_run:
-                outcome = Outcome("rejected" if done.rejection else "no_op", held.base, done.rejection)
+                outcome = Outcome("rejected" if prepared.rejection else "no_op", transaction.base, prepared.rejection)
             else:
-                outcome = await project.commit_transaction(make(done))
+                outcome = await project.commit_transaction(make_mutation(prepared))
         if outcome.rejection is not None:
             raise StatementRejected(outcome)
-        repeated = outcome.kind == "committed" and outcome.version <= held.base
-        return WriteResult(outcome, done.changes, left, repeated)
+        repeated = outcome.kind == "committed" and outcome.version <= transaction.base
+        return WriteResult(outcome, prepared.changes, skipped, repeated)
 
-    async def _rewritten(self, version: int, fitting: bool) -> RollbackPlan:
+    async def _plan_from_snapshot(self, version: int, skip_invalid: bool) -> RollbackPlan:
         """Plan a rollback across a contract that rewrote tables, by comparing both states: the log lacks these
         changes."""
         snapshot = await self.snapshot(version)
-        present = self._project.contract
+        current = self._project.contract
 
-        def compared(statements: StatementRunner) -> RollbackPlan:
+        def compare(statements: StatementRunner) -> RollbackPlan:
             now = statements.connection
             with consistent_read(statements) as base, self._open_snapshot(snapshot.manifest.version) as then:
-                former = Contract.parse(document(then))
-                earlier = earlier_tables(former, present)
+                former = Contract.parse(read_contract(then))
+                earlier = earlier_tables(former, current)
                 errors = [
                     ValidationError(f"the key of {name} has changed", name) for name in earlier if not earlier[name]
                 ]
-                errors += lost_values(then, plan(former, present).losses)[1]
-                if errors and not fitting:
+                errors += lost_values(then, plan(former, current).losses)[1]
+                if errors and not skip_invalid:
                     why = f"the contract has changed since: {errors[0].message}. Use `partial` to restore the rest"
                     raise Rejected("contract_changed", why, tuple(errors))
                 return RollbackPlan(VersionDiff(base), list(changes_back_to(now, then, earlier)), tuple(errors))
 
-        return await self._project.readers.query(compared)
+        return await self._project.readers.query(compare)
 
     @uncancelled
-    async def _append_named_version(self, make: Wanted) -> NamedVersion:
+    async def _append_named_version(self, build: NamedVersionFactory) -> NamedVersion:
         results: list[NamedVersion] = []
 
         def entry(position: LogPosition, at: int) -> LogEntry:
-            results.append(make(self._pipeline.named_versions(), position, at))
+            results.append(build(self._pipeline.named_versions(), position, at))
             return LogEntry(position.seq + 1, position.version, at, kind="named_version", named_version=results[-1])
 
         try:
             async with self._project.exclusive():
                 await self._project.append_entry(partial(self._pipeline.append, entry))
-        except _Same as same:
-            return same.named_version
+        except _Unchanged as unchanged:
+            return unchanged.named_version
         return results[-1]
 
-    def _keep(self, span: VersionDiff) -> None:
-        if self._forgetting is not None:
-            self._forgetting.cancel()
-        self._kept = span
-        self._forgetting = asyncio.get_running_loop().call_later(KEPT_SECONDS, self._forget)
+    def _cache_diff(self, diff: VersionDiff) -> None:
+        if self._cache_timer is not None:
+            self._cache_timer.cancel()
+        self._cached_diff = diff
+        self._cache_timer = asyncio.get_running_loop().call_later(CACHE_SECONDS, self._clear_cache)
 
-    def _forget(self) -> None:
-        self._kept = self._forgetting = None
+    def _clear_cache(self) -> None:
+        self._cached_diff = self._cache_timer = None
 
 
-class _Same(Rejected):
+class _Unchanged(Rejected):
     """The named version already is as requested."""
 
     def __init__(self, named_version: NamedVersion) -> None:
@@ -387,14 +389,14 @@ def _changes(plan: RollbackPlan | Rejected) -> list[Change]:
 
 
 def commit_at(version: int, log: apsw.Connection) -> Commit:
-    return decode_commit(commits(log, version - 1, 1, 1)[0].json)
+    return decode_commit(read_commits(log, version - 1, 1, 1)[0].json)
 
 
-def _named(versions: Sequence[NamedVersion], name: str) -> NamedVersion | None:
+def _find_by_name(versions: Sequence[NamedVersion], name: str) -> NamedVersion | None:
     return next((each for each in versions if folded(each.name) == folded(name)), None)
 
 
-def _of(versions: Sequence[NamedVersion], id: int) -> NamedVersion:
+def _find_by_id(versions: Sequence[NamedVersion], id: int) -> NamedVersion:
     for each in versions:
         if each.id == id:
             return each

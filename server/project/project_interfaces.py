@@ -71,5 +71,5 @@ class WakeableInbox(Inbox, Protocol):
 class ResourceHolder(Protocol):
     """Holds a reader or the write pipeline of a project for longer than one call."""
 
-    async def leave(self, why: str) -> None:
+    async def abort(self, why: str) -> None:
         """Release it soon, because the project is closing."""

@@ -16,9 +16,9 @@ from ..model import Change, Key, MergeSource, Mutation, MutationId, Outcome, Pre
 from ..sql.statement_runner import StatementRunner
 from ..sync.database_diff import row_reader
 from ..sync.open_transaction import OpenTransaction
-from ..sync.row_history import merges
-from ..sync.row_merge import MergeConflict, MergeResult, Prefer, merged
-from ..sync.version_diff import VersionDiff, inverse, joined
+from ..sync.row_history import find_merges
+from ..sync.row_merge import MergeConflict, MergeResult, Prefer, merge_changes
+from ..sync.version_diff import VersionDiff, combine_changes, inverse
 from ..sync.wire_format import encode_key
 from .project_history import commit_at
 from .worker_pool import uncancelled
@@ -27,7 +27,7 @@ if TYPE_CHECKING:
     from .project import Project
 
 #: Maximum conflicts listed in a rejection.
-MAX_LISTED = 100
+MAX_LISTED_CONFLICTS = 100
 
 
 class MergeOutcome(Struct, frozen=True):
@@ -53,12 +53,12 @@ async def merge(
 ) -> MergeOutcome:
     """Merge the changes of `there` into `here` with one commit. Without `prefer`, a conflict rejects the merge. Raises
     Rejected, StatementRejected, NotProcessed."""
-    if not here.leads:
+    if not here.is_leader:
         raise NotLeading
-    make = partial(Mutation, by, id=id, tag=tag, body_hash=body_hash)
-    if not dry_run and (outcome := await here.history.first_outcome(make(PreparedChanges(0)))) is not None:
+    make_mutation = partial(Mutation, by, id=id, tag=tag, body_hash=body_hash)
+    if not dry_run and (outcome := await here.history.original_outcome(make_mutation(PreparedChanges(0)))) is not None:
         return await _recorded_outcome(here, there, outcome)
-    return await _merge(here, there, make, prefer, dry_run)
+    return await _merge(here, there, make_mutation, prefer, dry_run)
 
 
 async def _recorded_outcome(here: Project, there: Project, outcome: Outcome) -> MergeOutcome:
@@ -71,41 +71,47 @@ async def _recorded_outcome(here: Project, there: Project, outcome: Outcome) -> 
 
 @uncancelled
 async def _merge(
-    here: Project, there: Project, make: Callable[[PreparedChanges], Mutation], prefer: Prefer | None, dry_run: bool
+    here: Project,
+    there: Project,
+    make_mutation: Callable[[PreparedChanges], Mutation],
+    prefer: Prefer | None,
+    dry_run: bool,
 ) -> MergeOutcome:
-    found = MergeResult([], [])
+    result = MergeResult([], [])
     # Merges in both directions at once would each start from rows that the other one is about to change.
-    async with min(here, there, key=lambda project: project.id).history.merging:
+    async with min(here, there, key=lambda project: project.id).history.merge_lock:
         source = MergeSource(there.id, there.epoch, there.version)
         theirs = await _changes_since_base(here, there, source.version)
-        whole = await _deleted_here(here, there, theirs) if prefer == "there" else {}
+        deleted_rows = await _deleted_here(here, there, theirs) if prefer == "there" else {}
         contract = here.contract.hash
 
-        async def changes(held: OpenTransaction) -> Callable[[], list[Change]]:
-            return partial(work, held)
+        async def changes(transaction: OpenTransaction) -> Callable[[], list[Change]]:
+            return partial(work, transaction)
 
-        def work(held: OpenTransaction) -> list[Change]:
-            nonlocal found
+        def work(transaction: OpenTransaction) -> list[Change]:
+            nonlocal result
             if here.contract.hash != contract:
                 raise Rejected("conflict", "the contract has changed in the meantime; repeat the merge")
-            found = merged(theirs, held.dry_run.row_reader(), lambda table, key: whole.get((table, key)), prefer)
-            if found.conflicts and prefer is None and not dry_run:
+            result = merge_changes(
+                theirs, transaction.dry_run.row_reader(), lambda table, key: deleted_rows.get((table, key)), prefer
+            )
+            if result.conflicts and prefer is None and not dry_run:
                 errors = [
                     ValidationError(str(each), each.change.table, encode_key(each.change.key))
-                    for each in found.conflicts[:MAX_LISTED]
+                    for each in result.conflicts[:MAX_LISTED_CONFLICTS]
                 ]
-                many = f"{len(found.conflicts):,} values were" if len(found.conflicts) > 1 else "one value was"
+                many = f"{len(result.conflicts):,} values were" if len(result.conflicts) > 1 else "one value was"
                 why = f"{many} changed in both projects; choose which side wins with `prefer`"
                 raise Rejected("conflict", why, tuple(errors))
-            return found.changes
+            return result.changes
 
-        def mutation(done: PreparedChanges) -> Mutation:
-            return make(replace(done, source=source) if theirs else done)
+        def mutation(prepared: PreparedChanges) -> Mutation:
+            return make_mutation(replace(prepared, source=source) if theirs else prepared)
 
         written = await here.history.write(changes, mutation, False, dry_run)
     if written.repeated:
         return await _recorded_outcome(here, there, written.outcome)
-    return MergeOutcome(written.outcome, source, written.changes, tuple(found.conflicts))
+    return MergeOutcome(written.outcome, source, written.changes, tuple(result.conflicts))
 
 
 async def _changes_since_base(here: Project, there: Project, end: int) -> list[Change]:
@@ -115,24 +121,28 @@ async def _changes_since_base(here: Project, there: Project, end: int) -> list[C
         raise Rejected(
             "contract_changed", "the projects have different contracts; upgrade both to the same contract first"
         )
-    mine, theirs = [await each.readers.log(partial(commit_at, 1)) for each in (here, there)]
-    start = _fork_point(here, there, mine.source, theirs.source)
-    last_merge = _latest(await here.readers.log(partial(merges, start[0], here.version)), there)
-    given = _latest(await there.readers.log(partial(merges, start[1], end)), here)
-    if not given[0] or last_merge[0] > given[1]:  # the last merge from there is the newest common state
-        return await there.readers.log(partial(_done, max(last_merge[1], start[1]), end, ()))
-    back = [inverse(change) for change in await here.readers.log(partial(_done, start[0], given[1], ()))]
-    return await there.readers.log(partial(_done, start[1], end, back))
+    ours, theirs = [await each.readers.log(partial(commit_at, 1)) for each in (here, there)]
+    start = _fork_point(here, there, ours.source, theirs.source)
+    last_merge = _last_merge(await here.readers.log(partial(find_merges, start[0], here.version)), there)
+    last_merge_back = _last_merge(await there.readers.log(partial(find_merges, start[1], end)), here)
+    if (
+        not last_merge_back[0] or last_merge[0] > last_merge_back[1]
+    ):  # the last merge from there is the newest common state
+        return await there.readers.log(partial(_read_changes, max(last_merge[1], start[1]), end, ()))
+    back = [
+        inverse(change) for change in await here.readers.log(partial(_read_changes, start[0], last_merge_back[1], ()))
+    ]
+    return await there.readers.log(partial(_read_changes, start[1], end, back))
 
 
-def _done(start: int, end: int, before: Sequence[Change], log: apsw.Connection) -> list[Change]:
+def _read_changes(start: int, end: int, before: Sequence[Change], log: apsw.Connection) -> list[Change]:
     """The combined changes between two versions, appended to `before`. Reader thread."""
-    span = VersionDiff(start).read(log, end)
-    if span.rewritten:
-        why = f"a contract rewrote tables at version {span.rewritten}, after the two had the same rows"
+    diff = VersionDiff(start).read(log, end)
+    if diff.rewritten:
+        why = f"a contract rewrote tables at version {diff.rewritten}, after the two had the same rows"
         raise Rejected("contract_changed", f"{why}, so earlier changes cannot be merged")
-    changes = [change for change, _ in span]
-    return joined(before, changes) if before else changes
+    changes = [change for change, _ in diff]
+    return combine_changes(before, changes) if before else changes
 
 
 async def _deleted_here(here: Project, there: Project, theirs: Sequence[Change]) -> dict[tuple[str, Key], Row | None]:
@@ -143,11 +153,11 @@ async def _deleted_here(here: Project, there: Project, theirs: Sequence[Change])
         read_row = row_reader(reader.connection)
         return {name: read_row(*name) for name in names}
 
-    gone = [name for name, row in (await here.readers.query(partial(rows, changed))).items() if row is None]
-    return await there.readers.query(partial(rows, gone)) if gone else {}
+    deleted = [name for name, row in (await here.readers.query(partial(rows, changed))).items() if row is None]
+    return await there.readers.query(partial(rows, deleted)) if deleted else {}
 
 
-def _latest(merges: Mapping[int, MergeSource], other: Project) -> tuple[int, int]:
+def _last_merge(merges: Mapping[int, MergeSource], other: Project) -> tuple[int, int]:
     """The version at which another project was last merged, and the version of it that was merged; zeros if never."""
     found = [(version, source) for version, source in merges.items() if source.project == other.id]
     if any(source.epoch != other.epoch for _, source in found):
@@ -155,15 +165,15 @@ def _latest(merges: Mapping[int, MergeSource], other: Project) -> tuple[int, int
     return max(((version, source.version) for version, source in found), default=(0, 0))
 
 
-def _fork_point(here: Project, there: Project, mine: MergeSource | None, theirs: MergeSource | None) -> tuple[int, int]:
+def _fork_point(here: Project, there: Project, ours: MergeSource | None, theirs: MergeSource | None) -> tuple[int, int]:
     """The versions at which two projects had the same rows, according to the first commit of each."""
-    if mine is not None and (mine.project, mine.epoch) == (there.id, there.epoch):
-        return 1, mine.version
+    if ours is not None and (ours.project, ours.epoch) == (there.id, there.epoch):
+        return 1, ours.version
     if theirs is not None and (theirs.project, theirs.epoch) == (here.id, here.epoch):
         return theirs.version, 1
-    if mine is not None and mine == theirs:
+    if ours is not None and ours == theirs:
         return 1, 1
-    if (mine is not None and mine.project == there.id) or (theirs is not None and theirs.project == here.id):
+    if (ours is not None and ours.project == there.id) or (theirs is not None and theirs.project == here.id):
         raise Rejected("unrelated", RESTORED)
     raise Rejected(
         "unrelated",

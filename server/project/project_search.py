@@ -17,16 +17,16 @@ from .project import Project
 
 MAX_WORDS, MAX_QUERY_LENGTH = 32, 1000
 #: Words of context in a snippet, and its maximum characters, because a single word can be as long as its row.
-AROUND, PASSAGE = 16, 1000
+SNIPPET_WORDS, MAX_SNIPPET_LENGTH = 16, 1000
 #: Mark each match in the snippets that SQLite returns. They are removed from the response.
-BEGIN, END = "\x02", "\x03"
+MATCH_START, MATCH_END = "\x02", "\x03"
 #: Operator that compares a bound of the row with the opposite bound of the box.
 COMPARISONS = {"min": "<=", "max": ">="}
-MARKED = re.compile(f"{BEGIN}([^{BEGIN}{END}]*)(?:{END}|\\Z)")
+MARKED_MATCH = re.compile(f"{MATCH_START}([^{MATCH_START}{MATCH_END}]*)(?:{MATCH_END}|\\Z)")
 
 
 #: Punctuation that ECMAScript's encodeURIComponent leaves unescaped.
-PLAIN = "-_.!~*'()"
+URI_SAFE = "-_.!~*'()"
 
 
 def row_path(tables: Mapping[str, Table], name: str, key: Key) -> str:
@@ -35,11 +35,11 @@ def row_path(tables: Mapping[str, Table], name: str, key: Key) -> str:
     if table.singleton:
         return name
     outer, own = key[: -len(table.own_key)], key[-len(table.own_key) :]
-    above = name
+    list_path = name
     if table.parent is not None:
         steps = name[len(table.parent) + 1 :].replace("%", "%25").replace("/", "%2F").split(".")
-        above = "/".join([row_path(tables, table.parent, outer), *steps])
-    return f"{above}/{','.join(quote(str(part), safe=PLAIN) for part in own)}"
+        list_path = "/".join([row_path(tables, table.parent, outer), *steps])
+    return f"{list_path}/{','.join(quote(str(part), safe=URI_SAFE) for part in own)}"
 
 
 class SearchQuery(NamedTuple):
@@ -75,19 +75,21 @@ async def find(project: Project, search: SearchQuery) -> Hits:
     """Find the rows that contain all words, each as a prefix, and overlap the box; best matches first. Raises
     BadRequest, Unavailable, and Rejected if it takes too long."""
     tables = project.contract.tables
-    queries = [(index.table, _query(index, search)) for index in _select_indexes(project, search)]
+    queries = [(index.table, _build_query(index, search)) for index in _select_indexes(project, search)]
 
     def hit(table: Table, row: Sequence[Any]) -> Hit:
         key, more = tuple(row[: len(table.key)]), row[len(table.key) :]
         row = row_path(tables, table.name, key), table.name, key
-        return Hit(*row, more[0], tuple(MARKED.split(more[1]))) if more else Hit(*row)
+        return Hit(*row, more[0], tuple(MARKED_MATCH.split(more[1]))) if more else Hit(*row)
 
     def best() -> Hits:
         rows = [hit(table, row) for (table, _), result in zip(queries, results, strict=True) for row in result.rows]
         rows.sort(key=lambda hit: -(hit.score or 0.0))
         return Hits(version, rows[: search.limit], len(rows) > search.limit)
 
-    version, results = await project.readers.ask(reads.values, [statement for _, statement in queries], searches=True)
+    version, results = await project.readers.query_in_process(
+        reads.read_values, [statement for _, statement in queries], searches=True
+    )
     return await project.readers.run(best)
 
 
@@ -97,7 +99,9 @@ def _select_indexes(project: Project, search: SearchQuery) -> list[SearchIndex]:
         raise BadRequest("a search needs `text`, `within` or both")
     if search.table is not None and search.table not in project.contract.tables:
         raise BadRequest(f"table: there is no table {search.table[:64]!r}")
-    words = [word for word, asked in (("fulltext", search.text is not None), ("spatial", search.within)) if asked]
+    words = [
+        word for word, requested in (("fulltext", search.text is not None), ("spatial", search.within)) if requested
+    ]
     usable = [index for index in search_indexes(project.contract) if all(getattr(index.table, word) for word in words)]
     found = [index for index in usable if search.table in (None, index.table.name)]
     if not found:
@@ -107,7 +111,7 @@ def _select_indexes(project: Project, search: SearchQuery) -> list[SearchIndex]:
     return found
 
 
-def _query(index: SearchIndex, search: SearchQuery) -> Statement:
+def _build_query(index: SearchIndex, search: SearchQuery) -> Statement:
     """Build the query. It selects one row more than the limit: the key and, for text, score and snippet."""
     # The value to compare with each bound of a row: its minimum with the maximum of the box, and vice versa.
     half = len(search.within) // 2
@@ -131,15 +135,15 @@ def _query(index: SearchIndex, search: SearchQuery) -> Statement:
         )
         return Statement(sql, (*box.values(), *box.values(), search.limit + 1))
     name = quoted(str(index.table.fulltext_index))
-    passage = f"substr(snippet(_found.{name}, -1, ?, ?, '…', {AROUND}), 1, {PASSAGE})"
+    passage = f"substr(snippet(_found.{name}, -1, ?, ?, '…', {SNIPPET_WORDS}), 1, {MAX_SNIPPET_LENGTH})"
     sql = (
         f"SELECT {keys}, -_found.rank, {passage} FROM search.{name} AS _found {rows}=_found.rowid "
         f"WHERE _found.{name} MATCH ?{inside} ORDER BY _found.rank LIMIT ?"
     )
-    return Statement(sql, (BEGIN, END, _words(search.text), *box.values(), search.limit + 1))
+    return Statement(sql, (MATCH_START, MATCH_END, _quote_words(search.text), *box.values(), search.limit + 1))
 
 
-def _words(text: str) -> str:
+def _quote_words(text: str) -> str:
     """Quote plain words for FTS5, so that none is read as an operator. Raises BadRequest."""
     words = text.replace("\0", " ").split()
     if len(text) > MAX_QUERY_LENGTH or len(words) > MAX_WORDS:

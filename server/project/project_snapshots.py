@@ -37,14 +37,14 @@ class ProjectSnapshots:
     ) -> None:
         self._project, self._publisher = project, publisher
         self._agreement, self._leader = agreement, leader
-        self._making = asyncio.Lock()
-        self._following: asyncio.Task[None] | None = None
-        self._asking: asyncio.Task[None] | None = None
+        self._build_lock = asyncio.Lock()
+        self._build_task: asyncio.Task[None] | None = None
+        self._confirm_task: asyncio.Task[None] | None = None
         self._closed = False
 
     @property
     def is_busy(self) -> bool:
-        return self._making.locked() or (self._agreement is not None and self._agreement.waiting)
+        return self._build_lock.locked() or (self._agreement is not None and self._agreement.has_pending)
 
     def versions(self) -> list[int]:
         """The versions that have a snapshot on this node."""
@@ -56,41 +56,41 @@ class ProjectSnapshots:
         return self._publisher.snapshots.version
 
     @uncancelled
-    async def at_least(self, wanted: int) -> Snapshot:
+    async def at_least(self, version: int) -> Snapshot:
         """Return a snapshot of this version or a later one, publishing it if necessary. Raises Unavailable or
         NotPublished."""
-        async with self._making:
+        async with self._build_lock:
             newest = await self._project.readers.run(self._publisher.newest)
-            if newest is not None and newest.manifest.version >= wanted and not self._publisher.snapshots.is_damaged:
+            if newest is not None and newest.manifest.version >= version and not self._publisher.snapshots.is_damaged:
                 return newest
             return await self._publish()
 
-    async def near(self, entries: int) -> Snapshot:
+    async def recent(self, max_lag: int) -> Snapshot:
         """Return a snapshot that is at most this many log entries behind, publishing one if necessary."""
         newest = await self._project.readers.run(self._publisher.newest)
-        far = newest is None or self._project.position.seq - newest.manifest.seq > entries
+        far = newest is None or self._project.position.seq - newest.manifest.seq > max_lag
         return (
             await self._project.snapshot() if newest is None or far or self._publisher.snapshots.is_damaged else newest
         )
 
-    def follow(self) -> None:
+    def start_requested(self) -> None:
         """Build the snapshot that the cluster has asked for, if any."""
         if (
             self._agreement is not None
-            and self._agreement.waiting
-            and (self._following is None or self._following.done())
+            and self._agreement.has_pending
+            and (self._build_task is None or self._build_task.done())
         ):
-            self._following = asyncio.create_task(self._build_requested(self._agreement))
+            self._build_task = asyncio.create_task(self._build_requested(self._agreement))
 
-    def abandon(self) -> None:
+    def cancel(self) -> None:
         """Abort the snapshot that is being built, because the project is closing."""
-        self._publisher.abandoned.set()
-        if self._asking is not None:
-            self._asking.cancel()
+        self._publisher.cancelled.set()
+        if self._confirm_task is not None:
+            self._confirm_task.cancel()
 
     async def close(self) -> None:
         """Wait for running work to end, and start no more."""
-        async with self._making:
+        async with self._build_lock:
             self._closed = True
 
     def close_files(self) -> None:
@@ -99,61 +99,61 @@ class ProjectSnapshots:
             self._agreement.release_all()
 
     async def _publish(self) -> Snapshot:
-        project, leads = self._project, True
-        pinned = await project.readers.run(self._publisher.ready)
+        project, is_leader = self._project, True
+        pinned = await project.readers.run(self._publisher.prepare)
         try:
             async with project.exclusive():
                 try:
                     await project.append_entry(partial(self._publisher.begin, pinned))
                 except NotLeading:
-                    leads = False
+                    is_leader = False
                     await project.run_exclusive(partial(self._publisher.pin_current, pinned))
             with project.readers.reporting_damage():
-                snapshot = await project.readers.run(self._publisher.make, pinned)
-            if leads:
+                snapshot = await project.readers.run(self._publisher.build_snapshot, pinned)
+            if is_leader:
                 await self._wait_for_majority(snapshot)
                 async with project.exclusive():
                     await project.append_entry(partial(self._publisher.finish, pinned, snapshot))
-            await project.readers.run(self._publisher.show, snapshot, leads)
-            if not leads:
+            await project.readers.run(self._publisher.make_available, snapshot, is_leader)
+            if not is_leader:
                 async with project.exclusive():
-                    await project.run_exclusive(partial(self._publisher.start_over, pinned))
+                    await project.run_exclusive(partial(self._publisher.reset_dirty_pages, pinned))
             return snapshot
         finally:
-            await project.readers.finish(pinned.close)
+            await project.readers.run_cleanup(pinned.close)
 
     async def _wait_for_majority(self, snapshot: Snapshot) -> None:
         """Wait for a majority to confirm the snapshot. Raises NotPublished if other nodes have different bytes."""
         if self._agreement is None or self._leader is None:
             return
         self._agreement.report_hash(snapshot)
-        self._asking = asyncio.create_task(self._leader.confirm_snapshot(self._project.id, snapshot.manifest.seq))
+        self._confirm_task = asyncio.create_task(self._leader.confirm_snapshot(self._project.id, snapshot.manifest.seq))
         try:
-            await asyncio.wait([self._asking])
-            if self._asking.cancelled():
+            await asyncio.wait([self._confirm_task])
+            if self._confirm_task.cancelled():
                 raise NotPublished("the project is being closed")
-            self._asking.result()
+            self._confirm_task.result()
         except NotPublished:
-            await self._project.readers.finish(self._publisher.snapshots.unstage, snapshot)
+            await self._project.readers.run_cleanup(self._publisher.snapshots.unstage, snapshot)
             raise
 
     async def _build_requested(self, agreement: SnapshotAgreement) -> None:
         """Build snapshots until the cluster asks for no more."""
         project = self._project
-        while agreement.waiting:
-            async with self._making:
+        while agreement.has_pending:
+            async with self._build_lock:
                 pinned = None if self._closed else agreement.take()
                 if pinned is None:
                     return
                 try:
                     with project.readers.reporting_damage():
-                        snapshot = await project.readers.run(self._publisher.make, pinned)
+                        snapshot = await project.readers.run(self._publisher.build_snapshot, pinned)
                     async with project.exclusive():
-                        await project.run_exclusive(partial(agreement.made, pinned, snapshot))
+                        await project.run_exclusive(partial(agreement.stage, pinned, snapshot))
                 except (ShareliteError, apsw.Error, OSError) as problem:
                     logger.warning(
                         "project %s: cannot build the snapshot of entry %d: %s", project.id, pinned.seq, problem
                     )
-                    agreement.failed(pinned.seq)
+                    agreement.report_failure(pinned.seq)
                 finally:
-                    await project.readers.finish(pinned.close)
+                    await project.readers.run_cleanup(pinned.close)

@@ -15,12 +15,12 @@ from msgspec import structs
 from ..errors import BadRequest, NotProcessed, PartlyCommitted, Rejected, ShareliteError, Unavailable
 from ..model import Mutation, Outcome, Rejection, Result, Sql, Statement
 from ..sql import reads, sql_responses
-from ..sql.reads import VersionGone, seconds_for
+from ..sql.reads import VersionGone, timeout_for
 from ..sql.row_spool import Spool
 from ..sql.sql_requests import SqlRequest
 from ..sql.statement_kind import kind, names
 from ..sql.statement_runner import Description
-from .sql_definitions import redefined
+from .sql_definitions import apply_ddl
 
 if TYPE_CHECKING:
     from .project import Project
@@ -30,12 +30,14 @@ VERSION_WAIT_SECONDS = 5.0
 #: Parameter sets per mutation for statements that run separately. Limits how long other writers wait.
 SETS_PER_MUTATION = 1000
 #: Matches the start of a pointer in a mutation with one statement.
-_OF_PIECE = re.compile(r"^/statements/0(?:/many/(\d+))?")
+_PIECE_POINTER = re.compile(r"^/statements/0(?:/many/(\d+))?")
 #: Receives part of the rows of a long read.
-More = Callable[[bytes], None]
+OnRows = Callable[[bytes], None]
 #: Responses with more rows are encoded on a thread, not on the event loop.
 LARGE_ROWS = 200
-ONLY_READS = "search indexes are only available to requests that only read; send the writes in a separate request"
+SEARCH_NEEDS_READ_ONLY = (
+    "search indexes are only available to requests that only read; send the writes in a separate request"
+)
 
 
 class StatementRejected(ShareliteError):
@@ -51,16 +53,16 @@ class StatementRejected(ShareliteError):
 async def run(project: Project, request: SqlRequest, user: str) -> bytes:
     """Run a request and return the response body. Raises StatementRejected and all errors of reads and mutations."""
     check(request)
-    if request.defines:
-        return await _define(project, request, user)
+    if request.has_ddl:
+        return await _run_ddl(project, request, user)
     if request.reads and request.id is None:
         await wait_for_consistency(project, request)
         return await read_quickly(project, request) or await _read_in_process(project, request, reads.read, None)
     if await uses_search_index(project, request.statements):
-        raise Rejected("failed", ONLY_READS)
+        raise Rejected("failed", SEARCH_NEEDS_READ_ONLY)
     if request.at is not None:
         raise BadRequest("at: writes use the current version; read an earlier one in a separate request")
-    if request.together:
+    if request.atomic:
         return await _run_atomically(project, request, user)
     return await _run_separately(project, request, user)
 
@@ -77,28 +79,28 @@ def check(request: SqlRequest) -> None:
             )
 
 
-async def _define(project: Project, request: SqlRequest, user: str) -> bytes:
+async def _run_ddl(project: Project, request: SqlRequest, user: str) -> bytes:
     """Run statements that change tables, each as its own schema commit."""
     if request.id is not None or not all(kind(each.sql) in ("schema", "empty") for each in request.statements):
         raise BadRequest("statements that change tables need a separate request without an id")
     await project.wait_until_current()  # a rejection writes no log entry that would prove this node is current
-    found: list[bytes] = []
+    results: list[bytes] = []
     for index, statement in enumerate(request.statements):
         start = time.perf_counter()
         try:
             if kind(statement.sql) == "schema":
-                await project.redefine(partial(redefined, sql=statement.sql), user)
-            found.append(sql_responses.result(Result((), (), [], 0, None, time.perf_counter() - start)))
+                await project.redefine(partial(apply_ddl, sql=statement.sql), user)
+            results.append(sql_responses.result(Result((), (), [], 0, None, time.perf_counter() - start)))
         except Rejected as rejected:
-            if request.together:
+            if request.atomic:
                 if index:
                     rejected.message += " (the statements before it are committed)"
                 raise rejected.at(f"/statements/{index}") from None
-            found.append(sql_responses.error(rejected))
+            results.append(sql_responses.error(rejected))
         except NotProcessed as problem:
             done = f"the statements before /statements/{index}"
             raise PartlyCommitted(done, problem) if index else problem from None
-    return sql_responses.answer(project.version, found)
+    return sql_responses.response_body(project.version, results)
 
 
 async def wait_for_consistency(project: Project, request: SqlRequest) -> None:
@@ -130,16 +132,23 @@ async def read_quickly(project: Project, request: SqlRequest) -> bytes | None:
         return None
     if await uses_search_index(project, statements):
         return None
-    return await project.readers.query(partial(reads.read_quickly, asked=statements))
+    return await project.readers.query(partial(reads.read_quickly, statements=statements))
 
 
 async def _read_in_process(
-    project: Project, request: SqlRequest, function: Callable[..., bytes], more: More | None
+    project: Project, request: SqlRequest, function: Callable[..., bytes], on_rows: OnRows | None
 ) -> bytes:
-    """Read the requested version: from its snapshot, or from data.db if it is the current one. `more` receives the rows
-    of a long result early. Raises Rejected, VersionGone."""
+    """Read the requested version: from its snapshot, or from data.db if it is the current one. `on_rows` receives the
+    rows of a long result early. Raises Rejected, VersionGone."""
     statements, searches = request.statements, await uses_search_index(project, request.statements)
-    ask = partial(project.readers.ask, function, statements, request.at, seconds=seconds_for(statements), more=more)
+    ask = partial(
+        project.readers.query_in_process,
+        function,
+        statements,
+        request.at,
+        seconds=timeout_for(statements),
+        on_rows=on_rows,
+    )
     if request.at in (None, project.version):
         try:
             return await ask(searches=searches)
@@ -154,7 +163,9 @@ async def _read_in_process(
 
 async def describe(project: Project, sql: str) -> Description:
     """Describe a statement, based on the current tables. Raises Rejected."""
-    return await project.readers.ask(reads.describe, sql, searches=await uses_search_index(project, (Statement(sql),)))
+    return await project.readers.query_in_process(
+        reads.describe, sql, searches=await uses_search_index(project, (Statement(sql),))
+    )
 
 
 async def uses_search_index(project: Project, statements: Iterable[Statement]) -> bool:
@@ -169,13 +180,15 @@ async def uses_search_index(project: Project, statements: Iterable[Statement]) -
     return False
 
 
-async def results_of(project: Project, statements: Sequence[Statement]) -> tuple[int, tuple[Result, ...]] | None:
+async def read_results(project: Project, statements: Sequence[Statement]) -> tuple[int, tuple[Result, ...]] | None:
     """Run read-only statements and return the version and results; None if a statement might write. Raises Rejected."""
     if not SqlRequest(tuple(statements)).reads:
         return None
 
     searches = await uses_search_index(project, statements)
-    return await project.readers.ask(reads.values, statements, searches=searches, seconds=seconds_for(statements))
+    return await project.readers.query_in_process(
+        reads.read_values, statements, searches=searches, seconds=timeout_for(statements)
+    )
 
 
 def stream_results(project: Project, request: SqlRequest) -> AsyncGenerator[bytes]:
@@ -217,14 +230,14 @@ async def stream(begin: Callable[[Spool], Awaitable[bytes]]) -> AsyncGenerator[b
 
 
 async def _with_error_line(pieces: AsyncGenerator[bytes]) -> AsyncGenerator[bytes]:
-    begun = False
+    has_started = False
     try:
         async with aclosing(pieces):
             async for piece in pieces:
-                begun = True
+                has_started = True
                 yield piece
     except ShareliteError as problem:
-        if not begun:
+        if not has_started:
             raise
         yield sql_responses.error(problem) + b"\n"
 
@@ -245,11 +258,11 @@ async def _run_atomically(project: Project, request: SqlRequest, user: str) -> b
     if outcome.rejection is not None:
         raise StatementRejected(outcome)
     if outcome.results is None:
-        return sql_responses.answer(outcome.version, (), b',"repeated":true')
-    return sql_responses.answer(outcome.version, await encoded(outcome.results))
+        return sql_responses.response_body(outcome.version, (), b',"repeated":true')
+    return sql_responses.response_body(outcome.version, await encode_results(outcome.results))
 
 
-async def encoded(results: Sequence[Result]) -> list[bytes]:
+async def encode_results(results: Sequence[Result]) -> list[bytes]:
     if sum(len(result.rows) for result in results) > LARGE_ROWS:
         return await asyncio.to_thread(lambda: [sql_responses.result(result) for result in results])
     return [sql_responses.result(result) for result in results]
@@ -257,18 +270,20 @@ async def encoded(results: Sequence[Result]) -> list[bytes]:
 
 async def _run_separately(project: Project, request: SqlRequest, user: str) -> bytes:
     """Run each statement separately. An error in one does not stop the others."""
-    found: list[bytes] = []
+    encoded_results: list[bytes] = []
     version = project.version
     for index, statement in enumerate(request.statements):
         try:
             if kind(statement.sql) == "read":
-                searches, seconds = await uses_search_index(project, (statement,)), seconds_for((statement,))
-                found.append(
-                    await project.readers.ask(reads.read_alone, statement, index, searches=searches, seconds=seconds)
+                searches, seconds = await uses_search_index(project, (statement,)), timeout_for((statement,))
+                encoded_results.append(
+                    await project.readers.query_in_process(
+                        reads.read_one, statement, index, searches=searches, seconds=seconds
+                    )
                 )
                 continue
             results: list[Result] = []
-            for number, piece in enumerate(_pieces(statement)):
+            for number, piece in enumerate(_split_statement(statement)):
                 mutation = Mutation(user, Sql((piece,), answered=True), tag=request.tag, size=request.size)
                 try:
                     outcome = await project.mutate(mutation)
@@ -279,20 +294,20 @@ async def _run_separately(project: Project, request: SqlRequest, user: str) -> b
                 if outcome.rejection is not None:
                     raise StatementRejected(
                         structs.replace(
-                            outcome, rejection=_in_request(outcome.rejection, index, number * SETS_PER_MUTATION)
+                            outcome, rejection=_relocate_rejection(outcome.rejection, index, number * SETS_PER_MUTATION)
                         )
                     )
                 results += outcome.results or ()
             first, rows = results[0], [row for result in results for row in result.rows]
             affected, seconds = sum(result.affected for result in results), sum(result.seconds for result in results)
             joined = Result(first.columns, first.types, rows, affected, results[-1].last_id, seconds)
-            found += await encoded([joined])
+            encoded_results += await encode_results([joined])
         except ShareliteError as problem:
-            found.append(sql_responses.error(problem))
-    return sql_responses.answer(version, found)
+            encoded_results.append(sql_responses.error(problem))
+    return sql_responses.response_body(version, encoded_results)
 
 
-def _pieces(statement: Statement) -> Iterator[Statement]:
+def _split_statement(statement: Statement) -> Iterator[Statement]:
     """Split a statement with many parameter sets into several mutations, so that other writers do not wait long."""
     if statement.many is None or len(statement.many) <= SETS_PER_MUTATION:
         yield statement
@@ -301,14 +316,14 @@ def _pieces(statement: Statement) -> Iterator[Statement]:
             yield Statement(statement.sql, many=statement.many[start : start + SETS_PER_MUTATION])
 
 
-def _in_request(rejection: Rejection, index: int, done: int) -> Rejection:
+def _relocate_rejection(rejection: Rejection, index: int, done: int) -> Rejection:
     """Let the rejection of one piece refer to the whole request. `done`: parameter sets in earlier pieces."""
 
     def pointer(found: re.Match[str]) -> str:
         return f"/statements/{index}" + (f"/many/{int(found[1]) + done}" if found[1] else "")
 
     errors = [
-        structs.replace(error, pointer=error.pointer and _OF_PIECE.sub(pointer, error.pointer))
+        structs.replace(error, pointer=error.pointer and _PIECE_POINTER.sub(pointer, error.pointer))
         for error in rejection.errors
     ]
     committed = f" (the first {done:,} parameter sets are committed)" if done else ""

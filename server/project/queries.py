@@ -32,19 +32,19 @@ class QueryRunner(Protocol):
         source: Source,
         session: str,
         seconds: float,
-        more: Put | None,
+        on_rows: Put | None,
         function: Function,
         *arguments: Any,
     ) -> Any:
         """Run a function and return its result. `session` names a transaction that stays open until `end`, or is "".
-        `more` receives parts of a long result early.
+        `on_rows` receives parts of a long result early.
 
         Cancelling the call stops the statement. Raises what the function raises, and Rejected `over_budget`.
         """
 
     async def end(self, data: str, session: str) -> None: ...
 
-    async def forget(self, data: str) -> None:
+    async def close_connections(self, data: str) -> None:
         """Close a project's connections. All of its reads must have ended."""
 
 
@@ -53,16 +53,16 @@ class QueryProcesses:
 
     def __init__(self) -> None:
         processes = [
-            WorkerProcess(MODULE, cancel_seconds=CANCEL_SECONDS, when_stuck=self._isolate) for _ in range(PROCESSES + 1)
+            WorkerProcess(MODULE, cancel_seconds=CANCEL_SECONDS, on_stuck=self._isolate) for _ in range(PROCESSES + 1)
         ]
-        self._processes, self._apart = processes[:PROCESSES], processes[PROCESSES]
+        self._processes, self._isolated_process = processes[:PROCESSES], processes[PROCESSES]
         #: Projects whose statements had a process killed. They share another process until they are closed, so that
         #: repeating such a statement does not end the reads of all others.
         self._isolated: set[str] = set()
 
     async def __aenter__(self) -> QueryProcesses:
         """Schedule their start: with the first read, or some seconds after the server, so that they do not delay it."""
-        self._starting = asyncio.get_running_loop().call_later(START_SECONDS, self._start)
+        self._start_timer = asyncio.get_running_loop().call_later(START_SECONDS, self._start)
         return self
 
     def _start(self) -> None:
@@ -70,33 +70,35 @@ class QueryProcesses:
         self._started = asyncio.gather(*starts, return_exceptions=True)  # the next read reports a failure
 
     async def __aexit__(self, *_: object) -> None:
-        self._starting.cancel()
-        await asyncio.gather(*[asyncio.to_thread(process.close) for process in (*self._processes, self._apart)])
+        self._start_timer.cancel()
+        await asyncio.gather(
+            *[asyncio.to_thread(process.close) for process in (*self._processes, self._isolated_process)]
+        )
 
     async def run(
         self,
         source: Source,
         session: str,
         seconds: float,
-        more: Put | None,
+        on_rows: Put | None,
         function: Function,
         *arguments: Any,
     ) -> Any:
-        request = ("run", source, session, seconds, more is not None, function, *arguments)
+        request = ("run", source, session, seconds, on_rows is not None, function, *arguments)
         has_parts = False
 
         async def receive(part: bytes) -> None:
             nonlocal has_parts
             has_parts = True
-            assert more is not None
+            assert on_rows is not None
             if len(part) > LARGE_BYTES:
-                await asyncio.to_thread(more, part)
+                await asyncio.to_thread(on_rows, part)
             else:
-                more(part)
+                on_rows(part)
 
         async def ask() -> Any:
-            process = self._of(source.data)
-            await process.started()  # the time limit is for the statement, not for the start of a process
+            process = self._process_for(source.data)
+            await process.start_async()  # the time limit is for the statement, not for the start of a process
             async with asyncio.timeout(seconds + GRACE_SECONDS):
                 return await process.ask(*request, receive=receive)
 
@@ -112,19 +114,19 @@ class QueryProcesses:
 
     async def end(self, data: str, session: str) -> None:
         with suppress(ProcessEnded):
-            await self._of(data).ask("end", session)
+            await self._process_for(data).ask("end", session)
 
-    async def forget(self, data: str) -> None:
-        if self._of(data).pid is not None:
+    async def close_connections(self, data: str) -> None:
+        if self._process_for(data).pid is not None:
             with suppress(ProcessEnded):
-                await self._of(data).ask("forget", data)
+                await self._process_for(data).ask("close_connections", data)
         self._isolated.discard(data)
 
     def _isolate(self, source: object, *_: object) -> None:
         if isinstance(source, Source):  # not the end of a session
             self._isolated.add(source.data)
 
-    def _of(self, data: str) -> WorkerProcess:
+    def _process_for(self, data: str) -> WorkerProcess:
         if data in self._isolated:
-            return self._apart
+            return self._isolated_process
         return self._processes[zlib.crc32(data.encode()) % PROCESSES]

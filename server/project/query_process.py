@@ -30,18 +30,19 @@ Function = Callable[..., Any]
 
 #: Idle connections that stay open, over all projects.
 MAX_IDLE = 100
-SEQ = 'SELECT seq FROM main."_sharelite" WHERE id=1'
-INDEXED = 'SELECT seq FROM search."_stamp"'
+SELECT_SEQ = 'SELECT seq FROM main."_sharelite" WHERE id=1'
+SELECT_INDEXED_SEQ = 'SELECT seq FROM search."_stamp"'
 
 
 class Source(Struct, frozen=True):
-    """The files to read. `generation` and `number` change when data.db and the search indexes are replaced."""
+    """The files to read. `generation` and `search_generation` change when data.db and the search indexes are
+    replaced."""
 
     data: str
     generation: int = 0
     #: Path of the search indexes to attach.
     search: str | None = None
-    number: int = 0
+    search_generation: int = 0
     #: Read a snapshot instead of `data`: the path of its manifest, and the folder of its chunks.
     snapshot: str | None = None
     chunks: str = ""
@@ -131,7 +132,7 @@ class Queries:
         if reader is not None:
             self._release(reader)
 
-    def forget(self, request: Request | None, data: str) -> None:
+    def close_connections(self, request: Request | None, data: str) -> None:
         """Close the idle connections of a project."""
         with self._lock:
             closing = [reader for reader in self._idle if reader.source.data == data]
@@ -140,7 +141,8 @@ class Queries:
             reader.close()
 
     def _release(self, reader: Reader, session: str = "", request: Request | None = None) -> None:
-        """Keep a reader for the next request, unless this one was cancelled: `end` or `forget` may have run since."""
+        """Keep a reader for the next request. After a cancelled request, close it: `end` or `close_connections` may
+        already have run."""
         if not session and reader.statements.connection.in_transaction:
             reader.statements.connection.execute("ROLLBACK")
         with self._lock:
@@ -157,9 +159,9 @@ class Queries:
 def _begin(connection: apsw.Connection, source: Source) -> None:
     """Begin a transaction that sees the rows and the search indexes at the same version. Raises SearchIndexOutdated."""
     connection.execute("BEGIN")
-    rows: Any = connection.execute(SEQ).fetchone()
+    rows: Any = connection.execute(SELECT_SEQ).fetchone()
     if source.search is not None:
-        indexed: Any = connection.execute(INDEXED).fetchone()
+        indexed: Any = connection.execute(SELECT_INDEXED_SEQ).fetchone()
         if int.from_bytes(rows[0], "big") != indexed[0]:
             connection.execute("ROLLBACK")
             raise SearchIndexOutdated

@@ -8,33 +8,33 @@ from typing import NamedTuple
 from ..errors import Rejected
 from ..model import Change, PreparedChanges, ValidationError
 from ..sync.open_transaction import OpenTransaction
-from ..sync.version_diff import VersionDiff, joined
+from ..sync.version_diff import VersionDiff, combine_changes
 
 
 class RollbackPlan(NamedTuple):
-    """Undo the changes `since` a version, then apply `before`. `left`: what the current contract can no longer
+    """Undo the changes `since` a version, then apply `before`. `skipped`: what the current contract can no longer
     represent."""
 
     since: VersionDiff
     before: Sequence[Change] = ()
-    left: tuple[ValidationError, ...] = ()
+    skipped: tuple[ValidationError, ...] = ()
 
     def changes(self) -> list[Change]:
         back = self.since.reverse_changes()
-        return joined(back, self.before) if self.before else back
+        return combine_changes(back, self.before) if self.before else back
 
 
-def written(
-    held: OpenTransaction, changes: Callable[[], Sequence[Change]], fitting: bool
+def write_changes(
+    transaction: OpenTransaction, changes: Callable[[], Sequence[Change]], skip_invalid: bool
 ) -> tuple[PreparedChanges, tuple[ValidationError, ...]]:
     """Apply and validate the changes in an open transaction. Returns the result and the rows that could not be
     restored. If `changes` raises Rejected, the whole result is rejected. Worker thread; requires the pipeline."""
     try:
-        left = held.dry_run.restore(changes(), fitting)
+        skipped = transaction.dry_run.restore(changes(), skip_invalid)
     except Rejected as rejected:
-        held.dry_run.end()
-        return PreparedChanges(held.base, rejection=rejected.rejection()), ()
+        transaction.dry_run.end()
+        return PreparedChanges(transaction.base, rejection=rejected.rejection()), ()
     except BaseException:
-        held.dry_run.end()
+        transaction.dry_run.end()
         raise
-    return held.finish(), left
+    return transaction.finish(), skipped

@@ -18,7 +18,7 @@ from ..model import Key
 from ..schema.contract import Contract
 from ..schema.search_indexes import SearchIndex, search_indexes
 from ..schema.tokenizer import register_tokenizer
-from ..storage.project_databases import ProjectDatabases, document
+from ..storage.project_databases import ProjectDatabases, read_contract
 from ..sync.changed_rows import changed_keys
 from ..sync.project_log import DIGEST_AT
 from ..sync.sqlite_transaction import transaction
@@ -29,14 +29,14 @@ SELECT one.seq, one.version, one.log_digest, two.contract_hash
 FROM {0}."_sharelite" AS one, {0}."_sharelite" AS two WHERE one.id=1 AND two.id=2
 """
 #: The state of the rows that is indexed. `layout`: a hash of the statements that create and fill the indexes.
-MAKE_STAMP = 'CREATE TABLE "_stamp"(seq INTEGER, version INTEGER, digest BLOB, layout TEXT)'
-IS_STAMPED = "SELECT 1 FROM main.sqlite_schema WHERE name='_stamp'"
-STAMP = 'INSERT INTO "_stamp" VALUES(?,?,?,?)'
-STAMPED = 'SELECT seq, version, digest, layout FROM "_stamp"'
-SEEN = 'SELECT seq FROM search."_stamp"'
+CREATE_STAMP = 'CREATE TABLE "_stamp"(seq INTEGER, version INTEGER, digest BLOB, layout TEXT)'
+HAS_STAMP = "SELECT 1 FROM main.sqlite_schema WHERE name='_stamp'"
+INSERT_STAMP = 'INSERT INTO "_stamp" VALUES(?,?,?,?)'
+SELECT_STAMP = 'SELECT seq, version, digest, layout FROM "_stamp"'
+SELECT_INDEXED_SEQ = 'SELECT seq FROM search."_stamp"'
 
 
-class State(NamedTuple):
+class IndexState(NamedTuple):
     """The log entry, version and log digest of rows or of their indexes, and the index layout."""
 
     seq: int
@@ -63,7 +63,7 @@ class SearchFile:
     def open(self) -> None:
         """Open the file. A new one gets the indexes of the current rows. Raises apsw errors."""
         if self._damaged_number == self.number:
-            self.forget()
+            self.delete()
         if self._generation != self._databases.generation:
             self.close()
         if self._writer is not None:
@@ -74,10 +74,10 @@ class SearchFile:
         register_tokenizer(writer)
         self.number += 1
         try:
-            if writer.execute(IS_STAMPED).fetchone() is None:
+            if writer.execute(HAS_STAMP).fetchone() is None:
                 self._build(writer)
         except BaseException:
-            self.forget()
+            self.delete()
             raise
 
     def begin(self, reader: apsw.Connection) -> bool:
@@ -85,8 +85,8 @@ class SearchFile:
         Returns False if the indexes cannot be updated and must be rebuilt. Raises apsw errors."""
         reader.execute("BEGIN")
         try:
-            if self._follow(reader):
-                reader.execute(SEEN).fetchone()  # starts the read transaction on search-N.db
+            if self._catch_up(reader):
+                reader.execute(SELECT_INDEXED_SEQ).fetchone()  # starts the read transaction on search-N.db
                 return True
         except BaseException:
             if reader.in_transaction:
@@ -101,10 +101,10 @@ class SearchFile:
         again, self._damaged_number = number == self._damaged_number + 1, number
         return not again
 
-    def forget(self) -> None:
+    def delete(self) -> None:
         """Delete the file. The next search rebuilds it."""
         self.close()
-        self._databases.forget_search()
+        self._databases.delete_search()
 
     def close(self) -> None:
         for connection in (self._writer, self._log):
@@ -112,7 +112,7 @@ class SearchFile:
                 connection.close()
         self._writer = self._log = None
 
-    def stop(self) -> None:
+    def interrupt(self) -> None:
         """Interrupt a running update. Any thread."""
         if (writer := self._writer) is not None:
             with suppress(apsw.ConnectionClosedError):
@@ -122,21 +122,21 @@ class SearchFile:
         """Index all current rows, with one statement per table, which lets other threads run."""
         with transaction(writer):
             current = self._read_state(writer, "data")
-            writer.execute(MAKE_STAMP)
+            writer.execute(CREATE_STAMP)
             for index in self._indexes:
                 for statement in index.create:
                     writer.execute(statement)
                 for part in index.parts("data"):
                     writer.execute(f"{part.into} {part.select}")
-            writer.execute(STAMP, current)
+            writer.execute(INSERT_STAMP, current)
         writer.wal_checkpoint("main", apsw.SQLITE_CHECKPOINT_TRUNCATE)  # else the write-ahead log keeps its size
 
-    def _follow(self, reader: apsw.Connection) -> bool:
+    def _catch_up(self, reader: apsw.Connection) -> bool:
         """Update the indexes to the version that the reader sees, row by row. Returns False if they must be rebuilt."""
         writer, log = self._writer, self._log
         assert writer is not None and log is not None, "open() comes first"
-        current, row = self._read_state(reader, "main"), cast(Any, writer.execute(STAMPED).fetchone())
-        indexed = State(*row)
+        current, row = self._read_state(reader, "main"), cast(Any, writer.execute(SELECT_STAMP).fetchone())
+        indexed = IndexState(*row)
         if indexed == current:
             return True
         if indexed.layout != current.layout or indexed.seq >= current.seq:
@@ -151,16 +151,16 @@ class SearchFile:
                 if keys := rows[index.table.name]:
                     _update(writer, reader, index, keys)
             writer.execute('DELETE FROM "_stamp"')
-            writer.execute(STAMP, current)
+            writer.execute(INSERT_STAMP, current)
         return True
 
-    def _read_state(self, connection: apsw.Connection, schema: str) -> State:
+    def _read_state(self, connection: apsw.Connection, schema: str) -> IndexState:
         row: Any = connection.execute(POSITION.format(schema)).fetchone()
         seq, version, digest, contract = row
         if contract != self._contract:
-            self._load_layout(Contract.parse(document(connection, schema)))
+            self._load_layout(Contract.parse(read_contract(connection, schema)))
             self._contract = contract
-        return State(int.from_bytes(seq, "big"), int.from_bytes(version, "big"), digest, self._layout)
+        return IndexState(int.from_bytes(seq, "big"), int.from_bytes(version, "big"), digest, self._layout)
 
     def _load_layout(self, contract: Contract) -> None:
         self._indexes = search_indexes(contract)

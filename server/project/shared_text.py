@@ -22,7 +22,7 @@ from ..sync import row_sql
 from ..sync.wire_format import decode_commit
 
 #: Limit for all updates of one text, and what each of them counts in addition to its size.
-MOST_BYTES, ROW_BYTES = 16 << 20, 100
+MAX_BYTES, ROW_BYTES = 16 << 20, 100
 
 
 class TextId(NamedTuple):
@@ -60,7 +60,7 @@ def all_texts(contract: Contract, connection: apsw.Connection) -> list[TextId]:
     """The texts that have updates. In each table, those with new updates come first."""
     found = []
     for name in contract.shared_texts:
-        key = row_sql.listed(contract.tables[name].key[:-1])
+        key = row_sql.column_list(contract.tables[name].key[:-1])
         sql = f"SELECT {key} FROM {quoted(name)} GROUP BY {key} ORDER BY min(compacted IS 1)"
         found += [TextId(name, tuple(row)) for row in connection.execute(sql)]
     return found
@@ -89,9 +89,9 @@ def read_text(contract: Contract, text: TextId, statements: StatementRunner) -> 
         size = select(f"SELECT sum(length(data) + length(id) + {ROW_BYTES}) {rows}")[0][0]
         if size is None:
             return None
-        if size > MOST_BYTES:
+        if size > MAX_BYTES:
             raise Rejected(
-                "too_large", f"its updates exceed {MOST_BYTES >> 20} MiB; delete them to start from its value"
+                "too_large", f"its updates exceed {MAX_BYTES >> 20} MiB; delete them to start from its value"
             )
         updates = tuple(map(TextUpdate._make, select(f"SELECT id, data, compacted IS 1 {rows}")))
         cell = select(row_sql.select(table.name, table.key, (column.name,)))[0][0]

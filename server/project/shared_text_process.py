@@ -13,11 +13,11 @@ from ..worker_process import Request, serve
 from .shared_text import Compaction, StoredText, TextUpdate
 from .yjs_update import Clocks, YjsUpdate
 
-MEMORY = 2 << 30
+MAX_MEMORY_BYTES = 2 << 30
 #: Processor time of the whole process. The server limits each request.
-SECONDS = 86_400
+CPU_SECONDS = 86_400
 #: A text with this many compacted rows is rewritten as one row. Doing it each time would fill the log with copies.
-MOST_COMPACTED = 20
+MAX_COMPACTED = 20
 
 
 class TextCompactor:
@@ -26,9 +26,9 @@ class TextCompactor:
         return compact(stored, request.send)
 
 
-def compact(stored: StoredText, reading: Callable[[str | None], None]) -> Compaction:
+def compact(stored: StoredText, on_read: Callable[[str | None], None]) -> Compaction:
     """Merge the new updates of a text, and a value that was written to its property."""
-    loader = UpdateLoader(reading)
+    loader = UpdateLoader(on_read)
     doc = loader.doc
     content = RichContent(doc) if stored.is_rich else PlainContent(doc)
     old = loader.apply([row for row in stored.updates if row.compacted])
@@ -40,7 +40,7 @@ def compact(stored: StoredText, reading: Callable[[str | None], None]) -> Compac
     new = loader.apply([row for row in stored.updates if not row.compacted])
     if loader.invalid or not (new or is_replaced):
         return Compaction(stored.value, tuple(loader.invalid))
-    if len(old) >= MOST_COMPACTED:
+    if len(old) >= MAX_COMPACTED:
         return Compaction(content.read(), (*old, *new), doc.get_update())
     return Compaction(content.read(), tuple(new), doc.get_update(before))
 
@@ -56,10 +56,10 @@ def _first_update(stored: StoredText) -> bytes:
 class UpdateLoader:
     """Applies each update after those that it builds on. If one of them is missing, it waits, as in the client."""
 
-    def __init__(self, reading: Callable[[str | None], None]) -> None:
+    def __init__(self, on_read: Callable[[str | None], None]) -> None:
         self.doc: Doc[Any] = Doc()
         self.invalid: list[str] = []
-        self._reading, self._clocks = reading, Clocks(int)
+        self._on_read, self._clocks = on_read, Clocks(int)
         self._waiting: list[tuple[YjsUpdate, TextUpdate]] = []
 
     def apply(self, rows: Sequence[TextUpdate]) -> list[str]:
@@ -76,7 +76,7 @@ class UpdateLoader:
                 if any(clock > self._clocks[author] for author, clock in update.needs.items()):
                     self._waiting.append((update, row))
                     continue
-                self._reading(row.id)
+                self._on_read(row.id)
                 try:
                     self.doc.apply_update(row.data)
                 except ValueError:
@@ -84,7 +84,7 @@ class UpdateLoader:
                     continue
                 applied.append(row.id)
                 self._clocks.update({author: max(end, self._clocks[author]) for author, end in update.adds.items()})
-            self._reading(None)
+            self._on_read(None)
             if len(waiting) == len(self._waiting):
                 return applied
 
@@ -107,11 +107,11 @@ class RichContent:
         self._blocks = doc.get("default", type=XmlFragment).children
 
     def read(self) -> str:
-        return "\n".join(map(_plain, self._blocks))
+        return "\n".join(map(_plain_text, self._blocks))
 
     def write(self, value: str) -> None:
         """Replace the blocks from the first to the last difference by paragraphs."""
-        blocks, lines = [_plain(block).split("\n") for block in self._blocks], value.split("\n")
+        blocks, lines = [_plain_text(block).split("\n") for block in self._blocks], value.split("\n")
         start, end = 0, len(blocks)
         while start < end and lines[: len(blocks[start])] == blocks[start]:
             del lines[: len(blocks[start])]
@@ -122,13 +122,13 @@ class RichContent:
         if end - start == len(lines) == 1 and isinstance(block := self._blocks[start], XmlElement):
             match list(block.children):
                 case [XmlText() as text]:  # keeps its formatting, and what others type into it
-                    return _replace(text, _plain(text), lines[0])
+                    return _replace(text, _plain_text(text), lines[0])
         del self._blocks[start:end]
         for at, line in enumerate(lines, start):
             self._blocks.insert(at, XmlElement("paragraph", None, [XmlText(line)] if line else []))
 
 
-def _plain(node: XmlText | XmlElement | XmlFragment) -> str:
+def _plain_text(node: XmlText | XmlElement | XmlFragment) -> str:
     return "\n".join(_lines(node))
 
 
@@ -144,17 +144,17 @@ def _lines(node: XmlText | XmlElement | XmlFragment) -> Iterator[str]:
 
 def _replace(text: Text | XmlText, old: str, new: str) -> None:
     """Replace the part from the first to the last difference. pycrdt counts bytes of UTF-8."""
-    start = _common(old, new)
-    end = _common(old[start:][::-1], new[start:][::-1])
+    start = _common_prefix_length(old, new)
+    end = _common_prefix_length(old[start:][::-1], new[start:][::-1])
     at = len(old[:start].encode())
     del text[at : len(old[: len(old) - end].encode())]
     text.insert(at, new[start : len(new) - end])
 
 
-def _common(one: str, other: str) -> int:
+def _common_prefix_length(one: str, other: str) -> int:
     return next((at for at, (a, b) in enumerate(zip(one, other, strict=False)) if a != b), min(len(one), len(other)))
 
 
 def main() -> None:
-    system.limit_resources(SECONDS, memory=MEMORY)
+    system.limit_resources(CPU_SECONDS, memory=MAX_MEMORY_BYTES)
     serve(TextCompactor())

@@ -33,7 +33,7 @@ from ..storage.snapshots.snapshot_vfs import open_snapshot
 from ..storage.snapshots.wal_overlay import WalOverlay
 from ..sync.apply_changes import Mismatch
 from ..sync.log_entry import LogEntry, Published
-from ..sync.project_log import published
+from ..sync.project_log import published_snapshots
 from .past_snapshots import PastSnapshots
 
 logger = logging.getLogger(__name__)
@@ -109,10 +109,10 @@ class Publisher:
         self.snapshots, self._in_cluster = snapshots, in_cluster
         self._pipeline, self._databases, self.chunks, self.chunk_maker = pipeline, databases, chunks, chunk_maker
         #: Identifies the SQLite build: another one may store the same rows in different bytes.
-        self.build = hashlib.sha256(apsw.sqlite3_sourceid().encode()).digest()[:BUILD_BYTES]
+        self.sqlite_build = hashlib.sha256(apsw.sqlite3_sourceid().encode()).digest()[:BUILD_BYTES]
         #: Set when the project closes, to abort running work.
-        self.abandoned = threading.Event()
-        self.past_snapshots = PastSnapshots(databases, snapshots, chunks, pipeline.epoch, self.abandoned)
+        self.cancelled = threading.Event()
+        self.past_snapshots = PastSnapshots(databases, snapshots, chunks, pipeline.epoch, self.cancelled)
 
     @contextmanager
     def open_snapshot(self, version: int) -> Iterator[apsw.Connection | None]:
@@ -144,9 +144,9 @@ class Publisher:
         if self.snapshots.staged():
             reader = self._databases.log_reader()
             try:
-                known = [(snapshot.seq, snapshot.hash) for snapshot in published(reader)]
-                open_after = max((seq for seq, _ in known), default=0) if self._in_cluster else None
-                self.snapshots.resolve_staged(known, open_after)
+                logged = [(snapshot.seq, snapshot.hash) for snapshot in published_snapshots(reader)]
+                open_after = max((seq for seq, _ in logged), default=0) if self._in_cluster else None
+                self.snapshots.resolve_staged(logged, open_after)
             finally:
                 reader.close()
 
@@ -160,7 +160,7 @@ class Publisher:
             )
             return None
 
-    def ready(self) -> PinnedVersion:
+    def prepare(self) -> PinnedVersion:
         """Prepare the state that `begin` or `pin_current` pins. Reader thread. The caller closes it. Raises
         NotPublished."""
         with _read_errors():
@@ -185,15 +185,15 @@ class Publisher:
         with _read_errors():
             pinned.pin(self._pipeline.position.seq, time.time_ns() // 1_000_000)
 
-    def show(self, snapshot: Snapshot, logged: bool) -> None:
+    def make_available(self, snapshot: Snapshot, logged: bool) -> None:
         """Make a snapshot available on this node. `logged`: it has a `published` entry; if not, its bytes still match
         those of every other node at this entry. Reader thread, because renaming files can block."""
         try:
             self.snapshots.publish(snapshot, logged)
-        except OSError as problem:  # a staged, logged snapshot is shown with the next one, or when the project opens
+        except OSError as problem:  # a staged, logged snapshot appears with the next one, or when the project opens
             raise NotPublished(f"{problem.strerror or problem}") from problem
 
-    def follow(self, seq: int, at: int) -> PinnedVersion:
+    def pin_entry(self, seq: int, at: int) -> PinnedVersion:
         """Pin the database right after another node's `publish` entry. Requires the pipeline. Raises Unavailable."""
         with _read_errors():
             pinned = PinnedVersion(self._databases)
@@ -204,17 +204,17 @@ class Publisher:
                 raise
             return pinned
 
-    def start_over(self, pinned: PinnedVersion) -> None:
+    def reset_dirty_pages(self, pinned: PinnedVersion) -> None:
         """Track changed pages from this snapshot on, now that it is durable. Requires the pipeline."""
         if pinned.is_same_file:
-            self._databases.published(pinned.seq, pinned.overlay.mark)
+            self._databases.mark_published(pinned.seq, pinned.overlay.mark)
             self.snapshots.is_damaged = False
 
-    def make(self, pinned: PinnedVersion) -> Snapshot:
+    def build_snapshot(self, pinned: PinnedVersion) -> Snapshot:
         """Hash and store the changed chunks, and stage the manifest. Reader thread. Raises NotPublished, and Mismatch
         if a page of data.db differs from what was written."""
         try:
-            project, epoch, (size, chunks) = self._databases.project, self._pipeline.epoch, self._hashed(pinned)
+            project, epoch, (size, chunks) = self._databases.project, self._pipeline.epoch, self._hash_chunks(pinned)
             return self.snapshots.stage(
                 Manifest(FORMAT, project, epoch, pinned.version, pinned.seq, pinned.at, size, PAGE_SIZE, chunks)
             )
@@ -230,8 +230,8 @@ class Publisher:
             raise NotPublished(str(problem)) from problem
 
     def finish(self, pinned: PinnedVersion, snapshot: Snapshot) -> None:
-        """Append the `published` entry. `show` then makes the snapshot available. Requires the pipeline."""
-        record = Published(pinned.seq, pinned.version, snapshot.hash, self.build)
+        """Append the `published` entry; `make_available` follows. Requires the pipeline."""
+        record = Published(pinned.seq, pinned.version, snapshot.hash, self.sqlite_build)
         try:
             self._pipeline.append(
                 lambda now, at: LogEntry(now.seq + 1, now.version, at, kind="published", snapshot=record)
@@ -241,45 +241,45 @@ class Publisher:
         except NotProcessed:
             self.snapshots.unstage(snapshot)
             raise
-        self.start_over(pinned)
+        self.reset_dirty_pages(pinned)
 
-    def _hashed(self, pinned: PinnedVersion) -> tuple[int, bytes]:
+    def _hash_chunks(self, pinned: PinnedVersion) -> tuple[int, bytes]:
         """The size of the database and the hashes of all chunks. Only chunks that may have changed since the previous
         snapshot are hashed."""
-        mark, before = pinned.overlay.mark, self.newest()
+        mark, previous = pinned.overlay.mark, self.newest()
         since = None
-        if before is not None and not self.snapshots.is_damaged:
-            since = self._databases.since(before.manifest.seq, before.manifest.size)
-        work = ChunkTask(str(self._databases.data_path), mark.salts, mark.frames, pinned.seq, since)
-        made = self.chunk_maker.make_chunks(pinned.overlay, work, self.chunks, self.abandoned)
+        if previous is not None and not self.snapshots.is_damaged:
+            since = self._databases.changes_since(previous.manifest.seq, previous.manifest.size)
+        task = ChunkTask(str(self._databases.data_path), mark.salts, mark.frames, pinned.seq, since)
+        result = self.chunk_maker.make_chunks(pinned.overlay, task, self.chunks, self.cancelled)
         if not pinned.is_same_file:  # the hashing process may have opened the new file
             raise Unfinished("the database was rebuilt in the meantime")
-        length = -(-made.size // CHUNK) * DIGEST_BYTES
-        known = bytearray(before.manifest.chunks[:length] if before is not None else b"")
-        known.extend(bytes(length - len(known)))
-        for index, digest in made.chunks:
-            known[index * DIGEST_BYTES : (index + 1) * DIGEST_BYTES] = digest
-        return made.size, bytes(known)
+        length = -(-result.size // CHUNK) * DIGEST_BYTES
+        hashes = bytearray(previous.manifest.chunks[:length] if previous is not None else b"")
+        hashes.extend(bytes(length - len(hashes)))
+        for index, digest in result.chunks:
+            hashes[index * DIGEST_BYTES : (index + 1) * DIGEST_BYTES] = digest
+        return result.size, bytes(hashes)
 
 
 class SnapshotAgreement:
     """Builds the snapshots that the cluster's log asks for on this node, and compares them with the published ones.
 
-    `handle_entry`, `made` and `release_all` require the pipeline.
+    `handle_entry`, `stage` and `release_all` require the pipeline.
     """
 
     def __init__(self, publisher: Publisher, inbox: Inbox) -> None:
         self._publisher, self._inbox = publisher, inbox
-        self._waiting: deque[PinnedVersion] = deque()
+        self._pending: deque[PinnedVersion] = deque()
         #: Log entry of the newest snapshot that is pending or in progress.
-        self._asked = 0
-        self._mine: Snapshot | None = None
+        self._requested_seq = 0
+        self._local: Snapshot | None = None
         self._expected: Published | None = None
 
     @property
-    def waiting(self) -> bool:
+    def has_pending(self) -> bool:
         """Whether a snapshot is pending."""
-        return bool(self._waiting)
+        return bool(self._pending)
 
     def handle_entry(self, entry: LogEntry) -> None:
         """Handle a `publish` or `published` entry of another node. Of several pending snapshots, only the newest is
@@ -289,63 +289,63 @@ class SnapshotAgreement:
             self._compare()
             return
         self.release_all()
-        self._asked = entry.seq
+        self._requested_seq = entry.seq
         try:
-            self._waiting.append(self._publisher.follow(entry.seq, entry.at))
+            self._pending.append(self._publisher.pin_entry(entry.seq, entry.at))
         except ShareliteError as problem:
             logger.warning("cannot build the snapshot of entry %d: %s", entry.seq, problem)
-            self.failed(entry.seq)
+            self.report_failure(entry.seq)
 
     def take(self) -> PinnedVersion | None:
         """Remove the pending snapshot and return it. Any thread."""
         try:
-            return self._waiting.pop()
+            return self._pending.pop()
         except IndexError:
             return None
 
     def release_all(self) -> None:
         while (pinned := self.take()) is not None:
             pinned.close()
-            self.failed(pinned.seq)
+            self.report_failure(pinned.seq)
 
-    def made(self, pinned: PinnedVersion, snapshot: Snapshot) -> None:
+    def stage(self, pinned: PinnedVersion, snapshot: Snapshot) -> None:
         """Stage a finished snapshot. It becomes available once the log says that it is published. Raises
         NotPublished."""
         if not pinned.is_same_file:
             raise NotPublished("data.db was rebuilt in the meantime")
-        self._publisher.start_over(pinned)
-        self._mine = snapshot
-        self._done(snapshot.manifest.seq)
+        self._publisher.reset_dirty_pages(pinned)
+        self._local = snapshot
+        self._clear_request(snapshot.manifest.seq)
         self.report_hash(snapshot)
         self._compare()
 
     def report_hash(self, snapshot: Snapshot) -> None:
         """Report the snapshot's hash to the other nodes. Any thread."""
-        self._inbox.record_snapshot(snapshot.manifest.seq, self._publisher.build + bytes.fromhex(snapshot.hash))
+        self._inbox.record_snapshot(snapshot.manifest.seq, self._publisher.sqlite_build + bytes.fromhex(snapshot.hash))
 
-    def failed(self, seq: int) -> None:
+    def report_failure(self, seq: int) -> None:
         """Report that this node has no snapshot of this entry. Any thread."""
-        self._done(seq)
+        self._clear_request(seq)
         self._inbox.record_snapshot(seq, b"")
 
-    def _done(self, seq: int) -> None:
-        if self._asked == seq:
-            self._asked = 0
+    def _clear_request(self, seq: int) -> None:
+        if self._requested_seq == seq:
+            self._requested_seq = 0
 
     def _compare(self) -> None:
-        expected, mine = self._expected, self._mine
-        if expected is None or expected.seq == self._asked:
+        expected, local = self._expected, self._local
+        if expected is None or expected.seq == self._requested_seq:
             return
         self._expected = None
         try:
-            if mine is None or mine.manifest.seq != expected.seq:
+            if local is None or local.manifest.seq != expected.seq:
                 self._publisher.snapshots.resolve_staged(
                     [(expected.seq, expected.hash)], 0
                 )  # perhaps staged before a restart
-            elif mine.hash == expected.hash or self._publisher.build != expected.build:
-                self._publisher.snapshots.publish(mine)
+            elif local.hash == expected.hash or self._publisher.sqlite_build != expected.build:
+                self._publisher.snapshots.publish(local)
             else:
                 self._inbox.report_snapshot_divergence(expected.seq)
-                self._publisher.snapshots.unstage(mine)
-        except OSError as problem:  # a staged snapshot is shown when the project next opens, at the latest
+                self._publisher.snapshots.unstage(local)
+        except OSError as problem:  # a staged snapshot appears when the project next opens, at the latest
             logger.warning("cannot publish the snapshot of entry %d yet: %s", expected.seq, problem)

@@ -29,15 +29,15 @@ Document = dict[str, Any]
 TIMEOUT_SECONDS = 5.0
 SCHEMA = "SELECT type, name, tbl_name, sql FROM main.sqlite_schema WHERE name NOT GLOB 'sqlite_*' AND sql IS NOT NULL"
 COLUMNS = "SELECT name, \"notnull\", dflt_value FROM pragma_table_xinfo(?, 'main') ORDER BY cid"
-INDEX = "SELECT cid, name, \"desc\", coll FROM pragma_index_xinfo(?, 'main') WHERE key=1 ORDER BY seqno"
-KINDS = "SELECT \"unique\", partial FROM pragma_index_list(?, 'main') WHERE name=?"
+INDEX_COLUMNS = "SELECT cid, name, \"desc\", coll FROM pragma_index_xinfo(?, 'main') WHERE key=1 ORDER BY seqno"
+INDEX_FLAGS = "SELECT \"unique\", partial FROM pragma_index_list(?, 'main') WHERE name=?"
 #: SQL features that a contract cannot express, and the alternative. Unquoted, these keywords are never names.
 UNSUPPORTED = {
     "CHECK": "CHECK; use JSON Schema (minimum, maxLength, enum, pattern ...) in a contract file",
     "COLLATE": "collations; use COLLATE in your queries",
     "AS": "generated columns; compute the value in your queries",
 }
-_REJECTED = {
+_DENIED_ACTIONS = {
     apsw.SQLITE_ATTACH, apsw.SQLITE_DETACH, apsw.SQLITE_PRAGMA, apsw.SQLITE_CREATE_TEMP_TABLE,
     apsw.SQLITE_CREATE_TEMP_INDEX, apsw.SQLITE_CREATE_TEMP_TRIGGER, apsw.SQLITE_CREATE_TEMP_VIEW,
     apsw.SQLITE_CREATE_VTABLE, apsw.SQLITE_CREATE_VIEW, apsw.SQLITE_DROP_VIEW, apsw.SQLITE_ANALYZE,
@@ -59,7 +59,7 @@ class CatalogItem(NamedTuple):
     sql: str
 
 
-def redefined(contract: Contract, sql: str) -> Contract:
+def apply_ddl(contract: Contract, sql: str) -> Contract:
     """Return the contract after a statement that changes tables; the same object if nothing changes. Blocks.
 
     Raises Rejected: `failed` with SQLite's message, `invalid` if a contract cannot express the change, `contract_given`
@@ -71,7 +71,7 @@ def redefined(contract: Contract, sql: str) -> Contract:
         before = _items(scratch)
         columns = {item.name: _columns(scratch, item.name) for item in before.values() if item.kind == "table"}
         _run(scratch, sql)
-        document = _Changed(contract, scratch, before, columns, sql).document()
+        document = _ContractEditor(contract, scratch, before, columns, sql).document()
     finally:
         scratch.close()
     if document == contract.document:
@@ -106,7 +106,7 @@ def _run(scratch: apsw.Connection, sql: str) -> None:
         return True
 
     clock = Clock(TIMEOUT_SECONDS)
-    scratch.authorizer = _authorize_making if first_word(sql) == "CREATE" else _authorize
+    scratch.authorizer = _authorize_create if first_word(sql) == "CREATE" else _authorize
     scratch.set_progress_handler(clock.passed, 10_000)
     cursor = scratch.cursor()
     cursor.exec_trace = only_statement
@@ -129,10 +129,10 @@ def _authorize(action: int, one: str | None, two: str | None, database: str | No
     """Allow `quick_check`, which SQLite runs itself for ALTER TABLE."""
     if action == apsw.SQLITE_PRAGMA and one == "quick_check":
         return apsw.SQLITE_OK
-    return apsw.SQLITE_DENY if action in _REJECTED else apsw.SQLITE_OK
+    return apsw.SQLITE_DENY if action in _DENIED_ACTIONS else apsw.SQLITE_OK
 
 
-def _authorize_making(action: int, one: str | None, two: str | None, database: str | None, source: str | None) -> int:
+def _authorize_create(action: int, one: str | None, two: str | None, database: str | None, source: str | None) -> int:
     """Reject CREATE TABLE AS SELECT before it produces rows, which would all be held in memory."""
     if action == apsw.SQLITE_SELECT:
         raise Rejected(
@@ -151,7 +151,7 @@ def _columns(scratch: apsw.Connection, table: str) -> list[str]:
     return [row[0] for row in rows]
 
 
-class _Changed:
+class _ContractEditor:
     """Applies the effect of a statement to a contract document."""
 
     def __init__(
@@ -169,7 +169,7 @@ class _Changed:
     def document(self) -> Document:
         altered = first_word(self._sql) == "ALTER"
         if altered:
-            _check_words(self._sql)
+            _check_keywords(self._sql)
         after = _items(self._scratch)
         dropped = [item for name, item in self._before.items() if name not in after]
         created = [item for name, item in after.items() if name not in self._before]
@@ -204,12 +204,14 @@ class _Changed:
 
     def _drop_index(self, item: CatalogItem) -> None:
         sql = self._part(item.table).setdefault("x-sql", {})
-        for word in ("unique", "index"):
-            kept = [each for each in sql.get(word, []) if not (isinstance(each, dict) and each["name"] == item.name)]
-            if len(kept) < len(sql.get(word, [])):
-                sql[word] = kept
-                if not kept:
-                    del sql[word]
+        for keyword in ("unique", "index"):
+            remaining = [
+                each for each in sql.get(keyword, []) if not (isinstance(each, dict) and each["name"] == item.name)
+            ]
+            if len(remaining) < len(sql.get(keyword, [])):
+                sql[keyword] = remaining
+                if not remaining:
+                    del sql[keyword]
                 return
         raise Rejected(
             "invalid",
@@ -217,13 +219,13 @@ class _Changed:
         )
 
     def _create_table(self, item: CatalogItem) -> None:
-        _check_words(self._sql)
-        part = self._inferred(item.name)
+        _check_keywords(self._sql)
+        part = self._infer_table(item.name)
         self._name_unique(part["x-sql"])
         required = part["items"].get("required", [])
         columns: list[Any] = self._scratch.execute(COLUMNS, (item.name,)).fetchall()
-        for name, always, default in columns:
-            self._complete(part, required, name, bool(always), default)
+        for name, not_null, default in columns:
+            self._add_constraints(part, required, name, bool(not_null), default)
         if required:
             part["items"] = {"type": "object", "required": required, "properties": part["items"]["properties"]}
         self._parts[item.name] = part
@@ -240,12 +242,14 @@ class _Changed:
                     taken.add(name.lower())
                     break
 
-    def _complete(self, part: Document, required: list[str], name: str, always: bool, default: str | None) -> None:
+    def _add_constraints(
+        self, part: Document, required: list[str], name: str, not_null: bool, default: str | None
+    ) -> None:
         """Add what inference from values cannot know: NOT NULL and the default."""
         column = part["items"]["properties"].get(name)
         if column is None:
             raise Rejected("invalid", f"{name!r} is not a valid column name: it must not contain a dot or begin with _")
-        if always and name not in required:
+        if not_null and name not in required:
             required.append(name)
         if default is not None and (value := initial_value(default, column)) is not None:
             column["x-sql"] = {**column.get("x-sql", {}), "initial": value}
@@ -267,27 +271,27 @@ class _Changed:
             del items["properties"][name]
             items["required"] = [each for each in items.get("required", []) if each != name]
         columns: list[Any] = self._scratch.execute(COLUMNS, (table,)).fetchall()
-        for name, always, default in columns:
+        for name, not_null, default in columns:
             if name in added:
-                self._add_column(table, part, name, always, default)
+                self._add_column(table, part, name, not_null, default)
         if not items.get("required", [""]):
             del items["required"]
 
-    def _add_column(self, table: str, part: Document, name: str, always: int, default: str | None) -> None:
-        found = self._inferred(table)
+    def _add_column(self, table: str, part: Document, name: str, not_null: int, default: str | None) -> None:
+        found = self._infer_table(table)
         items = part["items"]
         items["properties"] |= {name: found["items"]["properties"].get(name)}
         required = items.setdefault("required", [])
-        self._complete(part, required, name, bool(always), default)
+        self._add_constraints(part, required, name, bool(not_null), default)
         links = [link for link in found["x-sql"].get("references", []) if link["columns"] == [name]]
         if links:
             sql = part.setdefault("x-sql", {})
-            present = sql.get("references", [])
-            sql["references"] = [*(present if isinstance(present, list) else [present]), *links]
+            existing = sql.get("references", [])
+            sql["references"] = [*(existing if isinstance(existing, list) else [existing]), *links]
 
     def _create_index(self, item: CatalogItem) -> None:
-        rows: list[Any] = self._scratch.execute(INDEX, (item.name,)).fetchall()
-        ((unique, partial),) = self._scratch.execute(KINDS, (item.table, item.name)).fetchall()
+        rows: list[Any] = self._scratch.execute(INDEX_COLUMNS, (item.name,)).fetchall()
+        ((unique, partial),) = self._scratch.execute(INDEX_FLAGS, (item.table, item.name)).fetchall()
         if partial or any(cid < 0 or desc or coll != "BINARY" for cid, _, desc, coll in rows):
             raise Rejected("invalid", "indexes must be over whole columns in ascending order, without a WHERE clause")
         columns = [name for _, name, _, _ in rows]
@@ -296,10 +300,10 @@ class _Changed:
         if duplicate is not None or tuple(columns) == table.key:
             raise Rejected("invalid", f"these columns already have an index: {duplicate or 'the primary key'}")
         sql = self._part(item.table).setdefault("x-sql", {})
-        word = "unique" if unique else "index"
-        present = sql.get(word, [])
+        keyword = "unique" if unique else "index"
+        existing = sql.get(keyword, [])
         entry = {"columns": columns, "name": item.name}
-        sql[word] = [*(present if isinstance(present, list) else [present]), entry]
+        sql[keyword] = [*(existing if isinstance(existing, list) else [existing]), entry]
 
     def _part(self, table: str) -> Document:
         part = self._parts.get(table)
@@ -307,7 +311,7 @@ class _Changed:
             raise Rejected("invalid", f"{table} cannot be changed with SQL; change it in the contract")
         return part
 
-    def _inferred(self, table: str) -> Document:
+    def _infer_table(self, table: str) -> Document:
         """The contract of a table, as an import of a file with these tables would infer it."""
         try:
             found = infer(survey(self._scratch, Clock(TIMEOUT_SECONDS)))
@@ -319,23 +323,23 @@ class _Changed:
                 "invalid",
                 f"{table!r} is not a valid table name: it must not contain a dot, begin with _ or end with _full",
             )
-        for left in found.left_out:
-            if left.kind == "action" and left.name.startswith(f"{table} ("):
-                raise Rejected("invalid", f"REFERENCES of {left.name}: {left.reason}")
-            if left.kind == "reference" and left.name.startswith(f"{table} ("):
+        for omitted in found.left_out:
+            if omitted.kind == "action" and omitted.name.startswith(f"{table} ("):
+                raise Rejected("invalid", f"REFERENCES of {omitted.name}: {omitted.reason}")
+            if omitted.kind == "reference" and omitted.name.startswith(f"{table} ("):
                 raise Rejected(
                     "invalid",
-                    f"REFERENCES of {left.name}: {left.reason}; create the referenced table first, with the referenced "
-                    "columns as its primary key or UNIQUE",
+                    f"REFERENCES of {omitted.name}: {omitted.reason}; create the referenced table first, with the "
+                    "referenced columns as its primary key or UNIQUE",
                 )
         return part
 
 
-def _check_words(sql: str) -> None:
+def _check_keywords(sql: str) -> None:
     """Raises Rejected if the statement uses a SQLite feature that a contract cannot express."""
     words = statement_kind.words(sql)
-    for word, feature in UNSUPPORTED.items():
-        if word in words:
+    for keyword, feature in UNSUPPORTED.items():
+        if keyword in words:
             raise Rejected("invalid", f"contracts do not support {feature}")
 
 

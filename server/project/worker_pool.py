@@ -58,14 +58,14 @@ class Slots:
     ones. Event loop's thread.
     """
 
-    def __init__(self, most: int) -> None:
-        self._free = most
+    def __init__(self, limit: int) -> None:
+        self._free = limit
         self._waiters: dict[Callable[[], None], None] = {}
 
-    def take(self, again: Callable[[], None]) -> bool:
-        """Take a slot. If none is free, returns False and calls `again` when one is; `again` must then call `take`."""
+    def acquire(self, retry: Callable[[], None]) -> bool:
+        """Take a slot, or return False. `retry` is then called when one is free, and must call `acquire` again."""
         if self._free == 0:
-            self._waiters[again] = None
+            self._waiters[retry] = None
             return False
         self._free -= 1
         return True
@@ -73,9 +73,9 @@ class Slots:
     def release(self) -> None:
         self._free += 1
         while self._free and self._waiters:
-            again = next(iter(self._waiters))
-            del self._waiters[again]
-            again()
+            retry = next(iter(self._waiters))
+            del self._waiters[retry]
+            retry()
 
 
 class _Job(Struct, eq=False):
@@ -83,7 +83,7 @@ class _Job(Struct, eq=False):
 
     function: Callable[..., Any]
     arguments: tuple[Any, ...]
-    then: Callable[[Any, BaseException | None], None]
+    callback: Callable[[Any, BaseException | None], None]
     loop: asyncio.AbstractEventLoop
     steps: Steps[Any] | None = None
     waits: int = 0
@@ -96,8 +96,8 @@ class WorkerPool:
     lock and each switch costs time. Threads that are stuck in long jobs do not count, so others replace them.
     """
 
-    def __init__(self, pool: Executor, most: int, prompt: int | None = None) -> None:
-        self._pool, self._most, self._prompt = pool, most, prompt or most
+    def __init__(self, pool: Executor, max_threads: int, core_threads: int | None = None) -> None:
+        self._pool, self._max_threads, self._core_threads = pool, max_threads, core_threads or max_threads
         self._lock = threading.Lock()
         self._waiting: deque[_Job] = deque()
         #: Suspended jobs that can continue. They go before new ones.
@@ -106,8 +106,8 @@ class WorkerPool:
         self._threads = 0
         #: Jobs that run now, and those of them that have run for longer than STUCK_SECONDS.
         self._running: set[_Job] = set()
-        self._long: set[_Job] = set()
-        self._begun = 0
+        self._stuck: set[_Job] = set()
+        self._jobs_started = 0
         self._has_thread_check = self._has_timeout_check = False
         #: Called when a thread runs out of work, and when one is stuck in a long job.
         self.on_pause: list[Callable[[], None]] = []
@@ -135,7 +135,7 @@ class WorkerPool:
 
     def _reserve_thread(self) -> bool:
         """Whether to start another thread. Threads in long jobs do not count. Requires the lock."""
-        if self._threads >= self._most or self._threads - len(self._long) >= self._prompt:
+        if self._threads >= self._max_threads or self._threads - len(self._stuck) >= self._core_threads:
             return False
         self._threads += 1
         return True
@@ -148,7 +148,7 @@ class WorkerPool:
                 wait, result, problem = None, None, raised
             with self._lock:
                 self._running.discard(job)
-                self._long.discard(job)
+                self._stuck.discard(job)
             if wait is None:
                 self._finish(job, result, problem)
             else:
@@ -163,10 +163,10 @@ class WorkerPool:
         """The next job of a thread; None ends the thread."""
         with self._lock:
             jobs = self._resumed or self._waiting
-            if not jobs or self._threads - len(self._long) > self._prompt:
+            if not jobs or self._threads - len(self._stuck) > self._core_threads:
                 self._threads -= 1
                 return None
-            self._begun += 1
+            self._jobs_started += 1
             job = jobs.popleft()
             self._running.add(job)
             return job
@@ -211,14 +211,14 @@ class WorkerPool:
         """Check for stuck threads for as long as jobs are running."""
         if not self._has_thread_check:
             self._has_thread_check = True
-            loop.call_later(STUCK_SECONDS, self._check_threads, loop, self._begun)
+            loop.call_later(STUCK_SECONDS, self._check_threads, loop, self._jobs_started)
 
-    def _check_threads(self, loop: asyncio.AbstractEventLoop, begun: int) -> None:
+    def _check_threads(self, loop: asyncio.AbstractEventLoop, jobs_started: int) -> None:
         self._has_thread_check = False
         with self._lock:
-            is_stuck = self._begun == begun
+            is_stuck = self._jobs_started == jobs_started
             if is_stuck:
-                self._long |= self._running
+                self._stuck |= self._running
             needs_thread = is_stuck and self.has_waiting() and self._reserve_thread()
         if needs_thread:
             self._pool.submit(self._work)
@@ -240,9 +240,9 @@ class WorkerPool:
             finished, self._finished = self._finished, []
         for job, result, problem in finished:
             try:
-                job.then(result, problem)
+                job.callback(result, problem)
             except Exception as raised:  # still call the remaining callbacks
-                job.loop.call_exception_handler({"message": f"{job.then!r} failed", "exception": raised})
+                job.loop.call_exception_handler({"message": f"{job.callback!r} failed", "exception": raised})
 
 
 #: Snapshots of past versions that are built at the same time.
@@ -258,7 +258,7 @@ class Workers(Struct, frozen=True):
     `writes` executes all pipeline work: `batches` of mutations, limited by `slots`, and `appliers`, which apply entries
     from the cluster and run checkpoints. `reads` executes readers. `past_snapshot_limit` limits how many snapshots of
     past versions are built at once, `comparisons` how many filtered copies are compared with their origins. `queries`
-    runs SQL reads from clients. `shares` divides the event loop between projects.
+    runs SQL reads from clients. `scheduler` divides the event loop between projects.
     """
 
     writes: Executor
@@ -269,10 +269,10 @@ class Workers(Struct, frozen=True):
     past_snapshot_limit: asyncio.Semaphore
     comparisons: asyncio.Semaphore
     queries: QueryRunner
-    shares: FairScheduler
+    scheduler: FairScheduler
 
     @classmethod
-    def of(
+    def create(
         cls,
         writes: Executor,
         reads: Executor,
@@ -283,10 +283,10 @@ class Workers(Struct, frozen=True):
     ) -> Workers:
         """In a cluster, batches do not wait for the disk, and they release their thread while they wait for other
         nodes. So one thread serves them all, and more batches can run than there are threads."""
-        prompt, replicating = (1, MAX_REPLICATING) if in_cluster else (batches, batches)
+        core_threads, replicating = (1, MAX_REPLICATING) if in_cluster else (batches, batches)
         pools = (
-            WorkerPool(writes, MAX_BATCH_THREADS, prompt),
-            WorkerPool(writes, APPLY_THREADS, min(prompt, APPLY_THREADS)),
+            WorkerPool(writes, MAX_BATCH_THREADS, core_threads),
+            WorkerPool(writes, APPLY_THREADS, min(core_threads, APPLY_THREADS)),
         )
         limits = asyncio.Semaphore(MAX_PAST_SNAPSHOTS), asyncio.Semaphore(MAX_COMPARISONS)
         return cls(writes, reads, *pools, Slots(replicating), *limits, queries, FairScheduler())

@@ -23,7 +23,7 @@ Put = Callable[[bytes], None]
 POSITION = 'SELECT version FROM main."_sharelite" WHERE id=1'
 
 #: Time limit for all statements of one request.
-SECONDS = 30.0
+TIMEOUT_SECONDS = 30.0
 #: Limits of `read_quickly`: steps of SQLite's virtual machine per statement (about a millisecond), and bytes of rows
 #: per request.
 QUICK_STEPS, QUICK_BYTES = 20_000, 256 << 10
@@ -37,22 +37,22 @@ class VersionGone(ShareliteError):
 
     code = "version_gone"
 
-    def __init__(self, wanted: int, present: int, oldest: int = 0) -> None:
-        self.wanted, self.present, self.oldest = wanted, present, oldest
+    def __init__(self, requested: int, current: int, oldest: int = 0) -> None:
+        self.requested, self.current, self.oldest = requested, current, oldest
         first = f"its oldest readable version is {oldest or 1}"
         if oldest:
             first += ", the last one that removed data from this filtered copy"
-        self.message = f"version {wanted} is not available: the project is at version {present}, and {first}"
+        self.message = f"version {requested} is not available: the project is at version {current}, and {first}"
 
 
 @contextmanager
-def consistent_read(statements: StatementRunner, at: int | None = None) -> Iterator[int]:
+def consistent_read(runner: StatementRunner, at: int | None = None) -> Iterator[int]:
     """Read one consistent state of the project. Yields its version. Raises VersionGone if it is not `at`."""
-    connection = statements.connection
+    connection = runner.connection
     if not connection.in_transaction:  # with search indexes, the caller has begun the transaction
         connection.execute("BEGIN")
     try:
-        version = position(connection)
+        version = read_version(connection)
         if at is not None and at != version:
             raise VersionGone(at, version)
         yield version
@@ -61,16 +61,16 @@ def consistent_read(statements: StatementRunner, at: int | None = None) -> Itera
             connection.execute("ROLLBACK")
 
 
-def position(connection: apsw.Connection) -> int:
+def read_version(connection: apsw.Connection) -> int:
     """The version of the project that a connection sees."""
     row: Any = connection.execute(POSITION).fetchone()
     return int.from_bytes(row[0], "big")
 
 
-def run_one(statements: StatementRunner, statement: Statement, index: int, **more: Any) -> Result:
+def run_one(runner: StatementRunner, statement: Statement, index: int, **options: Any) -> Result:
     """Run one statement of a request. Raises Rejected with the position of the statement."""
     try:
-        return statements.run(statement, **more)
+        return runner.run(statement, **options)
     except UnicodeDecodeError:
         raise Rejected("invalid", "a text value is not valid UTF-8; read it with CAST(... AS BLOB)").at(
             f"/statements/{index}"
@@ -79,65 +79,65 @@ def run_one(statements: StatementRunner, statement: Statement, index: int, **mor
         raise rejected.at(f"/statements/{index}") from None
 
 
-def as_json(statements: StatementRunner, statement: Statement, index: int, put: Put | None = None) -> bytes:
+def as_json(runner: StatementRunner, statement: Statement, index: int, put: Put | None = None) -> bytes:
     """Like `run_one`, but returns JSON. With many rows, parts of them go to `put` first."""
     if put is None:
-        return sql_responses.result(run_one(statements, statement, index))
-    into = sql_responses.ResponsePieces(index, put)
-    result = run_one(statements, statement, index, take=into.take)
-    return sql_responses.result(result, into.rest())
+        return sql_responses.result(run_one(runner, statement, index))
+    encoder = sql_responses.ResponsePieces(index, put)
+    result = run_one(runner, statement, index, take=encoder.take)
+    return sql_responses.result(result, encoder.rest())
 
 
-def seconds_for(statements: Sequence[Statement]) -> float:
+def timeout_for(statements: Sequence[Statement]) -> float:
     """Time limit of a request. Statements with many parameter sets get more."""
-    return SECONDS + BULK_SECONDS * sum(len(each.many or ()) for each in statements)
+    return TIMEOUT_SECONDS + BULK_SECONDS * sum(len(each.many or ()) for each in statements)
 
 
-def read(statements: StatementRunner, put: Put | None, asked: Sequence[Statement], at: int | None = None) -> bytes:
+def read(runner: StatementRunner, put: Put | None, statements: Sequence[Statement], at: int | None = None) -> bytes:
     """Run a request and return the response body."""
-    with consistent_read(statements, at) as version:
-        return sql_responses.answer(
-            version, [as_json(statements, each, index, put) for index, each in enumerate(asked)]
+    with consistent_read(runner, at) as version:
+        return sql_responses.response_body(
+            version, [as_json(runner, each, index, put) for index, each in enumerate(statements)]
         )
 
 
-def read_lines(statements: StatementRunner, put: Put, asked: Sequence[Statement], at: int | None = None) -> bytes:
+def read_lines(runner: StatementRunner, put: Put, statements: Sequence[Statement], at: int | None = None) -> bytes:
     """Run a request and write all rows to `put`, one line each."""
-    with consistent_read(statements, at) as version:
-        for index, statement in enumerate(asked):
-            into = sql_responses.ResponseLines(index, version, put)
-            result = run_one(statements, statement, index, take=into.take, head=into.head)
-            put(sql_responses.tail(into.count, result.seconds))
+    with consistent_read(runner, at) as version:
+        for index, statement in enumerate(statements):
+            encoder = sql_responses.ResponseLines(index, version, put)
+            result = run_one(runner, statement, index, take=encoder.take, head=encoder.head)
+            put(sql_responses.tail(encoder.count, result.seconds))
     return b""
 
 
-def read_alone(statements: StatementRunner, put: None, statement: Statement, index: int) -> bytes:
+def read_one(runner: StatementRunner, put: None, statement: Statement, index: int) -> bytes:
     """Run one statement in its own transaction and return its result."""
-    with consistent_read(statements):
-        return as_json(statements, statement, index)
+    with consistent_read(runner):
+        return as_json(runner, statement, index)
 
 
-def values(statements: StatementRunner, put: None, asked: Sequence[Statement]) -> tuple[int, tuple[Result, ...]]:
+def read_values(runner: StatementRunner, put: None, statements: Sequence[Statement]) -> tuple[int, tuple[Result, ...]]:
     """Run a request and return the version and the results as Python values."""
-    with consistent_read(statements) as version:
-        return version, tuple([run_one(statements, each, index) for index, each in enumerate(asked)])
+    with consistent_read(runner) as version:
+        return version, tuple([run_one(runner, each, index) for index, each in enumerate(statements)])
 
 
-def describe(statements: StatementRunner, put: None, sql: str) -> Description:
+def describe(runner: StatementRunner, put: None, sql: str) -> Description:
     """Describe a statement, based on the current tables. Raises Rejected."""
-    with consistent_read(statements):
-        return statements.describe(sql)
+    with consistent_read(runner):
+        return runner.describe(sql)
 
 
-def read_inside(
-    statements: StatementRunner, put: Put | None, base: int | None, statement: Statement, index: int
+def read_in_transaction(
+    runner: StatementRunner, put: Put | None, base: int | None, statement: Statement, index: int
 ) -> tuple[int, bytes]:
     """Run one statement in an open transaction and return the version and the result. Raises VersionGone if the version
     is no longer `base`, the one that the transaction has read before."""
-    version = position(statements.connection)
+    version = read_version(runner.connection)
     if base is not None and base != version:
         raise VersionGone(base, version)
-    return version, as_json(statements, statement, index, put)
+    return version, as_json(runner, statement, index, put)
 
 
 def may_be_quick(statement: Statement) -> bool:
@@ -147,46 +147,46 @@ def may_be_quick(statement: Statement) -> bool:
     )
 
 
-def read_quickly(statements: StatementRunner, asked: Sequence[Statement]) -> bytes | None:
+def read_quickly(runner: StatementRunner, statements: Sequence[Statement]) -> bytes | None:
     """Like `read`, for statements that are `may_be_quick`. Returns None if they exceed the limits for quick reads."""
-    connection, size = statements.connection, 0
+    connection, size = runner.connection, 0
 
     def take(index: int) -> Callable[[Rows, int], None]:
-        def taken(rows: Rows, more: int) -> None:
+        def collect(rows: Rows, chunk_size: int) -> None:
             nonlocal size
-            size += more
+            size += chunk_size
             if size > QUICK_BYTES:
-                raise _Slow
-            found[index] += rows
+                raise _TooSlow
+            collected[index] += rows
 
-        return taken
+        return collect
 
-    def slow() -> bool:
+    def on_step_limit() -> bool:
         nonlocal size
         size = QUICK_BYTES + 1
         return True
 
-    found: list[Rows] = [[] for _ in asked]
+    collected: list[Rows] = [[] for _ in statements]
     try:
-        with consistent_read(statements) as version, statements.guard.within(SECONDS):
+        with consistent_read(runner) as version, runner.guard.within(TIMEOUT_SECONDS):
             # SQLite adds up the steps of all runs of a prepared statement. So the handler would sooner or later also
             # interrupt the statements that begin and end the transaction.
-            connection.set_progress_handler(slow, QUICK_STEPS)
+            connection.set_progress_handler(on_step_limit, QUICK_STEPS)
             try:
-                results = [run_one(statements, each, index, take=take(index)) for index, each in enumerate(asked)]
+                results = [run_one(runner, each, index, take=take(index)) for index, each in enumerate(statements)]
             finally:
                 connection.set_progress_handler(None)
-    except _Slow:
+    except _TooSlow:
         return None
     except Rejected:
         if size > QUICK_BYTES:
             return None
         raise
-    return sql_responses.answer(
+    return sql_responses.response_body(
         version,
-        [sql_responses.result(each, sql_responses.rows(rows)) for each, rows in zip(results, found, strict=True)],
+        [sql_responses.result(each, sql_responses.rows(rows)) for each, rows in zip(results, collected, strict=True)],
     )
 
 
-class _Slow(Exception):
+class _TooSlow(Exception):
     """The statements exceed the limits for quick reads."""

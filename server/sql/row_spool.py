@@ -30,7 +30,7 @@ class Spool:
         self._wake = wake
         self._lock = threading.Lock()
         self._parts: deque[bytes | tuple[int, int]] = deque()
-        self._held = self._written = self._size = 0
+        self._in_memory = self._written = self._size = 0
         self._file: IO[bytes] | None = None
         self._abandoned = False
 
@@ -42,9 +42,9 @@ class Spool:
             self._size += len(data)
             if self._size > MAX_BYTES:
                 raise Rejected("over_budget", f"the rows exceed the limit of {MAX_BYTES >> 30} GiB for a read")
-            if self._held < MEMORY_BYTES:
+            if self._in_memory < MEMORY_BYTES:
                 self._parts.append(data)
-                self._held += len(data)
+                self._in_memory += len(data)
             else:
                 self._parts.append(self._write(data))
         self._wake()
@@ -56,7 +56,7 @@ class Spool:
                 return None
             part = self._parts.popleft()
             if isinstance(part, bytes):
-                self._held -= len(part)
+                self._in_memory -= len(part)
                 return part
             assert self._file is not None, "parts with an offset are in the file"
             position, size = part

@@ -29,29 +29,29 @@ MAX_COPIED = 16 << 20
 #: Means "no rowid", because 0 is a valid one.
 NO_ROWID = -(1 << 63)
 #: Per thread, a connection with SQLite's original functions.
-_own = threading.local()
+_thread_local = threading.local()
 
 
 def limit_slow_functions(connection: apsw.Connection) -> None:
     """Replace the slow functions of a connection with versions that reject long arguments."""
-    for (name, count), most in FUNCTIONS.items():
-        function = _bounded(name, count, most)
+    for (name, count), max_product in FUNCTIONS.items():
+        function = _bounded(name, count, max_product)
         connection.create_scalar_function(name, function, count, deterministic=True, flags=apsw.SQLITE_INNOCUOUS)
 
 
-def _bounded(name: str, count: int, most: int) -> Callable[..., Value]:
+def _bounded(name: str, count: int, max_product: int) -> Callable[..., Value]:
     call = f"SELECT {name}({', '.join('?' * count)})"
 
     def function(*values: Value) -> Value:
         lengths = [*map(_length, values)]
-        if lengths[0] * lengths[1] > most or sum(lengths) > MAX_COPIED:
+        if lengths[0] * lengths[1] > max_product or sum(lengths) > MAX_COPIED:
             raise apsw.TooBigError(
                 f"{name}() takes too long with values of this length in a statement that writes; "
                 "compute the result in your program and pass it as a parameter"
             )
-        connection: apsw.Connection | None = getattr(_own, "connection", None)
+        connection: apsw.Connection | None = getattr(_thread_local, "connection", None)
         if connection is None:
-            connection = _own.connection = apsw.Connection(":memory:")
+            connection = _thread_local.connection = apsw.Connection(":memory:")
             connection.limit(apsw.SQLITE_LIMIT_LENGTH, MAX_VALUE_BYTES)
         found: Value = connection.execute(call, values).get  # releases the interpreter lock
         return found
@@ -72,17 +72,17 @@ class LastInserted:
 
     def __init__(self, connection: apsw.Connection) -> None:
         self._connection = connection
-        self.forget()
+        self.begin_mutation()
         # "Deterministic", so that it has one value for the whole statement, like SQLite's own function.
         flags = apsw.SQLITE_INNOCUOUS
         connection.create_scalar_function("last_insert_rowid", self._sql_function, 0, deterministic=True, flags=flags)
 
-    def forget(self) -> None:
+    def begin_mutation(self) -> None:
         """Start a mutation."""
         self._before = NO_ROWID
         self._connection.set_last_insert_rowid(NO_ROWID)
 
-    def next(self) -> None:
+    def begin_statement(self) -> None:
         """Start a statement."""
         self._before = self._latest()
         self._connection.set_last_insert_rowid(NO_ROWID)

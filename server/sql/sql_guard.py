@@ -58,14 +58,14 @@ HIDDEN_TABLES = frozenset(
 SEARCH_SCHEMA = "search"
 #: What the change-capture triggers do besides reading the row. Only they are allowed to: a client's WITH clause could
 #: use the same names.
-CAPTURING = frozenset(
+CAPTURE_ACTIONS = frozenset(
     {(apsw.SQLITE_INSERT, "_chg"), (apsw.SQLITE_READ, "_cap"), (apsw.SQLITE_UPDATE, "_num"), (apsw.SQLITE_READ, "_num")}
 )
 HIDDEN_FUNCTIONS = frozenset({"load_extension", "fts3_tokenizer", "sqlite_log", "verify_checksum"})
 #: With two large objects, these can take days in one step that cannot be interrupted (`PATCHES` in
 #: `statement_runner.py`).
 UNBOUNDED = frozenset({"json_patch", "jsonb_patch"})
-NAMES: dict[int, str] = {
+ACTION_NAMES: dict[int, str] = {
     apsw.SQLITE_ATTACH: "ATTACH",
     apsw.SQLITE_DETACH: "DETACH",
     apsw.SQLITE_TRANSACTION: "BEGIN, COMMIT and ROLLBACK as statements",
@@ -79,22 +79,22 @@ NAMES: dict[int, str] = {
 class SqlGuard(AbstractContextManager["SqlGuard"]):
     """Authorizes reads and writes of the project's own tables. Inside `with`, it also limits time and memory.
 
-    `rejected`: what the authorizer has denied; `over`: which limit was exceeded.
+    `denied`: what the authorizer has denied; `exceeded`: which limit was exceeded.
     """
 
-    def __init__(self, connection: apsw.Connection, killable: bool = False, watch: Watchdog | None = None) -> None:
+    def __init__(self, connection: apsw.Connection, killable: bool = False, watchdog: Watchdog | None = None) -> None:
         """`killable`: this process can be killed if a function takes too long."""
         self.connection, self._killable = connection, killable
-        self.rejected: str | None = None
-        self.over: str | None = None
+        self.denied: str | None = None
+        self.exceeded: str | None = None
         self.seconds = WRITE_SECONDS
-        self._watch = watch or WATCHDOG
+        self._watchdog = watchdog or WATCHDOG
         self.strict = False
         #: Estimated bytes of memory that the statement has taken.
-        self.taken = 0.0
+        self.memory_used = 0.0
         self._deadline = 0.0
         self._ended: str | None = None
-        self._only_reads = connection.readonly("main")
+        self._is_read_only = connection.readonly("main")
         connection.authorizer = self._authorize
         connection.create_scalar_function("is_by_sql", lambda *_: int(self.strict), 0, flags=apsw.SQLITE_INNOCUOUS)
 
@@ -104,20 +104,20 @@ class SqlGuard(AbstractContextManager["SqlGuard"]):
         return self
 
     def __enter__(self) -> SqlGuard:
-        self.rejected, self.over = None, self._ended
+        self.denied, self.exceeded = None, self._ended
         self._deadline = time.monotonic() + self.seconds
-        self.taken = 0.0
-        self._watch.add(self)
+        self.memory_used = 0.0
+        self._watchdog.add(self)
         return self
 
     def __exit__(
         self, kind: type[BaseException] | None, value: BaseException | None, trace: TracebackType | None
     ) -> None:
-        self._watch.discard(self)
+        self._watchdog.discard(self)
         self.seconds = WRITE_SECONDS
         if isinstance(value, apsw.InterruptError):
             # The limit was reached between two statements, while the server was reading the changes of the first one.
-            raise Rejected("over_budget", self.over or "the statement was interrupted") from None
+            raise Rejected("over_budget", self.exceeded or "the statement was interrupted") from None
 
     def extend(self, seconds: float) -> None:
         """Give the running statement more time."""
@@ -126,34 +126,34 @@ class SqlGuard(AbstractContextManager["SqlGuard"]):
 
     def stop(self, why: str) -> None:
         """Interrupt the running statement. Any thread."""
-        self._watch.stop(self, why)
+        self._watchdog.stop(self, why)
 
     def end(self, why: str) -> None:
         """Interrupt the running statement and all later ones. Any thread."""
         self._ended = why
         self.stop(why)
 
-    def check_limits(self, now: float, more: float) -> None:
-        """Interrupt the statement if its time is over. `more`: its share of the memory taken since the last check. The
-        watchdog calls this while it holds its lock."""
-        self.taken = max(0.0, self.taken + more)
+    def check_limits(self, now: float, growth: float) -> None:
+        """Interrupt the statement if its time is over. `growth`: its share of the memory taken since the last check.
+        The watchdog calls this while it holds its lock."""
+        self.memory_used = max(0.0, self.memory_used + growth)
         if now > self._deadline:
-            self.over = f"the statement exceeded its time limit of {self.seconds:g} s"
-        if self.over:
+            self.exceeded = f"the statement exceeded its time limit of {self.seconds:g} s"
+        if self.exceeded:
             self.connection.interrupt()
 
     def _authorize(
         self, action: int, one: str | None, two: str | None, database: str | None, source: str | None
     ) -> int:
-        if not self.strict or ((action, one) in CAPTURING and (source or "").startswith("_cap_")):
+        if not self.strict or ((action, one) in CAPTURE_ACTIONS and (source or "").startswith("_cap_")):
             return apsw.SQLITE_OK
         why = _denied(action, one, two, database)
         if action == apsw.SQLITE_FUNCTION and (two or "").lower() in UNBOUNDED and not self._killable:
-            if source is not None or self._only_reads:
+            if source is not None or self._is_read_only:
                 why = f"the function {two} in a stored trigger or filter"
         if why is None:
             return apsw.SQLITE_OK
-        self.rejected = why
+        self.denied = why
         return apsw.SQLITE_DENY
 
 
@@ -168,7 +168,7 @@ def _denied(action: int, one: str | None, two: str | None, database: str | None)
         available = f"{', '.join(sorted(SCHEMA_PRAGMAS))}; read-only: {', '.join(sorted(SETTINGS))}"
         return f"PRAGMA {name} (available: {available})"
     if action not in ALLOWED:
-        return NAMES.get(action, "this kind of statement")
+        return ACTION_NAMES.get(action, "this kind of statement")
     if action == apsw.SQLITE_FUNCTION:
         return f"the function {two}" if (two or "").lower() in HIDDEN_FUNCTIONS else None
     if action in (apsw.SQLITE_SELECT, apsw.SQLITE_RECURSIVE):
@@ -217,19 +217,19 @@ class Watchdog:
     def stop(self, guard: SqlGuard, why: str) -> None:
         with self._lock:
             if guard in self._running:
-                guard.over = why
+                guard.exceeded = why
                 guard.connection.interrupt()
 
     def check_limits(self, now: float, used: int) -> None:
         """Check once. Requires the lock. `used`: bytes that SQLite has allocated in the whole process."""
         if not self._running:
             return
-        more, self._used = (used - self._used) / len(self._running), used
+        growth, self._used = (used - self._used) / len(self._running), used
         for guard in self._running:
-            guard.check_limits(now, more)
-        largest = max(self._running, key=lambda guard: guard.taken)
-        if largest.taken > MAX_MEMORY_BYTES:
-            largest.over = f"the statement exceeded its memory limit of {MAX_MEMORY_BYTES >> 20} MiB"
+            guard.check_limits(now, growth)
+        largest = max(self._running, key=lambda guard: guard.memory_used)
+        if largest.memory_used > MAX_MEMORY_BYTES:
+            largest.exceeded = f"the statement exceeded its memory limit of {MAX_MEMORY_BYTES >> 20} MiB"
             largest.connection.interrupt()
 
     def _watch(self) -> None:

@@ -11,7 +11,7 @@ from msgspec import UNSET, Raw, Struct, UnsetType
 from msgspec.structs import force_setattr
 
 from ..errors import BadRequest
-from ..json_values import SAFE, decode_sql_value
+from ..json_values import SAFE_INTEGER, decode_sql_value
 from ..model import MutationId, Params, Statement
 from ..names import mutation_id as mutation_id
 from .statement_kind import Kind, kind
@@ -32,12 +32,12 @@ _PLAIN = frozenset({str, int, float, bool, type(None)})
 class SqlRequest(Struct, frozen=True):
     """SQL statements, and how to run them.
 
-    `together`: run them as one transaction, otherwise separately. `version`: the minimum version to read, for level
+    `atomic`: run them as one transaction, otherwise separately. `version`: the minimum version to read, for level
     `session`. `at`: read exactly this version. `body_hash`: detects a repeated id with different content.
     """
 
     statements: tuple[Statement, ...]
-    together: bool = True
+    atomic: bool = True
     id: MutationId | None = None
     tag: str | None = None
     level: Level = "any"
@@ -65,13 +65,13 @@ class SqlRequest(Struct, frozen=True):
         return self.id is not None or not self.kinds.isdisjoint(_WRITES)
 
     @property
-    def defines(self) -> bool:
+    def has_ddl(self) -> bool:
         """Whether a statement changes tables."""
         return "schema" in self.kinds
 
-    def check_inside(self) -> None:
+    def check_in_transaction(self) -> None:
         """Check a request inside an open transaction: it can only have statements. Raises BadRequest."""
-        if (self.together, self.id, self.tag, self.level, self.version, self.at) != (True, None, None, "any", 0, None):
+        if (self.atomic, self.id, self.tag, self.level, self.version, self.at) != (True, None, None, "any", 0, None):
             raise BadRequest("a request in a transaction can only have `statements`; send id and tag with the commit")
 
 
@@ -119,14 +119,14 @@ def decode(raw: bytes | str, prepared: Mapping[int, str] | None = None) -> SqlRe
     Rejected if a statement is too long."""
     try:
         body = _decode_body(raw) if prepared is None else _decode_message(raw)
-        listed = _decode_statements(body.statements)
+        entries = _decode_statements(body.statements)
     except (msgspec.DecodeError, UnicodeError, RecursionError) as problem:
         raise BadRequest(f"the body: {problem}") from None
-    if len(listed) > MAX_STATEMENTS:
+    if len(entries) > MAX_STATEMENTS:
         raise BadRequest(f"statements: at most {MAX_STATEMENTS:,} in one request")
-    if sum(len(each.many) for each in listed if isinstance(each, _Statement) and each.many) > MAX_SETS:
+    if sum(len(each.many) for each in entries if isinstance(each, _Statement) and each.many) > MAX_SETS:
         raise BadRequest(f"many: at most {MAX_SETS:,} sets of parameters in one request")
-    statements = tuple([_statement(each, index, prepared or {}) for index, each in enumerate(listed)])
+    statements = tuple([_statement(each, index, prepared or {}) for index, each in enumerate(entries)])
     if sum(len(each.sql) for each in statements) > MAX_TEXT:
         raise BadRequest(f"statements: at most {MAX_TEXT >> 20} MiB of SQL text in one request")
     name = mutation_id(body.id)
@@ -136,25 +136,25 @@ def decode(raw: bytes | str, prepared: Mapping[int, str] | None = None) -> SqlRe
         statements,
         body.transaction,
         name,
-        short_tag(body.tag),
+        valid_tag(body.tag),
         body.level,
         _version(body.version, "version") or 0,
         _version(body.at, "at"),
-        b"" if name is None else _hash(body, listed, statements),
+        b"" if name is None else _hash(body, entries, statements),
         len(bytes(body.statements)),
         body.acked,
     )
 
 
-def unprepared(raw: str, prepared: Mapping[int, str]) -> bytes:
+def inline_prepared(raw: str, prepared: Mapping[int, str]) -> bytes:
     """Convert a websocket message to a request body for another node, with the SQL text of its prepared statements.
     Raises BadRequest."""
     try:
         body = msgspec.json.decode(raw, type=dict[str, Raw])
-        listed = msgspec.json.decode(body["statements"], type=list[str | dict[str, Raw]])
+        entries = msgspec.json.decode(body["statements"], type=list[str | dict[str, Raw]])
     except (msgspec.DecodeError, KeyError, UnicodeError, RecursionError) as problem:
         raise BadRequest(f"the body: {problem}") from None
-    for index, each in enumerate(listed):
+    for index, each in enumerate(entries):
         if isinstance(each, dict) and "prepared" in each:
             number = each.pop("prepared")
             sql = prepared.get(msgspec.json.decode(number))
@@ -162,27 +162,27 @@ def unprepared(raw: str, prepared: Mapping[int, str]) -> bytes:
                 raise BadRequest(f"statements/{index}: there is no prepared statement {bytes(number)[:20]!r}")
             each["sql"] = Raw(msgspec.json.encode(sql))
     rest = {name: value for name, value in body.items() if name not in ("type", "n", "statements")}
-    return msgspec.json.encode({"statements": listed, **rest})
+    return msgspec.json.encode({"statements": entries, **rest})
 
 
-def short_tag(tag: str | None) -> str | None:
+def valid_tag(tag: str | None) -> str | None:
     if tag is not None and len(tag) > 256:
         raise BadRequest("tag: at most 256 characters")
     return tag
 
 
 def _version(value: int | None, name: str) -> int | None:
-    if value is not None and not 0 <= value < SAFE:
+    if value is not None and not 0 <= value < SAFE_INTEGER:
         raise BadRequest(f"{name}: must be a version, an integer from 0")
     return value
 
 
-def _hash(body: _Body, listed: Sequence[str | _Statement], statements: Sequence[Statement]) -> bytes:
+def _hash(body: _Body, entries: Sequence[str | _Statement], statements: Sequence[Statement]) -> bytes:
     """Hash what a repeated request must have in common with the first one. Uses the SQL text of prepared statements,
     because their numbers belong to one connection."""
     digest = hashlib.sha256()
-    if any(isinstance(each, _Statement) and each.prepared is not UNSET for each in listed):
-        for entry, statement in zip(listed, statements, strict=True):
+    if any(isinstance(each, _Statement) and each.prepared is not UNSET for each in entries):
+        for entry, statement in zip(entries, statements, strict=True):
             more = (entry.params, entry.many) if isinstance(entry, _Statement) else (None, UNSET)
             digest.update(msgspec.json.encode([statement.sql, more[0], None if more[1] is UNSET else more[1]]))
     else:

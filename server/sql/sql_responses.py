@@ -11,7 +11,7 @@ from typing import Any
 import msgspec
 
 from ..errors import ShareliteError
-from ..json_values import SAFE, encode_sql_value, encode_value
+from ..json_values import SAFE_INTEGER, encode_sql_value, encode_value
 from ..model import Result, Value
 
 _encode = msgspec.json.Encoder().encode
@@ -19,12 +19,12 @@ _encode_lines = msgspec.json.Encoder().encode_lines
 Rows = Sequence[tuple[Value, ...]]
 #: Bytes of rows that are collected before they are sent.
 PIECE_BYTES = 256 << 10
-_HARMLESS = frozenset({str, int, type(None)})
+_JSON_TYPES = frozenset({str, int, type(None)})
 
 
-def answer(version: int, results: Sequence[bytes], more: bytes = b"") -> bytes:
-    """A response body. `results`: encoded by `result` or `error`; `more`: further members, starting with a comma."""
-    return b'{"version":%d%b,"results":[%b]}' % (version, more, b",".join(results))
+def response_body(version: int, results: Sequence[bytes], extra: bytes = b"") -> bytes:
+    """A response body. `results`: encoded by `result` or `error`; `extra`: further members, starting with a comma."""
+    return b'{"version":%d%b,"results":[%b]}' % (version, extra, b",".join(results))
 
 
 def result(result: Result, encoded: bytes | None = None) -> bytes:
@@ -44,19 +44,19 @@ class ResponsePieces:
 
     def __init__(self, index: int, put: Callable[[bytes], None]) -> None:
         self._index, self._put = index, put
-        self._gathered: list[bytes] = []
+        self._buffer: list[bytes] = []
         self._size = 0
 
     def take(self, chunk: Rows, size: int) -> None:
         encoded = rows(chunk)
-        if self._size + len(encoded) > PIECE_BYTES and self._gathered:
-            self._put(b'"statement":%d,"rows":[%b]' % (self._index, b",".join(self._gathered)))
-            self._gathered, self._size = [], 0
-        self._gathered.append(encoded)
+        if self._size + len(encoded) > PIECE_BYTES and self._buffer:
+            self._put(b'"statement":%d,"rows":[%b]' % (self._index, b",".join(self._buffer)))
+            self._buffer, self._size = [], 0
+        self._buffer.append(encoded)
         self._size += len(encoded)
 
     def rest(self) -> bytes:
-        return b",".join(self._gathered)
+        return b",".join(self._buffer)
 
 
 class ResponseLines:
@@ -97,17 +97,17 @@ def milliseconds(seconds: float) -> bytes:
 def _plain(chunk: Rows) -> Sequence[Sequence[Any]]:
     """Replace the values that JSON cannot represent. Works by column, because most columns have none."""
     columns: list[Sequence[Any]] = list(zip(*chunk, strict=True))
-    touched = False
+    changed = False
     for index, column in enumerate(columns):
         kinds = set(map(type, column))
-        if kinds <= _HARMLESS and not (int in kinds and _large(column, kinds)):
+        if kinds <= _JSON_TYPES and not (int in kinds and _has_unsafe_integer(column, kinds)):
             continue
         columns[index] = [encode_sql_value(value) for value in column]
-        touched = True
-    return list(zip(*columns, strict=True)) if touched else chunk
+        changed = True
+    return list(zip(*columns, strict=True)) if changed else chunk
 
 
-def _large(column: Sequence[Any], kinds: set[type]) -> bool:
+def _has_unsafe_integer(column: Sequence[Any], kinds: set[type]) -> bool:
     """Whether a column has an integer that a double cannot represent exactly."""
     numbers = column if len(kinds) == 1 else [value for value in column if type(value) is int]
-    return max(numbers) >= SAFE or min(numbers) <= -SAFE
+    return max(numbers) >= SAFE_INTEGER or min(numbers) <= -SAFE_INTEGER

@@ -22,9 +22,9 @@ from .statement_kind import check_text
 
 Rows = list[tuple[Value, ...]]
 #: Receives a chunk of rows and their approximate size in bytes.
-Take = Callable[[Rows, int], None]
+OnChunk = Callable[[Rows, int], None]
 #: Receives the names and declared types of the columns, before the first row.
-Head = Callable[[tuple[str, ...], tuple[str | None, ...]], None]
+OnColumns = Callable[[tuple[str, ...], tuple[str | None, ...]], None]
 
 #: Maximum bytes of rows in one response. Larger results must be read as JSON lines.
 MAX_BYTES = 16 << 20
@@ -39,7 +39,7 @@ MAX_PATCH_BYTES = 128 << 10
 #: Additional seconds for each parameter set of a statement.
 BULK_SECONDS = 0.0005
 #: Changes whenever a table changes.
-TABLES = "PRAGMA schema_version"
+SCHEMA_VERSION = "PRAGMA schema_version"
 #: Matches SQLite's messages about exceeded limits.
 _LIMIT = re.compile(r"too (?:large|many|complex|big)|at most \d+|stack overflow|[Rr]ecursion limit")
 _BINDINGS = re.compile(r"uses (\d+) and there are (?:only )?(\d+)")
@@ -53,7 +53,7 @@ REPLACES = re.compile(r"\breplace\b(?!\s*\()", re.IGNORECASE)
 TRIGGERS = "SELECT sql FROM main.sqlite_schema WHERE type='trigger'"
 
 
-class Recursion:
+class RecursiveTriggers:
     """Sets `recursive_triggers` on one connection, where it is on at first (SPEC Q19).
 
     By default, stored triggers do not fire recursively, and existing databases rely on that: a trigger that stores the
@@ -108,26 +108,26 @@ class StatementRunner:
         self._killable = killable
         self._cursor = self._new_cursor()
         self._inserted = LastInserted(connection)
-        self._text = self._shown = ""
+        self._text = self._excerpt = ""
         self._began = False
         self._reads = True
         self._columns: tuple[str, ...] = ()
         self._types: tuple[str | None, ...] = ()
-        self._recursion = Recursion(connection)
+        self._recursion = RecursiveTriggers(connection)
 
-    def run(self, statement: Statement, take: Take | None = None, head: Head | None = None) -> Result:
+    def run(self, statement: Statement, take: OnChunk | None = None, head: OnColumns | None = None) -> Result:
         """Run a statement inside `with guard`. Rows go to `take` as they arrive; without it, they are returned in the
         result, up to the size limit of a response. Raises Rejected."""
         start = time.perf_counter()
-        self._mark(statement.sql)
+        self._set_text(statement.sql)
         self._began, self._reads = False, True
         self._columns = self._types = ()
-        self._inserted.next()
-        kept = _RowCollector()
-        with self._recursion.around(statement.sql), self._limited(statement.sql):
+        self._inserted.begin_statement()
+        collector = _RowCollector()
+        with self._recursion.around(statement.sql), self._limit_patches(statement.sql):
             self.guard.strict = True
             try:
-                affected = self._all(statement, take or kept.take, head)
+                affected = self._execute_all(statement, take or collector.take, head)
             except BaseException:
                 self._cursor.close(True)  # resets the statement
                 self._cursor = self._new_cursor()
@@ -136,10 +136,10 @@ class StatementRunner:
                 self.guard.strict = False
         seconds = time.perf_counter() - start
         affected = -1 if self._reads else affected
-        return Result(self._columns, self._types, kept.rows, affected, self._inserted.current, seconds)
+        return Result(self._columns, self._types, collector.rows, affected, self._inserted.current, seconds)
 
     @contextmanager
-    def _limited(self, sql: str) -> Iterator[None]:
+    def _limit_patches(self, sql: str) -> Iterator[None]:
         """Limit the length of values while a statement uses a function with quadratic run time."""
         if self._killable or PATCHES.search(sql) is None:
             yield
@@ -152,27 +152,27 @@ class StatementRunner:
 
     def begin(self) -> None:
         """Start a mutation, which can have several statements. `last_insert_rowid()` sees no inserts from before it."""
-        self._inserted.forget()
+        self._inserted.begin_mutation()
 
-    def _mark(self, sql: str) -> None:
+    def _set_text(self, sql: str) -> None:
         """Prefix the SQL text with the schema version.
 
         The prefix separates prepared statements of clients from those of the server, which were authorized with other
         rights. It also prevents reusing one after a schema change, when it would report the old columns.
         """
         check_text(sql)
-        self._text, self._shown = f"/*{self.connection.execute(TABLES).get}*/{sql}", sql[:200]
+        self._text, self._excerpt = f"/*{self.connection.execute(SCHEMA_VERSION).get}*/{sql}", sql[:200]
 
     def _new_cursor(self) -> apsw.Cursor:
         cursor = self.connection.cursor()
-        cursor.exec_trace = self._begins
+        cursor.exec_trace = self._on_execute
         return cursor
 
     def describe(self, sql: str) -> Description:
         """Describe a statement without running it. Call it in a transaction that has read, so that the tables are
         current. Raises Rejected."""
-        self._mark(sql)
-        self.guard.rejected, self.guard.strict = None, True
+        self._set_text(sql)
+        self.guard.denied, self.guard.strict = None, True
         try:
             info = query_info(self.connection, self._text)
         except apsw.Error as problem:
@@ -197,19 +197,19 @@ class StatementRunner:
         self._cursor.close()
         self.connection.close()
 
-    def _all(self, statement: Statement, take: Take, head: Head | None) -> int:
+    def _execute_all(self, statement: Statement, take: OnChunk, head: OnColumns | None) -> int:
         if statement.many is None:
-            return self._once(statement.params, take, head)
+            return self._execute_once(statement.params, take, head)
         self.guard.extend(BULK_SECONDS * len(statement.many))
         affected = 0
         for index, params in enumerate(statement.many):
             try:
-                affected += self._once(params, take, head if index == 0 else None)
+                affected += self._execute_once(params, take, head if index == 0 else None)
             except Rejected as rejected:
                 raise rejected.at(f"/many/{index}") from None
         return affected
 
-    def _once(self, params: Params, take: Take, head: Head | None) -> int:
+    def _execute_once(self, params: Params, take: OnChunk, head: OnColumns | None) -> int:
         """Run the statement with one parameter set. Returns the number of affected rows."""
         cursor = self._cursor
         try:
@@ -234,10 +234,10 @@ class StatementRunner:
         except UnicodeDecodeError:
             raise
         except (TypeError, ValueError, OverflowError) as problem:
-            raise Rejected("failed", f"{problem}: {self._shown}") from None
+            raise Rejected("failed", f"{problem}: {self._excerpt}") from None
         return 0 if self._reads else self.connection.changes()
 
-    def _begins(self, cursor: Any, sql: str, bindings: Any) -> bool:
+    def _on_execute(self, cursor: Any, sql: str, bindings: Any) -> bool:
         """Record the statement's properties before it runs, and reject a second one in the same text."""
         if self._began:  # repeated with other parameters
             return True
@@ -256,25 +256,25 @@ class StatementRunner:
         if isinstance(problem, apsw.ConstraintError):
             return Rejected(constraint_code(problem), str(problem))
         if isinstance(problem, apsw.MismatchError):
-            return Rejected("invalid", f"{problem}: {self._shown}")
+            return Rejected("invalid", f"{problem}: {self._excerpt}")
         if isinstance(problem, apsw.AuthError) or str(problem).startswith("not authorized to use function"):
-            action = self.guard.rejected or "this statement"
-            return Rejected("forbidden", f"{action} is not allowed here: {self._shown}")
+            action = self.guard.denied or "this statement"
+            return Rejected("forbidden", f"{action} is not allowed here: {self._excerpt}")
         if isinstance(problem, apsw.InterruptError):
-            return Rejected("over_budget", f"{self.guard.over or 'the statement was interrupted'}: {self._shown}")
+            return Rejected("over_budget", f"{self.guard.exceeded or 'the statement was interrupted'}: {self._excerpt}")
         if isinstance(problem, apsw.TooBigError | apsw.NoMemError):
             is_short = self.connection.limit(apsw.SQLITE_LIMIT_LENGTH) == MAX_PATCH_BYTES
-            most = "128 KiB where json_patch() writes" if is_short else "64 MiB"
-            return Rejected("over_budget", f"{problem}, the limit for one value or row is {most}: {self._shown}")
+            limit = "128 KiB where json_patch() writes" if is_short else "64 MiB"
+            return Rejected("over_budget", f"{problem}, the limit for one value or row is {limit}: {self._excerpt}")
         if isinstance(problem, apsw.SQLError) and _LIMIT.search(str(problem)):
-            return Rejected("over_budget", f"{problem}: {self._shown}")
+            return Rejected("over_budget", f"{problem}: {self._excerpt}")
         if isinstance(problem, apsw.BindingsError) and (counts := _BINDINGS.search(str(problem))):
             expected, given = counts.groups()
-            return Rejected("failed", f"the statement has {expected} parameters, {given} were given: {self._shown}")
+            return Rejected("failed", f"the statement has {expected} parameters, {given} were given: {self._excerpt}")
         if isinstance(problem, apsw.ReadOnlyError):
-            return Rejected("forbidden", f"a read-only request cannot write: {self._shown}")
+            return Rejected("forbidden", f"a read-only request cannot write: {self._excerpt}")
         advice = "; name the columns" if _UNNAMED.search(str(problem)) else ""
-        return Rejected("failed", f"{problem}{advice}: {self._shown}")
+        return Rejected("failed", f"{problem}{advice}: {self._excerpt}")
 
 
 class _RowCollector:

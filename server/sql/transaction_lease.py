@@ -37,20 +37,20 @@ class Lease:
 
     def begin(self, now: float, terms: LeaseTerms) -> None:
         """Restart with new limits."""
-        self.terms, self._end, self._touched = terms, now + terms.total, now
+        self.terms, self._end, self._active_at = terms, now + terms.total, now
 
     def touch(self, now: float) -> None:
         """Reset the idle time, because a statement starts or ends."""
-        self._touched = now
+        self._active_at = now
 
-    def left(self, busy: bool) -> float:
+    def deadline(self, busy: bool) -> float:
         """The time at which the lease ends. `busy`: a statement is running, so the idle limit does not apply."""
-        return self._end if busy else min(self._end, self._touched + self.terms.idle)
+        return self._end if busy else min(self._end, self._active_at + self.terms.idle)
 
-    def over(self, now: float, busy: bool) -> LeaseExpired | None:
+    def expired(self, now: float, busy: bool) -> LeaseExpired | None:
         """Why the lease has ended, or None."""
         if now >= self._end:
             return LeaseExpired(f"it exceeded its time limit of {self.terms.total:g} s")
-        if not busy and now >= self._touched + self.terms.idle:
+        if not busy and now >= self._active_at + self.terms.idle:
             return LeaseExpired(f"it was idle for {self.terms.idle:g} s")
         return None

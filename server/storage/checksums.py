@@ -17,17 +17,17 @@ from apsw import sqlite_extra
 PAGE_SIZE = 4096
 #: Bytes reserved at the end of each page for the checksum. The extension requires exactly this number.
 RESERVED = 8
-SUMMED = PAGE_SIZE - RESERVED
+PAYLOAD_BYTES = PAGE_SIZE - RESERVED
 
 _MASK = 0xFFFFFFFF
 #: Byte order of a checksum in a page and in the write-ahead log.
 _IN_PAGE, _IN_LOG = struct.Struct("<II"), struct.Struct(">II")
-_own = threading.local()
+_thread_local = threading.local()
 
 
-def _registered() -> str:
+def _register_vfs() -> str:
     """Register the checksum VFS and return its name. Databases opened without it have no checksums."""
-    name, usual = "cksmvfs", apsw.vfs_names()[0]
+    name, default = "cksmvfs", apsw.vfs_names()[0]
     if name not in apsw.vfs_names():
         connection = apsw.Connection(":memory:")
         try:
@@ -36,24 +36,24 @@ def _registered() -> str:
             sys.exit(f"apsw lacks the SQLite extension cksumvfs ({problem}): install apsw from its wheel on PyPI")
         finally:
             connection.close()
-        apsw.set_default_vfs(usual)
+        apsw.set_default_vfs(default)
     return name
 
 
-VFS = _registered()
+VFS = _register_vfs()
 
 
-def stamp(content: bytearray, page: int = 0) -> None:
+def write_checksum(content: bytearray, page: int = 0) -> None:
     """Write the checksum of one page in a buffer (`page` starts at 0). 100 times slower than the extension."""
     start = page * PAGE_SIZE
     first = second = 0
-    for one, other in _IN_PAGE.iter_unpack(content[start : start + SUMMED]):
+    for one, other in _IN_PAGE.iter_unpack(content[start : start + PAYLOAD_BYTES]):
         first = (first + one + second) & _MASK
         second = (second + other + first) & _MASK
-    _IN_PAGE.pack_into(content, start + SUMMED, first, second)
+    _IN_PAGE.pack_into(content, start + PAYLOAD_BYTES, first, second)
 
 
-def stamped(frame: bytes, before: bytes) -> bytes | None:
+def page_from_frame(frame: bytes, before: bytes) -> bytes | None:
     """Return the page of a write-ahead log frame with its page checksum, or None if the frame is damaged.
 
     `before` is the log's cumulative checksum before this frame. Both checksums add the same words in the same way, but
@@ -65,20 +65,20 @@ def stamped(frame: bytes, before: bytes) -> bytes | None:
     one, other = _IN_PAGE.unpack_from(frame)
     first += one + second
     second += other + first
-    one, other = _IN_PAGE.unpack_from(page, SUMMED)
+    one, other = _IN_PAGE.unpack_from(page, PAYLOAD_BYTES)
     after, last = _IN_LOG.unpack_from(frame, 16)
     last -= other + after
     after -= one + last
     after -= _POWER[0] * first + _POWER[1] * second
     last -= _POWER[1] * first + _POWER[2] * second
-    page = page[:SUMMED] + _IN_PAGE.pack(after & _MASK, last & _MASK)
+    page = page[:PAYLOAD_BYTES] + _IN_PAGE.pack(after & _MASK, last & _MASK)
     return page if _verify(page) else None
 
 
 def _power() -> tuple[int, int, int]:
     """The matrix ((1, 1), (1, 2)) to the power of the word pairs in a page. Its elements are Fibonacci numbers."""
     one, other = 1, 0
-    for _ in range(SUMMED // 4):
+    for _ in range(PAYLOAD_BYTES // 4):
         one, other = other, one + other
     return one & _MASK, other & _MASK, (one + other) & _MASK
 
@@ -88,6 +88,6 @@ _POWER = _power()
 
 def _verify(page: bytes) -> bool:
     """Verify a page with the extension's own function."""
-    if not hasattr(_own, "connection"):
-        _own.connection = apsw.Connection(":memory:")
-    return bool(_own.connection.execute("SELECT verify_checksum(?)", (page,)).fetchone()[0])
+    if not hasattr(_thread_local, "connection"):
+        _thread_local.connection = apsw.Connection(":memory:")
+    return bool(_thread_local.connection.execute("SELECT verify_checksum(?)", (page,)).fetchone()[0])

@@ -12,7 +12,7 @@ import apsw
 
 from ..errors import DiskFull, NotWritable
 
-FULL = (errno.ENOSPC, errno.EDQUOT)
+DISK_FULL_CODES = (errno.ENOSPC, errno.EDQUOT)
 
 
 @contextmanager
@@ -21,7 +21,7 @@ def disk_errors_explained(folder: Path) -> Iterator[None]:
     try:
         yield
     except (apsw.FullError, apsw.ReadOnlyError, apsw.CantOpenError, OSError) as problem:
-        if isinstance(problem, apsw.FullError) or getattr(problem, "errno", None) in FULL:
+        if isinstance(problem, apsw.FullError) or getattr(problem, "errno", None) in DISK_FULL_CODES:
             raise DiskFull from problem
         denied = _denied(folder)  # SQLite does not report which file failed
         if denied is None:
@@ -31,5 +31,5 @@ def disk_errors_explained(folder: Path) -> Iterator[None]:
 
 def _denied(folder: Path) -> Path | None:
     """The folder, or the first file in it, that the server may not write."""
-    there = [folder, *sorted(folder.glob("*"))] if folder.exists() else []
-    return next((path for path in there if not os.access(path, os.W_OK)), None)
+    paths = [folder, *sorted(folder.glob("*"))] if folder.exists() else []
+    return next((path for path in paths if not os.access(path, os.W_OK)), None)

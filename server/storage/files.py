@@ -110,7 +110,7 @@ class Files:
             pragmas.append(("query_only", "ON", 1))
         connection = self._open(path, read_only=role == "read")
         connection.config(apsw.SQLITE_DBCONFIG_ENABLE_TRIGGER, int(role == "dry_run"))
-        return self._set(connection, path, pragmas, create=role != "read")
+        return self._configure(connection, path, pragmas, create=role != "read")
 
     def log(self, path: Path, *, read_only: bool = False) -> apsw.Connection:
         """Open `log.db`. On a single node, a commit here makes a mutation durable."""
@@ -123,7 +123,7 @@ class Files:
         ]
         connection = self._open(path, read_only=read_only)
         connection.config(apsw.SQLITE_DBCONFIG_ENABLE_TRIGGER, 0)
-        return self._set(connection, path, pragmas, create=not read_only)
+        return self._configure(connection, path, pragmas, create=not read_only)
 
     @contextmanager
     def reading_log(self, folder: Path) -> Iterator[apsw.Connection]:
@@ -144,7 +144,7 @@ class Files:
             ("busy_timeout", 10_000, 10_000),
         ]
         flags = apsw.SQLITE_OPEN_READWRITE | apsw.SQLITE_OPEN_CREATE | apsw.SQLITE_OPEN_URI
-        connection = self._set(self._opened(str(path), flags, self.vfs), path, pragmas, create=True)
+        connection = self._configure(self._connect(str(path), flags, self.vfs), path, pragmas, create=True)
         self.attach(connection, f"file:{quote(str(data))}?mode=ro", "data")
         return connection
 
@@ -157,34 +157,34 @@ class Files:
 
     def snapshot(self, vfs: str, name: str) -> apsw.Connection:
         """Open a snapshot for reading. `name` is its file name in the given VFS."""
-        connection = self._opened(name, apsw.SQLITE_OPEN_READONLY, vfs)
+        connection = self._connect(name, apsw.SQLITE_OPEN_READONLY, vfs)
         connection.config(apsw.SQLITE_DBCONFIG_ENABLE_TRIGGER, 0)
         for pragma, value in (("cell_size_check", 1), ("temp_store", 2), ("query_only", 1)):
             connection.pragma(pragma, value)
         return connection
 
-    def altered(self, vfs: str, name: str) -> apsw.Connection:
+    def copy_on_write(self, vfs: str, name: str) -> apsw.Connection:
         """Open a file of a separate VFS for applying log entries. Pages have the same layout as in `data`. Nothing is
         durable."""
-        connection = self._opened(name, apsw.SQLITE_OPEN_READWRITE | apsw.SQLITE_OPEN_CREATE, vfs)
+        connection = self._connect(name, apsw.SQLITE_OPEN_READWRITE | apsw.SQLITE_OPEN_CREATE, vfs)
         connection.config(apsw.SQLITE_DBCONFIG_ENABLE_TRIGGER, 0)
         connection.reserve_bytes("main", RESERVED)
-        for pragma, value, found in (
+        for pragma, value, expected in (
             ("page_size", PAGE_SIZE, PAGE_SIZE), ("auto_vacuum", "NONE", 0), ("locking_mode", "EXCLUSIVE", "exclusive"),
             ("journal_mode", "MEMORY", "memory"), ("secure_delete", "ON", 1), ("synchronous", "OFF", 0),
             ("cell_size_check", "ON", 1), ("temp_store", "MEMORY", 2), ("foreign_keys", "OFF", 0),
             ("recursive_triggers", "ON", 1), ("ignore_check_constraints", "ON", 1),
         ):  # fmt: skip
             connection.execute(f"PRAGMA {pragma}={value}").fetchall()
-            if connection.pragma(pragma) != found:
-                raise Damaged(name, f"pragma {pragma} is {connection.pragma(pragma)!r}, but must be {found!r}")
+            if connection.pragma(pragma) != expected:
+                raise Damaged(name, f"pragma {pragma} is {connection.pragma(pragma)!r}, but must be {expected!r}")
         return connection
 
     def _open(self, path: Path, *, read_only: bool) -> apsw.Connection:
         flags = apsw.SQLITE_OPEN_READONLY if read_only else apsw.SQLITE_OPEN_READWRITE | apsw.SQLITE_OPEN_CREATE
-        return self._opened(str(path), flags, self.vfs)
+        return self._connect(str(path), flags, self.vfs)
 
-    def _opened(self, name: str, flags: int, vfs: str) -> apsw.Connection:
+    def _connect(self, name: str, flags: int, vfs: str) -> apsw.Connection:
         connection = apsw.Connection(name, flags=flags, vfs=vfs, statementcachesize=400)
         for limit, value in LIMITS.items():
             connection.limit(limit, value)
@@ -195,7 +195,7 @@ class Files:
         connection.config(apsw.SQLITE_DBCONFIG_DQS_DDL, 0)
         return connection
 
-    def _set(
+    def _configure(
         self, connection: apsw.Connection, path: Path, pragmas: list[tuple[str, object, object]], *, create: bool
     ) -> apsw.Connection:
         """Run and verify one pragma per call, because several in one statement stop at the first that returns a row."""
@@ -230,7 +230,7 @@ class Files:
     def write(self, path: Path, content: bytes) -> None:
         """Replace a small file atomically: after a crash it has either the old or the new content."""
         temporary = path.with_name(path.name + ".new")
-        self.make(temporary, content)
+        self.create(temporary, content)
         self.sync(temporary)
         self.rename(temporary, path)
         self.sync_folder(path.parent)
@@ -242,7 +242,7 @@ class Files:
             file.flush()
             system.sync(file.fileno())
 
-    def lengthen(self, path: Path, size: int) -> None:
+    def extend(self, path: Path, size: int) -> None:
         """Extend a file with zeros to a given size, without waiting for the disk. Raises OSError; the file may then be
         partly extended."""
         with open(path, "ab", buffering=0) as file:
@@ -257,7 +257,7 @@ class Files:
         finally:
             os.close(handle)
 
-    def make(self, path: Path, content: bytes) -> None:
+    def create(self, path: Path, content: bytes) -> None:
         """Write a new file. Its content is durable after `sync`, and its name after `sync_folder`."""
         path.write_bytes(content)
 
@@ -315,19 +315,19 @@ class Files:
         """Copy a file atomically and durably, verifying its SHA-256, or with `snapshot` its snapshot hash. Raises
         Damaged."""
         temporary = target.with_name(target.name + ".new")
-        found = SnapshotHash() if snapshot else hashlib.sha256()
+        hasher = SnapshotHash() if snapshot else hashlib.sha256()
         if not source.exists():
             raise Damaged(str(source), "is missing, and the log starts from it; restore the project from its backup")
-        with open(source, "rb") as read, open(temporary, "wb") as written:
-            while piece := read.read(WRITEBACK_BYTES):
-                found.update(piece)
-                written.write(piece)
-                system.start_writing(written.fileno(), wait=True)
-            written.flush()
-            system.sync(written.fileno())
-        if found.hexdigest() != digest:
+        with open(source, "rb") as reader, open(temporary, "wb") as writer:
+            while piece := reader.read(WRITEBACK_BYTES):
+                hasher.update(piece)
+                writer.write(piece)
+                system.start_writing(writer.fileno(), wait=True)
+            writer.flush()
+            system.sync(writer.fileno())
+        if hasher.hexdigest() != digest:
             temporary.unlink()
-            raise Damaged(str(source), f"is damaged: its hash is {found.hexdigest()}, not {digest}")
+            raise Damaged(str(source), f"is damaged: its hash is {hasher.hexdigest()}, not {digest}")
         os.replace(temporary, target)
         self.sync_folder(target.parent)
 

@@ -50,7 +50,7 @@ class FolderStore:
             self._files.make_folder(path.parent)
             self._files.make_folder(temporary.parent)
             try:
-                self._files.make(temporary, content)
+                self._files.create(temporary, content)
                 self._files.sync(temporary)
                 with system.replacing(path):
                     self._files.move(temporary, path)
@@ -73,7 +73,7 @@ class FolderStore:
     def names(self, prefix: str) -> Iterator[StoredObject]:
         self._remove_incomplete()
         start = self._folder / prefix.rpartition("/")[0]
-        for folder, folders, files in os.walk(start, onerror=self._unread):
+        for folder, folders, files in os.walk(start, onerror=self._on_walk_error):
             folders[:] = sorted(each for each in folders if each != UNFINISHED)
             for file in sorted(files):
                 name = (Path(folder) / file).relative_to(self._folder).as_posix()
@@ -102,7 +102,7 @@ class FolderStore:
             except FileNotFoundError:
                 pass
 
-    def _unread(self, problem: OSError) -> None:
+    def _on_walk_error(self, problem: OSError) -> None:
         if not isinstance(problem, FileNotFoundError):
             raise self._error(problem)
 

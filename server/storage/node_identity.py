@@ -71,25 +71,27 @@ def identity(files: Files, data: Path, cluster: str = "", node: str = "") -> Nod
     path = data / "node.json"
     content = files.read(path)
     if content is None:
-        made = NodeIdentity(FORMAT, cluster or secrets.token_hex(16), node or secrets.token_hex(16), 1)
-        files.write(path, msgspec.json.format(msgspec.json.encode(made)) + b"\n")
-        return made
+        created = NodeIdentity(FORMAT, cluster or secrets.token_hex(16), node or secrets.token_hex(16), 1)
+        files.write(path, msgspec.json.format(msgspec.json.encode(created)) + b"\n")
+        return created
     try:
         found = msgspec.json.decode(content, type=_Format).format
         if found != FORMAT:
             advice = "use an empty data directory, or export the projects with the release that wrote them"
             raise Damaged(str(path), f"has format {found}, and this release reads format {FORMAT}: {advice}")
-        known = msgspec.json.decode(content, type=NodeIdentity)
+        stored = msgspec.json.decode(content, type=NodeIdentity)
     except msgspec.DecodeError as problem:
         raise Damaged(str(path), f"is not a valid node identity: {problem}") from None
-    if cluster and (known.cluster, known.node) != (cluster, node):
-        raise Damaged(str(path), f"belongs to node {known.node} of cluster {known.cluster}, not to {node} of {cluster}")
-    return known
+    if cluster and (stored.cluster, stored.node) != (cluster, node):
+        raise Damaged(
+            str(path), f"belongs to node {stored.node} of cluster {stored.cluster}, not to {node} of {cluster}"
+        )
+    return stored
 
 
-def renamed(files: Files, data: Path, node: str, incarnation: int | None = None) -> NodeIdentity:
+def update_identity(files: Files, data: Path, node: str, incarnation: int | None = None) -> NodeIdentity:
     """Change the node's name or incarnation."""
-    known = identity(files, data)
-    made = NodeIdentity(FORMAT, known.cluster, node, known.incarnation if incarnation is None else incarnation)
-    files.write(data / "node.json", msgspec.json.format(msgspec.json.encode(made)) + b"\n")
-    return made
+    stored = identity(files, data)
+    created = NodeIdentity(FORMAT, stored.cluster, node, stored.incarnation if incarnation is None else incarnation)
+    files.write(data / "node.json", msgspec.json.format(msgspec.json.encode(created)) + b"\n")
+    return created

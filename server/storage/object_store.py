@@ -57,7 +57,7 @@ class StoreAddress(Struct, frozen=True):
     prefix: str = ""
     endpoint: str | None = None
     region: str | None = None
-    by_path: bool = False
+    path_style: bool = False
 
 
 def parse_address(address: str) -> StoreAddress:
@@ -69,12 +69,14 @@ def parse_address(address: str) -> StoreAddress:
     parts = urlsplit(address)
     options = dict(parse_qsl(parts.query))
     if not parts.netloc or "@" in parts.netloc or options.keys() - OPTIONS:
-        known = "s3://bucket/prefix?endpoint=https://...&region=...&path-style=yes"
-        raise ObjectStoreError(address, "is not a valid address", f"use {known}; credentials belong in the environment")
+        example = "s3://bucket/prefix?endpoint=https://...&region=...&path-style=yes"
+        raise ObjectStoreError(
+            address, "is not a valid address", f"use {example}; credentials belong in the environment"
+        )
     endpoint = options.get("endpoint")
     # Self-hosted stores rarely have a host name for each bucket.
-    by_path = options.get("path-style", "yes" if endpoint else "no") in ("yes", "true", "1")
-    return StoreAddress(address, parts.netloc, parts.path.strip("/"), endpoint, options.get("region"), by_path)
+    path_style = options.get("path-style", "yes" if endpoint else "no") in ("yes", "true", "1")
+    return StoreAddress(address, parts.netloc, parts.path.strip("/"), endpoint, options.get("region"), path_style)
 
 
 class ObjectStore(Protocol):
@@ -101,17 +103,17 @@ class ObjectStore(Protocol):
         """Delete an object, if it exists."""
 
 
-def in_parallel(work: Callable[[S], T], items: Iterable[S], at_once: int = CONCURRENCY) -> Iterator[T]:
+def in_parallel(work: Callable[[S], T], items: Iterable[S], concurrency: int = CONCURRENCY) -> Iterator[T]:
     """Apply `work` to items in parallel, yielding results in order. The first exception cancels the rest."""
-    with ThreadPoolExecutor(at_once) as pool:
-        waiting = []
+    with ThreadPoolExecutor(concurrency) as pool:
+        pending = []
         try:
             for item in items:
-                waiting.append(pool.submit(work, item))
-                if len(waiting) >= 2 * at_once:
-                    yield waiting.pop(0).result()
-            while waiting:
-                yield waiting.pop(0).result()
+                pending.append(pool.submit(work, item))
+                if len(pending) >= 2 * concurrency:
+                    yield pending.pop(0).result()
+            while pending:
+                yield pending.pop(0).result()
         finally:
-            for late in waiting:
-                late.cancel()
+            for future in pending:
+                future.cancel()

@@ -31,7 +31,7 @@ TRUNCATE_MS = 200
 NEWEST = "SELECT coalesce(max(version), 0) FROM entries WHERE version IS NOT NULL"
 
 
-def document(reader: apsw.Connection, schema: str = "main") -> dict[str, Any]:
+def read_contract(reader: apsw.Connection, schema: str = "main") -> dict[str, Any]:
     """The contract document stored in a database."""
     row: Any = reader.execute(f'SELECT contract FROM {schema}."_sharelite" WHERE id=2').fetchone()
     found: dict[str, Any] = json.loads(row[0])
@@ -48,21 +48,21 @@ class ProjectDatabases:
         self.data_path = folder / "data.db"
         self.log_path = folder / "log.db"
         #: Exists if data.db must be set aside before it is opened again.
-        self.unfit = folder / "data.db.unfit"
+        self.damage_marker = folder / "data.db.unfit"
         #: Number of the current file of search indexes; 0 until it is looked up.
         self._search = 0
         self._open: list[apsw.Connection] = []
         self._writer: apsw.Connection | None = None
-        self._growing = WalPreallocator(files, self.data_path, synced=False)
+        self._data_wal = WalPreallocator(files, self.data_path, synced=False)
         self._log: apsw.Connection | None = None
-        self._log_growing = WalPreallocator(files, self.log_path, synced=not files.in_cluster)
+        self._log_wal = WalPreallocator(files, self.log_path, synced=not files.in_cluster)
         #: Pages changed since the newest snapshot that have already left the write-ahead log.
-        self.kept = DirtyPages(files, folder / FOLDER / "changed")
+        self.dirty_pages = DirtyPages(files, folder / FOLDER / "changed")
         #: Position in the write-ahead log at which the newest snapshot was taken.
         self._published_at = NO_MARK
-        self._kept_up_to = NO_MARK
+        self._recorded_up_to = NO_MARK
         #: Index of the write-ahead log, used only while a snapshot is being made, one at a time.
-        self._walked = WalScan()
+        self._wal_scan = WalScan()
         #: Number of times that data.db was replaced. Readers of an earlier file must be reopened.
         self.generation = 0
 
@@ -82,18 +82,18 @@ class ProjectDatabases:
     def writer(self) -> apsw.Connection:
         """Open the only connection that applies commits. It stays open until `close` or until the next call."""
         self._close_writer()
-        if (seq := self._files.read(self.unfit)) is not None:
+        if (seq := self._files.read(self.damage_marker)) is not None:
             self.set_aside(int(seq))
-            self._files.remove(self.unfit)
+            self._files.remove(self.damage_marker)
         connection = self._files.data(self.data_path, "apply")
-        self._growing.follow(connection)
-        self._writer, self._walked = connection, WalScan()
+        self._data_wal.attach(connection)
+        self._writer, self._wal_scan = connection, WalScan()
         return connection
 
     def log(self) -> apsw.Connection:
         """Open the only connection that writes to log.db. It stays open until `close`."""
         connection = self._log = self._files.log(self.log_path)
-        self._log_growing.follow(connection)
+        self._log_wal.attach(connection)
         self._open.append(connection)
         return connection
 
@@ -142,7 +142,7 @@ class ProjectDatabases:
             self._search = max((int(path.stem.removeprefix("search-")) for path in found), default=1)
         return self.data_path.with_name(f"search-{self._search}.db")
 
-    def forget_search(self) -> None:
+    def delete_search(self) -> None:
         """Delete search indexes that are damaged or belong to replaced rows. Readers that have them open are not
         affected."""
         self._search = int(self.search_path.stem.removeprefix("search-")) + 1
@@ -151,12 +151,12 @@ class ProjectDatabases:
 
     def wal_pages(self) -> int:
         """Length of the longer write-ahead log in pages, since the last checkpoint attempt."""
-        return max(self._growing.frames, self._log_growing.frames)
+        return max(self._data_wal.frames, self._log_wal.frames)
 
     def contract(self) -> dict[str, Any]:
         """The contract document stored in data.db."""
         with closing(self.data("read")) as reader:
-            return document(reader)
+            return read_contract(reader)
 
     def size(self) -> int:
         """Size in bytes of data.db and its write-ahead log."""
@@ -185,11 +185,11 @@ class ProjectDatabases:
     def checkpoint(self) -> None:
         """Checkpoint both files. Pages that cannot be moved yet count again after the next commit. Raises Damaged and
         apsw errors."""
-        self._growing.frames = self._log_growing.frames = 0
+        self._data_wal.frames = self._log_wal.frames = 0
         if self._log is not None:
             self._log.wal_checkpoint(mode=apsw.SQLITE_CHECKPOINT_PASSIVE)
         if self._writer is not None:
-            self._keep_pages()
+            self._record_dirty_pages()
             self._writer.wal_checkpoint(mode=apsw.SQLITE_CHECKPOINT_PASSIVE)
 
     def sync(self) -> None:
@@ -206,17 +206,17 @@ class ProjectDatabases:
         """
         self._close_writer()
         self._published_at = NO_MARK
-        self.kept.forget()
+        self.dirty_pages.forget()
         aside = self.data_path.with_name(f"data.db.damaged-{seq}")
-        for ending in ("", "-wal", "-shm"):
-            old = self.data_path.with_name(self.data_path.name + ending)
+        for suffix in ("", "-wal", "-shm"):
+            old = self.data_path.with_name(self.data_path.name + suffix)
             if old.exists():
                 try:
-                    self._files.rename(old, aside.with_name(aside.name + ending))
+                    self._files.rename(old, aside.with_name(aside.name + suffix))
                 except PermissionError:
-                    self._files.write(self.unfit, str(seq).encode())
+                    self._files.write(self.damage_marker, str(seq).encode())
                     raise
-        self.forget_search()
+        self.delete_search()
         self.generation += 1  # last, so that a reader opened meanwhile is recognised as outdated
         self._files.sync_folder(self.data_path.parent)
         return aside
@@ -232,16 +232,16 @@ class ProjectDatabases:
     def reset_to_base(self, base: Base) -> None:
         """Replace data.db with a copy of the base. Raises Damaged if the base does not match its hash, and OSError."""
         self._close_writer()
-        for ending in ("-wal", "-shm", ""):
-            self.data_path.with_name(self.data_path.name + ending).unlink(missing_ok=True)
-        self.forget_search()
+        for suffix in ("-wal", "-shm", ""):
+            self.data_path.with_name(self.data_path.name + suffix).unlink(missing_ok=True)
+        self.delete_search()
         self.generation += 1
         self._files.sync_folder(self.data_path.parent)
-        named = self._files.read(self.base_snapshot(base.hash)) if base.snapshot else None
-        if named is None or self._chunks is None:
+        manifest = self._files.read(self.base_snapshot(base.hash)) if base.snapshot else None
+        if manifest is None or self._chunks is None:
             self._files.copy(self.base_path(base.hash), self.data_path, base.hash, base.snapshot)
         else:
-            self._chunks.assemble(decode(named, str(self.base_snapshot(base.hash))), self.data_path)
+            self._chunks.assemble(decode(manifest, str(self.base_snapshot(base.hash))), self.data_path)
 
     def truncate_wal(self) -> bool:
         """Empty the write-ahead logs before closing, so that the next start is faster. Returns whether both files are
@@ -251,34 +251,34 @@ class ProjectDatabases:
         """
         if self._writer is not None:
             try:
-                self._keep_pages()
+                self._record_dirty_pages()
             except Damaged as problem:  # the next start skips damaged pages and recovers from the log
                 logger.error("project %s: closed without a checkpoint: %s", self.project, problem)
                 return False
-        settled = self._writer is not None
+        is_synced = self._writer is not None
         for connection in [*self._open, *([self._writer] if self._writer else [])]:
             connection.set_busy_timeout(TRUNCATE_MS)
             try:
                 connection.wal_checkpoint(mode=apsw.SQLITE_CHECKPOINT_TRUNCATE)
             except apsw.BusyError:
-                settled = False
-        return settled
+                is_synced = False
+        return is_synced
 
     def overlay(self, seq: int) -> WalOverlay:
         """The database as of the writer's last commit, which must be entry `seq`. The caller must hold a read
         transaction that started before this call. Use one overlay at a time."""
-        return WalOverlay(self._files, self.data_path, self._frames(), seq, self._walked)
+        return WalOverlay(self._files, self.data_path, self._frames(), seq, self._wal_scan)
 
-    def published(self, seq: int, mark: WalMark) -> None:
+    def mark_published(self, seq: int, mark: WalMark) -> None:
         """Record that the snapshot of entry `seq`, taken at position `mark` of the write-ahead log, is durable."""
-        self.kept.start(seq)
-        self._published_at = self._kept_up_to = mark
+        self.dirty_pages.start(seq)
+        self._published_at = self._recorded_up_to = mark
 
-    def since(self, seq: int, size: int) -> Since | None:
+    def changes_since(self, seq: int, size: int) -> Since | None:
         """Changes since the snapshot of entry `seq`, whose size is `size` bytes. None if unknown."""
-        if self.kept.base is None or self.kept.base > seq:
+        if self.dirty_pages.base is None or self.dirty_pages.base > seq:
             return None
-        return Since(size, list(self.kept.pages), *self._published_at)
+        return Since(size, list(self.dirty_pages.pages), *self._published_at)
 
     def close(self) -> None:
         """Close all connections, even if closing one of them fails. Raises apsw errors."""
@@ -292,7 +292,7 @@ class ProjectDatabases:
             self._writer.close()
             self._writer = None
 
-    def _keep_pages(self) -> None:
+    def _record_dirty_pages(self) -> None:
         """Verify the pages that the next checkpoint moves out of the write-ahead log, and record them for the next
         snapshot. Raises Damaged and apsw errors; the checkpoint must then not run."""
         if not (frames := self._frames()):
@@ -300,9 +300,9 @@ class ProjectDatabases:
         try:
             with closing(WalPages(self.data_path.with_name(self.data_path.name + "-wal"), frames)) as wal:
                 wal.check()
-                if self.kept.base is not None:
-                    self.kept.add(wal.since(self._kept_up_to))
-                    self._kept_up_to = wal.mark
+                if self.dirty_pages.base is not None:
+                    self.dirty_pages.add(wal.since(self._recorded_up_to))
+                    self._recorded_up_to = wal.mark
         except OSError as problem:
             kind = apsw.FullError if problem.errno in (errno.ENOSPC, errno.EDQUOT) else apsw.IOError
             raise kind(f"{problem.filename}: {problem.strerror}") from problem

@@ -25,9 +25,9 @@ CREATE TABLE IF NOT EXISTS seen(
   project TEXT PRIMARY KEY, version INTEGER NOT NULL, size INTEGER NOT NULL, updated INTEGER NOT NULL, contract TEXT
 ) WITHOUT ROWID, STRICT
 """
-ALL = "SELECT project, version, size, updated, contract FROM seen"
-KEEP = "INSERT OR REPLACE INTO seen(project, version, size, updated, contract) VALUES(?,?,?,?,?)"
-FORGET = "DELETE FROM seen WHERE project=?"
+SELECT_ALL = "SELECT project, version, size, updated, contract FROM seen"
+UPSERT = "INSERT OR REPLACE INTO seen(project, version, size, updated, contract) VALUES(?,?,?,?,?)"
+DELETE = "DELETE FROM seen WHERE project=?"
 
 
 class ProjectSummary(Struct, frozen=True):
@@ -56,25 +56,25 @@ class ProjectSummaries:
                 self._read()
             except (apsw.Error, Damaged) as problem:
                 logger.warning("%s cannot be read and is rebuilt: %s", self._path, problem)
-                for ending in ("", "-wal", "-shm"):
-                    self._path.with_name(self._path.name + ending).unlink(missing_ok=True)
+                for suffix in ("", "-wal", "-shm"):
+                    self._path.with_name(self._path.name + suffix).unlink(missing_ok=True)
                 self._read()
 
     def get(self, project: str) -> ProjectSummary | None:
         """Return None if the project is open or has no summary; it must then be opened."""
         return self._summaries.get(project)
 
-    def keep(self, project: str, summary: ProjectSummary) -> None:
+    def put(self, project: str, summary: ProjectSummary) -> None:
         """Store a summary after the project was closed."""
         with self._lock:
-            self._run(KEEP, project, *structs.astuple(summary))
+            self._run(UPSERT, project, *structs.astuple(summary))
             self._summaries[project] = summary
 
-    def forget(self, project: str) -> None:
+    def delete(self, project: str) -> None:
         """Remove a summary before the project is opened or deleted."""
         with self._lock:
             if project in self._summaries:
-                self._run(FORGET, project)
+                self._run(DELETE, project)
                 del self._summaries[project]
 
     def close(self) -> None:
@@ -92,7 +92,7 @@ class ProjectSummaries:
         connection = self._files.log(self._path)
         try:
             connection.execute(SCHEMA)
-            rows: Any = connection.execute(ALL)
+            rows: Any = connection.execute(SELECT_ALL)
             self._summaries = {project: ProjectSummary(*summary) for project, *summary in rows}
         except apsw.Error:
             connection.close()

@@ -33,7 +33,7 @@ T = TypeVar("T")
 ATTEMPTS, BODY_ATTEMPTS, PAUSE = 3, 4, 0.2
 CONNECT_SECONDS, READ_SECONDS = 10, 30
 INTERRUPTED_ERRORS = (IncompleteReadError, ResponseStreamingError, ReadTimeoutError, HTTPClientError)
-GONE = {"NoSuchKey", "404", "NotFound"}
+NOT_FOUND_CODES = {"NoSuchKey", "404", "NotFound"}
 #: Advice by S3 error code.
 ADVICE = {
     "NoSuchBucket": "create the bucket, or correct its name",
@@ -68,7 +68,7 @@ class S3Store:
             connect_timeout=CONNECT_SECONDS,
             read_timeout=READ_SECONDS,
             max_pool_connections=2 * CONCURRENCY,
-            s3={"addressing_style": "path" if location.by_path else "auto"},
+            s3={"addressing_style": "path" if location.path_style else "auto"},
         )
         try:
             session: Session = boto3.session.Session()
@@ -119,13 +119,13 @@ class S3Store:
     def _key(self, name: str) -> str:
         return f"{self._prefix}/{name}" if self._prefix else name
 
-    def _request(self, ask: Callable[[], T], name: str) -> T:
+    def _request(self, send: Callable[[], T], name: str) -> T:
         """Send a request. Raises ObjectNotFound, or ObjectStoreError with advice."""
         try:
-            return ask()
+            return send()
         except ClientError as problem:
             code = str(problem.response.get("Error", {}).get("Code", ""))
-            if code in GONE:
+            if code in NOT_FOUND_CODES:
                 raise ObjectNotFound(name) from None
             message = problem.response.get("Error", {}).get("Message") or code
             raise ObjectStoreError(self.address, f"{code}: {message}", ADVICE.get(code, "")) from problem

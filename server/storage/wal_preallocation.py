@@ -37,23 +37,23 @@ class WalPreallocator:
         self._synced = synced
         #: Frames since the log was created or restarted.
         self.frames = 0
-        self._begun = 0
-        self._written = 0
+        self._writeback_frame = 0
+        self._allocated = 0
 
-    def follow(self, connection: apsw.Connection) -> None:
+    def attach(self, connection: apsw.Connection) -> None:
         """Track the commits of a connection. This disables SQLite's automatic checkpoints."""
-        connection.set_wal_hook(self._grown)
+        connection.set_wal_hook(self._on_commit)
 
-    def _grown(self, connection: apsw.Connection, database: str, frames: int) -> int:
+    def _on_commit(self, connection: apsw.Connection, database: str, frames: int) -> int:
         self.frames = frames
         try:
             used = WAL_HEADER + frames * FRAME
             if self._synced:
-                if used >= MIN_LOG_BYTES and used + MIN_LOG_BYTES > self._written:
-                    self._written = used + MIN_LOG_BYTES + min(used, AHEAD_BYTES)
-                    self._files.lengthen(self._path, self._written)
-            elif not 0 <= frames - self._begun < WRITEBACK_FRAMES:
-                self._begun = frames
+                if used >= MIN_LOG_BYTES and used + MIN_LOG_BYTES > self._allocated:
+                    self._allocated = used + MIN_LOG_BYTES + min(used, AHEAD_BYTES)
+                    self._files.extend(self._path, self._allocated)
+            elif not 0 <= frames - self._writeback_frame < WRITEBACK_FRAMES:
+                self._writeback_frame = frames
                 self._files.start_writing(self._path)
         except OSError as problem:  # the commit is complete; the next sync reports disk errors
             if problem.errno not in (errno.ENOSPC, errno.EDQUOT):

@@ -22,14 +22,16 @@ from .schema_steps import rewrites_rows, run_steps
 from .sqlite_transaction import transaction
 from .stored_tables import StoredTable, read_tables
 
-TABLE = """CREATE TABLE "_sharelite"(
+CREATE_TABLE = """CREATE TABLE "_sharelite"(
   id INTEGER PRIMARY KEY, project TEXT, epoch TEXT, seq BLOB, version BLOB, log_digest BLOB, row_digest BLOB,
   contract_hash TEXT, contract TEXT) STRICT"""
-FIRST = 'INSERT INTO "_sharelite" VALUES(1,?,?,?,?,?,?,NULL,NULL),(2,NULL,NULL,NULL,NULL,NULL,NULL,NULL,NULL)'
+INSERT_INITIAL_ROWS = (
+    'INSERT INTO "_sharelite" VALUES(1,?,?,?,?,?,?,NULL,NULL),(2,NULL,NULL,NULL,NULL,NULL,NULL,NULL,NULL)'
+)
 POSITION = 'SELECT seq, version, log_digest, row_digest FROM "_sharelite" WHERE id=1'
 ADOPT = 'UPDATE "_sharelite" SET project=?, epoch=? WHERE id=1 AND project IS NULL'
 DETACH = 'UPDATE "_sharelite" SET project=NULL, epoch=NULL, seq=?, version=?, log_digest=? WHERE id=1'
-MOVE = 'UPDATE "_sharelite" SET seq=?, version=?, log_digest=?, row_digest=? WHERE id=1'
+SET_POSITION = 'UPDATE "_sharelite" SET seq=?, version=?, log_digest=?, row_digest=? WHERE id=1'
 SET_CONTRACT = 'UPDATE "_sharelite" SET contract_hash=?, contract=? WHERE id=2'
 CONTRACT_HASH = 'SELECT contract_hash FROM "_sharelite" WHERE id=2'
 HAS_TABLE = "SELECT 1 FROM main.sqlite_schema WHERE name='_sharelite'"
@@ -52,7 +54,7 @@ def has_wrong_content(problem: BaseException) -> bool:
 
 
 def describe_file_error(problem: BaseException) -> str:
-    """Describe a file error for people."""
+    """Return a readable description of a file error."""
     if is_damage(problem):
         return f"a page of the file has a wrong checksum ({problem})"
     return str(problem) if isinstance(problem, Mismatch | Damaged) else f"{type(problem).__name__}: {problem}"
@@ -69,19 +71,21 @@ def errors_as_mismatch(what: str) -> Iterator[None]:
         raise Mismatch(f"{what}: {describe_file_error(problem)}") from problem
 
 
-def create(connection: apsw.Connection, project: str, epoch: str) -> None:
+def create_position_table(connection: apsw.Connection, project: str, epoch: str) -> None:
     """Create the position row of a new database. Does nothing if it exists."""
     if connection.execute(HAS_TABLE).fetchone() is None:
         with transaction(connection):
-            connection.execute(TABLE)
-            connection.execute(FIRST, (project, epoch, _u64(0), _u64(0), digests.START, bytes(16)))
+            connection.execute(CREATE_TABLE)
+            connection.execute(INSERT_INITIAL_ROWS, (project, epoch, _u64(0), _u64(0), digests.START, bytes(16)))
 
 
 def finish_base(connection: apsw.Connection, contract: dict[str, Any], contract_hash: str, row_digest: int) -> None:
     """Finish a database that will be the base of a project: it has its rows, but does not belong to a project yet."""
     with transaction(connection):
-        connection.execute(TABLE)
-        connection.execute(FIRST, (None, None, _u64(0), _u64(0), digests.START, row_digest.to_bytes(16, "big")))
+        connection.execute(CREATE_TABLE)
+        connection.execute(
+            INSERT_INITIAL_ROWS, (None, None, _u64(0), _u64(0), digests.START, row_digest.to_bytes(16, "big"))
+        )
         connection.execute(SET_CONTRACT, (contract_hash, json.dumps(contract)))
 
 
@@ -96,55 +100,55 @@ def detach_base(connection: apsw.Connection) -> int:
 class DatabaseWriter:
     """Writes log entries to one `data.db`. One thread at a time.
 
-    No other connection may write to the file; `untouched` detects it if one does.
+    No other connection may write to the file; `is_only_writer` detects it if one does.
     """
 
     def __init__(self, connection: apsw.Connection, project: str, epoch: str) -> None:
         self._connection = connection
         self._identity = project, epoch
         self._writer = ChangeWriter(connection)
-        self._together = False
+        self._in_batch = False
         row: Any = connection.execute(POSITION).fetchone()
-        seq, version, chained, rows = row
-        self.position = LogPosition(int.from_bytes(seq, "big"), int.from_bytes(version, "big"), chained)
+        seq, version, log_digest, rows = row
+        self.position = LogPosition(int.from_bytes(seq, "big"), int.from_bytes(version, "big"), log_digest)
         self.row_digest = int.from_bytes(rows, "big")
         self._data_version = connection.pragma("data_version")
 
-    def untouched(self) -> bool:
+    def is_only_writer(self) -> bool:
         """Whether no other connection has committed to the database since it was opened here."""
         return bool(self._connection.pragma("data_version") == self._data_version)
 
     @contextmanager
     def batch(self) -> Iterator[None]:
         """Apply several entries in one transaction. The resulting file is the same as with one transaction each."""
-        reached, rows = self.position, self.row_digest
+        position, rows = self.position, self.row_digest
         try:
             with errors_as_mismatch("entries cannot be applied"), transaction(self._connection):
-                self._together = True
+                self._in_batch = True
                 yield
-                if self.position != reached:
-                    self._write(self.position, self.row_digest)
+                if self.position != position:
+                    self._write_position(self.position, self.row_digest)
         except BaseException:
-            self.position, self.row_digest = reached, rows
-            self._writer.forget()
+            self.position, self.row_digest = position, rows
+            self._writer.clear_cache()
             raise
         finally:
-            self._together = False
+            self._in_batch = False
 
     def _transaction(self) -> AbstractContextManager[None]:
-        return nullcontext() if self._together else transaction(self._connection)
+        return nullcontext() if self._in_batch else transaction(self._connection)
 
-    def move(self, to: LogPosition) -> None:
+    def advance(self, to: LogPosition) -> None:
         """Advance the position past records that change no rows (all parts of an entry but the last)."""
         with self._transaction():
-            self._move(to, self.row_digest)
+            self._advance(to, self.row_digest)
         self.position = to
 
     def accept(self, to: LogPosition) -> None:
         """Accept the current rows as those of position `to`, without checking how they came about."""
         total = digests.database_digest(self._connection, read_tables(self._connection).values())
         with self._transaction():
-            self._move(to, total)
+            self._advance(to, total)
         self.position, self.row_digest = to, total
 
     def apply(self, entry: LogEntry, commits: Iterable[Commit], to: LogPosition) -> None:
@@ -164,16 +168,16 @@ class DatabaseWriter:
                 for commit in commits:
                     total = self._commit(commit, total)
                 total %= digests.MODULUS
-                self._move(to, total)
+                self._advance(to, total)
         except (Mismatch, NotProcessed, *SYSTEM_ERRORS):
-            self._writer.forget()
+            self._writer.clear_cache()
             raise
         except Exception as problem:
-            self._writer.forget()
+            self._writer.clear_cache()
             raise Mismatch(f"entry {to.seq} cannot be applied: {type(problem).__name__}: {problem}") from problem
         self.position, self.row_digest = to, total
 
-    def begin(self, commits: Iterable[Commit]) -> None:
+    def apply_partial(self, commits: Iterable[Commit]) -> None:
         """Apply only the first commits of an entry, to show a version inside it.
 
         The log cannot be continued from this state.
@@ -182,7 +186,7 @@ class DatabaseWriter:
         with errors_as_mismatch("commits cannot be applied"), self._transaction():
             for commit in commits:
                 total, version = self._commit(commit, total), commit.version
-            self._move(self.position._replace(version=version), total % digests.MODULUS)
+            self._advance(self.position._replace(version=version), total % digests.MODULUS)
         self.position, self.row_digest = self.position._replace(version=version), total % digests.MODULUS
 
     def _commit(self, commit: Commit, total: int) -> int:
@@ -192,27 +196,27 @@ class DatabaseWriter:
             self._connection.execute(SET_CONTRACT, (commit.contract_hash, json.dumps(commit.contract)))
             run_steps(self._connection, commit.steps)
             if rewrites_rows(commit.steps):
-                self._writer.forget()
+                self._writer.clear_cache()
                 total = digests.database_digest(self._connection, self._writer.tables().values())
-            self._writer.forget()
+            self._writer.clear_cache()
         for change in commit.changes:
             total += self._writer.write(change)
         return total
 
     def _adopt(self, commit: Commit, base: Base) -> None:
         """Assign the database, already a copy of the base, to this project."""
-        held: Any = self._connection.execute(CONTRACT_HASH).fetchone()
-        if self.row_digest != base.row_digest or held != (commit.contract_hash,):
+        contract_hash: Any = self._connection.execute(CONTRACT_HASH).fetchone()
+        if self.row_digest != base.row_digest or contract_hash != (commit.contract_hash,):
             raise Mismatch(f"the database is not the base {base.hash}")
         self._connection.execute(ADOPT, self._identity)
 
-    def _move(self, to: LogPosition, rows: int) -> None:
-        if not self._together:
-            self._write(to, rows)
+    def _advance(self, to: LogPosition, rows: int) -> None:
+        if not self._in_batch:
+            self._write_position(to, rows)
 
-    def _write(self, to: LogPosition, rows: int) -> None:
+    def _write_position(self, to: LogPosition, rows: int) -> None:
         position = (to.seq.to_bytes(8, "big"), to.version.to_bytes(8, "big"), to.digest, rows.to_bytes(16, "big"))
-        self._connection.execute(MOVE, position)
+        self._connection.execute(SET_POSITION, position)
 
 
 class ChangeWriter:
@@ -227,7 +231,7 @@ class ChangeWriter:
             self._shapes = read_tables(self._connection)
         return self._shapes
 
-    def forget(self) -> None:
+    def clear_cache(self) -> None:
         """Discard the cached table definitions after a schema change."""
         self._shapes = {}
 
@@ -257,18 +261,18 @@ class ChangeWriter:
         if len(stored) != 1:
             raise Mismatch(f"delete from {shape.table} {key!r} hit {len(stored)} rows")
         for column, value in zip(shape.columns, stored[0][len(shape.key) :], strict=True):
-            if not same(value, old.get(column)):
+            if not same_value(value, old.get(column)):
                 raise Mismatch(f"delete from {shape.table} {key!r}: {column} is {value!r}, not {old.get(column)!r}")
         return -digests.cells_digest(digests.row_prefix(shape.table, stored[0][: len(key)]), shape.all, stored[0])
 
     def _update(self, shape: StoredTable, key: Key, new: Row, old: Row) -> int:
         names = tuple(new)
         sql = row_sql.update_from(shape.table, shape.key, names, shape.untyped)
-        stated: list[Value] = []
+        expected: list[Value] = []
         for name in names:
-            stated += [old[name]] * (2 if name in shape.untyped else 1)
+            expected += [old[name]] * (2 if name in shape.untyped else 1)
         try:
-            stored = self._connection.execute(sql, (*new.values(), *key, *stated)).fetchall()
+            stored = self._connection.execute(sql, (*new.values(), *key, *expected)).fetchall()
         except (apsw.ConstraintError, apsw.SQLError) as problem:
             raise Mismatch(f"update of {shape.table} {key!r}: {problem}") from problem
         if len(stored) != 1:
@@ -277,7 +281,7 @@ class ChangeWriter:
         return digests.cells_digest(row, names, stored[0]) - digests.cells_digest(row, old, old.values())
 
 
-def same(one: Value, other: Value) -> bool:
+def same_value(one: Value, other: Value) -> bool:
     """Compare value and type: 1 is not 1.0."""
     return type(one) is type(other) and one == other
 

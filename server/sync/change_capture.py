@@ -16,7 +16,7 @@ from ..model import Change, Key, Row
 from ..sql_syntax import literal, quoted
 from .stored_tables import StoredTable
 
-ON = "(SELECT v FROM temp._cap WHERE k=1)"
+IS_ENABLED = "(SELECT v FROM temp._cap WHERE k=1)"
 #: Skip the NULL cells of inserted and deleted rows.
 SKIP_NULLS = "AND (op NOT IN ('i', 'd') OR new IS NOT NULL OR old IS NOT NULL)"
 
@@ -29,10 +29,13 @@ class ChangeCapture:
     """
 
     def __init__(
-        self, connection: apsw.Connection, widest: int, numeric: Mapping[str, Iterable[str]] = MappingProxyType({})
+        self,
+        connection: apsw.Connection,
+        max_key_columns: int,
+        numeric: Mapping[str, Iterable[str]] = MappingProxyType({}),
     ) -> None:
         self._connection, self._numeric = connection, numeric
-        self._keys = [f"k{i}" for i in range(max(widest, 1))]
+        self._keys = [f"k{i}" for i in range(max(max_key_columns, 1))]
         self._watched: set[str] = set()
         columns = ", ".join(self._keys)
         connection.execute(
@@ -48,20 +51,20 @@ class ChangeCapture:
     def watch(self, shape: StoredTable) -> None:
         """Create the triggers of a table once. Call this outside the dry run's transaction, or they are rolled back."""
         if shape.table not in self._watched:
-            for trigger in (*triggers(shape), *numeric_triggers(shape, self._numeric.get(shape.table, ()))):
+            for trigger in (*capture_triggers(shape), *numeric_triggers(shape, self._numeric.get(shape.table, ()))):
                 self._connection.execute(trigger)
             self._watched.add(shape.table)
 
-    def switch(self, on: bool) -> None:
+    def set_enabled(self, on: bool) -> None:
         self._connection.execute("UPDATE temp._cap SET v=? WHERE k=1", (int(on),))
 
-    def since(self, seq: int) -> tuple[list[Change], int]:
+    def changes_since(self, seq: int) -> tuple[list[Change], int]:
         """Return the changes captured after `seq`, in order, and the last seq."""
         rows: list[Any] = self._connection.execute(self._select, (seq,)).fetchall()
-        return grouped(rows), rows[-1][0] if rows else seq
+        return group_changes(rows), rows[-1][0] if rows else seq
 
 
-def grouped(rows: Iterable[tuple[Any, ...]]) -> list[Change]:
+def group_changes(rows: Iterable[tuple[Any, ...]]) -> list[Change]:
     """Combine captured columns into changes.
 
     Consecutive columns of the same row form one change; changes are never merged beyond that.
@@ -105,28 +108,29 @@ def _change(head: tuple[str, str, Key], cells: Row, before: Row) -> Change:
     return Change("u", table, key, cells, before)
 
 
-def triggers(shape: StoredTable) -> list[str]:
+def capture_triggers(shape: StoredTable) -> list[str]:
     """Return the CREATE statements of a table's triggers.
 
     `COLLATE BINARY` and `typeof` detect 'abc' to 'ABC' under NOCASE, and 1 to 1.0. The key trigger has no OF list,
     because it must also fire for SET rowid. `_chg` is unqualified, because older SQLite rejects a qualified target in a
     trigger.
     """
-    named = [*shape.key]
-    same = " AND ".join(f"OLD.{quoted(k)} IS NEW.{quoted(k)} COLLATE BINARY" for k in named)
-    moved = " OR ".join(_differs(k) for k in named)
+    key_columns = [*shape.key]
+    same = " AND ".join(f"OLD.{quoted(k)} IS NEW.{quoted(k)} COLLATE BINARY" for k in key_columns)
+    key_changed = " OR ".join(_differs(k) for k in key_columns)
     out = [
-        _head(shape, "i", "INSERT") + f"{ON} BEGIN {_whole(shape, 'NEW', 'I', 'new')} END",
-        _head(shape, "d", "DELETE") + f"{ON} BEGIN {_whole(shape, 'OLD', 'D', 'old')} END",
-        _head(shape, "pk", "UPDATE") + f"{ON} AND ({moved}) BEGIN "
-        f"{_whole(shape, 'OLD', 'D', 'old')} {_whole(shape, 'NEW', 'I', 'new')} END",
+        _trigger_header(shape, "i", "INSERT") + f"{IS_ENABLED} BEGIN {_capture_row(shape, 'NEW', 'I', 'new')} END",
+        _trigger_header(shape, "d", "DELETE") + f"{IS_ENABLED} BEGIN {_capture_row(shape, 'OLD', 'D', 'old')} END",
+        _trigger_header(shape, "pk", "UPDATE") + f"{IS_ENABLED} AND ({key_changed}) BEGIN "
+        f"{_capture_row(shape, 'OLD', 'D', 'old')} {_capture_row(shape, 'NEW', 'I', 'new')} END",
     ]
-    keys = ", ".join(f"k{i}" for i in range(len(named)))
-    values = ", ".join(f"NEW.{quoted(k)}" for k in named)
+    keys = ", ".join(f"k{i}" for i in range(len(key_columns)))
+    values = ", ".join(f"NEW.{quoted(k)}" for k in key_columns)
     for column in shape.columns:
         name = quoted(column)
         out.append(
-            _head(shape, "u_" + column, f"UPDATE OF {name}") + f"{_differs(column)} AND {same} AND {ON} BEGIN "
+            _trigger_header(shape, "u_" + column, f"UPDATE OF {name}")
+            + f"{_differs(column)} AND {same} AND {IS_ENABLED} BEGIN "
             f"INSERT INTO _chg(tbl, op, {keys}, col, old, new) "
             f"VALUES({literal(shape.table)}, 'U', {values}, {literal(column)}, OLD.{name}, NEW.{name}); END"
         )
@@ -141,14 +145,14 @@ def numeric_triggers(shape: StoredTable, columns: Iterable[str]) -> Iterator[str
         name = quoted(column)
         for event in ("INSERT", f"UPDATE OF {name}"):
             yield (
-                f"{_head(shape, f'n_{event[:6]}_{column}', event)} typeof(NEW.{name}) IN ('text','real') "
+                f"{_trigger_header(shape, f'n_{event[:6]}_{column}', event)} typeof(NEW.{name}) IN ('text','real') "
                 f"AND is_by_sql() BEGIN UPDATE _num SET v=NEW.{name}; "
                 f"UPDATE {quoted(shape.table)} SET {name}=(SELECT v FROM _num) "
                 f"WHERE {key} AND typeof({name})<>(SELECT typeof(v) FROM _num); END"
             )
 
 
-def _head(shape: StoredTable, name: str, event: str) -> str:
+def _trigger_header(shape: StoredTable, name: str, event: str) -> str:
     return (
         f"CREATE TEMP TRIGGER {quoted(f'_cap_{shape.table}_{name}')} AFTER {event} ON main.{quoted(shape.table)} WHEN "
     )
@@ -159,7 +163,7 @@ def _differs(column: str) -> str:
     return f"(OLD.{name} IS NOT NEW.{name} COLLATE BINARY OR typeof(OLD.{name})<>typeof(NEW.{name}))"
 
 
-def _whole(shape: StoredTable, record: str, op: str, side: str) -> str:
+def _capture_row(shape: StoredTable, record: str, op: str, side: str) -> str:
     keys = ", ".join(f"k{i}" for i in range(len(shape.key)))
     key = ", ".join(f"{record}.{quoted(k)}" for k in shape.key)
     table = literal(shape.table)

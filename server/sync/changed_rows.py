@@ -11,14 +11,14 @@ from msgspec import Struct
 
 from ..json_values import decode_value
 from ..model import Key
-from .project_log import commits
+from .project_log import read_commits
 from .schema_steps import rewrites_rows
 
 PAGE, PAGE_BYTES = 1000, 4 << 20
 #: Maximum number of commits or rows. Beyond this, everything counts as changed.
 MAX_TRACKED = 100_000
 
-Touched = dict[str, set[Key]]
+KeysByTable = dict[str, set[Key]]
 
 
 class _Commit(Struct):
@@ -29,24 +29,24 @@ class _Commit(Struct):
     base: Any = None
 
 
-_commit = msgspec.json.Decoder(_Commit).decode
+_decode_commit = msgspec.json.Decoder(_Commit).decode
 
 
-def changed_keys(log: apsw.Connection, after: int, version: int, tables: Collection[str]) -> Touched | None:
+def changed_keys(log: apsw.Connection, after: int, version: int, tables: Collection[str]) -> KeysByTable | None:
     """Return the keys of the rows changed in `tables` after version `after`, up to `version`.
 
     None means that any row may have changed: there were too many changes, a commit rewrote tables, or the log ends too
     early.
     """
-    found: Touched = {table: set() for table in tables}
+    found: KeysByTable = {table: set() for table in tables}
     if version - after > MAX_TRACKED:
         return None
     while after < version:
-        page = commits(log, after, min(PAGE, version - after), PAGE_BYTES)
+        page = read_commits(log, after, min(PAGE, version - after), PAGE_BYTES)
         if not page:
             return None
         for encoded in page:
-            commit, after = _commit(encoded.json), encoded.version
+            commit, after = _decode_commit(encoded.json), encoded.version
             if commit.base is not None or rewrites_rows(commit.steps):
                 return None
             for _, table, key, *_ in commit.changes:

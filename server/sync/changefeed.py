@@ -1,7 +1,7 @@
 """The changefeed of a project: recent commits in memory, ready to send, and the subscribers to wake.
 
 A subscriber holds only its cursor; subscribers with the same cursor share one encoded message. Older commits come from
-the log (`Project.commits`) through `frame_of`. This module does no I/O and uses no clock.
+the log (`Project.commits`) through `build_frame`. This module does no I/O and uses no clock.
 """
 
 from __future__ import annotations
@@ -23,7 +23,7 @@ PART_CHARACTERS = 192 * 1024
 TAIL_BYTES = 4 * 1024 * 1024
 TAIL_COMMITS = 4096
 #: Number of cursors whose messages are cached.
-FRAMES_KEPT = 8
+MAX_CACHED_FRAMES = 8
 
 Wake = Callable[[], None]
 
@@ -53,7 +53,7 @@ class Subscription:
         self._feed, self.wake = feed, wake
 
     def close(self) -> None:
-        self._feed.leave(self)
+        self._feed.unsubscribe(self)
 
 
 class Changefeed:
@@ -72,7 +72,7 @@ class Changefeed:
         self._subscriptions: set[Subscription] = set()
 
     @property
-    def subscribed(self) -> bool:
+    def has_subscribers(self) -> bool:
         """Whether there are any subscribers."""
         return bool(self._subscriptions)
 
@@ -83,8 +83,8 @@ class Changefeed:
             self.version, self.digest = commit.version, commit.digest
             self._tail[commit.version] = commit
             self._bytes += len(commit.json)
-        most_bytes, most_commits = self._limits
-        while self._bytes > most_bytes or len(self._tail) > most_commits:
+        max_bytes, max_commits = self._limits
+        while self._bytes > max_bytes or len(self._tail) > max_commits:
             self._bytes -= len(self._tail.pop(self._oldest).json)
             self._oldest += 1
         self._frames.clear()
@@ -105,8 +105,8 @@ class Changefeed:
                 raise CursorGone(f"version {cursor} is ahead of the project, which is at {self.version}")
             if cursor + 1 < self._oldest:
                 raise BehindTail(cursor, self._oldest)
-            frame = frame_of((self._tail[version] for version in range(cursor + 1, self.version + 1)), cursor)
-            while len(self._frames) >= FRAMES_KEPT:
+            frame = build_frame((self._tail[version] for version in range(cursor + 1, self.version + 1)), cursor)
+            while len(self._frames) >= MAX_CACHED_FRAMES:
                 del self._frames[next(iter(self._frames))]
             self._frames[cursor] = frame
         return frame
@@ -116,25 +116,25 @@ class Changefeed:
         self._subscriptions.add(subscription)
         return subscription
 
-    def leave(self, subscription: Subscription) -> None:
+    def unsubscribe(self, subscription: Subscription) -> None:
         self._subscriptions.discard(subscription)
 
 
-def frame_of(commits: Iterable[EncodedCommit], cursor: int) -> FeedMessage:
+def build_frame(commits: Iterable[EncodedCommit], cursor: int) -> FeedMessage:
     """Build a message from the commits after `cursor`, with as many as fit, but at least one. Raises CursorGone."""
-    fitting: list[EncodedCommit] = []
+    included: list[EncodedCommit] = []
     size = 0
     for commit in commits:
         size += len(commit.json) + 1
-        if fitting and size > FRAME_BYTES:
+        if included and size > FRAME_BYTES:
             break
-        fitting.append(commit)
-    last = fitting[-1]
+        included.append(commit)
+    last = included[-1]
     if len(last.json) > FRAME_BYTES:
         return FeedMessage(_parts(last), last.version)
-    texts = b",".join([commit.json for commit in fitting])
+    texts = b",".join([commit.json for commit in included])
     text = b'{"type":"commits","digest":"%b","commits":[%b]}' % (last.digest.encode(), texts)
-    return FeedMessage((text.decode(),), cursor + len(fitting))
+    return FeedMessage((text.decode(),), cursor + len(included))
 
 
 def _parts(commit: EncodedCommit) -> tuple[str, ...]:

@@ -16,7 +16,7 @@ from ..config import Limits
 from ..errors import BadRequest, CursorBeforeRemoval, CursorGone, NotProcessed, RateLimited, ShareliteError, TooLarge
 from ..model import EncodedCommit, MutationId, Outcome, Rejection
 from . import session_messages
-from .changefeed import BehindTail, Changefeed, FeedMessage, frame_of
+from .changefeed import BehindTail, Changefeed, FeedMessage, build_frame
 from .edit_rights import FORBIDDEN, authorize_mutation
 from .presence import PresenceFeed
 from .rate_limit import TokenBucket
@@ -36,8 +36,8 @@ from .session_actions import (
 )
 from .wire_format import decode_push, decode_push_id
 
-SIGNALS_KEPT = 256
-CLIENT = re.compile(r"[0-9a-f]{32}\Z")
+MAX_QUEUED_SIGNALS = 256
+CLIENT_ID = re.compile(r"[0-9a-f]{32}\Z")
 TOO_FAST = Rejection("rate_limited", "too many mutations; send the same ones again later, in order")
 
 
@@ -62,15 +62,15 @@ class ClientSession:
         self._expires: float | None = None
         self._hello: session_messages.Hello | None = None
         self._feed: Changefeed | None = None
-        self._audience: PresenceFeed | None = None
-        self._pushes = TokenBucket(limits.messages, limits.messages_burst, now)
-        self._others = TokenBucket(limits.signals, limits.signals_burst, now)
+        self._presence: PresenceFeed | None = None
+        self._push_rate = TokenBucket(limits.messages, limits.messages_burst, now)
+        self._message_rate = TokenBucket(limits.signals, limits.signals_burst, now)
         self._outbox: deque[str] = deque()
         #: Pending answers. Each is sent only after the feed has reached its version.
         self._answers: deque[tuple[int, str]] = deque()
         #: The client's own commits that the feed has not sent yet. Each serves as the answer to its push.
         self._own_commits: deque[tuple[int, MutationId]] = deque()
-        self._signals: deque[str] = deque(maxlen=SIGNALS_KEPT)
+        self._signals: deque[str] = deque(maxlen=MAX_QUEUED_SIGNALS)
         #: The latest presence state, if it could not be shown yet.
         self._pending_presence: bytes | None = None
         self._close: CloseSession | None = None
@@ -85,8 +85,8 @@ class ClientSession:
             if len(text) > self._limits.push:
                 raise TooLarge("the message", len(text), self._limits.push)
             if self.state == "live" and text.startswith(session_messages.PUSH):
-                return self._push(text, now)
-            return self._other(text, now)
+                return self._receive_push(text, now)
+            return self._receive_other(text, now)
         except ShareliteError as problem:
             self.goodbye(problem)
             return None
@@ -94,13 +94,13 @@ class ClientSession:
     def receive_bytes(self) -> None:
         self.goodbye(NotTextFrame("messages are JSON text, not binary"))
 
-    def _push(self, text: str, now: float) -> Action | None:
+    def _receive_push(self, text: str, now: float) -> Action | None:
         mutation = decode_push(text, self.user) if self.sender.can_edit else None
         id = decode_push_id(text) if mutation is None else mutation.id
         if id is None:
             raise BadRequest("a push over the websocket needs an id")
-        if not self._pushes.take(now):
-            if self._pushes.is_overdrawn:
+        if not self._push_rate.take(now):
+            if self._push_rate.is_overdrawn:
                 raise RateLimited("mutations", 5.0)
             self._answers.append((self.cursor, session_messages.rejected(id, self.cursor, TOO_FAST, 1.0)))
             return None
@@ -112,13 +112,13 @@ class ClientSession:
         self.in_flight += 1
         return AdmitMutation(authorize_mutation(mutation, self.role, self.edits), id, self.cursor)
 
-    def _other(self, text: str, now: float) -> Action | None:
+    def _receive_other(self, text: str, now: float) -> Action | None:
         message = session_messages.decode(text)
         if self.state == "greeting" and not isinstance(message, session_messages.Hello):
             raise BadRequest("the first message must be `hello`")
         if isinstance(message, session_messages.PushMessage):
-            return self._push(text, now)
-        if not self._others.take(now) and self._others.is_overdrawn:
+            return self._receive_push(text, now)
+        if not self._message_rate.take(now) and self._message_rate.is_overdrawn:
             raise RateLimited("messages", 5.0)
         match message:
             case session_messages.Hello():
@@ -127,7 +127,7 @@ class ClientSession:
                 if message.protocol != session_messages.PROTOCOL:
                     supported = f"this server speaks protocol {session_messages.PROTOCOL}"
                     raise WrongProtocol(f"{supported}, not {message.protocol}")
-                if not CLIENT.match(message.client):
+                if not CLIENT_ID.match(message.client):
                     raise BadRequest("client: must be 32 hexadecimal digits")
                 self._hello, self.client = message, message.client
                 return Authenticate(message.token, after_hello=True)
@@ -136,22 +136,22 @@ class ClientSession:
                 if len(state) > self._limits.presence:
                     raise TooLarge("the presence", len(state), self._limits.presence)
                 self._pending_presence = state
-                return self._show_presence(now)
+                return self._publish_presence(now)
             case session_messages.Signal():
                 data = session_messages.normalized_json(message.data)
                 if len(data) + len(message.topic) > self._limits.signal:
                     raise TooLarge("the signal", len(data), self._limits.signal)
-                assert self._audience is not None
-                self._audience.signal(self, message.topic, data, now)
+                assert self._presence is not None
+                self._presence.signal(self, message.topic, data, now)
                 return WakeSessions()
             case session_messages.Auth():
                 return Authenticate(message.token, after_hello=False)
         self._outbox.append(session_messages.PONG)
         return None
 
-    def _show_presence(self, now: float) -> Action | None:
-        assert self._audience is not None and self._pending_presence is not None
-        if not self._audience.show(self, self._pending_presence, now):
+    def _publish_presence(self, now: float) -> Action | None:
+        assert self._presence is not None and self._pending_presence is not None
+        if not self._presence.publish(self, self._pending_presence, now):
             return None
         self._pending_presence = None
         return WakeSessions()
@@ -168,20 +168,20 @@ class ClientSession:
             return
         self.user, self.role, self.edits = greeting.user, greeting.role, greeting.edits
         self._expires = greeting.expires
-        self._feed, self._audience = greeting.feed, greeting.audience
+        self._feed, self._presence = greeting.feed, greeting.presence
         self.state, self.presence_stamp = "live", 0
         self.cursor = self._start = greeting.feed.version if hello.cursor is None else hello.cursor
         self._outbox.append(self._welcome(greeting))
         if hello.epoch not in (None, greeting.epoch):
             gone = CursorGone("the project was restored, and the cursor belongs to its previous log")
-            self.lost(gone, greeting.snapshot)
+            self.reset(gone, greeting.snapshot)
         elif not 0 <= self.cursor <= greeting.feed.version:
             gone = CursorGone(f"version {self.cursor} is ahead of the project, which is at {greeting.feed.version}")
-            self.lost(gone, greeting.snapshot)
+            self.reset(gone, greeting.snapshot)
         elif self.cursor < greeting.oldest:
-            self.lost(CursorBeforeRemoval(greeting.oldest), greeting.snapshot)
+            self.reset(CursorBeforeRemoval(greeting.oldest), greeting.snapshot)
         elif greeting.gone is not None:
-            self.lost(greeting.gone, greeting.snapshot)
+            self.reset(greeting.gone, greeting.snapshot)
 
     def _welcome(self, greeting: Greeting) -> str:
         limits = self._limits
@@ -225,7 +225,7 @@ class ClientSession:
         return None if self._hello is None else self._hello.loaded
 
     @property
-    def asked_cursor(self) -> tuple[int, str | None]:
+    def requested_cursor(self) -> tuple[int, str | None]:
         """The version that the client says it has, and its log digest."""
         hello = self._hello
         return (0, None) if hello is None or hello.cursor is None else (hello.cursor, hello.digest)
@@ -243,8 +243,8 @@ class ClientSession:
         if (role, edits) != (self.role, self.edits):
             self.role, self.edits = role, edits
             self._outbox.append(session_messages.rights(role, edits))
-            if self._audience is not None:
-                self._audience.update_rights(self)
+            if self._presence is not None:
+                self._presence.update_rights(self)
 
     def answer(self, id: MutationId, seen: int, outcome: Outcome | ShareliteError) -> bool:
         """Answer an admitted push. Returns whether there is something to `take`.
@@ -254,8 +254,8 @@ class ClientSession:
         self.in_flight -= 1
         if isinstance(outcome, NotProcessed):
             rejection = Rejection(outcome.code, str(outcome))
-            later = getattr(outcome, "retry_after", None)
-            self._answers.append((self.cursor, session_messages.rejected(id, self.cursor, rejection, later)))
+            retry_after = getattr(outcome, "retry_after", None)
+            self._answers.append((self.cursor, session_messages.rejected(id, self.cursor, rejection, retry_after)))
         elif isinstance(outcome, ShareliteError):
             self.goodbye(outcome)
         elif outcome.rejection is not None:
@@ -272,14 +272,14 @@ class ClientSession:
         """Queue a signal from another client. If the client reads too slowly, the oldest signals are dropped."""
         self._signals.append(text)
 
-    def log_read(self, commits: Sequence[EncodedCommit]) -> None:
+    def receive_log(self, commits: Sequence[EncodedCommit]) -> None:
         """Receive the commits requested by `ReadLog`."""
         try:
-            self._queue_frame(frame_of(commits, self.cursor))
+            self._queue_frame(build_frame(commits, self.cursor))
         except CursorGone as gone:
-            self.lost(gone)
+            self.reset(gone)
 
-    def lost(self, gone: CursorGone, snapshot: Raw = session_messages.NO_SNAPSHOT) -> None:
+    def reset(self, gone: CursorGone, snapshot: Raw = session_messages.NO_SNAPSHOT) -> None:
         """Send `reset`, because the feed cannot continue.
 
         Until the next `hello`, pushes are still processed and answered. `snapshot` is one from which the feed can
@@ -304,14 +304,14 @@ class ClientSession:
         elif self._expires is not None and now > self._expires:
             self._end("unauthenticated", "the token has expired; log in again")
         elif self._pending_presence is not None and self.state == "live":
-            return self._show_presence(now)
+            return self._publish_presence(now)
         return None
 
-    def closed(self) -> None:
+    def mark_closed(self) -> None:
         self.state = "closed"
 
     @property
-    def full(self) -> bool:
+    def is_full(self) -> bool:
         """Whether the client has reached its limit of pushes whose answers were not sent yet. Stop reading until one is
         sent."""
         is_open = self.state not in ("closing", "closed")
@@ -329,8 +329,8 @@ class ClientSession:
         if self._answers and (self._answers[0][0] <= self.cursor or self.state == "reset"):
             return self._answers.popleft()[1]
         if self.state == "live":
-            assert self._audience is not None
-            if updates := self._take_commits() or self._audience.presence(self):
+            assert self._presence is not None
+            if updates := self._take_commits() or self._presence.take_updates(self):
                 return updates
         return self._signals.popleft() if self._signals else None
 
@@ -341,7 +341,7 @@ class ClientSession:
         except BehindTail:
             return ReadLog(self.cursor)
         except CursorGone as gone:
-            self.lost(gone)
+            self.reset(gone)
             return self._outbox.popleft()
         if frame is None:
             return None

@@ -15,10 +15,10 @@ from ..model import Change, Key, Row
 from ..schema.contract_upgrade import EarlierTable
 from ..sql_syntax import quoted
 from .stored_tables import StoredTable, read_tables
-from .version_diff import cells_of, row_change
+from .version_diff import row_change, without_nulls
 
 #: Time limit in seconds, and the number of rows between two checks of the clock.
-SECONDS, CHECK_INTERVAL = 30.0, 1000
+TIMEOUT_SECONDS, CHECK_INTERVAL = 30.0, 1000
 
 
 def changes_back_to(
@@ -29,38 +29,38 @@ def changes_back_to(
     `before` says how to read the tables of `now` from `then`; None excludes a table. Reads both databases completely.
     Raises Rejected `over_budget` if that takes too long.
     """
-    until = time.monotonic() + SECONDS
+    deadline = time.monotonic() + TIMEOUT_SECONDS
     for name, shape in read_tables(now).items():
         present, old = _stored(shape), before.get(name)
         if old is None:
             if name not in before:
-                yield from (_deletion(name, row) for row in _rows(now, present, until))
+                yield from (_deletion(name, row) for row in _rows(now, present, deadline))
             continue
-        for key, row in _rows(now, present, until):
+        for key, row in _rows(now, present, deadline):
             was = _row(then, old, key)
             if was is None:
                 yield _deletion(name, (key, row))
             elif change := row_change(name, key, row, was):
                 yield change
-        for key, row in _rows(then, old, until):
+        for key, row in _rows(then, old, deadline):
             if _row(now, present, key) is None:
-                yield Change("i", name, key, cells_of(row), None)
+                yield Change("i", name, key, without_nulls(row), None)
 
 
 def row_reader(connection: apsw.Connection) -> Callable[[str, Key], Row | None]:
     """Return a function that reads one row by table and key; it returns None if there is no such row."""
-    known = {name: _stored(shape) for name, shape in read_tables(connection).items()}
-    return lambda table, key: _row(connection, known[table], key)
+    tables = {name: _stored(shape) for name, shape in read_tables(connection).items()}
+    return lambda table, key: _row(connection, tables[table], key)
 
 
 def _stored(shape: StoredTable) -> EarlierTable:
     return EarlierTable(shape.table, shape.key, {column: quoted(column) for column in shape.columns})
 
 
-def _rows(connection: apsw.Connection, source: EarlierTable, until: float) -> Iterator[tuple[Key, Row]]:
+def _rows(connection: apsw.Connection, source: EarlierTable, deadline: float) -> Iterator[tuple[Key, Row]]:
     width = len(source.key)
     for number, cells in enumerate(connection.execute(_select(source))):
-        if not number % CHECK_INTERVAL and time.monotonic() > until:
+        if not number % CHECK_INTERVAL and time.monotonic() > deadline:
             why = "there are too many rows to compare within the time limit"
             raise Rejected("over_budget", f"a schema change rewrote tables since then, and {why}")
         yield cells[:width], dict(zip(source.values, cells[width:], strict=True))
@@ -77,4 +77,4 @@ def _select(source: EarlierTable) -> str:
 
 
 def _deletion(table: str, row: tuple[Key, Row]) -> Change:
-    return Change("d", table, row[0], None, cells_of(row[1]))
+    return Change("d", table, row[0], None, without_nulls(row[1]))

@@ -21,20 +21,21 @@ START = bytes(32)
 
 _pack = msgpack.Packer(use_bin_type=True).pack
 #: Cache of packed table and column names.
-_named = lru_cache(8192)(_pack)
+_pack_name = lru_cache(8192)(_pack)
 
 
 def row_prefix(table: str, key: Key) -> bytes:
     """Return the common prefix hashed for each cell of a row."""
-    return b"".join((b"\x94", _named(table), _pack(key)))  # msgpack array of four: table, key, column, value
+    return b"".join((b"\x94", _pack_name(table), _pack(key)))  # msgpack array of four: table, key, column, value
 
 
 def cells_digest(start: bytes, columns: Iterable[str], values: Iterable[Value]) -> int:
-    """Return the digest of these cells of a `row`, including key columns if given. NULL cells are skipped."""
+    """Return the digest of these cells of the row with the prefix `start`, including key columns if given. NULL cells
+    are skipped."""
     sha256, integer, total = hashlib.sha256, int.from_bytes, 0
     for column, value in zip(columns, values, strict=True):
         if value is not None:
-            total += integer(sha256(start + _named(column) + _pack(value)).digest()[:16], "big")
+            total += integer(sha256(start + _pack_name(column) + _pack(value)).digest()[:16], "big")
     return total
 
 
@@ -49,11 +50,11 @@ def table_digest(
     """Compute the digest of a table's rows, or of those that match `condition`. One cell takes about 0.7 us."""
     names = (*shape.key, *shape.columns)
     width = len(shape.key)
-    listed = ", ".join(map(quoted, names))
-    head = b"\x94" + _pack(shape.table)  # the same array of four as in `row`
+    column_list = ", ".join(map(quoted, names))
+    head = b"\x94" + _pack(shape.table)  # the same array of four as in `row_prefix`
     columns = [_pack(name) for name in names]
     sha256, integer, total = hashlib.sha256, int.from_bytes, 0
-    for row in connection.execute(f"SELECT {listed} FROM main.{quoted(shape.table)} {condition}", values):
+    for row in connection.execute(f"SELECT {column_list} FROM main.{quoted(shape.table)} {condition}", values):
         start = head + _pack(row[:width])
         for column, value in zip(columns, row, strict=True):
             if value is not None:

@@ -47,14 +47,14 @@ from .touched_rows import TouchedRows, changes_between
 from .wire_format import encode_key
 
 #: Maximum number of rows that a rollback may leave out.
-MAX_LEFT = 1000
+MAX_SKIPPED = 1000
 
 
-TRIGGERS = "SELECT 1 FROM main.sqlite_schema WHERE type='trigger' LIMIT 1"
+HAS_TRIGGERS = "SELECT 1 FROM main.sqlite_schema WHERE type='trigger' LIMIT 1"
 #: Errors that stored triggers can cause. All others come from the file or from Sharelite.
-TRIGGERED = (apsw.SQLError, apsw.ConstraintError, apsw.MismatchError, apsw.TooBigError)
+TRIGGER_ERRORS = (apsw.SQLError, apsw.ConstraintError, apsw.MismatchError, apsw.TooBigError)
 #: Finds foreign keys with RESTRICT. All others are declared DEFERRABLE INITIALLY DEFERRED (`schema_steps.py`).
-RESTRICTING = """
+HAS_RESTRICT = """
 SELECT 1 FROM main.sqlite_schema AS t, pragma_foreign_key_list(t.name, 'main') AS f
 WHERE t.type='table' AND 'RESTRICT' IN (f.on_delete, f.on_update) LIMIT 1
 """
@@ -72,7 +72,7 @@ class ExecutionResult(Struct, frozen=True):
 class DryRun:
     """The dry-run connection of one project. One thread at a time; `run` leaves no changes behind.
 
-    `touched_since(table, key, version)` tells whether a later commit in the log changed the row. `translated(hash,
+    `touched_since(table, key, version)` tells whether a later commit in the log changed the row. `translate(hash,
     edit)` translates an edit made under an older contract and may raise Rejected.
     """
 
@@ -82,7 +82,7 @@ class DryRun:
         contract: Contract,
         functions: Mapping[str, ServerFunction],
         touched_since: Callable[[str, Key, int], bool],
-        translated: Callable[[str, Edit], Edit],
+        translate: Callable[[str, Edit], Edit],
     ) -> None:
         self._runner = runner
         self._connection = connection = runner.connection
@@ -90,15 +90,15 @@ class DryRun:
         self._functions = functions
         self._shapes = read_tables(connection)
         #: With stored triggers, any mutation may write to any table and take long.
-        self._triggers = connection.execute(TRIGGERS).fetchone() is not None
+        self._has_triggers = connection.execute(HAS_TRIGGERS).fetchone() is not None
         #: `defer_foreign_keys` delays even RESTRICT, but makes SQLite recompile all statements. Use it only if needed.
-        self._restricting = connection.execute(RESTRICTING).fetchone() is not None
-        widest = max((len(shape.key) for shape in self._shapes.values()), default=1)
+        self._has_restrict = connection.execute(HAS_RESTRICT).fetchone() is not None
+        max_key_columns = max((len(shape.key) for shape in self._shapes.values()), default=1)
         numeric = {table.name: table.numeric_columns for table in contract.tables.values()}
-        self._capture = ChangeCapture(connection, widest, numeric)
+        self._capture = ChangeCapture(connection, max_key_columns, numeric)
         self._logged_since = touched_since
-        self._translated = translated
-        self._fresh: set[tuple[str, Key]] = set()
+        self._translate = translate
+        self._changed_in_batch: set[tuple[str, Key]] = set()
         self._operations = RowOperations(connection, contract, self._touched_since)
         self._checks = RowChecks(connection, contract, self._shapes)
         self._affected = _affected_tables(self._shapes, contract)
@@ -125,8 +125,8 @@ class DryRun:
                         else self._run_mutation(index, mutation)
                     )
                 return results
-            except _RolledBack as lost:
-                rejected[lost.index] = lost.rejection
+            except _RolledBack as rolled_back:
+                rejected[rolled_back.index] = rolled_back.rejection
             finally:
                 self.end()
 
@@ -160,7 +160,7 @@ class DryRun:
         finally:
             if self.is_open:
                 self.release("statement")
-                self._captured()
+                self._collect_changes()
 
     def savepoint(self, name: str) -> DryRunMark:
         self._connection.execute(f"SAVEPOINT {quoted(name)}")
@@ -185,30 +185,32 @@ class DryRun:
         """Return a function that reads current rows of the interactive transaction by table and key."""
         return row_reader(self._connection)
 
-    def restore(self, changes: Sequence[Change], fitting: bool = False) -> tuple[ValidationError, ...]:
+    def restore(self, changes: Sequence[Change], skip_invalid: bool = False) -> tuple[ValidationError, ...]:
         """Within the interactive transaction, restore earlier rows without firing cascades or stored triggers.
 
-        With `fitting`, rows that cannot be restored are left out and returned with the reason. Raises Rejected.
+        With `skip_invalid`, rows that cannot be restored are left out and returned with the reason. Raises Rejected.
         """
-        left: list[ValidationError] = []
+        skipped: list[ValidationError] = []
         while True:
             mark = self.savepoint("restored")
             try:
                 with exact_writes(self._connection, self._capture):
                     self._changes = write_back(self._connection, self._contract, changes)
-                self._checks.references(self._changes)
-                if fitting:  # otherwise `results` checks it
-                    self._checks.agree(TouchedRows(self._changes))
-                    self._checks.rows(self._changes)
-                return tuple(left)
+                self._checks.check_references(self._changes)
+                if skip_invalid:  # otherwise `checked_result` checks it
+                    self._checks.load_touched(TouchedRows(self._changes))
+                    self._checks.check_rows(self._changes)
+                return tuple(skipped)
             except Rejected as rejected:
                 self.rollback_to("restored", mark)
-                out = {(error.table, repr(error.key)) for error in rejected.errors}
-                fits = [change for change in changes if (change.table, repr(encode_key(change.key))) not in out]
-                if not fitting or len(fits) == len(changes) or len(left) > MAX_LEFT:
+                invalid = {(error.table, repr(error.key)) for error in rejected.errors}
+                remaining = [
+                    change for change in changes if (change.table, repr(encode_key(change.key))) not in invalid
+                ]
+                if not skip_invalid or len(remaining) == len(changes) or len(skipped) > MAX_SKIPPED:
                     raise
-                left += rejected.errors
-                changes = fits
+                skipped += rejected.errors
+                changes = remaining
 
     @property
     def is_open(self) -> bool:
@@ -221,9 +223,9 @@ class DryRun:
 
     def _begin(self) -> None:
         self._seq = 0
-        self._fresh.clear()
+        self._changed_in_batch.clear()
         self._connection.execute("BEGIN IMMEDIATE")
-        if self._restricting:
+        if self._has_restrict:
             self._connection.execute("PRAGMA defer_foreign_keys=ON").fetchall()
 
     def end(self) -> None:
@@ -237,7 +239,11 @@ class DryRun:
     def _watch(self, mutation: Mutation) -> None:
         """Create the capture triggers of all tables that the mutation may write to, before the transaction begins."""
         # An edit for another contract may name tables that were renamed.
-        if isinstance(mutation.body, Edit) and not self._triggers and mutation.contract in (None, self._contract.hash):
+        if (
+            isinstance(mutation.body, Edit)
+            and not self._has_triggers
+            and mutation.contract in (None, self._contract.hash)
+        ):
             for operation in mutation.body.operations:
                 for table in self._affected.get(operation.table, ()):
                     self._capture.watch(self._shapes[table])
@@ -248,17 +254,17 @@ class DryRun:
     def _run_mutation(self, index: int, mutation: Mutation) -> ExecutionResult:
         if mutation.rejection is not None:
             return ExecutionResult(rejection=mutation.rejection)
-        if self._triggers or not isinstance(mutation.body, Edit):
+        if self._has_triggers or not isinstance(mutation.body, Edit):
             self._runner.begin()
         self._connection.execute("SAVEPOINT mutation")
         start, self._changes = self._seq, []
         body, is_current = mutation.body, mutation.contract in (None, self._contract.hash)
         try:
             if isinstance(body, Edit) and not is_current:
-                body = self._translated(str(mutation.contract), body)
+                body = self._translate(str(mutation.contract), body)
             skipped, results = self._execute(body)
             # Most mutations are one update of one row. Its captured change is then complete.
-            plain = type(body) is Edit and len(body.operations) == 1 and not self._triggers
+            plain = type(body) is Edit and len(body.operations) == 1 and not self._has_triggers
             is_single_update = plain and len(self._changes) == 1 and self._changes[0].op == "u"
             changes = self._checked_changes(start, is_single_update)
             if mutation.edits is not None:
@@ -276,51 +282,53 @@ class DryRun:
                 rejection = Rejection("contract_changed", message, errors)
             return ExecutionResult(rejection=rejection)
         self._connection.execute("RELEASE mutation")
-        self._fresh |= {(change.table, change.key) for change in changes}
+        self._changed_in_batch |= {(change.table, change.key) for change in changes}
         return ExecutionResult(tuple(changes), tuple(skipped), results=results)
 
     def _checked_changes(self, start: int, is_single_update: bool = False) -> list[Change]:
         """Check the mutation's result and return its changes. Raises Rejected or UnicodeDecodeError."""
-        self._checks.foreign_keys(self._changes)
+        self._checks.check_foreign_keys(self._changes)
         changes = self._changes
-        if not (is_single_update and self._checks.take(changes[0])):
+        if not (is_single_update and self._checks.load_single_update(changes[0])):
             touched = TouchedRows(changes)
-            if not self._checks.agree(touched):
+            if not self._checks.load_touched(touched):
                 # SQLite reports some changes out of order, for example if a cascade changes a key in its own table.
                 changes = self._derive_changes([(table, key) for table, key, _ in touched], start)
         check_commit_limits(changes)
-        self._checks.rows(changes)
+        self._checks.check_rows(changes)
         return changes
 
     def _execute(self, body: Body) -> tuple[list[tuple[str, Key]], tuple[Result, ...] | None]:
         """Execute the mutation. Returns the skipped rows, and the results of its SQL statements if requested."""
         if isinstance(body, Edit):
-            with nullcontext() if body.triggers or not self._triggers else without_stored_triggers(self._connection):
+            with (
+                nullcontext() if body.triggers or not self._has_triggers else without_stored_triggers(self._connection)
+            ):
                 return self._edit(body), None
         if isinstance(body, Sql):
-            results = run_sql(self._runner, body, self._captured)
+            results = run_sql(self._runner, body, self._collect_changes)
             return [], results if body.answered else None
         assert isinstance(body, FunctionCall), "prepared changes need no dry run"
         function = self._functions.get(body.name)
         if function is None:
-            known = ", ".join(sorted(self._functions)) or "none"
-            raise Rejected("unknown_function", f"there is no server function {body.name!r}; available: {known}")
-        function.run(self._runner, Transaction(self._runner, self._operations, self._captured), body.args)
+            available = ", ".join(sorted(self._functions)) or "none"
+            raise Rejected("unknown_function", f"there is no server function {body.name!r}; available: {available}")
+        function.run(self._runner, Transaction(self._runner, self._operations, self._collect_changes), body.args)
         return [], None
 
     def _edit(self, edit: Edit) -> list[tuple[str, Key]]:
-        with self._runner.guard if self._triggers else nullcontext():
+        with self._runner.guard if self._has_triggers else nullcontext():
             try:
-                return self._operations.run(edit, self._captured)
+                return self._operations.run(edit, self._collect_changes)
             except apsw.InterruptError:
                 raise Rejected("over_budget", "the stored triggers of this mutation exceed the time limit") from None
-            except TRIGGERED as problem:
-                if not self._triggers:
+            except TRIGGER_ERRORS as problem:
+                if not self._has_triggers:
                     raise
                 raise Rejected("failed", f"a stored trigger failed: {problem}") from None
 
-    def _captured(self) -> None:
-        changes, self._seq = self._capture.since(self._seq)
+    def _collect_changes(self) -> None:
+        changes, self._seq = self._capture.changes_since(self._seq)
         self._changes += changes
 
     def _derive_changes(self, names: list[tuple[str, Key]], start: int) -> list[Change]:
@@ -334,7 +342,7 @@ class DryRun:
             for change in changes:
                 writer.write(change)
         self._seq = start
-        self._checks.agree(TouchedRows(changes))
+        self._checks.load_touched(TouchedRows(changes))
         return changes
 
     def _row(self, table: str, key: Key) -> Row | None:
@@ -344,7 +352,7 @@ class DryRun:
         return None if row is None else dict(zip(shape.columns, row[len(shape.key) :], strict=True))
 
     def _touched_since(self, table: str, key: Key, version: int) -> bool:
-        return (table, key) in self._fresh or self._logged_since(table, key, version)
+        return (table, key) in self._changed_in_batch or self._logged_since(table, key, version)
 
 
 class DryRunMark(NamedTuple):
@@ -354,17 +362,17 @@ class DryRunMark(NamedTuple):
     seq: int
 
 
-def _affected_tables(known: Iterable[str], contract: Contract) -> dict[str, tuple[str, ...]]:
+def _affected_tables(tables: Iterable[str], contract: Contract) -> dict[str, tuple[str, ...]]:
     """Return, for each table, itself and all tables that a write to it can change through foreign keys. Change capture
     must cover all of them (SPEC M1)."""
-    referring: dict[str, set[str]] = {name: set() for name in known}
+    referring: dict[str, set[str]] = {name: set() for name in tables}
     for name, table in contract.tables.items():
         for reference in table.references:
             referring.setdefault(reference.table, set()).add(name)
     affected = {}
-    for start in known:
+    for start in tables:
         found = [start]
-        for name in found:  # grows meanwhile
+        for name in found:  # the list grows during the loop
             found += referring[name] - set(found)
         affected[start] = tuple(found)
     return affected

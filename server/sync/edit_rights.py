@@ -18,11 +18,11 @@ from msgspec.structs import replace
 from ..errors import MAX_ERRORS, Rejected
 from ..model import Change, Edit, Key, Mutation, Rejection, Row, ValidationError, Value
 from ..schema.contract_table import Table
-from .version_diff import joined
+from .version_diff import combine_changes
 from .wire_format import encode_key
 
 FORBIDDEN = Rejection("forbidden", "this requires the role editor; your token grants reader")
-UNTRIGGERED = Rejection(
+TRIGGERS_REQUIRED = Rejection(
     "forbidden", "only owners can write without stored triggers; to import with them, use --triggers"
 )
 ReadRow = Callable[[str, Key], Row | None]
@@ -37,7 +37,7 @@ def authorize_mutation(mutation: Mutation, role: str, edits: tuple[str, ...]) ->
     if mutation.rejection is not None or role == "owner":
         return mutation
     if isinstance(mutation.body, Edit) and not mutation.body.triggers:
-        return replace(mutation, rejection=UNTRIGGERED)
+        return replace(mutation, rejection=TRIGGERS_REQUIRED)
     if role != "reader":
         return mutation
     if isinstance(mutation.body, Edit):
@@ -63,7 +63,7 @@ def check_edit_rights(
 
     `read_row` reads a row as it is after the changes. Raises Rejected `forbidden` with every forbidden change.
     """
-    net = joined(changes)
+    net = combine_changes(changes)
     if errors := tuple(islice(_forbidden(edits, user, net, _Owners(net, tables, read_row)), MAX_ERRORS)):
         raise Rejected("forbidden", f"{errors[0].message}; you may edit {', '.join(edits)}", errors)
 
@@ -103,7 +103,7 @@ class _Owners:
     def __init__(self, net: Iterable[Change], tables: Mapping[str, Table], read_row: ReadRow) -> None:
         self._tables, self._read_row = tables, read_row
         self._changes = {(change.table, change.key): change for change in net}
-        self._known: dict[tuple[str, Key, str], set[Value]] = {}
+        self._cache: dict[tuple[str, Key, str], set[Value]] = {}
 
     def of(self, path: str, owner: str, change: Change) -> set[Value]:
         """Return the owners of the row that the path refers to: the changed row, or the one whose list contains it."""
@@ -111,10 +111,10 @@ class _Owners:
         if name is None:
             return set()
         key = change.key[: len(self._tables[name].key)]
-        found = self._known.get((name, key, owner))
+        found = self._cache.get((name, key, owner))
         if found is None:
             reads = self._tables[name].read_value
-            found = self._known[name, key, owner] = {reads(owner, cell) for cell in self._cells(name, key, owner)}
+            found = self._cache[name, key, owner] = {reads(owner, cell) for cell in self._cells(name, key, owner)}
         return found
 
     def _cells(self, name: str, key: Key, column: str) -> Iterator[Value]:

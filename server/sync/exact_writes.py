@@ -17,14 +17,14 @@ from . import row_sql
 from .apply_changes import ChangeWriter, Mismatch
 from .change_capture import ChangeCapture
 from .stored_tables import StoredTable
-from .version_diff import cells_of
+from .version_diff import without_nulls
 from .wire_format import encode_key
 
 #: Deletes run first, to free keys and unique values for the inserts.
 ORDER = {"d": 0, "u": 1, "i": 2}
 
 
-class RowDoesNotFit(Rejected):
+class RowConflict(Rejected):
     """A change that conflicts with another row."""
 
     def __init__(self, code: str, change: Change, why: str) -> None:
@@ -36,7 +36,7 @@ def exact_writes(connection: apsw.Connection, capture: ChangeCapture) -> Iterato
     """Turn off change capture, stored triggers and foreign keys, so that only the given changes are made."""
 
     def switch(on: int) -> None:
-        capture.switch(bool(on))
+        capture.set_enabled(bool(on))
         connection.config(apsw.SQLITE_DBCONFIG_ENABLE_TRIGGER, on)
         connection.config(apsw.SQLITE_DBCONFIG_ENABLE_FKEY, on)
 
@@ -63,19 +63,20 @@ def write_back(connection: apsw.Connection, contract: Contract, changes: Sequenc
     Updates that swap unique values cannot run one after the other; their rows are deleted and inserted instead.
     """
     writer = ChangeWriter(connection)
-    wanted = sorted(
-        [kept for change in changes if (kept := _kept(change, contract))], key=lambda change: ORDER[change.op]
+    ordered = sorted(
+        [adjusted for change in changes if (adjusted := _preserve_singleton(change, contract))],
+        key=lambda change: ORDER[change.op],
     )
     connection.execute("SAVEPOINT back")
     try:
-        _write(writer, wanted)
-    except RowDoesNotFit:
+        _write(writer, ordered)
+    except RowConflict:
         connection.execute("ROLLBACK TO back")
-        apart = [part for change in wanted for part in _split_update(connection, contract, writer.tables(), change)]
-        wanted = sorted(apart, key=lambda change: ORDER[change.op])
-        _write(writer, wanted)
+        split = [part for change in ordered for part in _split_update(connection, contract, writer.tables(), change)]
+        ordered = sorted(split, key=lambda change: ORDER[change.op])
+        _write(writer, ordered)
     connection.execute("RELEASE back")
-    return wanted
+    return ordered
 
 
 def _write(writer: ChangeWriter, changes: Sequence[Change]) -> None:
@@ -85,10 +86,10 @@ def _write(writer: ChangeWriter, changes: Sequence[Change]) -> None:
         except Mismatch as problem:
             if not isinstance(problem.__cause__, apsw.ConstraintError):
                 raise
-            raise RowDoesNotFit("unique", change, "another row has the same key or unique value") from None
+            raise RowConflict("unique", change, "another row has the same key or unique value") from None
 
 
-def _kept(change: Change, contract: Contract) -> Change | None:
+def _preserve_singleton(change: Change, contract: Contract) -> Change | None:
     """Singletons are never deleted. Where there was none, reset it to the defaults of the contract."""
     if change.op == "d" and contract.tables[change.table].singleton:
         return Change("u", change.table, change.key, dict.fromkeys(change.old), change.old) if change.old else None
@@ -109,6 +110,6 @@ def _split_update(
     before: Row = dict(zip(shape.columns, found[len(shape.key) :], strict=True))
     after = before | (change.new or {})
     return [
-        Change("d", shape.table, change.key, None, cells_of(before)),
-        Change("i", shape.table, change.key, cells_of(after), None),
+        Change("d", shape.table, change.key, None, without_nulls(before)),
+        Change("i", shape.table, change.key, without_nulls(after), None),
     ]

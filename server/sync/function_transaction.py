@@ -56,10 +56,10 @@ class Transaction:
     It is valid until the function returns. Any thread may use it, one at a time.
     """
 
-    def __init__(self, runner: Runner, operations: RowOperations, captured: Callable[[], None]) -> None:
+    def __init__(self, runner: Runner, operations: RowOperations, collect_changes: Callable[[], None]) -> None:
         self._runner = runner
         self._operations = operations
-        self._captured = captured
+        self._collect_changes = collect_changes
         self._lock = threading.Lock()
         self._closed = False
 
@@ -67,7 +67,7 @@ class Transaction:
         """Run one statement and return its rows. Raises Rejected."""
         with self._open():
             result = self._runner.run(Statement(sql, params if isinstance(params, dict) else tuple(params)))
-            self._captured()
+            self._collect_changes()
             return result.rows
 
     def insert(self, table: str, key: Key, values: Row) -> None:
@@ -92,9 +92,9 @@ class Transaction:
 
     def _run(self, operation: Operation) -> None:
         with self._open():
-            if not self._operations.one(operation):
+            if not self._operations.run_one(operation):
                 raise Rejected("not_found", f"{operation.table} {operation.key!r}: the row does not exist")
-            self._captured()
+            self._collect_changes()
 
     @contextmanager
     def _open(self) -> Iterator[None]:
@@ -105,7 +105,7 @@ class Transaction:
             yield
 
 
-def run_sql(runner: Runner, sql: Sql, captured: Callable[[], None]) -> tuple[Result, ...]:
+def run_sql(runner: Runner, sql: Sql, collect_changes: Callable[[], None]) -> tuple[Result, ...]:
     """Run statements in order and return their results. A rejection names the statement that failed."""
     results: list[Result] = []
     with runner.guard:
@@ -114,7 +114,7 @@ def run_sql(runner: Runner, sql: Sql, captured: Callable[[], None]) -> tuple[Res
                 results.append(runner.run(statement))
             except Rejected as rejected:
                 raise rejected.at(f"/statements/{index}") if sql.answered else rejected from None
-            captured()
+            collect_changes()
     return tuple(results)
 
 

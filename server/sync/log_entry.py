@@ -10,8 +10,8 @@ Formats, as msgpack arrays:
 
 A later `named_version` entry with the same id renames the version, or removes its name if `name` is empty.
 
-A commit in an entry is the same JSON text that subscribers receive. An entry larger than `PART` is split into several
-records and takes effect with the last one.
+A commit in an entry is the same JSON text that subscribers receive. An entry larger than `PART_BYTES` is split into
+several records and takes effect with the last one.
 """
 
 from __future__ import annotations
@@ -27,14 +27,14 @@ from ..model import Commit, EncodedCommit, MutationId, NamedVersion, Outcome, Re
 
 FORMAT = 1
 #: Size of one part in bytes. Raft carries at most 1 MiB, including its own data.
-PART = 768 << 10
+PART_BYTES = 768 << 10
 #: Format, kind, seq, base version and time fit into this many bytes at the start of an entry.
 HEAD_BYTES = 64
 
 EntryKind = Literal["commits", "part", "base", "publish", "published", "named_version"]
 OUTCOME_KINDS: tuple[Literal["committed", "no_op", "rejected"], ...] = ("committed", "no_op", "rejected")
 
-_rejection = msgspec.json.Decoder(Rejection).decode
+_decode_rejection = msgspec.json.Decoder(Rejection).decode
 
 
 class RecordedOutcome(Struct, frozen=True, gc=False):
@@ -101,24 +101,24 @@ def encode(entry: LogEntry) -> list[LogRecord]:
     elif entry.kind != "publish":
         outcomes = [
             [
-                bytes.fromhex(kept.id.client),
-                kept.id.counter,
-                kept.user,
-                kept.body_hash,
-                OUTCOME_KINDS.index(kept.outcome.kind),
-                kept.outcome.version,
-                None if kept.outcome.rejection is None else msgspec.json.encode(kept.outcome.rejection),
+                bytes.fromhex(recorded.id.client),
+                recorded.id.counter,
+                recorded.user,
+                recorded.body_hash,
+                OUTCOME_KINDS.index(recorded.outcome.kind),
+                recorded.outcome.version,
+                None if recorded.outcome.rejection is None else msgspec.json.encode(recorded.outcome.rejection),
             ]
-            for kept in entry.outcomes
+            for recorded in entry.outcomes
         ]
         members = [[commit.json for commit in entry.commits], outcomes]
     body: bytes = msgpack.packb([FORMAT, entry.kind, entry.seq, entry.base_version, entry.at, *members])
-    if len(body) <= PART:
+    if len(body) <= PART_BYTES:
         return [LogRecord(entry.seq, entry.kind, entry.version, body)]
-    count = -(-len(body) // PART)
+    count = -(-len(body) // PART_BYTES)
     records = []
     for part in range(count):
-        seq, piece = entry.seq + part, body[part * PART : (part + 1) * PART]
+        seq, piece = entry.seq + part, body[part * PART_BYTES : (part + 1) * PART_BYTES]
         version = entry.version if part == count - 1 else None
         records.append(LogRecord(seq, "part", version, msgpack.packb([FORMAT, "part", seq, part + 1, count, piece])))
     return records
@@ -136,7 +136,7 @@ def decode(body: bytes) -> LogEntry:
     commits = tuple([EncodedCommit(base + 1 + number, text) for number, text in enumerate(members[0])])
     outcomes = []
     for client, counter, user, body_hash, result, version, rejection in members[1]:
-        outcome = Outcome(OUTCOME_KINDS[result], version, None if rejection is None else _rejection(rejection))
+        outcome = Outcome(OUTCOME_KINDS[result], version, None if rejection is None else _decode_rejection(rejection))
         outcomes.append(RecordedOutcome(MutationId(client.hex(), counter), user, body_hash, outcome))
     return LogEntry(seq, base, at, commits, tuple(outcomes), kind)
 

@@ -10,7 +10,7 @@ import apsw
 
 from ..model import Base
 from . import wire_format
-from .apply_changes import DatabaseWriter, Mismatch, create, errors_as_mismatch, has_wrong_content
+from .apply_changes import DatabaseWriter, Mismatch, create_position_table, errors_as_mismatch, has_wrong_content
 from .log_entry import decode
 from .project_log import ProjectLog
 
@@ -34,14 +34,14 @@ def catch_up_with_log(databases: Writable, log: ProjectLog, ahead: bool = False)
     match is checked later.
     """
     try:
-        apply = _open(databases, log)
-        if ahead and apply.position.seq > log.position.seq:
-            return apply
-        seq = apply.position.seq
-        if seq > 0 and log.digest_at(seq) != apply.position.digest:
+        writer = _open(databases, log)
+        if ahead and writer.position.seq > log.position.seq:
+            return writer
+        seq = writer.position.seq
+        if seq > 0 and log.digest_at(seq) != writer.position.digest:
             raise Mismatch(f"data.db is at entry {seq}, which the log (at {log.position.seq}) does not contain")
-        replay(apply, log)
-        return apply
+        replay(writer, log)
+        return writer
     except Exception as problem:
         if not has_wrong_content(problem):
             raise
@@ -60,36 +60,36 @@ def rebuild(databases: Writable, log: ProjectLog, why: str) -> DatabaseWriter:
     logger.error(
         "project %s: data.db does not match its log (%s); kept as %s, rebuilding", databases.project, why, aside.name
     )
-    apply = _open(databases, log)
-    replay(apply, log)
-    return apply
+    writer = _open(databases, log)
+    replay(writer, log)
+    return writer
 
 
 def _open(databases: Writable, log: ProjectLog) -> DatabaseWriter:
-    apply = _open_file(databases, log)
-    if apply.position.seq == 0 and (base := log.base()) is not None:
+    writer = _open_file(databases, log)
+    if writer.position.seq == 0 and (base := log.base()) is not None:
         databases.reset_to_base(base)
-        apply = _open_file(databases, log)
-    return apply
+        writer = _open_file(databases, log)
+    return writer
 
 
 def _open_file(databases: Writable, log: ProjectLog) -> DatabaseWriter:
     connection = databases.writer()
-    create(connection, log.project, log.epoch)
+    create_position_table(connection, log.project, log.epoch)
     return DatabaseWriter(connection, log.project, log.epoch)
 
 
-def replay(apply: DatabaseWriter, log: ProjectLog) -> None:
+def replay(writer: DatabaseWriter, log: ProjectLog) -> None:
     """Apply all log entries that the database lacks. Raises Mismatch."""
     with errors_as_mismatch("the log cannot be read"):
-        for to, entry in log.entries(apply.position.seq):
+        for to, entry in log.entries(writer.position.seq):
             if entry is None:
-                apply.move(to)
+                writer.advance(to)
             else:
-                apply.apply(entry, [wire_format.decode_commit(commit.json) for commit in entry.commits], to)
+                writer.apply(entry, [wire_format.decode_commit(commit.json) for commit in entry.commits], to)
 
 
-def based_on(body: bytes) -> Base | None:
+def decode_base(body: bytes) -> Base | None:
     """Return the base named by an entry of kind `base`."""
     (commit,) = decode(body).commits
     return wire_format.decode_commit(commit.json).base

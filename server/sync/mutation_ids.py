@@ -20,9 +20,9 @@ class MutationIds:
         self._clients: OrderedDict[str, tuple[str, int]] = OrderedDict()
         #: The users of connected clients that can edit. They own these client ids, even if the log does not have them
         #: yet. Other threads may change this.
-        self.connected: dict[str, str] = {}
+        self.client_users: dict[str, str] = {}
         #: Body hashes of mutations accepted since the last batch was logged. The log does not have them yet.
-        self._taken: dict[MutationId, bytes] = {}
+        self._accepted: dict[MutationId, bytes] = {}
 
     def admit(self, mutation: Mutation) -> Outcome | None:
         """Accept a new mutation (returns None), or return the outcome of one that was already answered.
@@ -33,44 +33,42 @@ class MutationIds:
         Raises OutOfOrder, which records nothing. Raises Rejected `foreign_client`, `id_reused` or `expired_id`, which
         apply to this request only; the id keeps its outcome.
         """
-        name = mutation.id
-        if name is None:
+        id = mutation.id
+        if id is None:
             return None
-        user, counter = self._client(name.client, mutation.user)
+        user, counter = self._client(id.client, mutation.user)
         if user != mutation.user:
-            raise Rejected("foreign_client", f"client {name.client} belongs to another user; create a new client id")
+            raise Rejected("foreign_client", f"client {id.client} belongs to another user; create a new client id")
         expected = max(counter, mutation.acked) + 1
-        if counter < name.counter <= expected:
-            self._remember(name.client, (user, name.counter))
-            self._taken[name] = mutation.body_hash
+        if counter < id.counter <= expected:
+            self._remember(id.client, (user, id.counter))
+            self._accepted[id] = mutation.body_hash
             return None
-        if name.counter > counter:
-            raise OutOfOrder(expected, name.counter)
-        kept = self._log.outcome(name)
-        body_hash = self._taken.get(name) if kept is None else kept.body_hash
+        if id.counter > counter:
+            raise OutOfOrder(expected, id.counter)
+        stored = self._log.outcome(id)
+        body_hash = self._accepted.get(id) if stored is None else stored.body_hash
         if body_hash is None:
-            raise Rejected("expired_id", f"counter {name.counter} is too old: its outcome is no longer stored")
+            raise Rejected("expired_id", f"counter {id.counter} is too old: its outcome is no longer stored")
         if body_hash != mutation.body_hash:
-            raise Rejected(
-                "id_reused", f"counter {name.counter} was already used for another mutation; use the next one"
-            )
-        if kept is None:
+            raise Rejected("id_reused", f"counter {id.counter} was already used for another mutation; use the next one")
+        if stored is None:
             raise Unavailable("this mutation is being processed")
-        return kept.outcome
+        return stored.outcome
 
-    def logged(self) -> None:
+    def mark_logged(self) -> None:
         """Call this when the batch has been logged."""
-        self._taken.clear()
+        self._accepted.clear()
 
-    def forget(self) -> None:
+    def clear_cache(self) -> None:
         """Call this when the batch was not logged: read everything from the log again."""
         self._clients.clear()
-        self._taken.clear()
+        self._accepted.clear()
 
     def _client(self, client: str, user: str) -> tuple[str, int]:
         known = self._clients.get(client) or self._log.client(client)
         if known is None:
-            return self.connected.get(client, user), 0
+            return self.client_users.get(client, user), 0
         self._remember(client, known)
         return known
 

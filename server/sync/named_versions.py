@@ -11,23 +11,23 @@ CREATE TABLE IF NOT EXISTS named_versions(
   id INTEGER PRIMARY KEY, name TEXT NOT NULL, version INTEGER NOT NULL, at INTEGER NOT NULL, by TEXT NOT NULL) STRICT;
 """
 HAS_TABLE = "SELECT 1 FROM sqlite_schema WHERE name='named_versions'"
-PUT = "INSERT OR REPLACE INTO named_versions(id, name, version, at, by) VALUES(?,?,?,?,?)"
-FORGET = "DELETE FROM named_versions WHERE id=?"
-ALL = "SELECT id, name, version, at, by FROM named_versions ORDER BY version, id"
+UPSERT = "INSERT OR REPLACE INTO named_versions(id, name, version, at, by) VALUES(?,?,?,?,?)"
+DELETE = "DELETE FROM named_versions WHERE id=?"
+SELECT_ALL = "SELECT id, name, version, at, by FROM named_versions ORDER BY version, id"
 
 
-def keep(connection: apsw.Connection, named_version: NamedVersion) -> None:
+def store_named_version(connection: apsw.Connection, named_version: NamedVersion) -> None:
     """Store the name set by a log entry, in the transaction that writes the entry."""
     if named_version.name:
         connection.execute(
-            PUT, (named_version.id, named_version.name, named_version.version, named_version.at, named_version.by)
+            UPSERT, (named_version.id, named_version.name, named_version.version, named_version.at, named_version.by)
         )
     else:
-        connection.execute(FORGET, (named_version.id,))
+        connection.execute(DELETE, (named_version.id,))
 
 
-def listed(reader: apsw.Connection) -> list[NamedVersion]:
+def list_named_versions(reader: apsw.Connection) -> list[NamedVersion]:
     """Return all named versions, ordered by version; none if an older release wrote the log and has no such table."""
     if reader.execute(HAS_TABLE).fetchone() is None:
         return []
-    return [NamedVersion(*row) for row in reader.execute(ALL)]
+    return [NamedVersion(*row) for row in reader.execute(SELECT_ALL)]

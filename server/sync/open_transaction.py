@@ -16,10 +16,10 @@ from .dry_run import DryRun, DryRunMark
 class WriteConflict(Rejected):
     """Another commit came between the transaction's first read and its first write."""
 
-    def __init__(self, base: int, present: int) -> None:
+    def __init__(self, base: int, current: int) -> None:
         super().__init__(
             "conflict",
-            f"the project has changed from version {base} to {present} since the transaction read it; "
+            f"the project has changed from version {base} to {current} since the transaction read it; "
             "run the transaction again",
         )
 

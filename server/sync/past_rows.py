@@ -12,11 +12,11 @@ import apsw
 
 from ..errors import Rejected
 from .apply_changes import DatabaseWriter
-from .project_log import entries_after, published
+from .project_log import entries_after, published_snapshots
 from .wire_format import decode_commit
 
 #: The first entry that reached or passed a version.
-FIRST = "SELECT seq, version FROM entries WHERE version>=? ORDER BY version, seq LIMIT 1"
+FIRST_ENTRY_OF_VERSION = "SELECT seq, version FROM entries WHERE version>=? ORDER BY version, seq LIMIT 1"
 #: Entries per transaction. This does not affect the resulting file.
 ENTRIES_PER_TRANSACTION = 200
 
@@ -30,39 +30,39 @@ class PastState(NamedTuple):
 
 def find_state(log: apsw.Connection, version: int) -> PastState:
     """Return the state for a version: that of its published snapshot, or else the first with this version."""
-    for snapshot in reversed(published(log)):
+    for snapshot in reversed(published_snapshots(log)):
         if snapshot.version == version:
             return PastState(snapshot.seq, version)
-    row: Any = log.execute(FIRST, (version,)).fetchone()
+    row: Any = log.execute(FIRST_ENTRY_OF_VERSION, (version,)).fetchone()
     if row is None:
         raise Rejected("version_gone", f"the log has no version {version}")
     return PastState(row[0] if row[1] == version else row[0] - 1, version)
 
 
-def apply_until(apply: DatabaseWriter, log: apsw.Connection, target: PastState) -> int:
+def apply_until(writer: DatabaseWriter, log: apsw.Connection, target: PastState) -> int:
     """Apply log entries up to a state. Returns the time of the last entry.
 
     Raises Mismatch, Damaged, and Rejected `version_gone` if the log does not continue from the current position.
     """
-    at, waiting = 0, entries_after(log, apply.position.seq, log.filename)
-    while (left := target.seq - apply.position.seq) > 0:
-        before = apply.position.seq
-        with apply.batch():
-            for to, entry in islice(waiting, min(left, ENTRIES_PER_TRANSACTION)):
-                if to.seq != apply.position.seq + 1:
-                    gap = f"between {apply.position.seq} and {to.seq}"
+    at, entries = 0, entries_after(log, writer.position.seq, log.filename)
+    while (remaining := target.seq - writer.position.seq) > 0:
+        before = writer.position.seq
+        with writer.batch():
+            for to, entry in islice(entries, min(remaining, ENTRIES_PER_TRANSACTION)):
+                if to.seq != writer.position.seq + 1:
+                    gap = f"between {writer.position.seq} and {to.seq}"
                     raise Rejected("version_gone", f"the log lacks the entries {gap}")
                 if entry is None:
-                    apply.move(to)
+                    writer.advance(to)
                 else:
-                    apply.apply(entry, [decode_commit(commit.json) for commit in entry.commits], to)
+                    writer.apply(entry, [decode_commit(commit.json) for commit in entry.commits], to)
                     at = entry.at
-        if apply.position.seq == before:
+        if writer.position.seq == before:
             raise Rejected("version_gone", f"the log ends at entry {before}")
-    if apply.position.version < target.version:
-        to, entry = next(waiting)
+    if writer.position.version < target.version:
+        to, entry = next(entries)
         assert entry is not None, "the log has an entry for every version"
         commits = [decode_commit(commit.json) for commit in entry.commits if commit.version <= target.version]
-        apply.begin(commits)
+        writer.apply_partial(commits)
         at = entry.at
     return at

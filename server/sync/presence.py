@@ -16,8 +16,8 @@ from . import session_messages
 from .rate_limit import TokenBucket
 from .session_messages import Sender
 
-#: With this many departed clients, the feed forgets those whose departure all others have received.
-GONE_KEPT = 64
+#: With this many departed clients, the feed drops those whose departure all others have received.
+MAX_DEPARTED = 64
 #: Burst size for messages of readers, in seconds of their sustained rate.
 READERS_BURST = 4
 
@@ -65,13 +65,13 @@ class PresenceFeed:
 
     def __init__(self, limits: Limits, forwarder: PresenceForwarder | None = None) -> None:
         self._forwarder = forwarder
-        self._readers, self._most_readers = 0, limits.readers_shown
-        self._from_readers = TokenBucket(limits.readers_bytes, limits.readers_bytes * READERS_BURST, 0.0)
+        self._readers, self._max_readers = 0, limits.readers_shown
+        self._reader_rate = TokenBucket(limits.readers_bytes, limits.readers_bytes * READERS_BURST, 0.0)
         self._listeners: dict[str, Listener] = {}
         #: Ordered by stamp.
-        self._seen: dict[str, PresenceUpdate] = {}
+        self._updates: dict[str, PresenceUpdate] = {}
         self._stamp = 0
-        self._texts: dict[int, str] = {}
+        self._encoded: dict[int, str] = {}
 
     def __len__(self) -> int:
         return len(self._listeners)
@@ -79,7 +79,7 @@ class PresenceFeed:
     def __iter__(self) -> Iterator[Listener]:
         return iter(self._listeners.values())
 
-    def at(self, client: str) -> Listener | None:
+    def get(self, client: str) -> Listener | None:
         return self._listeners.get(client)
 
     def enter(self, listener: Listener) -> Listener | None:
@@ -96,38 +96,38 @@ class PresenceFeed:
         if self._listeners.get(listener.client) is not listener:
             return False
         del self._listeners[listener.client]
-        if listener.client not in self._seen:
+        if listener.client not in self._updates:
             return False
-        self._show(listener, None)
-        gone = [client for client, seen in self._seen.items() if seen.state is None]
-        if len(gone) >= GONE_KEPT:
+        self._publish(listener, None)
+        departed = [client for client, update in self._updates.items() if update.state is None]
+        if len(departed) >= MAX_DEPARTED:
             live = (listener.presence_stamp for listener in self._listeners.values() if listener.is_live)
             reached = min(live, default=self._stamp)
-            for client in gone:
-                if self._seen[client].stamp <= reached:
-                    del self._seen[client]
+            for client in departed:
+                if self._updates[client].stamp <= reached:
+                    del self._updates[client]
         return True
 
-    def show(self, listener: Listener, state: bytes, now: float) -> bool:
+    def publish(self, listener: Listener, state: bytes, now: float) -> bool:
         """Update the presence of a client. Returns False if readers have used up their limit; try again later."""
         if not listener.sender.can_edit:
-            known = self._seen.get(listener.client)
-            is_full = self._readers >= self._most_readers and not (known and known.is_reader)
-            if is_full or not self._from_readers.spend(now, len(state)):
+            previous = self._updates.get(listener.client)
+            is_full = self._readers >= self._max_readers and not (previous and previous.is_reader)
+            if is_full or not self._reader_rate.spend(now, len(state)):
                 return False
-        self._show(listener, state)
+        self._publish(listener, state)
         return True
 
     def update_rights(self, listener: Listener) -> None:
         """Update the rights of a client, as shown to the others."""
-        seen = self._seen.get(listener.client)
-        if seen is not None and seen.state is not None:
-            self._show(listener, seen.state)
+        update = self._updates.get(listener.client)
+        if update is not None and update.state is not None:
+            self._publish(listener, update.state)
 
     def signal(self, listener: Listener, topic: str, data: bytes, now: float) -> None:
         """Send a signal to all other clients. Signals of readers are dropped if their shared limit is used up."""
         by = listener.sender
-        if not by.can_edit and not self._from_readers.spend(now, len(topic) + len(data)):
+        if not by.can_edit and not self._reader_rate.spend(now, len(topic) + len(data)):
             return
         text = session_messages.signal(listener.client, by, topic, data)
         for other in self._listeners.values():
@@ -138,22 +138,22 @@ class PresenceFeed:
 
     # Exchange with other nodes.
 
-    def present(self) -> list[tuple[str, Sender, bytes]]:
+    def local_states(self) -> list[tuple[str, Sender, bytes]]:
         """Return the clients on this node that show their presence: client id, sender, state."""
         return [
-            (client, seen.by, seen.state)
-            for client, seen in self._seen.items()
-            if seen.state is not None and not seen.node
+            (client, update.by, update.state)
+            for client, update in self._updates.items()
+            if update.state is not None and not update.node
         ]
 
-    def show_remote(self, node: str, client: str, by: Sender, state: bytes | None) -> bool:
+    def publish_remote(self, node: str, client: str, by: Sender, state: bytes | None) -> bool:
         """Update the presence of a client on another node. Returns whether anything changed.
 
         Ignores clients that are now connected to this node. Also ignores a node's message that a client has left if the
         client has since moved to a third node.
         """
-        seen = self._seen.get(client)
-        if client in self._listeners or (state is None and (seen is None or seen.node != node)):
+        update = self._updates.get(client)
+        if client in self._listeners or (state is None and (update is None or update.node != node)):
             return False
         self._put(client, by, state, node)
         return True
@@ -163,48 +163,48 @@ class PresenceFeed:
         for other in self._listeners.values():
             other.relay(text)
 
-    def lose(self, node: str) -> bool:
+    def remove_node(self, node: str) -> bool:
         """Remove all clients of a node that is unreachable. Returns whether there were any."""
-        lost = [(client, seen.by) for client, seen in self._seen.items() if seen.node == node and seen.state]
+        lost = [(client, update.by) for client, update in self._updates.items() if update.node == node and update.state]
         for client, by in lost:
             self._put(client, by, None, node)
         return bool(lost)
 
-    def presence(self, listener: Listener) -> str | None:
+    def take_updates(self, listener: Listener) -> str | None:
         """Return the updates that a session has not received yet as one message, or None."""
         since, listener.presence_stamp = listener.presence_stamp, self._stamp
         if since == self._stamp:
             return None
-        own = self._seen.get(listener.client)
+        own = self._updates.get(listener.client)
         if own is not None and own.stamp > since:
-            return self._text(since, listener.client)
-        if since not in self._texts:
-            self._texts[since] = self._text(since, None) or ""
-        return self._texts[since] or None
+            return self._encode_updates(since, listener.client)
+        if since not in self._encoded:
+            self._encoded[since] = self._encode_updates(since, None) or ""
+        return self._encoded[since] or None
 
-    def _show(self, listener: Listener, state: bytes | None) -> None:
+    def _publish(self, listener: Listener, state: bytes | None) -> None:
         self._put(listener.client, listener.sender, state, "")
         if self._forwarder is not None:
             self._forwarder.presence(listener.client, listener.sender, state)
 
     def _put(self, client: str, by: Sender, state: bytes | None, node: str) -> None:
         self._stamp += 1
-        self._texts.clear()
-        before = self._seen.pop(client, None)
-        self._seen[client] = seen = PresenceUpdate(self._stamp, by, state, node)
-        self._readers += seen.is_reader - (before is not None and before.is_reader)
+        self._encoded.clear()
+        before = self._updates.pop(client, None)
+        self._updates[client] = update = PresenceUpdate(self._stamp, by, state, node)
+        self._readers += update.is_reader - (before is not None and before.is_reader)
 
-    def _text(self, since: int, without: str | None) -> str | None:
+    def _encode_updates(self, since: int, exclude: str | None) -> str | None:
         peers: dict[str, Raw | None] = {}
         users: dict[str, Sender] = {}
-        for client, seen in reversed(self._seen.items()):
-            if seen.stamp <= since:
+        for client, update in reversed(self._updates.items()):
+            if update.stamp <= since:
                 break
-            if client == without or (seen.state is None and since == 0):
+            if client == exclude or (update.state is None and since == 0):
                 continue
-            peers[client] = None if seen.state is None else Raw(seen.state)
-            if seen.state is not None:
-                users[client] = seen.by
+            peers[client] = None if update.state is None else Raw(update.state)
+            if update.state is not None:
+                users[client] = update.by
         return session_messages.presence(peers, users) if peers else None
 
 
@@ -218,8 +218,8 @@ class Pacing:
     def __init__(self) -> None:
         self._next = 0.0
 
-    def wait(self, now: float) -> float:
+    def delay(self, now: float) -> float:
         return max(0.0, self._next - now)
 
-    def passed(self, started: float, ended: float) -> None:
+    def record_pass(self, started: float, ended: float) -> None:
         self._next = ended + min((ended - started) * 1.5, 0.1)

@@ -47,15 +47,15 @@ SET_CLIENT = (
 )
 ADD_CONTRACT = "INSERT OR IGNORE INTO contracts(hash, version, document) VALUES(?,?,?)"
 #: Deletes outcomes older than 30 days, but keeps the last 1,000 of each client (SPEC M24).
-FORGET = """
+DELETE_OLD_OUTCOMES = """
 DELETE FROM outcomes WHERE at<?1 AND counter<=
   (SELECT counter FROM clients WHERE clients.client=outcomes.client)-1000
 """
 #: Cheap test for commits with a contract. Other commits can contain this text too, so decode to be sure.
 CONTRACT_MARK = b'"contract_hash":'
-LAST = "SELECT seq, digest FROM entries ORDER BY seq DESC LIMIT 1"
+LAST_ENTRY = "SELECT seq, digest FROM entries ORDER BY seq DESC LIMIT 1"
 LAST_VERSION = "SELECT version FROM entries WHERE version IS NOT NULL ORDER BY seq DESC LIMIT 1"
-LAST_WHOLE = "SELECT seq, version, digest FROM entries WHERE version IS NOT NULL ORDER BY seq DESC LIMIT 1"
+LAST_COMPLETE_ENTRY = "SELECT seq, version, digest FROM entries WHERE version IS NOT NULL ORDER BY seq DESC LIMIT 1"
 FIND_CONTRACT = "SELECT document FROM contracts WHERE hash=?"
 FIND_OUTCOME = "SELECT body_hash, kind, version, rejection FROM outcomes WHERE client=? AND counter=?"
 FIND_CLIENT = "SELECT user, counter FROM clients WHERE client=?"
@@ -68,23 +68,23 @@ SELECT seq, version, kind, digest, (SELECT digest FROM entries AS p WHERE p.seq=
 FROM entries WHERE version>? ORDER BY version, seq LIMIT 1
 """
 #: An entry can span several versions. Later entries without commits repeat the version of the entry before them.
-HELD = """
+HAD_DIGEST = """
 SELECT 1 FROM entries WHERE version=(SELECT min(version) FROM entries WHERE version>=?) AND substr(digest,1,8)=? LIMIT 1
 """
 PUBLISHED = "SELECT body FROM entries WHERE kind='published' ORDER BY seq"
 #: The first entry of the last version contains its commits.
-NEWEST = """
+LAST_COMMIT_ENTRY = """
 SELECT seq, kind, body FROM entries WHERE version=(SELECT max(version) FROM entries WHERE version IS NOT NULL)
 ORDER BY seq LIMIT 1
 """
 BODY_AT = "SELECT body FROM entries WHERE seq=?"
 PARTS = "SELECT body FROM entries WHERE seq>? AND seq<=? ORDER BY seq"
-LINKS = "SELECT seq, digest, body FROM entries WHERE seq>=? AND seq<=? ORDER BY seq"
-KEEP_MS = 30 * 24 * 3600 * 1000
-FORGET_EVERY = 4096
+CHAIN_RANGE = "SELECT seq, digest, body FROM entries WHERE seq>=? AND seq<=? ORDER BY seq"
+OUTCOME_RETENTION_MS = 30 * 24 * 3600 * 1000
+PRUNE_INTERVAL = 4096
 BASE = "SELECT body FROM entries WHERE seq=1 AND kind='base'"
 
-_rejection = msgspec.json.Decoder(Rejection).decode
+_decode_rejection = msgspec.json.Decoder(Rejection).decode
 
 
 class LogPosition(NamedTuple):
@@ -109,7 +109,7 @@ class ProjectLog:
         self._connection = connection
         self._path = path
         #: Whether several entries are being written in one transaction.
-        self._together = False
+        self._in_batch = False
         connection.execute(SCHEMA + named_versions.SCHEMA)
         connection.execute("INSERT OR IGNORE INTO identity VALUES(1,1,?,?)", (project, epoch))
         identity: Any = connection.execute("SELECT format, project, epoch FROM identity").fetchone()
@@ -149,7 +149,7 @@ class ProjectLog:
     def batch(self) -> Iterator[None]:
         """Append several entries in one transaction."""
         position, updated = self.position, self.updated
-        self._together = True
+        self._in_batch = True
         try:
             with transaction(self._connection):
                 yield
@@ -157,7 +157,7 @@ class ProjectLog:
             self.position, self.updated = position, updated
             raise
         finally:
-            self._together = False
+            self._in_batch = False
 
     def receive_all(self, records: Sequence[LogRecord]) -> None:
         """Append consecutive records in one transaction; see `receive`."""
@@ -187,38 +187,38 @@ class ProjectLog:
             return
         if new[0].seq != self.position.seq + 1:
             raise Damaged(self._path, f"expected entry {self.position.seq + 1}, got {new[0].seq}")
-        _, version, chained = self.position
-        with nullcontext() if self._together else transaction(self._connection):
+        _, version, log_digest = self.position
+        with nullcontext() if self._in_batch else transaction(self._connection):
             for record in new:
-                chained = digests.chain(chained, record.body)
+                log_digest = digests.chain(log_digest, record.body)
                 version = version if record.version is None else record.version
-                row = (record.seq, record.kind, record.version, chained, record.body)
+                row = (record.seq, record.kind, record.version, log_digest, record.body)
                 self._connection.execute(ADD_ENTRY, row)
             if entry is not None:
-                self._keep(entry)
-                if new[-1].seq % FORGET_EVERY < len(new):
-                    self._connection.execute(FORGET, (entry.at - KEEP_MS,))
-        self.position = LogPosition(new[-1].seq, version, chained)
+                self._index_entry(entry)
+                if new[-1].seq % PRUNE_INTERVAL < len(new):
+                    self._connection.execute(DELETE_OLD_OUTCOMES, (entry.at - OUTCOME_RETENTION_MS,))
+        self.position = LogPosition(new[-1].seq, version, log_digest)
         if entry is not None and entry.commits:
             self.updated = entry.at
 
-    def _keep(self, entry: LogEntry) -> None:
+    def _index_entry(self, entry: LogEntry) -> None:
         """Store the outcomes of an entry, its contract and its named version."""
         at, outcomes, clients = entry.at, [], {}
-        for kept in entry.outcomes:
-            (client, counter), outcome = kept.id, kept.outcome
+        for recorded in entry.outcomes:
+            (client, counter), outcome = recorded.id, recorded.outcome
             rejection = None if outcome.rejection is None else msgspec.json.encode(outcome.rejection)
             kind = OUTCOME_KINDS.index(outcome.kind)
-            outcomes.append((client, counter, kept.body_hash, kind, outcome.version, rejection, at))
-            clients[client] = (client, kept.user, counter, at)
+            outcomes.append((client, counter, recorded.body_hash, kind, outcome.version, rejection, at))
+            clients[client] = (client, recorded.user, counter, at)
         if outcomes:
             self._connection.executemany(ADD_OUTCOME, outcomes)
             self._connection.executemany(SET_CLIENT, clients.values())
         if entry.named_version is not None:
-            named_versions.keep(self._connection, entry.named_version)
+            named_versions.store_named_version(self._connection, entry.named_version)
         for commit in entry.commits:
-            if CONTRACT_MARK in commit.json and (made := decode_commit(commit.json)).contract_hash is not None:
-                contract = (made.contract_hash, made.version, json.dumps(made.contract))
+            if CONTRACT_MARK in commit.json and (decoded := decode_commit(commit.json)).contract_hash is not None:
+                contract = (decoded.contract_hash, decoded.version, json.dumps(decoded.contract))
                 self._connection.execute(ADD_CONTRACT, contract)
 
     def contract(self, digest: str) -> dict[str, Any] | None:
@@ -228,18 +228,18 @@ class ProjectLog:
 
     def named_versions(self) -> list[NamedVersion]:
         """Return all named versions, ordered by version."""
-        return named_versions.listed(self._connection)
+        return named_versions.list_named_versions(self._connection)
 
     def base(self) -> Base | None:
         """Return the database that this log starts from; None if the project started empty."""
-        return base_of(self._connection)
+        return read_base(self._connection)
 
-    def outcome(self, name: MutationId) -> StoredOutcome | None:
-        row = self._connection.execute(FIND_OUTCOME, name).fetchone()
+    def outcome(self, id: MutationId) -> StoredOutcome | None:
+        row = self._connection.execute(FIND_OUTCOME, id).fetchone()
         if row is None:
             return None
         return StoredOutcome(
-            row[0], Outcome(OUTCOME_KINDS[row[1]], row[2], None if row[3] is None else _rejection(row[3]))
+            row[0], Outcome(OUTCOME_KINDS[row[1]], row[2], None if row[3] is None else _decode_rejection(row[3]))
         )
 
     def client(self, client: str) -> tuple[str, int] | None:
@@ -262,14 +262,14 @@ class ProjectLog:
 
 def last_position(reader: apsw.Connection) -> LogPosition:
     """Return the last position of a log."""
-    last: Any = reader.execute(LAST).fetchone()
+    last: Any = reader.execute(LAST_ENTRY).fetchone()
     if last is None:
         return LogPosition(0, 0, digests.START)
     version: Any = reader.execute(LAST_VERSION).fetchone()
     return LogPosition(last[0], version[0] if version else 0, last[1])
 
 
-def base_of(reader: apsw.Connection) -> Base | None:
+def read_base(reader: apsw.Connection) -> Base | None:
     """`ProjectLog.base` for read-only connections."""
     row: Any = reader.execute(BASE).fetchone()
     return None if row is None else decode_commit(decode(row[0]).commits[0].json).base
@@ -282,19 +282,19 @@ def entries_after(reader: apsw.Connection, after: int, path: str) -> Iterator[tu
     row: Any = reader.execute(DIGEST_AT, (after,)).fetchone()
     previous = digests.START if row is None else row[0]
     for found in reader.execute(ENTRIES_AFTER, (after,)):
-        seq, kind, version, chained, body = cast(tuple[int, str, int | None, bytes, bytes], found)
-        if digests.chain(previous, body) != chained:
+        seq, kind, version, log_digest, body = cast(tuple[int, str, int | None, bytes, bytes], found)
+        if digests.chain(previous, body) != log_digest:
             raise Damaged(path, f"entry {seq} does not match its digest")
-        previous = chained
+        previous = log_digest
         if version is None:
-            yield LogPosition(seq, reached, chained), None
+            yield LogPosition(seq, reached, log_digest), None
         else:
             reached = version
-            yield LogPosition(seq, version, chained), decode(_body(reader, seq, kind, body))
+            yield LogPosition(seq, version, log_digest), decode(_body(reader, seq, kind, body))
 
 
-def commits(reader: apsw.Connection, after: int, limit: int, most_bytes: int) -> list[EncodedCommit]:
-    """Return commits after a version, up to `limit` commits or `most_bytes`, but at least one if there is any.
+def read_commits(reader: apsw.Connection, after: int, limit: int, max_bytes: int) -> list[EncodedCommit]:
+    """Return commits after a version, up to `limit` commits or `max_bytes`, but at least one if there is any.
 
     Raises Damaged if an entry does not match its digest.
     """
@@ -303,15 +303,15 @@ def commits(reader: apsw.Connection, after: int, limit: int, most_bytes: int) ->
     reached = after
     while row := reader.execute(NEXT_VERSION, (reached,)).fetchone():
         entry: Any = row
-        seq, reached, kind, chained, before, body = entry
-        if digests.chain(before or digests.START, body) != chained:
+        seq, reached, kind, log_digest, before, body = entry
+        if digests.chain(before or digests.START, body) != log_digest:
             raise Damaged(reader.filename, f"entry {seq} does not match its digest")
         if kind == "part":
             _check_parts(reader, seq - part_count(body), seq - 1)
-        for commit in with_digest(decode(_body(reader, seq, kind, body)).commits, chained):
+        for commit in with_digest(decode(_body(reader, seq, kind, body)).commits, log_digest):
             if commit.version <= after:
                 continue
-            if found and (len(found) >= limit or size + len(commit.json) > most_bytes):
+            if found and (len(found) >= limit or size + len(commit.json) > max_bytes):
                 return found
             found.append(commit)
             size += len(commit.json)
@@ -320,59 +320,59 @@ def commits(reader: apsw.Connection, after: int, limit: int, most_bytes: int) ->
     return found
 
 
-def records(
-    reader: apsw.Connection, after: int, most_bytes: int
+def read_records(
+    reader: apsw.Connection, after: int, max_bytes: int
 ) -> tuple[bytes | None, list[tuple[int, str, int | None, bytes, bytes]]]:
     """Return the log digest at `after` (None: no such entry) and the stored records after it.
 
-    Each record is seq, kind, version, body, digest. Returns at least one if there is any, and stops after `most_bytes`.
+    Each record is seq, kind, version, body, digest. Returns at least one if there is any, and stops after `max_bytes`.
     """
     base: Any = reader.execute(DIGEST_AT, (after,)).fetchone()
     found: list[tuple[int, str, int | None, bytes, bytes]] = []
     size = 0
-    for seq, kind, version, chained, body in reader.execute(ENTRIES_AFTER, (after,)):
-        found.append((seq, kind, version, body, chained))
+    for seq, kind, version, log_digest, body in reader.execute(ENTRIES_AFTER, (after,)):
+        found.append((seq, kind, version, body, log_digest))
         size += len(body)
-        if size >= most_bytes:
+        if size >= max_bytes:
             break
     return (None if base is None else base[0]), found
 
 
-def is_known_id(name: MutationId, reader: apsw.Connection) -> bool:
+def is_known_id(id: MutationId, reader: apsw.Connection) -> bool:
     """Whether a mutation id was used before. The write path then repeats its answer and does not run it again."""
-    row: Any = reader.execute(FIND_CLIENT, (name.client,)).fetchone()
-    return row is not None and name.counter <= row[1]
+    row: Any = reader.execute(FIND_CLIENT, (id.client,)).fetchone()
+    return row is not None and id.counter <= row[1]
 
 
-def short_digest(chained: bytes) -> str:
+def short_digest(log_digest: bytes) -> str:
     """Return a log digest in the short form used by cursors.
 
     Together with a version it identifies a history: after an older copy of the data directory was restored, the same
     version number can mean different commits.
     """
-    return chained[:8].hex()
+    return log_digest[:8].hex()
 
 
-def with_digest(commits: Sequence[EncodedCommit], chained: bytes) -> tuple[EncodedCommit, ...]:
+def with_digest(commits: Sequence[EncodedCommit], log_digest: bytes) -> tuple[EncodedCommit, ...]:
     """Return the commits of an entry with the log digest after it."""
-    short = short_digest(chained)
+    short = short_digest(log_digest)
     return tuple([EncodedCommit(commit.version, commit.json, short) for commit in commits])
 
 
 def had_digest(version: int, short: str, reader: apsw.Connection) -> bool:
     """Whether the log had this digest at a version."""
-    return reader.execute(HELD, (version, bytes.fromhex(short))).fetchone() is not None
+    return reader.execute(HAD_DIGEST, (version, bytes.fromhex(short))).fetchone() is not None
 
 
 def last_complete_position(reader: apsw.Connection) -> LogPosition:
     """Return the position of the last complete entry."""
-    last: Any = reader.execute(LAST_WHOLE).fetchone()
+    last: Any = reader.execute(LAST_COMPLETE_ENTRY).fetchone()
     return LogPosition(0, 0, digests.START) if last is None else LogPosition(*last)
 
 
 def last_commit_time(reader: apsw.Connection) -> int:
     """Return the time of the last commit in milliseconds since 1970; 0 if there is none."""
-    newest: Any = reader.execute(NEWEST).fetchone()
+    newest: Any = reader.execute(LAST_COMMIT_ENTRY).fetchone()
     if newest is None:
         return 0
     seq, kind, body = newest
@@ -381,18 +381,18 @@ def last_commit_time(reader: apsw.Connection) -> int:
     return entry_time(body)
 
 
-def entries(reader: apsw.Connection) -> Iterator[tuple[list[LogRecord], LogEntry]]:
+def read_entries(reader: apsw.Connection) -> Iterator[tuple[list[LogRecord], LogEntry]]:
     """Yield all entries in order with their records. Records of incomplete entries come with the next complete one."""
-    waiting: list[LogRecord] = []
+    pending: list[LogRecord] = []
     for seq, kind, version, _, body in reader.execute(ENTRIES_AFTER, (0,)):
-        waiting.append(LogRecord(seq, kind, version, body))
+        pending.append(LogRecord(seq, kind, version, body))
         if version is not None:
-            parts = waiting[-part_count(body) :] if kind == "part" else []
-            yield waiting, decode(join([each.body for each in parts]) if parts else body)
-            waiting = []
+            parts = pending[-part_count(body) :] if kind == "part" else []
+            yield pending, decode(join([each.body for each in parts]) if parts else body)
+            pending = []
 
 
-def published(reader: apsw.Connection) -> list[Published]:
+def published_snapshots(reader: apsw.Connection) -> list[Published]:
     """Return all snapshots ever published, oldest first. Some may have been deleted since."""
     entries = [decode(body) for (body,) in reader.execute(PUBLISHED)]
     return [entry.snapshot for entry in entries if entry.snapshot is not None]
@@ -400,11 +400,11 @@ def published(reader: apsw.Connection) -> list[Published]:
 
 def _check_parts(reader: apsw.Connection, before: int, last: int) -> None:
     """Check records against their stored digests. Raises Damaged."""
-    chained = digests.START
-    for seq, stated, body in reader.execute(LINKS, (before, last)):
-        if seq > before and digests.chain(chained, body) != stated:
+    log_digest = digests.START
+    for seq, stored, body in reader.execute(CHAIN_RANGE, (before, last)):
+        if seq > before and digests.chain(log_digest, body) != stored:
             raise Damaged(reader.filename, f"entry {seq} does not match its digest")
-        chained = stated
+        log_digest = stored
 
 
 def _body(connection: apsw.Connection, seq: int, kind: str, body: bytes) -> bytes:

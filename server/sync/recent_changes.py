@@ -22,33 +22,33 @@ class RecentChanges:
 
     def __init__(self, read: Callable[[int], Sequence[EncodedCommit]]) -> None:
         self._read = read
-        self._last: dict[tuple[str, Key], int] = {}
+        self._changed_at: dict[tuple[str, Key], int] = {}
         self._from = self._to = 0
-        self._too_far = 0
+        self._horizon = 0
 
     def touched(self, table: str, key: Key, since: int, version: int) -> bool:
         """Whether a commit after version `since` changed the row, or may have. `version` is the current version."""
-        if since < max(version - MAX_VERSIONS, self._too_far):
+        if since < max(version - MAX_VERSIONS, self._horizon):
             return True
-        if not self._last or since < self._from:
-            self._last, self._from, self._to = {}, since, since
-        return not self._follow(version) or self._last.get((table, key), 0) > since
+        if not self._changed_at or since < self._from:
+            self._changed_at, self._from, self._to = {}, since, since
+        return not self._catch_up(version) or self._changed_at.get((table, key), 0) > since
 
     def trim(self) -> None:
         """Limit the cache. Call this between batches."""
-        if len(self._last) > MAX_ROWS:
-            self._last = {}
+        if len(self._changed_at) > MAX_ROWS:
+            self._changed_at = {}
 
-    def _follow(self, version: int) -> bool:
+    def _catch_up(self, version: int) -> bool:
         """Read new commits. Returns False if there are too many."""
         size = 0
         while self._to < version and (found := self._read(self._to)):
             for commit in found:
                 for change in decode_commit(commit.json).changes:
-                    self._last[change.table, change.key] = commit.version
+                    self._changed_at[change.table, change.key] = commit.version
             self._to = found[-1].version
             size += sum(len(commit.json) for commit in found)
             if size > MAX_BYTES:
-                self._last, self._too_far = {}, self._to
+                self._changed_at, self._horizon = {}, self._to
                 return False
         return True

@@ -72,9 +72,9 @@ class RowChecks:
             (name, reference) for name, table in contract.tables.items() for reference in table.references
         ]
         self._parents = {limit.table: (name, limit) for name, table in contract.tables.items() for limit in table.lists}
-        self._checked: list[tuple[str, Key, TouchedRow, Row | None]] = []
+        self._loaded: list[tuple[str, Key, TouchedRow, Row | None]] = []
 
-    def foreign_keys(self, changes: Sequence[Change]) -> None:
+    def check_foreign_keys(self, changes: Sequence[Change]) -> None:
         """Check deferred foreign keys.
 
         Releasing a savepoint does not check them, so ask SQLite for their count.
@@ -83,10 +83,10 @@ class RowChecks:
             errors = tuple(self._dangling(changes)) or (ValidationError("a reference names a row that does not exist"),)
             raise Rejected("reference", errors[0].message, errors)
 
-    def references(self, changes: Sequence[Change]) -> None:
+    def check_references(self, changes: Sequence[Change]) -> None:
         """Check references after changes that were written with foreign keys off.
 
-        Raises Rejected with the changes at error.
+        Raises Rejected with the offending changes.
         """
         errors: list[ValidationError] = []
         for change in changes:
@@ -97,10 +97,10 @@ class RowChecks:
         if errors:
             raise Rejected("reference", errors[0].message, tuple(errors))
 
-    def agree(self, touched: TouchedRows) -> bool:
+    def load_touched(self, touched: TouchedRows) -> bool:
         """Read all touched rows, and return whether the changes describe them exactly.
 
-        `rows` then checks the rows read here.
+        `check_rows` then checks the rows read here.
         """
         # Completely changed rows are read in blocks, which costs a quarter of reading them one by one. This pays only
         # for tables with many such rows, and works only for those with a key of one column.
@@ -109,18 +109,20 @@ class RowChecks:
             if touch.columns is None and len(key) == 1:
                 keys.setdefault(name, []).append(key[0])
         whole = {
-            name: self._rows(self._shapes[name], found) for name, found in keys.items() if len(found) >= ROWS_PER_QUERY
+            name: self._read_rows(self._shapes[name], found)
+            for name, found in keys.items()
+            if len(found) >= ROWS_PER_QUERY
         }
-        self._checked = [
+        self._loaded = [
             (name, key, touch, whole[name].get(key))
             if touch.columns is None and name in whole
-            else (name, key, touch, self._read(name, key, touch))
+            else (name, key, touch, self._read_row(name, key, touch))
             for name, key, touch in touched
         ]
-        return all(touch.agrees(found, self._shapes[name].columns) for name, _, touch, found in self._checked)
+        return all(touch.matches_row(found, self._shapes[name].columns) for name, _, touch, found in self._loaded)
 
-    def take(self, change: Change) -> bool:
-        """Use a single update as it is, without reading the row (instead of `agree`).
+    def load_single_update(self, change: Change) -> bool:
+        """Use a single update as it is, without reading the row (instead of `load_touched`).
 
         Returns False if the contract needs other columns of the row for its checks.
         """
@@ -129,15 +131,15 @@ class RowChecks:
         if table is None or needed is None or not new.keys() >= set(needed):
             return False
         touch = TouchedRow(existed=True)
-        touch.take(change)
+        touch.add(change)
         row = dict(zip(table.key, change.key, strict=True)) | new
-        self._checked = [(change.table, change.key, touch, row)]
+        self._loaded = [(change.table, change.key, touch, row)]
         return True
 
-    def rows(self, changes: Sequence[Change]) -> None:
-        """Check the rows last read by `agree` against the contract, then list lengths and trees."""
+    def check_rows(self, changes: Sequence[Change]) -> None:
+        """Check the rows last read by `load_touched` against the contract, then list lengths and trees."""
         errors: list[ValidationError] = []
-        for name, key, touch, found in self._checked:
+        for name, key, touch, found in self._loaded:
             table = self._contract.tables.get(name)
             if table is None:
                 raise Rejected(
@@ -154,10 +156,10 @@ class RowChecks:
             first = errors[0]
             raise Rejected("invalid", f"{first.table} {first.key}: {first.pointer}: {first.message}", tuple(errors))
         if {change.op for change in changes} - {"u"}:
-            self._lengths()
-        self._trees()
+            self._check_lengths()
+        self._check_trees()
 
-    def _rows(self, shape: StoredTable, keys: list[Value]) -> dict[Key, Row]:
+    def _read_rows(self, shape: StoredTable, keys: list[Value]) -> dict[Key, Row]:
         found: dict[Key, Row] = {}
         sql = row_sql.select_several(shape.table, shape.key[0], shape.all, ROWS_PER_QUERY)
         for start in range(0, len(keys), ROWS_PER_QUERY):
@@ -168,7 +170,7 @@ class RowChecks:
                 found[cells[:1]] = dict(zip(shape.all, cells, strict=True))
         return found
 
-    def _read(self, name: str, key: Key, touch: TouchedRow) -> Row | None:
+    def _read_row(self, name: str, key: Key, touch: TouchedRow) -> Row | None:
         shape = self._shapes[name]
         table = self._contract.tables.get(name)
         needed = table.rules.columns_needed(touch.columns) if table is not None and touch.columns is not None else None
@@ -202,13 +204,13 @@ class RowChecks:
     def _orphans(self, name: str, reference: Reference, change: Change) -> list[ValidationError]:
         shape = self._shapes[change.table]
         now = self._connection.execute(row_sql.select(shape.table, shape.key, shape.all), change.key).fetchone()
-        key_of: Row = dict(zip(shape.all, now, strict=True)) if now is not None and change.op == "u" else {}
-        key_of |= dict(zip(shape.key, change.key, strict=True)) | (change.old or {})
-        values = [key_of.get(column) for column in reference.target]
-        held = " AND ".join(f"a.{quoted(column)}=?" for column in reference.columns)
-        listed = ", ".join(f"a.{quoted(column)}" for column in self._shapes[name].key)
+        old_row: Row = dict(zip(shape.all, now, strict=True)) if now is not None and change.op == "u" else {}
+        old_row |= dict(zip(shape.key, change.key, strict=True)) | (change.old or {})
+        values = [old_row.get(column) for column in reference.target]
+        refers = " AND ".join(f"a.{quoted(column)}=?" for column in reference.columns)
+        key_list = ", ".join(f"a.{quoted(column)}" for column in self._shapes[name].key)
         rows = self._connection.execute(
-            f"SELECT {listed} FROM main.{quoted(name)} a WHERE {held} AND {dangling_condition(reference)} LIMIT 5",
+            f"SELECT {key_list} FROM main.{quoted(name)} a WHERE {refers} AND {dangling_condition(reference)} LIMIT 5",
             values,
         ).fetchall()
         message = f"{change.table} is still referred to by {name} ({', '.join(reference.columns)})"
@@ -217,11 +219,11 @@ class RowChecks:
             for row in rows
         ]
 
-    def _lengths(self) -> None:
+    def _check_lengths(self) -> None:
         """Check `minItems` and `maxItems` of tables and of the nested lists of touched rows."""
         parents: dict[tuple[str, tuple[Value, ...]], tuple[str, ListLimit]] = {}
         tables: dict[str, Table] = {}
-        for name, key, touch, found in self._checked:
+        for name, key, touch, found in self._loaded:
             table = self._contract.tables[name]
             if table.length != (0, None):
                 tables[name] = table
@@ -234,21 +236,21 @@ class RowChecks:
                 parents[name, tuple(own[column] for column in limit.columns)] = parent, limit
         for name, table in tables.items():
             count = self._count(f"SELECT count(*) FROM main.{quoted(name)}")
-            _within(count, *table.length, name, None)
+            _check_length(count, *table.length, name, None)
         for (_, key), (parent, limit) in parents.items():
             if self._connection.execute(row_sql.select(parent, self._shapes[parent].key, ()), key).fetchone() is None:
                 continue
             where = " AND ".join(f"{quoted(column)}=?" for column in limit.columns)
             count = self._count(f"SELECT count(*) FROM main.{quoted(limit.table)} WHERE {where}", key)
-            _within(count, limit.minimum, limit.maximum, limit.table, key)
+            _check_length(count, limit.minimum, limit.maximum, limit.table, key)
 
     def _count(self, sql: str, values: Sequence[Value] = ()) -> int:
         row: Any = self._connection.execute(sql, values).fetchone()
         return int(row[0])
 
-    def _trees(self) -> None:
+    def _check_trees(self) -> None:
         moved: dict[str, list[Value]] = {}
-        for name, key, touch, found in self._checked:
+        for name, key, touch, found in self._loaded:
             column = self._contract.tables[name].tree
             if column is not None and found is not None and (touch.columns is None or column in touch.columns):
                 moved.setdefault(name, []).append(key[0])
@@ -263,14 +265,14 @@ def check_lengths(connection: apsw.Connection, table: Table) -> None:
     name = f"main.{quoted(table.name)}"
     if table.length != (0, None):
         rows: list[Any] = connection.execute(f"SELECT count(*) FROM {name}").fetchall()
-        _within(rows[0][0], *table.length, table.name, None)
+        _check_length(rows[0][0], *table.length, table.name, None)
     for limit in table.lists:
         pairs = zip(limit.columns, table.key, strict=True)
         same = " AND ".join(f"b.{quoted(column)}=a.{quoted(key)}" for column, key in pairs)
         items = f"(SELECT count(*) FROM main.{quoted(limit.table)} b WHERE {same})"
         keys = ", ".join(f"a.{quoted(key)}" for key in table.key)
         for count, *key in connection.execute(f"SELECT {items}, {keys} FROM {name} a"):
-            _within(count, limit.minimum, limit.maximum, limit.table, tuple(key))
+            _check_length(count, limit.minimum, limit.maximum, limit.table, tuple(key))
 
 
 def dangling_condition(reference: Reference) -> str:
@@ -281,7 +283,7 @@ def dangling_condition(reference: Reference) -> str:
     return f"{some} AND NOT EXISTS(SELECT 1 FROM main.{quoted(reference.table)} b WHERE {match})"
 
 
-def _within(count: int, minimum: int, maximum: int | None, table: str, key: Key | None) -> None:
+def _check_length(count: int, minimum: int, maximum: int | None, table: str, key: Key | None) -> None:
     if count >= minimum and (maximum is None or count <= maximum):
         return
     limit = f"at least {minimum}" if count < minimum else f"at most {maximum}"

@@ -12,13 +12,13 @@ import msgspec
 from msgspec import Struct
 
 from ..model import EncodedCommit, Key, MergeSource
-from .project_log import commits
+from .project_log import read_commits
 from .wire_format import encode_json, encode_key
 
 #: Commits read at once, and their size in bytes.
 PAGE, PAGE_BYTES = 200, 4 << 20
 #: Time limit for one page. The client requests the next page to continue.
-SECONDS = 0.5
+PAGE_SECONDS = 0.5
 
 
 class CommitSummary(Struct, frozen=True, omit_defaults=True):
@@ -33,7 +33,7 @@ class CommitSummary(Struct, frozen=True, omit_defaults=True):
     source: MergeSource | None = None
 
 
-class _Touching(CommitSummary, frozen=True):
+class _CommitWithChanges(CommitSummary, frozen=True):
     """A commit whose changes are decoded only as far as needed to count rows."""
 
     changes: list[tuple[Any, ...]] = []
@@ -47,17 +47,21 @@ class Page(Struct, frozen=True):
 
 
 _decode = msgspec.json.Decoder().decode
-_head = msgspec.json.Decoder(CommitSummary).decode
-_touching = msgspec.json.Decoder(_Touching).decode
+_decode_summary = msgspec.json.Decoder(CommitSummary).decode
+_decode_with_changes = msgspec.json.Decoder(_CommitWithChanges).decode
 
 
-def merges(after: int, end: int, log: apsw.Connection) -> dict[int, MergeSource]:
+def find_merges(after: int, end: int, log: apsw.Connection) -> dict[int, MergeSource]:
     """Return the merges after version `after`, up to `end`, with their source."""
     found: dict[int, MergeSource] = {}
-    while after < end and (page := commits(log, after, min(PAGE, end - after), PAGE_BYTES)):
+    while after < end and (page := read_commits(log, after, min(PAGE, end - after), PAGE_BYTES)):
         for commit in page:
             after = commit.version
-            if b'"merge"' in commit.json and (head := _head(commit.json)).kind == "merge" and head.source is not None:
+            if (
+                b'"merge"' in commit.json
+                and (head := _decode_summary(commit.json)).kind == "merge"
+                and head.source is not None
+            ):
                 found[after] = head.source
     return found
 
@@ -66,11 +70,11 @@ def commit_page(log: apsw.Connection, before: int, limit: int, after: int = 0) -
     """Return up to `limit` commits between two versions, with the number of changed rows per table."""
 
     def describe(each: EncodedCommit) -> dict[str, Any]:
-        commit = _touching(each.json)
+        commit = _decode_with_changes(each.json)
         rows = Counter(table for table, _ in {(change[1], repr(change[2])) for change in commit.changes})
-        return {**msgspec.to_builtins(_head(each.json)), "rows": dict(sorted(rows.items()))}
+        return {**msgspec.to_builtins(_decode_summary(each.json)), "rows": dict(sorted(rows.items()))}
 
-    return _backwards(log, before, limit, after, describe)
+    return _scan_backwards(log, before, limit, after, describe)
 
 
 def row_commits(
@@ -90,17 +94,17 @@ def row_commits(
         changes = [each for each in _decode(commit.json)["changes"] if each[1] == table and each[2] == encoded_key]
         if column is not None:
             changes = [each for each in changes if each[0] != "u" or column in each[3]]
-        return {**msgspec.to_builtins(_head(commit.json)), "changes": changes} if changes else None
+        return {**msgspec.to_builtins(_decode_summary(commit.json)), "changes": changes} if changes else None
 
-    return _backwards(log, before, limit, after, describe)
+    return _scan_backwards(log, before, limit, after, describe)
 
 
 def commit_summaries(log: apsw.Connection, versions: Iterable[int]) -> dict[int, CommitSummary]:
     """Return author and time of some commits."""
-    return {version: _head(commits(log, version - 1, 1, 1)[0].json) for version in versions}
+    return {version: _decode_summary(read_commits(log, version - 1, 1, 1)[0].json) for version in versions}
 
 
-def _backwards(
+def _scan_backwards(
     log: apsw.Connection,
     before: int,
     limit: int,
@@ -108,8 +112,8 @@ def _backwards(
     describe: Callable[[EncodedCommit], dict[str, Any] | None],
 ) -> Page:
     found: list[dict[str, Any]] = []
-    until = time.monotonic() + SECONDS
-    while before > after + 1 and len(found) < limit and time.monotonic() < until:
+    deadline = time.monotonic() + PAGE_SECONDS
+    while before > after + 1 and len(found) < limit and time.monotonic() < deadline:
         for each in reversed(_commits_before(log, before, PAGE)):
             if each.version <= after:
                 return Page(found, None)
@@ -126,6 +130,6 @@ def _commits_before(log: apsw.Connection, before: int, count: int) -> list[Encod
     start = max(0, before - 1 - count)
     found: list[EncodedCommit] = []
     while start + 1 < before:
-        found = commits(log, start, before - 1 - start, PAGE_BYTES)
+        found = read_commits(log, start, before - 1 - start, PAGE_BYTES)
         start = found[-1].version  # the page was cut at its size limit; read the rest
     return found

@@ -8,7 +8,7 @@ from typing import Literal, NamedTuple
 from msgspec import Struct
 
 from ..model import Change, Key, Row, Value
-from .apply_changes import same
+from .apply_changes import same_value
 from .version_diff import row_change
 
 #: Which side wins a conflict.
@@ -33,11 +33,11 @@ class MergeConflict(Struct, frozen=True):
     def __str__(self) -> str:
         if self.column is not None:
             return f"{self.column} is {_short(self.here)} here and {_short(self.there)} there"
-        return ROWS[self.change.op]
+        return ROW_CONFLICTS[self.change.op]
 
 
 #: Keyed by the operation of the other project.
-ROWS = {
+ROW_CONFLICTS = {
     "i": "inserted in both projects with different values",
     "u": "deleted here and changed there",
     "d": "changed here and deleted there",
@@ -51,47 +51,47 @@ class MergeResult(NamedTuple):
     conflicts: list[MergeConflict]
 
 
-def merged(theirs: Iterable[Change], here: ReadRow, there: ReadRow, prefer: Prefer | None) -> MergeResult:
+def merge_changes(theirs: Iterable[Change], here: ReadRow, there: ReadRow, prefer: Prefer | None) -> MergeResult:
     """Merge the changes `theirs`, which start from the common ancestor of both projects.
 
     `there` reads rows of the other project; it is used for rows that were deleted here and come back. Without `prefer`,
     conflicts are resolved as with `here`.
     """
-    found = MergeResult([], [])
+    result = MergeResult([], [])
     for change in theirs:
-        present = here(change.table, change.key)
-        if change.op == "u" and present is not None:
-            _property_by_property(change, present, prefer, found)
+        current = here(change.table, change.key)
+        if change.op == "u" and current is not None:
+            _merge_properties(change, current, prefer, result)
             continue
         target = None if change.op == "d" else change.new or {}
         name = change.table, change.key
-        if row_change(*name, present, target) is None:
+        if row_change(*name, current, target) is None:
             continue
         expected = change.old if change.op == "d" else None
-        if change.op == "u" or row_change(*name, present, expected) is not None:
-            found.conflicts.append(MergeConflict(change))
+        if change.op == "u" or row_change(*name, current, expected) is not None:
+            result.conflicts.append(MergeConflict(change))
             if prefer != "there":
                 continue
             target = there(*name) if change.op == "u" else target
-        if (applied := row_change(*name, present, target)) is not None:
-            found.changes.append(applied)
-    return found
+        if (applied := row_change(*name, current, target)) is not None:
+            result.changes.append(applied)
+    return result
 
 
-def _property_by_property(change: Change, present: Row, prefer: Prefer | None, found: MergeResult) -> None:
+def _merge_properties(change: Change, current: Row, prefer: Prefer | None, result: MergeResult) -> None:
     new: Row = {}
     for column, value in (change.new or {}).items():
-        was, now = (change.old or {}).get(column), present[column]
-        if same(now, value):
+        was, now = (change.old or {}).get(column), current[column]
+        if same_value(now, value):
             continue
-        if not same(now, was):
-            found.conflicts.append(MergeConflict(change, column, was, now, value))
+        if not same_value(now, was):
+            result.conflicts.append(MergeConflict(change, column, was, now, value))
             if prefer != "there":
                 continue
         new[column] = value
     if new:
-        old = {column: present[column] for column in new}
-        found.changes.append(Change("u", change.table, change.key, new, old))
+        old = {column: current[column] for column in new}
+        result.changes.append(Change("u", change.table, change.key, new, old))
 
 
 def _short(value: Value) -> str:

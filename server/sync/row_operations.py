@@ -13,7 +13,7 @@ from ..schema.contract import Contract
 from ..schema.contract_table import Table
 from ..sql_syntax import quoted
 from . import row_sql
-from .apply_changes import same
+from .apply_changes import same_value
 from .wire_format import encode_key
 
 #: Whether a commit after this version changed the row.
@@ -28,36 +28,39 @@ class RowOperations:
         self._contract = contract
         self._touched_since = touched_since
 
-    def run(self, edit: Edit, captured: Callable[[], None]) -> list[tuple[str, Key]]:
-        """Run an edit. `captured` is called after each statement. Returns the skipped rows; raises Rejected.
+    def run(self, edit: Edit, collect_changes: Callable[[], None]) -> list[tuple[str, Key]]:
+        """Run an edit. `collect_changes` is called after each statement. Returns the skipped rows; raises Rejected.
 
         Operations that conflict only with each other (two rows that swap a unique value) are retried after the others.
         Cycles are broken with a temporary NULL (SPEC M10). So are long chains, whose retries would take
         quadratic time.
         """
         for expectation in edit.expect:
-            self._expect(expectation)
+            self._check_expectation(expectation)
         skipped: list[tuple[str, Key]] = []
-        collided = self._pass(edit.operations, edit.missing, skipped, captured)
+        collided = self._run_pass(edit.operations, edit.missing, skipped, collect_changes)
         while collided:
-            left = self._pass([operation for operation, _ in collided], edit.missing, skipped, captured)
-            if 2 * len(left) > len(collided):
-                cleared = [self._clear_unique(operation) for operation, _ in left]
-                if len(left) == len(collided) and not any(cleared):
-                    raise left[0][1]
-                captured()
-                before, left = left, self._pass([each for each, _ in left], edit.missing, skipped, captured)
-                if len(left) == len(before) == len(collided):
-                    raise left[0][1]
-            collided = left
+            remaining = self._run_pass([operation for operation, _ in collided], edit.missing, skipped, collect_changes)
+            if 2 * len(remaining) > len(collided):
+                cleared = [self._clear_unique(operation) for operation, _ in remaining]
+                if len(remaining) == len(collided) and not any(cleared):
+                    raise remaining[0][1]
+                collect_changes()
+                before, remaining = (
+                    remaining,
+                    self._run_pass([each for each, _ in remaining], edit.missing, skipped, collect_changes),
+                )
+                if len(remaining) == len(before) == len(collided):
+                    raise remaining[0][1]
+            collided = remaining
         return skipped
 
-    def _pass(
+    def _run_pass(
         self,
         operations: Iterable[Operation],
         missing: str,
         skipped: list[tuple[str, Key]],
-        captured: Callable[[], None],
+        collect_changes: Callable[[], None],
     ) -> list[tuple[Operation, Rejected]]:
         collided: list[tuple[Operation, Rejected]] = []
         postponed: dict[tuple[str, Key], Rejected] = {}
@@ -66,7 +69,7 @@ class RowOperations:
             try:
                 if row in postponed:  # later operations on a postponed row must wait too
                     raise postponed[row]
-                hit = self.one(operation)
+                hit = self.run_one(operation)
             except Rejected as rejected:
                 if rejected.code != "unique":
                     raise
@@ -75,31 +78,31 @@ class RowOperations:
                 continue
             if not hit:
                 if missing == "reject":
-                    raise _fail("not_found", operation, "the row does not exist")
+                    raise _rejection("not_found", operation, "the row does not exist")
                 skipped.append((operation.table, operation.key))
-            captured()
+            collect_changes()
         return collided
 
-    def one(self, operation: Operation) -> bool:
+    def run_one(self, operation: Operation) -> bool:
         """Run one operation. Returns False if the row to update does not exist. Raises Rejected."""
         table = self.table(operation.table)
         key = table.rules.store_key(operation.key)
         if operation.op == "d":
             if table.singleton:
-                raise _fail("invalid", operation, "a singleton cannot be deleted")
+                raise _rejection("invalid", operation, "a singleton cannot be deleted")
             self._connection.execute(row_sql.delete(table.name, table.key), key)
             return True
         row = table.rules.store(key, operation.values)
         try:
             if operation.op == "u" or table.singleton:
                 if operation.op == "i":
-                    raise _fail("exists", operation, "a singleton always exists; update it")
+                    raise _rejection("exists", operation, "a singleton always exists; update it")
                 return self._update(table, key, row)
             self._insert(table, key, row, operation)
         except apsw.ConstraintError as problem:
-            raise _constraint(problem, operation) from None
+            raise _constraint_rejection(problem, operation) from None
         except apsw.TooBigError:
-            raise _fail("too_large", operation, "the row would be larger than 64 MiB") from None
+            raise _rejection("too_large", operation, "the row would be larger than 64 MiB") from None
         return True
 
     def table(self, name: str) -> Table:
@@ -119,8 +122,8 @@ class RowOperations:
     def _insert(self, table: Table, key: Key, row: Row, operation: Operation) -> None:
         """List all columns not filled by SQLite, so that most inserts into a table share one prepared statement."""
         cells = dict(zip(table.key, key, strict=True)) | row
-        left = {name for name in table.rules.with_initial_value if cells.get(name) is None}
-        columns = tuple(name for name in table.types if name not in left) if left else tuple(table.types)
+        omitted = {name for name in table.rules.with_initial_value if cells.get(name) is None}
+        columns = tuple(name for name in table.types if name not in omitted) if omitted else tuple(table.types)
         if operation.op == "s":
             sql = row_sql.upsert(table.name, table.key, columns, tuple(row))
         else:
@@ -138,7 +141,7 @@ class RowOperations:
         self._connection.execute(f"UPDATE main.{quoted(table.name)} SET {sets} WHERE {row_sql.where(table.key)}", key)
         return bool(self._connection.changes())
 
-    def _expect(self, expectation: Expectation) -> None:
+    def _check_expectation(self, expectation: Expectation) -> None:
         table = self.table(expectation.table)
         key = table.rules.store_key(expectation.key)
         if expectation.kind == "since":
@@ -148,7 +151,7 @@ class RowOperations:
         else:
             expected = table.rules.store(key, expectation.cells)
             found = self.read(table, key, tuple(expected))
-            holds = found is not None and all(map(same, found, expected.values()))
+            holds = found is not None and all(map(same_value, found, expected.values()))
         if not holds:
             error = ValidationError(f"the expectation {expectation.kind!r} is not met", table.name, encode_key(key))
             raise Rejected("conflict", f"{table.name} {_abbreviate(key)}: another client has changed the row", (error,))
@@ -159,17 +162,17 @@ class RowOperations:
         return row if row is None or columns else ()
 
 
-def _constraint(problem: apsw.ConstraintError, operation: Operation) -> Rejected:
+def _constraint_rejection(problem: apsw.ConstraintError, operation: Operation) -> Rejected:
     code = constraint_code(problem)
     why = {
         "exists": "a row with this key already exists",
         "unique": f"another row has the same unique value ({problem})",
         "reference": f"another row refers to this one ({problem})",
     }.get(code, str(problem))
-    return _fail(code, operation, why)
+    return _rejection(code, operation, why)
 
 
-def _fail(code: str, operation: Operation, why: str) -> Rejected:
+def _rejection(code: str, operation: Operation, why: str) -> Rejected:
     error = ValidationError(why, operation.table, encode_key(operation.key))
     return Rejected(code, f"{operation.table} {_abbreviate(operation.key)}: {why}", (error,))
 

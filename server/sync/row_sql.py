@@ -11,7 +11,7 @@ Names = tuple[str, ...]
 CACHED_STATEMENTS = 2000
 
 
-def listed(names: Names) -> str:
+def column_list(names: Names) -> str:
     return ", ".join(map(quoted, names))
 
 
@@ -24,25 +24,27 @@ def where(key: Names) -> str:
 @lru_cache(CACHED_STATEMENTS)
 def select(table: str, key: Names, columns: Names) -> str:
     """Read cells of one row, or `1` if no columns are given."""
-    return f"SELECT {listed(columns) or '1'} FROM main.{quoted(table)} WHERE {where(key)}"
+    return f"SELECT {column_list(columns) or '1'} FROM main.{quoted(table)} WHERE {where(key)}"
 
 
 @lru_cache(CACHED_STATEMENTS)
 def select_several(table: str, key: str, columns: Names, count: int) -> str:
     """Read cells of `count` rows of a table with a single key column."""
-    return f"SELECT {listed(columns)} FROM main.{quoted(table)} WHERE {quoted(key)} IN ({', '.join('?' * count)})"
+    return f"SELECT {column_list(columns)} FROM main.{quoted(table)} WHERE {quoted(key)} IN ({', '.join('?' * count)})"
 
 
 @lru_cache(CACHED_STATEMENTS)
 def insert(table: str, columns: Names) -> str:
-    return f"INSERT INTO main.{quoted(table)}({listed(columns)}) VALUES({', '.join('?' * len(columns))})"
+    return f"INSERT INTO main.{quoted(table)}({column_list(columns)}) VALUES({', '.join('?' * len(columns))})"
 
 
 @lru_cache(CACHED_STATEMENTS)
 def upsert(table: str, key: Names, columns: Names, updated: Names) -> str:
     """Insert the row, or update only the columns in `updated`."""
     sets = ", ".join(f"{quoted(column)}=excluded.{quoted(column)}" for column in updated)
-    return f"{insert(table, columns)} ON CONFLICT({listed(key)}) DO " + (f"UPDATE SET {sets}" if updated else "NOTHING")
+    return f"{insert(table, columns)} ON CONFLICT({column_list(key)}) DO " + (
+        f"UPDATE SET {sets}" if updated else "NOTHING"
+    )
 
 
 @lru_cache(CACHED_STATEMENTS)
@@ -59,12 +61,12 @@ def delete(table: str, key: Names) -> str:
 @lru_cache(CACHED_STATEMENTS)
 def insert_returning(table: str, columns: Names) -> str:
     """Insert a row and return the stored values."""
-    return f"{insert(table, columns)} RETURNING {listed(columns)}"
+    return f"{insert(table, columns)} RETURNING {column_list(columns)}"
 
 
 @lru_cache(CACHED_STATEMENTS)
 def delete_returning(table: str, key: Names, columns: Names) -> str:
-    return f"{delete(table, key)} RETURNING {listed(columns)}"
+    return f"{delete(table, key)} RETURNING {column_list(columns)}"
 
 
 @lru_cache(CACHED_STATEMENTS)
@@ -78,4 +80,4 @@ def update_from(table: str, key: Names, columns: Names, untyped: frozenset[str])
         tests.append(f"{quoted(column)} IS ? COLLATE BINARY")
         if column in untyped:
             tests.append(f"typeof({quoted(column)})=typeof(?)")
-    return f"{update(table, key, columns)} AND {' AND '.join(tests)} RETURNING {listed(columns)}"
+    return f"{update(table, key, columns)} AND {' AND '.join(tests)} RETURNING {column_list(columns)}"

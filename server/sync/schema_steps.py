@@ -27,25 +27,25 @@ FUNCTIONS = re.compile(
 )
 #: Steps that do not change existing cells, so the row digest stays valid. An added column with a DEFAULT does change
 #: them: every row gets the value.
-HARMLESS = re.compile(
+PRESERVES_ROWS = re.compile(
     r'CREATE |DROP (?:VIEW|INDEX|TRIGGER) |ALTER TABLE "(?:[^"]|"")+" ADD COLUMN (?!"(?:[^"]|"")+" .* DEFAULT )'
 )
 
 
 def run_steps(connection: apsw.Connection, steps: Iterable[str]) -> None:
     """Run the steps of a schema commit. Raises AuthError or SQLError for one that is not allowed."""
-    with _limited(connection):
+    with _with_authorizer(connection):
         for step in steps:
             connection.execute(step).fetchall()
 
 
 def rewrites_rows(steps: Iterable[str]) -> bool:
     """Whether schema steps may have changed existing cells. The changes of a schema commit do not include those."""
-    return any(HARMLESS.match(step) is None for step in steps)
+    return any(PRESERVES_ROWS.match(step) is None for step in steps)
 
 
 @contextmanager
-def _limited(connection: apsw.Connection) -> Iterator[None]:
+def _with_authorizer(connection: apsw.Connection) -> Iterator[None]:
     before, connection.authorizer = connection.authorizer, _authorize
     try:
         yield

@@ -25,9 +25,9 @@ logger = logging.getLogger(__name__)
 Function = Callable[[Transaction, Mapping[str, Any]], None]
 
 #: Default time limit in seconds.
-SECONDS = 5.0
+DEFAULT_TIMEOUT_SECONDS = 5.0
 #: Number of attempts to stop a function after its time limit, and seconds between them. It may catch the exception.
-STOPS, STOP_SECONDS = 10, 0.05
+STOP_ATTEMPTS, STOP_SECONDS = 10, 0.05
 #: Errors of the project's files, not of the function.
 FILE_ERRORS = (apsw.IOError, apsw.FullError, apsw.CorruptError)
 ADVICE = "use a plain `def`; to await something, do it before the call and pass the result as an argument"
@@ -42,7 +42,7 @@ class ServerFunction(Struct, frozen=True):
 
     name: str
     function: Function
-    seconds: float = SECONDS
+    seconds: float = DEFAULT_TIMEOUT_SECONDS
 
     def check(self) -> ServerFunction:
         """Raises TypeError or ValueError if the function cannot work as a server function."""
@@ -65,22 +65,22 @@ class ServerFunction(Struct, frozen=True):
 
         Raises Rejected, and apsw errors if a file is broken.
         """
-        running = _Running(self, transaction, args)
+        thread = _FunctionThread(self, transaction, args)
         with runner.guard.within(self.seconds):
-            running.start()
-            running.join(self.seconds)
-            over = running.is_alive()
+            thread.start()
+            thread.join(self.seconds)
+            timed_out = thread.is_alive()
             transaction.close()
-            if over:
-                running.stop()
+            if timed_out:
+                thread.stop()
                 raise Rejected("over_budget", f"{self.name}: it exceeded its time limit of {self.seconds:g} s")
-            if running.problem is not None:
-                raise self._rejected(running.problem) from running.problem
+            if thread.problem is not None:
+                raise self._rejected(thread.problem) from thread.problem
             check_transaction(runner.connection)
-        if inspect.isawaitable(running.result) or inspect.isgenerator(running.result) or _isasyncgen(running.result):
-            getattr(running.result, "close", lambda: None)()
+        if inspect.isawaitable(thread.result) or inspect.isgenerator(thread.result) or _isasyncgen(thread.result):
+            getattr(thread.result, "close", lambda: None)()
             raise Rejected(
-                "failed", f"{self.name}: it returned {type(running.result).__name__}, which never ran: {ADVICE}"
+                "failed", f"{self.name}: it returned {type(thread.result).__name__}, which never ran: {ADVICE}"
             )
 
     def _rejected(self, problem: BaseException) -> BaseException:
@@ -92,7 +92,7 @@ class ServerFunction(Struct, frozen=True):
         return Rejected("failed", f"{self.name}: {traceback.format_exception_only(problem)[-1].strip()}")
 
 
-class _Running(threading.Thread):
+class _FunctionThread(threading.Thread):
     """One running call. `problem` is the exception that it raised."""
 
     def __init__(self, called: ServerFunction, transaction: Transaction, args: Mapping[str, Any]) -> None:
@@ -111,7 +111,7 @@ class _Running(threading.Thread):
     def stop(self) -> None:
         """Raise FunctionTimeout in the function's thread. This works between two bytecodes, but not inside a blocking
         call."""
-        for _ in range(STOPS):
+        for _ in range(STOP_ATTEMPTS):
             if not self.is_alive():  # its id may already belong to another thread
                 return
             ctypes.pythonapi.PyThreadState_SetAsyncExc(

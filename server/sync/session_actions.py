@@ -62,7 +62,7 @@ class WakeSessions(Struct, frozen=True):
 
 
 class ReadLog(Struct, frozen=True):
-    """Read commits after this version from the log. Pass them to `log_read`, or the error to `lost`."""
+    """Read commits after this version from the log. Pass them to `receive_log`, or the error to `reset`."""
 
     after: int
 
@@ -89,7 +89,7 @@ class Greeting(Struct, frozen=True):
     contract: Raw
     contract_hash: str
     feed: Changefeed
-    audience: PresenceFeed
+    presence: PresenceFeed
     user: str
     role: str
     expires: float | None

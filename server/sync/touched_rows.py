@@ -5,34 +5,34 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator
 
 from ..model import Change, Key, Row
-from .apply_changes import same
+from .apply_changes import same_value
 from .version_diff import row_change
 
 
 class TouchedRow:
     """The combined changes of one row.
 
-    `row`: its known cells, None if deleted. `whole`: all cells are known, because the row was inserted here. `columns`:
-    the changed columns, None for all.
+    `row`: its known cells, None if deleted. `is_complete`: all cells are known, because the row was inserted here.
+    `columns`: the changed columns, None for all.
     """
 
-    __slots__ = ("columns", "consistent", "existed", "row", "whole")
+    __slots__ = ("columns", "consistent", "existed", "row", "is_complete")
 
     def __init__(self, existed: bool) -> None:
         self.row: Row | None = {} if existed else None
         self.existed = existed
-        self.whole = False
+        self.is_complete = False
         self.columns: set[str] | None = set()
         self.consistent = True
 
-    def take(self, change: Change) -> None:
+    def add(self, change: Change) -> None:
         """Add a change. `consistent` becomes False if it contradicts an earlier one."""
         if change.op == "i":
             self.consistent = self.consistent and self.row is None
-            self.row, self.whole, self.columns = dict(change.new or {}), True, None
+            self.row, self.is_complete, self.columns = dict(change.new or {}), True, None
         elif change.op == "d":
             self.consistent = self.consistent and self._matches(change.old or {}, exact=True)
-            self.row, self.whole, self.columns = None, False, None
+            self.row, self.is_complete, self.columns = None, False, None
         else:
             self.consistent = self.consistent and self._matches(change.old or {}, exact=False)
             if self.row is not None:
@@ -40,23 +40,23 @@ class TouchedRow:
                 if self.columns is not None:
                     self.columns.update(change.new or {})
 
-    def _matches(self, stated: Row, *, exact: bool) -> bool:
-        """Whether the known cells match `stated`. With `exact`, a cell missing from `stated` is NULL."""
+    def _matches(self, expected: Row, *, exact: bool) -> bool:
+        """Whether the known cells match `expected`. With `exact`, a cell missing from `expected` is NULL."""
         if self.row is None:
             return False
         if not exact:
-            names: Iterable[str] = stated if self.whole else self.row.keys() & stated.keys()
+            names: Iterable[str] = expected if self.is_complete else self.row.keys() & expected.keys()
         else:
-            names = self.row.keys() | stated.keys() if self.whole else self.row
-        return all(same(self.row.get(name), stated.get(name)) for name in names)
+            names = self.row.keys() | expected.keys() if self.is_complete else self.row
+        return all(same_value(self.row.get(name), expected.get(name)) for name in names)
 
-    def agrees(self, found: Row | None, columns: Iterable[str]) -> bool:
+    def matches_row(self, found: Row | None, columns: Iterable[str]) -> bool:
         """Whether the row, as read from the database, matches the changes. `columns`: all columns except the key."""
         if not self.consistent or (found is None) != (self.row is None):
             return False
         if found is None or self.row is None:
             return True
-        names: Iterable[str] = columns if self.whole else self.row
+        names: Iterable[str] = columns if self.is_complete else self.row
         stored, expected = list(map(found.get, names)), list(map(self.row.get, names))
         return stored == expected and list(map(type, stored)) == list(map(type, expected))
 
@@ -71,7 +71,7 @@ class TouchedRows:
             touch = self._rows.get(name)
             if touch is None:
                 touch = self._rows[name] = TouchedRow(change.op != "i")
-            touch.take(change)
+            touch.add(change)
 
     def __iter__(self) -> Iterator[tuple[str, Key, TouchedRow]]:
         for (table, key), touch in self._rows.items():
@@ -82,7 +82,7 @@ def changes_between(
     before: dict[tuple[str, Key], Row | None], after: dict[tuple[str, Key], Row | None]
 ) -> list[Change]:
     """Return changes that turn the rows `before` into `after`: first deletes, then inserts. Equal rows are left out."""
-    moved = [name for name in after if row_change(*name, before[name], after[name]) is not None]
-    changes = [row_change(*name, before[name], None) for name in moved]
-    changes += [row_change(*name, None, after[name]) for name in moved]
+    changed = [name for name in after if row_change(*name, before[name], after[name]) is not None]
+    changes = [row_change(*name, before[name], None) for name in changed]
+    changes += [row_change(*name, None, after[name]) for name in changed]
     return [change for change in changes if change is not None]

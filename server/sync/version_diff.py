@@ -13,8 +13,8 @@ import apsw
 
 from ..errors import Rejected
 from ..model import Change, Commit, EncodedCommit, Key, Row
-from .apply_changes import same
-from .project_log import commits
+from .apply_changes import same_value
+from .project_log import read_commits
 from .schema_steps import rewrites_rows
 from .wire_format import decode_commit
 
@@ -24,44 +24,44 @@ PAGE, PAGE_BYTES = 1000, 4 << 20
 MAX_BYTES = 128 << 20
 OVERHEAD = 64
 #: Time limit for one answer in seconds.
-SECONDS = 30.0
+TIMEOUT_SECONDS = 30.0
 
 
-class Trace:
-    """One row between two versions. Cells missing from `was` and `now` are NULL or did not change."""
+class RowDiff:
+    """One row between two versions. Cells missing from `old` and `new` are NULL or did not change."""
 
-    __slots__ = ("last", "now", "version", "was", "whole")
+    __slots__ = ("column_versions", "new", "version", "old", "is_complete")
 
     def __init__(self, existed: bool) -> None:
-        self.was: Row | None = {} if existed else None
-        self.now: Row | None = {} if existed else None
-        #: Whether `was` is complete.
-        self.whole = not existed
+        self.old: Row | None = {} if existed else None
+        self.new: Row | None = {} if existed else None
+        #: Whether `old` is complete.
+        self.is_complete = not existed
         self.version = 0
         #: The last version that wrote each property.
-        self.last: dict[str, int] = {}
+        self.column_versions: dict[str, int] = {}
 
-    def take(self, change: Change, version: int) -> int:
+    def add(self, change: Change, version: int) -> int:
         """Add a change. Returns the approximate number of bytes that this adds to memory."""
         new, old = change.new or {}, change.old or {}
         first: Row = {}
-        if self.was is not None and not self.whole:
-            first = {column: old[column] for column in old.keys() - self.was.keys()}
-            self.was |= first
-            self.whole = change.op == "d"
+        if self.old is not None and not self.is_complete:
+            first = {column: old[column] for column in old.keys() - self.old.keys()}
+            self.old |= first
+            self.is_complete = change.op == "d"
         if change.op == "u":
-            assert self.now is not None, "the row exists according to the log"
-            self.now.update(new)
+            assert self.new is not None, "the row exists according to the log"
+            self.new.update(new)
         else:
-            self.now = dict(new) if change.op == "i" else None
-            self.last.clear()
+            self.new = dict(new) if change.op == "i" else None
+            self.column_versions.clear()
         self.version = version
-        self.last |= dict.fromkeys(new, version)
+        self.column_versions |= dict.fromkeys(new, version)
         return 2 * _size(first) + (_size(new) if change.op == "i" else 0)
 
     def change(self, table: str, key: Key) -> Change | None:
         """Return the net change, or None if there is none."""
-        return row_change(table, key, self.was, self.now)
+        return row_change(table, key, self.old, self.new)
 
 
 class VersionDiff:
@@ -71,16 +71,16 @@ class VersionDiff:
         self.start = self.end = start
         #: The first version whose schema steps rewrote rows, which the log does not describe. 0: none.
         self.rewritten = 0
-        self._rows: dict[tuple[str, Key], Trace] = {}
+        self._rows: dict[tuple[str, Key], RowDiff] = {}
         self._size = 0
-        self._stated: list[Change] | None = None
+        self._override: list[Change] | None = None
 
     def read(self, log: apsw.Connection, end: int) -> VersionDiff:
         """Read commits up to a later version. Raises Damaged, and Rejected `too_large` or `over_budget`."""
-        until = time.monotonic() + SECONDS
+        deadline = time.monotonic() + TIMEOUT_SECONDS
         while self.end < end:
-            self.add(commits(log, self.end, min(PAGE, end - self.end), PAGE_BYTES))
-            if time.monotonic() > until:
+            self.add(read_commits(log, self.end, min(PAGE, end - self.end), PAGE_BYTES))
+            if time.monotonic() > deadline:
                 raise Rejected("over_budget", f"there are too many commits since version {self.start} to compare")
         return self
 
@@ -88,37 +88,37 @@ class VersionDiff:
         """Add the next commits, in order. Raises Rejected `too_large`."""
         for each in encoded:
             assert each.version == self.end + 1, "versions have no gaps"
-            self._take(decode_commit(each.json))
+            self._add_commit(decode_commit(each.json))
             if self._size > MAX_BYTES:
                 raise Rejected("too_large", f"too much has changed since version {self.start} to compare")
 
-    def _take(self, commit: Commit) -> None:
+    def _add_commit(self, commit: Commit) -> None:
         self.end = commit.version
         if commit.kind == "schema" and not self.rewritten and rewrites_rows(commit.steps):
             self.rewritten = commit.version
         for change in commit.changes:
             name = (change.table, change.key)
-            trace = self._rows.get(name)
+            row = self._rows.get(name)
             # A renamed table may have had this name before, with other rows.
-            if trace is None or (self.rewritten and trace.now is None and change.op != "i"):
-                trace = self._rows[name] = Trace(change.op != "i")
-            self._size += trace.take(change, commit.version)
+            if row is None or (self.rewritten and row.new is None and change.op != "i"):
+                row = self._rows[name] = RowDiff(change.op != "i")
+            self._size += row.add(change, commit.version)
 
-    def state(self, changes: Iterable[Change]) -> None:
+    def override(self, changes: Iterable[Change]) -> None:
         """Set the actual differences, if the log does not contain them (see `rewritten`)."""
-        self._stated = list(changes)
+        self._override = list(changes)
 
-    def __iter__(self) -> Iterator[tuple[Change, Trace]]:
+    def __iter__(self) -> Iterator[tuple[Change, RowDiff]]:
         """Yield the net changes, in the order in which rows were first touched."""
-        if self._stated is not None:
-            unknown = Trace(existed=True)
+        if self._override is not None:
+            unknown = RowDiff(existed=True)
             unknown.version = self.rewritten
-            yield from ((change, self._rows.get((change.table, change.key), unknown)) for change in self._stated)
+            yield from ((change, self._rows.get((change.table, change.key), unknown)) for change in self._override)
             return
-        for (table, key), trace in self._rows.items():
-            change = trace.change(table, key)
+        for (table, key), row in self._rows.items():
+            change = row.change(table, key)
             if change is not None:
-                yield change, trace
+                yield change, row
 
     def reverse_changes(self) -> list[Change]:
         """Return the changes that lead from `end` back to `start`."""
@@ -129,20 +129,20 @@ def row_change(table: str, key: Key, old: Row | None, new: Row | None) -> Change
     """Return the change that turns one state of a row into another; None if they are equal. Missing cells are NULL."""
     if old is None or new is None:
         if new is not None:
-            return Change("i", table, key, cells_of(new), None)
-        return None if old is None else Change("d", table, key, None, cells_of(old))
-    moved = [name for name in (old | new) if not same(old.get(name), new.get(name))]
-    if not moved:
+            return Change("i", table, key, without_nulls(new), None)
+        return None if old is None else Change("d", table, key, None, without_nulls(old))
+    changed = [name for name in (old | new) if not same_value(old.get(name), new.get(name))]
+    if not changed:
         return None
-    return Change("u", table, key, {name: new.get(name) for name in moved}, {name: old.get(name) for name in moved})
+    return Change("u", table, key, {name: new.get(name) for name in changed}, {name: old.get(name) for name in changed})
 
 
-def joined(*sequences: Iterable[Change]) -> list[Change]:
+def combine_changes(*sequences: Iterable[Change]) -> list[Change]:
     """Combine several lists of changes, each continuing from the one before."""
-    rows: dict[tuple[str, Key], Trace] = {}
+    rows: dict[tuple[str, Key], RowDiff] = {}
     for change in chain.from_iterable(sequences):
-        rows.setdefault((change.table, change.key), Trace(change.op != "i")).take(change, 0)
-    found = [trace.change(table, key) for (table, key), trace in rows.items()]
+        rows.setdefault((change.table, change.key), RowDiff(change.op != "i")).add(change, 0)
+    found = [row.change(table, key) for (table, key), row in rows.items()]
     return [change for change in found if change is not None]
 
 
@@ -152,7 +152,7 @@ def inverse(change: Change) -> Change:
     return Change(op, change.table, change.key, change.old, change.new)  # type: ignore[arg-type]
 
 
-def cells_of(row: Row) -> Row:
+def without_nulls(row: Row) -> Row:
     """Return the cells without NULLs, as in inserts and deletes."""
     return {name: value for name, value in row.items() if value is not None}
 

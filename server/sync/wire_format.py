@@ -17,8 +17,8 @@ import msgspec
 from msgspec import Raw, Struct
 
 from ..errors import BadRequest, Rejected
-from ..json_values import SAFE as SAFE
-from ..json_values import commit_of
+from ..json_values import SAFE_INTEGER as SAFE_INTEGER
+from ..json_values import commit_from_json
 from ..json_values import decode_value as decode_value
 from ..json_values import encode_value as encode_value
 from ..model import (
@@ -82,16 +82,16 @@ def decode_push(raw: bytes | str, user: str) -> Mutation:
     try:
         push = _decode_push(raw)
     except (msgspec.DecodeError, UnicodeError, RecursionError) as problem:
-        return _unread(raw, user, f"the message is not a push: {problem}")
-    name, acked = mutation_id(push.id), push.acked
+        return _reject_malformed(raw, user, f"the message is not a push: {problem}")
+    id, acked = mutation_id(push.id), push.acked
     body_hash = _body_hash(push)
     try:
         if push.tag is not None and len(push.tag) > 256:
             raise Rejected("invalid", "tag: at most 256 characters")
         body = _decode_body(push)
     except Rejected as rejected:
-        return Mutation(user, Edit(()), name, push.contract, None, body_hash, rejected.rejection(), acked=acked)
-    return Mutation(user, body, name, push.contract, push.tag, body_hash, size=len(raw), acked=acked)
+        return Mutation(user, Edit(()), id, push.contract, None, body_hash, rejected.rejection(), acked=acked)
+    return Mutation(user, body, id, push.contract, push.tag, body_hash, size=len(raw), acked=acked)
 
 
 def decode_push_id(raw: str) -> MutationId | None:
@@ -102,19 +102,19 @@ def decode_push_id(raw: str) -> MutationId | None:
         raise BadRequest(f"the message is not a push: {problem}") from None
 
 
-def _unread(raw: bytes | str, user: str, why: str) -> Mutation:
+def _reject_malformed(raw: bytes | str, user: str, why: str) -> Mutation:
     """Reject a malformed push under its id, if one can be read.
 
     Uses Python's JSON parser, which accepts lone surrogates. Browsers send those if a text was cut inside an emoji.
     """
     try:
-        name = mutation_id(json.loads(raw)["id"])
+        id = mutation_id(json.loads(raw)["id"])
     except (ValueError, TypeError, LookupError, RecursionError):
-        name = None
-    if name is None:
+        id = None
+    if id is None:
         raise BadRequest(why)
     digest = hashlib.sha256(raw if isinstance(raw, bytes) else raw.encode()).digest()
-    return Mutation(user, Edit(()), name, None, None, digest[:16], Rejection("invalid", why))
+    return Mutation(user, Edit(()), id, None, None, digest[:16], Rejection("invalid", why))
 
 
 def _body_hash(push: DecodedPush) -> bytes:
@@ -131,7 +131,7 @@ def _decode_body(push: DecodedPush) -> Edit | FunctionCall:
     if push.call is not None:
         if not push.triggers:
             raise Rejected("invalid", "triggers: can be turned off only for row operations")
-        args = _part(push.args, "args") if bytes(push.args) else {}
+        args = _decode_field(push.args, "args") if bytes(push.args) else {}
         if not isinstance(args, dict):
             raise Rejected("invalid", "args: must be an object")
         return FunctionCall(push.call, args)
@@ -139,19 +139,19 @@ def _decode_body(push: DecodedPush) -> Edit | FunctionCall:
         raise Rejected("invalid", 'missing: must be "reject" or "skip"')
     if not bytes(push.changes):
         raise Rejected("invalid", "changes: missing; a push needs `changes` or `call`")
-    operations = _items(push.changes, "changes", _operation)
-    expectations = _items(push.expect, "expect", _expectation) if bytes(push.expect) else ()
+    operations = _decode_items(push.changes, "changes", _operation)
+    expectations = _decode_items(push.expect, "expect", _expectation) if bytes(push.expect) else ()
     return Edit(operations, expectations, "skip" if push.missing == "skip" else "reject", push.triggers)
 
 
 class _Item:
-    """Stands for an element of an array that `_items` has decoded."""
+    """Stands for an element of an array that `_decode_items` has decoded."""
 
 
 ITEM = _Item()
 
 
-def _items(raw: Raw, name: str, read: Callable[[Any, int], T]) -> tuple[T, ...]:
+def _decode_items(raw: Raw, name: str, read: Callable[[Any, int], T]) -> tuple[T, ...]:
     """Decode an array, up to the first invalid element.
 
     msgspec keeps all other threads waiting while it decodes, except during calls of Python functions. With one call for
@@ -165,11 +165,11 @@ def _items(raw: Raw, name: str, read: Callable[[Any, int], T]) -> tuple[T, ...]:
         found.append(read(value, len(found)))
         return ITEM
 
-    _part(raw, name, partial(msgspec.json.decode, type=list[_Item], dec_hook=add))
+    _decode_field(raw, name, partial(msgspec.json.decode, type=list[_Item], dec_hook=add))
     return tuple(found)
 
 
-def _part(raw: Raw, name: str, decode: Callable[[Raw], Any] = _decode) -> Any:
+def _decode_field(raw: Raw, name: str, decode: Callable[[Raw], Any] = _decode) -> Any:
     """Decode one field. Rejects numbers that fit neither int64 nor double."""
     try:
         return decode(raw)
@@ -233,7 +233,7 @@ def encode_key(key: Key) -> list[Any]:
 def encode_row(row: Row, types: Mapping[str, str]) -> dict[str, Any]:
     return {
         column: value
-        if type(value) is str or (type(value) is int and -SAFE < value < SAFE)
+        if type(value) is str or (type(value) is int and -SAFE_INTEGER < value < SAFE_INTEGER)
         else encode_value(value, types.get(column) == "ANY")
         for column, value in row.items()
     }
@@ -277,4 +277,4 @@ def encode_commit(commit: Commit, types: Types) -> EncodedCommit:
 
 def decode_commit(encoded: bytes) -> Commit:
     """Decode a commit read from the log."""
-    return commit_of(_decode(encoded))
+    return commit_from_json(_decode(encoded))

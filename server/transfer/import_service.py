@@ -139,7 +139,7 @@ class ImportService:
         """Start an import. Raises AlreadyExists, Rejected (invalid name), TooLarge, RateLimited and Unavailable (no
         disk space)."""
         name = valid_project_name(name)
-        if self._catalog.projects.named(name) is not None:
+        if self._catalog.projects.by_name(name) is not None:
             raise AlreadyExists("project", name)
         if size > self._limits.file:
             raise TooLarge("the file", size, self._limits.file)

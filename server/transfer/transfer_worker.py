@@ -34,7 +34,7 @@ def transfer_process(scratch: Path) -> WorkerProcess:
     known = {name: os.environ[name] for name in ENVIRONMENT if name in os.environ}
     # glibc otherwise reserves 64 MiB of address space for each thread, which counts towards the memory limit.
     env = {**known, "SQLITE_TMPDIR": str(scratch), "TMP": str(scratch), "MALLOC_ARENA_MAX": "1"}
-    return WorkerProcess(f"{__package__}.transfer_process", env=env, longest=MAX_ANSWER_BYTES)
+    return WorkerProcess(f"{__package__}.transfer_process", env=env, max_message_bytes=MAX_ANSWER_BYTES)
 
 
 async def build(source: Path, target: Path, report_progress: ReportProgress) -> ImportedDatabase:
@@ -68,7 +68,11 @@ def infer(source: Path) -> InferredContract:
         with closing(transfer_process(Path(scratch))) as process:
             try:
                 found: InferredContract = process.run(
-                    "infer", str(source), seconds, cancelled=threading.Event(), silence=seconds * WALL_TIME_FACTOR
+                    "infer",
+                    str(source),
+                    seconds,
+                    cancelled=threading.Event(),
+                    progress_timeout=seconds * WALL_TIME_FACTOR,
                 )
                 return found
             except NoProgress:

@@ -547,8 +547,8 @@ def test_a_node_that_failed_to_create_the_catalog_takes_the_epoch_of_the_one_tha
         (leader, winner, winner_queue), (_, loser, loser_queue) = nodes["a"], nodes["b"]
         eventually(lambda: leader.role.leader)
         with pytest.raises(NotLeading):
-            loser.begin_catalog(loser_queue)
-        winner.begin_catalog(winner_queue)
+            loser.create_catalog(loser_queue)
+        winner.create_catalog(winner_queue)
         eventually(lambda: loser_queue.first() is not None)
 
         async def epoch(folders: ProjectFolders, apply_queue: ApplyQueue) -> str:

@@ -15,7 +15,7 @@ from typing import Any
 import httpx
 import pytest
 
-from sharelite.catalog.project_folders import WITHDRAWN
+from sharelite.catalog.project_folders import WITHDRAWN_MARKER
 from sharelite.cluster.cluster_config import read_cluster_config
 from tests.support.cluster_workload import position
 from tests.support.foreign_databases import SAMPLE, small
@@ -164,7 +164,7 @@ def test_the_last_node_of_a_cluster_becomes_a_single_server(growing: GrowingClus
 def test_a_node_with_a_project_out_of_service_cannot_leave(growing: GrowingCluster) -> None:  # K92
     a, project = in_a_cluster(growing)
     a.stop()
-    marker = a.data / "projects" / project / WITHDRAWN
+    marker = a.data / "projects" / project / WITHDRAWN_MARKER
     marker.write_text("no majority of the nodes has the same data")
     assert f"project {project} is out of service" in rejected("cluster", "leave", a.data)
     a.start()  # the only member is a majority

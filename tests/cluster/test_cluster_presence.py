@@ -60,7 +60,7 @@ def test_a_signal_reaches_the_clients_of_every_node(cluster: InProcessCluster) -
 
 def test_a_user_who_switches_nodes_stays_present(cluster: InProcessCluster) -> None:  # K63
     audience, cleo = PresenceFeed(Limits()), Sender("cleo", "editor")
-    assert audience.show_remote("b", "c1", cleo, b"1")
-    assert audience.show_remote("c", "c1", cleo, b"2")
-    assert not audience.show_remote("b", "c1", cleo, None)
-    assert audience.lose("c") and not audience.lose("b")
+    assert audience.publish_remote("b", "c1", cleo, b"1")
+    assert audience.publish_remote("c", "c1", cleo, b"2")
+    assert not audience.publish_remote("b", "c1", cleo, None)
+    assert audience.remove_node("c") and not audience.remove_node("b")

@@ -16,7 +16,7 @@ from sharelite.cluster.replica_vote import ReplicaVote, vote
 from sharelite.config import SnapshotPolicy
 from sharelite.project.project import Project
 from sharelite.project.snapshot_publisher import NotPublished, PinnedVersion, SnapshotAgreement
-from sharelite.storage.checksums import PAGE_SIZE, SUMMED, stamp
+from sharelite.storage.checksums import PAGE_SIZE, PAYLOAD_BYTES, write_checksum
 from sharelite.storage.snapshots.manifest import CHUNK, Snapshot
 from sharelite.sync.log_entry import LogEntry, Published
 from tests.cluster.test_divergence import word
@@ -79,8 +79,8 @@ def write_page(path: Path, end: int, bit: int) -> None:
     with path.open("r+b") as file:
         file.seek(end - PAGE_SIZE)
         page = bytearray(file.read(PAGE_SIZE))
-        page[SUMMED - 1] ^= bit
-        stamp(page)
+        page[PAYLOAD_BYTES - 1] ^= bit
+        write_checksum(page)
         file.seek(end - PAGE_SIZE)
         file.write(page)
 
@@ -88,7 +88,7 @@ def write_page(path: Path, end: int, bit: int) -> None:
 def _tail(content: bytearray, end: int) -> bool:
     """Whether a page has the end of the long text, and unused bytes at its own end."""
     page = content[end - PAGE_SIZE : end]
-    return page[4:1004] == b"x" * 1000 and page[SUMMED - 100 : SUMMED] == bytes(100)
+    return page[4:1004] == b"x" * 1000 and page[PAYLOAD_BYTES - 100 : PAYLOAD_BYTES] == bytes(100)
 
 
 async def opened_there(cluster: InProcessCluster, node: str, project: str) -> Project:
@@ -189,7 +189,7 @@ def test_snapshots_of_another_sqlite_build_are_not_compared(cluster: InProcessCl
     project, node = long(cluster), followers(cluster)[0]
     flip(cluster, node, project)
     found = cluster.run(node, opened(cluster, node, project))
-    found.snapshots._publisher.build = bytes(8)
+    found.snapshots._publisher.sqlite_build = bytes(8)
     write(cluster, "a", project, "one", row="n", counter=2)
     assert publish(cluster, project) == 200
     newest = snapshot(cluster, leader(cluster), project)
@@ -233,7 +233,7 @@ def test_a_node_that_cannot_create_snapshots_does_not_delay_others(cluster: InPr
     project = long(cluster)
     for node in followers(cluster):
         found = cluster.run(node, opened(cluster, node, project))
-        found.snapshots._publisher.make = full_disk
+        found.snapshots._publisher.build_snapshot = full_disk
     write(cluster, "a", project, "one", row="n", counter=2)
     assert publish(cluster, project) == 200
     newest = snapshot(cluster, leader(cluster), project)
@@ -254,11 +254,11 @@ def test_a_snapshot_staged_before_a_restart_can_be_published(tmp_path: Path) -> 
     files = databases(tmp_path)
     pipeline = new_pipeline(tmp_path, files=files)
     created = publisher(pipeline, files, tmp_path)
-    pinned = created.ready()
+    pinned = created.prepare()
     created.begin(pinned)
-    staged = created.make(pinned)
+    staged = created.build_snapshot(pinned)
     pinned.close()
-    announced = Published(pinned.seq, pinned.version, staged.hash, created.build)
+    announced = Published(pinned.seq, pinned.version, staged.hash, created.sqlite_build)
     again = publisher(pipeline, files, tmp_path, in_cluster=True)
     again.recover()
     SnapshotAgreement(again, apply_queue()).handle_entry(
@@ -273,11 +273,11 @@ def test_a_new_snapshot_request_keeps_the_pending_one(tmp_path: Path) -> None:  
     pipeline = new_pipeline(tmp_path, files=files)
     node = publisher(pipeline, files, tmp_path, in_cluster=True)
     agreement = SnapshotAgreement(node, apply_queue())
-    with closing(node.ready()) as pinned:
+    with closing(node.prepare()) as pinned:
         node.begin(pinned)
-        agreement.made(pinned, (snapshot := node.make(pinned)))
-    node.ready().close()
-    result = Published(pinned.seq, pinned.version, snapshot.hash, node.build)
+        agreement.stage(pinned, (snapshot := node.build_snapshot(pinned)))
+    node.prepare().close()
+    result = Published(pinned.seq, pinned.version, snapshot.hash, node.sqlite_build)
     agreement.handle_entry(LogEntry(pinned.seq + 1, pinned.version, 0, kind="published", snapshot=result))
     assert [name.hash for name in node.snapshots.names()] == [snapshot.hash]
     pipeline.close()

@@ -27,7 +27,7 @@ def test_the_next_leader_deletes_a_project_with_changes_that_it_has_not_applied(
             monkeypatch.setattr(queue, "peek", lambda: b"change")
         away(cluster, leader)
         for node in others:
-            eventually(lambda node=node: cluster.node(node).catalog.projects.known(project) is None)  # type: ignore[misc]
+            eventually(lambda node=node: cluster.node(node).catalog.projects.get_any(project) is None)  # type: ignore[misc]
         eventually(lambda: all(not (tmp_path / node / "projects" / project).exists() for node in others))
 
 

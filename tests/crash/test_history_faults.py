@@ -44,11 +44,11 @@ def history_scenario(steps: Steps, at: int) -> Scenario:
     """Name a version, restore one, fork. Counting starts once the project is open."""
 
     async def scenario(catalog: Catalog, snapshot_stores: SnapshotStores) -> None:
-        rome = catalog.projects.named("Rome")
+        rome = catalog.projects.by_name("Rome")
         assert rome is not None
         async with catalog.hold(rome.id) as project:
             steps.count, steps.at = 0, at
-            await project.history.name("good", "ann", 2)
+            await project.history.name_version("good", "ann", 2)
             await project.history.rollback(2, "ann")
         await catalog.fork(rome.id, 2, "Bern", "ann")
 
@@ -62,14 +62,14 @@ async def rows(catalog: Catalog, id: str) -> tuple[int, State]:
 
 async def after(catalog: Catalog, snapshot_stores: SnapshotStores) -> list[Any]:
     """The completed steps. Checks that each is applied completely or not at all, in order, and can be repeated."""
-    rome = catalog.projects.named("Rome")
+    rome = catalog.projects.by_name("Rome")
     assert rome is not None
     version, found = await rows(catalog, rome.id)
     texts = [row.get("text") for (table, _), row in sorted(found.items()) if table == "note"]
     async with catalog.hold(rome.id) as project:
         named = [named_version.version for named_version in await project.history.named_versions()]
     assert (version, texts) in ((3, ["two", None]), (4, ["one"])) and named in ([], [2])
-    bern = catalog.projects.named("Bern")
+    bern = catalog.projects.by_name("Bern")
     if bern is None:
         bern = await catalog.fork(rome.id, 2, "Bern", "ann")
         forked = False

@@ -92,7 +92,7 @@ def check(files: dict[str, bytes], source: Path, target: Path, acks: list[Ack]) 
 
 def _assert_intact(folder: Path, pipeline: Any) -> None:
     connection = databases(folder).log_reader()
-    versions = [commit.version for commit in logs.commits(connection, 0, 100_000, 1 << 30)]
+    versions = [commit.version for commit in logs.read_commits(connection, 0, 100_000, 1 << 30)]
     assert versions == list(range(1, pipeline.position.version + 1))
     assert connection.execute("PRAGMA integrity_check").fetchall() == [("ok",)]
     connection.close()

@@ -62,7 +62,7 @@ async def made(catalog: Catalog, name: str) -> None:
 
 async def whole(catalog: Catalog, snapshot_stores: SnapshotStores, name: str) -> None:
     """Check that a project has its row and its snapshot, and accepts another row."""
-    record = catalog.projects.named(name)
+    record = catalog.projects.by_name(name)
     assert record is not None and record.state == "ready"
     async with catalog.hold(record.id) as project:
         assert await project.read(lambda reader: reader.execute("SELECT count(*) FROM note").fetchone()) == (1,)
@@ -106,7 +106,7 @@ def deleting(steps: Steps, at: int) -> Scenario:
     """Counting starts once the catalog is open."""
 
     async def scenario(catalog: Catalog, snapshot_stores: SnapshotStores) -> None:
-        rome = catalog.projects.named("Rome")
+        rome = catalog.projects.by_name("Rome")
         assert rome is not None
         async with catalog.hold(rome.id):
             pass  # The project is open and idle.
@@ -180,7 +180,7 @@ def test_a_creation_on_a_full_disk_does_not_block_the_name(before: Path, tmp_pat
                 steps.recover()  # noqa: B023
                 with suppress(AlreadyExists):  # the creation was complete
                     await made(catalog, "Oslo")
-            assert catalog.projects.named("Oslo") is not None
+            assert catalog.projects.by_name("Oslo") is not None
 
         run(data, scenario, FaultyFiles(steps))
         hit = steps.hit

@@ -110,7 +110,7 @@ def test_publishing_a_snapshot_recovers_from_a_full_disk(
         steps.count, steps.at = 0, step
         pinned = None
         try:
-            pinned = here.publisher.ready()
+            pinned = here.publisher.prepare()
             here.publisher.begin(pinned)
             finish(here.publisher, pinned)
         except NotProcessed:
@@ -162,11 +162,11 @@ def test_a_snapshot_without_a_log_entry_survives_a_power_loss(tmp_path: Path) ->
     files = DiskFiles(f"snapshots-{tmp_path.name}")
     with publishing_project(tmp_path / "lived", files=files) as here:
         here.write(0, 60)
-        with closing(here.publisher.ready()) as pinned:
+        with closing(here.publisher.prepare()) as pinned:
             here.publisher.pin_current(pinned)
-            snapshot = here.publisher.make(pinned)
-            here.publisher.show(snapshot, logged=False)
-            here.publisher.start_over(pinned)
+            snapshot = here.publisher.build_snapshot(pinned)
+            here.publisher.make_available(snapshot, logged=False)
+            here.publisher.reset_dirty_pages(pinned)
         steps = list(files.disk.steps)
     for number in range(10):
         lay(power_cut(steps, random.Random(number)), tmp_path / "lived", tmp_path / str(number))

@@ -24,7 +24,7 @@ from sharelite.app import NoContracts, create_app
 from sharelite.auth import Identity, Role
 from sharelite.config import Limits
 from sharelite.errors import Unavailable
-from sharelite.logs import JsonLines
+from sharelite.logs import JsonFormatter
 from sharelite.storage.directory_lock import DirectoryInUse
 from sharelite.tokens import issue, load_keys
 from tests.support.pipeline_internals import PipelineInternals
@@ -197,7 +197,9 @@ def test_no_token_is_ever_logged_or_counted(secured: ServerWithKeys, caplog: pyt
         with connect(f"{secured.address(project)}?token={token}", compression=None) as socket:
             socket.send(json.dumps({"type": "hello", "protocol": 1, "client": "a" * 32, "token": token}))
             socket.recv()
-    lines = "\n".join(JsonLines().format(record) for record in caplog.records if record.name.startswith("sharelite"))
+    lines = "\n".join(
+        JsonFormatter().format(record) for record in caplog.records if record.name.startswith("sharelite")
+    )
     assert '"status": 401' in lines
     secrets = [part for token in (secured.token, bad) for part in token.split(".")[1:]]
     assert [part for part in secrets if part in lines or part in secured.http.get("/metrics").text] == []
@@ -555,7 +557,7 @@ def test_access_lost_by_a_partly_failed_change_ends_the_connection(
         raise Unavailable("the disk is full")
 
     project = secured.project("team-plan")
-    monkeypatch.setattr(secured.app.state.backend.catalog, "publish", publish)
+    monkeypatch.setattr(secured.app.state.backend.catalog, "set_public", publish)
     with secured.open(project, secured.make("ada", {"team-*": "reader"})) as ada:
         change = {"name": "private plan", "public": False}
         assert secured.http.patch(f"/v1/projects/{project}", json=change).status_code == 503
@@ -571,7 +573,7 @@ def test_access_lost_during_the_handshake_ends_the_connection(tmp_path: Path) ->
 
         async def withdrawn_meanwhile(opened: Any) -> None:
             await upgrade(opened)
-            backend.sockets.update_rights(await backend.catalog.publish(project, False, "root"))
+            backend.sockets.update_rights(await backend.catalog.set_public(project, False, "root"))
 
         backend.catalog.upgrade_contract = withdrawn_meanwhile
         with connect(server.address(project), compression=None) as socket:

@@ -11,7 +11,7 @@ import msgspec
 import pytest
 
 import sharelite
-from sharelite.json_values import commit_of
+from sharelite.json_values import commit_from_json
 from sharelite.model import Base, Change, Commit, MergeSource, MutationId
 from sharelite.sync.wire_format import encode_commit
 from tests.http.test_driver import made
@@ -62,7 +62,7 @@ def test_feed_commits_equal_the_log() -> None:  # D10
         msgspec.structs.replace(plain, kind="schema", steps=("DROP TABLE a",), **changed),
         msgspec.structs.replace(plain, kind="import", base=Base("hash", 4096, 2**100, True), **changed),
     ):
-        assert commit_of(msgspec.json.decode(encode_commit(commit, types).json), None) == commit
+        assert commit_from_json(msgspec.json.decode(encode_commit(commit, types).json), None) == commit
 
 
 def test_a_feed_starts_at_the_current_version_by_default(tmp_path: Path) -> None:  # D10

@@ -278,7 +278,7 @@ def test_a_damaged_filtered_copy_does_not_affect_its_origin(server: Serving) -> 
         for page in frames:
             file.seek(page)
             file.write(b"\xff" * 64)
-    server.app.state.backend.filtered_copies._reached.clear()
+    server.app.state.backend.filtered_copies._copied.clear()
     origin.do(["u", "item", ["1"], {"title": "after it"}])
     title = "SELECT title FROM item WHERE id='1'"
     assert origin.rows(title) == [["after it"]]

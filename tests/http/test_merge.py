@@ -15,9 +15,9 @@ from hypothesis import strategies as st
 
 from sharelite.__main__ import sharelite
 from sharelite.model import Change, Row
-from sharelite.sync.apply_changes import same
-from sharelite.sync.row_merge import ReadRow, merged
-from sharelite.sync.version_diff import cells_of
+from sharelite.sync.apply_changes import same_value
+from sharelite.sync.row_merge import ReadRow, merge_changes
+from sharelite.sync.version_diff import without_nulls
 from tests.support.http_project import Plan, error
 from tests.support.server_thread import Serving
 
@@ -235,8 +235,8 @@ def between(before: dict[str, Row], after: dict[str, Row]) -> list[Change]:
         old, new = before.get(key), after.get(key)
         if old is None or new is None:
             op: Any = "d" if new is None else "i"
-            found.append(Change(op, "note", (key,), new and cells_of(new), old and cells_of(old)))
-        elif moved := [column for column in new if not same(old[column], new[column])]:
+            found.append(Change(op, "note", (key,), new and without_nulls(new), old and without_nulls(old)))
+        elif moved := [column for column in new if not same_value(old[column], new[column])]:
             parts = [{column: row[column] for column in moved} for row in (new, old)]
             found.append(Change("u", "note", (key,), *parts))
     return found
@@ -244,7 +244,7 @@ def between(before: dict[str, Row], after: dict[str, Row]) -> list[Change]:
 
 def typed_text(row: Row | None) -> str:
     """Text that distinguishes 1 from 1.0."""
-    return repr(None if row is None else sorted(cells_of(row).items()))
+    return repr(None if row is None else sorted(without_nulls(row).items()))
 
 
 def decided(base: Row | None, here: Row | None, there: Row | None, prefer: str) -> Row | None:
@@ -258,8 +258,8 @@ def decided(base: Row | None, here: Row | None, there: Row | None, prefer: str) 
         return preferred
     chosen = {}
     for column, value in here.items():
-        if same(value, base[column]) or same(there[column], base[column]):
-            chosen[column] = there[column] if same(value, base[column]) else value
+        if same_value(value, base[column]) or same_value(there[column], base[column]):
+            chosen[column] = there[column] if same_value(value, base[column]) else value
         else:
             chosen[column] = (preferred or {})[column]
     return chosen
@@ -270,10 +270,10 @@ def test_each_property_has_its_latest_value(
     base: dict[str, Row], here: dict[str, Row], there: dict[str, Row], prefer: Any
 ) -> None:  # H21, H22
     rows = {key: dict(row) for key, row in here.items()}
-    for change in merged(between(base, there), row_reader(here), row_reader(there), prefer).changes:
+    for change in merge_changes(between(base, there), row_reader(here), row_reader(there), prefer).changes:
         key = str(change.key[0])
         if change.op == "u":
-            assert all(same(rows[key][column], value) for column, value in (change.old or {}).items())
+            assert all(same_value(rows[key][column], value) for column, value in (change.old or {}).items())
             rows[key] |= change.new or {}
         elif change.op == "i":
             assert key not in rows

@@ -8,7 +8,7 @@ from pathlib import Path
 
 from sharelite.config import Limits
 from sharelite.project.fairness import FairScheduler
-from sharelite.sync.rate_limit import Rates
+from sharelite.sync.rate_limit import RateLimiter
 from tests.support.server_thread import Serving
 
 
@@ -67,7 +67,7 @@ def test_a_client_above_the_rate_limit_gets_retry_after(tmp_path: Path) -> None:
 
 
 def test_rate_limits_apply_per_client() -> None:  # W281
-    rates = Rates(rate=10, burst=2)
+    rates = RateLimiter(rate=10, burst=2)
     assert [rates.spend("ann", 0.0) for _ in range(3)] == [True, True, False]
     assert rates.spend("bob", 0.0)
     assert [rates.spend("ann", 0.1), rates.spend("ann", 0.1)] == [True, False]

@@ -17,7 +17,7 @@ import httpx
 import pytest
 
 from sharelite.auth import Identity
-from sharelite.catalog.snapshot_maintenance import SnapshotState, due
+from sharelite.catalog.snapshot_maintenance import SnapshotState, is_due
 from sharelite.config import SnapshotPolicy
 from sharelite.storage.snapshots.signed_urls import LIFE_SECONDS, SignatureInvalid, Signer
 from tests.support.server_thread import Serving
@@ -287,13 +287,13 @@ def test_an_edited_project_is_snapshotted_automatically(tmp_path: Path) -> None:
 def test_a_snapshot_is_due_after_a_pause_or_a_maximum_delay() -> None:  # I13
     policy, seen = (
         SnapshotPolicy(quiet=10, every=60, behind=300),
-        SnapshotState(2, behind=1000.0, moved=1000.0, tried=0.0),
+        SnapshotState(2, outdated_at=1000.0, changed_at=1000.0, attempted_at=0.0),
     )
-    assert [due(seen, policy, 1000.0 + later) for later in (9, 10)] == [False, True]
-    busy = SnapshotState(2, behind=1000.0, moved=1299.0, tried=900.0)
-    assert [due(busy, policy, now) for now in (1299.5, 1300.0)] == [False, True]
-    recently_tried = SnapshotState(2, behind=1000.0, moved=1000.0, tried=990.0)
-    assert [due(recently_tried, policy, now) for now in (1040.0, 1050.0)] == [False, True]
+    assert [is_due(seen, policy, 1000.0 + later) for later in (9, 10)] == [False, True]
+    busy = SnapshotState(2, outdated_at=1000.0, changed_at=1299.0, attempted_at=900.0)
+    assert [is_due(busy, policy, now) for now in (1299.5, 1300.0)] == [False, True]
+    recently_tried = SnapshotState(2, outdated_at=1000.0, changed_at=1000.0, attempted_at=990.0)
+    assert [is_due(recently_tried, policy, now) for now in (1040.0, 1050.0)] == [False, True]
 
 
 def test_snapshots_are_of_one_version_while_others_edit_publish_and_delete(

@@ -318,7 +318,7 @@ LONG = "hex(zeroblob(20000000))"
 def test_an_uninterruptible_read_is_killed(  # Q221
     sql: Sql, call: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("sharelite.sql.reads.SECONDS", 0.3)
+    monkeypatch.setattr("sharelite.sql.reads.TIMEOUT_SECONDS", 0.3)
     started = time.monotonic()
     sql.post(f"SELECT length({call})")
     assert time.monotonic() - started < 5
@@ -395,19 +395,19 @@ def test_an_oversized_request_names_the_limit(sql: Sql, text: str, limit: str) -
 def test_concurrent_heavy_statements_share_a_memory_budget() -> None:  # Q8
     watch = Watchdog()
     watch._thread = threading.current_thread()  # Only this test runs the watch.
-    first, second, third = [SqlGuard(apsw.Connection(":memory:"), watch=watch) for _ in range(3)]
+    first, second, third = [SqlGuard(apsw.Connection(":memory:"), watchdog=watch) for _ in range(3)]
     used, now = apsw.memory_used(), time.monotonic()
     with first.within(60), second.within(60):
         watch.check_limits(now, used + MAX_MEMORY_BYTES * 3 // 2)
-        assert (first.over, second.over) == (None, None)
+        assert (first.exceeded, second.exceeded) == (None, None)
     with first.within(60):
         used = watch._used
         watch.check_limits(now, used + MAX_MEMORY_BYTES // 2)
         with third.within(60):
             watch.check_limits(now, used + MAX_MEMORY_BYTES // 2 + MAX_MEMORY_BYTES)
-            assert (first.over, third.over) == (None, None)
+            assert (first.exceeded, third.exceeded) == (None, None)
             watch.check_limits(now, used + MAX_MEMORY_BYTES // 2 + MAX_MEMORY_BYTES + 2)
-            assert first.over and "256 MiB" in first.over and third.over is None
+            assert first.exceeded and "256 MiB" in first.exceeded and third.exceeded is None
 
 
 @pytest.mark.parametrize(
@@ -425,7 +425,7 @@ def test_an_endless_write_is_interrupted(sql: Sql, text: str, monkeypatch: pytes
 
 @pytest.mark.parametrize("text", [COUNT + "SELECT max(n) FROM c", COUNT + "SELECT count(*) FROM c a, c b"])
 def test_an_endless_read_is_interrupted(sql: Sql, text: str, monkeypatch: pytest.MonkeyPatch) -> None:  # Q8
-    monkeypatch.setattr("sharelite.sql.reads.SECONDS", 0.3)
+    monkeypatch.setattr("sharelite.sql.reads.TIMEOUT_SECONDS", 0.3)
     status, code, message = sql.rejected(text)
     assert (status, code) == (422, "over_budget") and "0.3 s" in message
 

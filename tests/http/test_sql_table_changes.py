@@ -10,7 +10,7 @@ import apsw
 import pytest
 
 from sharelite.errors import Rejected
-from sharelite.project.sql_definitions import redefined
+from sharelite.project.sql_definitions import apply_ddl
 from sharelite.schema.contract import Contract
 from sharelite.schema.contract_inference import empty_contract
 from sharelite.schema.table_ddl import create_steps
@@ -37,7 +37,7 @@ def sql(server: Serving) -> Sql:
 def after(*statements: str, contract: Contract | None = None) -> Contract:
     found = contract or Contract.parse(empty_contract())
     for statement in statements:
-        found = redefined(found, statement)
+        found = apply_ddl(found, statement)
     return found
 
 

@@ -322,9 +322,9 @@ def test_each_statement_renews_the_lease() -> None:  # Q13
     lease = Lease(100.0, READING)
     lease.begin(100.0, LeaseTerms(2.0, 10.0))
     lease.touch(101.5)
-    assert (lease.left(busy=False), lease.left(busy=True)) == (103.5, 110.0)
-    assert lease.over(103.0, busy=False) is None and lease.over(105.0, busy=True) is None
-    assert "2 s" in str(lease.over(103.5, busy=False)) and "10 s" in str(lease.over(110.0, busy=True))
+    assert (lease.deadline(busy=False), lease.deadline(busy=True)) == (103.5, 110.0)
+    assert lease.expired(103.0, busy=False) is None and lease.expired(105.0, busy=True) is None
+    assert "2 s" in str(lease.expired(103.5, busy=False)) and "10 s" in str(lease.expired(110.0, busy=True))
 
 
 @pytest.fixture

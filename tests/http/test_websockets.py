@@ -373,7 +373,7 @@ def test_a_handshake_begun_before_a_project_stopped_does_not_affect_new_clients(
             late.send("hello", protocol=1, client=late.client, cursor=None)
             while catalog.upgrade_contract is delayed:
                 time.sleep(0.01)
-            PipelineInternals(catalog.opened()[0]).break_log()
+            PipelineInternals(catalog.open_projects()[0]).break_log()
             server.http.post(f"/v1/projects/{project}/mutations", json={"changes": [["i", "note", ["a"], {}]]})
             with server.open(project) as ada:
                 stopped.set()
@@ -388,7 +388,7 @@ def test_clients_of_a_stopped_project_are_disconnected_and_can_resume(tmp_path: 
         with server.open(project) as ws, server.open(project) as other:
             ws.push("a", text="x")
             assert versions(ws, 2) == versions(other, 2) == [2]
-            (opened,) = server.app.state.backend.catalog._open_projects.opened()
+            (opened,) = server.app.state.backend.catalog._open_projects.all()
             PipelineInternals(opened).break_log()
             ws.push("b", text="y")
             for each in (ws, other):

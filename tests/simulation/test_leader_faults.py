@@ -102,7 +102,7 @@ class Chaos:
 def test_acknowledged_mutations_survive_any_leader_failure(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, seed: int
 ) -> None:  # K51, K53
-    monkeypatch.setattr(entries, "PART", 1500)
+    monkeypatch.setattr(entries, "PART_BYTES", 1500)
     monkeypatch.setattr(proposal_batch, "TARGET_BYTES", 1500)
     with MemoryCluster("a", "b", "c").running() as memory:
         body = Body(tmp_path, memory)

@@ -2,11 +2,11 @@
 
 import os
 
-from sharelite.child_process import framed
+from sharelite.child_process import frame_message
 from sharelite.platforms import system
 
 
 def main() -> None:
     sock = system.inherited_socket()
-    sock.sendall(framed(b"the disk is full"))
+    sock.sendall(frame_message(b"the disk is full"))
     os._exit(3)

@@ -53,17 +53,17 @@ class FaultyFiles(Files):
         super().__init__(name)
         self.steps, self._keep = steps, _Disk(name, steps)
 
-    def make(self, path: Path, content: bytes) -> None:
+    def create(self, path: Path, content: bytes) -> None:
         self.steps.pass_one(_no_space)
-        super().make(path, content)
+        super().create(path, content)
 
     def append(self, path: Path, content: bytes) -> None:
         self.steps.pass_one(_no_space)
         super().append(path, content)
 
-    def lengthen(self, path: Path, size: int) -> None:
+    def extend(self, path: Path, size: int) -> None:
         self.steps.pass_one(_no_space)
-        super().lengthen(path, size)
+        super().extend(path, size)
 
     def sync(self, path: Path) -> None:
         self.steps.pass_one(_no_space)

@@ -20,7 +20,7 @@ from sharelite.worker_process import CANCEL, CONTINUE, Request
 
 def workers_on(pool: Executor, batches: int = BATCH_THREADS) -> Workers:
     """Workers that use one pool for everything."""
-    return Workers.of(pool, pool, QueryThreads(pool), batches)
+    return Workers.create(pool, pool, QueryThreads(pool), batches)
 
 
 class InProcessChunkMaker:
@@ -68,5 +68,5 @@ class QueryThreads:
     async def end(self, data: str, session: str) -> None:
         await asyncio.get_running_loop().run_in_executor(self._pool, self._queries.end, None, session)
 
-    async def forget(self, data: str) -> None:
-        await asyncio.get_running_loop().run_in_executor(self._pool, self._queries.forget, None, data)
+    async def close_connections(self, data: str) -> None:
+        await asyncio.get_running_loop().run_in_executor(self._pool, self._queries.close_connections, None, data)

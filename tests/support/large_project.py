@@ -64,7 +64,7 @@ def make(path: Path, nodes: int, links: int, docs: int, pictures: int, words: in
     with closing(apsw.Connection(str(path))) as database:
         for pragma in (f"page_size={PAGE}", "journal_mode=off", "synchronous=off", "cache_size=-200000"):
             database.execute(f"PRAGMA {pragma}")
-        apply_changes.create(database, PROJECT, "2b" * 16)
+        apply_changes.create_position_table(database, PROJECT, "2b" * 16)
         steps = create_steps(contract)
         with database:
             for step in steps:

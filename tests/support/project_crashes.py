@@ -171,12 +171,12 @@ def after(inputs: Inputs) -> int:
     """The state after a restart: the complete project (0), or no trace of it and its name free (1)."""
 
     async def scenario(catalog: Catalog) -> int:
-        known = catalog.projects.named("Rome")
+        known = catalog.projects.by_name("Rome")
         if known is None:
             folder = inputs.data / "projects"
             assert not folder.exists() or not list(folder.iterdir()), "the project left files or records behind"
             await inputs.create(catalog, secrets.token_hex(16))
-            known, left = catalog.projects.named("Rome"), 1
+            known, left = catalog.projects.by_name("Rome"), 1
             assert known is not None
         else:
             left = 0

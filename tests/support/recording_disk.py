@@ -13,7 +13,7 @@ from typing import Any, Literal, NamedTuple
 
 import apsw
 
-from sharelite.storage.checksums import PAGE_SIZE, VFS, stamp
+from sharelite.storage.checksums import PAGE_SIZE, VFS, write_checksum
 from sharelite.storage.files import Files
 
 SECTOR = 512
@@ -36,7 +36,7 @@ class _File(apsw.VFSFile):
     def xWrite(self, data: Any, offset: int) -> None:
         written = bytearray(data)
         if self._main and len(written) == PAGE_SIZE:
-            stamp(written)  # The real VFS does the same.
+            write_checksum(written)  # The real VFS does the same.
         self._disk.note(Step("write", self._path, offset, bytes(written)))
         super().xWrite(data, offset)
 
@@ -80,9 +80,9 @@ class DiskFiles(Files):
         super().__init__(name)
         self.disk = Disk(name)
 
-    def make(self, path: Path, content: bytes) -> None:
+    def create(self, path: Path, content: bytes) -> None:
         self.disk.note(Step("make", str(path), 0, content))
-        super().make(path, content)
+        super().create(path, content)
 
     def append(self, path: Path, content: bytes) -> None:
         size = path.stat().st_size if path.exists() else 0
@@ -90,10 +90,10 @@ class DiskFiles(Files):
         super().append(path, content)
         self.disk.note(Step("sync", str(path)))
 
-    def lengthen(self, path: Path, size: int) -> None:
+    def extend(self, path: Path, size: int) -> None:
         there = path.stat().st_size
         self.disk.note(Step("write", str(path), there, bytes(max(0, size - there))))
-        super().lengthen(path, size)
+        super().extend(path, size)
 
     def sync(self, path: Path) -> None:
         super().sync(path)

@@ -19,7 +19,7 @@ from typing import Any
 from sharelite.backup.project_restorer import Restorer, find
 from sharelite.backup.restore_point import Point
 from sharelite.catalog.catalog import Catalog
-from sharelite.catalog.project_folders import RESTORED
+from sharelite.catalog.project_folders import RESTORE_FOLDER
 from sharelite.storage.files import Files
 from sharelite.storage.folder_store import open_backup
 from tests.support.project_crashes import DONE, ENDS, Disk, Step, dying, forked, with_catalog
@@ -35,7 +35,7 @@ def replaced(data: Path, backup: str, project: str, last: int) -> int:
     async def closed() -> None: ...
 
     async def scenario(catalog: Catalog) -> int:
-        there, folder = open_backup(backup), data / RESTORED / project
+        there, folder = open_backup(backup), data / RESTORE_FOLDER / project
         async with catalog.hold(project):
             pass
         step._left = last
@@ -56,7 +56,7 @@ def after(data: Path, project: str) -> int:
             rows: Any = await opened.read(lambda reader: reader.execute("SELECT text FROM note").fetchall())
             assert rows == [(f"of version {opened.version}",)], rows
             assert (opened.epoch == EPOCH) == (opened.version == 3)
-            assert not (data / RESTORED).exists()
+            assert not (data / RESTORE_FOLDER).exists()
             return int(opened.version)
 
     version: int = asyncio.run(with_catalog(data, Files(), scenario))

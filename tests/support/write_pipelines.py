@@ -23,7 +23,7 @@ from sharelite.model import (
 )
 from sharelite.pipeline.interfaces import Replicator
 from sharelite.pipeline.write_pipeline import BatchResult, WritePipeline
-from sharelite.project.open_pipeline import begin, translations
+from sharelite.project.open_pipeline import commit_first_version, create_translation
 from sharelite.project.snapshot_publisher import Publisher
 from sharelite.schema.contract import Contract
 from sharelite.storage.checksums import VFS
@@ -169,15 +169,17 @@ def new_pipeline(
 ) -> WritePipeline:
     """A pipeline on a new project with this contract, at version 1."""
     registered = {name: ServerFunction(name, function, seconds=1.0) for name, function in (functions or {}).items()}
-    pipeline = WritePipeline(files or databases(folder), replicator or SingleNode(), registered, EPOCH, translations)
-    begin(pipeline, Contract.parse(dict(contract)), "ann")
+    pipeline = WritePipeline(
+        files or databases(folder), replicator or SingleNode(), registered, EPOCH, create_translation
+    )
+    commit_first_version(pipeline, Contract.parse(dict(contract)), "ann")
     return pipeline
 
 
 def reopened(folder: Path, contract: Mapping[str, Any] = SCENE) -> WritePipeline:
     """A pipeline on existing files, as after a restart."""
-    pipeline = WritePipeline(databases(folder), SingleNode(), {}, "", translations)
-    pipeline.follow(Contract.parse(dict(contract)))
+    pipeline = WritePipeline(databases(folder), SingleNode(), {}, "", create_translation)
+    pipeline.set_contract(Contract.parse(dict(contract)))
     return pipeline
 
 

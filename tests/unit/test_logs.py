@@ -26,7 +26,7 @@ def untouched() -> Iterator[None]:
         logging.getLogger(name).setLevel(before)
 
 
-def written(form: logs.Form, **more: Any) -> str:
+def written(form: logs.LogFormat, **more: Any) -> str:
     stream = io.StringIO()
     logs.set_up(form, "INFO", stream)
     token = logs.request_id.set("r-1")

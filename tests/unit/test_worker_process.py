@@ -15,7 +15,7 @@ from typing import Any, TypeVar
 
 import pytest
 
-from sharelite.child_process import MAX_MESSAGE_BYTES, ChildProcess, framed, messages
+from sharelite.child_process import MAX_MESSAGE_BYTES, ChildProcess, frame_message, split_messages
 from sharelite.errors import Damaged, ShareliteError, TooLarge
 from sharelite.platforms import system
 from sharelite.worker_process import Cancelled, NoProgress, ProcessEnded, WorkerProcess
@@ -37,7 +37,7 @@ def worker() -> Iterator[WorkerProcess]:
 
 
 def run(worker: WorkerProcess, method: str, *arguments: object) -> object:
-    return worker.run(method, *arguments, cancelled=threading.Event(), silence=60.0)
+    return worker.run(method, *arguments, cancelled=threading.Event(), progress_timeout=60.0)
 
 
 def test_starting_a_process_runs_no_python_code_in_a_fork(worker: WorkerProcess) -> None:  # Q295
@@ -134,9 +134,9 @@ def test_a_blocking_call_can_be_cancelled_and_has_a_time_limit(worker: WorkerPro
     cancelled = threading.Event()
     threading.Timer(0.3, cancelled.set).start()
     with pytest.raises(Cancelled):
-        worker.run("sleep", 60.0, cancelled=cancelled, silence=60.0)
+        worker.run("sleep", 60.0, cancelled=cancelled, progress_timeout=60.0)
     with pytest.raises(NoProgress):
-        worker.run("sleep", 60.0, cancelled=threading.Event(), silence=0.3)
+        worker.run("sleep", 60.0, cancelled=threading.Event(), progress_timeout=0.3)
 
 
 def test_an_idle_process_ends() -> None:  # Q302
@@ -154,7 +154,7 @@ def test_an_answer_contains_only_data_and_errors(worker: WorkerProcess, method: 
 
 
 def test_a_message_that_is_too_long_ends_the_process() -> None:  # Q303
-    with closing(WorkerProcess("tests.support.echo_process", longest=1000)) as worker:
+    with closing(WorkerProcess("tests.support.echo_process", max_message_bytes=1000)) as worker:
         assert run(worker, "echo", bytes(900)) == bytes(900)
         with pytest.raises(ProcessEnded, match=r"has 1,\d+ bytes, the limit is 1,000"):
             run(worker, "echo", bytes(1000))
@@ -162,7 +162,7 @@ def test_a_message_that_is_too_long_ends_the_process() -> None:  # Q303
 
 def test_the_length_of_a_message_is_checked_before_its_content_arrives() -> None:  # Q303
     with pytest.raises(TooLarge, match="has 4,294,967,295 bytes"):
-        next(messages(bytearray(b"\xff\xff\xff\xff")))
+        next(split_messages(bytearray(b"\xff\xff\xff\xff")))
 
 
 def test_a_request_fails_if_it_or_its_answer_is_too_long(worker: WorkerProcess) -> None:  # Q303
@@ -217,7 +217,7 @@ def test_requests_that_wait_for_a_start_leave_threads_to_others(worker: WorkerPr
             await work
             done.append(name)
 
-        starts = [note(worker.started(), "start") for _ in range(5)]
+        starts = [note(worker.start_async(), "start") for _ in range(5)]
         await asyncio.gather(*starts, note(asyncio.to_thread(int), "other work"))
         return done
 
@@ -226,7 +226,7 @@ def test_requests_that_wait_for_a_start_leave_threads_to_others(worker: WorkerPr
 
 def test_the_last_message_of_a_process_arrives_although_it_read_nothing() -> None:  # Q301
     process, received = ChildProcess("tests.support.failing_process"), list[bytes]()
-    process.send(framed(bytes(20 << 20)))
+    process.send(frame_message(bytes(20 << 20)))
     while b"Z" not in subprocess.check_output(["ps", "-o", "stat=", "-p", str(process.pid)]):
         time.sleep(0.05)
     assert process.read(received.append) == 3

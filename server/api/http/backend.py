@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from starlette.requests import Request
 
-from ...auth import Authorizer, Identity, Role, counted_as
+from ...auth import Authorizer, Identity, Role, rate_limit_key
 from ...catalog.filtered_copies import FilteredCopies
 from ...config import Settings
 from ...errors import BadRequest, NotFound, ProjectStopped, RateLimited, ShareliteError, Unauthenticated, Unavailable
@@ -17,7 +17,7 @@ from ...metrics import Metrics
 from ...project.interactive_transactions import InteractiveTransactions
 from ...project.project_sql import wait_for_version
 from ...storage.snapshots.signed_urls import Signer
-from ...sync.rate_limit import Rates
+from ...sync.rate_limit import RateLimiter
 from ..websocket.sql_connection import SqlSockets
 from ..websocket.websockets import WebSockets
 
@@ -72,7 +72,7 @@ class Backend:
         self.snapshot_stores, self.signer, self.backup = catalog.snapshot_stores, signer, backup
         self.transactions = InteractiveTransactions()
         self.sql_sockets = SqlSockets(catalog, authorizer, settings, metrics, node)
-        self._rates = Rates(settings.limits.requests, settings.limits.requests_burst)
+        self._rates = RateLimiter(settings.limits.requests, settings.limits.requests_burst)
         self.stopping = False
         #: Wakes streaming responses, also when they have to end.
         self.stream_events: set[asyncio.Event] = set()
@@ -186,7 +186,7 @@ class Backend:
 
     def charge(self, request: Request, identity: Identity, requests: float) -> None:
         """Count a request of a client; an expensive one counts several times. Raises RateLimited."""
-        if not self._rates.spend(counted_as(identity, request), asyncio.get_running_loop().time(), requests):
+        if not self._rates.spend(rate_limit_key(identity, request), asyncio.get_running_loop().time(), requests):
             raise RateLimited("requests", 1.0)
 
 
@@ -196,7 +196,7 @@ class _FeedHolder:
     def __init__(self, changed: asyncio.Event) -> None:
         self._changed = changed
 
-    async def leave(self, why: str) -> None:
+    async def abort(self, why: str) -> None:
         self._changed.set()
 
 

@@ -87,7 +87,7 @@ async def restore(call: RouteCall, body: RestoreBody) -> RestoredProject:
         raise BadRequest("a replaced project keeps its name: omit `name`")
     point = Point(body.version, body.at)
     if body.replace:
-        record = catalog.projects.named(body.project) or catalog.projects.get(body.project)
+        record = catalog.projects.by_name(body.project) or catalog.projects.get(body.project)
         done = await restores.in_place(record, point)
     else:
         record, done = await restores.as_new(body.project, point, body.name, call.user)

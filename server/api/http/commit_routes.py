@@ -60,8 +60,8 @@ async def list_commits(request: Request) -> Response:
             raise CursorGone(f"the project was restored, and version {after} belongs to its earlier log")
         await project.catch_up_to(after)  # the client may have this version from another node
         await project.check_cursor(after, digest)
-        if after < project.oldest:
-            raise CursorBeforeRemoval(project.oldest)
+        if after < project.oldest_version:
+            raise CursorBeforeRemoval(project.oldest_version)
         response: Response
         if live:
             response = Stream(_events(server, project, after, identity), "text/event-stream", stack)

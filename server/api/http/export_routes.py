@@ -54,12 +54,12 @@ async def export(request: Request) -> Response:
             form = "zip"
         extension, media_type = FORMATS[form]
         if at is not None:
-            await project.history.version(at)
+            await project.history.resolve_version(at)
         left_out: dict[str, str] = {}
         if form == "ndjson":
             version = at or project.version
-            if project.oldest:
-                raise VersionGone(1, project.version, project.oldest)
+            if project.oldest_version:
+                raise VersionGone(1, project.version, project.oldest_version)
             content = commit_lines(project, 0, version)
         else:
             result = await server.exports.export(project, form, at)

@@ -19,11 +19,11 @@ from ...project import project_merge
 from ...project.project import Project
 from ...project.project_history import RollbackResult
 from ...project.project_merge import MergeOutcome
-from ...sql.sql_requests import mutation_id, short_tag
+from ...sql.sql_requests import mutation_id, valid_tag
 from ...sync.row_history import CommitSummary, Page, commit_page, commit_summaries, row_commits
 from ...sync.row_merge import MergeConflict, Prefer
 from ...sync.version_diff import inverse
-from ...sync.wire_format import SAFE, decode_key, encode_change, encode_key, encode_value
+from ...sync.wire_format import SAFE_INTEGER, decode_key, encode_change, encode_key, encode_value
 from .api_route import ProjectCall
 from .request_body import NonNegative
 
@@ -140,7 +140,7 @@ class HistoryQuery(Struct):
     table: str = ""
     key: str = ""
     property: str | None = None
-    before: NonNegative = SAFE - 1
+    before: NonNegative = SAFE_INTEGER - 1
     limit: Annotated[int, Meta(ge=1, le=100)] = 20
 
 
@@ -153,7 +153,7 @@ async def list_named_versions(call: ProjectCall) -> NamedVersions:
 async def name_version(call: ProjectCall, body: NewName) -> NamedVersion:
     """Name the current or an earlier version."""
     async with call.project() as project:
-        named = await project.history.name(valid_name(body.name), call.user, body.version)
+        named = await project.history.name_version(valid_name(body.name), call.user, body.version)
     logger.info("version named", extra={"project": call.record.id, "user": call.user, "version": named.version})
     call.created(f"/v1/projects/{call.record.id}/versions/{named.id}")
     return named
@@ -162,7 +162,7 @@ async def name_version(call: ProjectCall, body: NewName) -> NamedVersion:
 async def rename_version(call: ProjectCall, body: Rename) -> NamedVersion:
     """Rename a named version."""
     async with call.project() as project:
-        return await project.history.rename(_named_version_id(call), valid_name(body.name))
+        return await project.history.rename_version(_named_version_id(call), valid_name(body.name))
 
 
 async def remove_name(call: ProjectCall) -> None:
@@ -171,12 +171,12 @@ async def remove_name(call: ProjectCall) -> None:
     The version itself is kept.
     """
     async with call.project() as project:
-        await project.history.forget(_named_version_id(call))
+        await project.history.delete_name(_named_version_id(call))
 
 
 async def rollback(call: ProjectCall, body: RollbackRequest) -> RollbackInfo:
     """Restore all rows of a version with a new commit, or report what that would do."""
-    id, tag = mutation_id(body.id), short_tag(body.tag)
+    id, tag = mutation_id(body.id), valid_tag(body.tag)
     async with call.project() as project:
         done = await project.history.rollback(
             body.to,
@@ -184,14 +184,14 @@ async def rollback(call: ProjectCall, body: RollbackRequest) -> RollbackInfo:
             id=id,
             tag=tag,
             body_hash=_body_hash("rollback", body.to, body.partial, tag),
-            fitting=body.partial,
+            skip_invalid=body.partial,
             dry_run=body.dry_run,
         )
         result = _commit_result(done, _column_types(project))
     if done.outcome.kind == "committed":
         extra = {"project": call.record.id, "user": call.user, "version": done.outcome.version}
         logger.info("rolled back to version %d", done.restored, extra=extra)
-    return RollbackInfo(**result, restored=done.restored, left=done.left)
+    return RollbackInfo(**result, restored=done.restored, left=done.skipped)
 
 
 async def merge(call: ProjectCall, body: MergeRequest) -> MergeInfo:
@@ -201,7 +201,7 @@ async def merge(call: ProjectCall, body: MergeRequest) -> MergeInfo:
     call.server.authorizer.require_content_role(call.identity, other, "reader")
     if other.id == call.record.id:
         raise BadRequest("from: a project cannot be merged into itself; name its fork or its origin")
-    id, tag = mutation_id(body.id), short_tag(body.tag)
+    id, tag = mutation_id(body.id), valid_tag(body.tag)
     async with call.project() as project, catalog.hold(other.id) as source:
         done = await project_merge.merge(
             project,
@@ -257,8 +257,8 @@ async def diff(call: ProjectCall, query: DiffQuery) -> DiffPage:
     async with call.project() as project:
         end = query.end or project.version
         for version in (start, end):
-            await project.history.version(version)
-        span = await project.history.between(min(start, end), max(start, end))
+            await project.history.resolve_version(version)
+        span = await project.history.diff(min(start, end), max(start, end))
         types = _column_types(project)
 
         def page(log: apsw.Connection) -> DiffPage:
@@ -266,7 +266,7 @@ async def diff(call: ProjectCall, query: DiffQuery) -> DiffPage:
             rows, versions = [], set()
             for change, trace in found[:limit]:
                 columns = (change.new or {}).keys() | (change.old or {}).keys()
-                last = {column: version for column, version in trace.last.items() if column in columns}
+                last = {column: version for column, version in trace.column_versions.items() if column in columns}
                 change = change if start <= end else inverse(change)
                 known = types if change.table in types else {change.table: {}}
                 rows.append(RowDifference(encode_change(change, known), trace.version, last))
@@ -280,7 +280,7 @@ async def diff(call: ProjectCall, query: DiffQuery) -> DiffPage:
 async def list_history(call: ProjectCall, query: HistoryQuery) -> Page:
     """List commits, newest first; optionally only those of one row or property."""
     async with call.project() as project:
-        before, limit, oldest = min(query.before, project.version + 1), query.limit, project.oldest
+        before, limit, oldest = min(query.before, project.version + 1), query.limit, project.oldest_version
         if not query.table:
             return await project.readers.log(lambda log: commit_page(log, before, limit, oldest))
         try:

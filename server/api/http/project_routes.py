@@ -145,7 +145,7 @@ async def get_current_user(call: RouteCall) -> CurrentUser:
 async def list_projects(call: RouteCall, query: ProjectQuery) -> ProjectList:
     """List the projects that you can read."""
     server, identity = call.server, call.identity
-    found = server.catalog.projects.ready() if query.name is None else [server.catalog.projects.named(query.name)]
+    found = server.catalog.projects.ready() if query.name is None else [server.catalog.projects.by_name(query.name)]
     visible = [
         record for record in found if record is not None and server.authorizer.role(identity, record) is not None
     ]
@@ -179,8 +179,8 @@ async def create_project(call: RouteCall, body: NewProject) -> ProjectInfo:
 
 async def _find_earlier_attempt(call: RouteCall, request: str | None) -> ProjectRecord | None:
     """The project that an earlier attempt of this request has created, complete and up to date, or None."""
-    record = None if request is None else await call.server.catalog.created(call.user, request)
-    if record is not None and record.follows:
+    record = None if request is None else await call.server.catalog.find_by_request(call.user, request)
+    if record is not None and record.is_filtered_copy:
         await call.server.filtered_copies.update(record)
     return record
 
@@ -200,11 +200,11 @@ async def _create(call: RouteCall, new: NewProject, request: str | None) -> Proj
     record = await server.catalog.find(origin.project)
     server.authorizer.require_content_role(call.identity, record, "reader")
     if origin.only is not None:
-        return await server.filtered_copies.make(record.id, origin.only, new.name, call.user, new.public, request)
+        return await server.filtered_copies.create(record.id, origin.only, new.name, call.user, new.public, request)
     version = origin.version
     if version is not None:
         async with server.catalog.hold(record.id) as project:
-            version = await project.history.version(version)
+            version = await project.history.resolve_version(version)
     return await server.catalog.fork(record.id, version, new.name, call.user, new.public, request)
 
 
@@ -224,7 +224,7 @@ async def update_project(call: ProjectCall, body: ProjectUpdate) -> ProjectInfo:
         record = await server.catalog.rename(record.id, body.name, call.user)
         server.sockets.update_rights(record)  # now, because `publish` can fail
     if body.public is not UNSET:
-        record = await server.catalog.publish(record.id, body.public, call.user)
+        record = await server.catalog.set_public(record.id, body.public, call.user)
         server.sockets.update_rights(record)
     logger.info("project updated", extra={"project": record.id, "user": call.user})
     return await _info(server, record, call.identity)
@@ -307,7 +307,7 @@ async def _info(server: Backend, record: ProjectRecord, identity: Identity) -> P
     """A project as the caller sees it. If its files are unreadable, it is listed with the problem."""
     users = server.sockets.connected_users(record.id)
     copy, problem = record.filtered_copy, server.filtered_copies.problems.get(record.id)
-    origin = None if copy is None else server.catalog.projects.known(copy.of)
+    origin = None if copy is None else server.catalog.projects.get_any(copy.of)
     if origin is None or server.authorizer.role(identity, origin) is None:
         copy = None
         if problem is not None:  # its details may reveal filtered data
@@ -315,7 +315,7 @@ async def _info(server: Backend, record: ProjectRecord, identity: Identity) -> P
     info = ProjectInfo(
         id=record.id, name=record.name, contract=record.contract, public=record.public, created=record.created,
         by=record.by, role=server.authorizer.role(identity, record), connections=len(users), users=sorted(set(users)),
-        follows=record.follows, filtered_copy=copy, problem=problem,
+        follows=record.is_filtered_copy, filtered_copy=copy, problem=problem,
     )  # fmt: skip
     try:
         summary = await server.catalog.summary(record.id)

@@ -10,14 +10,14 @@ from msgspec import Meta, Struct
 from starlette.requests import Request
 
 from ...errors import BadRequest, TooLarge
-from ...json_values import SAFE
+from ...json_values import SAFE_INTEGER
 from .backend import backend
 from .error_responses import HttpError
 
 T = TypeVar("T")
 #: Numbers that JavaScript represents exactly; a version that exists is at least 1.
-NonNegative = Annotated[int, Meta(ge=0, lt=SAFE)]
-Version = Annotated[int, Meta(ge=1, lt=SAFE)]
+NonNegative = Annotated[int, Meta(ge=0, lt=SAFE_INTEGER)]
+Version = Annotated[int, Meta(ge=1, lt=SAFE_INTEGER)]
 #: Minimum transfer rate in bytes per second, after an initial grace period.
 MIN_BYTES_PER_SECOND = 100 * 1024
 #: Larger bodies are decoded in a thread, because they would block the event loop.

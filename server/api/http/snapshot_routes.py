@@ -22,7 +22,7 @@ from starlette.requests import Request
 from starlette.responses import Response
 from starlette.types import Receive, Scope, Send
 
-from ...auth import VISITOR
+from ...auth import ANONYMOUS_IDENTITY
 from ...errors import BadRequest, Damaged, NotFound, ShareliteError, Unavailable
 from ...storage.snapshots.byte_ranges import COMPRESSED, RangeResponse, evaluate, range_headers
 from ...storage.snapshots.chunk_store import ChunkStore
@@ -165,16 +165,22 @@ async def _authorize(server: Backend, scope: Scope, project: str) -> tuple[Proje
         record = await server.catalog.find(project)
     else:
         record, _, _ = await server.authorize(Request(scope), "reader")
-        visibility, seconds = "private" if server.authorizer.role(VISITOR, record) is None else "public", MAX_AGE
-    return record, f"{visibility}, max-age={min(seconds, FILTERED_COPY_MAX_AGE if record.follows else MAX_AGE)}"
+        visibility, seconds = (
+            "private" if server.authorizer.role(ANONYMOUS_IDENTITY, record) is None else "public",
+            MAX_AGE,
+        )
+    return (
+        record,
+        f"{visibility}, max-age={min(seconds, FILTERED_COPY_MAX_AGE if record.is_filtered_copy else MAX_AGE)}",
+    )
 
 
 async def _oldest_readable_version(server: Backend, record: ProjectRecord) -> int:
     """The first version whose snapshot may be read."""
-    if not record.follows:
+    if not record.is_filtered_copy:
         return 0
     async with server.catalog.hold(record.id) as project:
-        return project.oldest
+        return project.oldest_version
 
 
 async def newest_snapshot(server: Backend, record: ProjectRecord) -> Snapshot | None:
@@ -311,7 +317,7 @@ async def _gone_response(server: Backend, record: ProjectRecord, version: int, h
     """410 for a snapshot that was published once, with the newest one; 404 for unknown snapshots. Raises NotFound, or
     Unavailable if an unreachable cluster node may have the snapshot."""
     newest = await newest_snapshot(server, record)
-    if newest is None and record.follows:
+    if newest is None and record.is_filtered_copy:
         async with server.catalog.hold(record.id) as project:
             newest = await project.snapshot()
     peers = None if server.node is None else server.node.peer_snapshots
@@ -334,7 +340,7 @@ def describe_snapshot(
     server: Backend, record: ProjectRecord, snapshot: Snapshot, scope: Scope, signature: str | None = None
 ) -> dict[str, Any]:
     """A snapshot with a URL that this caller can use."""
-    public = server.authorizer.role(VISITOR, record) is not None
+    public = server.authorizer.role(ANONYMOUS_IDENTITY, record) is not None
     return server.signer.describe(snapshot, public, time.time(), scope.get("root_path", ""), signature)
 
 
@@ -354,7 +360,9 @@ class Database:
         record, identity, role = await server.authorize(request, "reader")
         snapshot = await self._snapshot(server, record, query(request, VersionQuery).version)
         manifest = snapshot.manifest
-        loaded = server.signer.sign_loaded(record.id, manifest.epoch, manifest.version) if record.follows else None
+        loaded = (
+            server.signer.sign_loaded(record.id, manifest.epoch, manifest.version) if record.is_filtered_copy else None
+        )
         rights = json.dumps(
             {"user": identity.user, "role": role, "edits": server.authorizer.edits(identity, record), "loaded": loaded}
         )

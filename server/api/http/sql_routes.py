@@ -10,12 +10,12 @@ from typing import TYPE_CHECKING, Any
 from starlette.requests import Request
 from starlette.responses import Response
 
-from ...auth import counted_as
+from ...auth import rate_limit_key
 from ...cluster.replication.forwarded_requests import FROM_WEBSOCKET, forward_to_leader
 from ...errors import BadRequest, ShareliteError
 from ...model import MutationId, Outcome
 from ...project import project_sql
-from ...project.interactive_transactions import InteractiveTransaction, allowed, repeat
+from ...project.interactive_transactions import InteractiveTransaction, allowed_mode, resolve_lost_commit
 from ...sql import sql_requests
 from ...sql.transaction_lease import WRITING, LeaseExpired
 from . import error_responses, request_body
@@ -39,7 +39,7 @@ async def run(request: Request) -> Response:
     raw = await _read_statements(request, server)
     sql = await _decode(raw)
     authorize_sql(server, identity, record.id, sql)
-    if sql.defines and server.node is not None and not server.node.cluster.leading:
+    if sql.has_ddl and server.node is not None and not server.node.cluster.leading:
         return await _define_on_leader(server.node, record, identity, raw)
     if NDJSON.encode() in dict(request.scope["headers"]).get(b"accept", b""):
         async with AsyncExitStack() as stack:
@@ -66,8 +66,8 @@ async def begin(request: Request) -> Response:
     role = server.reauthorize(identity, record.id, "editor" if options.mode == "immediate" else "reader")
     async with server.catalog.hold(record.id) as project:  # the transaction keeps the project open afterwards
         from_websocket = IDENTITY in request.scope and request.headers.get(FROM_WEBSOCKET) is not None
-        client = None if from_websocket else counted_as(identity, request)
-        begun = await server.transactions.begin(project, identity.user, allowed(options.mode, role), client)
+        client = None if from_websocket else rate_limit_key(identity, request)
+        begun = await server.transactions.begin(project, identity.user, allowed_mode(options.mode, role), client)
     response = json_response(begin_response(begun), 201)
     response.headers["location"] = f"{request.url.path}/{begun.id}"
     return response
@@ -89,7 +89,7 @@ async def run_in_transaction(request: Request) -> Response:
     record, identity, _ = await server.authorize(request, "reader")
     transaction = server.transactions.get(request.path_params["transaction"], record.id, identity.user)
     sql = await _decode(await _read_statements(request, server))
-    sql.check_inside()
+    sql.check_in_transaction()
     authorize_sql(server, identity, record.id, sql)
     try:
         return json_bytes(await transaction.run(sql))
@@ -102,9 +102,9 @@ async def commit(request: Request) -> Response:
     server = backend(request)
     record, identity, _ = await server.authorize(request, "reader")
     options = await request_body.decode(await _read_body(request, server), sql_requests.FinishTransaction)
-    id, tag = sql_requests.mutation_id(options.id), sql_requests.short_tag(options.tag)
+    id, tag = sql_requests.mutation_id(options.id), sql_requests.valid_tag(options.tag)
     name = request.path_params["transaction"]
-    writes = id is not None or server.transactions.writing(name)
+    writes = id is not None or server.transactions.is_writing(name)
     server.reauthorize(identity, record.id, "editor" if writes else "reader")
     try:
         async with server.catalog.hold(record.id) as project:
@@ -123,7 +123,7 @@ async def _commit_or_repeat(
     except LeaseExpired as expired:
         if id is None:
             raise
-        return await repeat(project, identity.user, id, name, expired.why)
+        return await resolve_lost_commit(project, identity.user, id, name, expired.why)
 
 
 def commit_response(outcome: Outcome) -> dict[str, Any]:
@@ -134,7 +134,7 @@ async def rollback(request: Request) -> Response:
     """Roll back a transaction, interrupting a running statement."""
     server = backend(request)
     record, identity, _ = await server.authorize(request, "reader")
-    await server.transactions.get(request.path_params["transaction"], record.id, identity.user).leave(
+    await server.transactions.get(request.path_params["transaction"], record.id, identity.user).abort(
         "it was rolled back"
     )
     return Response(status_code=204)
@@ -176,7 +176,7 @@ async def _decode(raw: bytes) -> sql_requests.SqlRequest:
 def authorize_sql(server: Backend, identity: Identity, project: str, sql: sql_requests.SqlRequest) -> None:
     """Check access when the request is complete. Editors can write, only owners can change tables. Raises NotFound,
     Forbidden."""
-    needed: Role = "owner" if sql.defines else "editor" if sql.writes else "reader"
+    needed: Role = "owner" if sql.has_ddl else "editor" if sql.writes else "reader"
     server.reauthorize(identity, project, needed)
 
 

@@ -113,10 +113,10 @@ async def metrics(request: Request) -> Response:
     """Metrics in the Prometheus format. Requires the role owner for `*`."""
     server = backend(request)
     server.authorizer.require_role(await server.identity(request), "owner")
-    server.metrics.count(server.catalog.counts())
+    server.metrics.set_projects(server.catalog.counts())
     if server.node is not None:
         cluster = server.node.cluster
-        server.metrics.cluster(
+        server.metrics.set_cluster(
             cluster.leading,
             cluster.role.term,
             cluster.delivered,
@@ -125,5 +125,5 @@ async def metrics(request: Request) -> Response:
         )
     if server.backup is not None:
         scheduler = server.backup.scheduler
-        server.metrics.backup(scheduler.behind, scheduler.waiting, scheduler.failing)
-    return Response(server.metrics.page(), headers={"content-type": CONTENT_TYPE, "cache-control": "no-store"})
+        server.metrics.set_backup(scheduler.behind, scheduler.waiting, scheduler.failing)
+    return Response(server.metrics.render(), headers={"content-type": CONTENT_TYPE, "cache-control": "no-store"})

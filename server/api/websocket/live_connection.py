@@ -16,7 +16,7 @@ from typing import TYPE_CHECKING
 from msgspec import Raw
 from starlette.websockets import WebSocket, WebSocketDisconnect
 
-from ...auth import LEEWAY_SECONDS, Identity, counted_as
+from ...auth import LEEWAY_SECONDS, Identity, rate_limit_key
 from ...errors import CursorGone, MutationOutcomeUnknown, NotFound, ShareliteError, Unauthenticated
 from ...model import Outcome
 from ...sync.client_session import ClientSession
@@ -68,7 +68,7 @@ class LiveConnection:
             if not self._dropped:
                 raise
         finally:
-            self.session.closed()
+            self.session.mark_closed()
             sender.cancel()
             if self._room is not None:
                 self._sockets.leave(self, self._room)
@@ -136,7 +136,7 @@ class LiveConnection:
                 self._wake_all()
             else:
                 self.wake()
-            if session.full:
+            if session.is_full:
                 self._capacity = self._loop.create_future()
                 await self._capacity
                 self._capacity = None
@@ -165,7 +165,7 @@ class LiveConnection:
 
     def _resume_reading(self) -> None:
         """Continue reading if the client has fewer unanswered pushes again."""
-        if self._capacity is not None and not self._capacity.done() and not self.session.full:
+        if self._capacity is not None and not self._capacity.done() and not self.session.is_full:
             self._capacity.set_result(None)
 
     async def _authenticate(self, action: Authenticate) -> None:
@@ -202,7 +202,7 @@ class LiveConnection:
             self._project = await self._stack.enter_async_context(self._sockets.catalog.hold(self._id))
         project = self._project
         await self._sockets.catalog.upgrade_contract(project)
-        cursor, digest = self.session.asked_cursor
+        cursor, digest = self.session.requested_cursor
         await project.catch_up_to(cursor)
         cursor_gone = None
         try:
@@ -210,12 +210,14 @@ class LiveConnection:
         except CursorGone as problem:
             cursor_gone = problem
         root = self._websocket.scope.get("root_path", "")
-        snapshot = await self._sockets.snapshot(self._sockets.catalog.projects.get(self._id), root, project.oldest)
+        snapshot = await self._sockets.snapshot(
+            self._sockets.catalog.projects.get(self._id), root, project.oldest_version
+        )
         # Changes of the rights are sent only to clients in the room. From here on this client is one of them.
         role, edits = self._rights(identity, self._sockets.catalog.require_available(project))
         if self._room is None:
             sender = Sender(identity.user, role, edits)
-            self._room = self._sockets.enter(self, project, sender, counted_as(identity, self._websocket))
+            self._room = self._sockets.enter(self, project, sender, rate_limit_key(identity, self._websocket))
         for edit in unknown_edit_rights(edits, project.contract.tables):
             logger.info(
                 "the token of %s allows editing %s, which the contract does not have",
@@ -230,7 +232,7 @@ class LiveConnection:
                 contract=self._room.contract(),
                 contract_hash=project.contract.hash,
                 feed=project.feed,
-                audience=self._room.presence,
+                presence=self._room.presence,
                 user=identity.user,
                 role=role,
                 expires=expires,
@@ -274,9 +276,9 @@ class LiveConnection:
         assert self._project is not None
         try:
             commits = await self._project.commits(after, self._sockets.settings.limits.commits)
-            self.session.log_read(commits)
+            self.session.receive_log(commits)
         except CursorGone as gone:
-            self.session.lost(gone)
+            self.session.reset(gone)
         except ShareliteError as problem:
             self.session.goodbye(problem)
 

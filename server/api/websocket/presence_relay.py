@@ -34,7 +34,7 @@ class PresenceRelay:
         project, peers = content
         if (room := self._rooms.get(project)) is not None:
             # A list instead of a generator: every state must be processed.
-            if any([room.presence.show_remote(node, client, _sender(by), state) for client, by, state in peers]):
+            if any([room.presence.publish_remote(node, client, _sender(by), state) for client, by, state in peers]):
                 room.wake()
 
     async def _handle_signal(self, node: str, content: Any) -> None:
@@ -49,7 +49,7 @@ class PresenceRelay:
 
     def _on_disconnect(self, node: str) -> None:
         for room in list(self._rooms.values()):
-            if room.presence.lose(node):
+            if room.presence.remove_node(node):
                 room.wake()
 
     def _on_connect(self, node: str) -> None:
@@ -59,7 +59,7 @@ class PresenceRelay:
             self._send_presence(node, room)
 
     def _send_presence(self, node: str, room: ProjectRoom) -> None:
-        if present := room.presence.present():
+        if present := room.presence.local_states():
             peers = [[client, astuple(by), state] for client, by, state in present]
             self._links.notify(node, "presence", [room.project.id, peers])
 

@@ -70,7 +70,7 @@ class ProjectRoom:
         Raises ForeignClient.
         """
         session = connection.session
-        older = self.presence.at(session.client)
+        older = self.presence.get(session.client)
         if isinstance(older, ClientSession) and older is not session:
             if older.user != sender.user and (older.sender.can_edit or not sender.can_edit):
                 raise ForeignClient
@@ -84,19 +84,19 @@ class ProjectRoom:
 
     def reserve(self, session: ClientSession, sender: Sender) -> None:
         """Reserve a session's client id for its user while the user may edit. Call it when the rights change."""
-        if self.presence.at(session.client) is not session:
+        if self.presence.get(session.client) is not session:
             return
         if sender.can_edit:
-            self.project.connected[session.client] = sender.user
+            self.project.client_users[session.client] = sender.user
         else:
-            self.project.connected.pop(session.client, None)
+            self.project.client_users.pop(session.client, None)
 
     def leave(self, connection: LiveConnection) -> None:
         self.connections.discard(connection)
         if self.presence.leave(connection.session):
             self.wake()
-        if self.presence.at(connection.session.client) is None:
-            self.project.connected.pop(connection.session.client, None)
+        if self.presence.get(connection.session.client) is None:
+            self.project.client_users.pop(connection.session.client, None)
 
     def close(self) -> None:
         self._subscription.close()
@@ -108,7 +108,7 @@ class ProjectRoom:
         self._scheduled = True
         if self._in_pass:
             return
-        wait = self._pacing.wait(self._loop.time())
+        wait = self._pacing.delay(self._loop.time())
         if wait < MIN_PAUSE:
             self._loop.call_soon(self._start_pass)
         else:
@@ -118,7 +118,7 @@ class ProjectRoom:
         """Wake all senders. They run next, in this order, followed by `_finish_pass`."""
         self._scheduled, self._in_pass = False, True
         self._started = self._loop.time()
-        shares, project = self.project.shares, self.project.id
+        shares, project = self.project.scheduler, self.project.id
         connections = list(self.connections)
         _wake(connections[:CLIENTS_PER_ITERATION])
         if len(connections) <= CLIENTS_PER_ITERATION:
@@ -130,8 +130,8 @@ class ProjectRoom:
 
     def _finish_pass(self) -> None:
         now = self._loop.time()
-        self._pacing.passed(self._started, now)
-        self._metrics.passes.observe(now - self._started)
+        self._pacing.record_pass(self._started, now)
+        self._metrics.fanout_seconds.observe(now - self._started)
         self._in_pass = False
         if self._scheduled:
             self._scheduled = False

@@ -17,12 +17,12 @@ import msgspec
 from msgspec import Struct
 from starlette.websockets import WebSocket, WebSocketDisconnect
 
-from ...auth import LEEWAY_SECONDS, RANK, Authorizer, Identity, counted_as
+from ...auth import LEEWAY_SECONDS, RANK, Authorizer, Identity, rate_limit_key
 from ...config import Settings
 from ...errors import BadRequest, Forbidden, NotFound, RateLimited, ShareliteError, Unauthenticated
 from ...metrics import Metrics
 from ...project import project_sql
-from ...project.interactive_transactions import InteractiveTransaction, allowed, repeat
+from ...project.interactive_transactions import InteractiveTransaction, allowed_mode, resolve_lost_commit
 from ...sql import sql_requests, statement_kind
 from ...sql.transaction_lease import WRITING, LeaseExpired
 from ...sync.session_actions import close_code
@@ -78,7 +78,7 @@ class SqlSockets:
         #: The cluster node; None for a standalone server.
         self.node = node
         self._open: set[SqlConnection] = set()
-        #: The number of connections of each client, see `counted_as`.
+        #: The number of connections of each client, see `rate_limit_key`.
         self._clients: dict[str, int] = {}
 
     async def serve(self, websocket: WebSocket) -> None:
@@ -137,7 +137,7 @@ class SqlConnection:
             await asyncio.wait(tasks)
             await self._abandon("its connection was closed")
             if self._identity is not None:
-                self._sql_sockets.leave(counted_as(self._identity, self._websocket))
+                self._sql_sockets.leave(rate_limit_key(self._identity, self._websocket))
             await self._stack.aclose()
 
     async def leave(self) -> None:
@@ -193,7 +193,7 @@ class SqlConnection:
         if hello.type != "hello" or hello.protocol != 1:
             raise BadRequest('start with the message {"type": "hello", "protocol": 1, ...}')
         identity = await self._sql_sockets.authorizer.identify(hello.token, self._websocket)
-        self._sql_sockets.enter(counted_as(identity, self._websocket))
+        self._sql_sockets.enter(rate_limit_key(identity, self._websocket))
         self._identity = identity
         with suppress(NotFound):  # _require_role raises the proper error
             await self._sql_sockets.catalog.find(self._id)
@@ -270,16 +270,16 @@ class SqlConnection:
         else:
             request = sql_requests.decode(text, self._prepared)
         if request.writes:
-            self._require_role("owner" if request.defines else "editor")
+            self._require_role("owner" if request.has_ddl else "editor")
         transaction, leader = self._transaction, self._leader()
         assert self._identity is not None
         if isinstance(transaction, RemoteTransaction):
-            request.check_inside()
-            body = await transaction.run(self._identity, sql_requests.unprepared(text, self._prepared))
+            request.check_in_transaction()
+            body = await transaction.run(self._identity, sql_requests.inline_prepared(text, self._prepared))
             await self._send_answer(message.n, body)
             return
         if transaction is not None:
-            request.check_inside()
+            request.check_in_transaction()
             await self._send_stream(message.n, project_sql.stream(lambda spool: transaction.run(request, spool.put)))
             return
         project = await self._project()
@@ -291,8 +291,8 @@ class SqlConnection:
             else:
                 await self._send_stream(message.n, project_sql.stream_results(project, request))
             return
-        if request.defines and leader is not None:
-            body = await leader.define(self._identity, sql_requests.unprepared(text, self._prepared))
+        if request.has_ddl and leader is not None:
+            body = await leader.define(self._identity, sql_requests.inline_prepared(text, self._prepared))
         else:
             body = await project_sql.run(project, request, self._identity.user)
         await self._send_answer(message.n, body)
@@ -329,7 +329,7 @@ class SqlConnection:
     async def _begin(self, message: _Message) -> None:
         if self._transaction is not None:
             raise BadRequest("a transaction is already open; commit it or roll it back")
-        mode = allowed(message.mode, self._require_role("editor" if message.mode == "immediate" else "reader"))
+        mode = allowed_mode(message.mode, self._require_role("editor" if message.mode == "immediate" else "reader"))
         assert self._identity is not None
         if mode != "read_only" and (leader := self._leader()) is not None:
             self._transaction, body = await RemoteTransaction.begin(leader, self._identity, mode)
@@ -345,7 +345,7 @@ class SqlConnection:
     async def _commit(self, message: _Message) -> None:
         """Commit the open transaction, or return the outcome of a lost one by its id."""
         assert self._identity is not None
-        id, tag = sql_requests.mutation_id(message.id), sql_requests.short_tag(message.tag)
+        id, tag = sql_requests.mutation_id(message.id), sql_requests.valid_tag(message.tag)
         transaction, leader = self._transaction, self._leader()
         if id is not None or (isinstance(transaction, InteractiveTransaction) and transaction.writing):
             try:
@@ -369,7 +369,7 @@ class SqlConnection:
                 await self._send_answer(message.n, await leader.commit(self._identity, name, message.id, tag))
                 return
             why = () if transaction is None else (expired.why,)
-            outcome = await repeat(await self._project(), self._identity.user, id, name, *why)
+            outcome = await resolve_lost_commit(await self._project(), self._identity.user, id, name, *why)
         await self._send_message("answer", n=message.n, version=outcome.version, changed=outcome.kind == "committed")
 
     async def _rollback(self) -> None:
@@ -383,7 +383,7 @@ class SqlConnection:
     async def _abandon(self, why: str) -> None:
         """End the open transaction, interrupting a running statement."""
         if isinstance(self._transaction, InteractiveTransaction):
-            await self._transaction.leave(why)
+            await self._transaction.abort(why)
         else:
             await self._rollback()
 

@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING
 import msgspec
 from starlette.websockets import WebSocket
 
-from ...auth import VISITOR, Authorizer
+from ...auth import ANONYMOUS_IDENTITY, Authorizer
 from ...config import Settings
 from ...errors import Damaged, RateLimited, ShareliteError
 from ...metrics import Metrics
@@ -80,7 +80,7 @@ class WebSockets:
             snapshot = None
         if snapshot is not None and snapshot.manifest.version < oldest:
             snapshot = None
-        public = self.authorizer.role(VISITOR, record) is not None
+        public = self.authorizer.role(ANONYMOUS_IDENTITY, record) is not None
         return msgspec.json.encode(snapshot and self._signer.describe(snapshot, public, time.time(), root))
 
     def oldest_cursor(self, project: Project, loaded: str | None) -> int:
@@ -90,7 +90,7 @@ class WebSockets:
         from it. `loaded`: the signed value that the client got with the file.
         """
         since = self._signer.loaded(project.id, project.epoch, loaded or "")
-        return project.oldest if since is None else min(since, project.oldest)
+        return project.oldest_version if since is None else min(since, project.oldest_version)
 
     def connected_users(self, project: str) -> list[str]:
         """The users connected to a project, one entry for each connection."""

@@ -25,7 +25,7 @@ import msgpack
 import msgspec
 from msgspec import Struct
 
-from ...child_process import framed, messages
+from ...child_process import frame_message, split_messages
 from ..raft_port import Member
 from .journal import JournalSizes
 from .message_guard import RaftTiming
@@ -83,9 +83,9 @@ class Setup(Struct, frozen=True):
 
 
 def pack_message(*message: Any) -> bytes:
-    return framed(msgpack.packb(message))
+    return frame_message(msgpack.packb(message))
 
 
 def unpack_messages(buffer: bytearray) -> Iterator[list[Any]]:
     """Remove and yield the complete messages at the start of a buffer. Raises TooLarge."""
-    return map(msgpack.unpackb, messages(buffer))
+    return map(msgpack.unpackb, split_messages(buffer))

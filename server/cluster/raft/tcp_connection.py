@@ -7,7 +7,7 @@ from collections import deque
 from collections.abc import Callable
 
 from ...platforms import system
-from ...tcp_keepalive import limit_silence
+from ...tcp_keepalive import enable_keepalive
 from ..cluster_config import CannotListen
 from .message_guard import SafetyViolation
 from .poller import READ, WRITE, Poller
@@ -134,4 +134,4 @@ def configure_socket(sock: socket.socket) -> None:
     """Make a socket non-blocking, disable Nagle's algorithm, and detect dead connections within seconds."""
     sock.setblocking(False)
     sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-    limit_silence(sock, 2)
+    enable_keepalive(sock, 2)

@@ -22,7 +22,7 @@ from ...errors import NotFound, NotProcessed, Quarantined, ShareliteError, Unava
 from ...project.project import Project
 from ...storage.files import Files
 from ...sync.digests import chain
-from ...sync.project_log import LogPosition, records
+from ...sync.project_log import LogPosition, read_records
 from ..apply_queue import ApplyQueue
 from ..cluster_replicator import ClusterReplicator
 from ..node_links import NodeLinks, RemoteError, Unreachable
@@ -188,7 +188,7 @@ class CatchUp:
             yield self._catalog.own
         elif self._catalog.is_creating(id):
             raise Unavailable(f"project {id} is being created")
-        elif self._catalog.projects.known(id) is None:
+        elif self._catalog.projects.get_any(id) is None:
             yield None
         else:
             async with self._catalog.hold_any(id) as project:
@@ -261,7 +261,7 @@ class CatchUp:
         index."""
         id, after, index = content
         async with self._hold_at_index(id, index) as project:
-            base, page = await project.readers.log(lambda reader: records(reader, after, PAGE_BYTES))
+            base, page = await project.readers.log(lambda reader: read_records(reader, after, PAGE_BYTES))
             return [project.epoch, INITIAL_DIGEST if after == 0 else base, page]
 
     @asynccontextmanager

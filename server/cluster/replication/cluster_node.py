@@ -253,7 +253,7 @@ class ClusterNode:
         """Wait until this node shows a change that was made through it. A project deleted meanwhile is not an error."""
         try:
             await self.wait_for_index(CATALOG_ID, index)
-            if self.catalog.projects.known(project) is not None:
+            if self.catalog.projects.get_any(project) is not None:
                 await self.wait_for_index(project, index)
         except (NotFound, NotProcessed) as problem:
             logger.info("answered before this node applied the change: %s", problem)
@@ -373,9 +373,9 @@ class ClusterNode:
 
     async def _step_down(self) -> None:
         """End open transactions: after a change of leader, entries from other nodes come first."""
-        for project in self.catalog.opened():
+        for project in self.catalog.open_projects():
             for holder in list(project.holders):
-                await holder.leave("this node is no longer the leader of the cluster")
+                await holder.abort("this node is no longer the leader of the cluster")
 
     async def _handle_barrier(self, node: str, strict: Any) -> int:
         try:

@@ -173,7 +173,7 @@ class Divergence:
     async def _repair_until_agreed(self, project: str, seq: int | None) -> None:
         """Compare and repair until this replica agrees with the majority."""
         notified, rebuilt, reported = False, False, ""
-        while project == CATALOG_ID or self._catalog.projects.known(project) is not None:
+        while project == CATALOG_ID or self._catalog.projects.get_any(project) is not None:
             repaired = False
             try:
                 verdict = await self._vote(project, seq)

@@ -25,7 +25,7 @@ from ...storage.snapshots.manifest import CHUNK, Manifest, decode, encode
 from ...sync import digests
 from ...sync.apply_changes import POSITION
 from ...sync.log_entry import LogRecord
-from ...sync.log_recovery import based_on
+from ...sync.log_recovery import decode_base
 from ...sync.project_log import ProjectLog
 from ...sync.stored_tables import read_tables
 from ..node_links import NodeLinks, RemoteError, Unreachable
@@ -175,7 +175,7 @@ class FileCopies:
             chained = digests.chain(chained, body)
             if chained != digest:
                 raise Damaged(path.name, f"another node sent a damaged entry {number}")
-            if kind == "base" and (base_file := based_on(body)) is not None:
+            if kind == "base" and (base_file := decode_base(body)) is not None:
                 self._fetch_base(log.project, base_file.hash)  # the file must exist before the log refers to it
         log.receive_all([LogRecord(number, kind, version, body) for number, kind, version, body, _ in page])
 
@@ -209,7 +209,7 @@ class FileCopies:
                 return encode((await opened.snapshot()).manifest)
             if not is_copy_faster(opened.version - version, opened.summary.size):
                 return None
-            return encode((await opened.snapshots.near(RECENT_ENTRIES)).manifest)
+            return encode((await opened.snapshots.recent(RECENT_ENTRIES)).manifest)
 
 
 def is_copy_faster(commits: int, size: int) -> bool:

@@ -12,7 +12,7 @@ from pathlib import Path
 from typing import Any
 
 from ...storage.files import Files
-from ...storage.node_identity import NodeIdentity, renamed
+from ...storage.node_identity import NodeIdentity, update_identity
 from ..cluster_config import ClusterConfig
 from ..node_links import NodeLinks, RemoteError, Unreachable
 
@@ -44,7 +44,7 @@ async def resolve_identity(
         highest = max((incarnations.get(config.node, 0) for incarnations in answers.values()), default=0)
         if highest >= stored.incarnation:
             logger.warning("this node has lost its journal; it rejoins the cluster as a new member")
-            return renamed(files, data, config.node, highest + 1), True
+            return update_identity(files, data, config.node, highest + 1), True
         if config.joins and any(answers.values()):
             return stored, True
         if len(answers) < len(others):

@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from contextlib import closing, contextmanager
 from pathlib import Path
 
-from ...catalog.project_folders import WITHDRAWN
+from ...catalog.project_folders import WITHDRAWN_MARKER
 from ...errors import ShareliteError
 from ...storage.files import Files
 from ...storage.node_identity import JOURNAL, LEFT_JOURNAL, NodeIdentity, finish_leaving, identity, in_cluster
@@ -46,7 +46,9 @@ def leave(files: Files, data: Path) -> None:
                     data,
                     "its journal has commits that its files lack; start it with --cluster, then stop it with SIGTERM",
                 )
-        if names := ", ".join(sorted(marker.parent.name for marker in (data / "projects").glob(f"*/{WITHDRAWN}"))):
+        if names := ", ".join(
+            sorted(marker.parent.name for marker in (data / "projects").glob(f"*/{WITHDRAWN_MARKER}"))
+        ):
             raise CannotLeave(
                 data, f"project {names} is out of service on this node; start it with --cluster, and see /readyz"
             )

@@ -16,7 +16,7 @@ import apsw
 import msgspec
 
 from ...catalog.catalog import Catalog
-from ...catalog.catalog_records import ContractRecord, NodeRecord, ProjectRecord, fields
+from ...catalog.catalog_records import ContractRecord, NodeRecord, ProjectRecord, record_fields
 from ...catalog.project_folders import CATALOG_ID, FilesNotHere
 from ...errors import Damaged, MutationOutcomeUnknown, NotLeading, NotWritable, Quarantined, ShareliteError
 from ...model import Change
@@ -124,7 +124,7 @@ class ReplicatedCatalog:
                     await changed.wait()
                     continue
             try:
-                await self._catalog.replicas.begin_catalog(apply_queue)
+                await self._catalog.replicas.create_catalog(apply_queue)
             except (NotLeading, MutationOutcomeUnknown) as problem:
                 logger.warning("cannot create the catalog, retrying: %s", problem)
                 await asyncio.sleep(MIN_PAUSE)
@@ -135,7 +135,7 @@ class ReplicatedCatalog:
         while apply_queue.wake is None and (first := apply_queue.first()) is not None:
             try:
                 await self.wait_for_index(CATALOG_ID, first.index)  # find out whether the project exists at that point
-                record = self._catalog.projects.known(project)
+                record = self._catalog.projects.get_any(project)
                 if record is None or record.state == "deleting":
                     apply_queue.close()
                 elif not self._catalog.is_creating(project):
@@ -184,10 +184,10 @@ class ReplicatedCatalog:
             for listener in self.on_nodes_change:
                 listener()
         elif change.table == "project":
-            await self._apply_project_change(str(change.key[0]), change.op, fields(new))
+            await self._apply_project_change(str(change.key[0]), change.op, record_fields(new))
 
     async def _apply_project_change(self, id: str, op: str, values: dict[str, Any]) -> None:
-        existing = self._catalog.projects.known(id)
+        existing = self._catalog.projects.get_any(id)
         if op == "d":
             self._cluster.apply_queue(id).close()
             await self._catalog.replicas.remove(id)

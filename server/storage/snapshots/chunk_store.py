@@ -200,7 +200,7 @@ class ChunkBatch:
             path = self._chunks.path(digest)
             temporary = path.with_name(f"{path.name}.{self._token}{NEW}")
             self._waiting[digest] = temporary
-            self._files.make(temporary, content)
+            self._files.create(temporary, content)
             self._files.start_writing(temporary)
             if len(self._waiting) >= CHUNKS_PER_SYNC:
                 self._flush()

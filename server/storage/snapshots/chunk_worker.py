@@ -63,7 +63,7 @@ class ChunkWorker:
     def make_chunks(
         self, overlay: WalOverlay, work: ChunkTask, chunks: ChunkStore, stop: threading.Event
     ) -> ChunkResult:
-        ask = partial(self._process.run, "make_chunks", work, cancelled=stop, silence=self.silence)
+        ask = partial(self._process.run, "make_chunks", work, cancelled=stop, progress_timeout=self.silence)
         was_running = self.pid is not None
         made: ChunkResult
         with chunks.batch(everything=True):

@@ -113,7 +113,7 @@ def altered(files: Files, file: CopyOnWrite) -> Iterator[apsw.Connection]:
     """Open a writable connection to the file."""
     vfs = SingleFileVfs(file)
     try:
-        with closing(files.altered(vfs.name, NAME)) as connection:
+        with closing(files.copy_on_write(vfs.name, NAME)) as connection:
             yield connection
     finally:
         vfs.unregister()

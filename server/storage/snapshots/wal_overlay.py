@@ -14,7 +14,7 @@ from typing import NamedTuple
 
 from ...errors import Damaged
 from ...platforms import system
-from ..checksums import PAGE_SIZE, stamp, stamped
+from ..checksums import PAGE_SIZE, page_from_frame, write_checksum
 from ..files import Files, MainFile
 from .manifest import CHUNK
 
@@ -91,7 +91,7 @@ class WalPages:
         if (found, salts) != (number, self.mark.salts):
             raise self._foreign(frame)
         before = system.read_at(self._handle, 8, start - 8 if frame == 1 else start - FRAME + 16)
-        page = stamped(content, before)
+        page = page_from_frame(content, before)
         if page is None:
             raise Damaged(str(self._path), f"frame {frame} of {self.mark.frames} is damaged")
         return page
@@ -152,7 +152,7 @@ def check_synced(path: Path) -> None:
         salts, before, number = header[16:24], header[24:], 0
         while len(frame := file.read(FRAME)) == FRAME and frame[8:16] == salts:
             number += 1
-            if stamped(frame, before) is None:
+            if page_from_frame(frame, before) is None:
                 damaged = damaged or number
             _, commit, _ = HEAD.unpack_from(frame)
             forgotten += bool(damaged and commit)
@@ -217,7 +217,7 @@ def normalise(content: bytearray, seq: int) -> None:
     content[18:20] = b"\x01\x01"
     content[24:28] = content[92:96] = (seq % 2**32).to_bytes(4, "big")
     content[96:100] = WRITER_VERSION.to_bytes(4, "big")
-    stamp(content)
+    write_checksum(content)
 
 
 def chunks_of(pages: set[int], size: int) -> list[int]:

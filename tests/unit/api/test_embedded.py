@@ -76,7 +76,7 @@ def test_a_feed_reports_why_it_ended(tmp_path: Path) -> None:  # Q20
         catalog = app.state.backend.catalog
         deleted = asyncio.ensure_future(anext(app.feed("Plan A")))
         await asyncio.sleep(0.1)
-        await catalog.delete(catalog.projects.named("Plan A").id, "ann")
+        await catalog.delete(catalog.projects.by_name("Plan A").id, "ann")
         with pytest.raises(NotFound):
             await deleted
         await catalog.create("Plan B", SCENE, "ann")

@@ -31,7 +31,7 @@ from sharelite.model import EncodedCommit, MutationId, Outcome
 from sharelite.storage.folder_store import FolderStore, open_backup
 from sharelite.storage.object_store import StoredObject
 from sharelite.sync import digests
-from sharelite.sync.log_entry import PART, LogEntry, Published, RecordedOutcome, decode, encode, join
+from sharelite.sync.log_entry import PART_BYTES, LogEntry, Published, RecordedOutcome, decode, encode, join
 from tests.support.backup_stores import reached
 from tests.support.server_thread import Serving
 
@@ -66,7 +66,7 @@ def test_a_version_within_a_group_commit_can_be_reached() -> None:  # A7
 
 
 def test_segments_do_not_split_an_entry() -> None:  # A7
-    log = rows(group(1, 0, 1), group(2, 1, 3, "x" * PART))
+    log = rows(group(1, 0, 1), group(2, 1, 3, "x" * PART_BYTES))
     assert [each.seq for each in up_to(log[:-1], Point())] == [1]
     parts = list(up_to(log, Point(version=3)))[1:]
     assert decode(join([part.body for part in parts])).version == 3

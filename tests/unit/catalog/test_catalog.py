@@ -15,7 +15,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from sharelite.catalog.catalog import Catalog
-from sharelite.catalog.project_folders import RESTORED
+from sharelite.catalog.project_folders import RESTORE_FOLDER
 from sharelite.cluster.single_node import SingleNode
 from sharelite.errors import AlreadyExists, NotFound, Rejected
 from sharelite.model import Edit, Mutation, Operation
@@ -99,7 +99,7 @@ def test_a_renamed_project_keeps_its_id_and_a_deleted_one_leaves_no_files(tmp_pa
 def test_a_project_made_private_while_it_is_renamed_is_private(tmp_path: Path) -> None:  # L12
     async def first(catalog: Catalog) -> None:
         rome = (await catalog.create("Rome", SCENE, "ann", public=True)).id
-        hidden, _ = await asyncio.gather(catalog.publish(rome, False, "ann"), catalog.rename(rome, "Roma", "bob"))
+        hidden, _ = await asyncio.gather(catalog.set_public(rome, False, "ann"), catalog.rename(rome, "Roma", "bob"))
         assert not hidden.public
         assert [(record.name, record.public) for record in catalog.projects.all()] == [("Roma", False)]
 
@@ -125,7 +125,7 @@ def test_a_change_takes_effect_even_if_its_request_is_cancelled(tmp_path: Path) 
     async def scenario(catalog: Catalog) -> None:
         rome = (await catalog.create("Rome", SCENE, "ann", public=True)).id
         changes = [
-            asyncio.create_task(catalog.publish(rome, False, "ann")),
+            asyncio.create_task(catalog.set_public(rome, False, "ann")),
             asyncio.create_task(catalog.contracts.put("scene", SCENE, "ann")),
         ]
         await asyncio.sleep(0.01)
@@ -180,7 +180,7 @@ def test_a_name_conflict_means_that_the_project_is_listed(tmp_path: Path) -> Non
     async def scenario(catalog: Catalog) -> None:
         created = [asyncio.create_task(catalog.create("Rome", SCENE, "ann")) for _ in range(3)]
         await asyncio.wait(created, return_when=asyncio.FIRST_EXCEPTION)
-        twin = catalog.projects.named("Rome")
+        twin = catalog.projects.by_name("Rome")
         assert twin is not None and catalog.projects.get(twin.id).state == "ready"
         results = await asyncio.gather(*created, return_exceptions=True)
         assert sum(isinstance(each, AlreadyExists) for each in results) == 2
@@ -336,7 +336,7 @@ def test_a_project_that_cannot_be_opened_can_be_deleted(tmp_path: Path) -> None:
 def test_a_project_deleted_while_it_is_replaced_leaves_no_files(tmp_path: Path) -> None:  # A8
     async def scenario(catalog: Catalog) -> None:
         record, other = await catalog.create("Rome", SCENE, "ann"), await catalog.create("Oslo", SCENE, "ann")
-        restored = tmp_path / RESTORED / record.id
+        restored = tmp_path / RESTORE_FOLDER / record.id
         shutil.copytree(tmp_path / "projects" / other.id, restored)
         with pytest.raises(NotFound):
             await catalog.replace(record.id, restored, lambda: catalog.delete(record.id, "ben"))

@@ -16,7 +16,7 @@ from sharelite.cluster.proposal_batch import (
 from sharelite.cluster.raft_port import RECORD_LIMIT, Proposal
 from sharelite.cluster.record_payload import ProposedEntry, pack, unpack
 from sharelite.errors import Unavailable
-from sharelite.sync.log_entry import PART
+from sharelite.sync.log_entry import PART_BYTES
 from tests.support.memory_cluster import MemoryPort
 
 
@@ -39,7 +39,7 @@ def ticket(body: bytes, project: str = "p", kind: str = "commits") -> PendingPro
 
 
 def parts(project: str, count: int) -> list[PendingProposal]:
-    return [ticket(bytes([number]) * PART, project, "part") for number in range(count)]
+    return [ticket(bytes([number]) * PART_BYTES, project, "part") for number in range(count)]
 
 
 def test_waiting_entries_share_a_record() -> None:  # K50
@@ -103,7 +103,7 @@ def test_a_record_of_many_entries_stays_small() -> None:  # K50
 
 
 def test_the_largest_part_fits_into_a_record() -> None:  # K52
-    assert len(pack([ticket(bytes(PART + 64), "p" * 32).item])) <= RECORD_LIMIT
+    assert len(pack([ticket(bytes(PART_BYTES + 64), "p" * 32).item])) <= RECORD_LIMIT
 
 
 @pytest.mark.parametrize(("full", "outcome"), [(True, "not_leader"), (False, "unknown")])

@@ -19,7 +19,7 @@ from sharelite.errors import DiskFull, MutationOutcomeUnknown, NotLeading, OutOf
 from sharelite.model import Outcome
 from sharelite.pipeline import replica_applier as taking
 from sharelite.pipeline.write_pipeline import WritePipeline
-from sharelite.project.open_pipeline import begin, open_pipeline
+from sharelite.project.open_pipeline import commit_first_version, open_pipeline
 from sharelite.schema.contract import Contract
 from sharelite.storage.files import Files
 from sharelite.storage.project_databases import ProjectDatabases
@@ -69,8 +69,8 @@ class Body:
             self.nodes[name].apply_queue(PROJECT).wake = lambda: None
             pipeline.catch_up()
         if pipeline.position.version == 0:
-            begin(pipeline, Contract.parse(SCENE), "ann")
-        pipeline.follow(Contract.parse(SCENE))
+            commit_first_version(pipeline, Contract.parse(SCENE), "ann")
+        pipeline.set_contract(Contract.parse(SCENE))
         self.pipelines[name] = pipeline
         return pipeline
 
@@ -161,7 +161,7 @@ def test_acknowledged_mutations_survive_a_restart(body: Body) -> None:  # K51
 
 
 def test_a_large_mutation_is_replicated_in_parts(body: Body, monkeypatch: pytest.MonkeyPatch) -> None:  # K52
-    monkeypatch.setattr(entries, "PART", 2000)
+    monkeypatch.setattr(entries, "PART_BYTES", 2000)
     ann = Client(body.pipeline())
     before = ann.pipeline.position.seq
     assert ann.do(*[insert("note", f"{n:040}") for n in range(100)]) == Outcome("committed", 2)
@@ -170,7 +170,7 @@ def test_a_large_mutation_is_replicated_in_parts(body: Body, monkeypatch: pytest
 
 
 def test_followers_have_the_same_rows(cluster: Body, monkeypatch: pytest.MonkeyPatch) -> None:  # K51
-    monkeypatch.setattr(entries, "PART", 2000)
+    monkeypatch.setattr(entries, "PART_BYTES", 2000)
     ann = Client(cluster.pipeline("a"))
     ann.do(insert("note", "n", text="hello"), insert("note.points", ("n", "p")))
     ann.do(*[put("note", f"{n:040}") for n in range(100)])
@@ -268,7 +268,7 @@ def test_an_entry_with_an_unknown_outcome_is_applied_at_most_once(
     monkeypatch.undo()
     assert isinstance(answer, MutationOutcomeUnknown)
     cluster.cluster.release()
-    wait_for(lambda: ann.pipeline.behind)
+    wait_for(lambda: ann.pipeline.has_unapplied)
     assert ann.pipeline.catch_up().commits[0].version == 2
     assert one(ann.pipeline.run([mutation])) == Outcome("committed", 2)
 
@@ -302,7 +302,7 @@ def test_a_full_disk_at_a_follower_loses_nothing(cluster: Body) -> None:  # K54
     log = PipelineInternals(pipeline).log
     receive, log.receive = log.receive, _full
     ann.do(insert("note", "n"))
-    wait_for(lambda: pipeline.behind)
+    wait_for(lambda: pipeline.has_unapplied)
     with pytest.raises(Exception, match="disk is full"):
         pipeline.catch_up()
     log.receive = receive
@@ -345,7 +345,7 @@ def test_applying_waiting_entries_together_gives_the_same_rows(
     arrival = pipeline.catch_up()
     assert [commit.version for commit in arrival.commits] == list(range(3, 23))
     assert (pipeline.position, pipeline.row_digest) == (ann.pipeline.position, ann.pipeline.row_digest)
-    assert row_digest(cluster.folder / "b") == pipeline.row_digest and not pipeline.behind
+    assert row_digest(cluster.folder / "b") == pipeline.row_digest and not pipeline.has_unapplied
     apply_queues = [cluster.nodes[name].apply_queue(PROJECT) for name in "ab"]
     common = apply_queues[0].digests().keys() & apply_queues[1].digests().keys()
     assert len(common) >= 20 and all(apply_queues[0].digests()[seq] == apply_queues[1].digests()[seq] for seq in common)
@@ -381,7 +381,7 @@ def test_waiting_entries_are_applied_after_a_full_disk(cluster: Body, name: str)
     connection.pragma("max_page_count", connection.pragma("page_count"))
     with suppress(DiskFull):
         pipeline.catch_up()
-    assert pipeline.behind if name == "log" else inside.files.database.position.seq < pipeline.position.seq
+    assert pipeline.has_unapplied if name == "log" else inside.files.database.position.seq < pipeline.position.seq
     connection.pragma("max_page_count", pages)
     pipeline.catch_up()
     pipeline.begin_transaction(None)

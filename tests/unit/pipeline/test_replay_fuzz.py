@@ -15,7 +15,7 @@ from sharelite.cluster.single_node import SingleNode
 from sharelite.model import Key, Mutation, Outcome, Row, Sql, Statement, ValidationError
 from sharelite.pipeline.schema_change import SchemaChange
 from sharelite.pipeline.write_pipeline import WritePipeline
-from sharelite.project.open_pipeline import translations
+from sharelite.project.open_pipeline import create_translation
 from sharelite.sql_syntax import quoted
 from sharelite.sync import change_capture
 from tests.support.write_pipelines import databases, row_digest
@@ -153,7 +153,7 @@ class Pair:
     def __init__(self, folder: Path) -> None:
         self.folder = folder
         folder.mkdir(parents=True, exist_ok=True)
-        self.pipeline = WritePipeline(databases(folder), SingleNode(), {}, "e" * 32, translations)
+        self.pipeline = WritePipeline(databases(folder), SingleNode(), {}, "e" * 32, create_translation)
         rules: Any = AnyRules()
         self.pipeline.change_schema(SchemaChange(rules, {}, TABLES, {}), "ann")
         self.reader = databases(folder).data("read")
@@ -252,7 +252,7 @@ def test_a_log_replayed_from_the_start_gives_the_same_rows(pair: Pair) -> None: 
     pair.pipeline.close()
     for suffix in ("", "-wal", "-shm"):
         (pair.folder / f"data.db{suffix}").unlink(missing_ok=True)
-    pair.pipeline = WritePipeline(databases(pair.folder), SingleNode(), {}, "", translations)
+    pair.pipeline = WritePipeline(databases(pair.folder), SingleNode(), {}, "", create_translation)
     assert (pair.pipeline.row_digest, pair.pipeline.position) == (digest, position)
 
 
@@ -266,8 +266,10 @@ MUTANTS = {
 @pytest.mark.parametrize("mutant", MUTANTS)
 def test_the_test_detects_broken_capture(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, mutant: str) -> None:  # M1
     """The fuzzer can fail: with a broken trigger, some seed shows a difference."""
-    original = change_capture.triggers
-    monkeypatch.setattr(change_capture, "triggers", lambda shape: [MUTANTS[mutant](sql) for sql in original(shape)])
+    original = change_capture.capture_triggers
+    monkeypatch.setattr(
+        change_capture, "capture_triggers", lambda shape: [MUTANTS[mutant](sql) for sql in original(shape)]
+    )
     for seed in range(40):
         pair = Pair(tmp_path / str(seed))
         try:

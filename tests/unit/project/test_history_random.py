@@ -132,7 +132,7 @@ async def _random_history(folder: Path, random: Random) -> None:
                 known[project.version], contracts[project.version] = await project.read(state), project.contract
         for _ in range(2):
             start, end = sorted(random.choices(sorted(known), k=2))
-            changes = [change for change, _ in await project.history.between(start, end)]
+            changes = [change for change, _ in await project.history.diff(start, end)]
             then = upgraded(known[start], contracts[start], contracts[end])
             assert applied(then, changes) == known[end], (start, end)
         for version in random.sample(sorted(known), 2):
@@ -150,7 +150,7 @@ async def _batch(project: Project, ann: Client, random: Random) -> list[Outcome]
 async def _back(project: Project, known: dict[int, State], contracts: dict[int, Contract], random: Random) -> None:
     version = random.choice(sorted(known))
     now, tables = await project.read(state), project.contract.tables
-    await project.history.rollback(version, "ann", fitting=True)
+    await project.history.rollback(version, "ann", skip_invalid=True)
     expected = upgraded(known[version], contracts[version], project.contract)
     expected |= {name: {} for name in now if tables[name[0]].singleton and name not in expected}
     assert await project.read(state) == expected, version

@@ -22,13 +22,13 @@ def test_a_past_version_has_its_original_bytes(tmp_path: Path) -> None:  # H11
 def test_a_project_that_closes_does_not_wait_for_a_past_version(tmp_path: Path) -> None:  # H11
     with publishing_project(tmp_path / "here") as here:
         here.write(0, 20)
-        here.publisher.abandoned.set()
+        here.publisher.cancelled.set()
         with pytest.raises(Unavailable, match="is being closed"):
             here.publisher.past_snapshots.snapshot(1)
 
 
 def test_a_past_version_that_takes_too_long_is_rejected(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:  # H11
-    monkeypatch.setattr(past_snapshots, "SECONDS", 0)
+    monkeypatch.setattr(past_snapshots, "CPU_SECONDS", 0)
     with publishing_project(tmp_path / "here") as here:
         here.write(0, 20)
         with pytest.raises(Rejected) as rejected:

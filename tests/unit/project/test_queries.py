@@ -47,7 +47,7 @@ def test_a_cancelled_read_that_outlasts_its_project_closes_its_connection(tmp_pa
 
     def close_project(statements: StatementRunner, put: None) -> apsw.Connection:
         request.control(CANCEL)
-        queries.forget(None, source.data)
+        queries.close_connections(None, source.data)
         return statements.connection
 
     connection = queries.run(request, source, "", 60, False, close_project)

@@ -68,7 +68,7 @@ async def opened(folder: Path, contract: Contract) -> AsyncIterator[tuple[Projec
     pipeline = (
         new_pipeline(folder, contract.document, files=files) if new else open_pipeline(files, SingleNode(), {}, EPOCH)
     )
-    pipeline.follow(contract)
+    pipeline.set_contract(contract)
     project = Project(pipeline, files, workers_on(pool), contract, publisher(pipeline, files, folder))
     try:
         yield project, Client(pipeline, token_hex(16))

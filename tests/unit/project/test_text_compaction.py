@@ -12,7 +12,7 @@ from pycrdt import Doc, Text, XmlElement, XmlFragment, XmlText
 
 from sharelite.errors import ContractInvalid
 from sharelite.project.shared_text import StoredText, TextUpdate
-from sharelite.project.shared_text_process import MOST_COMPACTED, compact
+from sharelite.project.shared_text_process import MAX_COMPACTED, compact
 from sharelite.schema.contract import Contract
 
 EMPTY = StoredText(None, "", False, ())
@@ -54,7 +54,7 @@ def test_rows_in_any_order_give_the_typed_text_and_stay_few(seed: int) -> None: 
         shuffled = stored._replace(updates=tuple(rng.sample(stored.updates, len(stored.updates))))
         stored = compacted(shuffled, *rng.sample(updates, len(updates)))
         assert stored.value == str(users[0].get("text", type=Text))
-        assert len(stored.updates) <= MOST_COMPACTED
+        assert len(stored.updates) <= MAX_COMPACTED
     assert compacted(stored) == stored
 
 

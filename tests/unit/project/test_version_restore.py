@@ -37,7 +37,7 @@ async def _behind(project: Project, *waiting: Awaitable[Any], late: Mutation | N
         tasks = []
         for each in waiting:
             tasks.append(asyncio.ensure_future(each))
-            while project._writes._exclusive < len(tasks):
+            while project._writes._exclusive_waiters < len(tasks):
                 await asyncio.sleep(0.001)
         if late is not None:
             await project.commit_transaction(late)
@@ -50,7 +50,7 @@ def _notes(connection: apsw.Connection) -> Any:
 
 def test_tags_can_be_read_during_a_write(tmp_path: Path) -> None:  # H1
     async def scenario(project: Project, ann: Client) -> None:
-        created = await project.history.name("good", "ann")
+        created = await project.history.name_version("good", "ann")
         writer = PipelineInternals(project).entries
         with writer:  # An open commit has exclusive use of its connection.
             writer.execute("DELETE FROM named_versions")
@@ -66,8 +66,8 @@ def test_a_restore_across_rewritten_tables_includes_concurrent_edits(tmp_path: P
         await project.mutate(ann.mutation(update("note", "a", text="two")))
         await project.history.snapshot(first.version)
         late = ann.mutation(update("note", "a", text="three", size=6.0), insert("note", "c"))
-        (rolled,) = await _behind(project, project.history.rollback(first.version, "ann", fitting=True), late=late)
-        assert isinstance(rolled, RollbackResult) and rolled.left == ()
+        (rolled,) = await _behind(project, project.history.rollback(first.version, "ann", skip_invalid=True), late=late)
+        assert isinstance(rolled, RollbackResult) and rolled.skipped == ()
         assert await project.read(_notes) == [("a", "one", 5.0), ("b", None, 12.0)], "12 was the default"
 
     run(tmp_path, scenario)
@@ -80,7 +80,7 @@ def test_a_concurrent_contract_change_stops_a_restore(tmp_path: Path) -> None:  
         upgrade = project.upgrade(_contract(default=13), "ann", lose_data=True)
         _, stopped = await _behind(project, upgrade, project.history.rollback(first.version, "ann"))
         assert isinstance(stopped, StatementRejected) and stopped.code == "conflict"
-        await project.history.rollback(first.version, "ann", fitting=True)
+        await project.history.rollback(first.version, "ann", skip_invalid=True)
         assert [row[:2] for row in await project.read(_notes)] == [("a", "one")]
 
     run(tmp_path, scenario)
@@ -103,7 +103,7 @@ def test_creating_old_snapshots_leaves_reader_threads_free(tmp_path: Path) -> No
             await project.mutate(ann.mutation(put("note", "a", text=text)))
         await project.snapshot()
         tasks = [asyncio.create_task(project.history.snapshot(version)) for version in range(1, 7)]
-        while not project.history._showing.locked():
+        while not project.history._snapshot_lock.locked():
             await asyncio.sleep(0.001)
         await project.read(_notes)
         assert not any(task.done() for task in tasks), "each snapshot needs a process"

@@ -167,7 +167,7 @@ def test_a_cancelled_waiter_delays_no_other() -> None:  # C54
     async def scenario() -> None:
         batches: list[bool] = []
         queue: Any = WriteQueue(*[None] * 6)  # type: ignore[arg-type]
-        queue.next = lambda: batches.append(queue._exclusive > 0)
+        queue.dispatch = lambda: batches.append(queue._exclusive_waiters > 0)
         queue._begin()
         upgrade = asyncio.create_task(queue.exclusive().__aenter__())
         await asyncio.sleep(0)
@@ -216,7 +216,7 @@ def test_a_checkpoint_waits_for_a_pause(tmp_path: Path) -> None:  # L28
 
 
 def test_a_checkpoint_waits_for_a_running_snapshot(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:  # I22
-    monkeypatch.setattr("sharelite.project.write_queue.PAUSE_SECONDS", 0)
+    monkeypatch.setattr("sharelite.project.write_queue.CHECKPOINT_IDLE_SECONDS", 0)
     slow = _SlowChunkMaker()
 
     async def scenario(project: Project, ann: Client, files: _WatchedFiles) -> None:
@@ -520,7 +520,7 @@ def test_slots_are_limited_and_never_idle(most: int, steps: list[tuple[bool, int
             self.number = number
 
         def try_start(self) -> None:
-            if self.number in waiting and slots.take(self.try_start):
+            if self.number in waiting and slots.acquire(self.try_start):
                 waiting.discard(self.number)
                 holding.add(self.number)
 
@@ -636,7 +636,7 @@ def test_another_thread_starts_if_one_is_busy_for_long() -> None:
     async def scenario() -> None:
         with ThreadPoolExecutor(2) as threads:
             freed, ended = threading.Event(), asyncio.Event()
-            pool = WorkerPool(threads, 2, prompt=1)
+            pool = WorkerPool(threads, 2, core_threads=1)
             pool.run(freed.wait, 60, then=lambda result, problem: ended.set() if result else None)
             pool.run(freed.set, then=lambda result, problem: None)
             await asyncio.wait_for(ended.wait(), 60)
@@ -648,7 +648,7 @@ def test_short_jobs_start_at_once_while_a_long_one_runs(monkeypatch: pytest.Monk
     async def scenario() -> None:
         with ThreadPoolExecutor(3) as threads:
             freed, done = threading.Event(), asyncio.Queue[None]()
-            pool = WorkerPool(threads, 3, prompt=1)
+            pool = WorkerPool(threads, 3, core_threads=1)
             pool.run(freed.wait, 60, then=lambda result, problem: None)
             pool.run(int, then=lambda result, problem: done.put_nowait(None))
             await asyncio.wait_for(done.get(), 60)

@@ -12,13 +12,13 @@ import pytest
 from sharelite.model import Statement
 from sharelite.sql.reads import QUICK_STEPS, read_quickly
 from sharelite.sql.statement_runner import StatementRunner
-from sharelite.sync.apply_changes import create
+from sharelite.sync.apply_changes import create_position_table
 
 
 @pytest.fixture
 def reader() -> Iterator[StatementRunner]:
     connection = apsw.Connection(":memory:")
-    create(connection, "project", "epoch")
+    create_position_table(connection, "project", "epoch")
     with closing(StatementRunner(connection)) as runner:
         yield runner
 

@@ -131,7 +131,7 @@ def test_closing_a_project_cancels_its_snapshot(tmp_path: Path) -> None:  # I21
         publishing_project(tmp_path / "here", chunk_maker=chunk_worker) as here,
     ):
         here.write(0, 20)
-        threading.Timer(0.3, here.publisher.abandoned.set).start()
+        threading.Timer(0.3, here.publisher.cancelled.set).start()
         with pytest.raises(NotPublished, match="is being closed"):
             here.publish()
 

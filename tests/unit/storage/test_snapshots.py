@@ -19,7 +19,7 @@ from sharelite.cluster.single_node import SingleNode
 from sharelite.errors import Unavailable
 from sharelite.pipeline.write_pipeline import WritePipeline
 from sharelite.platforms import system
-from sharelite.project.open_pipeline import translations
+from sharelite.project.open_pipeline import create_translation
 from sharelite.project.snapshot_publisher import NotPublished, PinnedVersion, Publisher
 from sharelite.schema.contract import Contract
 from sharelite.storage.files import WRITEBACK_BYTES, Files
@@ -30,8 +30,8 @@ from sharelite.storage.snapshots.manifest import CHUNK, Snapshot
 from sharelite.storage.snapshots.page_diff import differing
 from sharelite.storage.snapshots.wal_overlay import WalOverlay
 from sharelite.sync import wire_format
-from sharelite.sync.apply_changes import DatabaseWriter, Mismatch, create
-from sharelite.sync.project_log import ProjectLog, published
+from sharelite.sync.apply_changes import DatabaseWriter, Mismatch, create_position_table
+from sharelite.sync.project_log import ProjectLog, published_snapshots
 from tests.support.recording_disk import Disk, Step
 from tests.support.recording_disk import put as lay
 from tests.support.recording_disk import snapshot as power_cut
@@ -61,8 +61,8 @@ class PublishingProject:
         if make:
             self.pipeline = new_pipeline(folder, files=self.files)
         else:
-            self.pipeline = WritePipeline(self.files, SingleNode(), {}, "", translations)
-            self.pipeline.follow(Contract.parse(SCENE))
+            self.pipeline = WritePipeline(self.files, SingleNode(), {}, "", create_translation)
+            self.pipeline.set_contract(Contract.parse(SCENE))
         self.publisher = publisher(self.pipeline, self.files, folder, chunk_maker)
         self.publisher.recover()
         self.ann = Client(self.pipeline)
@@ -71,7 +71,7 @@ class PublishingProject:
         return publish(self.publisher)
 
     def begin(self) -> PinnedVersion:
-        pinned = self.publisher.ready()
+        pinned = self.publisher.prepare()
         self.publisher.begin(pinned)
         return pinned
 
@@ -86,7 +86,7 @@ class PublishingProject:
 
 
 def publish(publisher: Publisher) -> Snapshot:
-    pinned = publisher.ready()
+    pinned = publisher.prepare()
     try:
         publisher.begin(pinned)
         return finish(publisher, pinned)
@@ -95,9 +95,9 @@ def publish(publisher: Publisher) -> Snapshot:
 
 
 def finish(publisher: Publisher, pinned: PinnedVersion) -> Snapshot:
-    snapshot = publisher.make(pinned)
+    snapshot = publisher.build_snapshot(pinned)
     publisher.finish(pinned, snapshot)
-    publisher.show(snapshot, logged=True)
+    publisher.make_available(snapshot, logged=True)
     return snapshot
 
 
@@ -216,7 +216,7 @@ def test_a_snapshot_reads_each_wal_frame_once(tmp_path: Path, monkeypatch: pytes
         monkeypatch.setattr(system, "read_at", counted)
         here.write(7, 1)
         pinned = here.begin()
-        snapshot = here.publisher.make(pinned)
+        snapshot = here.publisher.build_snapshot(pinned)
         assert here.files.wal_pages() > 300 and sum(read) < 200 * 4120
         assert snapshot.hash == hash_of(here.files, pinned.seq)
         here.publisher.finish(pinned, snapshot)
@@ -266,9 +266,9 @@ class CountingFiles(Files):
 
     touched = 0
 
-    def make(self, path: Path, content: bytes) -> None:
+    def create(self, path: Path, content: bytes) -> None:
         self.touched += 1
-        super().make(path, content)
+        super().create(path, content)
 
     def rename(self, old: Path, new: Path) -> None:
         self.touched += 1
@@ -280,11 +280,11 @@ def test_commits_do_not_wait_for_snapshot_files(tmp_path: Path) -> None:  # I22
     with publishing_project(tmp_path, files=files) as here:
         here.write(0, 50)
         here.publish()
-        pinned = here.publisher.ready()
+        pinned = here.publisher.prepare()
         before = files.touched
         here.publisher.begin(pinned)
         assert files.touched == before
-        snapshot = here.publisher.make(pinned)
+        snapshot = here.publisher.build_snapshot(pinned)
         before = files.touched
         here.publisher.finish(pinned, snapshot)
         pinned.close()
@@ -294,7 +294,7 @@ def test_commits_do_not_wait_for_snapshot_files(tmp_path: Path) -> None:  # I22
 def test_a_snapshot_of_a_replaced_database_is_not_published(tmp_path: Path) -> None:  # I16
     with publishing_project(tmp_path) as here:
         here.write(0, 5)
-        pinned = here.publisher.ready()
+        pinned = here.publisher.prepare()
         here.files.generation += 1
         with pytest.raises(Unavailable):
             here.publisher.begin(pinned)
@@ -302,7 +302,7 @@ def test_a_snapshot_of_a_replaced_database_is_not_published(tmp_path: Path) -> N
         pinned = here.begin()
         here.files.generation += 1
         with pytest.raises(NotPublished, match="rebuilt"):
-            here.publisher.make(pinned)
+            here.publisher.build_snapshot(pinned)
         pinned.close()
         assert here.publisher.snapshots.names() == [] and here.publish().manifest.version == 6
 
@@ -315,7 +315,7 @@ def test_a_truncated_or_foreign_write_ahead_log_is_not_published(tmp_path: Path)
             pinned, whole = here.begin(), wal.read_bytes()
             wal.write_bytes(whole[:-5000] if damage == "short" else whole[:40] + bytes(8) + whole[48:])
             with pytest.raises(Mismatch, match=r"frame \d+ of \d+ belongs to an earlier write-ahead log"):
-                here.publisher.make(pinned)
+                here.publisher.build_snapshot(pinned)
             wal.write_bytes(whole)
             pinned.close()
         assert here.publisher.snapshots.names() == []
@@ -349,7 +349,7 @@ class Replica:
     def _open(self) -> None:
         self.files = ProjectDatabases(Files(self.vfs), self.folder, PROJECT)
         connection = self.files.writer()
-        create(connection, PROJECT, EPOCH)
+        create_position_table(connection, PROJECT, EPOCH)
         self.apply = DatabaseWriter(connection, PROJECT, EPOCH)
 
     def run(self) -> None:
@@ -413,7 +413,7 @@ def random_history(folder: Path, rng: random.Random) -> dict[int, str]:
                 here.pipeline.checkpoint()
         here.publish()
         reader = here.files.log_reader()
-        by_seq = {snapshot.seq: snapshot.hash for snapshot in published(reader)}
+        by_seq = {snapshot.seq: snapshot.hash for snapshot in published_snapshots(reader)}
         reader.close()
         return by_seq
 

@@ -6,7 +6,7 @@ import pytest
 
 from sharelite.errors import CursorGone
 from sharelite.model import EncodedCommit
-from sharelite.sync.changefeed import FRAME_BYTES, BehindTail, Changefeed, frame_of
+from sharelite.sync.changefeed import FRAME_BYTES, BehindTail, Changefeed, build_frame
 
 
 def commit(version: int, size: int = 0) -> EncodedCommit:
@@ -103,12 +103,12 @@ def test_a_commit_above_the_frame_limit_comes_in_parts() -> None:  # F6
 
 def test_a_commit_above_eight_mebibytes_is_a_reset() -> None:  # F6
     with pytest.raises(CursorGone, match="too large"):
-        frame_of([commit(1, 8 * 1024 * 1024)], 0)
+        build_frame([commit(1, 8 * 1024 * 1024)], 0)
 
 
 def test_commits_from_the_log_make_the_same_frame_as_those_in_memory() -> None:  # F4
     feed = feed_with(1, 4)
-    assert frame_of([commit(version) for version in range(2, 5)], 1) == feed.frame(1)
+    assert build_frame([commit(version) for version in range(2, 5)], 1) == feed.frame(1)
 
 
 def test_commits_must_be_consecutive() -> None:  # F1

@@ -13,7 +13,7 @@ from sharelite.errors import CursorGone, OutOfOrder, Unavailable
 from sharelite.model import EncodedCommit, MutationId, Outcome, Rejection
 from sharelite.sync.changefeed import Changefeed
 from sharelite.sync.client_session import ClientSession
-from sharelite.sync.presence import GONE_KEPT, PresenceFeed
+from sharelite.sync.presence import MAX_DEPARTED, PresenceFeed
 from sharelite.sync.session_actions import AdmitMutation, Authenticate, CloseSession, Greeting, ReadLog, WakeSessions
 
 ADA, BOB = "a" * 32, "b" * 32
@@ -158,7 +158,7 @@ def test_a_cursor_older_than_memory_is_served_from_the_log() -> None:  # F4
     session = room.join(cursor=1)
     assert json.loads(str(session.take()))["type"] == "welcome"
     assert session.take() == ReadLog(1)
-    session.log_read([commit(2), commit(3)])
+    session.receive_log([commit(2), commit(3)])
     assert [each["v"] for each in received(session)[0]["commits"]] == [2, 3]
     assert session.cursor == 3
 
@@ -231,7 +231,7 @@ def test_unanswered_pushes_are_answered_after_a_reset() -> None:  # W6
     session.answer(before.id, before.seen, Outcome("committed", 4))
     room.feed.announce([EncodedCommit(5, b'{"v":5,"pad":"' + b"x" * 9_000_000 + b'"}')])
     assert isinstance(session.take(), ReadLog)
-    session.log_read([EncodedCommit(4, b'{"pad":"' + b"x" * 9_000_000 + b'"}')])
+    session.receive_log([EncodedCommit(4, b'{"pad":"' + b"x" * 9_000_000 + b'"}')])
     session.answer(during.id, during.seen, Outcome("rejected", 5, Rejection("invalid", "no")))
     reset, no_op, rejected = received(session)
     assert (reset["type"], no_op["type"], rejected["type"]) == ("reset", "no_op", "rejected")
@@ -243,7 +243,7 @@ def test_a_push_completed_after_a_reset_is_a_no_op() -> None:  # W6
     session = room.join(cursor=3)
     admit = push(session)
     room.commit(2)
-    session.lost(CursorGone("test"))
+    session.reset(CursorGone("test"))
     send(session, "hello", protocol=1, client=ADA, cursor=5)
     room.greet(session)
     session.answer(admit.id, admit.seen, Outcome("committed", 4))
@@ -253,11 +253,11 @@ def test_a_push_completed_after_a_reset_is_a_no_op() -> None:  # W6
 def test_answers_that_a_client_does_not_read_are_limited() -> None:  # W7
     session = Room(in_flight=3).join(role="reader")
     for counter in (1, 2, 3):
-        assert not session.full
+        assert not session.is_full
         send(session, "push", id=[ADA, counter], changes=[])
-    assert session.full
+    assert session.is_full
     received(session)
-    assert not session.full
+    assert not session.is_full
 
 
 def test_a_push_of_a_reader_is_rejected_without_passing_it_to_the_project() -> None:  # P4
@@ -290,12 +290,12 @@ def test_members_of_a_push_can_have_any_order() -> None:  # W4
 def test_too_many_unanswered_pushes_pause_reading() -> None:  # W7
     session = Room(in_flight=2).join()
     first = push(session, 1)
-    assert not session.full
+    assert not session.is_full
     push(session, 2)
-    assert session.full
+    assert session.is_full
     session.answer(first.id, first.seen, Outcome("no_op", 3))
     received(session)
-    assert not session.full
+    assert not session.is_full
 
 
 def test_pushes_above_the_rate_are_rejected_and_a_flood_ends_the_session() -> None:  # W7
@@ -357,7 +357,7 @@ def test_a_client_receives_all_presence_again_after_a_reset() -> None:  # W8
     ada, bob = room.join(), room.join(BOB)
     send(ada, "presence", state=1)
     received(bob)
-    bob.lost(CursorGone("test"))
+    bob.reset(CursorGone("test"))
     send(bob, "hello", protocol=1, client=BOB)
     room.greet(bob)
     assert received(bob)[-1]["peers"] == {ADA: 1}
@@ -372,7 +372,7 @@ def test_clients_that_left_are_forgotten_even_if_another_one_stays_in_reset() ->
         room.audience.leave(guest)
     bob = room.join(BOB)
     bob.presence_stamp = 1
-    assert len(received(bob)[-1]["peers"]) <= GONE_KEPT
+    assert len(received(bob)[-1]["peers"]) <= MAX_DEPARTED
 
 
 def test_closing_the_older_socket_of_a_client_keeps_its_presence() -> None:  # W8
@@ -393,7 +393,7 @@ def test_departed_clients_are_forgotten_after_all_were_notified() -> None:  # W8
         send(guest, "presence", state=number)
         received(bob)
         room.audience.leave(guest)
-    assert len(room.audience._seen) < 130
+    assert len(room.audience._updates) < 130
 
 
 def test_a_signal_is_delivered_but_not_stored() -> None:  # W8

@@ -110,7 +110,7 @@ def test_checking_one_column_gives_the_same_result_as_checking_the_row(
         return [held.run([ann.mutation(update("note", "n1", **each))])[0] for each in cells]
 
     sole = results()
-    monkeypatch.setattr(RowChecks, "take", lambda checks, change: False)
+    monkeypatch.setattr(RowChecks, "load_single_update", lambda checks, change: False)
     assert repr(sole) == repr(results())
     assert [each.rejection.code for each in sole if each.rejection] == ["invalid", "reference", "invalid"]
 

@@ -21,16 +21,16 @@ from sharelite.storage.files import Files
 from sharelite.storage.project_databases import NEWEST, ProjectDatabases
 from sharelite.storage.wal_preallocation import MIN_LOG_BYTES
 from sharelite.sync import digests
-from sharelite.sync.log_entry import PART, LogRecord, decode, encode, join
+from sharelite.sync.log_entry import PART_BYTES, LogRecord, decode, encode, join
 from sharelite.sync.project_log import (
     FIND_CLIENT,
-    KEEP_MS,
-    LAST,
+    LAST_ENTRY,
     LAST_VERSION,
+    OUTCOME_RETENTION_MS,
     VERSION_AT,
     ProjectLog,
-    commits,
-    records,
+    read_commits,
+    read_records,
 )
 from tests.support.write_pipelines import (
     PROJECT,
@@ -59,7 +59,7 @@ def pipeline(tmp_path: Path) -> Iterator[WritePipeline]:
 def _versions(folder: Path) -> list[int]:
     connection = databases(folder).log_reader()
     try:
-        return [commit.version for commit in commits(connection, 0, 10_000, 1 << 30)]
+        return [commit.version for commit in read_commits(connection, 0, 10_000, 1 << 30)]
     finally:
         connection.close()
 
@@ -179,7 +179,7 @@ def test_the_log_of_another_project_is_rejected(pipeline: WritePipeline, tmp_pat
 
 def test_a_large_entry_takes_effect_with_its_last_part(pipeline: WritePipeline, tmp_path: Path) -> None:  # L4
     ann = Client(pipeline)
-    text = "x" * (PART // 4)
+    text = "x" * (PART_BYTES // 4)
     free = {**SCENE["properties"]["note"]["items"]["properties"], "any": {"type": "string"}}
     assert "any" in free
     outcome = ann.do(*[insert("note", f"n{i}", any=text + str(i)) for i in range(12)])
@@ -203,10 +203,10 @@ def test_a_log_that_is_copied_in_pages_is_the_same(
     pipeline: WritePipeline, tmp_path: Path, page: int
 ) -> None:  # L4, K62
     ann = Client(pipeline)
-    ann.do(*[insert("note", f"n{i}", any="x" * (PART // 4)) for i in range(12)])
+    ann.do(*[insert("note", f"n{i}", any="x" * (PART_BYTES // 4)) for i in range(12)])
     ann.do(update("note", "n1", text="two"))
     reader = databases(tmp_path).log_reader()
-    found = [LogRecord(seq, kind, version, body) for seq, kind, version, body, _ in records(reader, 0, 1 << 30)[1]]  # type: ignore[arg-type]
+    found = [LogRecord(seq, kind, version, body) for seq, kind, version, body, _ in read_records(reader, 0, 1 << 30)[1]]  # type: ignore[arg-type]
     reader.close()
     (tmp_path / "copy").mkdir()
     files = databases(tmp_path / "copy")
@@ -221,19 +221,19 @@ def test_a_log_that_is_copied_in_pages_is_the_same(
 def test_a_damaged_commit_is_never_returned(pipeline: WritePipeline, tmp_path: Path, kind: str) -> None:
     # L26
     many = 12 if kind == "part" else 1
-    Client(pipeline).do(*[insert("note", f"n{i}", any="x" * (PART // 4)) for i in range(many)])
+    Client(pipeline).do(*[insert("note", f"n{i}", any="x" * (PART_BYTES // 4)) for i in range(many)])
     log = apsw.Connection(str(next(tmp_path.rglob("log.db"))))
     log.execute("UPDATE entries SET body=CAST(replace(body, 'xxx', 'yyy') AS BLOB) WHERE seq=2")
     assert log.execute("SELECT kind FROM entries WHERE seq=2").get == kind
     reader = databases(tmp_path).log_reader()
-    assert [commit.version for commit in commits(reader, 0, 1, 1)] == [1]
+    assert [commit.version for commit in read_commits(reader, 0, 1, 1)] == [1]
     with pytest.raises(Damaged, match="entry 2 does not match its digest"):
-        commits(reader, 1, 10, 1 << 20)
+        read_commits(reader, 1, 10, 1 << 20)
 
 
 def test_parts_out_of_order_are_rejected() -> None:  # L4
     entry = msgspec.convert({"seq": 5, "base_version": 0, "at": 0, "commits": [], "outcomes": []}, type=_entry_type())
-    big = msgspec.structs.replace(entry, commits=(_commit(b"x" * (2 * PART + 10)),))
+    big = msgspec.structs.replace(entry, commits=(_commit(b"x" * (2 * PART_BYTES + 10)),))
     bodies = [record.body for record in encode(big)]
     assert decode(join(bodies)) == big
     with pytest.raises(ValueError, match="part"):
@@ -378,7 +378,7 @@ def test_outcomes_are_kept_for_thirty_days_and_at_least_a_thousand(
     pipeline.close()
     files = databases(tmp_path)
     connection = files.log()
-    connection.execute("UPDATE outcomes SET at=at-?", (KEEP_MS + 1000,))
+    connection.execute("UPDATE outcomes SET at=at-?", (OUTCOME_RETENTION_MS + 1000,))
     files.close()
     again = reopened(tmp_path)
     bob = Client(again, name="d" * 32)
@@ -390,7 +390,7 @@ def test_outcomes_are_kept_for_thirty_days_and_at_least_a_thousand(
 
 
 @pytest.mark.parametrize(
-    "question", [LAST, LAST_VERSION, NEWEST, VERSION_AT.replace("?", "1"), FIND_CLIENT.replace("?", "'a'")]
+    "question", [LAST_ENTRY, LAST_VERSION, NEWEST, VERSION_AT.replace("?", "1"), FIND_CLIENT.replace("?", "'a'")]
 )
 def test_opening_a_project_does_not_read_the_whole_log(
     pipeline: WritePipeline, tmp_path: Path, question: str
@@ -433,7 +433,7 @@ def test_rejections_do_not_slow_down_reading_commits(pipeline: WritePipeline, tm
         return row
 
     reader.row_trace = note
-    assert [commit.version for commit in commits(reader, 0, 10, 1 << 20)] == [1, 2, 3]
+    assert [commit.version for commit in read_commits(reader, 0, 10, 1 << 20)] == [1, 2, 3]
     assert steps == 3
     reader.close()
 
@@ -452,7 +452,7 @@ def test_a_log_works_without_preallocation(tmp_path: Path) -> None:  # L8
     class NoPreallocation(Files):
         rejected = 0
 
-        def lengthen(self, path: Path, size: int) -> None:
+        def extend(self, path: Path, size: int) -> None:
             self.rejected += 1
             raise OSError(errno.ENOSPC, "no room")
 

@@ -78,7 +78,7 @@ def test_change_capture_matches_the_test_vectors(case: dict[str, Any]) -> None: 
             connection.execute(sql)
         except apsw.Error:
             assert expected == []
-        changes, seq = capture.since(seq)
+        changes, seq = capture.changes_since(seq)
         assert json.loads(msgspec.json.encode([encode_change(change, types) for change in changes])) == expected
 
 

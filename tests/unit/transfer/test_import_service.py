@@ -34,7 +34,7 @@ def test_an_import_can_be_finished_once_the_disk_has_space_again(tmp_path: Path)
             async with asyncio.timeout(60):
                 while imports.find(plan, "ann").state == "working":
                     await asyncio.sleep(0.01)
-            assert imports.find(plan, "ann").state == "ready" and catalog.projects.named("plan") is not None
+            assert imports.find(plan, "ann").state == "ready" and catalog.projects.by_name("plan") is not None
             await imports.close()
 
     run(tmp_path, scenario)
