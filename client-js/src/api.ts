@@ -483,8 +483,8 @@ export interface DeviceCopy {
   /** The edits that `delete` would discard. */
   readonly unsent: readonly UnsentEdit[];
   /**
-   * Deletes the projects and the edits. Windows that are still open go on in memory, and send their edits if they can.
-   * Rejects with StoreError `unavailable` if a window that does not react still uses the copy.
+   * Deletes the projects and the edits. Windows that are still open continue in memory, and send their edits if they can.
+   * Rejects with StoreError `unavailable` if an unresponsive window still uses the copy.
    */
   delete(): Promise<void>;
 }

@@ -23,8 +23,8 @@ export function invalid(message: string, details: Omit<ValidationError, 'message
   return new StoreError('invalid', message, [{ message, ...details }]);
 }
 
-export function notFound(what: string): StoreError {
-  return new StoreError('not_found', what);
+export function notFound(message: string): StoreError {
+  return new StoreError('not_found', message);
 }
 
 const warned = new Set<string>();
@@ -33,9 +33,9 @@ const warned = new Set<string>();
  * Returns undefined if `act` throws a StoreError, which would break a page while it renders. In development, logs each
  * error once.
  */
-export function attempt<T>(act: () => T, isQuiet = false): T | undefined {
+export function attempt<T>(action: () => T, isQuiet = false): T | undefined {
   try {
-    return act();
+    return action();
   } catch (error) {
     if (!(error instanceof StoreError)) throw error;
     if (isQuiet || error.code === 'closed' || warned.has(error.message)) return undefined;

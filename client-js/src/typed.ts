@@ -19,7 +19,7 @@ export type Registered = Register extends { project: infer P } ? P : any;
 /** The tags of the application's mutations. */
 export type Tag = Register extends { tag: infer T extends string } ? T : string;
 
-/** A path of the project. If `K` is none, the paths that continue its valid part, for completion and error messages. */
+/** A path of the project. If `K` is not one, the paths that continue its valid part, for completion and error messages. */
 export type PathOf<P, K extends string> = IsUntyped<P, K> extends true ? K : K extends string ? ([At<P, K>] extends [never] ? Next<P, K> : K) : never;
 /** What is read at a path. */
 export type ValueAt<P, K extends string> = IsUntyped<P, K> extends true ? Tree : At<P, K>;
@@ -35,7 +35,7 @@ export type ShownItem<T, P, K extends string> = [T] extends [never] ? (IsUntyped
 /** Like `Shown`, for inputs: while the user types a number or a choice, it is the text as typed. */
 export type Entered<T, P, K extends string> = [T] extends [never] ? Shown<T, P, K> | (Shown<T, P, K> extends infer V ? (V extends number | bigint | string ? string : never) : never) : T;
 
-/** The name of a table, that of a nested list with a dot: `route.points`. Otherwise, the names that there are. */
+/** The name of a table, that of a nested list with a dot: `route.points`. If `N` is not one, the valid names. */
 export type TableOf<P, N extends string> = IsUntyped<P, N> extends true ? N : [RowAt<P, N>] extends [never] ? Names<P> : N;
 /** A row of a table without its nested lists. */
 export type RowOf<P, N extends string> = IsUntyped<P, N> extends true ? { [property: string]: Tree } : WithoutLists<RowAt<P, N>>;

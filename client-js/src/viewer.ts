@@ -12,16 +12,16 @@ export { openViewerOn, type ViewerWorld } from './viewer/open-viewer.js';
 export const openViewer: OpenViewer = (options) =>
   openViewerOn(options, { platform: {}, port: portOf, sign, seen: () => globalThis.document?.visibilityState !== 'hidden' });
 
-function portOf({ worker = ownWorker }: ViewerOptions): Port {
-  const made = worker();
-  const port: Port = { send: (letter) => made.postMessage(letter), onMessage: () => undefined, broken: () => undefined, close: () => made.terminate() };
-  made.onmessage = ({ data }) => port.onMessage(data);
-  made.onerror = (event) => port.broken(event.message || 'its script could not be loaded');
-  made.onmessageerror = () => port.broken('it said what could not be read');
+function portOf({ worker = defaultWorker }: ViewerOptions): Port {
+  const instance = worker();
+  const port: Port = { send: (message) => instance.postMessage(message), onMessage: () => undefined, broken: () => undefined, close: () => instance.terminate() };
+  instance.onmessage = ({ data }) => port.onMessage(data);
+  instance.onerror = (event) => port.broken(event.message || 'its script could not be loaded');
+  instance.onmessageerror = () => port.broken('its message could not be deserialized');
   return port;
 }
 
-function ownWorker(): Worker {
+function defaultWorker(): Worker {
   return new Worker(new URL('./worker/start-viewer-worker.js', import.meta.url), { type: 'module', name: 'sharelite viewer' });
 }
 

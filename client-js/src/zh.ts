@@ -47,13 +47,13 @@ const MESSAGES: [RegExp, string][] = [
   [/^.+ (?:items|properties)[,;] .*at least (\d+).*/, '至少需要 $1 项'],
   [/^.+ (?:items|properties)[,;] .*at most (\d+).*/, '不能超过 $1 项'],
   [/^does not match the pattern (.+)/, '格式不正确，应匹配 $1'],
-  [/^.+ is required beside (.+)/, '填写 $1 后，此项必填'],
+  [/^.+ is required with (.+)/, '填写 $1 后，此项必填'],
   [/^.+ is required$/, '此项必填'],
   [/^(?:there is|the contract has) no property (.+) here$/, '不存在属性 $1'],
   [/^(.+) is not allowed as a property name$/, '$1 不能用作属性名'],
   [/^it fits none .*/, '不符合任何一种允许的格式'],
   [/^it fits \d.*/, '必须恰好符合一种允许的格式'],
-  [/^(?:it is what it must not be|nothing is allowed here)$/, '不允许使用该值'],
+  [/^(?:this value is not allowed|nothing is allowed here)$/, '不允许使用该值'],
   [/^it must be (.+)/, '必须是 $1'],
 ];
 

@@ -34,26 +34,26 @@ export function entryAt(store: Store, path: string, write: WriteValue): Entry {
   const stored = pathSource(store, path);
   let typed: (FieldInput & { stored: Tree | undefined }) | undefined;
   /** The stored value when typing began; undefined if the user is not typing. */
-  let before: { value: Tree | undefined } | undefined;
+  let original: { value: Tree | undefined } | undefined;
   let notify = (): void => undefined;
   /** While true, changes of the store are not announced separately. */
   let writing = false;
   const read = (): FieldInput => {
     const value = stored.get();
     // Remote changes do not overwrite unfinished input.
-    if (typed !== undefined && !sameTree(value, typed.stored) && (typed.errors.length === 0 || before === undefined)) typed = undefined;
+    if (typed !== undefined && !sameTree(value, typed.stored) && (typed.errors.length === 0 || original === undefined)) typed = undefined;
     return typed === undefined ? { value, errors: NONE } : { value: typed.value, errors: typed.errors };
   };
-  const left = (): void => {
-    before = undefined;
+  const onFocusOut = (): void => {
+    original = undefined;
     if (typed?.errors.length === 0) typed = undefined;
     notify();
   };
   const begin = (): { value: Tree | undefined } => {
-    if (typeof document !== 'undefined') document.addEventListener('focusout', left, { once: true });
+    if (typeof document !== 'undefined') document.addEventListener('focusout', onFocusOut, { once: true });
     return { value: stored.get() };
   };
-  const putBack = (value: Tree | undefined, options?: WriteOptions): Sent | undefined => {
+  const restore = (value: Tree | undefined, options?: WriteOptions): Sent | undefined => {
     try {
       return write(path, value ?? null, options);
     } catch (error) {
@@ -62,22 +62,22 @@ export function entryAt(store: Store, path: string, write: WriteValue): Entry {
     }
   };
   const set = (next: Tree | undefined, options?: WriteOptions): Sent | undefined => {
-    before ??= begin();
+    original ??= begin();
     const numeric = holdsNumbers(store, path);
-    const shown = Number.isNaN(next) ? '' : next;
+    const input = Number.isNaN(next) ? '' : next;
     typed = undefined;
     let sent: Sent | undefined;
     writing = true;
     try {
-      sent = write(path, (numeric ? numberOf(shown) : next) ?? null, options);
-      if (numeric && typeof shown === 'string') typed = { value: shown, errors: NONE, stored: stored.get() };
+      sent = write(path, (numeric ? numberOf(input) : next) ?? null, options);
+      if (numeric && typeof input === 'string') typed = { value: input, errors: NONE, stored: stored.get() };
     } catch (error) {
       if (!(error instanceof StoreError)) throw error;
       // Restores the old number while the input is invalid: the beginning of a number ("1" of "12") is a different
       // number.
-      if (numeric && error.code === 'invalid' && !sameTree(stored.get(), before.value)) sent = putBack(before.value, options);
+      if (numeric && error.code === 'invalid' && !sameTree(stored.get(), original.value)) sent = restore(original.value, options);
       const errors = error.errors.length > 0 ? error.errors : [{ message: error.message }];
-      typed = { value: shown, errors: errors.map((each) => ({ code: error.code, ...each })), stored: stored.get() };
+      typed = { value: input, errors: errors.map((each) => ({ code: error.code, ...each })), stored: stored.get() };
     } finally {
       writing = false;
     }
@@ -86,10 +86,10 @@ export function entryAt(store: Store, path: string, write: WriteValue): Entry {
   };
   const watch = (listener: (entered: FieldInput) => void): (() => void) => {
     notify = () => listener(read());
-    const leave = stored.follow(() => writing || notify());
+    const unsubscribe = stored.follow(() => writing || notify());
     return () => {
       notify = () => undefined;
-      leave();
+      unsubscribe();
     };
   };
   return { ...source(read, watch, sameTree), set };

@@ -25,15 +25,15 @@ export function pathSource(store: Store, path: string): ObservableValue<Tree | u
  * the query is tried again after each upgrade.
  */
 export function querySource(store: Store, sql: string, params: Value[]): ObservableValue<QueryRows> {
-  let newest: QueryRows = [];
+  let latest: QueryRows = [];
   const watch = (notify: (rows: QueryRows) => void): Unsubscribe => {
     // Calls back immediately with the rows.
-    const subscribe = (): Unsubscribe | undefined => attempt(() => store.subscribe({ sql, params }, (rows) => notify((newest = rows))));
-    let leave = subscribe();
-    const stop = store.on('contract', () => void (leave ??= subscribe()));
-    return () => (stop(), leave?.());
+    const subscribe = (): Unsubscribe | undefined => attempt(() => store.subscribe({ sql, params }, (rows) => notify((latest = rows))));
+    let unsubscribe = subscribe();
+    const stop = store.on('contract', () => void (unsubscribe ??= subscribe()));
+    return () => (stop(), unsubscribe?.());
   };
-  return source(() => newest, watch, sameTree);
+  return source(() => latest, watch, sameTree);
 }
 
 export function statusSource(store: Store): ObservableValue<Status> {
@@ -84,30 +84,30 @@ const managers = new WeakMap<Store, UndoManager>();
 
 /** The undo manager shared by all parts of a page. Recording starts with the first call. */
 export function undoManagerOf(store: Store): UndoManager {
-  const known = managers.get(store) ?? createUndoManager(store);
-  managers.set(store, known);
-  return known;
+  const manager = managers.get(store) ?? createUndoManager(store);
+  managers.set(store, manager);
+  return manager;
 }
 
 /**
  * Milliseconds for which a value that was read is kept up to date without subscribers, because frameworks render before
  * they subscribe.
  */
-const GRACE = 2000;
+const GRACE_MS = 2000;
 
 /**
  * Shares one subscription among all subscribers. It starts with the first read, so no change is missed and nothing is
  * read twice.
  */
 export function source<T>(read: () => T, watch: (notify: (value: T) => void) => Unsubscribe, same: (a: T, b: T) => boolean): ObservableValue<T> {
-  const followers = new Set<() => void>();
-  let known: { value: T } | undefined;
+  const listeners = new Set<() => void>();
+  let cached: { value: T } | undefined;
   let stop: Unsubscribe | undefined;
-  let grace: ReturnType<typeof setTimeout> | undefined;
+  let graceTimer: ReturnType<typeof setTimeout> | undefined;
   const notify = (value: T): void => {
-    if (known !== undefined && same(known.value, value)) return;
-    known = { value };
-    for (const follower of [...followers]) follower();
+    if (cached !== undefined && same(cached.value, value)) return;
+    cached = { value };
+    for (const wrapper of [...listeners]) wrapper();
   };
   const start = (): void => {
     if (stop !== undefined) return;
@@ -115,26 +115,26 @@ export function source<T>(read: () => T, watch: (notify: (value: T) => void) => 
     notify(read());
   };
   /** Subscribers that return before this time find the same objects, for example when a component is mounted again. */
-  const endIn = (ms: number): void => {
-    clearTimeout(grace);
-    grace = setTimeout(() => {
-      if (followers.size > 0) return;
+  const scheduleStop = (ms: number): void => {
+    clearTimeout(graceTimer);
+    graceTimer = setTimeout(() => {
+      if (listeners.size > 0) return;
       stop?.();
       stop = undefined;
     }, ms);
   };
   return {
     get: () => {
-      if (stop === undefined) endIn(GRACE);
+      if (stop === undefined) scheduleStop(GRACE_MS);
       start();
-      return known!.value;
+      return cached!.value;
     },
     follow: (listener) => {
       // The same function may be passed twice; each subscription ends separately.
-      const follower = (): void => listener();
-      followers.add(follower);
+      const wrapper = (): void => listener();
+      listeners.add(wrapper);
       start();
-      return () => void (followers.delete(follower) && followers.size === 0 && endIn(0));
+      return () => void (listeners.delete(wrapper) && listeners.size === 0 && scheduleStop(0));
     },
   };
 }

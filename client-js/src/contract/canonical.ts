@@ -3,13 +3,13 @@ import { isWellFormed } from '../engine/sql-error.js';
 
 export function canonical(value: unknown): string {
   if (value === null || typeof value === 'boolean') return String(value);
-  if (typeof value === 'string') return textOf(value);
+  if (typeof value === 'string') return encodeString(value);
   if (typeof value === 'number') {
     if (!Number.isFinite(value)) throw new TypeError(`${value} is not a JSON number`);
     return JSON.stringify(value === 0 ? 0 : value);
   }
   if (Array.isArray(value)) return `[${[...value].map(canonical).join(',')}]`;
-  if (isPlain(value)) return objectOf(value);
+  if (isPlain(value)) return encodeObject(value);
   const other = value as Date | undefined;
   // Like JSON.stringify, which writes a Date as ISO text. Excludes Node's Buffer, whose toJSON would give a list of
   // numbers.
@@ -24,12 +24,12 @@ export function isPlain(value: unknown): value is Record<string, unknown> {
   return prototype === null || Object.getPrototypeOf(prototype) === null;
 }
 
-function objectOf(value: Record<string, unknown>): string {
+function encodeObject(value: Record<string, unknown>): string {
   const names = Object.keys(value).filter((name) => value[name] !== undefined).sort();
-  return `{${names.map((name) => `${textOf(name)}:${canonical(value[name])}`).join(',')}}`;
+  return `{${names.map((name) => `${encodeString(name)}:${canonical(value[name])}`).join(',')}}`;
 }
 
-function textOf(text: string): string {
-  if (!isWellFormed(text)) throw new TypeError('a text with half of a surrogate pair cannot be stored');
+function encodeString(text: string): string {
+  if (!isWellFormed(text)) throw new TypeError('text with a lone surrogate cannot be stored');
   return JSON.stringify(text);
 }

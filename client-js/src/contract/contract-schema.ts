@@ -14,11 +14,11 @@ export interface ResolvedSchema {
 }
 
 /** Keywords whose value is a schema, a list of schemas, or schemas by name. */
-export const ONE = new Set([
+export const SCHEMA_KEYWORDS = new Set([
   'items', 'additionalProperties', 'unevaluatedItems', 'unevaluatedProperties', 'contains', 'propertyNames', 'not', 'if', 'then', 'else',
 ]);
-export const MANY = new Set(['allOf', 'anyOf', 'oneOf', 'prefixItems']);
-export const NAMED = new Set(['$defs', 'properties', 'patternProperties', 'dependentSchemas']);
+export const SCHEMA_LIST_KEYWORDS = new Set(['allOf', 'anyOf', 'oneOf', 'prefixItems']);
+export const SCHEMA_MAP_KEYWORDS = new Set(['$defs', 'properties', 'patternProperties', 'dependentSchemas']);
 
 /** A contract document. The server has verified that all references are local, valid and free of cycles. */
 export class Document {
@@ -31,16 +31,16 @@ export class Document {
   }
 
   follow(schema: Schema | boolean, pointer: string): ResolvedSchema {
-    let beside: Schema = {};
+    let siblings: Schema = {};
     while (isObject(schema) && typeof schema.$ref === 'string') {
       const { $ref, ...own } = schema;
-      beside = both(own, beside);
-      pointer = target($ref as string);
+      siblings = mergeSchemas(own, siblings);
+      pointer = pointerOfRef($ref as string);
       schema = this.at(pointer) as Schema | boolean;
     }
     // `true` allows everything, `false` nothing.
     const found: Schema = isObject(schema) ? schema : schema === false ? { not: {} } : {};
-    return { schema: Object.keys(beside).length > 0 ? both(found, beside) : found, pointer };
+    return { schema: Object.keys(siblings).length > 0 ? mergeSchemas(found, siblings) : found, pointer };
   }
 
   /** Whether the schema at the pointer contains itself. */
@@ -48,11 +48,11 @@ export class Document {
     return memo(this.contained, pointer, () => this.reaches(pointer, pointer, new Set()));
   }
 
-  private reaches(from: string, wanted: string, seen: Set<string>): boolean {
+  private reaches(from: string, goal: string, seen: Set<string>): boolean {
     const schema = this.at(from);
     if (typeof schema !== 'object' || schema === null || seen.has(from)) return false;
     seen.add(from);
-    return next(schema as Schema, from).some((pointer) => pointer === wanted || this.reaches(pointer, wanted, seen));
+    return subschemaPointers(schema as Schema, from).some((pointer) => pointer === goal || this.reaches(pointer, goal, seen));
   }
 
   /** Whether this is an object whose properties become columns. */
@@ -69,17 +69,17 @@ export class Document {
 }
 
 /** Pointers of the subschemas, except `$defs`, which only count where they are referenced. */
-function next(schema: Schema, pointer: string): string[] {
-  const found = typeof schema.$ref === 'string' ? [target(schema.$ref)] : [];
+function subschemaPointers(schema: Schema, pointer: string): string[] {
+  const found = typeof schema.$ref === 'string' ? [pointerOfRef(schema.$ref)] : [];
   for (const [name, value] of Object.entries(schema)) {
-    if (ONE.has(name)) found.push(`${pointer}/${name}`);
-    else if (MANY.has(name)) found.push(...(value as unknown[]).map((_, at) => `${pointer}/${name}/${at}`));
-    else if (NAMED.has(name) && name !== '$defs') found.push(...Object.keys(value as object).map((key) => join(`${pointer}/${name}`, key)));
+    if (SCHEMA_KEYWORDS.has(name)) found.push(`${pointer}/${name}`);
+    else if (SCHEMA_LIST_KEYWORDS.has(name)) found.push(...(value as unknown[]).map((_, at) => `${pointer}/${name}/${at}`));
+    else if (SCHEMA_MAP_KEYWORDS.has(name) && name !== '$defs') found.push(...Object.keys(value as object).map((key) => join(`${pointer}/${name}`, key)));
   }
   return found;
 }
 
-function target(ref: string): string {
+function pointerOfRef(ref: string): string {
   return decodeURIComponent(ref.slice(1));
 }
 
@@ -97,16 +97,16 @@ const ANNOTATIONS = new Set([
 ]);
 
 /** Combines two schemas that must both hold. Annotations of the outer one take precedence. */
-function both(inner: Schema, outer: Schema): Schema {
+function mergeSchemas(inner: Schema, outer: Schema): Schema {
   const merged: Schema = { ...inner };
-  const also: Schema = {};
+  const conflicting: Schema = {};
   for (const [name, value] of Object.entries(outer)) {
     if (name === 'x-sql' && name in inner) merged[name] = { ...(inner[name] as Schema), ...(value as Schema) };
     else if (name === 'required') merged[name] = [...new Set([...((inner[name] ?? []) as string[]), ...(value as string[])])];
     else if (!(name in inner) || ANNOTATIONS.has(name) || name.startsWith('x-')) merged[name] = value;
-    else also[name] = value;
+    else conflicting[name] = value;
   }
-  if (Object.keys(also).length > 0) merged.allOf = [...((merged.allOf ?? []) as Schema[]), also];
+  if (Object.keys(conflicting).length > 0) merged.allOf = [...((merged.allOf ?? []) as Schema[]), conflicting];
   return merged;
 }
 
@@ -125,14 +125,14 @@ export function leafOf(name: string, column: string, schema: Schema, required: b
   // Without a `type`, a JSON null cannot be told apart from a missing value.
   const nullable = declaredTypes.delete('null');
   const scalar = declaredTypes.size > 0 && [...declaredTypes].every((kind) => SCALARS.has(kind));
-  const kinds = sqlOf(schema).any ? ANYTHING : scalar ? declaredTypes : new Set<string>();
+  const kinds = sqlOf(schema).any ? ANY_KINDS : scalar ? declaredTypes : new Set<string>();
   const [type, form] = typeOf(kinds, schema);
   const value = schema.default === undefined ? undefined : freeze(schema.default as Tree);
   return { kind: 'leaf', name, column, type, form, kinds, schema, required, nullable, default: value === null ? undefined : value, index: -1, retyped: false };
 }
 
 /** The types that `x-sql.any` allows in a column. */
-const ANYTHING = new Set(['string', 'integer', 'number', 'bytes']);
+const ANY_KINDS = new Set(['string', 'integer', 'number', 'bytes']);
 const TYPES: Record<string, ColumnType> = { string: 'TEXT', integer: 'INTEGER', number: 'REAL', boolean: 'INTEGER' };
 
 /** `kinds`: the allowed scalar JSON types; empty: any JSON value. */

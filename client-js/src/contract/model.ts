@@ -1,7 +1,7 @@
 /**
  * The contract as the client uses it: its tables, and how the columns of a row form a tree of properties.
  *
- * `read.ts` creates this model from the JSON Schema document.
+ * `read-contract.ts` creates this model from the JSON Schema document.
  */
 import type { Tree, Value } from '../api.js';
 

@@ -4,7 +4,7 @@ import { internalsOf } from '../store/internals.js';
 import { readContract } from './read-contract.js';
 import { acceptFormer } from './renames.js';
 import { freeze } from './rows-to-trees.js';
-import { fitted } from './trees-to-rows.js';
+import { coerce } from './trees-to-rows.js';
 
 /**
  * Declares the contract that the page was written for. If a property has another type in the project, now or later, the
@@ -15,7 +15,7 @@ export function pinContract<P>(store: Store<P>, document: Record<string, unknown
   const pinned = readContract(document, '');
   for (const { root, key } of pinned.tables.values()) {
     // Paths need every key, also those that do not fit.
-    for (const leaf of root.leaves) if (!key.includes(leaf.column)) leaf.pinned = (value) => freeze(fitted(leaf, value) ?? null) ?? leaf.default;
+    for (const leaf of root.leaves) if (!key.includes(leaf.column)) leaf.pinned = (value) => freeze(coerce(leaf, value) ?? null) ?? leaf.default;
   }
   const internals = internalsOf(store as Store);
   const pin = (): void => acceptFormer(internals.loaded.contract, pinned);

@@ -65,7 +65,7 @@ class Reader {
     for (const name of table.own) this.keyType(table, place.schema, name);
     this.fill(table, table.root, place);
     table.columns = [...new Set([...table.key, ...table.types.keys()])];
-    settle(table.root, table.columns, true);
+    finishBranch(table.root, table.columns, true);
     return table;
   }
 
@@ -89,8 +89,8 @@ class Reader {
     }
   }
 
-  private node(table: Table, above: Branch, name: string, place: ResolvedSchema, required: boolean): Node {
-    const column = above.prefix ? `${above.prefix}.${name}` : name;
+  private node(table: Table, parent: Branch, name: string, place: ResolvedSchema, required: boolean): Node {
+    const column = parent.prefix ? `${parent.prefix}.${name}` : name;
     if (this.document.flattens(place)) {
       const branch = emptyBranch(name, column);
       branch.sparse = !required;
@@ -116,24 +116,24 @@ class Reader {
  * Derives leaves, lists, whether the object may be missing, and its blank value. Returns whether defaults alone do not
  * make it valid.
  */
-function settle(branch: Branch, columns: string[], root = false): boolean {
-  let needy = false;
+function finishBranch(branch: Branch, columns: string[], root = false): boolean {
+  let needsValue = false;
   for (const node of branch.properties.values()) {
     if (node.kind === 'branch') {
       const optional = node.sparse;
-      needy = settle(node, columns) && !optional || needy;
+      needsValue = finishBranch(node, columns) && !optional || needsValue;
     }
     if (node.kind === 'leaf') {
       node.index = columns.indexOf(node.column);
       branch.leaves.push(node);
-      needy ||= node.required && node.default === undefined && !node.nullable;
+      needsValue ||= node.required && node.default === undefined && !node.nullable;
     }
     else if (node.kind === 'list') branch.lists.push(node);
     else branch.leaves.push(...node.leaves), branch.lists.push(...node.lists);
   }
-  branch.sparse = !root && branch.sparse && needy;
+  branch.sparse = !root && branch.sparse && needsValue;
   branch.blank = blankOf(branch);
-  return needy;
+  return needsValue;
 }
 
 function formerNamesOf({ renamedFrom = [] }: Schema): string[] {

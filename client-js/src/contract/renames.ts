@@ -8,7 +8,7 @@ import type { Operation, Row } from '../core/core-types.js';
 import { Real, type Cell } from '../engine/types.js';
 import { propertyOf, type Branch, type Contract, type Leaf, type Node, type Table } from './model.js';
 import { blankOf, storedValue } from './rows-to-trees.js';
-import { fitted, storeLeaf } from './trees-to-rows.js';
+import { coerce, storeLeaf } from './trees-to-rows.js';
 
 export function tableOf({ tables, former }: Contract, name: string): Table | undefined {
   const [top, ...path] = name.split('.');
@@ -19,11 +19,11 @@ export function tableOf({ tables, former }: Contract, name: string): Table | und
 }
 
 /**
- * Lets a page that was loaded with the contract `before` go on writing: properties accept values of their former type,
+ * Lets a page that was loaded with the contract `before` continue to write: properties accept values of their former type,
  * and if the contract returns to former names, its parts can also be found by the names that they had in between.
  */
 export function acceptFormer(now: Contract, before: Contract): void {
-  back(now.tables, now.former, before.tables, before.former);
+  addRevertedNames(now.tables, now.former, before.tables, before.former);
   for (const [name, { root }] of before.tables) {
     const table = tableOf(now, name);
     if (table) acceptFormerIn(table.root, root);
@@ -31,7 +31,7 @@ export function acceptFormer(now: Contract, before: Contract): void {
 }
 
 function acceptFormerIn(now: Branch, before: Branch): void {
-  back(now.properties, now.former, before.properties, before.former);
+  addRevertedNames(now.properties, now.former, before.properties, before.former);
   for (const [name, node] of before.properties) {
     const inner = propertyOf(now, name);
     if (inner?.kind === 'branch' && node.kind === 'branch') acceptFormerIn(inner, node);
@@ -43,7 +43,7 @@ function acceptFormerIn(now: Branch, before: Branch): void {
   now.blank = blankOf(now);
 }
 
-function back<T extends { name: string }>(now: Map<string, T>, former: Map<string, T>, before: Map<string, T>, earlier: Map<string, T>): void {
+function addRevertedNames<T extends { name: string }>(now: Map<string, T>, former: Map<string, T>, before: Map<string, T>, earlier: Map<string, T>): void {
   for (const [name, { name: later }] of earlier) {
     const part = now.get(name);
     if (part && before.has(later) && !now.has(later)) former.set(later, part);
@@ -59,17 +59,17 @@ export function renamed<T extends Operation>(contract: Contract, operation: T, b
   if (table === undefined) return operation;
   const [op, , key, ...rows] = operation;
   const former = before?.tables.get(operation[1]);
-  const now = [op, table.name, key, ...rows.map((cells) => cells && renamedRow(table, cells as Row, former))] as unknown as T;
+  const now = [op, table.name, key, ...rows.map((cells) => cells && translateRow(table, cells as Row, former))] as unknown as T;
   return table.name === operation[1] && rows.every((cells, at) => cells === now[3 + at]) ? operation : now;
 }
 
-function renamedRow(table: Table, cells: Row, former: Table | undefined): Row {
+function translateRow(table: Table, cells: Row, former: Table | undefined): Row {
   let same = true;
   const entries = Object.entries(cells).map(([column, cell]): [string, Cell] => {
     const path = column.split('.');
     const leaf = within(table.root, path);
     if (leaf?.kind !== 'leaf') return [column, cell];
-    const value = converted(leaf, former && (within(former.root, path) as Leaf | undefined), cell);
+    const value = convertCell(leaf, former && (within(former.root, path) as Leaf | undefined), cell);
     same &&= leaf.column === column && value === cell;
     return [leaf.column, value];
   });
@@ -90,10 +90,10 @@ function isSameType(one: Leaf, other: Leaf): boolean {
 }
 
 /** Converts a stored value like an upgrade. Returns a value that does not fit unchanged, so that it is reported. */
-function converted(leaf: Leaf, was: Leaf | undefined, cell: Cell): Cell {
-  const same = was ? isSameType(was, leaf) : leaf.form !== 'plain' || leaf.type === 'ANY' || (leaf.type === 'TEXT') === (typeof cell === 'string');
-  if (cell === null || same || leaf.form === 'base64' || was?.form === 'base64') return cell;
-  const value = was ? storedValue(was, cell instanceof Real ? cell.value : cell)! : (cell as Value);
-  const now = fitted(leaf, value);
+function convertCell(leaf: Leaf, oldLeaf: Leaf | undefined, cell: Cell): Cell {
+  const same = oldLeaf ? isSameType(oldLeaf, leaf) : leaf.form !== 'plain' || leaf.type === 'ANY' || (leaf.type === 'TEXT') === (typeof cell === 'string');
+  if (cell === null || same || leaf.form === 'base64' || oldLeaf?.form === 'base64') return cell;
+  const value = oldLeaf ? storedValue(oldLeaf, cell instanceof Real ? cell.value : cell)! : (cell as Value);
+  const now = coerce(leaf, value);
   return now === undefined ? cell : storeLeaf(leaf, now, '');
 }

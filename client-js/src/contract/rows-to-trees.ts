@@ -25,13 +25,13 @@ export function storedValue(leaf: Leaf, cell: Value | undefined): Tree | undefin
     return leaf.required && leaf.nullable ? null : undefined;
   }
   if (leaf.form === 'boolean') return cell === 1 ? true : cell === 0 ? false : cell;
-  if (leaf.form === 'json') return typeof cell === 'string' ? parsed(cell) : cell;
+  if (leaf.form === 'json') return typeof cell === 'string' ? parseJson(cell) : cell;
   if (leaf.form === 'base64') return cell instanceof Uint8Array ? toBase64(cell) : cell;
   return cell;
 }
 
 /** SQL statements may have stored text that is not JSON. Validation reports it; reading shows the text. */
-function parsed(text: string): Tree {
+function parseJson(text: string): Tree {
   try {
     return freeze(JSON.parse(text) as Tree);
   } catch {
@@ -58,14 +58,14 @@ export function showBranch(branch: Branch, row: readonly Value[], listsOf: Lists
       : listsOf(node);
     if (value !== undefined) put(fields, name, value);
   }
-  return finished(branch, fields);
+  return freezeBranch(branch, fields);
 }
 
 /**
  * Freezes an object. Renamed properties can also be read under their former names, for pages from before the rename;
  * these are not enumerable.
  */
-export function finished(branch: Branch, fields: Fields): Tree {
+export function freezeBranch(branch: Branch, fields: Fields): Tree {
   for (const [name, node] of branch.former) Object.defineProperty(fields, name, { value: fields[node.name] });
   return Object.freeze(fields);
 }
@@ -78,7 +78,7 @@ export function blankOf(branch: Branch): Tree | undefined {
     const value = node.kind === 'leaf' ? showLeaf(node, null) : node.kind === 'branch' && !node.sparse ? node.blank : undefined;
     if (value !== undefined) put(fields, name, freeze(value));
   }
-  return finished(branch, fields);
+  return freezeBranch(branch, fields);
 }
 
 /** Sets a property, also if it is called `__proto__`. */

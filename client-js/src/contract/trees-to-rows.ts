@@ -32,12 +32,12 @@ export function spread(branch: Branch, value: Tree, mode: Mode, into: RowWrite, 
     return [node, inner];
   }));
   for (const [name, node] of branch.properties) {
-    const given = values.get(node);
-    if (given === undefined && mode === 'merge') continue;
+    const provided = values.get(node);
+    if (provided === undefined && mode === 'merge') continue;
     const inner = join(pointer, name);
-    if (node.kind === 'leaf') into.cells.set(node.column, storeLeaf(node, given ?? null, inner));
-    else if (node.kind === 'branch') spread(node, given ?? null, mode, into, inner);
-    else into.lists.push([node, listOf(given ?? null, inner), inner]);
+    if (node.kind === 'leaf') into.cells.set(node.column, storeLeaf(node, provided ?? null, inner));
+    else if (node.kind === 'branch') spread(node, provided ?? null, mode, into, inner);
+    else into.lists.push([node, listOf(provided ?? null, inner), inner]);
   }
 }
 
@@ -62,13 +62,13 @@ export function storeLeaf(leaf: Leaf, value: Tree, pointer: string): Value {
   return isDefault(leaf, cell) ? null : cell;
 }
 
-const BITS = new Map<Tree, Tree>([[true, 1], [false, 0], [1, true], [0, false], ['1', true], ['0', false]]);
+const BOOLEAN_CONVERSIONS = new Map<Tree, Tree>([[true, 1], [false, 0], [1, true], [0, false], ['1', true], ['0', false]]);
 
 /** Converts a value of another type like an upgrade of the contract does. undefined: it does not fit. */
-export function fitted(leaf: Leaf, value: Tree): Tree | undefined {
+export function coerce(leaf: Leaf, value: Tree): Tree | undefined {
   if (leaf.form === 'json') return leaf.schema.type === 'array' && !Array.isArray(value) ? [value] : value;
   const single = Array.isArray(value) && value.length === 1 ? value[0]! : value;
-  for (const convert of [() => single, () => JSON.parse(String(single)) as Tree, () => String(single), () => BITS.get(single)!]) {
+  for (const convert of [() => single, () => JSON.parse(String(single)) as Tree, () => String(single), () => BOOLEAN_CONVERSIONS.get(single)!]) {
     if (typeof single === 'object') break;
     try {
       const now = convert();
@@ -83,7 +83,7 @@ export function fitted(leaf: Leaf, value: Tree): Tree | undefined {
 
 /** The stored form of a value, also if it is the default. */
 export function cellOf(leaf: Leaf, value: Tree, pointer: string): Value {
-  return value === null ? null : FORMS[leaf.form](leaf, (leaf.retyped ? fitted(leaf, value) : undefined) ?? value, pointer);
+  return value === null ? null : FORMS[leaf.form](leaf, (leaf.retyped ? coerce(leaf, value) : undefined) ?? value, pointer);
 }
 
 const DEFAULTS = new WeakMap<Leaf, Value>();
@@ -98,17 +98,17 @@ const FORMS: Record<Leaf['form'], (leaf: Leaf, value: Tree, pointer: string) => 
   boolean: (leaf, value, pointer) =>
     typeof value === 'boolean' ? Number(value)
     : typeof value === 'string' && leaf.kinds.has('string') ? plainCell(leaf, value, pointer)
-    : wrong(leaf, wanted(leaf), pointer),
+    : throwTypeError(leaf, describeKinds(leaf), pointer),
   json: (leaf, value, pointer) => {
     try {
       return canonical(value);
     } catch (error) {
-      return wrong(leaf, `a JSON value (${(error as Error).message})`, pointer);
+      return throwTypeError(leaf, `a JSON value (${(error as Error).message})`, pointer);
     }
   },
   base64: (leaf, value, pointer) => {
     const bytes = typeof value === 'string' ? fromBase64(value) : value;
-    return bytes instanceof Uint8Array ? bytes : wrong(leaf, 'base64 text or a Uint8Array', pointer);
+    return bytes instanceof Uint8Array ? bytes : throwTypeError(leaf, 'base64 text or a Uint8Array', pointer);
   },
 };
 
@@ -116,11 +116,11 @@ const INT64 = 2n ** 63n;
 
 function plainCell(leaf: Leaf, value: Tree, pointer: string): Value {
   if (typeof value === 'string' && leaf.kinds.has('string'))
-    return isWellFormed(value) ? value : wrong(leaf, 'text without half surrogate pairs', pointer);
+    return isWellFormed(value) ? value : throwTypeError(leaf, 'text without lone surrogates', pointer);
   if (typeof value === 'number' && isNumeric(leaf)) return numberCell(leaf, value, pointer);
   if (typeof value === 'bigint' && isNumeric(leaf)) return bigintCell(leaf, value, pointer);
   if (value instanceof Uint8Array && leaf.kinds.has('bytes')) return value;
-  return wrong(leaf, wanted(leaf), pointer);
+  return throwTypeError(leaf, describeKinds(leaf), pointer);
 }
 
 function isNumeric(leaf: Leaf): boolean {
@@ -128,14 +128,14 @@ function isNumeric(leaf: Leaf): boolean {
 }
 
 function numberCell(leaf: Leaf, value: number, pointer: string): Value {
-  if (!Number.isFinite(value)) return wrong(leaf, 'a finite number', pointer);
-  if (!leaf.kinds.has('number') && !Number.isSafeInteger(value)) return wrong(leaf, wanted(leaf), pointer);
+  if (!Number.isFinite(value)) return throwTypeError(leaf, 'a finite number', pointer);
+  if (!leaf.kinds.has('number') && !Number.isSafeInteger(value)) return throwTypeError(leaf, describeKinds(leaf), pointer);
   return value === 0 ? 0 : value;
 }
 
 function bigintCell(leaf: Leaf, value: bigint, pointer: string): Value {
   if (leaf.type === 'REAL') return Number(value);
-  if (value < -INT64 || value >= INT64) return wrong(leaf, 'an integer of 64 bits', pointer);
+  if (value < -INT64 || value >= INT64) return throwTypeError(leaf, 'an integer of 64 bits', pointer);
   return Number.isSafeInteger(Number(value)) ? Number(value) : value;
 }
 
@@ -143,10 +143,10 @@ const KINDS: Record<string, string> = {
   string: 'text', integer: 'an integer (a bigint beyond 2^53)', number: 'a number', boolean: 'true or false', bytes: 'a Uint8Array',
 };
 
-function wanted(leaf: Leaf): string {
+function describeKinds(leaf: Leaf): string {
   return [...leaf.kinds].map((kind) => KINDS[kind]).join(' or ');
 }
 
-function wrong(leaf: Leaf, needed: string, pointer: string): never {
-  throw invalid(`${leaf.column} must be ${needed}`, { pointer });
+function throwTypeError(leaf: Leaf, expected: string, pointer: string): never {
+  throw invalid(`${leaf.column} must be ${expected}`, { pointer });
 }

@@ -3,7 +3,7 @@ import type { Tree } from '../api.js';
 import { isObject } from '../capture/wire.js';
 import { Pace } from '../store/pace.js';
 import type { Timers } from '../sync/platform.js';
-import { isLonger } from '../sync/sending.js';
+import { exceedsBytes } from '../sync/push-sender.js';
 
 /** Minimum milliseconds between two updates, however many windows there are. */
 const PACE = 20;
@@ -18,7 +18,7 @@ export class SharedPresence {
     this.pace = new Pace(timers, PACE, () => {
       const states = [...this.states.values()], newest = states.at(-1) ?? null;
       const merged = isObject(newest) ? (Object.assign({}, ...states.filter(isObject)) as Tree) : newest;
-      send(isLonger(JSON.stringify(merged), limit()) ? newest : merged);
+      send(exceedsBytes(JSON.stringify(merged), limit()) ? newest : merged);
     });
   }
 

@@ -1,7 +1,7 @@
 /** The inspector's user interface. It needs no framework, and a shadow root keeps its styles apart from the page's. */
 import type { Store, Unsubscribe } from '../api.js';
 import { panelTexts } from './panel-texts.js';
-import { MOST_ROWS, preview, summary, type Recorder } from './recorder.js';
+import { MAX_ROWS, preview, summary, type Recorder } from './recorder.js';
 import type { SimulatedNetwork } from './simulated-network.js';
 
 const VIEWS = ['commits', 'pending', 'rejected', 'subscriptions', 'drafts'] as const;
@@ -9,7 +9,7 @@ type View = (typeof VIEWS)[number];
 
 const LATENCIES = [0, 100, 300, 1000, 3000];
 /** Milliseconds. The panel polls, so that drawing it never adds to the times that it measures. */
-const REFRESH = 250;
+const REFRESH_MS = 250;
 
 const STYLE = `
   * { box-sizing: border-box; }
@@ -39,7 +39,7 @@ const STYLE = `
 export function showPanel(store: Store, recorder: Recorder, network: SimulatedNetwork): Unsubscribe {
   const texts = panelTexts();
   let view: View = 'commits';
-  let drawn = '';
+  let renderedState = '';
   const tabs = VIEWS.map((name) => element('button', { onclick: () => (view = name) }, texts[name].name));
   const offline = element('input', { type: 'checkbox' });
   offline.onclick = () => network.set({ isOffline: offline.checked });
@@ -54,15 +54,15 @@ export function showPanel(store: Store, recorder: Recorder, network: SimulatedNe
     content);
   const badge = element('button', { onclick: () => void (panel.hidden = !panel.hidden) });
 
-  const draw = (): void => {
+  const render = (): void => {
     const { connection, version, pending, error } = store.status;
     const { conditions } = network;
     const parts = ['Sharelite', texts.connection[connection], `v${version}`, pending && texts.waiting(pending), conditions.latency && `+${conditions.latency} ms`];
-    const rows = panel.hidden ? [] : rowsOf(view, store, recorder).slice(0, MOST_ROWS);
+    const rows = panel.hidden ? [] : rowsOf(view, store, recorder).slice(0, MAX_ROWS);
     // Drawing the same again would clear the user's text selection.
     const state = JSON.stringify([parts, error, conditions, panel.hidden, view, rows]);
-    if (state === drawn) return;
-    drawn = state;
+    if (state === renderedState) return;
+    renderedState = state;
     Object.assign(badge, { className: `badge ${connection}`, textContent: parts.filter(Boolean).join(' · '), title: error?.message ?? '', ariaExpanded: String(!panel.hidden) });
     tabs.forEach((tab, index) => (tab.ariaPressed = String(VIEWS[index] === view)));
     offline.checked = conditions.isOffline;
@@ -71,10 +71,10 @@ export function showPanel(store: Store, recorder: Recorder, network: SimulatedNe
   };
 
   const host = element('div', {});
-  host.attachShadow({ mode: 'open' }).append(element('style', {}, STYLE), element('aside', { ariaLabel: texts.title, onclick: draw }, panel, badge));
+  host.attachShadow({ mode: 'open' }).append(element('style', {}, STYLE), element('aside', { ariaLabel: texts.title, onclick: render }, panel, badge));
   corner().append(host);
-  draw();
-  const timer = setInterval(draw, REFRESH);
+  render();
+  const timer = setInterval(render, REFRESH_MS);
   return () => {
     clearInterval(timer);
     host.remove();

@@ -6,10 +6,10 @@ import { names, rowPath } from '../paths/build-paths.js';
 import { internalsOf, type StoreInternals } from '../store/internals.js';
 import { mutationOf, operationOf } from '../store/rejected.js';
 
-/** The most rows of a table, and the most lines of a cell. */
-export const MOST_ROWS = 100;
-const MOST_LINES = 12;
-const LONGEST_VALUE = 80;
+/** Maximum number of rows in a table, and of lines in a cell. */
+export const MAX_ROWS = 100;
+const MAX_LINES = 12;
+const MAX_VALUE_LENGTH = 80;
 
 interface RecordedCommit { version: number; at: number; by: string; label: string; changes: string }
 /** Times are in milliseconds. */
@@ -26,10 +26,10 @@ export class Recorder {
   constructor(store: Store) {
     const { onCommits, reactive, timers } = (this.internals = internalsOf(store));
     onCommits((commits) => {
-      const fresh = commits.slice(-MOST_ROWS).map(({ v, by = '', tag, kind, changes }) => (
+      const fresh = commits.slice(-MAX_ROWS).map(({ v, by = '', tag, kind, changes }) => (
         { version: v, at: timers.now(), by, label: tag ?? kind, changes: summary(changes, (change) => this.describe(change)) }
       ));
-      this.commits = [...fresh.reverse(), ...this.commits].slice(0, MOST_ROWS);
+      this.commits = [...fresh.reverse(), ...this.commits].slice(0, MAX_ROWS);
     });
     reactive.run = (observed, step, work) => {
       const cost = this.costs.get(observed) ?? { ...NO_COST };
@@ -46,7 +46,7 @@ export class Recorder {
 
   /** The oldest unanswered mutations. */
   get pending(): { counter: number; tag: string; changes: string }[] {
-    return this.internals.pending().slice(0, MOST_ROWS).map(({ id, body }) => {
+    return this.internals.pending().slice(0, MAX_ROWS).map(({ id, body }) => {
       const { changes = [], tag = '', call, args } = mutationOf(body);
       return { counter: id[1], tag, changes: call ? `${call}(${preview(args)})` : summary(changes, (change) => this.describe(operationOf(change))) };
     });
@@ -79,7 +79,7 @@ export class Recorder {
 
 /** One line for each of the first items, and the number of the others. */
 export function summary<T>(items: readonly T[], describe: (item: T) => string): string {
-  return [...items.slice(0, MOST_LINES).map(describe), ...(items.length > MOST_LINES ? [`… +${items.length - MOST_LINES}`] : [])].join('\n');
+  return [...items.slice(0, MAX_LINES).map(describe), ...(items.length > MAX_LINES ? [`… +${items.length - MAX_LINES}`] : [])].join('\n');
 }
 
 /** The beginning of a value as JSON. */
@@ -89,5 +89,5 @@ export function preview(value: unknown): string {
     if (part instanceof Real) return part.value;
     return typeof part === 'bigint' ? String(part) : part;
   });
-  return text.length > LONGEST_VALUE ? `${text.slice(0, LONGEST_VALUE)}…` : text;
+  return text.length > MAX_VALUE_LENGTH ? `${text.slice(0, MAX_VALUE_LENGTH)}…` : text;
 }

@@ -10,7 +10,7 @@ export interface NetworkConditions {
 }
 
 /** RFC 6455 section 7.4.1: closed without a close frame. */
-const LOST = { code: 1006, reason: '' };
+const ABNORMAL_CLOSURE = { code: 1006, reason: '' };
 
 export class SimulatedNetwork {
   conditions: NetworkConditions = { isOffline: false, latency: 0 };
@@ -21,17 +21,17 @@ export class SimulatedNetwork {
   private readonly onOnline = new Callbacks<[]>();
   private readonly onSet = new Callbacks<[]>();
 
-  constructor(given: Partial<Platform> = {}) {
-    this.real = platform(given);
+  constructor(overrides: Partial<Platform> = {}) {
+    this.real = platform(overrides);
     this.platform = {
-      ...given,
+      ...overrides,
       socket: (url) => this.socket(url),
       fetch: async (url, init) => {
         const { latency } = this.conditions;
         if (latency > 0) await new Promise<void>((resolve) => this.real.timers.after(latency, resolve));
         if (this.conditions.isOffline) throw new TypeError('the inspector simulates being offline');
         // Not `real.fetch`: the store adds the time limits itself.
-        return (given.fetch ?? fetch)(url, init);
+        return (overrides.fetch ?? fetch)(url, init);
       },
       awake: (callback) => {
         const stops = [this.real.awake(callback), this.onOnline.add(callback)];
@@ -75,11 +75,11 @@ export class SimulatedNetwork {
       stop();
       inner?.close(code, reason);
     };
-    const lose = (event = LOST): void => {
+    const disconnect = (event = ABNORMAL_CLOSURE): void => {
       close();
       outer.onclose?.(event);
     };
-    const stop = this.onOffline.add(lose);
+    const stop = this.onOffline.add(disconnect);
     const outer: Socket = {
       send: (text) => outgoing(() => inner?.send(text)),
       get bufferedAmount() { return inner?.bufferedAmount ?? 0; },
@@ -90,12 +90,12 @@ export class SimulatedNetwork {
       onerror: null,
     };
     if (inner === undefined) {
-      queueMicrotask(lose);
+      queueMicrotask(disconnect);
     } else {
       inner.onopen = () => incoming(() => outer.onopen?.());
       inner.onmessage = (event) => incoming(() => outer.onmessage?.(event));
       inner.onerror = (event) => incoming(() => outer.onerror?.(event));
-      inner.onclose = (event) => incoming(() => lose(event));
+      inner.onclose = (event) => incoming(() => disconnect(event));
     }
     return outer;
   }

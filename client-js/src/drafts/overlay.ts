@@ -13,13 +13,13 @@ export const pastOverlays = new WeakMap<Drafts, DraftId | undefined>();
 export function overlay({ host }: Drafts, id: DraftId | undefined, changes: readonly Change[]): DraftId | undefined {
   host.writing.mustNotBeWriting();
   const { core } = host.loaded;
-  let made: DraftId | undefined;
+  let overlayId: DraftId | undefined;
   if (id === undefined && changes.length === 0) return undefined;
   host.step(() => {
     if (changes.length === 0) return core.cancelDraft(id!);
     const restored = core.restoreDraft(changes.map((change) => asideOf(change, true)), id);
-    made = restored.id;
+    overlayId = restored.id;
     return restored.rebased;
   }, 'remote');
-  return made;
+  return overlayId;
 }

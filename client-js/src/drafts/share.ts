@@ -15,13 +15,13 @@ import { overlay } from './overlay.js';
 
 const TOPIC = 'sharelite draft';
 /** Minimum milliseconds between two messages of a draft. */
-const PACE = 40;
+const THROTTLE_MS = 40;
 /**
- * Drafts are sent again at this interval for clients that have joined since. After `GONE` without a message, a draft is
- * hidden.
+ * Drafts are sent again at this interval for clients that have joined since. After `EXPIRE_MS` without a message, a
+ * draft is hidden.
  */
-const AGAIN = 3000;
-const GONE = 10_000;
+const RESEND_MS = 3000;
+const EXPIRE_MS = 10_000;
 
 /**
  * Without `changes`, the draft is closed. Clients hide it when they have reached `version`, so the saved values appear
@@ -38,27 +38,27 @@ export function shareDraft(store: Store, draft: Draft): Unsubscribe {
   const internals = internalsOf(store);
   // All windows of a user send under one client id, but number their drafts independently.
   const id = draft.shared?.id ?? draft.core;
-  let last = -Infinity;
-  let waiting: (() => void) | undefined;
+  let lastSent = -Infinity;
+  let cancelTimer: (() => void) | undefined;
   const publish = (): void => {
-    waiting?.();
+    cancelTimer?.();
     if (store.status.connection === 'closed') return;
-    last = internals.timers.elapsed();
-    waiting = internals.timers.after(AGAIN, publish);
+    lastSent = internals.timers.elapsed();
+    cancelTimer = internals.timers.after(RESEND_MS, publish);
     broadcast(store, { draft: id, changes: (draft.open ? internals.drafts.state(draft) : draft.lastState).changes });
   };
-  const soon = (): void => {
+  const schedulePublish = (): void => {
     if (!draft.open) return void (draft.state === 'sending' ? undefined : stop());
-    waiting?.();
-    waiting = internals.timers.after(Math.max(0, last + PACE - internals.timers.elapsed()), publish);
+    cancelTimer?.();
+    cancelTimer = internals.timers.after(Math.max(0, lastSent + THROTTLE_MS - internals.timers.elapsed()), publish);
   };
-  const leave = draft.subscribe(soon);
+  const unsubscribe = draft.subscribe(schedulePublish);
   const stop = (): void => {
-    leave();
-    waiting?.();
+    unsubscribe();
+    cancelTimer?.();
     if (store.status.connection !== 'closed') broadcast(store, { draft: id, version: store.status.version });
   };
-  soon();
+  schedulePublish();
   return () => (draft.state === 'sending' ? undefined : stop());
 }
 
@@ -73,38 +73,38 @@ function broadcast(store: Store, message: Message): void {
 
 /** Shows the drafts that other users share, below this user's own drafts, whose values stay visible. */
 export function showDrafts(store: Store): SharedDrafts {
-  return new Shown(store, internalsOf(store));
+  return new RemoteDrafts(store, internalsOf(store));
 }
 
 interface Layer {
   from: string;
   id: DraftId | undefined;
   changes: Change[];
-  stopWaiting: () => void;
-  /** Hide it as soon as this version is here. */
-  until?: number | undefined;
+  cancelExpiry: () => void;
+  /** Hide it as soon as the store has this version. */
+  hideAtVersion?: number | undefined;
 }
 
-class Shown implements SharedDrafts {
+class RemoteDrafts implements SharedDrafts {
   private readonly layers = new Map<string, Layer>();
   private readonly callbacks = new Callbacks<[]>();
-  private readonly leave: Unsubscribe[];
+  private readonly cleanup: Unsubscribe[];
   /** The content of this user's drafts when the layers were last updated. */
-  private held = '';
+  private coveredKey = '';
   /** The peers at the last update. */
   private peers: Presence['peers'] = new Map();
   /** True while a layer is updated, which notifies drafts itself. */
-  private laying = false;
+  private isUpdating = false;
 
   constructor(
     private readonly store: Store,
     private readonly internals: StoreInternals,
   ) {
-    this.leave = [
+    this.cleanup = [
       store.onSignal(TOPIC, (data, from, by) => this.receive(data, from, by)),
-      internals.drafts.changed.add(() => this.makeWay()),
-      store.presence.subscribe((peers) => this.present(peers)),
-      store.on('status', ({ version }) => this.reached(version)),
+      internals.drafts.changed.add(() => this.onOwnDraftsChanged()),
+      store.presence.subscribe((peers) => this.onPresence(peers)),
+      store.on('status', ({ version }) => this.onVersion(version)),
     ];
   }
 
@@ -119,8 +119,8 @@ class Shown implements SharedDrafts {
   }
 
   stop(): void {
-    this.leave.forEach((leave) => leave());
-    for (const name of [...this.layers.keys()]) this.end(name);
+    this.cleanup.forEach((unsubscribe) => unsubscribe());
+    for (const name of [...this.layers.keys()]) this.removeLayer(name);
   }
 
   /**
@@ -132,94 +132,94 @@ class Shown implements SharedDrafts {
     if (this.internals.channel?.clients.has(from)) return;
     const { draft, changes, version } = (data ?? {}) as Partial<Message>;
     const name = `${from} ${String(draft)}`;
-    if (!Array.isArray(changes)) return this.over(name, version);
+    if (!Array.isArray(changes)) return this.onDraftClosed(name, version);
     try {
-      const layer = this.layers.get(name) ?? { from, id: undefined, changes: [], stopWaiting: () => undefined };
+      const layer = this.layers.get(name) ?? { from, id: undefined, changes: [], cancelExpiry: () => undefined };
       const decoded = changes.map(decodeChange);
       new Rights(this.internals.loaded, by).check(decoded);
       layer.changes = decoded;
-      layer.until = undefined;
+      layer.hideAtVersion = undefined;
       this.layers.set(name, layer);
-      layer.stopWaiting();
-      layer.stopWaiting = this.internals.timers.after(GONE, () => this.end(name));
-      this.lay(layer);
+      layer.cancelExpiry();
+      layer.cancelExpiry = this.internals.timers.after(EXPIRE_MS, () => this.removeLayer(name));
+      this.updateLayer(layer);
       this.callbacks.emit();
     } catch (error) {
-      if (error instanceof StoreError && error.code === 'forbidden') return this.end(name);
+      if (error instanceof StoreError && error.code === 'forbidden') return this.removeLayer(name);
       if (!(error instanceof WireError)) throw error;
     }
   }
 
   /** Hides the drafts of clients that have left. While this client is offline, it cannot know who has left. */
-  private present(peers: Presence['peers']): void {
+  private onPresence(peers: Presence['peers']): void {
     const before = this.peers;
     this.peers = peers;
     if (this.store.status.connection !== 'online') return;
-    for (const [name, { from }] of [...this.layers]) if (before.has(from) && !peers.has(from)) this.end(name);
+    for (const [name, { from }] of [...this.layers]) if (before.has(from) && !peers.has(from)) this.removeLayer(name);
   }
 
   /** This user's drafts may have changed, so they may cover other parts of the layers. */
-  private makeWay(): void {
-    if (this.layers.size === 0 || this.laying || this.held === textOf(this.own())) return;
-    for (const layer of this.layers.values()) this.lay(layer);
+  private onOwnDraftsChanged(): void {
+    if (this.layers.size === 0 || this.isUpdating || this.coveredKey === keyOf(this.coveredColumns())) return;
+    for (const layer of this.layers.values()) this.updateLayer(layer);
   }
 
-  private lay(layer: Layer): void {
-    const own = this.own();
-    this.held = textOf(own);
-    this.laying = true;
+  private updateLayer(layer: Layer): void {
+    const covered = this.coveredColumns();
+    this.coveredKey = keyOf(covered);
+    this.isUpdating = true;
     try {
-      this.overlay(layer, own);
+      this.overlay(layer, covered);
     } finally {
-      this.laying = false;
+      this.isUpdating = false;
     }
   }
 
-  private overlay(layer: Layer, own: Map<string, Set<string> | undefined>): void {
-    layer.id = overlay(this.internals.drafts, layer.id, layer.changes.map((change) => without(change, own)).filter((change) => change !== undefined));
+  private overlay(layer: Layer, covered: Map<string, Set<string> | undefined>): void {
+    layer.id = overlay(this.internals.drafts, layer.id, layer.changes.map((change) => withoutCovered(change, covered)).filter((change) => change !== undefined));
   }
 
-  private over(name: string, version: unknown): void {
+  private onDraftClosed(name: string, version: unknown): void {
     const layer = this.layers.get(name);
-    if (typeof version === 'number' && version > this.store.status.version && layer !== undefined) layer.until = version;
-    else this.end(name);
+    if (typeof version === 'number' && version > this.store.status.version && layer !== undefined) layer.hideAtVersion = version;
+    else this.removeLayer(name);
   }
 
-  private reached(version: number): void {
-    for (const [name, { until }] of [...this.layers]) if (until !== undefined && until <= version) this.end(name);
+  private onVersion(version: number): void {
+    for (const [name, { hideAtVersion }] of [...this.layers]) if (hideAtVersion !== undefined && hideAtVersion <= version) this.removeLayer(name);
   }
 
-  private end(name: string): void {
+  private removeLayer(name: string): void {
     const layer = this.layers.get(name);
     if (layer === undefined) return;
     this.layers.delete(name);
-    layer.stopWaiting();
+    layer.cancelExpiry();
     if (this.store.status.connection !== 'closed') overlay(this.internals.drafts, layer.id, []);
     this.callbacks.emit();
   }
 
   /** By row, the properties that this user's drafts have changed; undefined stands for the whole row. */
-  private own(): Map<string, Set<string> | undefined> {
-    const held = new Map<string, Set<string> | undefined>();
+  private coveredColumns(): Map<string, Set<string> | undefined> {
+    const covered = new Map<string, Set<string> | undefined>();
     for (const draft of this.internals.drafts.open) {
       for (const [op, table, key, now] of this.internals.loaded.core.draft(draft.core).net.intents()) {
         const name = `${table} ${keyText(key)}`;
-        if (op !== 'u') held.set(name, undefined);
-        else if (!held.has(name) || held.get(name) !== undefined) held.set(name, new Set([...(held.get(name) ?? []), ...Object.keys(now)]));
+        if (op !== 'u') covered.set(name, undefined);
+        else if (!covered.has(name) || covered.get(name) !== undefined) covered.set(name, new Set([...(covered.get(name) ?? []), ...Object.keys(now)]));
       }
     }
-    return held;
+    return covered;
   }
 }
 
-function textOf(own: Map<string, Set<string> | undefined>): string {
-  return JSON.stringify([...own].map(([name, columns]) => [name, columns && [...columns]]));
+function keyOf(covered: Map<string, Set<string> | undefined>): string {
+  return JSON.stringify([...covered].map(([name, columns]) => [name, columns && [...columns]]));
 }
 
-function without(change: Change, own: Map<string, Set<string> | undefined>): Change | undefined {
+function withoutCovered(change: Change, covered: Map<string, Set<string> | undefined>): Change | undefined {
   const name = `${change[1]} ${keyText(change[2])}`;
-  if (!own.has(name)) return change;
-  const columns = own.get(name);
+  if (!covered.has(name)) return change;
+  const columns = covered.get(name);
   if (columns === undefined || change[0] !== 'u') return undefined;
   const now = Object.fromEntries(Object.entries(change[3]).filter(([column]) => !columns.has(column)));
   return Object.keys(now).length === 0 ? undefined : ['u', change[1], change[2], now, change[4]];

@@ -5,8 +5,8 @@
 import type { Value } from '../api.js';
 import type { Db, Reads } from './types.js';
 
-/** A stored table or index. `known`: the bytecode numbers its columns like `columns`. */
-interface Root { table: string; columns: string[]; index: boolean; known: boolean }
+/** A stored table or index. `isMapped`: the bytecode numbers its columns like `columns`. */
+interface Root { table: string; columns: string[]; index: boolean; isMapped: boolean }
 
 /** p1 is the cursor, p2 the root page, p3 the database (0: main). */
 const OPENS = new Set<Value>(['OpenRead', 'OpenWrite', 'ReopenIdx']);
@@ -21,18 +21,18 @@ export function readsOf(db: Db, sql: string): Reads {
     const root = OPENS.has(opcode) && p3 === 0 ? roots.get(p2 as number) : undefined;
     if (root === undefined) continue;
     cursors.set(p1, root);
-    note(reads, root, root.known ? (root.index ? root.columns : []) : undefined);
+    addReads(reads, root, root.isMapped ? (root.index ? root.columns : []) : undefined);
   }
   for (const { opcode, p1, p2 } of program) {
     const root = opcode === 'Column' ? cursors.get(p1) : undefined;
     if (root === undefined || root.index) continue;
     const column = root.columns[p2 as number];
-    note(reads, root, column === undefined ? undefined : [column]);
+    addReads(reads, root, column === undefined ? undefined : [column]);
   }
   return reads;
 }
 
-function note(reads: Reads, { table }: Root, columns: string[] | undefined): void {
+function addReads(reads: Reads, { table }: Root, columns: string[] | undefined): void {
   const before = reads.has(table) ? reads.get(table) : new Set<string>();
   reads.set(table, before && columns && new Set([...before, ...columns]));
 }
@@ -52,11 +52,11 @@ function rootsOf(db: Db): Map<number, Root> {
 
 function indexOf(db: Db, name: string, table: string): Root {
   const columns = db.all(INDEXED, [name]).map(([column]) => column);
-  const known = columns.every((column) => column !== null) && db.get(WITHOUT_ROWID, [table]) === undefined;
-  return { table, columns: columns.map(String), index: true, known };
+  const isMapped = columns.every((column) => column !== null) && db.get(WITHOUT_ROWID, [table]) === undefined;
+  return { table, columns: columns.map(String), index: true, isMapped };
 }
 
 function tableOf(db: Db, table: string): Root {
   const columns = db.all(COLUMNS, [table]).map(([column]) => String(column));
-  return { table, columns, index: false, known: db.get(WITHOUT_ROWID, [table]) === undefined };
+  return { table, columns, index: false, isMapped: db.get(WITHOUT_ROWID, [table]) === undefined };
 }

@@ -14,7 +14,7 @@ const SETTINGS = [
   'pragma foreign_keys = on',
 ];
 
-export function settle(db: Db): Db {
+export function applySettings(db: Db): Db {
   for (const setting of SETTINGS) db.all(setting);
   db.storedTriggers(false);
   return db;

@@ -16,7 +16,7 @@ export class SqlError extends Error {
  * Converts a parameter before it is bound, with booleans as 1 and 0. Engines treat other types differently, so they
  * never get any.
  */
-export function storable(cell: unknown): Cell {
+export function toBindable(cell: unknown): Cell {
   if (typeof cell === 'boolean') return Number(cell);
   if (typeof cell === 'string' && !isWellFormed(cell)) {
     throw new RangeError('text with a lone surrogate cannot be stored; repair the text');

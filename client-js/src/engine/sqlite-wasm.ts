@@ -3,8 +3,8 @@
  * wrapper's checks cost more than the statements that an editor runs sixty times per second.
  */
 import type { Value } from '../api.js';
-import { SqlError, storable } from './sql-error.js';
-import { settle, withoutWal } from './database-settings.js';
+import { SqlError, toBindable } from './sql-error.js';
+import { applySettings, withoutWal } from './database-settings.js';
 import { StatementCache } from './statement-cache.js';
 import type { Cell, Db, Engine, EngineOptions, Reads } from './types.js';
 import { Real } from './types.js';
@@ -12,7 +12,7 @@ import { Real } from './types.js';
 type Pointer = number;
 
 /** The C functions used here. int64 values are bigints, all others numbers. */
-interface C {
+interface CApi {
   sqlite3_prepare_v3(db: Pointer, sql: Pointer, bytes: number, flags: number, out: Pointer, tail: Pointer): number;
   sqlite3_step(statement: Pointer): number;
   sqlite3_reset(statement: Pointer): number;
@@ -49,7 +49,7 @@ const TEXT = 3;
 const BLOB = 4;
 const ACTION_READ = 20;
 const PERSISTENT = 1;
-const STEPS_BETWEEN = 20_000;
+const PROGRESS_INTERVAL = 20_000;
 /** SQLite copies bound values, because the scratch memory is reused immediately. */
 const TRANSIENT = -1;
 
@@ -57,7 +57,7 @@ export async function sqliteWasm(options: EngineOptions = {}): Promise<Engine> {
   const sqlite3 = await loadSqlite3(options);
   return {
     name: 'sqlite-wasm',
-    open: (bytes) => settle(new WasmDb(sqlite3, new sqlite3.oo1.DB(':memory:'), bytes)),
+    open: (bytes) => applySettings(new WasmDb(sqlite3, new sqlite3.oo1.DB(':memory:'), bytes)),
   };
 }
 
@@ -81,14 +81,14 @@ export async function loadSqlite3({ wasmUrl }: EngineOptions): Promise<Sqlite3> 
  */
 export function openFile(sqlite3: Sqlite3, filename: string, vfs: string, stop: () => boolean): Db {
   const file = new sqlite3.oo1.DB({ filename, flags: 'r', vfs });
-  sqlite3.capi.sqlite3_progress_handler(Number(file.pointer), STEPS_BETWEEN, () => Number(stop()), 0);
-  return settle(new WasmDb(sqlite3, file));
+  sqlite3.capi.sqlite3_progress_handler(Number(file.pointer), PROGRESS_INTERVAL, () => Number(stop()), 0);
+  return applySettings(new WasmDb(sqlite3, file));
 }
 
 class WasmDb implements Db {
   private readonly db: Pointer;
   private readonly memory: Memory;
-  private readonly c: C;
+  private readonly c: CApi;
   private readonly statements: StatementCache<Pointer>;
   private seen: Reads | undefined;
 
@@ -97,7 +97,7 @@ class WasmDb implements Db {
     private readonly oo1: InstanceType<Sqlite3['oo1']['DB']>,
     bytes?: Uint8Array,
   ) {
-    this.c = sqlite3.wasm.exports as unknown as C;
+    this.c = sqlite3.wasm.exports as unknown as CApi;
     this.memory = new Memory(sqlite3);
     this.db = Number(this.oo1.pointer);
     this.statements = new StatementCache(
@@ -222,10 +222,10 @@ class WasmDb implements Db {
   }
 
   private bind(statement: Pointer, params: readonly Cell[], sql: string): void {
-    const wanted = this.c.sqlite3_bind_parameter_count(statement);
-    if (wanted !== params.length) throw new SqlError(`${wanted} parameters are required, got ${params.length}`, sql);
+    const expected = this.c.sqlite3_bind_parameter_count(statement);
+    if (expected !== params.length) throw new SqlError(`${expected} parameters are required, got ${params.length}`, sql);
     params.forEach((cell, index) => {
-      const code = this.bindOne(statement, index + 1, storable(cell));
+      const code = this.bindOne(statement, index + 1, toBindable(cell));
       if (code !== OK) throw new SqlError(this.message(), sql);
     });
   }

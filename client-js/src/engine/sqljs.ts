@@ -2,28 +2,28 @@
 import type { Value } from '../api.js';
 import type { Database, SqlJs, Statement } from 'sql.js';
 import { readsOf } from './bytecode.js';
-import { SqlError, storable } from './sql-error.js';
+import { SqlError, toBindable } from './sql-error.js';
 import { type Cast, withCasts } from './params.js';
-import { settle, withoutWal } from './database-settings.js';
+import { applySettings, withoutWal } from './database-settings.js';
 import { StatementCache } from './statement-cache.js';
 import type { Cell, Db, Engine, EngineOptions, Reads } from './types.js';
 import { Real } from './types.js';
 
 export async function sqljs(options: EngineOptions = {}): Promise<Engine> {
   const { default: init } = await import('sql.js');
-  const wasmUrl = options.wasmUrl ?? besideThisScript();
+  const wasmUrl = options.wasmUrl ?? defaultWasmUrl();
   const library = await init({
     useOldExtensionFunctions: false,
     ...(wasmUrl === undefined ? {} : { locateFile: () => wasmUrl }),
   });
   return {
     name: 'sqljs',
-    open: (bytes) => settle(new SqlJsDb(library, bytes)),
+    open: (bytes) => applySettings(new SqlJsDb(library, bytes)),
   };
 }
 
 /** In Node, the library finds its .wasm file. In a page, it would look next to the page instead of the script. */
-function besideThisScript(): string | undefined {
+function defaultWasmUrl(): string | undefined {
   const inNode = typeof (globalThis as { process?: { versions?: { node?: string } } }).process?.versions?.node === 'string';
   return inNode ? undefined : new URL('./sql-wasm.wasm', import.meta.url).href;
 }
@@ -104,7 +104,7 @@ class SqlJsDb implements Db {
   }
 
   private each(sql: string, params: readonly Cell[], visit: (statement: Statement) => void): void {
-    const cells = params.map(storable);
+    const cells = params.map(toBindable);
     const statement = this.statements.get(withCastsWhereNeeded(sql, cells));
     this.guard(sql, () => {
       try {
@@ -167,12 +167,12 @@ function isText(cell: Value): boolean {
 }
 
 /** sql.js decodes text of more than 16 bytes with a decoder that drops a leading U+FEFF. */
-const MAY_HAVE_LOST_ITS_MARK = 5;
+const MIN_LENGTH_FOR_LOST_BOM = 5;
 const decoder = new TextDecoder('utf-8', { ignoreBOM: true });
 
 function exactText(statement: Statement, cell: Value, column: number): Value {
-  if (typeof cell !== 'string' || cell.length < MAY_HAVE_LOST_ITS_MARK) return cell;
+  if (typeof cell !== 'string' || cell.length < MIN_LENGTH_FOR_LOST_BOM) return cell;
   const bytes = statement.getBlob(column);
-  const marked = bytes[0] === 0xef && bytes[1] === 0xbb && bytes[2] === 0xbf;
-  return marked ? decoder.decode(bytes) : cell;
+  const hasBom = bytes[0] === 0xef && bytes[1] === 0xbb && bytes[2] === 0xbf;
+  return hasBom ? decoder.decode(bytes) : cell;
 }

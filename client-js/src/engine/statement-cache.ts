@@ -1,4 +1,4 @@
-/** Caches prepared statements by their SQL text. The least recently used ones are finalized. */
+/** Caches prepared statements by their SQL text. The oldest ones are finalized when it is full. */
 export class StatementCache<S> {
   private readonly statements = new Map<string, S>();
 

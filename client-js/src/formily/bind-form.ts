@@ -42,31 +42,31 @@ export interface BoundForm {
 }
 
 export function bindForm(store: Store, row: string, options: FormOptions = {}): BoundForm {
-  const bound = new Bound(store, row, options);
+  const bound = new FormBinding(store, row, options);
   bound.start();
   return bound;
 }
 
-class Bound implements BoundForm {
+class FormBinding implements BoundForm {
   readonly form: Form;
   readonly draft: Draft | undefined;
-  private leave: (() => void)[] = [];
+  private cleanup: (() => void)[] = [];
   private errors = new Map<string, string[]>();
   /**
    * Errors by address for inputs that cannot be converted to the property's type. These values exist only in the form.
    */
-  private readonly unfit = new Map<string, string>();
-  private readonly ids = new Set<string>();
-  private known: { document: unknown; node: FieldNode } | undefined;
+  private readonly inputErrors = new Map<string, string>();
+  private readonly sentIds = new Set<string>();
+  private cachedNode: { document: unknown; node: FieldNode } | undefined;
   /** True while a value from the store is set in the form, so that it is not written back. */
-  private showing = false;
+  private isSyncing = false;
   private rights = '';
   /** Address of the field whose text is being stored as a number. It keeps showing the text. */
-  private typing: string | undefined;
+  private typingAddress: string | undefined;
   /** Addresses of read-only fields. */
   private readonly locked = new Set<string>();
   /** Path of the focused field. */
-  private at: string | undefined;
+  private focusedPath: string | undefined;
   private readonly id = Symbol('sharelite');
   /** The normalized path, as in changes, conflicts and validation errors. */
   private readonly row: string;
@@ -78,27 +78,27 @@ class Bound implements BoundForm {
   ) {
     this.form = form;
     this.row = plainPath(store.contract.document, row);
-    const known = name === undefined ? undefined : store.drafts.find((one) => one.name === name);
-    this.draft = draft ? (known ?? store.draft(this.row, name === undefined ? {} : { name })) : undefined;
+    const existing = name === undefined ? undefined : store.drafts.find((one) => one.name === name);
+    this.draft = draft ? (existing ?? store.draft(this.row, name === undefined ? {} : { name })) : undefined;
   }
 
   start(): void {
     const { form, store, row } = this;
-    this.showAll();
-    this.allow();
+    this.loadValues();
+    this.applyRights();
     form.addEffects(this.id, () => {
       onFieldInputValueChange('*', (field) => this.write(field));
-      onFieldValueChange('*', (field) => this.showing || this.write(field));
+      onFieldValueChange('*', (field) => this.isSyncing || this.write(field));
       onFieldChange('*', ['active'], (field) => this.focus(this.path(field.address.toString()), (field as { active?: boolean }).active === true));
-      onFieldMount('*', (field) => this.mark(field));
+      onFieldMount('*', (field) => this.updateField(field));
     });
     const drafted = draftSource(this.draft);
-    this.leave = [
-      store.subscribe(row, (value, { paths }) => this.changed(value, paths)),
-      store.presence.subscribe(() => this.markAll()),
-      store.on('status', () => this.allow()),
+    this.cleanup = [
+      store.subscribe(row, (value, { paths }) => this.onRowChanged(value, paths)),
+      store.presence.subscribe(() => this.updateFields()),
+      store.on('status', () => this.applyRights()),
       store.on('rejected', ({ id, rejection }) => {
-        if (this.draft === undefined && this.ids.delete(id.join())) this.showErrors(rejection.errors);
+        if (this.draft === undefined && this.sentIds.delete(id.join())) this.showErrors(rejection.errors);
       }),
       drafted.follow(() => this.showErrors(drafted.get().errors)),
     ];
@@ -106,14 +106,14 @@ class Bound implements BoundForm {
   }
 
   save(options?: WriteOptions): Sent | undefined {
-    for (const [address, message] of this.unfit) throw invalid(message, { path: this.path(address) });
+    for (const [address, message] of this.inputErrors) throw invalid(message, { path: this.path(address) });
     return this.draft?.save(options);
   }
 
   cancel(): void {
     this.draft?.cancel();
-    this.unfit.clear();
-    this.showAll();
+    this.inputErrors.clear();
+    this.loadValues();
   }
 
   resolve(address: string, which: 'mine' | 'theirs'): void {
@@ -122,15 +122,15 @@ class Bound implements BoundForm {
 
   close(): void {
     this.form.removeEffects(this.id);
-    for (const leave of this.leave) leave();
+    for (const unsubscribe of this.cleanup) unsubscribe();
     if (this.draft?.name === undefined) this.draft?.cancel();
   }
 
   /** Publishes the focused field. Fields that never had the focus publish nothing. */
   private focus(path: string, active: boolean): void {
-    if (active === (this.at === path)) return;
-    this.at = active ? path : undefined;
-    this.store.presence.set({ field: this.at ?? null });
+    if (active === (this.focusedPath === path)) return;
+    this.focusedPath = active ? path : undefined;
+    this.store.presence.set({ field: this.focusedPath ?? null });
   }
 
   /**
@@ -140,57 +140,57 @@ class Bound implements BoundForm {
   private write(field: GeneralField): void {
     const address = field.address.toString();
     try {
-      this.unfit.delete(address);
+      this.inputErrors.delete(address);
       this.put(address, (field as { value?: unknown }).value);
     } catch (error) {
       if (!(error instanceof StoreError) || !['invalid', 'not_found'].includes(error.code)) throw error;
-      if (error.code === 'invalid') this.unfit.set(address, error.errors[0]?.message ?? error.message);
+      if (error.code === 'invalid') this.inputErrors.set(address, error.errors[0]?.message ?? error.message);
     }
-    this.mark(field);
+    this.updateField(field);
   }
 
   private put(address: string, value: unknown): void {
     const { path, whole } = pathOf(this.row, this.node, address, this.form.values);
     const number = whole === undefined && (typeof value === 'string' || Number.isNaN(value)) && holdsNumbers(this.store, path);
-    const written = (number ? numberOf(value as Tree) : copy(whole === undefined ? value : (this.form.getValuesIn(whole) as unknown))) as Tree | undefined;
+    const converted = (number ? numberOf(value as Tree) : copy(whole === undefined ? value : (this.form.getValuesIn(whole) as unknown))) as Tree | undefined;
     if (this.draft === undefined) this.showErrors([]);
-    this.typing = number ? address : undefined;
+    this.typingAddress = number ? address : undefined;
     try {
-      if (this.draft?.open) this.draft.set(path, written ?? null);
-      else if (!sameTree(written, this.store.get(path))) this.ids.add(this.store.set(path, written ?? null).id.join());
+      if (this.draft?.open) this.draft.set(path, converted ?? null);
+      else if (!sameTree(converted, this.store.get(path))) this.sentIds.add(this.store.set(path, converted ?? null).id.join());
     } finally {
-      this.typing = undefined;
+      this.typingAddress = undefined;
     }
   }
 
-  private show(fn: () => void): void {
-    const before = this.showing;
-    this.showing = true;
+  private withoutWriting(fn: () => void): void {
+    const before = this.isSyncing;
+    this.isSyncing = true;
     try {
       fn();
     } finally {
-      this.showing = before;
+      this.isSyncing = before;
     }
   }
 
-  private showAll(): void {
-    this.show(() => this.form.setValues(copy(this.store.get(this.row)) ?? {}, 'overwrite'));
+  private loadValues(): void {
+    this.withoutWriting(() => this.form.setValues(copy(this.store.get(this.row)) ?? {}, 'overwrite'));
   }
 
   /** Updates only values that differ, so that the field in which the user types is not disturbed. */
-  private changed(value: Tree | undefined, paths: readonly string[]): void {
+  private onRowChanged(value: Tree | undefined, paths: readonly string[]): void {
     for (const changed of paths) {
       const address = addressOf(this.row, this.node, changed, value);
       if (address === undefined) {
-        this.showAll();
+        this.loadValues();
         break;
       }
-      const now = at(value, address);
-      if (address === this.typing || sameTree(now, this.form.getValuesIn(address) as Tree)) continue;
-      this.unfit.delete(address);
-      this.show(() => this.form.setValuesIn(address, copy(now)));
+      const now = valueAt(value, address);
+      if (address === this.typingAddress || sameTree(now, this.form.getValuesIn(address) as Tree)) continue;
+      this.inputErrors.delete(address);
+      this.withoutWriting(() => this.form.setValuesIn(address, copy(now)));
     }
-    this.markAll();
+    this.updateFields();
   }
 
   private showErrors(errors: readonly ValidationError[]): void {
@@ -201,20 +201,20 @@ class Bound implements BoundForm {
       const address = path === undefined ? undefined : addressOf(this.row, this.node, path, value);
       if (address !== undefined) this.errors.set(address, [...(this.errors.get(address) ?? []), message]);
     }
-    for (const address of before.keys()) if (!this.errors.has(address)) this.form.query(address).take((field) => this.mark(field));
-    this.markAll();
+    for (const address of before.keys()) if (!this.errors.has(address)) this.form.query(address).take((field) => this.updateField(field));
+    this.updateFields();
   }
 
-  private markAll(): void {
+  private updateFields(): void {
     const conflicts = this.conflicts();
-    this.form.query('*').forEach((field) => this.mark(field, conflicts));
+    this.form.query('*').forEach((field) => this.updateField(field, conflicts));
   }
 
   private conflicts(): readonly Conflict[] {
     return this.draft?.conflicts ?? [];
   }
 
-  private mark(field: GeneralField, conflicts = this.conflicts()): void {
+  private updateField(field: GeneralField, conflicts = this.conflicts()): void {
     if (field.displayName === 'VoidField') return;
     const address = field.address.toString();
     const path = this.path(address);
@@ -224,8 +224,8 @@ class Bound implements BoundForm {
     if (!sameTree(field.data, data)) field.setData(data);
     // Fields that are not in the contract are never locked.
     this.lock(field, address, !this.store.canWrite(path) && nodeAt(this.store, path) !== undefined);
-    const unfit = this.unfit.get(address);
-    const messages = [...(unfit === undefined ? [] : [unfit]), ...(this.errors.get(address) ?? [])];
+    const inputErrors = this.inputErrors.get(address);
+    const messages = [...(inputErrors === undefined ? [] : [inputErrors]), ...(this.errors.get(address) ?? [])];
     if ('setFeedback' in field) field.setFeedback({ type: 'error', code: 'EffectError', messages });
   }
 
@@ -237,13 +237,13 @@ class Bound implements BoundForm {
   }
 
   /** The user's role and rights can change at any time. */
-  private allow(): void {
+  private applyRights(): void {
     const { role, edits } = this.store.status;
     const rights = JSON.stringify([role, edits]);
     if (rights === this.rights) return;
     this.rights = rights;
     this.form.setPattern(this.store.canWrite() ? 'editable' : 'readOnly');
-    this.markAll();
+    this.updateFields();
   }
 
   private path(address: string): string {
@@ -252,8 +252,8 @@ class Bound implements BoundForm {
 
   private get node(): FieldNode {
     const { document } = this.store.contract;
-    if (this.known?.document !== document) this.known = { document, node: fieldsAt(document, this.row) };
-    return this.known.node;
+    if (this.cachedNode?.document !== document) this.cachedNode = { document, node: fieldsAt(document, this.row) };
+    return this.cachedNode.node;
   }
 }
 
@@ -261,7 +261,7 @@ function fieldOf(state: Tree): unknown {
   return typeof state === 'object' && state !== null && 'field' in state ? state.field : undefined;
 }
 
-function at(value: Tree | undefined, address: string): Tree | undefined {
+function valueAt(value: Tree | undefined, address: string): Tree | undefined {
   return address.split('.').reduce<unknown>((tree, step) => (tree as Record<string, unknown> | undefined | null)?.[step], value) as Tree | undefined;
 }
 

@@ -17,7 +17,7 @@ export interface SchemaOptions {
 }
 
 /** The schema for a row (`annotation/a1`), an object in it, or a single property. */
-export function formilySchema(document: Record<string, unknown>, path: string, { component = standardComponent }: SchemaOptions = {}): FormilySchema {
+export function formilySchema(document: Record<string, unknown>, path: string, { component = defaultComponent }: SchemaOptions = {}): FormilySchema {
   return schemaOf(fieldsAt(document, path), component);
 }
 
@@ -41,14 +41,14 @@ function schemaOf(node: FieldNode, component: NonNullable<SchemaOptions['compone
   };
 }
 
-function standardComponent(node: FieldNode): FormilySchema {
+function defaultComponent(node: FieldNode): FormilySchema {
   if (node.kind === 'object') return {};
   const { minimum: min, maximum: max, step } = node;
   const props = Object.fromEntries(Object.entries({ min, max, step }).filter(([, value]) => value !== undefined));
-  return { 'x-decorator': 'FormItem', 'x-component': nameOf(node), ...(Object.keys(props).length > 0 ? { 'x-component-props': props } : {}) };
+  return { 'x-decorator': 'FormItem', 'x-component': componentName(node), ...(Object.keys(props).length > 0 ? { 'x-component-props': props } : {}) };
 }
 
-function nameOf({ kind, choices, format, minimum, maximum }: FieldNode): string {
+function componentName({ kind, choices, format, minimum, maximum }: FieldNode): string {
   if (choices !== undefined) return 'Select';
   if (format === 'color') return 'ColorPicker';
   if (kind === 'boolean') return 'Switch';

@@ -11,11 +11,11 @@ export function pathOf(row: string, node: FieldNode, address: string, values: un
   let at: FieldNode | undefined = node;
   let value: unknown = values;
   const steps = address.split('.');
-  for (const [place, step] of steps.entries()) {
+  for (const [index, step] of steps.entries()) {
     value = (value as Record<string, unknown> | undefined)?.[step];
     if (at?.kind === 'list') {
       const key = (at.key ?? []).map((name) => (value as Record<string, unknown> | undefined)?.[name]);
-      if (key.some((part) => part === undefined || part === null)) return { path, whole: steps.slice(0, place).join('.') };
+      if (key.some((part) => part === undefined || part === null)) return { path, whole: steps.slice(0, index).join('.') };
       path += `/${keyOf(at, value)}`;
       at = { ...at, kind: 'object' };
     } else {
@@ -34,19 +34,19 @@ export function addressOf(row: string, node: FieldNode, path: string, value: Tre
   if (!path.startsWith(`${row}/`)) return undefined;
   const steps: string[] = [];
   let at: unknown = value;
-  let here: FieldNode | undefined = node;
+  let current: FieldNode | undefined = node;
   for (const segment of path.slice(row.length + 1).split('/')) {
-    if (here?.kind === 'list') {
-      const index = ((at ?? []) as unknown[]).findIndex((item) => keyOf(here!, item) === segment);
+    if (current?.kind === 'list') {
+      const index = ((at ?? []) as unknown[]).findIndex((item) => keyOf(current!, item) === segment);
       if (index < 0) return steps.join('.');
       steps.push(String(index));
       at = (at as unknown[])[index];
-      here = { ...here, kind: 'object' };
+      current = { ...current, kind: 'object' };
     } else {
       const name = decodeURIComponent(segment);
       steps.push(name);
       at = (at as Record<string, unknown> | undefined | null)?.[name];
-      here = here?.fields.find((field) => field.name === name);
+      current = current?.fields.find((field) => field.name === name);
     }
   }
   return steps.join('.');

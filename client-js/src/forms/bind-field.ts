@@ -72,40 +72,40 @@ export function bindField<P = Registered, K extends string = string>(store: Stor
 }
 
 function bind(store: Store, place: string, options: FieldOptions): Field {
-  const path = plainly(store, place);
-  const { draft, presence = standardPresence(store), write = writeInto(store, draft) } = options;
+  const path = normalizePath(store, place);
+  const { draft, presence = defaultPresence(store), write = writeInto(store, draft) } = options;
   const entry = entryAt(store, path, write);
   const drafted = draftSource(draft);
   const peers = peersSource(store);
   const status = statusSource(store);
-  const rejected = new RejectedOutcome(store, path, () => entry.get().value);
+  const rejected = new RejectionErrors(store, path, () => entry.get().value);
   let node = nodeAt(store, path);
   const read = (): FieldState => {
     const state = drafted.get();
     const { value: shown, errors } = entry.get();
-    rejected.look(shown);
-    const at = (one: { path?: string }): boolean => one.path === path || (one.path?.startsWith(`${path}/`) ?? false);
+    rejected.clearIfChanged(shown);
+    const isAtPath = (one: { path?: string }): boolean => one.path === path || (one.path?.startsWith(`${path}/`) ?? false);
     return {
       value: shown,
       node,
       changed: node !== undefined && shown !== undefined && !sameTree(shown, node.default),
-      drafted: state.changes.some((changed) => at({ path: changed }) || path.startsWith(`${changed}/`)),
-      conflict: state.conflicts.find(at),
-      errors: [...state.errors.filter(at), ...rejected.errors, ...errors],
+      drafted: state.changes.some((changed) => isAtPath({ path: changed }) || path.startsWith(`${changed}/`)),
+      conflict: state.conflicts.find(isAtPath),
+      errors: [...state.errors.filter(isAtPath), ...rejected.errors, ...errors],
       editors: editorsIn(peers.get(), presence.field).get(path) ?? NO_EDITORS,
       readOnly: node === undefined || node.readOnly || !store.canWrite(path),
     };
   };
   const watch = (notify: (state: FieldState) => void): Unsubscribe => {
-    const again = (): void => notify(read());
-    const leave = [entry, drafted, peers, status].map(({ follow }) => follow(again));
-    leave.push(rejected.follow(again), store.on('contract', () => { node = nodeAt(store, path); again(); }));
+    const update = (): void => notify(read());
+    const cleanup = [entry, drafted, peers, status].map(({ follow }) => follow(update));
+    cleanup.push(rejected.follow(update), store.on('contract', () => { node = nodeAt(store, path); update(); }));
     node = nodeAt(store, path);
-    return () => leave.forEach((one) => one());
+    return () => cleanup.forEach((one) => one());
   };
   const set = (next: Tree | undefined, options?: WriteOptions): void => {
-    rejected.forget();
-    rejected.sent(entry.set(next, options)?.id);
+    rejected.clear();
+    rejected.track(entry.set(next, options)?.id);
   };
   return {
     ...source(read, watch, sameTree),
@@ -122,33 +122,33 @@ function bind(store: Store, place: string, options: FieldOptions): Field {
  * The server's errors for the last mutation of this field, or for any rejected mutation with an error at its property.
  * Cleared when the field is written again or the property changes.
  */
-class RejectedOutcome {
+class RejectionErrors {
   errors: readonly ValidationError[] = [];
   private id = '';
-  private shown: Tree | undefined;
+  private rejectedValue: Tree | undefined;
 
   constructor(private readonly store: Store, private readonly path: string, private readonly read: () => Tree | undefined) {}
 
-  sent(id: [string, number] | undefined): void {
+  track(id: [string, number] | undefined): void {
     this.id = id?.join() ?? '';
   }
 
-  forget(): void {
+  clear(): void {
     this.errors = [];
   }
 
   /** Call it before showing the current value of the property. */
-  look(value: Tree | undefined): void {
-    if (this.errors.length > 0 && !sameTree(value, this.shown)) this.forget();
+  clearIfChanged(value: Tree | undefined): void {
+    if (this.errors.length > 0 && !sameTree(value, this.rejectedValue)) this.clear();
   }
 
   follow(listener: () => void): Unsubscribe {
     return this.store.on('rejected', ({ id, rejection }) => {
-      const mine = id.join() === this.id;
-      const here = rejection.errors.filter((each) => (mine ? this.touches(each.path) : each.path === this.path));
-      if (!mine && here.length === 0) return;
-      this.shown = this.read();
-      this.errors = (here.length > 0 ? here : [{ message: rejection.message }]).map((each) => ({ ...each, code: each.code ?? rejection.code }));
+      const isOwn = id.join() === this.id;
+      const relevant = rejection.errors.filter((each) => (isOwn ? this.touches(each.path) : each.path === this.path));
+      if (!isOwn && relevant.length === 0) return;
+      this.rejectedValue = this.read();
+      this.errors = (relevant.length > 0 ? relevant : [{ message: rejection.message }]).map((each) => ({ ...each, code: each.code ?? rejection.code }));
       listener();
     });
   }
@@ -158,7 +158,7 @@ class RejectedOutcome {
   }
 }
 
-function plainly(store: Store, path: string): string {
+function normalizePath(store: Store, path: string): string {
   try {
     return plainPath(store.contract.document, path);
   } catch {
@@ -178,23 +178,23 @@ export function nodeAt(store: Store, path: string): FieldNode | undefined {
 }
 
 const NO_EDITORS: readonly Editor[] = Object.freeze([]);
-const places = new WeakMap<Presence['peers'], Map<(state: Tree) => string | undefined, Map<string, Editor[]>>>();
+const editorCache = new WeakMap<Presence['peers'], Map<(state: Tree) => string | undefined, Map<string, Editor[]>>>();
 
 /** Who edits which field. Computed once for all fields of a page, because presence changes often. */
 function editorsIn(peers: Presence['peers'], field: (state: Tree) => string | undefined): ReadonlyMap<string, Editor[]> {
-  const known = places.get(peers) ?? new Map<typeof field, Map<string, Editor[]>>();
-  places.set(peers, known);
-  let at = known.get(field);
-  if (at !== undefined) return at;
-  known.set(field, (at = new Map<string, Editor[]>()));
+  const byReader = editorCache.get(peers) ?? new Map<typeof field, Map<string, Editor[]>>();
+  editorCache.set(peers, byReader);
+  let byPath = byReader.get(field);
+  if (byPath !== undefined) return byPath;
+  byReader.set(field, (byPath = new Map<string, Editor[]>()));
   for (const [client, { user, state, canEdit }] of peers) {
     const path = canEdit ? field(state) : undefined;
-    if (path !== undefined) at.set(path, [...(at.get(path) ?? []), user === undefined ? { client } : { client, user }]);
+    if (path !== undefined) byPath.set(path, [...(byPath.get(path) ?? []), user === undefined ? { client } : { client, user }]);
   }
-  return at;
+  return byPath;
 }
 
-function standardPresence(store: Store): NonNullable<FieldOptions['presence']> {
+function defaultPresence(store: Store): NonNullable<FieldOptions['presence']> {
   return {
     announce: (path) => store.presence.set({ field: path }),
     field: fieldOf,

@@ -53,10 +53,10 @@ export function plainPath(document: Record<string, unknown>, path: string): stri
   return parsePath(contractOf(document), path).path;
 }
 
-const read = new WeakMap<object, Contract>();
+const contractCache = new WeakMap<object, Contract>();
 
 function contractOf(document: Record<string, unknown>): Contract {
-  return memo(read, document, () => readContract(document, ''));
+  return memo(contractCache, document, () => readContract(document, ''));
 }
 
 type Properties = ReadonlyMap<string, Node>;
@@ -80,11 +80,11 @@ const KINDS: Record<string, FieldNode['kind']> = { string: 'string', integer: 'i
 function leafNode(leaf: Leaf): FieldNode {
   const { schema, form, kinds } = leaf;
   const [kind] = kinds;
-  const number = (word: string): number | undefined => (typeof schema[word] === 'number' ? (schema[word] as number) : undefined);
+  const number = (keyword: string): number | undefined => (typeof schema[keyword] === 'number' ? (schema[keyword] as number) : undefined);
   return {
     ...labelsOf(leaf.name, schema),
     kind: form === 'base64' ? 'bytes' : (kinds.size === 1 ? KINDS[kind!] : undefined) ?? 'json',
-    ...present({
+    ...omitUndefined({
       default: leaf.default,
       minimum: number('minimum') ?? number('exclusiveMinimum'),
       maximum: number('maximum') ?? number('exclusiveMaximum'),
@@ -102,10 +102,10 @@ function leafNode(leaf: Leaf): FieldNode {
 
 function labelsOf(name: string, schema: Record<string, unknown>): Pick<FieldNode, 'name' | 'title' | 'description' | 'readOnly' | 'extra'> {
   const { title, description, readOnly } = schema;
-  const extra = Object.fromEntries(Object.entries(schema).filter(([word]) => word.startsWith('x-') && word !== 'x-sql'));
+  const extra = Object.fromEntries(Object.entries(schema).filter(([keyword]) => keyword.startsWith('x-') && keyword !== 'x-sql'));
   return {
     name,
-    title: typeof title === 'string' ? title : inWords(name),
+    title: typeof title === 'string' ? title : humanize(name),
     ...(typeof description === 'string' ? { description } : {}),
     readOnly: readOnly === true,
     extra,
@@ -117,11 +117,11 @@ function text(value: unknown): string | undefined {
 }
 
 /** Turns `fontSize` and `font_size` into "Font size". */
-function inWords(name: string): string {
+function humanize(name: string): string {
   const words = name.replace(/([\p{Ll}\d])(\p{Lu})/gu, '$1 $2').replace(/[_-]+/g, ' ').toLowerCase();
   return words.charAt(0).toUpperCase() + words.slice(1);
 }
 
-function present<T extends object>(values: T): Partial<{ [K in keyof T]: NonNullable<T[K]> }> {
+function omitUndefined<T extends object>(values: T): Partial<{ [K in keyof T]: NonNullable<T[K]> }> {
   return Object.fromEntries(Object.entries(values).filter(([, value]) => value !== undefined)) as never;
 }

@@ -10,12 +10,12 @@ import { tokenOf } from '../sync/token.js';
 import type { History, HistoryOptions, Merged, MergeOptions, Commit, Page, PageOptions, RollbackOptions, RolledBack, RowDifference, RowCommit, NamedVersion } from './history-api.js';
 
 /** Gives access to the history of a project. */
-export function createHistory(options: HistoryOptions, given: Partial<Platform> = {}): History {
-  const platform = world(given);
+export function createHistory(options: HistoryOptions, overrides: Partial<Platform> = {}): History {
+  const platform = world(overrides);
   return new ServerHistory(options, new Http(new Servers(options.url), platform.fetch, tokenOf(options.token, platform.timers)), platform);
 }
 
-type Head = Omit<Commit, 'version'> & { v: number };
+type WireCommit = Omit<Commit, 'version'> & { v: number };
 
 class ServerHistory implements History {
   private readonly project: () => Promise<string>;
@@ -29,8 +29,8 @@ class ServerHistory implements History {
   }
 
   async commits({ from, limit = 50 }: PageOptions = {}): ReturnType<History['commits']> {
-    const page = await this.get<{ commits: (Head & { rows: Record<string, number> })[]; next: number | null }>('history', { before: from, limit });
-    return pageOf(page.commits.map(({ rows, ...head }) => ({ ...commitOf(head), rows })), page.next);
+    const page = await this.get<{ commits: (WireCommit & { rows: Record<string, number> })[]; next: number | null }>('history', { before: from, limit });
+    return pageOf(page.commits.map(({ rows, ...commit }) => ({ ...commitOf(commit), rows })), page.next);
   }
 
   async namedVersions(): Promise<NamedVersion[]> {
@@ -38,36 +38,36 @@ class ServerHistory implements History {
   }
 
   name(name: string, version?: number): Promise<NamedVersion> {
-    return this.ask('POST', 'versions', version === undefined ? { name } : { name, version });
+    return this.request('POST', 'versions', version === undefined ? { name } : { name, version });
   }
 
   rename({ id }: NamedVersion, name: string): Promise<NamedVersion> {
-    return this.ask('PATCH', `versions/${id}`, { name });
+    return this.request('PATCH', `versions/${id}`, { name });
   }
 
   async forget({ id }: NamedVersion): Promise<void> {
-    await this.ask('DELETE', `versions/${id}`);
+    await this.request('DELETE', `versions/${id}`);
   }
 
   async diff(from: number, to?: number, { from: after, limit = 100 }: PageOptions = {}): Promise<Page<RowDifference>> {
     type WireDifference = { change: WireChange; version: number; last: Record<string, number> };
-    const page = await this.get<{ rows: WireDifference[]; commits: Record<string, Head>; next: number | null }>('diff', { from, to, after, limit });
-    const who = (version: number): Commit => commitOf(page.commits[version]!);
+    const page = await this.get<{ rows: WireDifference[]; commits: Record<string, WireCommit>; next: number | null }>('diff', { from, to, after, limit });
+    const commitAt = (version: number): Commit => commitOf(page.commits[version]!);
     const rows = page.rows.map(({ change, version, last }) => ({
       ...changeOf(decodeChange(change)),
-      last: who(version),
-      by: Object.fromEntries(Object.entries(last).map(([property, wrote]) => [property, who(wrote)])),
+      last: commitAt(version),
+      by: Object.fromEntries(Object.entries(last).map(([property, writtenAt]) => [property, commitAt(writtenAt)])),
     }));
     return pageOf(rows, page.next);
   }
 
   async row(table: string, key: Value[], { from, limit = 20, property }: PageOptions & { property?: string } = {}): Promise<Page<RowCommit>> {
-    const about = { table, key: JSON.stringify(encodeKey(key)), property, before: from, limit };
-    const page = await this.get<{ commits: (Head & { changes: WireChange[] })[]; next: number | null }>('history', about);
-    const rowChanges = page.commits.flatMap(({ changes, ...head }) =>
+    const query = { table, key: JSON.stringify(encodeKey(key)), property, before: from, limit };
+    const page = await this.get<{ commits: (WireCommit & { changes: WireChange[] })[]; next: number | null }>('history', query);
+    const rowChanges = page.commits.flatMap(({ changes, ...commit }) =>
       changes.reverse().map((change) => {
         const { change: kind, old, new: next } = changeOf(decodeChange(change));
-        return { ...commitOf(head), change: kind, old, new: next };
+        return { ...commitOf(commit), change: kind, old, new: next };
       }),
     );
     return pageOf(rowChanges, page.next);
@@ -75,25 +75,25 @@ class ServerHistory implements History {
 
   async fork(name: string, version?: number | string): Promise<string> {
     const from = { project: await this.project(), ...(version === undefined ? {} : { version }) };
-    const made = await this.http.request('POST', '/projects', (response) => response.json() as Promise<{ id: string }>, JSON.stringify({ name, from }));
-    return made.id;
+    const created = await this.http.request('POST', '/projects', (response) => response.json() as Promise<{ id: string }>, JSON.stringify({ name, from }));
+    return created.id;
   }
 
   rollback(to: number | string, options: RollbackOptions = {}): Promise<RolledBack> {
     // The id makes retries safe, also if another cluster node has to be asked.
-    return this.ask('POST', 'rollback', { to, ...options, id: [this.platform.randomHex(32), 1] });
+    return this.request('POST', 'rollback', { to, ...options, id: [this.platform.randomHex(32), 1] });
   }
 
   preview(to: number | string, options: RollbackOptions = {}): Promise<RolledBack> {
-    return this.ask('POST', 'rollback', { to, ...options, dry_run: true });
+    return this.request('POST', 'rollback', { to, ...options, dry_run: true });
   }
 
   merge(from: string, options: MergeOptions = {}): Promise<Merged> {
-    return this.ask('POST', 'merge', { from, ...options, id: [this.platform.randomHex(32), 1] });
+    return this.request('POST', 'merge', { from, ...options, id: [this.platform.randomHex(32), 1] });
   }
 
   previewMerge(from: string, options: MergeOptions = {}): Promise<Merged> {
-    return this.ask('POST', 'merge', { from, ...options, dry_run: true });
+    return this.request('POST', 'merge', { from, ...options, dry_run: true });
   }
 
   async file(version: number): Promise<Uint8Array> {
@@ -101,20 +101,20 @@ class ServerHistory implements History {
     return new Uint8Array(await this.http.request('GET', path, (response) => response.arrayBuffer()));
   }
 
-  private get<T>(what: string, query: Record<string, string | number | undefined> = {}): Promise<T> {
-    const given = Object.entries(query).flatMap(([name, value]) => (value === undefined ? [] : [[name, String(value)]]));
-    return this.ask('GET', given.length ? `${what}?${new URLSearchParams(given).toString()}` : what);
+  private get<T>(path: string, query: Record<string, string | number | undefined> = {}): Promise<T> {
+    const entries = Object.entries(query).flatMap(([name, value]) => (value === undefined ? [] : [[name, String(value)]]));
+    return this.request('GET', entries.length ? `${path}?${new URLSearchParams(entries).toString()}` : path);
   }
 
-  private async ask<T>(method: string, path: string, body?: unknown): Promise<T> {
+  private async request<T>(method: string, path: string, body?: unknown): Promise<T> {
     const project = encodeURIComponent(await this.project());
     const read = (response: Response): Promise<T> => (response.status === 204 ? Promise.resolve(undefined as T) : (response.json() as Promise<T>));
     return this.http.request(method, `/projects/${project}/${path}`, read, body === undefined ? undefined : JSON.stringify(body));
   }
 }
 
-function commitOf({ v, ...head }: Head): Commit {
-  return { version: v, ...head };
+function commitOf({ v, ...commit }: WireCommit): Commit {
+  return { version: v, ...commit };
 }
 
 function pageOf<T>(items: T[], next: number | null): Page<T> {
@@ -124,13 +124,13 @@ function pageOf<T>(items: T[], next: number | null): Page<T> {
 const KINDS = { i: 'inserted', u: 'updated', d: 'deleted' } as const;
 
 function changeOf([op, table, key, next, old]: Change): Pick<RowDifference, 'table' | 'key' | 'change' | 'old' | 'new'> {
-  return { table, key: key.map(shownValue), change: KINDS[op], old: shownRow(old), new: shownRow(next) };
+  return { table, key: key.map(plainValue), change: KINDS[op], old: plainRow(old), new: plainRow(next) };
 }
 
-function shownValue(cell: Cell): Value {
+function plainValue(cell: Cell): Value {
   return cell instanceof Real ? cell.value : cell;
 }
 
-function shownRow(cells: Row | null | undefined): Record<string, Value> {
-  return Object.fromEntries(Object.entries(cells ?? {}).map(([column, cell]) => [column, shownValue(cell)]));
+function plainRow(cells: Row | null | undefined): Record<string, Value> {
+  return Object.fromEntries(Object.entries(cells ?? {}).map(([column, cell]) => [column, plainValue(cell)]));
 }

@@ -6,9 +6,9 @@ import { report } from '../errors.js';
 import { internalsOf } from '../store/internals.js';
 import type { History, LookBack, RowDifference } from './history-api.js';
 
-const ROWS = 1000;
+const PAGE_SIZE = 1000;
 /** In milliseconds. Other users may commit many times per second in the meantime. */
-const AGAIN_AFTER = 300;
+const REFRESH_DELAY_MS = 300;
 
 /**
  * Shows all subscribers of this store the project as it was at a version; other users are not affected. New commits
@@ -17,41 +17,41 @@ const AGAIN_AFTER = 300;
  */
 export async function lookBack(store: Store, history: History, version: number): Promise<LookBack> {
   const { drafts, timers } = internalsOf(store);
-  let overlayId: number | undefined, ended = false, shown = -1, waiting: (() => void) | undefined;
+  let overlayId: number | undefined, ended = false, baseVersion = -1, cancelTimer: (() => void) | undefined;
   const showChanges = (changes: Change[]): void => {
     pastOverlays.set(drafts, (overlayId = overlay(drafts, overlayId, changes)));
     drafts.changed.emit();
   };
   const show = async (): Promise<void> => {
-    waiting = undefined;
+    cancelTimer = undefined;
     const now = store.status.version;
-    const changes = await differences(history, now, version);
+    const changes = await fetchChanges(history, now, version);
     if (ended || store.status.connection === 'closed') return;
     showChanges(changes);
-    shown = now;
-    later();
+    baseVersion = now;
+    scheduleRefresh();
   };
-  const later = (): void => {
-    if (!ended && shown >= 0 && store.status.version !== shown) waiting ??= timers.after(AGAIN_AFTER, () => void show().catch(report));
+  const scheduleRefresh = (): void => {
+    if (!ended && baseVersion >= 0 && store.status.version !== baseVersion) cancelTimer ??= timers.after(REFRESH_DELAY_MS, () => void show().catch(report));
   };
   await show();
-  const leave = store.on('status', later);
+  const unsubscribe = store.on('status', scheduleRefresh);
   return {
     version,
     stop: () => {
       if (ended) return;
       ended = true;
-      waiting?.();
-      leave();
+      cancelTimer?.();
+      unsubscribe();
       if (store.status.connection !== 'closed') showChanges([]);
     },
   };
 }
 
-async function differences(history: History, from: number, to: number): Promise<Change[]> {
+async function fetchChanges(history: History, from: number, to: number): Promise<Change[]> {
   const changes: Change[] = [];
   for (let next: number | undefined = 0; next !== undefined;) {
-    const page: Awaited<ReturnType<History['diff']>> = await history.diff(from, to, { limit: ROWS, ...(next > 0 && { from: next }) });
+    const page: Awaited<ReturnType<History['diff']>> = await history.diff(from, to, { limit: PAGE_SIZE, ...(next > 0 && { from: next }) });
     changes.push(...page.items.map(changeOf));
     next = page.next;
   }

@@ -13,7 +13,7 @@ import { invalid, notFound } from '../errors.js';
 import { arrange } from '../paths/order.js';
 import { keySegment } from '../paths/key.js';
 import type { ListPlace, RowPlace } from '../paths/place.js';
-import { longestOrder } from '../paths/list-position.js';
+import { maxOrderLength } from '../paths/list-position.js';
 import { internalsOf } from '../store/internals.js';
 
 /** Where to move rows. By default, to the end of their list. */
@@ -51,13 +51,13 @@ export function move<P, K extends string>(store: Store<P>, t: Transaction<P>, pa
   if (spot.list === undefined) return new Mover(t, first.table, (path) => rowAt(loaded.place(path), path)).move(rows, spot as never);
   const list = loaded.place(spot.list);
   if (list.kind !== 'list' || list.table !== first.table) throw invalid(`${spot.list} is not a list of these rows`);
-  const { list: _, ...there } = spot;
-  const moved = rows.map((row) => loaded.place(carry(t, row, list)) as RowPlace);
-  return new Mover(t, first.table, (path) => rowAt(loaded.place(path), path)).move(moved, there);
+  const { list: _, ...position } = spot;
+  const moved = rows.map((row) => loaded.place(moveToList(t, row, list)) as RowPlace);
+  return new Mover(t, first.table, (path) => rowAt(loaded.place(path), path)).move(moved, position);
 }
 
 /** Moves a row with its nested lists into another list of the same type. */
-function carry(t: Transaction, row: RowPlace, list: ListPlace): string {
+function moveToList(t: Transaction, row: RowPlace, list: ListPlace): string {
   const own = keySegment(row.key.slice(list.parent.length));
   if (keyText(row.key.slice(0, list.parent.length)) === keyText(list.parent)) return row.path;
   const tree = t.get(row.path) as { [property: string]: Tree } | undefined;
@@ -111,16 +111,16 @@ class Mover {
     // Rows without an order value come first, sorted by key. Those before the insertion point can stay as they are.
     const from = siblings.slice(0, at).findLastIndex((sibling) => sibling.order === null) + 1;
     const all: Sibling[] = [...siblings.slice(from, at), ...rows.map(({ key }) => ({ key, order: null })), ...siblings.slice(at)];
-    for (const [i, order] of arrange(all.map((one) => one.order), longestOrder(this.table)).entries())
+    for (const [i, order] of arrange(all.map((one) => one.order), maxOrderLength(this.table)).entries())
       if (order !== all[i]!.order) this.write(all[i]!.key, this.table.order!, order);
   }
 
   private position(siblings: readonly Sibling[], { before, after, at }: Spot): number {
-    const beside = before ?? after;
-    if (beside === undefined) return Math.min(Math.max(at ?? siblings.length, 0), siblings.length);
-    const key = keyText(this.row(beside).key);
+    const anchor = before ?? after;
+    if (anchor === undefined) return Math.min(Math.max(at ?? siblings.length, 0), siblings.length);
+    const key = keyText(this.row(anchor).key);
     const found = siblings.findIndex((sibling) => keyText(sibling.key) === key);
-    if (found < 0) throw invalid(`${beside} is not in the target list`);
+    if (found < 0) throw invalid(`${anchor} is not in the target list`);
     return before === undefined ? found + 1 : found;
   }
 

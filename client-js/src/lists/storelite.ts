@@ -32,10 +32,10 @@ export class StoreLite<P extends object = Record<string, Tree>, TAG extends stri
   readDictionary<K extends Names<P, false>, F extends keyof P[K] & string>(name: K, key: F): P[K][F];
   /** The result of a selector function. */
   readDictionary<K extends Names<P, false>, T>(name: K, selector: (dictionary: P[K]) => T): T;
-  readDictionary(name: string, which?: string | ((dictionary: never) => unknown)): unknown {
-    if (typeof which === 'string') return this.store.get(within(name, which));
+  readDictionary(name: string, selector?: string | ((dictionary: never) => unknown)): unknown {
+    if (typeof selector === 'string') return this.store.get(propertyPath(name, selector));
     const whole = this.store.get(name);
-    return which === undefined ? whole : which(whole as never);
+    return selector === undefined ? whole : selector(whole as never);
   }
 
   /** All items of a list, in order. */
@@ -67,7 +67,7 @@ export class StoreLite<P extends object = Record<string, Tree>, TAG extends stri
   setDictionary<K extends Names<P, false>>(name: K, value: InputAt<P, K>, options?: Options<TAG>): Sent;
   setDictionary<K extends Names<P, false>, F extends keyof P[K] & string>(name: K, key: F, value: InputAt<P, `${K}/${F}`>, options?: Options<TAG>): Sent;
   setDictionary(name: string, ...rest: unknown[]): Sent {
-    if (typeof rest[0] === 'string') return this.store.set(within(name, rest[0]), rest[1] as Tree, rest[2] as WriteOptions);
+    if (typeof rest[0] === 'string') return this.store.set(propertyPath(name, rest[0]), rest[1] as Tree, rest[2] as WriteOptions);
     return this.store.set(name, rest[0] as Tree, rest[1] as WriteOptions);
   }
 
@@ -79,7 +79,7 @@ export class StoreLite<P extends object = Record<string, Tree>, TAG extends stri
 
   /** Resets a property or the whole dictionary to the defaults. */
   deleteDictionary<K extends Names<P, false>>(name: K, key?: keyof P[K] & string, options?: Options<TAG>): Sent {
-    return this.store.set(key === undefined ? name : within(name, key), null, options);
+    return this.store.set(key === undefined ? name : propertyPath(name, key), null, options);
   }
 
   /** Deletes one or more items with one mutation. Items that do not exist are ignored. */
@@ -95,7 +95,7 @@ export class StoreLite<P extends object = Record<string, Tree>, TAG extends stri
   /** Calls back when one of its properties changes. */
   subscribeDictionary<K extends Names<P, false>, F extends keyof P[K] & string>(name: K, key: F, callback: Listener<P[K][F], TAG>, options?: SubscribeOptions): Unsubscribe;
   subscribeDictionary(name: string, ...rest: unknown[]): Unsubscribe {
-    const [path, callback, options] = typeof rest[0] === 'string' ? [within(name, rest[0]), rest[1], rest[2]] : [name, rest[0], rest[1]];
+    const [path, callback, options] = typeof rest[0] === 'string' ? [propertyPath(name, rest[0]), rest[1], rest[2]] : [name, rest[0], rest[1]];
     return this.store.subscribe(path, callback as never, options as SubscribeOptions);
   }
 
@@ -111,8 +111,8 @@ export class StoreLite<P extends object = Record<string, Tree>, TAG extends stri
 
   /** Calls back with all of these items that exist when one of them changes. */
   subscribeListByIds<K extends Names<P, true>>(name: K, ids: readonly Id[], callback: Listener<Item<P, K>[], TAG>, options?: SubscribeOptions): Unsubscribe {
-    const leave = ids.map((id) => this.store.subscribe(itemPath(name, id), (_, info) => callback(this.readListByIds(name, ids), info as Info<TAG>), options));
-    return () => leave.forEach((one) => one());
+    const unsubscribe = ids.map((id) => this.store.subscribe(itemPath(name, id), (_, info) => callback(this.readListByIds(name, ids), info as Info<TAG>), options));
+    return () => unsubscribe.forEach((one) => one());
   }
 
   /**
@@ -141,7 +141,7 @@ export function storeLite<P extends object = Record<string, Tree>, TAG extends s
   return new StoreLite<P, TAG>(store);
 }
 
-function within(name: string, key: string): string {
+function propertyPath(name: string, key: string): string {
   return `${name}/${key.replaceAll('%', '%25').replaceAll('/', '%2F')}`;
 }
 

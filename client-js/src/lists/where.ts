@@ -24,10 +24,10 @@ type At<T, F> = F extends keyof T ? NonNullable<T[F]> : F extends `${infer K}.${
 
 /** A query under construction. Its methods return the same object. */
 export class From<T = Fields> {
-  private condition: Part = { sql: 'TRUE', params: [] };
-  private order: Part[] = [];
+  private condition: SqlFragment = { sql: 'TRUE', params: [] };
+  private order: SqlFragment[] = [];
   private groups: string[] = [];
-  private most: Part = { sql: '', params: [] };
+  private limitClause: SqlFragment = { sql: '', params: [] };
   private fields: string[] | undefined;
 
   constructor(
@@ -69,30 +69,30 @@ export class From<T = Fields> {
   /** Returns at most `count` rows, after skipping `offset` rows. */
   limit(count: number, offset = 0): this {
     if (![count, offset].every((one) => Number.isSafeInteger(one) && one >= 0)) throw invalid('limit and offset must be integers from 0');
-    this.most = { sql: ' LIMIT ? OFFSET ?', params: [count, offset] };
+    this.limitClause = { sql: ' LIMIT ? OFFSET ?', params: [count, offset] };
     return this;
   }
 
   /** The generated SQL, which you can also pass to `store.query` and `store.subscribe`. */
   get query(): { sql: string; params: Value[] } {
     const table = this.table();
-    const shown = this.fields?.map((field) => ({ field, ...column(this.leaf(field)) }));
-    const columns = shown?.map(({ field, sql }) => `${sql} AS ${quoted(field)}`) ?? table.columns.map((name) => quoted(name));
+    const selected = this.fields?.map((field) => ({ field, ...column(this.leaf(field)) }));
+    const columns = selected?.map(({ field, sql }) => `${sql} AS ${quoted(field)}`) ?? table.columns.map((name) => quoted(name));
     if (this.groups.length > 0) columns.push('count(*) AS count');
     const group = this.groups.length > 0 ? ` GROUP BY ${this.groups.map((_, at) => at + 1).join(', ')}` : '';
     const natural = this.groups.length > 0 ? [] : [...(table.order === undefined ? [] : [table.order]), ...table.key].map(quoted);
     const order = this.order.length > 0 ? this.order.map((one) => one.sql) : natural;
     const sorted = order.length > 0 ? ` ORDER BY ${order.join(', ')}` : '';
     return {
-      sql: `SELECT ${columns.join(', ')} FROM ${quoted(table.name)} WHERE ${this.condition.sql}${group}${sorted}${this.most.sql}`,
-      params: [...(shown ?? []).flatMap((one) => one.params), ...this.condition.params, ...this.order.flatMap((one) => one.params), ...this.most.params],
+      sql: `SELECT ${columns.join(', ')} FROM ${quoted(table.name)} WHERE ${this.condition.sql}${group}${sorted}${this.limitClause.sql}`,
+      params: [...(selected ?? []).flatMap((one) => one.params), ...this.condition.params, ...this.order.flatMap((one) => one.params), ...this.limitClause.params],
     };
   }
 
   /** Returns the rows. Without `select`, each is a tree without its nested lists. */
   read(): T[] {
     const { sql, params } = this.query;
-    return query(internalsOf(this.store).loaded.db, sql, params).map((row) => this.shown(row));
+    return query(internalsOf(this.store).loaded.db, sql, params).map((row) => this.toTree(row));
   }
 
   /** Returns the first row, or undefined if there is none. */
@@ -107,10 +107,10 @@ export class From<T = Fields> {
 
   /** Calls back with the rows immediately, and again when they change. */
   subscribe(callback: (rows: T[], info: ChangeInfo) => void, options?: SubscribeOptions): Unsubscribe {
-    return this.store.subscribe(this.query, (rows, info) => callback(rows.map((row) => this.shown(row)), info), options);
+    return this.store.subscribe(this.query, (rows, info) => callback(rows.map((row) => this.toTree(row)), info), options);
   }
 
-  private shown(row: Record<string, Value>): T {
+  private toTree(row: Record<string, Value>): T {
     const { root, columns } = this.table();
     if (this.fields === undefined) return showBranch(root, columns.map((name) => row[name] ?? null), () => undefined) as T;
     const fields: Fields = {};
@@ -133,7 +133,7 @@ export class From<T = Fields> {
   private leaf(field: string): Property {
     const leaf = within(this.table().root, field.split('.'));
     if (leaf?.kind !== 'leaf' || !this.table().root.leaves.includes(leaf)) throw new StoreError('not_found', `${this.name} has no property ${field} with a single value`);
-    return { ...leaf, around: sparseOf(this.table().root, field) };
+    return { ...leaf, optionalParent: optionalParentOf(this.table().root, field) };
   }
 }
 
@@ -145,14 +145,14 @@ export function from<T = never, P = Registered, N extends string = string>(store
   return new From(store as Store, table);
 }
 
-interface Part { sql: string; params: Value[] }
+interface SqlFragment { sql: string; params: Value[] }
 /**
- * `around`: the innermost optional object that contains the property. If the object is missing, the default does not
- * apply.
+ * `optionalParent`: the innermost optional object that contains the property. If the object is missing, the default
+ * does not apply.
  */
-type Property = Leaf & { around: Branch | undefined };
+type Property = Leaf & { optionalParent: Branch | undefined };
 
-function sparseOf(root: Branch, column: string): Branch | undefined {
+function optionalParentOf(root: Branch, column: string): Branch | undefined {
   let branch: Branch = root;
   let sparse: Branch | undefined;
   for (const name of column.split('.').slice(0, -1)) {
@@ -165,19 +165,19 @@ function sparseOf(root: Branch, column: string): Branch | undefined {
 }
 
 /** The value of a property: the default if nothing is stored. */
-function column(leaf: Property): Part {
+function column(leaf: Property): SqlFragment {
   const name = quoted(leaf.column);
   if (leaf.default === undefined) return { sql: name, params: [] };
   const value = `coalesce(${name}, ?)`;
   const params = [cellOf(leaf, leaf.default, '')];
-  if (leaf.around === undefined) return { sql: value, params };
-  const present = leaf.around.leaves.map((one) => `${quoted(one.column)} IS NOT NULL`).join(' OR ');
+  if (leaf.optionalParent === undefined) return { sql: value, params };
+  const present = leaf.optionalParent.leaves.map((one) => `${quoted(one.column)} IS NOT NULL`).join(' OR ');
   return { sql: `CASE WHEN ${present} THEN ${value} END`, params };
 }
 
 /** Conditions on the properties of a row. Values are always bound, never inserted into the SQL text. */
 export class Where<T = Fields> {
-  readonly parts: Part[] = [];
+  readonly parts: SqlFragment[] = [];
 
   constructor(private readonly leaf: (field: string) => Property) {}
 
@@ -226,8 +226,8 @@ export class Where<T = Fields> {
   }
 
   /** Between two values, both included. */
-  betweenAnd<F extends FieldName<T>>(field: F, least: At<T, F>, most: At<T, F>): this {
-    return this.moreThanOrEq(field, least).lessThanOrEq(field, most);
+  betweenAnd<F extends FieldName<T>>(field: F, min: At<T, F>, limitClause: At<T, F>): this {
+    return this.moreThanOrEq(field, min).lessThanOrEq(field, limitClause);
   }
 
   /** Matches a pattern, in which `%` stands for any text and `_` for one character. `contains` has no wildcards. */
@@ -279,15 +279,15 @@ export class Where<T = Fields> {
     return this.add({ sql: `${sql} ${operator} (${cells.map(() => '?').join(', ')})`, params: [...params, ...cells] });
   }
 
-  private add(part: Part): this {
+  private add(part: SqlFragment): this {
     this.parts.push(part);
     return this;
   }
 }
 
-function conditionOf<T>(leaf: (field: string) => Property, build: (where: Where<T>) => unknown, joined: ' AND ' | ' OR '): Part {
+function conditionOf<T>(leaf: (field: string) => Property, build: (where: Where<T>) => unknown, operator: ' AND ' | ' OR '): SqlFragment {
   const where = new Where<T>(leaf);
   build(where);
-  if (where.parts.length === 0) return { sql: joined === ' OR ' ? 'FALSE' : 'TRUE', params: [] };
-  return { sql: `(${where.parts.map((part) => part.sql).join(joined)})`, params: where.parts.flatMap((part) => part.params) };
+  if (where.parts.length === 0) return { sql: operator === ' OR ' ? 'FALSE' : 'TRUE', params: [] };
+  return { sql: `(${where.parts.map((part) => part.sql).join(operator)})`, params: where.parts.flatMap((part) => part.params) };
 }

@@ -37,14 +37,14 @@ const MAX_ROWS = 20_000;
 
 const rowId = (table: string, key: Key): string => table + keyText(key);
 
-export async function openPartialStore(options: Options, given: Partial<Platform> = {}): Promise<PartialStore> {
-  const { fetch, timers } = world(given);
+export async function openPartialStore(options: Options, overrides: Partial<Platform> = {}): Promise<PartialStore> {
+  const { fetch, timers } = world(overrides);
   const server = serverOf(options, fetch, timers);
   const engine = await (await import('../engine/sqlite-wasm.js')).sqliteWasm();
   // The user's rights arrive with the websocket's `welcome`.
   const download = async () => new Response(await emptyFile(engine, options.project, server), { headers: { 'sharelite-rights': '{"role":"reader"}' } });
   const store = await openStoreOn(options, {
-    ...given,
+    ...overrides,
     fetch: (url, init) => (url.endsWith('/db') ? download() : fetch(url, init)),
     select: (commits) => partial.select(commits),
   });
@@ -90,11 +90,11 @@ export class PartialStore {
   generation = 0;
   private loaded: Loaded;
   /** The rows that are kept up to date, including those that have been deleted since. */
-  private known = new Set<string>();
+  private trackedRows = new Set<string>();
   /** The changes that would undo this client's commits. */
   private undoable: Change[] = [];
   /** The commits that have arrived while rows are being fetched. */
-  private arrived: ServerCommit[] | undefined;
+  private commitsDuringFetch: ServerCommit[] | undefined;
   private queue: Promise<unknown> = Promise.resolve();
 
   constructor(readonly store: Store, private readonly engine: Engine, private readonly server: Server) {
@@ -104,7 +104,7 @@ export class PartialStore {
       if (this.loaded === internals.loaded) return;
       this.loaded = internals.loaded;
       this.generation++;
-      this.known = new Set();
+      this.trackedRows = new Set();
       // The skipped commits may have been this client's, with cascades that its steps do not contain.
       this.undoable = [];
       undoManagerOf(store).clear();
@@ -113,7 +113,7 @@ export class PartialStore {
 
   /** Whether the store knows the state of a row. */
   has(table: string, key: Key): boolean {
-    return this.known.has(rowId(table, key));
+    return this.trackedRows.has(rowId(table, key));
   }
 
   /** Loads rows by their keys. All loads finish in the order in which they began. */
@@ -143,13 +143,13 @@ export class PartialStore {
   select(commits: ServerCommit[]): ServerCommit[] {
     return commits.map((commit) => {
       if (commit.steps !== undefined) throw new StoreError('reset', 'the contract has changed');
-      this.arrived?.push(commit);
+      this.commitsDuringFetch?.push(commit);
       const isOwn = commit.id?.[0] === this.store.status.client;
       const changes = commit.changes.filter((change) => {
-        const id = rowId(change[1], change[2]), isKnown = this.known.has(id);
+        const id = rowId(change[1], change[2]), isKnown = this.trackedRows.has(id);
         if (!isOwn) return isKnown;
         this.undoable.push(reversed(change));
-        if (change[0] !== 'u') this.known.add(id);
+        if (change[0] !== 'u') this.trackedRows.add(id);
         return isKnown || change[0] === 'i';
       });
       return { ...commit, changes };
@@ -164,7 +164,7 @@ export class PartialStore {
 
   private enqueue(load: () => Promise<void>): Promise<void> {
     const done = this.queue.then(async () => {
-      if (this.known.size > MAX_ROWS && this.store.status.pending === 0 && this.store.drafts.length === 0) this.forgetRows();
+      if (this.trackedRows.size > MAX_ROWS && this.store.status.pending === 0 && this.store.drafts.length === 0) this.clearRows();
       for (let generation; generation !== this.generation; ) {
         generation = this.generation;
         await load();
@@ -179,15 +179,15 @@ export class PartialStore {
     const isKnown = ({ table, columns, values }: Lookup) => String(columns) === String(this.table(table).key) && this.has(table, values as Key);
     const statements = statementsFor(this.loaded, lookups.filter((lookup) => !isKnown(lookup)));
     if (statements.length === 0) return;
-    const { generation } = this, begun = this.store.status.version;
-    const arrived: ServerCommit[] = (this.arrived = []);
+    const { generation } = this, startVersion = this.store.status.version;
+    const commitsDuringFetch: ServerCommit[] = (this.commitsDuringFetch = []);
     try {
       const { version, rows } = await this.server.read(statements.map(({ sql, params }) => ({ sql, params })));
-      if (version < begun && generation === this.generation) throw new StoreError('unavailable', `the server answered with version ${version}, behind the ${begun} that it sent before; try again`);
+      if (version < startVersion && generation === this.generation) throw new StoreError('unavailable', `the server answered with version ${version}, behind the ${startVersion} that it sent before; try again`);
       await this.until(() => this.store.status.version >= version || generation !== this.generation);
-      if (generation === this.generation) this.add(statements.map(({ table }, at) => [table, rows[at]!]), arrived.filter(({ v }) => v > version));
+      if (generation === this.generation) this.add(statements.map(({ table }, at) => [table, rows[at]!]), commitsDuringFetch.filter(({ v }) => v > version));
     } finally {
-      this.arrived = undefined;
+      this.commitsDuringFetch = undefined;
     }
   }
 
@@ -198,20 +198,20 @@ export class PartialStore {
       const table = tables.get(name)!, sql = insertSql(table);
       for (const row of rows) {
         const id = rowId(name, decodeKey(row.slice(0, table.key.length)));
-        if (!this.known.has(id)) added.set(id, [sql, row]);
+        if (!this.trackedRows.has(id)) added.set(id, [sql, row]);
       }
     }
     if (added.size > 0) this.rewrite((db) => {
       for (const [sql, row] of added.values()) db.run(sql, row.map(decodeValue));
       for (const { v, changes } of later) applyConfirmed(db, tables, v, changes.filter(([, table, key]) => added.has(rowId(table, key))));
-      for (const id of added.keys()) this.known.add(id);
+      for (const id of added.keys()) this.trackedRows.add(id);
     });
   }
 
-  private forgetRows(): void {
+  private clearRows(): void {
     this.rewrite((db) => {
       for (const table of this.loaded.core.tables.keys()) db.run(`DELETE FROM ${quoted(table)}`);
-      this.known.clear();
+      this.trackedRows.clear();
       this.generation++;
     });
   }

@@ -3,7 +3,7 @@ import type { Key } from '../api.js';
 import type { Contract, Table } from '../contract/model.js';
 import type { Change } from '../core/core-types.js';
 import { keySegment } from './key.js';
-import { nameText } from './place.js';
+import { encodeName } from './place.js';
 
 export function rowPath(table: Table, key: Key): string {
   if (table.text) return [rowPath(table.parent!, key.slice(0, -1)), ...names(table.text.column)].join('/');
@@ -32,5 +32,5 @@ export function changedPaths(contract: Contract, changes: readonly Change[]): st
 
 /** The path segments of a column. */
 export function names(column: string): string[] {
-  return column.split('.').map(nameText);
+  return column.split('.').map(encodeName);
 }

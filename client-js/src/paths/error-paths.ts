@@ -3,11 +3,11 @@ import type { ValidationError, Key } from '../api.js';
 import { decodeKey } from '../capture/wire.js';
 import type { Contract, Node, Table } from '../contract/model.js';
 import { stepsOf } from '../contract/contract-schema.js';
-import { nameText } from './place.js';
+import { encodeName } from './place.js';
 import { listPath, rowPath } from './build-paths.js';
 
 /** Adds the path to each error that names a table of the contract. */
-export function placed(contract: Contract, errors: readonly ValidationError[]): ValidationError[] {
+export function withPaths(contract: Contract, errors: readonly ValidationError[]): ValidationError[] {
   return errors.map((each) => {
     const path = pathOf(contract, each);
     return path === undefined ? each : { ...each, path };
@@ -32,7 +32,7 @@ function inRow(table: Table, key: Key, pointer: string): string {
   for (const step of stepsOf(pointer)) {
     node = node.kind === 'branch' ? node.properties.get(step) : undefined;
     if (node === undefined) break;
-    path.push(nameText(step));
+    path.push(encodeName(step));
   }
   return path.join('/');
 }

@@ -9,13 +9,13 @@ export function keySegment(own: readonly Value[]): string {
 
 /** Parses a row's own key from a path segment and converts it to the column types. */
 export function parseKey(table: Table, segment: string, path: string): Key {
-  const parts = segment.split(',').map((part) => decoded(part, path));
+  const parts = segment.split(',').map((part) => decodeSegment(part, path));
   if (parts.length !== table.own.length)
     throw invalid(`${path}: the key of ${table.name} has ${table.own.length} parts (${table.own.join(', ')}), not ${parts.length}`);
   return parts.map((part, at) => keyPart(table, table.own[at]!, part, path));
 }
 
-function decoded(text: string, path: string): string {
+function decodeSegment(text: string, path: string): string {
   try {
     return decodeURIComponent(text);
   } catch {

@@ -9,13 +9,13 @@ import { orderAfter } from './order.js';
 import type { Target } from './target.js';
 
 /** A new row without an order value goes to the end of its list. */
-export function place(to: Target, table: Table, key: Key, writing: RowWrite, order: string | undefined): void {
+export function assignOrder(to: Target, table: Table, key: Key, write: RowWrite, order: string | undefined): void {
   const list = table.name + keyText(key.slice(0, key.length - table.own.length));
-  const given = order ?? (writing.cells.get(table.order!) ?? null);
-  const text = typeof given === 'string' ? given : orderAfter(lastOrder(to, table, key));
-  writing.cells.set(table.order!, text);
+  const explicit = order ?? (write.cells.get(table.order!) ?? null);
+  const text = typeof explicit === 'string' ? explicit : orderAfter(lastOrder(to, table, key));
+  write.cells.set(table.order!, text);
   const last = to.lastOrders.get(list);
-  if (given === null || (last !== undefined && last !== null && text > last)) to.lastOrders.set(list, text);
+  if (explicit === null || (last !== undefined && last !== null && text > last)) to.lastOrders.set(list, text);
 }
 
 /** The order value of an item if it is a normal property. */
@@ -25,7 +25,7 @@ export function orderIn(table: Table, item: Tree): string | null {
 }
 
 /** The maximum length of an order value that the contract allows. */
-export function longestOrder({ order, root }: Table): number | undefined {
+export function maxOrderLength({ order, root }: Table): number | undefined {
   return root.leaves.find((leaf) => leaf.column === order)?.schema.maxLength as number | undefined;
 }
 
@@ -36,8 +36,8 @@ export function valueAt(item: Tree | undefined, column: string): Tree | undefine
 function lastOrder(to: Target, table: Table, key: Key): string | null {
   const parent = key.slice(0, key.length - table.own.length);
   const list = table.name + keyText(parent);
-  const known = to.lastOrders.get(list);
-  if (known !== undefined) return known;
+  const cached = to.lastOrders.get(list);
+  if (cached !== undefined) return cached;
   const sql = `SELECT max(${quoted(table.order!)}) FROM ${quoted(table.name)} WHERE ${where(table, parent.length)}`;
   return (to.db.get(sql, parent)?.[0] ?? null) as string | null;
 }

@@ -13,23 +13,23 @@ const DIGITS = '0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz';
  * In characters. Only rows that are repeatedly inserted between the newest two need more. Their neighbours then get new
  * values, too.
  */
-const LONGEST = 100;
+const MAX_LENGTH = 100;
 
 /**
- * Returns order values for rows in the wanted order, given their current ones (null for new rows or missing values).
+ * Returns order values for rows in the given order, given their current ones (null for new rows or missing values).
  * The longest ascending run keeps its values. If it has no room, as few rows as possible next to the gap get new ones,
  * too.
  */
-export function arrange(current: readonly (string | null)[], allowed = LONGEST): string[] {
+export function arrange(current: readonly (string | null)[], maxLength = MAX_LENGTH): string[] {
   const texts: (string | null)[] = current.map(() => null);
-  for (const at of ascending(current)) texts[at] = current[at]!;
-  let longest = Math.min(allowed, LONGEST);
+  for (const at of longestAscending(current)) texts[at] = current[at]!;
+  let limit = Math.min(maxLength, MAX_LENGTH);
   for (let width = 1; ; width *= 2) {
-    const { filled, cramped } = fill(texts, longest);
-    if (cramped.length === 0 || texts.every((text) => text === null)) return filled;
-    for (const [from, to] of cramped) texts.fill(null, Math.max(0, from - width), to + width);
+    const { filled, fullGaps } = fill(texts, limit);
+    if (fullGaps.length === 0 || texts.every((text) => text === null)) return filled;
+    for (const [from, to] of fullGaps) texts.fill(null, Math.max(0, from - width), to + width);
     // Leaves some room; otherwise, the next row would need new neighbours again.
-    longest = Math.min(allowed, LONGEST) / 2;
+    limit = Math.min(maxLength, MAX_LENGTH) / 2;
   }
 }
 
@@ -39,11 +39,11 @@ export function orderAfter(last: string | null): string {
 }
 
 /**
- * Gives each row without a value one between its neighbours. `cramped`: gaps without room, or only for longer values.
+ * Gives each row without a value one between its neighbours. `fullGaps`: gaps without room, or only for longer values.
  */
-function fill(texts: readonly (string | null)[], longest: number): { filled: string[]; cramped: [from: number, to: number][] } {
+function fill(texts: readonly (string | null)[], limit: number): { filled: string[]; fullGaps: [from: number, to: number][] } {
   const filled: string[] = [];
-  const cramped: [from: number, to: number][] = [];
+  const fullGaps: [from: number, to: number][] = [];
   while (filled.length < texts.length) {
     const from = filled.length;
     let to = from;
@@ -51,13 +51,13 @@ function fill(texts: readonly (string | null)[], longest: number): { filled: str
     let fits = true;
     while (filled.length < to) {
       const text = between(filled.at(-1) ?? null, texts[to] ?? null);
-      fits &&= text !== undefined && text.length <= longest;
+      fits &&= text !== undefined && text.length <= limit;
       filled.push(text ?? '');
     }
-    if (!fits) cramped.push([from, to]);
+    if (!fits) fullGaps.push([from, to]);
     if (to < texts.length) filled.push(texts[to]!);
   }
-  return { filled, cramped };
+  return { filled, fullGaps };
 }
 
 /**
@@ -67,14 +67,14 @@ function fill(texts: readonly (string | null)[], longest: number): { filled: str
 function between(before: string | null, after: string | null): string | undefined {
   const fits = (text: string): boolean => (before === null || before < text) && (after === null || text < after);
   return (
-    counted(before, 1).find(fits) ??
-    counted(after, -1).find(fits) ??
+    candidates(before, 1).find(fits) ??
+    candidates(after, -1).find(fits) ??
     [FIRST, (before ?? '') + FIRST].find(fits)
   );
 }
 
 /** The values that increment or decrement one of the integers in a value. Parts written by another scheme are skipped. */
-function counted(text: string | null, by: 1 | -1): string[] {
+function candidates(text: string | null, by: 1 | -1): string[] {
   const found: string[] = [];
   for (let at = 0; text !== null && at < text.length; ) {
     const integer = text.slice(at, at + lengthOf(text[at]!));
@@ -100,7 +100,7 @@ function lengthOf(head: string): number {
 }
 
 /** Positions of a longest strictly ascending subsequence (patience sorting). */
-function ascending(texts: readonly (string | null)[]): number[] {
+function longestAscending(texts: readonly (string | null)[]): number[] {
   const ends: number[] = [];
   const previous: number[] = [];
   for (const [at, text] of texts.entries()) {

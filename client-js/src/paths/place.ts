@@ -15,48 +15,48 @@ export type Place = ListPlace | RowPlace | BranchPlace | LeafPlace;
 
 /** The paths of one contract. Parsed paths are cached, because editors use the same ones repeatedly. */
 export class Paths {
-  private readonly known = new Map<string, Place>();
+  private readonly cache = new Map<string, Place>();
 
   constructor(private readonly contract: Contract) {}
 
   place(path: string): Place {
-    let place = this.known.get(path);
+    let place = this.cache.get(path);
     if (place === undefined) {
-      if (this.known.size >= KEPT) this.known.clear();
-      this.known.set(path, (place = parsePath(this.contract, path)));
+      if (this.cache.size >= MAX_CACHED) this.cache.clear();
+      this.cache.set(path, (place = parsePath(this.contract, path)));
     }
     return place;
   }
 }
 
-const KEPT = 20_000;
+const MAX_CACHED = 20_000;
 
 export function parsePath(contract: Contract, path: string): Place {
   const segments = path.split('/');
   const table = contract.tables.get(segments[0]!) ?? contract.former.get(segments[0]!);
   if (table === undefined || table.parent !== undefined)
-    throw new StoreError('not_found', `${path}: the contract has no part ${segments[0]}`);
+    throw new StoreError('not_found', `${path}: the contract has no table ${segments[0]}`);
   return inList(table, [], segments.slice(1), path, table.name);
 }
 
 function inList(table: Table, parent: Key, rest: string[], path: string, at: string): Place {
   if (table.singleton) return inRow(table, SINGLETON, rest, path, at);
-  const [segment, ...further] = rest;
+  const [segment, ...remaining] = rest;
   if (segment === undefined) return { kind: 'list', table, parent, path: at };
   const own = parseKey(table, segment, path);
-  return inRow(table, [...parent, ...own], further, path, `${at}/${keySegment(own)}`);
+  return inRow(table, [...parent, ...own], remaining, path, `${at}/${keySegment(own)}`);
 }
 
 function inRow(table: Table, key: Key, rest: string[], path: string, at: string): Place {
   let branch = table.root;
   const sparse: Branch[] = [];
   // A segment may contain several names (`text.font.size`), because names have no dots.
-  const names = rest.flatMap((segment, index) => segment.split('.').map((name) => ({ name: nameOf(name), index })));
+  const names = rest.flatMap((segment, index) => segment.split('.').map((name) => ({ name: decodeName(name), index })));
   for (const [position, { name }] of names.entries()) {
     const node = propertyOf(branch, name);
-    if (node === undefined) throw new StoreError('not_found', `${path}: ${table.name} has no property ${joined(branch, name)}`);
-    at += `/${nameText(node.name)}`;
-    if (node.kind === 'list') return inList(node.table, key, followers(rest, names, position, path), path, at);
+    if (node === undefined) throw new StoreError('not_found', `${path}: ${table.name} has no property ${columnName(branch, name)}`);
+    at += `/${encodeName(node.name)}`;
+    if (node.kind === 'list') return inList(node.table, key, segmentsAfterList(rest, names, position, path), path, at);
     if (node.kind === 'leaf') {
       if (position < names.length - 1) throw invalid(`${path}: ${node.column} is a single value and has no nested paths`);
       return { kind: 'leaf', table, key, node, sparse, path: at };
@@ -68,21 +68,21 @@ function inRow(table: Table, key: Key, rest: string[], path: string, at: string)
 }
 
 /** The names after a list's name. The key of a row is a segment of its own. */
-function followers(rest: string[], names: { index: number }[], position: number, path: string): string[] {
+function segmentsAfterList(rest: string[], names: { index: number }[], position: number, path: string): string[] {
   const { index } = names[position]!;
   if (names[position + 1]?.index === index) throw invalid(`${path}: a key must be a segment of its own, after a slash`);
   return rest.slice(index + 1);
 }
 
 /** Encodes a property name as a segment, because names may contain slashes. */
-export function nameText(name: string): string {
+export function encodeName(name: string): string {
   return name.replaceAll('%', '%25').replaceAll('/', '%2F');
 }
 
-function nameOf(text: string): string {
+function decodeName(text: string): string {
   return text.replaceAll('%2F', '/').replaceAll('%25', '%');
 }
 
-function joined(branch: Branch, name: string): string {
+function columnName(branch: Branch, name: string): string {
   return branch.prefix ? `${branch.prefix}.${name}` : name;
 }

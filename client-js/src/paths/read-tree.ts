@@ -3,7 +3,7 @@ import type { Key, Tree, Value } from '../api.js';
 import { keyText } from '../capture/wire.js';
 import type { Branch, List, Table } from '../contract/model.js';
 import { memo } from '../memo.js';
-import { finished, isBlank, showBranch, showLeaf, type Fields } from '../contract/rows-to-trees.js';
+import { freezeBranch, isBlank, showBranch, showLeaf, type Fields } from '../contract/rows-to-trees.js';
 import { cellSql, rowsSql } from '../contract/read-statements.js';
 import type { BranchPlace, LeafPlace, Place } from './place.js';
 
@@ -78,5 +78,5 @@ function byParent(items: Item[], length: number): Map<string, Tree[]> {
 function showRow(table: Table, row: Value[], lists: (list: List) => Tree[]): Tree {
   const tree = showBranch(table.root, row, lists) as Fields;
   if (!table.hidden) return tree;
-  return finished(table.root, { [table.own[0]!]: row[table.key.length - 1]!, ...tree });
+  return freezeBranch(table.root, { [table.own[0]!]: row[table.key.length - 1]!, ...tree });
 }

@@ -57,7 +57,7 @@ const zh: typeof en = {
   drop: '放弃',
 };
 
-function wordsIn(language: EditsProps['language']): typeof en {
+function textsFor(language: EditsProps['language']): typeof en {
   return (language ?? globalThis.document?.documentElement.lang.slice(0, 2)) === 'zh' ? zh : en;
 }
 
@@ -70,17 +70,17 @@ const BUTTON: CSSProperties = { font: 'inherit', color: 'inherit', background: '
  * The state of the connection, how many edits wait and where they are kept, and how many were rejected. Screen readers
  * announce a new state and rejected edits, but not each edit.
  */
-export function SyncStatus({ language, style, ...more }: EditsProps): ReactElement {
-  const words = wordsIn(language);
+export function SyncStatus({ language, style, ...attributes }: EditsProps): ReactElement {
+  const texts = textsFor(language);
   const { connection, pending, kept, error } = useStatus();
-  const rejected = grouped(useRejected()).length;
-  const isSaving = useLasting(connection === 'online' && pending > 0);
+  const rejected = groupEdits(useRejected()).length;
+  const isSaving = useDelayed(connection === 'online' && pending > 0);
   const isWaiting = pending > 0 && (connection !== 'online' || isSaving);
-  return h('span', { title: error && words.error(error), ...more, style: { ...ROW, display: 'inline-flex', ...style } },
+  return h('span', { title: error && texts.error(error), ...attributes, style: { ...ROW, display: 'inline-flex', ...style } },
     h('span', { 'aria-hidden': true, style: { width: '0.6em', height: '0.6em', borderRadius: '50%', background: colorOf(connection, isWaiting) } }),
-    h('span', { role: 'status' }, isSaving ? words.saving : words.connection[connection]),
-    isWaiting && h('span', null, `${words.waiting(pending)} · ${words.kept[kept]}`),
-    h('span', { role: 'status' }, rejected > 0 && words.rejected(rejected)));
+    h('span', { role: 'status' }, isSaving ? texts.saving : texts.connection[connection]),
+    isWaiting && h('span', null, `${texts.waiting(pending)} · ${texts.kept[kept]}`),
+    h('span', { role: 'status' }, rejected > 0 && texts.rejected(rejected)));
 }
 
 function colorOf(connection: Status['connection'], isWaiting: boolean): string {
@@ -89,37 +89,37 @@ function colorOf(connection: Status['connection'], isWaiting: boolean): string {
 }
 
 /** Milliseconds after which saving is shown. Most edits are saved sooner, and the text would flicker. */
-const LASTING = 1000;
+const SAVING_DELAY_MS = 1000;
 
-function useLasting(is: boolean): boolean {
-  const [lasts, setLasts] = useState(false);
+function useDelayed(isActive: boolean): boolean {
+  const [hasElapsed, setElapsed] = useState(false);
   useEffect(() => {
-    if (!is) return setLasts(false);
-    const timer = setTimeout(() => setLasts(true), LASTING);
+    if (!isActive) return setElapsed(false);
+    const timer = setTimeout(() => setElapsed(true), SAVING_DELAY_MS);
     return () => clearTimeout(timer);
-  }, [is]);
-  return is && lasts;
+  }, [isActive]);
+  return isActive && hasElapsed;
 }
 
 /** The user's rejected edits with their content, the reason and what can be done. Renders nothing if there are none. */
-export function RejectedEditList({ language, onEdit, style, ...more }: EditsProps & {
+export function RejectedEditList({ language, onEdit, style, ...attributes }: EditsProps & {
   /** Opens an edit as a draft: `({ id }) => setDraft(store.rejected.edit(id))`. Without it, there is no such button. */
   onEdit?: ((edit: RejectedEdit) => void) | undefined;
 }): ReactElement | null {
-  const words = wordsIn(language);
-  const list = grouped(useRejected());
+  const texts = textsFor(language);
+  const list = groupEdits(useRejected());
   const section = useRef<HTMLElement>(null);
   if (list.length === 0) return null;
-  const title = words.rejected(list.length);
+  const title = texts.rejected(list.length);
   // The button that had the focus disappears together with its edit.
   const done = (): void => section.current?.focus();
-  return h('section', { 'aria-label': title, ...more, ref: section, tabIndex: -1, style },
+  return h('section', { 'aria-label': title, ...attributes, ref: section, tabIndex: -1, style },
     h('strong', null, title),
-    h('ul', { style: { listStyle: 'none', margin: 0, padding: 0 } }, list.map((edits) => h(Edit, { key: edits[0]!.id, edits, words, onEdit, done }))));
+    h('ul', { style: { listStyle: 'none', margin: 0, padding: 0 } }, list.map((edits) => h(Edit, { key: edits[0]!.id, edits, texts, onEdit, done }))));
 }
 
 /** Each keystroke in a field is an edit. Those that only continue a text are shown as one. */
-function grouped(list: readonly RejectedEdit[]): RejectedEdit[][] {
+function groupEdits(list: readonly RejectedEdit[]): RejectedEdit[][] {
   const groups: RejectedEdit[][] = [];
   let before: string | undefined;
   for (const edit of list) {
@@ -132,42 +132,42 @@ function grouped(list: readonly RejectedEdit[]): RejectedEdit[][] {
   return groups;
 }
 
-function Edit({ edits, words, onEdit, done }: { edits: RejectedEdit[]; words: typeof en; onEdit: ((edit: RejectedEdit) => void) | undefined; done: () => void }): ReactElement {
+function Edit({ edits, texts, onEdit, done }: { edits: RejectedEdit[]; texts: typeof en; onEdit: ((edit: RejectedEdit) => void) | undefined; done: () => void }): ReactElement {
   const { rejected } = useStore();
   const [message, setMessage] = useState('');
   const edit = edits.at(-1)!;
   const { id, reason, mutation } = edit;
-  const button = (name: string, act: () => void): ReactElement => h('button', { type: 'button', style: BUTTON, onClick: act }, name);
-  const end = (act: () => void) => (): void => {
+  const button = (name: string, action: () => void): ReactElement => h('button', { type: 'button', style: BUTTON, onClick: action }, name);
+  const end = (action: () => void) => (): void => {
     try {
-      act();
+      action();
       for (const shorter of edits.slice(0, -1)) rejected.drop(shorter.id);
       done();
     } catch (error) {
-      setMessage(words.error(error as Error));
+      setMessage(texts.error(error as Error));
     }
   };
   const copy = (): void => {
     // Pages without HTTPS have no clipboard.
-    Promise.resolve(navigator.clipboard).then((clipboard) => clipboard.writeText(textOf(edit, words))).then(() => setMessage(words.copied), () => setMessage(words.notCopied));
+    Promise.resolve(navigator.clipboard).then((clipboard) => clipboard.writeText(textOf(edit, texts))).then(() => setMessage(texts.copied), () => setMessage(texts.notCopied));
   };
   return h('li', { style: { borderTop: LINE, marginTop: '0.6em', paddingTop: '0.6em' } },
-    words.reasons[reason.code] ?? words.error(reason),
-    h('pre', { style: { font: 'inherit', margin: '0.5em 0', maxHeight: '10em', overflow: 'auto', whiteSpace: 'pre-wrap', overflowWrap: 'anywhere', userSelect: 'text' }, tabIndex: 0 }, textOf(edit, words)),
+    texts.reasons[reason.code] ?? texts.error(reason),
+    h('pre', { style: { font: 'inherit', margin: '0.5em 0', maxHeight: '10em', overflow: 'auto', whiteSpace: 'pre-wrap', overflowWrap: 'anywhere', userSelect: 'text' }, tabIndex: 0 }, textOf(edit, texts)),
     h('div', { style: ROW },
-      button(words.retry, end(() => rejected.retry(id))),
-      onEdit && mutation.changes && button(words.edit, end(() => onEdit(edit))),
-      button(words.copy, copy),
-      button(words.drop, end(() => rejected.drop(id))),
+      button(texts.retry, end(() => rejected.retry(id))),
+      onEdit && mutation.changes && button(texts.edit, end(() => onEdit(edit))),
+      button(texts.copy, copy),
+      button(texts.drop, end(() => rejected.drop(id))),
       h('span', { role: 'status' }, message)));
 }
 
 /** The content of an edit, as it is shown and copied. */
-function textOf({ changes, mutation: { call, args = {} } }: RejectedEdit, words: typeof en): string {
+function textOf({ changes, mutation: { call, args = {} } }: RejectedEdit, texts: typeof en): string {
   if (call !== undefined) return `${call} ${JSON.stringify(args)}`;
-  return changes.map(({ change, path, values }) => [path + words.change[change], ...Object.entries(values).map(([name, value]) => `  ${name}: ${shown(value)}`)].join('\n')).join('\n');
+  return changes.map(({ change, path, values }) => [path + texts.change[change], ...Object.entries(values).map(([name, value]) => `  ${name}: ${formatValue(value)}`)].join('\n')).join('\n');
 }
 
-function shown(value: Tree): string {
+function formatValue(value: Tree): string {
   return typeof value === 'string' ? value : JSON.stringify(value);
 }

@@ -128,7 +128,7 @@ export interface Editing extends DraftSummary {
 export function useDraft<K extends string>(scope?: PathOf<Registered, K> | readonly PathOf<Registered, K>[], { name }: DraftOptions = {}): Editing {
   const store = useStore();
   // Callers usually pass a new array on each render.
-  const where = JSON.stringify(scope);
+  const scopeKey = JSON.stringify(scope);
   const find = useCallback(() => (name === undefined ? undefined : store.drafts.find((one) => one.name === name)), [store, name]);
   const [draft, setDraft] = useState(find);
   const state = useSource(() => draftSource(draft), [draft]);
@@ -136,17 +136,17 @@ export function useDraft<K extends string>(scope?: PathOf<Registered, K> | reado
   latest.current = draft;
   useEffect(() => () => {
     if (name === undefined) latest.current?.cancel();
-  }, [store, where, name]);
+  }, [store, scopeKey, name]);
   useEffect(() => store.on('drafts', () => {
     if (!latest.current?.open) setDraft((current) => find() ?? current);
   }), [store, find]);
   const begin = useCallback((): Draft => {
     if (latest.current?.open) return latest.current;
-    latest.current = find() ?? store.draft(where && (JSON.parse(where) as string | string[]), name === undefined ? {} : { name });
+    latest.current = find() ?? store.draft(scopeKey && (JSON.parse(scopeKey) as string | string[]), name === undefined ? {} : { name });
     setDraft(latest.current);
     return latest.current;
-  }, [store, where, name, find]);
-  const leave = (): void => setDraft((latest.current = undefined));
+  }, [store, scopeKey, name, find]);
+  const release = (): void => setDraft((latest.current = undefined));
   const open = draft?.open || state.state === 'rejected' ? draft : undefined;
   return {
     ...state,
@@ -154,12 +154,12 @@ export function useDraft<K extends string>(scope?: PathOf<Registered, K> | reado
     begin,
     save: (options) => {
       const sent = latest.current?.save(options);
-      if (sent === undefined) leave();
+      if (sent === undefined) release();
       return sent;
     },
     cancel: () => {
       latest.current?.cancel();
-      leave();
+      release();
     },
   };
 }
@@ -176,8 +176,8 @@ export function useUndo(): UndoState & Pick<UndoManager, 'undo' | 'redo'> & { ma
 
 const NONE: readonly never[] = Object.freeze([]);
 
-function useSource<T>(make: () => ObservableValue<T>, on: unknown[]): T {
-  const { follow, get } = useMemo(make, on);
+function useSource<T>(make: () => ObservableValue<T>, deps: unknown[]): T {
+  const { follow, get } = useMemo(make, deps);
   return useSyncExternalStore(follow, get, get);
 }
 

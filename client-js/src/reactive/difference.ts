@@ -1,10 +1,10 @@
 /** Compares the old and new tree of a place: lists the differences as paths and reuses unchanged parts. */
 import type { Tree, Value } from '../api.js';
 import type { Branch, Node, Table } from '../contract/model.js';
-import { finished, put, type Fields } from '../contract/rows-to-trees.js';
+import { freezeBranch, put, type Fields } from '../contract/rows-to-trees.js';
 import { isObject } from '../contract/trees-to-rows.js';
 import { keySegment } from '../paths/key.js';
-import { nameText } from '../paths/place.js';
+import { encodeName } from '../paths/place.js';
 import { valueAt } from '../paths/list-position.js';
 
 /** Returns the tree to show, which is `before` itself if nothing differs, and adds the path of each difference. */
@@ -26,11 +26,11 @@ export function mergeBranch(branch: Branch, before: Fields, now: Fields, path: s
   for (const name in { ...now, ...before }) {
     const old = own(before, name);
     const next = own(now, name);
-    const value = old === next ? old : merge(branch.properties.get(name), old, next, `${path}/${nameText(name)}`, paths);
+    const value = old === next ? old : merge(branch.properties.get(name), old, next, `${path}/${encodeName(name)}`, paths);
     same &&= value === old;
     if (value !== undefined) put(fields, name, value);
   }
-  return same ? before : finished(branch, fields);
+  return same ? before : freezeBranch(branch, fields);
 }
 
 function own(fields: Fields, name: string): Tree | undefined {
@@ -49,17 +49,17 @@ export function mergeList(table: Table, before: Tree[], now: Tree[], path: strin
   });
   for (const segment of old.keys()) paths.push(`${path}/${segment}`);
   if (sameOrder && items.every((item, at) => item === before[at])) return before;
-  if (!sameOrder && moved(table, before, now)) paths.push(path);
+  if (!sameOrder && isReordered(table, before, now)) paths.push(path);
   return Object.freeze(items) as Tree[];
 }
 
 /** Whether the items that are in both lists have changed their order. */
-function moved(table: Table, before: Tree[], now: Tree[]): boolean {
-  const there = new Set(now.map((item) => itemSegment(table, item)));
-  const stayed = before.map((item) => itemSegment(table, item)).filter((segment) => there.has(segment));
-  const was = new Set(stayed);
+function isReordered(table: Table, before: Tree[], now: Tree[]): boolean {
+  const current = new Set(now.map((item) => itemSegment(table, item)));
+  const common = before.map((item) => itemSegment(table, item)).filter((segment) => current.has(segment));
+  const was = new Set(common);
   const order = now.map((item) => itemSegment(table, item)).filter((segment) => was.has(segment));
-  return order.some((segment, at) => segment !== stayed[at]);
+  return order.some((segment, at) => segment !== common[at]);
 }
 
 /** The key of an item, taken from its tree, as a path segment. */

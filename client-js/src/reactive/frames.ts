@@ -8,28 +8,28 @@ import { sameTree } from './difference.js';
 type Notify = (value: unknown, info: ChangeInfo) => void;
 
 export class Frames {
-  private readonly waiting = new Map<Paced, { value: unknown; info: ChangeInfo }>();
-  private asked = false;
+  private readonly waiting = new Map<FrameCallback, { value: unknown; info: ChangeInfo }>();
+  private armed = false;
 
   /** `frame` calls back before the next animation frame. */
   constructor(private readonly frame: (fn: () => void) => unknown) {}
 
   /** `guarded` runs a callback and reports its exceptions. */
-  paced(callback: Notify, guarded: (fn: () => void) => void): Paced {
-    return new Paced(this, callback, guarded);
+  paced(callback: Notify, guarded: (fn: () => void) => void): FrameCallback {
+    return new FrameCallback(this, callback, guarded);
   }
 
-  wait(paced: Paced, value: unknown, info: ChangeInfo): void {
-    const before = this.waiting.get(paced);
+  wait(subscriber: FrameCallback, value: unknown, info: ChangeInfo): void {
+    const before = this.waiting.get(subscriber);
     const paths = before === undefined ? info.paths : [...new Set([...before.info.paths, ...info.paths])];
-    this.waiting.set(paced, { value, info: { ...info, paths } });
-    if (this.asked) return;
-    this.asked = true;
+    this.waiting.set(subscriber, { value, info: { ...info, paths } });
+    if (this.armed) return;
+    this.armed = true;
     this.frame(() => this.flush());
   }
 
-  forget(paced: Paced): void {
-    this.waiting.delete(paced);
+  drop(subscriber: FrameCallback): void {
+    this.waiting.delete(subscriber);
   }
 
   clear(): void {
@@ -37,20 +37,20 @@ export class Frames {
   }
 
   private flush(): void {
-    this.asked = false;
+    this.armed = false;
     const due = [...this.waiting.keys()];
-    for (const paced of due) {
+    for (const subscriber of due) {
       // An earlier callback may have removed this one.
-      const update = this.waiting.get(paced);
-      this.waiting.delete(paced);
-      if (update !== undefined) paced.notify(update.value, update.info);
+      const update = this.waiting.get(subscriber);
+      this.waiting.delete(subscriber);
+      if (update !== undefined) subscriber.notify(update.value, update.info);
     }
   }
 }
 
-export class Paced {
+export class FrameCallback {
   /** The value of the last call, or `NOTHING` if values are not kept. */
-  private last: unknown = NOTHING;
+  private last: unknown = UNSET;
 
   constructor(
     private readonly frames: Frames,
@@ -62,14 +62,14 @@ export class Paced {
   readonly later: Notify = (value, info) => this.frames.wait(this, value, info);
 
   notify(value: unknown, info: ChangeInfo): void {
-    if (this.last !== NOTHING && sameTree(this.last as never, value as never)) return;
-    if (this.last !== NOTHING) this.last = value;
+    if (this.last !== UNSET && sameTree(this.last as never, value as never)) return;
+    if (this.last !== UNSET) this.last = value;
     this.guarded(() => this.callback(value, info));
   }
 
   end(): void {
-    this.frames.forget(this);
+    this.frames.drop(this);
   }
 }
 
-const NOTHING = Symbol('nothing');
+const UNSET = Symbol('nothing');

@@ -7,10 +7,10 @@ import type { ListPlace } from '../paths/place.js';
 import { readItems, readPlace, type RowSource } from '../paths/read-tree.js';
 import { merge, mergeList } from './difference.js';
 import { wholeTable } from './path-watch.js';
-import type { TouchedRow, Scope, Seen, Watch } from './watch.js';
+import type { TouchedRow, Scope, WatchUpdate, Watch } from './watch.js';
 
 /** If more than this part of the list has changed, reading the whole list is cheaper. */
-const WHOLE = 1 / 8;
+const FULL_READ_RATIO = 1 / 8;
 
 export class ListWatch implements Watch {
   readonly scopes: readonly Scope[];
@@ -23,10 +23,10 @@ export class ListWatch implements Watch {
     private readonly place: ListPlace,
   ) {
     const { table, parent } = place;
-    const there: Scope[] = parent.length === 0 ? [] : [{ table: table.parent!.name, prefix: parent, columns: [] }];
-    this.scopes = [...wholeTable(table, parent), ...there];
+    const parentScope: Scope[] = parent.length === 0 ? [] : [{ table: table.parent!.name, prefix: parent, columns: [] }];
+    this.scopes = [...wholeTable(table, parent), ...parentScope];
     this.value = readPlace(db, place) as Tree[] | undefined;
-    this.number(db, this.value);
+    this.index(db, this.value);
   }
 
   /** Positions are not taken over; the next update reads the whole list. */
@@ -34,11 +34,11 @@ export class ListWatch implements Watch {
     this.value = before.value;
   }
 
-  look(db: RowSource, hits: readonly TouchedRow[] | undefined): Seen | undefined {
+  poll(db: RowSource, hits: readonly TouchedRow[] | undefined): WatchUpdate | undefined {
     const rows = hits && this.value ? this.rowsOf(hits) : undefined;
     const paths: string[] = [];
-    const now = rows === undefined || rows.size > 16 + this.positions.size * WHOLE
-      ? this.lookAtAll(db, paths) : this.lookAt(db, rows, paths);
+    const now = rows === undefined || rows.size > 16 + this.positions.size * FULL_READ_RATIO
+      ? this.readAll(db, paths) : this.readRows(db, rows, paths);
     if (now === this.value) return undefined;
     this.value = now;
     return { value: now, paths };
@@ -58,16 +58,16 @@ export class ListWatch implements Watch {
     return rows;
   }
 
-  private lookAtAll(db: RowSource, paths: string[]): Tree[] | undefined {
+  private readAll(db: RowSource, paths: string[]): Tree[] | undefined {
     const now = readPlace(db, this.place) as Tree[] | undefined;
     if (this.value === undefined && now === undefined) return undefined;
     const merged = this.value === undefined || now === undefined ? now : mergeList(this.place.table, this.value, now, this.place.path, paths);
     if (this.value === undefined || now === undefined) paths.push(this.place.path);
-    if (merged !== this.value) this.number(db, merged);
+    if (merged !== this.value) this.index(db, merged);
     return merged;
   }
 
-  private lookAt(db: RowSource, rows: Map<string, { key: Key; moved: boolean }>, paths: string[]): Tree[] {
+  private readRows(db: RowSource, rows: Map<string, { key: Key; moved: boolean }>, paths: string[]): Tree[] {
     const { table, path } = this.place;
     const items = new Map<string, Tree>();
     for (const [id, { key }] of rows) {
@@ -88,16 +88,16 @@ export class ListWatch implements Watch {
   private arrange(db: RowSource, items: Map<string, Tree>, paths: string[]): Tree[] {
     const before = this.positions;
     const differs = paths.length > 0;
-    this.number(db, this.value);
+    this.index(db, this.value);
     const ids = [...this.positions.keys()];
     const list = ids.map((id) => items.get(id) ?? this.value![before.get(id)!]!);
-    const stayed = ids.filter((id) => before.has(id)).map((id) => before.get(id)!);
-    const moved = stayed.some((at, index) => index > 0 && at < stayed[index - 1]!);
+    const oldPositions = ids.filter((id) => before.has(id)).map((id) => before.get(id)!);
+    const moved = oldPositions.some((at, index) => index > 0 && at < oldPositions[index - 1]!);
     if (moved) paths.push(this.place.path);
     return moved || differs ? (Object.freeze(list) as Tree[]) : this.value!;
   }
 
-  private number(db: RowSource, value: Tree[] | undefined): void {
+  private index(db: RowSource, value: Tree[] | undefined): void {
     this.positions = new Map();
     if (value === undefined) return;
     const keys = db.all(keysSql(this.place.table, this.place.parent.length), this.place.parent);

@@ -6,7 +6,7 @@ import type { Key } from '../api.js';
 import type { BranchPlace, LeafPlace, RowPlace } from '../paths/place.js';
 import { readPlace, type RowSource } from '../paths/read-tree.js';
 import { merge } from './difference.js';
-import type { Scope, Seen, Watch } from './watch.js';
+import type { Scope, WatchUpdate, Watch } from './watch.js';
 
 export class PathWatch implements Watch {
   readonly scopes: readonly Scope[];
@@ -25,7 +25,7 @@ export class PathWatch implements Watch {
     this.value = before.value;
   }
 
-  look(db: RowSource): Seen | undefined {
+  poll(db: RowSource): WatchUpdate | undefined {
     const paths: string[] = [];
     const now = merge(this.place.node, this.value, readPlace(db, this.place), this.place.path, paths);
     if (now === this.value) return undefined;

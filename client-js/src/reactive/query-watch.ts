@@ -5,7 +5,7 @@
 import type { Value } from '../api.js';
 import type { Db } from '../engine/types.js';
 import { sameCell } from '../capture/capture.js';
-import type { Scope, Seen, Watch } from './watch.js';
+import type { Scope, WatchUpdate, Watch } from './watch.js';
 
 export type QueryRows = Record<string, Value>[];
 
@@ -33,7 +33,7 @@ export class QueryWatch implements Watch {
     this.value = before.value;
   }
 
-  look(): Seen | undefined {
+  poll(): WatchUpdate | undefined {
     const cells = this.db.all(this.sql, this.params);
     if (sameRows(this.cells, cells)) return undefined;
     this.cells = cells;

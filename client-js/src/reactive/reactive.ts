@@ -13,7 +13,7 @@ import type { TouchedRow, Watch } from './watch.js';
 
 export type Callback = (value: never, info: ChangeInfo) => void;
 /** Returns the origin of a difference, given the changes that caused it (undefined if everything was read again). */
-export type About = (hits: readonly TouchedRow[] | undefined) => Omit<ChangeInfo, 'paths'>;
+export type DescribeChange = (hits: readonly TouchedRow[] | undefined) => Omit<ChangeInfo, 'paths'>;
 
 interface Subscription { callback: Callback; open: boolean }
 interface Observed { watch: Watch; subscriptions: Set<Subscription> }
@@ -26,7 +26,7 @@ export class Reactive {
   private readonly byWatch = new Map<Watch, Observed>();
   private readonly scopes = new Scopes();
   private readonly waiting: Notification[] = [];
-  private telling = false;
+  private busy = false;
 
   /** `make` is called only if there is no such watch yet. `first` is called with the current value. */
   subscribe(id: string, make: () => Watch, callback: Callback, first?: (value: unknown) => void): Unsubscribe {
@@ -34,28 +34,28 @@ export class Reactive {
     const subscription = { callback, open: true };
     observed.subscriptions.add(subscription);
     if (first !== undefined) guarded(() => first(observed.watch.value));
-    return () => this.leave(observed, subscription);
+    return () => this.remove(observed, subscription);
   }
 
   observes(id: string): boolean {
     return this.observed.has(id);
   }
 
-  shown(id: string): { value: unknown } | undefined {
+  value(id: string): { value: unknown } | undefined {
     return this.observed.get(id)?.watch;
   }
 
   /** Updates all watches that depend on the changes and calls their subscribers if they differ. */
-  notify(db: RowSource, hits: Iterable<TouchedRow>, about: About): void {
+  notify(db: RowSource, hits: Iterable<TouchedRow>, describe: DescribeChange): void {
     if (this.observed.size === 0) return;
-    const struck = new Map<Watch, TouchedRow[]>();
-    for (const hit of hits) this.scopes.collect(hit, struck);
-    for (const [watch, its] of struck) this.look(watch, db, its, about);
-    this.deliverWaiting();
+    const affected = new Map<Watch, TouchedRow[]>();
+    for (const hit of hits) this.scopes.collect(hit, affected);
+    for (const [watch, watchHits] of affected) this.poll(watch, db, watchHits, describe);
+    this.flush();
   }
 
   /** Updates everything after a reload or a contract upgrade. `renew` creates each watch again. */
-  renew(db: RowSource, renew: (id: string) => Watch | undefined, about: About): void {
+  renew(db: RowSource, renew: (id: string) => Watch | undefined, describe: DescribeChange): void {
     this.scopes.clear();
     for (const observed of this.observed.values()) {
       const fresh = guarded(() => renew(observed.watch.id));
@@ -65,9 +65,9 @@ export class Reactive {
       observed.watch = fresh;
       this.byWatch.set(fresh, observed);
       this.scopes.add(fresh);
-      this.look(fresh, db, undefined, about);
+      this.poll(fresh, db, undefined, describe);
     }
-    this.deliverWaiting();
+    this.flush();
   }
 
   clear(): void {
@@ -85,7 +85,7 @@ export class Reactive {
     return observed;
   }
 
-  private leave(observed: Observed, subscription: Subscription): void {
+  private remove(observed: Observed, subscription: Subscription): void {
     subscription.open = false;
     observed.subscriptions.delete(subscription);
     const { watch } = observed;
@@ -95,21 +95,21 @@ export class Reactive {
     this.scopes.delete(watch);
   }
 
-  private look(watch: Watch, db: RowSource, hits: readonly TouchedRow[] | undefined, about: About): void {
+  private poll(watch: Watch, db: RowSource, hits: readonly TouchedRow[] | undefined, describe: DescribeChange): void {
     const observed = this.byWatch.get(watch)!;
-    const seen = guarded(() => this.run(observed, 'read', () => watch.look(db, hits)));
-    if (seen === undefined) return;
+    const update = guarded(() => this.run(observed, 'read', () => watch.poll(db, hits)));
+    if (update === undefined) return;
     const subscriptions = [...observed.subscriptions];
-    this.waiting.push({ observed, subscriptions, value: seen.value, info: { ...about(hits), paths: seen.paths } });
+    this.waiting.push({ observed, subscriptions, value: update.value, info: { ...describe(hits), paths: update.paths } });
   }
 
-  private deliverWaiting(): void {
-    if (this.telling) return;
-    this.telling = true;
+  private flush(): void {
+    if (this.busy) return;
+    this.busy = true;
     try {
       for (let notification = this.waiting.shift(); notification !== undefined; notification = this.waiting.shift()) this.deliver(notification);
     } finally {
-      this.telling = false;
+      this.busy = false;
     }
   }
 

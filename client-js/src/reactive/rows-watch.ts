@@ -3,7 +3,7 @@ import type { ListPlace } from '../paths/place.js';
 import type { RowSource } from '../paths/read-tree.js';
 import { keySegment } from '../paths/key.js';
 import { wholeTable } from './path-watch.js';
-import type { TouchedRow, Scope, Seen, Watch } from './watch.js';
+import type { TouchedRow, Scope, WatchUpdate, Watch } from './watch.js';
 
 export class RowsWatch implements Watch {
   readonly scopes: readonly Scope[];
@@ -19,7 +19,7 @@ export class RowsWatch implements Watch {
   /** There is nothing to take over: after a reload, any row may differ. */
   inherit(): void {}
 
-  look(_db: RowSource, hits: readonly TouchedRow[] | undefined): Seen {
+  poll(_db: RowSource, hits: readonly TouchedRow[] | undefined): WatchUpdate {
     const paths = hits === undefined ? [this.place.path] : [...new Set(hits.map((hit) => this.pathOf(hit)))];
     return { value: undefined, paths };
   }

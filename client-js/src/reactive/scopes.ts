@@ -50,7 +50,7 @@ export class Scopes {
     if (lengths === undefined) return;
     for (const [length, buckets] of lengths) {
       const bucket = buckets.get(keyText(hit.key.slice(0, length)));
-      if (bucket !== undefined) strike(bucket, hit, into);
+      if (bucket !== undefined) collectFrom(bucket, hit, into);
     }
   }
 
@@ -68,13 +68,13 @@ export class Scopes {
   }
 }
 
-function strike(bucket: Bucket, hit: TouchedRow, into: Map<Watch, TouchedRow[]>): void {
-  for (const watch of bucket.all) note(watch, hit, into);
-  if (hit.columns === 'row') for (const watch of bucket.some) note(watch, hit, into);
-  else for (const column of hit.columns) for (const watch of bucket.columns.get(column) ?? []) note(watch, hit, into);
+function collectFrom(bucket: Bucket, hit: TouchedRow, into: Map<Watch, TouchedRow[]>): void {
+  for (const watch of bucket.all) addHit(watch, hit, into);
+  if (hit.columns === 'row') for (const watch of bucket.some) addHit(watch, hit, into);
+  else for (const column of hit.columns) for (const watch of bucket.columns.get(column) ?? []) addHit(watch, hit, into);
 }
 
-function note(watch: Watch, hit: TouchedRow, into: Map<Watch, TouchedRow[]>): void {
+function addHit(watch: Watch, hit: TouchedRow, into: Map<Watch, TouchedRow[]>): void {
   const hits = memo(into, watch, (): TouchedRow[] => []);
   if (hits.at(-1) !== hit) hits.push(hit);
 }

@@ -4,13 +4,13 @@ import { encodeKey } from '../capture/wire.js';
 import type { Db } from '../engine/types.js';
 import { invalid } from '../errors.js';
 import type { Place } from '../paths/place.js';
-import { GoneWatch } from './gone-watch.js';
+import { MissingWatch } from './missing-watch.js';
 import { ListWatch } from './list-watch.js';
 import { PathWatch } from './path-watch.js';
 import { QueryWatch, type QueryRows } from './query-watch.js';
 import { RowsWatch } from './rows-watch.js';
 import { Frames } from './frames.js';
-import { Reactive, guarded, type About, type Callback } from './reactive.js';
+import { Reactive, guarded, type DescribeChange, type Callback } from './reactive.js';
 import type { TouchedRow, Watch } from './watch.js';
 
 /** The current state of the project, which is replaced after a reload. */
@@ -63,15 +63,15 @@ export class Subscriptions {
 
   /** The current value at a path, if it has subscribers. */
   shown(path: string): { value: Tree | undefined } | undefined {
-    return this.reactive.shown(`path ${path}`) as { value: Tree | undefined } | undefined;
+    return this.reactive.value(`path ${path}`) as { value: Tree | undefined } | undefined;
   }
 
-  notify(hits: Iterable<TouchedRow>, about: About): void {
-    this.reactive.notify(this.observable().db, hits, about);
+  notify(hits: Iterable<TouchedRow>, describe: DescribeChange): void {
+    this.reactive.notify(this.observable().db, hits, describe);
   }
 
-  renew(about: About): void {
-    this.reactive.renew(this.observable().db, (id) => this.makers.get(id)?.(), about);
+  renew(describe: DescribeChange): void {
+    this.reactive.renew(this.observable().db, (id) => this.makers.get(id)?.(), describe);
   }
 
   clear(): void {
@@ -82,16 +82,16 @@ export class Subscriptions {
 
   /** `first` is called with the current value. It is missing for subscriptions without a value. */
   private subscribe(id: string, make: () => Watch, callback: Callback, when?: When, first?: (value: unknown) => void): Unsubscribe {
-    const paced = when === 'frame' ? this.frames.paced(callback as never, guarded) : undefined;
-    const began = first && ((value: unknown): void => {
+    const deferred = when === 'frame' ? this.frames.paced(callback as never, guarded) : undefined;
+    const onFirst = first && ((value: unknown): void => {
       first(value);
-      paced?.first(value);
+      deferred?.first(value);
     });
-    const leave = this.reactive.subscribe(id, make, (paced?.later as Callback | undefined) ?? callback, began);
+    const unsubscribe = this.reactive.subscribe(id, make, (deferred?.later as Callback | undefined) ?? callback, onFirst);
     this.makers.set(id, make);
     return () => {
-      leave();
-      paced?.end();
+      unsubscribe();
+      deferred?.end();
       if (!this.reactive.observes(id)) this.makers.delete(id);
     };
   }
@@ -102,11 +102,11 @@ export class Subscriptions {
   }
 
   private watchRows(id: string, path: string): Watch {
-    return this.watch(id, path, (place) => (place.kind === 'list' ? new RowsWatch(id, place) : new GoneWatch(id)));
+    return this.watch(id, path, (place) => (place.kind === 'list' ? new RowsWatch(id, place) : new MissingWatch(id)));
   }
 
   private watch(id: string, path: string, make: (place: Place) => Watch): Watch {
     const place = this.observable().look(path);
-    return place === undefined ? new GoneWatch(id) : make(place);
+    return place === undefined ? new MissingWatch(id) : make(place);
   }
 }

@@ -1,4 +1,4 @@
-/** A watch knows which values it depends on, what it last showed, and how to read it again. */
+/** A watch knows which values it depends on, what it last reported, and how to read it again. */
 import type { Key } from '../api.js';
 import type { RowSource } from '../paths/read-tree.js';
 
@@ -18,7 +18,7 @@ export interface TouchedRow {
 }
 
 /** The current value, and the paths of its differences from the previous one. */
-export interface Seen {
+export interface WatchUpdate {
   value: unknown;
   paths: string[];
 }
@@ -31,5 +31,5 @@ export interface Watch {
   /** Takes over the last value of another watch for the same place. */
   inherit(before: Watch): void;
   /** Reads the value again; returns undefined if nothing differs. If `hits` is undefined, anything may have changed. */
-  look(db: RowSource, hits: readonly TouchedRow[] | undefined): Seen | undefined;
+  poll(db: RowSource, hits: readonly TouchedRow[] | undefined): WatchUpdate | undefined;
 }

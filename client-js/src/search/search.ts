@@ -7,13 +7,13 @@ import { tokenOf } from '../sync/token.js';
 import type { Hit, Hits, Search, SearchWhere } from './search-api.js';
 
 /** Returns a search function for a project. */
-export function createSearch(where: SearchWhere, given: Partial<Platform> = {}): Search {
-  const { fetch, timers } = world(given);
+export function createSearch(where: SearchWhere, overrides: Partial<Platform> = {}): Search {
+  const { fetch, timers } = world(overrides);
   const http = new Http(new Servers(where.url), fetch, tokenOf(where.token, timers));
   const id = once(() => http.project(where));
   return async (text, { table, within, limit, version } = {}) => {
-    const asked = { text: text || undefined, table, within: within?.join(','), limit, at_least: version };
-    const parameters = Object.entries(asked).flatMap(([name, value]) => (value === undefined ? [] : [[name, String(value)]]));
+    const query = { text: text || undefined, table, within: within?.join(','), limit, at_least: version };
+    const parameters = Object.entries(query).flatMap(([name, value]) => (value === undefined ? [] : [[name, String(value)]]));
     const project = encodeURIComponent(await id());
     return http.request('GET', `/projects/${project}/search?${new URLSearchParams(parameters).toString()}`, read);
   };

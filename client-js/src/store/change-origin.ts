@@ -5,7 +5,7 @@
 import type { ChangeInfo } from '../api.js';
 import { keyText, parseKeyText } from '../capture/wire.js';
 import type { Clients, ServerCommit, Touched } from '../core/core-types.js';
-import type { About } from '../reactive/reactive.js';
+import type { DescribeChange } from '../reactive/reactive.js';
 import { memo } from '../memo.js';
 import type { TouchedRow } from '../reactive/watch.js';
 
@@ -13,7 +13,7 @@ export function* hitsOf(touched: Touched): Generator<TouchedRow> {
   for (const [table, rows] of touched) for (const [text, columns] of rows) yield { table, key: parseKeyText(text), columns };
 }
 
-export function aboutBatch(commits: readonly ServerCommit[], own: Clients): About {
+export function aboutBatch(commits: readonly ServerCommit[], own: Clients): DescribeChange {
   const foreign = new Map<string, { commit: ServerCommit; columns: Set<string> | undefined }[]>();
   for (const commit of commits) {
     if (isOf(commit, own)) continue;

@@ -10,7 +10,7 @@ import { asideOf } from '../core/core-draft.js';
 import { pick } from '../core/net-changes.js';
 import type { Cell, Change, Check, DraftId, Key, Operation, Rebased, Touched } from '../core/core-types.js';
 import { StoreError, invalid } from '../errors.js';
-import { placed } from '../paths/error-paths.js';
+import { withPaths } from '../paths/error-paths.js';
 import { keySegment } from '../paths/key.js';
 import { changedPaths, names, rowPath } from '../paths/build-paths.js';
 import { Callbacks } from './callbacks.js';
@@ -162,7 +162,7 @@ export class Drafts implements DraftInternals {
     if (error === undefined) return [];
     if (!(error instanceof StoreError)) throw error;
     const errors = error.errors.length > 0 ? error.errors : [{ message: error.message }];
-    return placed(this.contract, errors.map((each) => ({ ...each, code: error.code })));
+    return withPaths(this.contract, errors.map((each) => ({ ...each, code: error.code })));
   }
 
   unfit({ scope }: LocalDraft, path: string, value: Tree): (ValidationError & { path: string }) | undefined {

@@ -36,7 +36,7 @@ export async function openStoreOn(options: OpenOptions, given: Partial<Platform>
   const starting = startEngine(options);
   // Prevents an unhandled rejection while the file is being fetched. The error surfaces when `starting` is awaited.
   starting.catch(() => undefined);
-  const engine = (): Promise<Engine> => within(ENGINE_WITHIN, platform.timers, 'the address of the database engine', starting);
+  const engine = (): Promise<Engine> => within(ENGINE_WITHIN, platform.timers, 'the URL of the database engine', starting);
   const client = platform.randomHex(32);
   const device = options.device ? await (await import('../device/device.js')).openDevice(options, http, client, platform) : undefined;
   try {

@@ -10,9 +10,9 @@ import type {
 } from '../api.js';
 import { keyText } from '../capture/wire.js';
 import type { ServerCommit, Rebased } from '../core/core-types.js';
-import { placed } from '../paths/error-paths.js';
+import { withPaths } from '../paths/error-paths.js';
 import { changedPaths } from '../paths/build-paths.js';
-import type { About } from '../reactive/reactive.js';
+import type { DescribeChange } from '../reactive/reactive.js';
 import { Subscriptions, type PathCallback, type QueryCallback, type RowsCallback } from '../reactive/subscriptions.js';
 import type { Link } from '../sync/link.js';
 import type { Who } from '../sync/server-messages.js';
@@ -296,7 +296,7 @@ export class LiveStore implements Store {
     // A subscriber may have closed the store before this action was due. Other windows report their own rejections.
     if (this.closed || (outcome.kind === 'rejected' && this.outbox.isElsewhere(outcome.id))) return;
     if (outcome.kind === 'no_op' && outcome.version > this.loaded.core.version) return this.since(outcome.version, () => this.answered(outcome));
-    if (outcome.kind === 'rejected') outcome.rejection.errors = placed(this.loaded.contract, outcome.rejection.errors);
+    if (outcome.kind === 'rejected') outcome.rejection.errors = withPaths(this.loaded.contract, outcome.rejection.errors);
     const push = this.outbox.answer(outcome);
     if (push === undefined) return;
     this.rebased(this.loaded.core.receive([], [outcome.id]), () => ({ origin: 'rebase' }));
@@ -338,7 +338,7 @@ export class LiveStore implements Store {
     this.onStatus.emit(this.status);
   }
 
-  private rebased(rebased: Rebased, about: About): void {
+  private rebased(rebased: Rebased, about: DescribeChange): void {
     if (!rebased.schema) return this.notify(rebased, about);
     this.subscriptions.renew(about);
     this.localDrafts.look(new Map());
@@ -363,7 +363,7 @@ export class LiveStore implements Store {
     this.rejected.skipped(mutationOf(push), id, (table, key) => this.loaded.core.row(table, key) === undefined);
   }
 
-  notify({ touched }: Pick<Rebased, 'touched'>, about: About): void {
+  notify({ touched }: Pick<Rebased, 'touched'>, about: DescribeChange): void {
     this.subscriptions.notify(hitsOf(touched), about);
     this.localDrafts.look(touched);
   }

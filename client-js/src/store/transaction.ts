@@ -7,7 +7,7 @@ import { StoreError, invalid } from '../errors.js';
 import { keySegment } from '../paths/key.js';
 import type { Place } from '../paths/place.js';
 import type { Target } from '../paths/target.js';
-import { deletePlace, insertRow, setPlace, shown } from '../paths/write-tree.js';
+import { deletePlace, insertRow, setPlace, keyToJson } from '../paths/write-tree.js';
 import type { Loaded } from './loaded.js';
 import { query } from './queries.js';
 
@@ -86,7 +86,7 @@ export class TransactionBody implements Transaction {
 /** Converts internal errors to StoreError. */
 export function asStoreError(error: unknown): unknown {
   if (error instanceof CannotApply) {
-    const place = { ...(error.table === undefined ? {} : { table: error.table }), ...(error.key === undefined ? {} : { key: shown(error.key) }) };
+    const place = { ...(error.table === undefined ? {} : { table: error.table }), ...(error.key === undefined ? {} : { key: keyToJson(error.key) }) };
     return new StoreError(error.code, error.message, [{ message: error.message, ...place }]);
   }
   if (error instanceof SqlError) return new StoreError('failed', error.message);

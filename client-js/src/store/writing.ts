@@ -5,8 +5,8 @@
 import type { Outcome, Sent, WriteOptions } from '../api.js';
 import type { Change, Check, Edited, Writer } from '../core/core-types.js';
 import { StoreError, invalid } from '../errors.js';
-import { placed } from '../paths/error-paths.js';
-import type { About } from '../reactive/reactive.js';
+import { withPaths } from '../paths/error-paths.js';
+import type { DescribeChange } from '../reactive/reactive.js';
 import type { Outbox } from '../sync/outbox.js';
 import type { Platform } from '../sync/platform.js';
 import { textOf } from '../sync/text.js';
@@ -27,7 +27,7 @@ export interface WritingHost {
   /** The outbox has a new mutation to send. */
   added(): void;
   /** Notifies subscribers of an edit. */
-  notify(edited: Edited, about: About): void;
+  notify(edited: Edited, about: DescribeChange): void;
 }
 
 export class WritePath {
@@ -114,6 +114,6 @@ export class WritePath {
 
   private placed(error: unknown): unknown {
     if (!(error instanceof StoreError) || error.errors.length === 0) return error;
-    return new StoreError(error.code, error.message, placed(this.host.loaded.contract, error.errors));
+    return new StoreError(error.code, error.message, withPaths(this.host.loaded.contract, error.errors));
   }
 }

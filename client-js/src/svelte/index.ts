@@ -36,15 +36,15 @@ export function value<T = never, P = Registered, K extends string = string>(
   draft?: Draft<P>,
 ): Writable<Entered<T, P, K> | undefined> & { errors: Readable<readonly ValidationError[]> } {
   const { get, follow, set: enter } = entryAt(store as Store, path, writeInto(store as Store, draft as Draft | undefined));
-  const shown = (): Entered<T, P, K> | undefined => get().value as Entered<T, P, K> | undefined;
+  const current = (): Entered<T, P, K> | undefined => get().value as Entered<T, P, K> | undefined;
   const set = (next: Entered<T, P, K> | undefined): void => void enter(next as Tree | undefined);
-  return { ...readable({ get: shown, follow }), set, update: (change) => set(change(shown())), errors: readable({ get: () => get().errors, follow }) };
+  return { ...readable({ get: current, follow }), set, update: (change) => set(change(current())), errors: readable({ get: () => get().errors, follow }) };
 }
 
 /** The rows of a table or nested list, in order. */
 export function list<T = never, P = Registered, K extends string = string>(store: Store<P>, path: PathOf<P, K>): Readable<readonly ShownItem<T, P, K>[]> {
   const { get, follow } = pathSource(store as Store, path);
-  return readable({ get: () => (get() ?? NOTHING) as readonly ShownItem<T, P, K>[], follow });
+  return readable({ get: () => (get() ?? EMPTY) as readonly ShownItem<T, P, K>[], follow });
 }
 
 /** The rows of a SQL query. It runs again only when columns that it reads have changed. */
@@ -67,15 +67,15 @@ export function undo(store: Store): Readable<UndoState> & { manager: UndoManager
   return { ...readable(undoSource(manager)), manager };
 }
 
-const NOTHING: readonly never[] = Object.freeze([]);
+const EMPTY: readonly never[] = Object.freeze([]);
 
 function readable<T>({ get, follow }: ObservableValue<T>): Readable<T> {
   return {
     subscribe: (run) => {
       const first = get();
-      const leave = follow(() => run(get()));
+      const unsubscribe = follow(() => run(get()));
       run(first);
-      return leave;
+      return unsubscribe;
     },
   };
 }

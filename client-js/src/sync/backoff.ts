@@ -1,7 +1,7 @@
 /** Exponential backoff with jitter. */
 
-const FIRST = 250;
-const LONGEST = 30_000;
+const INITIAL_DELAY_MS = 250;
+const MAX_DELAY_MS = 30_000;
 
 export class Backoff {
   private attempts = 0;
@@ -10,8 +10,8 @@ export class Backoff {
 
   /** Between half of the delay and the full delay, but never less than the server asked for. */
   next(atLeast = 0): number {
-    const whole = Math.min(LONGEST, FIRST * 2 ** this.attempts++);
-    return Math.max(atLeast, whole * (0.5 + this.random() / 2));
+    const delay = Math.min(MAX_DELAY_MS, INITIAL_DELAY_MS * 2 ** this.attempts++);
+    return Math.max(atLeast, delay * (0.5 + this.random() / 2));
   }
 
   reset(): void {

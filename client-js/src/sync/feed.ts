@@ -7,9 +7,9 @@ import type { ServerCommit } from '../core/core-types.js';
 import { readCommits, type Part } from './server-messages.js';
 
 /** In characters. The server sends a reset instead of a commit above 8 MiB. */
-const LARGEST = 2 ** 26;
+const MAX_COMMIT_LENGTH = 2 ** 26;
 
-export class Incoming {
+export class IncomingFeed {
   private parts: { version: number; of: number; data: string[]; size: number } | undefined;
 
   constructor(private cursor: number) {}
@@ -23,15 +23,15 @@ export class Incoming {
 
   /** Returns the commit, and the message that would have brought it in one piece, when its last part has arrived. */
   part({ version, part, of, data, digest }: Part): { commits: ServerCommit[]; text: string } | undefined {
-    const begun = this.parts ?? { version, of, data: [], size: 0 };
-    if (begun.version !== version || begun.of !== of || part !== begun.data.length + 1 || version !== this.cursor + 1)
+    const partial = this.parts ?? { version, of, data: [], size: 0 };
+    if (partial.version !== version || partial.of !== of || part !== partial.data.length + 1 || version !== this.cursor + 1)
       throw new WireError(`part ${part} of ${of} of version ${version} does not follow`);
-    begun.data.push(data);
-    begun.size += data.length;
-    if (begun.size > LARGEST) throw new WireError(`version ${version} is too large to be one commit`);
-    this.parts = part === of ? undefined : begun;
+    partial.data.push(data);
+    partial.size += data.length;
+    if (partial.size > MAX_COMMIT_LENGTH) throw new WireError(`version ${version} is too large to be one commit`);
+    this.parts = part === of ? undefined : partial;
     if (this.parts !== undefined) return undefined;
-    const text = `{"type":"commits","digest":${JSON.stringify(digest)},"commits":[${begun.data.join('')}]}`;
+    const text = `{"type":"commits","digest":${JSON.stringify(digest)},"commits":[${partial.data.join('')}]}`;
     const { commits } = readCommits(text);
     if (commits[0]?.v !== version) throw new WireError(`the parts of version ${version} contain version ${commits[0]?.v}`);
     return { commits: this.commits(commits), text };

@@ -12,7 +12,7 @@ export type Token = () => Promise<string | undefined>;
 type Json = Record<string, unknown>;
 
 /** Milliseconds after which another cluster node is tried, if there is one. */
-const ELSEWHERE_AFTER = 10_000;
+const FAILOVER_TIMEOUT_MS = 10_000;
 
 export class Http {
   /**
@@ -47,7 +47,7 @@ export class Http {
   }
 
   /**
-   * Sends a mutation, byte by byte as given, in a request of its own. Resolves to the version, or rejects with
+   * Sends an encoded mutation unchanged, in a request of its own. Resolves to the version, or rejects with
    * StoreError if the server rejects it.
    */
   async mutate(project: string, push: string): Promise<number> {
@@ -64,8 +64,8 @@ export class Http {
       return (await this.request('POST', '/projects', json, JSON.stringify({ name, contract }))).id as string;
     } catch (error) {
       // Another client may have created the project in the meantime.
-      const made = error instanceof StoreError && error.code === 'already_exists' ? await this.byName(name) : undefined;
-      if (made !== undefined) return made;
+      const created = error instanceof StoreError && error.code === 'already_exists' ? await this.byName(name) : undefined;
+      if (created !== undefined) return created;
       if (error instanceof StoreError && error.code === 'forbidden') throw new StoreError('not_found', `project ${name} does not exist or you cannot read it, and you cannot create projects`);
       throw error;
     }
@@ -78,15 +78,15 @@ export class Http {
       ...(token === undefined ? {} : { Authorization: `Bearer ${token}` }),
       ...(body === null ? {} : { 'Content-Type': 'application/json' }),
     };
-    for (let left = this.servers.count; ; left--) {
+    for (let remaining = this.servers.count; ; remaining--) {
       const url = `${this.servers.base}/v1${path}`;
       try {
-        const response = await this.fetch(url, { method, headers, body }, left > 1 && body === null ? ELSEWHERE_AFTER : undefined);
+        const response = await this.fetch(url, { method, headers, body }, remaining > 1 && body === null ? FAILOVER_TIMEOUT_MS : undefined);
         if (response.ok) return await read(response);
-        throw await rejection(response, `${method} ${url}`);
+        throw await readError(response, `${method} ${url}`);
       } catch (error) {
-        const problem = error instanceof StoreError ? error : new StoreError('unreachable', `${method} ${url}: ${(error as Error).message}`);
-        if (left === 1 || !ELSEWHERE.has(problem.code)) throw problem;
+        const failure = error instanceof StoreError ? error : new StoreError('unreachable', `${method} ${url}: ${(error as Error).message}`);
+        if (remaining === 1 || !FAILOVER_CODES.has(failure.code)) throw failure;
         this.servers.next();
       }
     }
@@ -94,21 +94,21 @@ export class Http {
 }
 
 /** Caches the result of a request that is sent when it is first needed. After a failure, the next call tries again. */
-export function once<T>(ask: () => Promise<T>): () => Promise<T> {
-  let answer: Promise<T> | undefined;
+export function once<T>(load: () => Promise<T>): () => Promise<T> {
+  let cached: Promise<T> | undefined;
   return () =>
-    (answer ??= ask().catch((error: unknown) => {
-      answer = undefined;
+    (cached ??= load().catch((error: unknown) => {
+      cached = undefined;
       throw error;
     }));
 }
 
 /** Errors after which another node may succeed. */
-const ELSEWHERE = new Set(['unreachable', 'unavailable']);
+const FAILOVER_CODES = new Set(['unreachable', 'unavailable']);
 
 const json = (response: Response): Promise<Json> => response.json() as Promise<Json>;
 
-async function rejection(response: Response, what: string): Promise<StoreError> {
+async function readError(response: Response, what: string): Promise<StoreError> {
   try {
     const { error, version } = (await response.json()) as { error: Json; version?: number };
     const { code, message, errors } = readRejection(error);

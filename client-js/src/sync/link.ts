@@ -9,13 +9,13 @@ import type { ServerCommit } from '../core/core-types.js';
 import { StoreError, report } from '../errors.js';
 import { Alarms } from './alarms.js';
 import { Backoff } from './backoff.js';
-import { Incoming } from './feed.js';
+import { IncomingFeed } from './feed.js';
 import type { Http, Token } from './http.js';
 import { readMessage, type FromServer, type Limits, type Welcome, type Who } from './server-messages.js';
 import type { Outbox } from './outbox.js';
 import type { Platform, Socket } from './platform.js';
 import type { Servers } from './servers.js';
-import { Sending } from './sending.js';
+import { PushSender } from './push-sender.js';
 import { expiryOf } from './token.js';
 
 export interface Hooks {
@@ -39,38 +39,38 @@ export interface Hooks {
 export interface ProjectAddress {
   servers: Servers;
   project: string;
-  /** Whether the user can log in again while the page is open: with a function for the token, or with a cookie. */
+  /** Whether the user can log in again while the page is open: with a token function, or with a cookie. */
   renewable: boolean;
 }
 
 /** Errors that would occur again after a reconnect. */
-const FINAL = new Set(['forbidden', 'not_found', 'protocol', 'replaced', 'foreign_client']);
-const WELCOME_WITHIN = 15_000;
+const FATAL_CODES = new Set(['forbidden', 'not_found', 'protocol', 'replaced', 'foreign_client']);
+const WELCOME_TIMEOUT_MS = 15_000;
 /** Milliseconds of silence before a ping, and the initial time limit for its answer. */
-const PING_AFTER = 5_000;
-const PONG_WITHIN = 5_000;
-const LONGEST_TIMEOUT = 40_000;
+const PING_INTERVAL_MS = 5_000;
+const PONG_TIMEOUT_MS = 5_000;
+const MAX_PONG_TIMEOUT_MS = 40_000;
 /** If a timer fires later than this, the page was asleep or busy, and the silence says nothing about the server. */
-const LATE = 500;
-const RENEW_BEFORE = 30_000;
+const TIMER_SLACK_MS = 500;
+const RENEW_MARGIN_MS = 30_000;
 /** Timers are limited to 31 bits. */
-const LONGEST_TIMER = 86_400_000;
+const MAX_TIMER_MS = 86_400_000;
 
 export class Link {
   private socket: Socket | undefined;
   private welcomed = false;
   private running = false;
-  private incoming: Incoming | undefined;
+  private incoming: IncomingFeed | undefined;
   private goodbye: Extract<FromServer, { type: 'goodbye' }> | undefined;
   private lastReceived = 0;
-  private pongTimeout = PONG_WITHIN;
+  private pongTimeout = PONG_TIMEOUT_MS;
   private tokenWasRejected = false;
   /** The user who could edit through this connection. */
   private editor: string | undefined;
-  private leave: (() => void)[] = [];
+  private cleanup: (() => void)[] = [];
   private readonly backoff: Backoff;
   private readonly alarms: Alarms;
-  private readonly sending: Sending;
+  private readonly sender: PushSender;
 
   constructor(
     private readonly platform: Platform,
@@ -89,24 +89,24 @@ export class Link {
       answered: (outcome: Outcome) => hooks.answered(outcome),
       cursor: () => hooks.position().cursor,
     };
-    this.sending = new Sending(outbox, wire, http, place.project, this.alarms, this.backoff);
+    this.sender = new PushSender(outbox, wire, http, place.project, this.alarms, this.backoff);
   }
 
   get limits(): Limits {
-    return this.sending.limits;
+    return this.sender.limits;
   }
 
   start(): void {
     if (this.running) return;
     this.running = true;
-    this.leave = [this.platform.awake(() => this.hurry()), this.platform.offline(() => this.cutOff())];
+    this.cleanup = [this.platform.awake(() => this.wake()), this.platform.offline(() => this.onOffline())];
     void this.connect();
   }
 
   /** Closes the connection and does not reconnect until `start`. */
   pause(): void {
     this.running = false;
-    this.leave.forEach((leave) => leave());
+    this.cleanup.forEach((unsubscribe) => unsubscribe());
     this.drop();
   }
 
@@ -123,7 +123,7 @@ export class Link {
 
   /** Sends mutations that wait in the outbox. */
   flush(): void {
-    this.sending.flush();
+    this.sender.flush();
   }
 
   private async connect(): Promise<void> {
@@ -141,20 +141,20 @@ export class Link {
     this.socket = socket;
     this.goodbye = undefined;
     const ifCurrent = (fn: () => void): void => void (this.socket === socket && fn());
-    socket.onopen = () => ifCurrent(() => this.greet(token));
+    socket.onopen = () => ifCurrent(() => this.hello(token));
     socket.onmessage = ({ data }) => ifCurrent(() => this.receive(data));
     socket.onclose = () => ifCurrent(() => this.lost());
     // Every error is followed by a close event.
     socket.onerror = () => undefined;
-    this.alarms.set('watch', WELCOME_WITHIN, () => this.lost());
+    this.alarms.set('watch', WELCOME_TIMEOUT_MS, () => this.lost());
   }
 
-  private greet(token: string | undefined): void {
+  private hello(token: string | undefined): void {
     const { cursor, digest, epoch, contract } = this.hooks.position();
     const { client } = this.outbox;
     const { loaded } = this.http;
-    this.incoming = new Incoming(cursor);
-    this.sending.restart();
+    this.incoming = new IncomingFeed(cursor);
+    this.sender.restart();
     this.send(JSON.stringify({ type: 'hello', protocol: 1, client, cursor, digest, epoch, contract, loaded, ...(token === undefined ? {} : { token }) }));
     this.renewLater(token);
   }
@@ -163,7 +163,7 @@ export class Link {
     this.lastReceived = this.platform.timers.elapsed();
     try {
       const message = readMessage(data);
-      if (this.welcomed || BEFORE_WELCOME.has(message.type)) this.take(message, data as string);
+      if (this.welcomed || BEFORE_WELCOME.has(message.type)) this.handle(message, data as string);
       else throw new StoreError('reset', `expected \`welcome\`, got \`${message.type}\``);
     } catch (error) {
       this.pause();
@@ -171,17 +171,17 @@ export class Link {
     }
   }
 
-  private take(message: FromServer, text: string): void {
+  private handle(message: FromServer, text: string): void {
     switch (message.type) {
-      case 'welcome': return this.letIn(message);
+      case 'welcome': return this.accept(message);
       case 'rights': return this.hooks.welcome(message.who);
       case 'commits': return this.commits(this.incoming!.commits(message.commits), message.digest, text);
       case 'part': {
-        const whole = this.incoming!.part(message);
-        return whole && this.commits(whole.commits, message.digest, whole.text);
+        const assembled = this.incoming!.part(message);
+        return assembled && this.commits(assembled.commits, message.digest, assembled.text);
       }
-      case 'no_op': return this.sending.answered({ kind: 'no_op', id: message.id, version: message.version });
-      case 'rejected': return this.sending.rejected(message);
+      case 'no_op': return this.sender.answered({ kind: 'no_op', id: message.id, version: message.version });
+      case 'rejected': return this.sender.rejected(message);
       case 'reset': throw new StoreError('reset', message.reason);
       case 'presence': return this.hooks.presence(message.peers, message.users);
       case 'signal': return this.hooks.signal(message.topic, message.data, message.from, message.by);
@@ -190,7 +190,7 @@ export class Link {
     }
   }
 
-  private letIn(welcome: Welcome): void {
+  private accept(welcome: Welcome): void {
     const { epoch, cursor } = this.hooks.position();
     if (welcome.project !== this.place.project) throw new StoreError('reset', `the server answered for project ${welcome.project}`);
     if (welcome.epoch !== epoch) throw new StoreError('reset', 'the log of the project was replaced');
@@ -202,19 +202,19 @@ export class Link {
       return this.lost();
     }
     if (role !== 'reader' || edits.length > 0) this.editor = user;
-    this.sending.limits = welcome.limits;
+    this.sender.limits = welcome.limits;
     this.welcomed = true;
     this.tokenWasRejected = false;
     this.watch();
     this.hooks.welcome(welcome.who);
     this.hooks.state('online', undefined);
-    this.sending.progressed();
+    this.sender.progressed();
   }
 
   private commits(commits: ServerCommit[], digest: string, text: string): void {
     if (commits.length === 0) return;
     this.hooks.commits(commits, digest, text);
-    this.sending.progressed();
+    this.sender.progressed();
   }
 
   private lost(): void {
@@ -222,12 +222,12 @@ export class Link {
     this.drop();
     if (!this.running) return;
     this.place.servers.next();
-    const problem = { code: goodbye?.code ?? 'unreachable', message: goodbye?.message || 'the connection to the server is lost' };
+    const problem = { code: goodbye?.code ?? 'unreachable', message: goodbye?.message || 'the connection to the server was lost' };
     const unauthenticated = goodbye?.code === 'unauthenticated';
     if (unauthenticated && this.place.renewable && !this.tokenWasRejected) {
       this.tokenWasRejected = true;
       void this.connect();
-    } else if (goodbye !== undefined && (FINAL.has(goodbye.code) || (unauthenticated && !this.place.renewable))) {
+    } else if (goodbye !== undefined && (FATAL_CODES.has(goodbye.code) || (unauthenticated && !this.place.renewable))) {
       this.hooks.state('offline', problem);
     } else this.retry(problem, goodbye?.retryAfter);
   }
@@ -239,7 +239,7 @@ export class Link {
     this.alarms.set('retry', this.backoff.next(atLeast), () => void this.connect());
   }
 
-  private hurry(): void {
+  private wake(): void {
     if (!this.alarms.has('retry')) return;
     this.alarms.cancel('retry');
     this.backoff.reset();
@@ -250,15 +250,15 @@ export class Link {
    * The browser reports that the device is offline. Reconnecting immediately also finds a server that runs on the
    * device itself.
    */
-  private cutOff(): void {
+  private onOffline(): void {
     if (this.socket !== undefined) this.retry({ code: 'unreachable', message: 'this device has no network' });
   }
 
   /** Connections can die silently, so the server gets a ping after a period of silence. */
   private watch(): void {
     const silent = this.platform.timers.elapsed() - this.lastReceived;
-    if (silent >= PING_AFTER) this.ping();
-    else this.alarms.set('watch', PING_AFTER - silent, () => this.watch());
+    if (silent >= PING_INTERVAL_MS) this.ping();
+    else this.alarms.set('watch', PING_INTERVAL_MS - silent, () => this.watch());
   }
 
   /**
@@ -266,13 +266,13 @@ export class Link {
    * delayed; the next connection therefore has twice the time limit.
    */
   private ping(): void {
-    const asked = this.platform.timers.elapsed(), unsent = this.socket?.bufferedAmount ?? 0;
+    const sentAt = this.platform.timers.elapsed(), unsent = this.socket?.bufferedAmount ?? 0;
     this.sendMessage({ type: 'ping' });
     this.alarms.set('watch', this.pongTimeout, () => {
-      const isLate = this.platform.timers.elapsed() - asked > this.pongTimeout + LATE;
-      if (this.lastReceived >= asked) return this.watch();
+      const isLate = this.platform.timers.elapsed() - sentAt > this.pongTimeout + TIMER_SLACK_MS;
+      if (this.lastReceived >= sentAt) return this.watch();
       if (isLate || (this.socket?.bufferedAmount ?? 0) < unsent) return this.ping();
-      this.pongTimeout = Math.min(2 * this.pongTimeout, LONGEST_TIMEOUT);
+      this.pongTimeout = Math.min(2 * this.pongTimeout, MAX_PONG_TIMEOUT_MS);
       this.lost();
     });
   }
@@ -280,11 +280,11 @@ export class Link {
   private renewLater(token: string | undefined): void {
     const expiry = expiryOf(token);
     if (expiry === undefined || !this.place.renewable) return;
-    const wait = expiry - this.platform.timers.now() - RENEW_BEFORE;
+    const wait = expiry - this.platform.timers.now() - RENEW_MARGIN_MS;
     // With a wrong local clock, every token may look expired. The server ends the session when the token really
     // expires.
-    if (wait < RENEW_BEFORE) return;
-    if (wait > LONGEST_TIMER) this.alarms.set('renew', LONGEST_TIMER, () => this.renewLater(token));
+    if (wait < RENEW_MARGIN_MS) return;
+    if (wait > MAX_TIMER_MS) this.alarms.set('renew', MAX_TIMER_MS, () => this.renewLater(token));
     else this.alarms.set('renew', wait, () => void this.renew());
   }
 

@@ -11,7 +11,7 @@ import type { Clients } from '../core/core-types.js';
 /** What is needed to send a mutation again, also from another page. */
 export interface StoredPush {
   id: MutationId;
-  /** The id of the project. It may have lost its name to another one. */
+  /** The id of the project. Its name may since have been given to another project. */
   project: string;
   /** The encoded message without type and id. */
   body: string;
@@ -40,7 +40,7 @@ interface Push extends StoredPush {
 export class Outbox {
   private readonly pushes: Push[] = [];
   private counter = 0;
-  /** The highest one of all mutations. */
+  /** The highest `order` of all mutations. */
   order = 0;
   /** The highest answered counter of each client. */
   private readonly clients: Map<string, number>;
@@ -91,7 +91,7 @@ export class Outbox {
     return this.pushes.filter((push) => push.elsewhere).map(({ id }) => id);
   }
 
-  /** From now on, sends these mutations from here. Their ids prevent that they take effect twice. */
+  /** From now on, sends these mutations from here. Their ids keep them from taking effect twice. */
   takeOver(ids: readonly MutationId[]): void {
     for (const id of ids) {
       const push = this.find(id);
@@ -112,7 +112,7 @@ export class Outbox {
 
   /**
    * The next mutation to send, unless `window` mutations are already unanswered. Those of other windows are sent too if
-   * an own one follows them, because these windows may be slower.
+   * one of this window follows them, because these windows may be slower.
    */
   next(window: number): { id: MutationId; text: string; first: boolean } | undefined {
     const at = this.pushes.findIndex((push) => !push.sent);
@@ -121,7 +121,7 @@ export class Outbox {
     // The server keeps the order only of mutations with the same client id.
     if (at > 0 && this.pushes[at - 1]!.id[0] !== push.id[0]) return undefined;
     const first = this.pushes.find(({ id }) => id[0] === push.id[0]);
-    return { id: push.id, text: textOf(push, first!.id[1] - 1), first: at === 0 };
+    return { id: push.id, text: encodePush(push, first!.id[1] - 1), first: at === 0 };
   }
 
   markSent(id: MutationId): void {
@@ -133,7 +133,7 @@ export class Outbox {
    * Marks all mutations from this one on as not sent, because the server did not process it. Without an id, marks all
    * of them.
    */
-  again(id?: MutationId): void {
+  retry(id?: MutationId): void {
     const from = id === undefined ? 0 : this.pushes.findIndex((push) => isSameId(push.id, id));
     if (from >= 0) for (const push of this.pushes.slice(from)) push.sent = false;
   }
@@ -186,6 +186,6 @@ function byOrder(one: StoredPush, other: StoredPush): number {
  * `acked`: the client has received all answers up to this counter. If the server's log lacks some of them because it
  * was restored from a backup, the server continues after them, so a mutation never needs a new id.
  */
-function textOf({ id, body }: Push, acked: number): string {
+function encodePush({ id, body }: Push, acked: number): string {
   return `{"type":"push","id":${JSON.stringify(id)},"acked":${acked},${body.slice(1)}`;
 }

@@ -53,11 +53,11 @@ export interface Platform {
   offline(fn: () => void): () => void;
   /** Returns random hexadecimal digits from a secure source. */
   randomHex(digits: number): string;
-  /** Starts what stores the project on the device. Default: a worker. */
+  /** Starts the component that stores the project on the device. Default: a worker. */
   deviceWorker?: () => DeviceWorkerPort;
   /** Connects the windows of the browser. Default: a BroadcastChannel. */
   channel?: (name: string) => Channel;
-  /** Tells when another window has ended. Default: `navigator.locks`. */
+  /** Detects when another window has closed. Default: `navigator.locks`. */
   locks?: Pick<LockManager, 'request'>;
   /**
    * Chooses the changes to apply, for a store that has only some rows (`partial/`).
@@ -68,19 +68,19 @@ export interface Platform {
 
 export const timers: Timers = { now: () => Date.now(), elapsed: () => performance.now(), random: Math.random, after };
 
-export function platform(given: Partial<Platform> = {}): Platform {
-  const own = given.timers ?? timers;
+export function platform(overrides: Partial<Platform> = {}): Platform {
+  const clock = overrides.timers ?? timers;
   return {
     socket: (url) => new WebSocket(url) as unknown as Socket,
-    timers: own,
+    timers: clock,
     // Without a display, uses a timer at a similar rate.
-    frame: (fn) => void (typeof requestAnimationFrame === 'function' ? requestAnimationFrame(fn) : own.after(16, fn)),
-    idle: (fn) => void (typeof requestIdleCallback === 'function' ? requestIdleCallback(fn) : own.after(200, fn)),
+    frame: (fn) => void (typeof requestAnimationFrame === 'function' ? requestAnimationFrame(fn) : clock.after(16, fn)),
+    idle: (fn) => void (typeof requestIdleCallback === 'function' ? requestIdleCallback(fn) : clock.after(200, fn)),
     awake: on('online'),
     offline: on('offline'),
     randomHex,
-    ...given,
-    fetch: withTimeouts(given.fetch ?? ((url, init) => fetch(url, init)), own),
+    ...overrides,
+    fetch: withTimeouts(overrides.fetch ?? ((url, init) => fetch(url, init)), clock),
   };
 }
 

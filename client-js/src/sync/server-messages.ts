@@ -22,7 +22,7 @@ export type Who = Pick<Status, 'user' | 'role' | 'edits'>;
 
 /** The server's limits that the client must respect, in bytes and counts. */
 export interface Limits { frame: number; in_flight: number; presence: number; signal: number }
-export const LIMITS: Limits = { frame: 2 ** 18, in_flight: 256, presence: 4096, signal: 16_384 };
+export const DEFAULT_LIMITS: Limits = { frame: 2 ** 18, in_flight: 256, presence: 4096, signal: 16_384 };
 
 /** A part of the JSON text of a large commit. */
 export interface Part { type: 'part'; version: number; part: number; of: number; data: string; digest: string }
@@ -42,12 +42,12 @@ export type FromServer =
   | { type: 'unknown' };
 
 /** In characters. Messages of the server have at most 1 MiB. */
-const LONGEST = 2 ** 24;
+const MAX_MESSAGE_LENGTH = 2 ** 24;
 
 export function readMessage(data: unknown): FromServer {
-  if (typeof data !== 'string') throw new WireError('a message must be a text');
-  if (data.length > LONGEST) throw new WireError(`a message of ${data.length} characters is too long`);
-  const json = parsed(data);
+  if (typeof data !== 'string') throw new WireError('a message must be text');
+  if (data.length > MAX_MESSAGE_LENGTH) throw new WireError(`a message of ${data.length} characters is too long`);
+  const json = parseObject(data);
   const read = typeof json.type === 'string' && Object.hasOwn(READERS, json.type) ? READERS[json.type] : undefined;
   // Newer servers may send messages that this client does not know.
   return read === undefined ? { type: 'unknown' } : read(json);
@@ -55,14 +55,14 @@ export function readMessage(data: unknown): FromServer {
 
 /** Reads a message with commits of any length. */
 export function readCommits(text: string): { commits: ServerCommit[]; digest: string } {
-  return commitsOf(parsed(text));
+  return commitsOf(parseObject(text));
 }
 
 const READERS: Record<string, (json: Json) => FromServer> = {
   welcome: (json) => {
     if (json.protocol !== 1) throw new WireError(`the server speaks protocol ${String(json.protocol)}, this client 1`);
     return {
-      type: 'welcome', project: text(json, 'project'), epoch: text(json, 'epoch'), version: whole(json, 'version'),
+      type: 'welcome', project: text(json, 'project'), epoch: text(json, 'epoch'), version: integer(json, 'version'),
       limits: limits(json.limits), who: identity(json),
     };
   },
@@ -72,10 +72,10 @@ const READERS: Record<string, (json: Json) => FromServer> = {
     return { type: 'commits', ...commitsOf(json) };
   },
   rejected: (json) => ({
-    type: 'rejected', id: mutationId(json), version: whole(json, 'version'), rejection: readRejection(json), retryAfter: retryAfter(json),
+    type: 'rejected', id: mutationId(json), version: integer(json, 'version'), rejection: readRejection(json), retryAfter: retryAfter(json),
   }),
-  no_op: (json) => ({ type: 'no_op', id: mutationId(json), version: whole(json, 'version') }),
-  reset: (json) => ({ type: 'reset', reason: String(json.reason ?? 'the server asks for it') }),
+  no_op: (json) => ({ type: 'no_op', id: mutationId(json), version: integer(json, 'version') }),
+  reset: (json) => ({ type: 'reset', reason: String(json.reason ?? 'no reason given') }),
   presence: (json) => ({ type: 'presence', peers: field(json, 'peers', isObject, 'an object'), users: senders(json.users) }),
   signal: (json) => ({ type: 'signal', from: text(json, 'from'), by: sender(json.by), topic: text(json, 'topic'), data: json.data }),
   goodbye: (json) => ({
@@ -90,7 +90,7 @@ function commitsOf(json: Json): { commits: ServerCommit[]; digest: string } {
 
 function part(json: Json): Part {
   const read: Part = {
-    type: 'part', version: whole(json, 'version'), part: whole(json, 'part'), of: whole(json, 'of'), data: text(json, 'data'), digest: text(json, 'digest'),
+    type: 'part', version: integer(json, 'version'), part: integer(json, 'part'), of: integer(json, 'of'), data: text(json, 'data'), digest: text(json, 'digest'),
   };
   if (read.part < 1 || read.part > read.of) throw new WireError(`there is no part ${read.part} of ${read.of}`);
   return read;
@@ -118,14 +118,14 @@ export function sender(json: unknown): Sender {
   return { ...who, canEdit: who.role !== 'reader' || (who.edits ?? []).length > 0 };
 }
 
-function limits(given: unknown): Limits {
-  const announced = isObject(given) ? Object.entries(given).filter(([, limit]) => typeof limit === 'number' && limit > 0) : [];
-  return { ...LIMITS, ...Object.fromEntries(announced) };
+function limits(json: unknown): Limits {
+  const announced = isObject(json) ? Object.entries(json).filter(([, limit]) => typeof limit === 'number' && limit > 0) : [];
+  return { ...DEFAULT_LIMITS, ...Object.fromEntries(announced) };
 }
 
 const ROLES = new Set<unknown>(['reader', 'editor', 'owner']);
 
-function parsed(data: string): Json {
+function parseObject(data: string): Json {
   let json: unknown;
   try {
     json = JSON.parse(data);
@@ -136,17 +136,17 @@ function parsed(data: string): Json {
   return json;
 }
 
-function field<T>(json: Json, name: string, isRight: (value: unknown) => boolean, what: string): T {
-  if (!isRight(json[name])) throw new WireError(`\`${name}\` of ${String(json.type)} is not ${what}`);
+function field<T>(json: Json, name: string, isValid: (value: unknown) => boolean, what: string): T {
+  if (!isValid(json[name])) throw new WireError(`\`${name}\` of ${String(json.type)} is not ${what}`);
   return json[name] as T;
 }
 
 function text(json: Json, name: string): string {
-  return field(json, name, (value) => typeof value === 'string', 'a text');
+  return field(json, name, (value) => typeof value === 'string', 'a string');
 }
 
-function whole(json: Json, name: string): number {
-  return field(json, name, (value) => Number.isSafeInteger(value) && (value as number) >= 0, 'a whole number');
+function integer(json: Json, name: string): number {
+  return field(json, name, (value) => Number.isSafeInteger(value) && (value as number) >= 0, 'an integer');
 }
 
 function mutationId(json: Json): MutationId {

@@ -5,8 +5,8 @@ export class Servers {
   private readonly bases: readonly string[];
   private at = 0;
 
-  constructor(given: string | readonly string[] | undefined) {
-    const bases = typeof given === 'string' || given === undefined ? [given ?? serverOfPage()] : given;
+  constructor(urls: string | readonly string[] | undefined) {
+    const bases = typeof urls === 'string' || urls === undefined ? [urls ?? serverOfPage()] : urls;
     this.bases = bases.map((base) => absolute(base).replace(/\/+$/, ''));
     if (!bases.length || this.bases.includes('')) throw new StoreError('invalid', 'url is required outside a browser page');
   }

@@ -10,7 +10,7 @@ export function textOf(message: unknown): string {
 }
 
 /** Also rejects messages that exceed the server's limit. */
-export function mustFit(name: string, message: unknown, most: number): void {
+export function mustFit(name: string, message: unknown, maxBytes: number): void {
   const size = new TextEncoder().encode(textOf(message)).length;
-  if (size > most) throw new StoreError('too_large', `a ${name} has at most ${most} bytes, this one ${size}`);
+  if (size > maxBytes) throw new StoreError('too_large', `a ${name} has at most ${maxBytes} bytes, this one ${size}`);
 }

@@ -3,7 +3,7 @@ import { StoreError } from '../errors.js';
 import type { Timers } from './platform.js';
 
 /**
- * Like the platform's `fetch`. `patience`: maximum milliseconds of silence before the response and between its parts.
+ * Like the platform's `fetch`. `timeout`: maximum milliseconds of silence before the response and between its parts.
  */
 export type Fetch = (url: string, init?: RequestInit, timeout?: number) => Promise<Response>;
 
@@ -11,7 +11,7 @@ export type Fetch = (url: string, init?: RequestInit, timeout?: number) => Promi
 export const ENGINE_WITHIN = 120_000;
 const TIMEOUT = 60_000;
 /** Additional milliseconds for each character of the request, for the slowest upload that a server accepts. */
-const SENDING = 0.1;
+const UPLOAD_MS_PER_CHARACTER = 0.1;
 
 /** Settles like the promise, or rejects after `ms` milliseconds. */
 export function within<T>(ms: number, { after }: Pick<Timers, 'after'>, what: string, promise: Promise<T>): Promise<T> {
@@ -23,22 +23,22 @@ export function within<T>(ms: number, { after }: Pick<Timers, 'after'>, what: st
 
 /** Wraps `fetch` so that it fails if the server stops sending data. */
 export function withTimeouts(fetch: (url: string, init?: RequestInit) => Promise<Response>, timers: Pick<Timers, 'after'>): Fetch {
-  return async (url, init = {}, timeout = TIMEOUT + SENDING * (typeof init.body === 'string' ? init.body.length : 0)) => {
+  return async (url, init = {}, timeout = TIMEOUT + UPLOAD_MS_PER_CHARACTER * (typeof init.body === 'string' ? init.body.length : 0)) => {
     const stop = new AbortController();
-    const soon = <T>(promise: Promise<T>): Promise<T> => within(timeout, timers, new URL(url, 'http://here').host, promise).catch((error: unknown) => {
+    const limited = <T>(promise: Promise<T>): Promise<T> => within(timeout, timers, new URL(url, 'http://here').host, promise).catch((error: unknown) => {
       stop.abort(error);
       throw error;
     });
-    const response = await soon(fetch(url, { ...init, signal: stop.signal }));
+    const response = await limited(fetch(url, { ...init, signal: stop.signal }));
     const reader = response.body?.getReader();
     if (reader === undefined) return response;
     const body = new ReadableStream<Uint8Array>({
       async pull(controller) {
-        const { done, value } = await soon(reader.read());
+        const { done, value } = await limited(reader.read());
         if (done) controller.close();
         else controller.enqueue(value);
       },
-      cancel: (why) => reader.cancel(why),
+      cancel: (reason) => reader.cancel(reason),
     });
     return new Response(body, response);
   };

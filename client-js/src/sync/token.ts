@@ -7,7 +7,7 @@ import type { Timers } from './platform.js';
  * Time limit for a token function in milliseconds. If users must log in first, the application should return the same
  * promise on each call.
  */
-const TOKEN_WITHIN = 20_000;
+const TOKEN_TIMEOUT_MS = 20_000;
 
 /** Expiry time of a JWT in milliseconds since 1970; undefined if it has none or is not a JWT. */
 export function expiryOf(token: string | undefined): number | undefined {
@@ -29,6 +29,6 @@ function claimsOf(token = ''): { exp?: unknown; sub?: unknown } {
   }
 }
 
-export function tokenOf(given: OpenOptions['token'], timers: Pick<Timers, 'after'>): () => Promise<string | undefined> {
-  return async () => (typeof given === 'function' ? within(TOKEN_WITHIN, timers, 'the function for the token', Promise.resolve(given())) : given);
+export function tokenOf(option: OpenOptions['token'], timers: Pick<Timers, 'after'>): () => Promise<string | undefined> {
+  return async () => (typeof option === 'function' ? within(TOKEN_TIMEOUT_MS, timers, 'the token function', Promise.resolve(option())) : option);
 }

@@ -100,9 +100,9 @@ export class Replica {
 
 /** Applies the updates that are not in `applied`, and adds them to it. Those that build on missing ones have to wait. */
 function applyUpdates(doc: Y.Doc, updates: Updates, applied: Set<string>, origin?: unknown): void {
-  const unlessInvalid = (id: string, act: () => void): void => {
+  const unlessInvalid = (id: string, action: () => void): void => {
     try {
-      act();
+      action();
     } catch (error) {
       applied.add(id);
       console.warn(`sharelite: skipped the invalid update ${id} of a shared text: ${String(error)}`);

@@ -60,7 +60,7 @@ export class OpenText implements SharedText {
   private readonly changed = new Callbacks<[]>();
   private readonly replaced = new Callbacks<[]>();
   private readonly closing = new Callbacks<[]>();
-  private readonly leave: Unsubscribe[];
+  private readonly cleanup: Unsubscribe[];
   /** The last place that the contract had for the text. */
   private place: LeafPlace | undefined;
   /** At the last refresh. */
@@ -78,7 +78,7 @@ export class OpenText implements SharedText {
     this.observe();
     this.refresh();
     // One of these events follows each change of rows. Unlike a query, they also work after a rename.
-    this.leave = [store.on('status', () => this.refresh()), store.on('drafts', () => this.refresh())];
+    this.cleanup = [store.on('status', () => this.refresh()), store.on('drafts', () => this.refresh())];
   }
 
   get value(): string {
@@ -100,8 +100,8 @@ export class OpenText implements SharedText {
       disconnect();
       disconnect = connect(this.replica.doc);
     };
-    const unbind = (): void => leave.splice(0).forEach((one) => one());
-    const leave = [this.replaced.add(reconnect), this.closing.add(unbind), () => disconnect()];
+    const unbind = (): void => cleanup.splice(0).forEach((one) => one());
+    const cleanup = [this.replaced.add(reconnect), this.closing.add(unbind), () => disconnect()];
     return unbind;
   }
 
@@ -109,7 +109,7 @@ export class OpenText implements SharedText {
     this.closing.emit();
     this.changed.clear();
     this.isClosed = true;
-    this.leave.forEach((one) => one());
+    this.cleanup.forEach((one) => one());
   }
 
   /** Holds back the edits of others, or applies them. */
@@ -156,7 +156,7 @@ export class OpenText implements SharedText {
     if (doc !== replica.doc) {
       const isLost = Y.getState(replica.doc.store, doc.clientID) < Y.getState(doc.store, doc.clientID);
       const isDrafted = drafts.some(({ changes, lost }) => changes.includes(this.place?.path ?? '') || lost.length > 0);
-      if (isLost && isRemote && isDrafted && this.place) this.unsent.list(this.place, readContent(doc, replica.isRich), doc.guid);
+      if (isLost && isRemote && isDrafted && this.place) this.unsent.reportLost(this.place, readContent(doc, replica.isRich), doc.guid);
       this.observe();
       this.replaced.emit();
       doc.destroy();
@@ -176,23 +176,23 @@ export class OpenText implements SharedText {
     };
     replica.applied.add(id);
     try {
-      if (this.store.status.connection !== 'closed' && !this.unsent.follows(this.path)) this.undo.replica(this.path);
+      if (this.store.status.connection !== 'closed' && !this.unsent.isTracking(this.path)) this.undo.replica(this.path);
       this.exclusively(() => (draft ? draft.transact(insert) : this.store.transact(insert, { tag: this.options.tag ?? ('text' as Tag) })));
       replica.first = undefined;
     } catch (error) {
       if (!(error instanceof StoreError)) throw error;
       const { code, message, errors } = error;
-      if (this.place) this.unsent.list(this.place, replica.value, replica.doc.guid, { code, message, errors });
+      if (this.place) this.unsent.reportLost(this.place, replica.value, replica.doc.guid, { code, message, errors });
     }
     // An editor cannot be updated or replaced in the middle of its own change.
     queueMicrotask(() => this.refresh());
   }
 
-  private exclusively(act: () => void): void {
+  private exclusively(action: () => void): void {
     const { isBusy } = this;
     this.isBusy = true;
     try {
-      act();
+      action();
     } finally {
       this.isBusy = isBusy;
     }

@@ -13,7 +13,7 @@ import { plainOf, readContent, richOf } from './content.js';
 import { Replica } from './replica.js';
 
 /** The number of texts whose deleted letters are remembered. */
-const KEPT = 200;
+const MAX_REPLICAS = 200;
 
 export function textUndoOf(store: Store): TextUndo {
   return memo(textUndos, store, () => new TextUndo(internalsOf(store))) as TextUndo;
@@ -26,12 +26,12 @@ export class TextUndo {
 
   /** The current text with its deleted letters. Call it before each edit, because the server discards them. */
   replica(path: string): Replica {
-    const present = (each: string): string => this.internals.loaded.find(each)?.path ?? each;
-    const known = [...this.replicas.keys()].findLast((each) => present(each) === present(path)) ?? path;
-    const replica = this.replicas.get(known) ?? new Replica(this.internals, path, false);
-    this.replicas.delete(known);
-    this.replicas.set(known, replica);
-    if (this.replicas.size > KEPT) this.replicas.delete(this.replicas.keys().next().value!);
+    const currentPath = (each: string): string => this.internals.loaded.find(each)?.path ?? each;
+    const cacheKey = [...this.replicas.keys()].findLast((each) => currentPath(each) === currentPath(path)) ?? path;
+    const replica = this.replicas.get(cacheKey) ?? new Replica(this.internals, path, false);
+    this.replicas.delete(cacheKey);
+    this.replicas.set(cacheKey, replica);
+    if (this.replicas.size > MAX_REPLICAS) this.replicas.delete(this.replicas.keys().next().value!);
     replica.refresh();
     return replica;
   }
@@ -48,23 +48,23 @@ export class TextUndo {
     const adapted = others.map((change): Change => {
       if (change[0] !== 'd') return change;
       // An inserted row counts as unchanged if its texts are, even if their properties have not followed yet.
-      const [, table, key, , left] = change;
-      const cells = row(Object.entries(left));
+      const [, table, key, , written] = change;
+      const cells = row(Object.entries(written));
       for (const leaf of contract.tables.get(table)?.root.leaves.filter(({ updates }) => updates) ?? []) {
         const path = cellPath(contract, table, key, leaf.column);
         const { value, cell = null, isRich } = this.replica(path);
         const typed = texts.get(path);
-        const expected = typed ? readContent(docOf(typed), isRich) : (left[leaf.column] ?? leaf.default ?? '');
+        const expected = typed ? readContent(docOf(typed), isRich) : (written[leaf.column] ?? leaf.default ?? '');
         // The plan compares these cells with the stored ones.
         cells[leaf.column] = value === expected ? cell : `not ${String(cell)}`;
         texts.delete(path);
       }
       return ['d', table, key, null, cells];
     });
-    return [...adapted, ...[...texts].flatMap(([path, rows]) => this.reversed(path, rows))];
+    return [...adapted, ...[...texts].flatMap(([path, rows]) => this.reverseText(path, rows))];
   }
 
-  private reversed(path: string, rows: Change[]): Change[] {
+  private reverseText(path: string, rows: Change[]): Change[] {
     // The step has deleted the text or rolled it back.
     if (rows.some(([op]) => op === 'i')) return rows.filter(([op]) => op === 'i');
     const typed = rows.filter((change) => !change[4]?.compacted);
@@ -102,8 +102,8 @@ function undo(doc: Y.Doc, updates: Uint8Array[]): Uint8Array | undefined {
     isKnown &&= Y.isDeleted(insertions, item.id) || (item instanceof Y.Item && !(item.content instanceof Y.ContentDeleted));
   }));
   if (!isKnown) return undefined;
-  const made: Uint8Array[] = [];
-  const record = (update: Uint8Array): void => void made.push(update);
+  const recorded: Uint8Array[] = [];
+  const record = (update: Uint8Array): void => void recorded.push(update);
   // A paragraph stays if others have typed into it. Yjs deletes children first.
   const deleteFilter = ({ content }: Y.Item): boolean => !(content instanceof Y.ContentType) || (content.type as Y.XmlText).length === 0;
   const manager = new Y.UndoManager([plainOf(doc), richOf(doc)], { deleteFilter });
@@ -112,5 +112,5 @@ function undo(doc: Y.Doc, updates: Uint8Array[]): Uint8Array | undefined {
   manager.undo();
   doc.off('update', record);
   manager.destroy();
-  return made.length === 0 ? undefined : Y.mergeUpdates(made);
+  return recorded.length === 0 ? undefined : Y.mergeUpdates(recorded);
 }

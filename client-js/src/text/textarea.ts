@@ -31,7 +31,7 @@ function connect(text: OpenText, doc: Y.Doc, element: HTMLTextAreaElement): Unsu
     const { selectionStart, selectionEnd, selectionDirection, scrollTop } = element;
     // A textarea cannot hold carriage returns.
     element.value = content.toString().replaceAll('\r', '');
-    element.setSelectionRange(moved(selectionStart, delta, selectionStart < selectionEnd), moved(selectionEnd, delta, false), selectionDirection);
+    element.setSelectionRange(shiftPosition(selectionStart, delta, selectionStart < selectionEnd), shiftPosition(selectionEnd, delta, false), selectionDirection);
     element.scrollTop = scrollTop;
   };
   const changed = (event: Y.YTextEvent, { origin }: Y.Transaction): void => {
@@ -64,7 +64,7 @@ function connect(text: OpenText, doc: Y.Doc, element: HTMLTextAreaElement): Unsu
     return () => element.removeEventListener(type, listener);
   };
 
-  const leave = [
+  const cleanup = [
     on('input', () => isComposing || write()),
     on('compositionstart', () => compose(true)),
     on('compositionend', () => compose(false)),
@@ -77,7 +77,7 @@ function connect(text: OpenText, doc: Y.Doc, element: HTMLTextAreaElement): Unsu
   content.observe(changed);
   show([]);
   return () => {
-    leave.forEach((one) => one());
+    cleanup.forEach((one) => one());
     compose(false);
     content.unobserve(changed);
     history.destroy();
@@ -85,7 +85,7 @@ function connect(text: OpenText, doc: Y.Doc, element: HTMLTextAreaElement): Unsu
 }
 
 /** A position after a change. `isPushed`: whether an insertion at the position itself moves it. */
-function moved(position: number, delta: Y.YTextEvent['delta'], isPushed: boolean): number {
+function shiftPosition(position: number, delta: Y.YTextEvent['delta'], isPushed: boolean): number {
   let at = 0;
   for (const { retain = 0, insert = '', delete: deleted = 0 } of delta) {
     if (at > position || (at === position && !isPushed)) break;

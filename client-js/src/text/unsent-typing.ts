@@ -17,7 +17,7 @@ interface Update {
   id: string;
   insert: Operation;
   /** Whether the mutation has nothing but updates. */
-  isAlone: boolean;
+  isOnlyText: boolean;
   /** `unknown`: this page has not seen it in the text. */
   state: 'unknown' | 'shown' | 'listed';
 }
@@ -44,7 +44,7 @@ export class UnsentTyping {
   private readonly internals: StoreInternals;
   private readonly texts = new Map<string, Typing>();
   /** The ids of the unanswered and the rejected mutations at the last check. */
-  private known = new Set<string>();
+  private seenIds = new Set<string>();
   private status = { version: 0, pending: 0 };
 
   constructor(private readonly store: Store) {
@@ -55,12 +55,12 @@ export class UnsentTyping {
   }
 
   /** Whether the replica for undo is up to date, because the text has unanswered updates. */
-  follows(path: string): boolean {
+  isTracking(path: string): boolean {
     return this.texts.has(path);
   }
 
   /** Lists a text as a write of its property. Without a `reason`, the state of the text explains it. */
-  list({ table, key, node, path }: LeafPlace, value: string, id: string, reason = this.reasonAt(path)): void {
+  reportLost({ table, key, node, path }: LeafPlace, value: string, id: string, reason = this.reasonAt(path)): void {
     this.internals.drafts.host.rejected.add({ changes: [['u', table.name, encodeKey(key), { [node.column]: value }]] }, reason, id);
   }
 
@@ -80,16 +80,16 @@ export class UnsentTyping {
     const isRemote = version !== this.status.version || pending < this.status.pending;
     this.status = { version, pending };
     const waiting = new Map(this.internals.pending().filter(({ undo }) => !undo).map(({ id, body }) => [idOf(id), body]));
-    for (const { id, mutation } of rejected.list) if (!this.known.has(id)) this.add(id, mutation);
-    for (const [id, body] of waiting) if (!this.known.has(id)) this.add(id, mutationOf(body));
+    for (const { id, mutation } of rejected.list) if (!this.seenIds.has(id)) this.add(id, mutation);
+    for (const [id, body] of waiting) if (!this.seenIds.has(id)) this.add(id, mutationOf(body));
     const rejectedIds = new Set(rejected.list.map(({ id }) => id));
-    this.known = new Set([...rejectedIds, ...waiting.keys()]);
+    this.seenIds = new Set([...rejectedIds, ...waiting.keys()]);
     for (const [path, typing] of this.texts) {
       const replica = textUndoOf(this.store).replica(path);
-      this.follow(typing, replica, isRemote);
+      this.trackReplica(typing, replica, isRemote);
       const isAnswered = typing.updates.every(({ id }) => !waiting.has(id));
-      if (isAnswered) this.listLetters(typing, replica, rejectedIds);
-      for (const { id, state, isAlone } of typing.updates) if (state === 'listed' && isAlone && rejectedIds.has(id)) rejected.drop(id);
+      if (isAnswered) this.reportUnseen(typing, replica, rejectedIds);
+      for (const { id, state, isOnlyText } of typing.updates) if (state === 'listed' && isOnlyText && rejectedIds.has(id)) rejected.drop(id);
       typing.updates = typing.updates.filter(({ id, state }) => waiting.has(id) || state === 'unknown');
       if (isAnswered) this.texts.delete(path);
     }
@@ -106,30 +106,30 @@ export class UnsentTyping {
         const { place, doc } = textUndoOf(this.store).replica(path);
         return { updates: [], place: place!, doc };
       });
-      updates.push({ id, insert, isAlone: inserts.length === changes.length, state: 'unknown' });
+      updates.push({ id, insert, isOnlyText: inserts.length === changes.length, state: 'unknown' });
     }
   }
 
   /** If the text has lost updates that it had, lists it as it was before. All windows give it the same id. */
-  private follow(typing: Typing, { doc, applied, isRich, place }: Replica, isRemote: boolean): void {
+  private trackReplica(typing: Typing, { doc, applied, isRich, place }: Replica, isRemote: boolean): void {
     const shown = typing.updates.filter(({ state }) => state === 'shown');
     typing.place = place ?? typing.place;
     if (isRemote && doc !== typing.doc && shown.some((update) => !applied.has(rowId(update)))) {
-      this.list(typing.place, readContent(typing.doc, isRich), rowId(shown.at(-1)!));
+      this.reportLost(typing.place, readContent(typing.doc, isRich), rowId(shown.at(-1)!));
       for (const update of shown) update.state = 'listed';
     }
     typing.doc = doc;
     for (const update of typing.updates) if (update.state === 'unknown' && applied.has(rowId(update))) update.state = 'shown';
   }
 
-  /** Of updates that were never seen in the text, only the letters are known. They follow the present text. */
-  private listLetters({ updates, place }: Typing, { value }: Replica, rejectedIds: ReadonlySet<string>): void {
+  /** Of updates that were never seen in the text, only the inserted characters are known. They are appended. */
+  private reportUnseen({ updates, place }: Typing, { value }: Replica, rejectedIds: ReadonlySet<string>): void {
     const { core, present } = this.internals.loaded;
     const isStored = ([, table, key]: Operation): boolean => core.tables.has(table) && core.row(table, key) !== undefined;
-    const lost = updates.filter(({ id, state, insert, isAlone }) => state === 'unknown' && (rejectedIds.has(id) ? isAlone : isStored(present(insert))));
-    const letters = lost.map(({ insert }) => lettersOf(insert[3]!.data as Uint8Array)).join('');
+    const lost = updates.filter(({ id, state, insert, isOnlyText }) => state === 'unknown' && (rejectedIds.has(id) ? isOnlyText : isStored(present(insert))));
+    const letters = lost.map(({ insert }) => insertedText(insert[3]!.data as Uint8Array)).join('');
     if (letters === '') return;
-    this.list(place, value === '' ? letters : `${value}\n${letters}`, `letters ${rowId(lost.at(-1)!)}`);
+    this.reportLost(place, value === '' ? letters : `${value}\n${letters}`, `letters ${rowId(lost.at(-1)!)}`);
     for (const update of lost) update.state = 'listed';
   }
 }
@@ -138,6 +138,6 @@ function rowId({ insert }: Update): string {
   return insert[2].at(-1) as string;
 }
 
-function lettersOf(update: Uint8Array): string {
+function insertedText(update: Uint8Array): string {
   return Y.decodeUpdate(update).structs.map((item) => (item instanceof Y.Item && item.content instanceof Y.ContentString ? item.content.str : '')).join('');
 }

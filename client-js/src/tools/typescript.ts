@@ -8,9 +8,9 @@ import { isObject } from '../capture/wire.js';
 import { Document, sqlOf, propertiesOf, type Schema } from '../contract/contract-schema.js';
 import { sha256 } from '../core/sha256.js';
 
-const WORD = /^[A-Za-z_$][\p{L}\p{N}_$]*$/u;
+const IDENTIFIER = /^[A-Za-z_$][\p{L}\p{N}_$]*$/u;
 const SCALARS: Record<string, string> = { string: 'string', integer: 'number', number: 'number', boolean: 'boolean', null: 'null' };
-const DEEPEST = 8;
+const MAX_DEPTH = 8;
 
 /**
  * Generates a module with two interfaces for each table: one for its rows as they are read, and one for new rows, in
@@ -29,15 +29,15 @@ class Writer {
 
   constructor(private readonly contract: Contract, private readonly name: string) {
     this.document = new Document(contract.document);
-    for (const table of contract.tables.keys()) this.names.set(table, this.fresh(table));
-    for (const table of contract.tables.keys()) this.inputs.set(table, this.fresh(`New ${table}`));
+    for (const table of contract.tables.keys()) this.names.set(table, this.uniqueName(table));
+    for (const table of contract.tables.keys()) this.inputs.set(table, this.uniqueName(`New ${table}`));
   }
 
   *lines(): Generator<string> {
     const { document, hash, tables } = this.contract;
     const name = canonical(this.name || (document.title ?? 'a contract'));
     yield `// Made by sharelite from ${name} (${hash.slice(0, 12)}). Do not edit.`;
-    for (const table of tables.values()) if (!table.text) yield* this.part(table);
+    for (const table of tables.values()) if (!table.text) yield* this.interfaces(table);
     const top = [...tables.values()].filter((table) => table.parent === undefined);
     yield '';
     yield '/** The whole project. */';
@@ -50,7 +50,7 @@ class Writer {
     yield '}';
   }
 
-  private *part(table: Table): Generator<string> {
+  private *interfaces(table: Table): Generator<string> {
     yield '';
     yield* comment(table.root.schema, '');
     yield `export interface ${this.names.get(table.name)} {`;
@@ -67,10 +67,10 @@ class Writer {
     yield '}';
   }
 
-  private fresh(name: string): string {
+  private uniqueName(name: string): string {
     const words = name.match(/[\p{L}\p{N}]+/gu) ?? ['Part'];
     let pascal = words.map((word) => [...word].map((letter, at) => (at === 0 ? letter.toUpperCase() : letter)).join('')).join('');
-    if (!WORD.test(pascal) || pascal === 'Project') pascal = `Part${pascal}`;
+    if (!IDENTIFIER.test(pascal) || pascal === 'Project') pascal = `Part${pascal}`;
     const taken = new Set([...this.names.values(), ...this.inputs.values()]);
     let free = pascal;
     for (let n = 2; taken.has(free); n++) free = `${pascal}${n}`;
@@ -97,7 +97,7 @@ class Writer {
   /** null resets a property to its default, so only properties without one are required. */
   private *inputMembers(table: Table, branch: Branch, indent: string): Generator<string> {
     for (const [name, node] of branch.properties) {
-      const [mark, end] = isNeeded(table, node) ? ['', ';'] : ['?', ' | null;'];
+      const [mark, end] = isRequired(table, node) ? ['', ';'] : ['?', ' | null;'];
       const start = `${indent}${property(name)}${mark}: `;
       if (node.kind === 'leaf') {
         yield `${start}${this.leaf(node, false)}${end}`;
@@ -120,11 +120,11 @@ class Writer {
   /** Converts a JSON Schema to a type; `unknown` if TypeScript cannot express it. */
   private type(schema: unknown, depth: number): string {
     const found = this.document.follow(schema as Schema | boolean, '').schema;
-    if (depth > DEEPEST) return 'unknown';
+    if (depth > MAX_DEPTH) return 'unknown';
     if (sqlOf(found).any) return 'string | number | bigint | Uint8Array';
     if ('const' in found || 'enum' in found) return ((found.enum as unknown[] | undefined) ?? [found.const]).map(canonical).join(' | ');
-    for (const word of ['oneOf', 'anyOf'])
-      if (!('type' in found) && Array.isArray(found[word])) return union(found[word].map((one) => this.type(one, depth + 1)));
+    for (const keyword of ['oneOf', 'anyOf'])
+      if (!('type' in found) && Array.isArray(found[keyword])) return union(found[keyword].map((one) => this.type(one, depth + 1)));
     return union(kindsOf(found).map((kind) => this.kind(kind, found, depth))) || 'unknown';
   }
 
@@ -137,27 +137,27 @@ class Writer {
     const first = ((schema.prefixItems ?? []) as unknown[]).map((item) => this.type(item, depth + 1));
     const rest = schema.items ?? true;
     if (first.length === 0) return rest === false ? '[]' : `(${this.type(rest, depth + 1)})[]`;
-    const least = (schema.minItems as number | undefined) ?? 0;
-    const items = first.map((text, at) => (at >= least ? `${text}?` : text));
+    const minItems = (schema.minItems as number | undefined) ?? 0;
+    const items = first.map((text, at) => (at >= minItems ? `${text}?` : text));
     if (rest !== false) items.push(`...(${this.type(rest, depth + 1)})[]`);
     return `[${items.join(', ')}]`;
   }
 
   private object(schema: Schema, depth: number): string {
-    const wanted = new Set((schema.required ?? []) as string[]);
-    const members = propertiesOf(schema).map(([name, inner]) => `${property(name)}${wanted.has(name) ? '' : '?'}: ${this.type(inner, depth + 1)}`);
-    const more = schema.additionalProperties ?? true;
-    if (members.length === 0) return `{ [property: string]: ${isObject(more) ? this.type(more, depth + 1) : 'unknown'} }`;
-    if (more !== false || 'patternProperties' in schema) members.push('[property: string]: unknown');
+    const required = new Set((schema.required ?? []) as string[]);
+    const members = propertiesOf(schema).map(([name, inner]) => `${property(name)}${required.has(name) ? '' : '?'}: ${this.type(inner, depth + 1)}`);
+    const additional = schema.additionalProperties ?? true;
+    if (members.length === 0) return `{ [property: string]: ${isObject(additional) ? this.type(additional, depth + 1) : 'unknown'} }`;
+    if (additional !== false || 'patternProperties' in schema) members.push('[property: string]: unknown');
     return `{ ${members.join('; ')} }`;
   }
 }
 
 /** Whether a new row is invalid without it. */
-function isNeeded(table: Table, node: Node): boolean {
+function isRequired(table: Table, node: Node): boolean {
   if (node.kind === 'leaf') return (node.required && node.default === undefined && !node.nullable) || table.own.includes(node.column);
   if (node.kind === 'list') return node.table.minimum > 0;
-  return !node.sparse && [...node.properties.values()].some((inner) => isNeeded(table, inner));
+  return !node.sparse && [...node.properties.values()].some((inner) => isRequired(table, inner));
 }
 
 function kindsOf(schema: Schema): string[] {
@@ -173,11 +173,11 @@ function property(name: string): string {
 }
 
 function* comment(schema: Schema, indent: string): Generator<string> {
-  const texts = ['title', 'description'].map((word) => schema[word]).filter((text) => typeof text === 'string');
+  const texts = ['title', 'description'].map((keyword) => schema[keyword]).filter((text) => typeof text === 'string');
   const text = texts.join(': ').trim().split(/\s+/u).join(' ').replaceAll('*/', '* /');
-  const standard = 'default' in schema ? canonical(schema.default) : '';
-  const sentence = text && standard && !/[.!?]$/.test(text) ? `${text}.` : text;
-  const shown = [sentence, standard && `Default: ${standard}.`].filter(Boolean).join(' ').replaceAll('*/', '* /');
+  const defaultText = 'default' in schema ? canonical(schema.default) : '';
+  const sentence = text && defaultText && !/[.!?]$/.test(text) ? `${text}.` : text;
+  const shown = [sentence, defaultText && `Default: ${defaultText}.`].filter(Boolean).join(' ').replaceAll('*/', '* /');
   if (shown) yield `${indent}/** ${shown} */`;
 }
 

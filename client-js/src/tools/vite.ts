@@ -23,7 +23,7 @@ export function shareliteTypes({ contracts, output }: TypesOptions): Plugin {
   let root = process.cwd();
   const sources = new Set<string>();
   const write = (): void => {
-    for (const file of [contracts].flat().flatMap((named) => contractFiles(resolve(root, named))))
+    for (const file of [contracts].flat().flatMap((paths) => contractFiles(resolve(root, paths))))
       for (const source of writeTypes(file, resolve(root, output)).sources) sources.add(resolve(source));
   };
   return {
@@ -31,14 +31,14 @@ export function shareliteTypes({ contracts, output }: TypesOptions): Plugin {
     configResolved: (config) => void (root = config.root),
     /** An invalid contract stops a build. A running development server reports it and continues. */
     buildStart: write,
-    configureServer: (server) => follow(server, sources, [contracts].flat().map((named) => resolve(root, named)), write),
+    configureServer: (server) => watchContracts(server, sources, [contracts].flat().map((paths) => resolve(root, paths)), write),
   };
 }
 
-function follow(server: ViteDevServer, sources: ReadonlySet<string>, named: string[], write: () => void): void {
-  const ours = (path: string): boolean => sources.has(path) || named.some((one) => path === one || path.startsWith(`${one}/`));
+function watchContracts(server: ViteDevServer, sources: ReadonlySet<string>, paths: string[], write: () => void): void {
+  const isSource = (path: string): boolean => sources.has(path) || paths.some((one) => path === one || path.startsWith(`${one}/`));
   const changed = (path: string): void => {
-    if (!ours(resolve(path))) return;
+    if (!isSource(resolve(path))) return;
     try {
       write();
       server.watcher.add([...sources]);
@@ -48,6 +48,6 @@ function follow(server: ViteDevServer, sources: ReadonlySet<string>, named: stri
       server.ws.send({ type: 'error', err: { message, stack, plugin: 'sharelite-types' } });
     }
   };
-  server.watcher.add(named);
+  server.watcher.add(paths);
   server.watcher.on('add', changed).on('change', changed).on('unlink', changed);
 }

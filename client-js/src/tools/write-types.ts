@@ -13,11 +13,11 @@ export interface WrittenTypes {
 }
 
 /** The contract files that a name refers to: the file itself, or those in a folder. Throws if there are none. */
-export function contractFiles(named: string): string[] {
-  if (!existsSync(named)) throw new Error(`${named}: there is no such file or folder`);
-  if (!statSync(named).isDirectory()) return [named];
-  const found = readdirSync(named).filter((name) => name.endsWith(SUFFIX)).sort().map((name) => join(named, name));
-  if (found.length === 0) throw new Error(`${named}: there is no file named *${SUFFIX} in it`);
+export function contractFiles(path: string): string[] {
+  if (!existsSync(path)) throw new Error(`${path}: there is no such file or folder`);
+  if (!statSync(path).isDirectory()) return [path];
+  const found = readdirSync(path).filter((name) => name.endsWith(SUFFIX)).sort().map((name) => join(path, name));
+  if (found.length === 0) throw new Error(`${path}: there is no file named *${SUFFIX} in it`);
   return found;
 }
 
@@ -34,7 +34,7 @@ export function writeTypes(contract: string, output: string): WrittenTypes {
 /** Replaces the file atomically, so readers see either the old or the new content. */
 function replace(target: string, text: string): void {
   mkdirSync(dirname(target), { recursive: true });
-  const beside = `${target}.${process.pid}.tmp`;
-  writeFileSync(beside, text);
-  renameSync(beside, target);
+  const temporary = `${target}.${process.pid}.tmp`;
+  writeFileSync(temporary, text);
+  renameSync(temporary, target);
 }

@@ -1,5 +1,5 @@
 /**
- * Decides which parts of a step can be undone now: only what is still as the step left it. The rest is returned with
+ * Decides which parts of a step can be undone now: only values that have not changed since. The rest is returned with
  * the reason.
  */
 import type { Expectation, Store, Value } from '../api.js';
@@ -22,13 +22,13 @@ import { RowRules } from '../validate/row-validator.js';
  */
 export type Reason = 'changed' | 'gone' | 'there' | 'used' | 'unknown' | 'rejected';
 
-export interface Stays { change: Change; reason: Reason; message?: string }
+export interface SkippedChange { change: Change; reason: Reason; message?: string }
 
 export interface UndoPlan {
   operations: Operation[];
   /** Preconditions for the server, so that commits that have not arrived here yet are not overwritten. */
   expect: Expectation[];
-  stays: Stays[];
+  skipped: SkippedChange[];
 }
 
 /** The current rows: confirmed ones with pending mutations, without drafts. */
@@ -52,48 +52,48 @@ function isTextUpdate(table: string): boolean {
 
 const RULES = new WeakMap<Contract, RowRules>();
 
-/** Moves the values that a later contract does not allow to `stays`, so that the rest of the row can be restored. */
-export function withoutUnfit(contract: Contract, change: Change, stays: Stays[]): Change {
-  const [op, name, key, back] = change;
+/** Moves the values that a later contract does not allow to `skipped`, so that the rest of the row can be restored. */
+export function withoutInvalid(contract: Contract, change: Change, skipped: SkippedChange[]): Change {
+  const [op, name, key, restored] = change;
   const table = contract.tables.get(name);
   if (op === 'd' || table === undefined) return change;
   const rules = memo(RULES, contract, () => new RowRules(contract));
-  const fitting = Object.entries(back).filter(([column, cell]) => {
+  const valid = Object.entries(restored).filter(([column, cell]) => {
     const leaf = table.root.leaves.find((one) => one.column === column);
     const [error] = leaf ? rules.cell(leaf, cell instanceof Real ? cell.value : cell) : [];
-    const part: Change = ['u', name, key, pick(back, [column]), row()];
-    if (!table.types.has(column)) stays.push({ change: part, reason: 'unknown' });
-    else if (error) stays.push({ change: part, reason: 'rejected', message: `${String(cell instanceof Real ? cell.value : cell)}: ${error.message}` });
+    const part: Change = ['u', name, key, pick(restored, [column]), row()];
+    if (!table.types.has(column)) skipped.push({ change: part, reason: 'unknown' });
+    else if (error) skipped.push({ change: part, reason: 'rejected', message: `${String(cell instanceof Real ? cell.value : cell)}: ${error.message}` });
     return table.types.has(column) && !error;
   });
-  return op === 'i' ? [op, name, key, row(fitting)] : [op, name, key, row(fitting), change[4]];
+  return op === 'i' ? [op, name, key, row(valid)] : [op, name, key, row(valid), change[4]];
 }
 
 /** A number that became a text and then a list is `["1"]` in the row, but `[1]` if a step is converted at once. */
 export function withStoredLists(contract: Contract, rows: ConfirmedRows, change: Change): Change {
   if (change[0] !== 'u') return change;
-  const [op, name, key, back, left] = change;
+  const [op, name, key, restored, written] = change;
   const table = contract.tables.get(name);
   const lists = table?.key.length === key.length ? table.root.leaves.filter(({ retyped, form }) => retyped && form === 'json') : [];
   const unquoted = (cell: unknown): string => String(cell).replace(/^\["([^",]*)"\]$/, '[$1]');
   const stored = lists.map(({ column }) => [column, rows.row(name, key)?.[column] ?? null] as const);
-  return [op, name, key, back, row([...Object.entries(left), ...stored.filter(([column, cell]) => unquoted(cell) === unquoted(left[column]))])];
+  return [op, name, key, restored, row([...Object.entries(written), ...stored.filter(([column, cell]) => unquoted(cell) === unquoted(written[column]))])];
 }
 
-/** `except`: rows (by `idOf`) to leave unchanged. */
-export function plan(changes: readonly Change[], rows: ConfirmedRows, except: ReadonlySet<string>): UndoPlan {
-  const made: UndoPlan = { operations: [], expect: [], stays: [] };
-  const deleted = new Set(changes.filter((change) => change[0] === 'd' && !except.has(idOf(change))).map(idOf));
+/** `excluded`: rows (by `idOf`) to leave unchanged. */
+export function plan(changes: readonly Change[], rows: ConfirmedRows, excluded: ReadonlySet<string>): UndoPlan {
+  const result: UndoPlan = { operations: [], expect: [], skipped: [] };
+  const deleted = new Set(changes.filter((change) => change[0] === 'd' && !excluded.has(idOf(change))).map(idOf));
   const updated = new Map<string, Row>();
   for (const change of changes) {
-    if (except.has(idOf(change))) made.stays.push({ change, reason: 'rejected' });
-    else if (rows.tables.get(change[1])?.key.length !== change[2].length) made.stays.push({ change, reason: 'unknown' });
-    else if (change[0] === 'u') updated.set(idOf(change), planUpdate(made, rows, change));
-    else if (change[0] === 'i') planInsert(made, rows, change);
-    else if (!isTextUpdate(change[1])) planDelete(made, rows, change, deleted, updated);
-    else if (!changes.some((other) => deletesText(other, change))) made.stays.push({ change, reason: 'changed' });
+    if (excluded.has(idOf(change))) result.skipped.push({ change, reason: 'rejected' });
+    else if (rows.tables.get(change[1])?.key.length !== change[2].length) result.skipped.push({ change, reason: 'unknown' });
+    else if (change[0] === 'u') updated.set(idOf(change), planUpdate(result, rows, change));
+    else if (change[0] === 'i') planInsert(result, rows, change);
+    else if (!isTextUpdate(change[1])) planDelete(result, rows, change, deleted, updated);
+    else if (!changes.some((other) => deletesText(other, change))) result.skipped.push({ change, reason: 'changed' });
   }
-  return made;
+  return result;
 }
 
 function deletesText([op, table, key]: Change, update: Change): boolean {
@@ -101,49 +101,49 @@ function deletesText([op, table, key]: Change, update: Change): boolean {
 }
 
 /** Returns the values that will be written. */
-function planUpdate(made: UndoPlan, rows: ConfirmedRows, change: Extract<Change, ['u', ...unknown[]]>): Row {
-  const [, table, key, back, left] = change;
-  const present = rows.row(table, key);
-  const because = (columns: string[], reason: Reason): void => {
-    if (columns.length > 0) made.stays.push({ change: ['u', table, key, pick(back, columns), pick(left, columns)], reason });
+function planUpdate(result: UndoPlan, rows: ConfirmedRows, change: Extract<Change, ['u', ...unknown[]]>): Row {
+  const [, table, key, restored, written] = change;
+  const current = rows.row(table, key);
+  const skip = (columns: string[], reason: Reason): void => {
+    if (columns.length > 0) result.skipped.push({ change: ['u', table, key, pick(restored, columns), pick(written, columns)], reason });
   };
-  const columns = Object.keys(back);
-  const mine = columns.filter((column) => present !== undefined && sameCell(present[column] ?? null, left[column] ?? null));
-  because(columns.filter((column) => !mine.includes(column)), present === undefined ? 'gone' : 'changed');
-  if (mine.length > 0) {
-    made.operations.push(['u', table, key, pick(back, mine)]);
-    made.expect.push(holds(table, key, pick(left, mine)));
+  const columns = Object.keys(restored);
+  const unchanged = columns.filter((column) => current !== undefined && sameCell(current[column] ?? null, written[column] ?? null));
+  skip(columns.filter((column) => !unchanged.includes(column)), current === undefined ? 'gone' : 'changed');
+  if (unchanged.length > 0) {
+    result.operations.push(['u', table, key, pick(restored, unchanged)]);
+    result.expect.push(expectValues(table, key, pick(written, unchanged)));
   }
-  return pick(back, mine);
+  return pick(restored, unchanged);
 }
 
-function planInsert(made: UndoPlan, rows: ConfirmedRows, change: Extract<Change, ['i', ...unknown[]]>): void {
-  const [, table, key, back] = change;
-  if (rows.row(table, key) !== undefined) return void made.stays.push({ change, reason: 'there' });
-  made.operations.push(['i', table, key, back]);
+function planInsert(result: UndoPlan, rows: ConfirmedRows, change: Extract<Change, ['i', ...unknown[]]>): void {
+  const [, table, key, restored] = change;
+  if (rows.row(table, key) !== undefined) return void result.skipped.push({ change, reason: 'there' });
+  result.operations.push(['i', table, key, restored]);
 }
 
 /**
  * An inserted row is deleted only if it has not changed since and no rows of other users refer to it. `updated`: the
  * values that are written before.
  */
-function planDelete(made: UndoPlan, rows: ConfirmedRows, change: Extract<Change, ['d', ...unknown[]]>, deleted: Set<string>, updated: ReadonlyMap<string, Row>): void {
-  const [, table, key, , left] = change;
-  const present = rows.row(table, key);
-  if (present === undefined) return void made.stays.push({ change, reason: 'gone' });
+function planDelete(result: UndoPlan, rows: ConfirmedRows, change: Extract<Change, ['d', ...unknown[]]>, deleted: Set<string>, updated: ReadonlyMap<string, Row>): void {
+  const [, table, key, , written] = change;
+  const current = rows.row(table, key);
+  if (current === undefined) return void result.skipped.push({ change, reason: 'gone' });
   const { types } = rows.tables.get(table)!;
-  const columns = [...new Set([...Object.keys(present), ...Object.keys(left)])].filter((column) => types.has(column));
-  const mine = columns.every((column) => sameCell(present[column] ?? null, left[column] ?? null));
-  const used = (): boolean => referrers(rows, table, key, present).some(([name, own, reference]) => {
+  const columns = [...new Set([...Object.keys(current), ...Object.keys(written)])].filter((column) => types.has(column));
+  const unchanged = columns.every((column) => sameCell(current[column] ?? null, written[column] ?? null));
+  const isReferenced = (): boolean => referrers(rows, table, key, current).some(([name, own, reference]) => {
     const id = idOf(['d', name, own]);
     return !isTextUpdate(name) && !deleted.has(id) && !reference.some((column) => updated.get(id)?.[column] !== undefined);
   });
-  if (!mine || used()) {
+  if (!unchanged || isReferenced()) {
     deleted.delete(idOf(change));
-    return void made.stays.push({ change, reason: mine ? 'used' : 'changed' });
+    return void result.skipped.push({ change, reason: unchanged ? 'used' : 'changed' });
   }
-  made.operations.push(['d', table, key]);
-  made.expect.push(untouched(rows, table, key, left));
+  result.operations.push(['d', table, key]);
+  result.expect.push(expectUnchanged(rows, table, key, written));
 }
 
 /**
@@ -160,12 +160,12 @@ function referrers({ db, tables, references }: ConfirmedRows, table: string, key
 }
 
 /** Columns that are NULL must still be NULL, too. Without pending mutations, the shorter `since` says the same. */
-function untouched({ tables, version, pending }: ConfirmedRows, table: string, key: Key, left: Row): Expectation {
+function expectUnchanged({ tables, version, pending }: ConfirmedRows, table: string, key: Key, written: Row): Expectation {
   if (pending.length === 0) return { kind: 'since', table, key, version };
-  return holds(table, key, pick(left, properties(tables.get(table)!)));
+  return expectValues(table, key, pick(written, properties(tables.get(table)!)));
 }
 
-function holds(table: string, key: Key, cells: Row): Expectation {
+function expectValues(table: string, key: Key, cells: Row): Expectation {
   // Expectations created here may contain a Real, which is encoded like any other value.
   return { kind: '=', table, key, cells: cells as Record<string, Value> };
 }

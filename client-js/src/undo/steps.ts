@@ -26,25 +26,25 @@ export interface Step {
   at: number;
   writes: StepMutation[];
   /** The step that this one has undone or redone. */
-  of?: Step;
+  reverses?: Step;
 }
 
-export function translated(write: StepMutation, contract: Contract): Change[] {
+export function translateWrite(write: StepMutation, contract: Contract): Change[] {
   return write.changes.map((change) => renamed(contract, change, write.contract));
 }
 
 /** The net changes of a step, at most one for each row, for this contract. */
 export function changesOf(step: Step, contract: Contract): Change[] {
   const all = new Net();
-  for (const change of step.writes.flatMap((write) => translated(write, contract))) {
-    meet(all, change);
+  for (const change of step.writes.flatMap((write) => translateWrite(write, contract))) {
+    dropOverwritten(all, change);
     all.add(change);
   }
   return all.changes();
 }
 
 /** If another client wrote in between, the value that this change found becomes the old value. */
-function meet({ entries }: Net, change: Change): void {
+function dropOverwritten({ entries }: Net, change: Change): void {
   const entry = entries.get(idOf(change));
   if (entry === undefined || entry.whole || change[0] !== 'u') return;
   for (const column of Object.keys(change[3])) {
@@ -66,7 +66,7 @@ export function reverse(step: Step, contract: Contract): Change[] {
 export function confirm(steps: readonly Step[], id: MutationId, changes: readonly Change[], contract: Contract): void {
   for (const { writes } of steps.toReversed()) {
     const write = writes.findLast((one) => isSameId(one.id, id));
-    // If the contract has changed meanwhile, the commit may have been made for either one.
+    // If the contract has changed since the write, the commit may have been made for either one.
     if (write?.contract?.hash === contract.hash) write.changes = net(changes);
     if (write !== undefined) return;
   }
@@ -76,20 +76,20 @@ export function confirm(steps: readonly Step[], id: MutationId, changes: readonl
  * Removes a rejected write. The next write to the same value recorded the rejected one as its old value, and gets that
  * write's old value instead. Returns the step if it is empty now.
  */
-export function forget(steps: readonly Step[], id: MutationId): Step | undefined {
+export function removeWrite(steps: readonly Step[], id: MutationId): Step | undefined {
   const writes = steps.flatMap((step) => step.writes.map((write) => ({ step, write })));
   const at = writes.findIndex(({ write }) => isSameId(write.id, id));
   if (at < 0) return undefined;
   const { step, write } = writes[at]!;
   const later = writes.slice(at + 1).map((one) => one.write);
-  for (const change of write.changes) if (change[0] === 'u') hand(change, later);
+  for (const change of write.changes) if (change[0] === 'u') passOldValues(change, later);
   step.writes = step.writes.filter((one) => one !== write);
   return step.writes.length === 0 ? step : undefined;
 }
 
 type Update = Extract<Change, ['u', ...unknown[]]>;
 
-function hand([, table, key, now, old]: Update, later: StepMutation[]): void {
+function passOldValues([, table, key, now, old]: Update, later: StepMutation[]): void {
   for (const column of Object.keys(now)) {
     const next = later.flatMap((write) => write.changes).find((change): change is Update =>
       change[0] === 'u' && change[1] === table && keyText(change[2]) === keyText(key) && column in change[3]);

@@ -12,24 +12,24 @@ import { Callbacks } from '../store/callbacks.js';
 import { internalsOf, type StoreInternals, type AddedMutation } from '../store/internals.js';
 import { Pace } from '../store/pace.js';
 import { onLeaving } from '../store/page.js';
-import { plan, textUndos, withStoredLists, withoutUnfit, type UndoPlan, type Stays } from './plan.js';
+import { plan, textUndos, withStoredLists, withoutInvalid, type UndoPlan, type SkippedChange } from './plan.js';
 import { decode, encode } from './storage.js';
-import { confirm, forget, reverse, type Step } from './steps.js';
+import { confirm, removeWrite, reverse, type Step } from './steps.js';
 
-const DEPTH = 200;
+const DEFAULT_DEPTH = 200;
 const CAPTURE_TIMEOUT = 1000;
-/** Milliseconds between two times that the steps are stored on the device. */
-const STORE_EVERY = 500;
+/** Minimum interval at which the steps are stored on the device. */
+const PERSIST_INTERVAL_MS = 500;
 /** How often an undo is repeated after conflicts with other users before it gives up. */
-const TRIES = 5;
+const MAX_RETRIES = 5;
 
-type Side = 'undos' | 'redos';
+type StackName = 'undos' | 'redos';
 
-/** What the windows of a user tell each other, so that they have the same steps. */
+/** Messages between the windows of a user, which keep their steps in sync. */
 type UndoMessage =
   | { type: 'written'; id: MutationId; tag: string | undefined; changes: WireChange[] }
-  /** The newest step of `from` was undone or redone. `write`: missing if nothing was left of it. */
-  | { type: 'moved'; from: Side; to: Side; write?: { id: MutationId; changes: WireChange[] } }
+  /** The newest step of `from` was undone or redone. `write`: missing if no part of it could be applied. */
+  | { type: 'moved'; from: StackName; to: StackName; write?: { id: MutationId; changes: WireChange[] } }
   /** All steps. */
   | { type: 'steps'; text: string }
   | { type: 'mark' }
@@ -39,22 +39,22 @@ type RejectedOutcome = Extract<Outcome, { kind: 'rejected' }>;
 
 /** Starts recording the changes made through the store. Call it once for each store. */
 export function createUndoManager(store: Store, options: UndoOptions = {}): UndoManager {
-  return new History(store, internalsOf(store), options);
+  return new UndoHistory(store, internalsOf(store), options);
 }
 
-class History implements UndoManager {
+class UndoHistory implements UndoManager {
   private undos: Step[] = [];
   private redos: Step[] = [];
   /** Set while a group is open. Its step may have been undone, removed or rejected since. */
   private grouping: { step: Step | undefined } | undefined;
   /** Whether the newest step may get more writes. */
-  private growing = false;
+  private isCapturing = false;
   /** The newest rollback or merge. */
   private restored: ServerCommit | undefined;
-  private readonly tries = new WeakMap<Step, number>();
+  private readonly retries = new WeakMap<Step, number>();
   private readonly callbacks = new Callbacks<[Left[]]>();
-  private readonly leave: (() => void)[];
-  private readonly storing: Pace;
+  private readonly cleanup: (() => void)[];
+  private readonly persistThrottle: Pace;
   private isStored = true;
 
   constructor(
@@ -64,14 +64,14 @@ class History implements UndoManager {
   ) {
     const { channel, timers } = internals;
     if (channel?.steps) this.replace(channel.steps);
-    this.storing = new Pace(timers, STORE_EVERY, () => this.keep());
-    this.leave = [
-      internals.onWritten((written) => this.wrote(written)),
-      internals.onOwn((commit) => this.confirmed(commit)),
+    this.persistThrottle = new Pace(timers, PERSIST_INTERVAL_MS, () => this.persist());
+    this.cleanup = [
+      internals.onWritten((written) => this.onLocalWrite(written)),
+      internals.onOwn((commit) => this.onCommit(commit)),
       internals.onRestored((commit) => void (this.restored = commit)),
-      store.on('rejected', (outcome) => this.rejected(outcome)),
-      store.on('contract', () => this.keepSoon()),
-      ...(channel ? [channel.listen(TOPIC, (message) => this.receive(message as UndoMessage)), onLeaving(() => this.storing.now())] : []),
+      store.on('rejected', (outcome) => this.onRejected(outcome)),
+      store.on('contract', () => this.schedulePersist()),
+      ...(channel ? [channel.listen(TOPIC, (message) => this.receive(message as UndoMessage)), onLeaving(() => this.persistThrottle.now())] : []),
     ];
     this.broadcast({ type: 'ask' });
   }
@@ -101,7 +101,7 @@ class History implements UndoManager {
   }
 
   stopCapturing(): void {
-    this.growing = false;
+    this.isCapturing = false;
     this.broadcast({ type: 'mark' });
   }
 
@@ -110,7 +110,7 @@ class History implements UndoManager {
       const commit = this.restored?.v === version ? this.restored : undefined;
       if (commit?.id !== undefined) {
         this.stopCapturing();
-        this.written({ id: commit.id, origin: 'local', tag: commit.tag ?? commit.kind, changes: net(commit.changes) });
+        this.record({ id: commit.id, origin: 'local', tag: commit.tag ?? commit.kind, changes: net(commit.changes) });
         this.stopCapturing();
         this.broadcastSteps();
       }
@@ -124,7 +124,7 @@ class History implements UndoManager {
     return () => {
       if (this.grouping !== own) return;
       this.grouping = undefined;
-      this.growing = false;
+      this.isCapturing = false;
       this.broadcastSteps();
     };
   }
@@ -137,24 +137,24 @@ class History implements UndoManager {
     this.undos = [];
     this.redos = [];
     this.broadcastSteps();
-    this.changed();
+    this.notify();
   }
 
   close(): void {
-    this.storing.now();
-    this.leave.forEach((leave) => leave());
+    this.persistThrottle.now();
+    this.cleanup.forEach((unsubscribe) => unsubscribe());
     this.callbacks.clear();
   }
 
-  private move(from: Side, to: Side): Undone {
+  private move(from: StackName, to: StackName): Undone {
     const step = this[from].at(-1);
     if (step === undefined) return { done: false, paths: [], left: [] };
-    const undone = this.takeBack(step, to);
+    const undone = this.revertStep(step, to);
     this[from] = this[from].filter((one) => one !== step);
-    this.growing = false;
+    this.isCapturing = false;
     const { id, changes } = this[to].at(-1)?.writes[0] ?? {};
     this.broadcast({ type: 'moved', from, to, ...(undone.done ? { write: { id: id!, changes: this.encode(changes!) } } : {}) });
-    this.changed();
+    this.notify();
     return undone;
   }
 
@@ -162,58 +162,58 @@ class History implements UndoManager {
    * Reverses a step with one mutation. If the contract rejects rows, they are left out and the rest is tried again.
    * `at`: where to insert the new step.
    */
-  private takeBack(step: Step, to: Side, at = this[to].length): Undone {
+  private revertStep(step: Step, to: StackName, at = this[to].length): Undone {
     const { contract, core } = this.internals.loaded;
     const isCurrent = step.writes.every((write) => write.contract?.hash === contract.hash);
-    const unfit: Stays[] = [];
-    const reversed = reverse(step, contract).map((change) => (isCurrent ? change : withoutUnfit(contract, withStoredLists(contract, core, change), unfit)));
+    const invalid: SkippedChange[] = [];
+    const reversed = reverse(step, contract).map((change) => (isCurrent ? change : withoutInvalid(contract, withStoredLists(contract, core, change), invalid)));
     const changes = textUndos.get(this.store)?.adapt(reversed) ?? reversed;
-    const except = new Map<string, string>();
+    const excluded = new Map<string, string>();
     for (;;) {
-      let planned: UndoPlan = { operations: [], expect: [], stays: [] };
+      let planned: UndoPlan = { operations: [], expect: [], skipped: [] };
       try {
         const options = { missing: 'skip' as const, expect: planned.expect, ...tagged(step) };
         const mutated = this.internals.mutate(options, (writer) => {
-          planned = plan(changes, core, new Set(except.keys()));
+          planned = plan(changes, core, new Set(excluded.keys()));
           options.expect = planned.expect;
           if (planned.operations.length > 0) writer.applyAll(planned.operations);
         });
-        if (mutated !== undefined) this[to].splice(at, 0, this.taken(step, mutated.sent.id, mutated.changes));
+        if (mutated !== undefined) this[to].splice(at, 0, this.inverseStep(step, mutated.sent.id, mutated.changes));
         return {
-          done: mutated !== undefined, paths: this.paths(mutated?.changes ?? []), left: this.left([...unfit, ...planned.stays], except), ...tagged(step),
+          done: mutated !== undefined, paths: this.paths(mutated?.changes ?? []), left: this.describeSkipped([...invalid, ...planned.skipped], excluded), ...tagged(step),
           ...(mutated === undefined ? {} : { sent: mutated.sent }),
         };
       } catch (error) {
-        if (!exclude(error, planned, except)) throw error;
+        if (!exclude(error, planned, excluded)) throw error;
       }
     }
   }
 
-  private taken(of: Step, id: MutationId, changes: Change[]): Step {
-    return { ...tagged(of), at: this.internals.timers.elapsed(), writes: [{ id, changes, contract: this.internals.loaded.contract }], of };
+  private inverseStep(original: Step, id: MutationId, changes: Change[]): Step {
+    return { ...tagged(original), at: this.internals.timers.elapsed(), writes: [{ id, changes, contract: this.internals.loaded.contract }], reverses: original };
   }
 
-  private wrote(written: AddedMutation): void {
+  private onLocalWrite(written: AddedMutation): void {
     if (written.origin === 'undo' || written.changes.length === 0) return;
     const { id, tag, changes } = written;
     this.broadcast({ type: 'written', id, tag, changes: this.encode(changes) });
-    this.written(written);
+    this.record(written);
   }
 
   private receive(message: UndoMessage): void {
     if (message.type === 'ask') return void (this.canUndo || this.canRedo ? this.broadcastSteps() : undefined);
     if (message.type === 'written') {
       const { id, tag } = message;
-      return this.written({ id, origin: 'local', changes: message.changes.map(decodeChange), ...(tag === undefined ? {} : { tag }) });
+      return this.record({ id, origin: 'local', changes: message.changes.map(decodeChange), ...(tag === undefined ? {} : { tag }) });
     }
     if (message.type === 'steps') this.replace(message.text);
     if (message.type === 'moved') {
       const step = this[message.from].at(-1);
       this[message.from] = this[message.from].slice(0, -1);
-      if (step && message.write) this[message.to] = [...this[message.to], this.taken(step, message.write.id, message.write.changes.map(decodeChange))];
+      if (step && message.write) this[message.to] = [...this[message.to], this.inverseStep(step, message.write.id, message.write.changes.map(decodeChange))];
     }
-    this.growing = false;
-    this.changed();
+    this.isCapturing = false;
+    this.notify();
   }
 
   private broadcast(message: UndoMessage): void {
@@ -224,12 +224,12 @@ class History implements UndoManager {
     if (this.internals.channel) this.broadcast({ type: 'steps', text: this.encoded });
   }
 
-  private keepSoon(): void {
+  private schedulePersist(): void {
     this.isStored = false;
-    if (this.internals.channel) this.storing.soon();
+    if (this.internals.channel) this.persistThrottle.soon();
   }
 
-  private keep(): void {
+  private persist(): void {
     if (!this.isStored) this.internals.channel?.keepSteps(this.encoded);
     this.isStored = true;
   }
@@ -247,73 +247,73 @@ class History implements UndoManager {
     return changes.map((change) => encodeChange(change, tables.get(change[1])?.types ?? new Map()));
   }
 
-  private written({ id, tag, changes }: AddedMutation): void {
+  private record({ id, tag, changes }: AddedMutation): void {
     if (changes.length === 0) return;
     const now = this.internals.timers.elapsed();
     const write = { id, changes, contract: this.internals.loaded.contract };
-    const growing = this.grouping === undefined ? this.grown(tag, now) : this.undos.find((step) => step === this.grouping!.step);
+    const openStep = this.grouping === undefined ? this.stepToExtend(tag, now) : this.undos.find((step) => step === this.grouping!.step);
     this.redos = [];
-    if (growing !== undefined) {
-      growing.writes.push(write);
-      growing.at = now;
+    if (openStep !== undefined) {
+      openStep.writes.push(write);
+      openStep.at = now;
     } else {
       const step = { ...(tag === undefined ? {} : { tag }), at: now, writes: [write] };
-      this.undos = [...this.undos, step].slice(-(this.options.depth ?? DEPTH));
+      this.undos = [...this.undos, step].slice(-(this.options.depth ?? DEFAULT_DEPTH));
       if (this.grouping !== undefined) this.grouping.step = step;
     }
-    this.growing = true;
-    this.changed();
+    this.isCapturing = true;
+    this.notify();
   }
 
   /** The newest step, if a write with this tag belongs to it. */
-  private grown(tag: string | undefined, now: number): Step | undefined {
+  private stepToExtend(tag: string | undefined, now: number): Step | undefined {
     const last = this.undos.at(-1);
-    const follows = this.growing && tag !== undefined && last?.tag === tag && now - last.at <= (this.options.captureTimeout ?? CAPTURE_TIMEOUT);
+    const follows = this.isCapturing && tag !== undefined && last?.tag === tag && now - last.at <= (this.options.captureTimeout ?? CAPTURE_TIMEOUT);
     return follows ? last : undefined;
   }
 
   /** The changes of a server function are known only when its commit arrives. They form a normal step. */
-  private confirmed({ id, kind, changes, tag }: ServerCommit): void {
+  private onCommit({ id, kind, changes, tag }: ServerCommit): void {
     if (id === undefined) return;
-    if (kind === 'call') this.written({ id, origin: 'local', changes: net(changes), ...(tag === undefined ? {} : { tag }) });
+    if (kind === 'call') this.record({ id, origin: 'local', changes: net(changes), ...(tag === undefined ? {} : { tag }) });
     else {
       confirm([...this.undos, ...this.redos], id, changes, this.internals.loaded.contract);
-      this.keepSoon();
+      this.schedulePersist();
     }
   }
 
-  private rejected({ id, rejection }: RejectedOutcome): void {
+  private onRejected({ id, rejection }: RejectedOutcome): void {
     for (const [side, other] of [['undos', 'redos'], ['redos', 'undos']] as const) {
-      const step = this[side].find((one) => one.of !== undefined && one.writes.some((write) => isSameId(write.id, id)));
+      const step = this[side].find((one) => one.reverses !== undefined && one.writes.some((write) => isSameId(write.id, id)));
       if (step === undefined) continue;
-      this.untaken(step, step.of!, side, other, rejection.code);
+      this.onUndoRejected(step, step.reverses!, side, other, rejection.code);
       return this.broadcastSteps();
     }
-    const empty = forget(this.undos, id);
+    const empty = removeWrite(this.undos, id);
     this.undos = this.undos.filter((step) => step !== empty);
     this.broadcastSteps();
-    this.changed();
+    this.notify();
   }
 
   /**
    * The server rejected an undo. After a conflict with another user's commit, undoes what is still possible; otherwise
    * restores the step.
    */
-  private untaken(step: Step, of: Step, side: Side, other: Side, code: string): void {
+  private onUndoRejected(step: Step, original: Step, side: StackName, other: StackName, code: string): void {
     const at = this[side].indexOf(step);
     this[side] = this[side].filter((one) => one !== step);
-    const tries = (this.tries.get(of) ?? 0) + 1;
-    this.tries.set(of, tries);
-    if (code !== 'conflict' || tries > TRIES) {
-      this[other] = [...this[other], of];
-      return this.changed(this.left(reverse(of, this.internals.loaded.contract).map((change): Stays => ({ change, reason: 'rejected' })), new Map()));
+    const tries = (this.retries.get(original) ?? 0) + 1;
+    this.retries.set(original, tries);
+    if (code !== 'conflict' || tries > MAX_RETRIES) {
+      this[other] = [...this[other], original];
+      return this.notify(this.describeSkipped(reverse(original, this.internals.loaded.contract).map((change): SkippedChange => ({ change, reason: 'rejected' })), new Map()));
     }
-    const { left } = this.takeBack(of, side, at);
-    this.changed(left);
+    const { left } = this.revertStep(original, side, at);
+    this.notify(left);
   }
 
-  private left(stays: readonly Stays[], except: ReadonlyMap<string, string>): Left[] {
-    return stays.flatMap(({ change, reason, message = except.get(idOf(change)) }) => {
+  private describeSkipped(skipped: readonly SkippedChange[], excluded: ReadonlyMap<string, string>): Left[] {
+    return skipped.flatMap(({ change, reason, message = excluded.get(idOf(change)) }) => {
       const paths = this.paths([change]);
       return (paths.length > 0 ? paths : [change[1]]).map((path): Left => ({ path, reason, ...(message === undefined ? {} : { message }) }));
     });
@@ -323,8 +323,8 @@ class History implements UndoManager {
     return changedPaths(this.internals.loaded.contract, changes);
   }
 
-  private changed(late: Left[] = []): void {
-    this.keepSoon();
+  private notify(late: Left[] = []): void {
+    this.schedulePersist();
     this.callbacks.emit(late);
   }
 }
@@ -334,11 +334,11 @@ function tagged({ tag }: Step): { tag?: string } {
 }
 
 /** Excludes the rows that an error is about. Returns false if the error is not about rows. */
-function exclude(error: unknown, { operations }: UndoPlan, except: Map<string, string>): boolean {
+function exclude(error: unknown, { operations }: UndoPlan, excluded: Map<string, string>): boolean {
   if (!(error instanceof StoreError) || error.errors.length === 0 || operations.length === 0) return false;
-  const names = (operation: UndoPlan['operations'][number]): boolean =>
+  const isNamed = (operation: UndoPlan['operations'][number]): boolean =>
     error.errors.some(({ table, key }) => table === operation[1] && (key ?? []).every((part, at) => String(part) === String(operation[2][at])));
-  const named = operations.filter(names);
-  for (const operation of named.length > 0 ? named : operations) except.set(idOf(operation), error.message);
+  const named = operations.filter(isNamed);
+  for (const operation of named.length > 0 ? named : operations) excluded.set(idOf(operation), error.message);
   return true;
 }

@@ -9,7 +9,7 @@ import { StoreError } from '../errors.js';
 import { readRow, type RowSource } from '../paths/read-tree.js';
 import { RowRules, type WrittenColumns } from './row-validator.js';
 
-interface Row { table: Table; key: Key; columns: WrittenColumns; there: boolean }
+interface Row { table: Table; key: Key; columns: WrittenColumns; exists: boolean }
 
 export class EditRules {
   private readonly rows: RowRules;
@@ -28,14 +28,14 @@ export class EditRules {
       for (const [text, columns] of keys) {
         const key = parseKeyText(text);
         const row = readRow(db, table, key);
-        rows.push({ table, key, columns, there: row !== undefined });
+        rows.push({ table, key, columns, exists: row !== undefined });
         for (const each of row === undefined ? [] : this.rows.errors(table, row, columns))
           errors.push({ message: each.message, table: name, key: encodeKey(key), pointer: each.pointer });
       }
     }
     reject(errors);
-    if (rows.some((row) => row.columns === 'row')) reject(lengths(db, rows));
-    for (const row of rows) rejectCircle(db, row);
+    if (rows.some((row) => row.columns === 'row')) reject(checkLengths(db, rows));
+    for (const row of rows) rejectCycle(db, row);
   }
 }
 
@@ -46,41 +46,41 @@ function reject(errors: ValidationError[]): void {
   throw new StoreError('invalid', `${first.table}${key}: ${first.pointer}: ${first.message}`, errors);
 }
 
-interface Counted { table: Table; parent: Key }
+interface CountedList { table: Table; parent: Key }
 
 /** Checks minItems and maxItems of tables with inserted or deleted rows, and of the nested lists of changed rows. */
-function lengths(db: RowSource, rows: Row[]): ValidationError[] {
-  const counted = new Map<string, Counted>();
+function checkLengths(db: RowSource, rows: Row[]): ValidationError[] {
+  const counted = new Map<string, CountedList>();
   const count = (table: Table, parent: Key): void => {
     if (table.minimum > 0 || table.maximum !== undefined) counted.set(table.name + keyText(parent), { table, parent });
   };
-  for (const { table, key, columns, there } of rows) {
-    if (there) for (const list of table.children) count(list.table, key);
+  for (const { table, key, columns, exists } of rows) {
+    if (exists) for (const list of table.children) count(list.table, key);
     if (columns === 'row') count(table, key.slice(0, key.length - table.own.length));
   }
-  return [...counted.values()].flatMap((list) => lengthOf(db, list));
+  return [...counted.values()].flatMap((list) => checkLength(db, list));
 }
 
-function lengthOf(db: RowSource, { table, parent }: Counted): ValidationError[] {
+function checkLength(db: RowSource, { table, parent }: CountedList): ValidationError[] {
   if (table.parent !== undefined && readRow(db, table.parent, parent) === undefined) return [];
   const [count] = db.get(`SELECT count(*) FROM ${quoted(table.name)} WHERE ${where(table, parent.length)}`, parent) as [number];
-  const few = count < table.minimum;
-  if (!few && (table.maximum === undefined || count <= table.maximum)) return [];
-  const limit = few ? `at least ${table.minimum}` : `at most ${table.maximum}`;
+  const isTooShort = count < table.minimum;
+  if (!isTooShort && (table.maximum === undefined || count <= table.maximum)) return [];
+  const limit = isTooShort ? `at least ${table.minimum}` : `at most ${table.maximum}`;
   const place = { table: table.name, pointer: `/${table.name.split('.').at(-1)}` };
   const message = `${table.name} would have ${count} items; allowed are ${limit}`;
   return [parent.length === 0 ? { message, ...place } : { message, ...place, key: encodeKey(parent) }];
 }
 
-const DEEPEST = 10_000;
+const MAX_DEPTH = 10_000;
 
-function rejectCircle(db: RowSource, { table, key, columns, there }: Row): void {
-  if (table.tree === undefined || !there || !(columns === 'row' || columns.has(table.tree))) return;
-  const [name, own, above] = [table.name, table.key[0]!, table.tree].map(quoted);
+function rejectCycle(db: RowSource, { table, key, columns, exists }: Row): void {
+  if (table.tree === undefined || !exists || !(columns === 'row' || columns.has(table.tree))) return;
+  const [name, own, parent] = [table.name, table.key[0]!, table.tree].map(quoted);
   const found = db.get(
-    `WITH RECURSIVE up(k, depth) AS (SELECT ${above}, 1 FROM ${name} WHERE ${own}=?1 UNION ALL
-     SELECT t.${above}, depth+1 FROM up JOIN ${name} t ON t.${own}=up.k WHERE up.k IS NOT ?1 AND depth<${DEEPEST})
-     SELECT 1 FROM up WHERE k IS ?1 OR depth>=${DEEPEST} LIMIT 1`, key);
+    `WITH RECURSIVE up(k, depth) AS (SELECT ${parent}, 1 FROM ${name} WHERE ${own}=?1 UNION ALL
+     SELECT t.${parent}, depth+1 FROM up JOIN ${name} t ON t.${own}=up.k WHERE up.k IS NOT ?1 AND depth<${MAX_DEPTH})
+     SELECT 1 FROM up WHERE k IS ?1 OR depth>=${MAX_DEPTH} LIMIT 1`, key);
   if (found === undefined) return;
   const message = 'the row would be its own ancestor';
   const cycle = { message, table: table.name, key: encodeKey(key), pointer: `/${table.tree.replaceAll('.', '/')}` };

@@ -9,10 +9,10 @@ import { Document, sqlOf } from '../contract/contract-schema.js';
 import { isBlank, showBranch, storedValue } from '../contract/rows-to-trees.js';
 import { pointerOf } from '../contract/trees-to-rows.js';
 import { valueAt } from '../paths/list-position.js';
-import { SchemaValidator, type Found } from './validator.js';
+import { SchemaValidator, type SchemaError } from './validator.js';
 
 /** Keywords that apply to several properties of an object at once. */
-const ACROSS = [
+const CROSS_PROPERTY_KEYWORDS = [
   'allOf', 'anyOf', 'oneOf', 'not', 'if', 'then', 'else', 'dependentRequired', 'dependentSchemas', 'minProperties', 'maxProperties',
   'propertyNames', 'const', 'enum',
 ];
@@ -31,24 +31,24 @@ export class RowRules {
   }
 
   /** All validation errors of a row that was read with all columns. `written`: what the edit has written in it. */
-  errors(table: Table, row: readonly Value[], written: WrittenColumns): Found[] {
+  errors(table: Table, row: readonly Value[], written: WrittenColumns): SchemaError[] {
     const found = this.required(table.root, row, written, true);
-    let wrong = false;
+    let hasInvalid = false;
     for (const leaf of table.root.leaves) {
       const errors = this.cell(leaf, row[leaf.index]!);
-      wrong ||= errors.length > 0;
+      hasInvalid ||= errors.length > 0;
       found.push(...errors);
     }
-    return wrong ? found : [...found, ...this.across(table, row)];
+    return hasInvalid ? found : [...found, ...this.across(table, row)];
   }
 
-  cell(leaf: Leaf, cell: Value): Found[] {
+  cell(leaf: Leaf, cell: Value): SchemaError[] {
     if (cell === null) return [];
     if (leaf.form === 'json' && !isJson(cell)) return [{ message: 'the text is not JSON', pointer: pointerOf(leaf.column) }];
     return this.validator.errors(leaf.schema, storedValue(leaf, cell) as Tree, pointerOf(leaf.column));
   }
 
-  private required(branch: Branch, row: readonly Value[], written: WrittenColumns, present: boolean): Found[] {
+  private required(branch: Branch, row: readonly Value[], written: WrittenColumns, present: boolean): SchemaError[] {
     present = branch.sparse ? !isBlank(branch, row) : present;
     return [...branch.properties.values()].flatMap((node) => {
       if (node.kind === 'branch') return this.required(node, row, written, present);
@@ -64,7 +64,7 @@ export class RowRules {
     return !leaf.nullable || !this.validator.holds(leaf.schema, null);
   }
 
-  private across(table: Table, row: readonly Value[]): Found[] {
+  private across(table: Table, row: readonly Value[]): SchemaError[] {
     const conditions = this.conditionsOf(table);
     if (conditions.length === 0) return [];
     const tree = showBranch(table.root, row, () => undefined);
@@ -88,8 +88,8 @@ function isJson(cell: Value): boolean {
 }
 
 function conditionsIn(branch: Branch): Condition[] {
-  const asked = ACROSS.filter((keyword) => keyword in branch.schema).map((keyword) => [keyword, branch.schema[keyword]]);
-  const own = asked.length > 0 ? [{ branch, schema: Object.fromEntries(asked) as Record<string, unknown> }] : [];
+  const keywords = CROSS_PROPERTY_KEYWORDS.filter((keyword) => keyword in branch.schema).map((keyword) => [keyword, branch.schema[keyword]]);
+  const own = keywords.length > 0 ? [{ branch, schema: Object.fromEntries(keywords) as Record<string, unknown> }] : [];
   return [...own, ...[...branch.properties.values()].flatMap((node) => (node.kind === 'branch' ? conditionsIn(node) : []))];
 }
 

@@ -10,13 +10,13 @@ import { canonical } from '../contract/canonical.js';
 import { memo } from '../memo.js';
 import { join, type Document, type Schema } from '../contract/contract-schema.js';
 
-export interface Found {
+export interface SchemaError {
   message: string;
   pointer: string;
 }
 
 /** Maximum number of errors reported for a value. */
-const MOST = 20;
+const MAX_ERRORS = 20;
 
 export class SchemaValidator {
   private readonly patterns = new Map<string, RegExp>();
@@ -24,23 +24,23 @@ export class SchemaValidator {
   constructor(private readonly document: Document) {}
 
   /** `pointer` is the place of the value. The pointers of its errors begin with it. */
-  errors(schema: Schema, value: Tree, pointer: string): Found[] {
-    const found: Found[] = [];
+  errors(schema: Schema, value: Tree, pointer: string): SchemaError[] {
+    const found: SchemaError[] = [];
     this.validate(schema, plain(value), pointer, found);
-    return found.slice(0, MOST);
+    return found.slice(0, MAX_ERRORS);
   }
 
   holds(schema: unknown, value: unknown): boolean {
-    const found: Found[] = [];
+    const found: SchemaError[] = [];
     this.validate(schema, plain(value), '', found);
     return found.length === 0;
   }
 
-  private validate(schema: unknown, value: unknown, at: string, found: Found[]): void {
+  private validate(schema: unknown, value: unknown, at: string, found: SchemaError[]): void {
     if (schema === false) return void found.push({ message: 'nothing is allowed here', pointer: at });
     if (typeof schema !== 'object' || schema === null) return;
-    for (const [keyword, asked] of Object.entries(schema)) {
-      const message = Object.hasOwn(ALONE, keyword) ? ALONE[keyword]!(value, asked as never) : undefined;
+    for (const [keyword, expected] of Object.entries(schema)) {
+      const message = Object.hasOwn(VALUE_KEYWORDS, keyword) ? VALUE_KEYWORDS[keyword]!(value, expected as never) : undefined;
       if (message !== undefined) found.push({ message, pointer: at });
       // With a wrong type, other errors would be meaningless.
       if (message !== undefined && keyword === 'type') return;
@@ -51,49 +51,49 @@ export class SchemaValidator {
     else if (isObject(value)) this.object(schema as Schema, value, at, found);
   }
 
-  private combined({ $ref, allOf, anyOf, oneOf, not, if: when, then, else: otherwise }: Schema, value: unknown, at: string, found: Found[]): void {
+  private combined({ $ref, allOf, anyOf, oneOf, not, if: when, then, else: otherwise }: Schema, value: unknown, at: string, found: SchemaError[]): void {
     const report = (message: string): void => void found.push({ message, pointer: at });
     const fits = (schemas: unknown): number => (schemas as unknown[]).filter((schema) => this.holds(schema, value)).length;
     if ($ref !== undefined) this.validate(this.document.at(decodeURIComponent(($ref as string).slice(1))), value, at, found);
     for (const schema of (allOf ?? []) as unknown[]) this.validate(schema, value, at, found);
     if (anyOf !== undefined && fits(anyOf) === 0) report('it fits none of the alternatives');
     if (oneOf !== undefined && fits(oneOf) !== 1) report(`it fits ${fits(oneOf)} of the alternatives, not one`);
-    if (not !== undefined && this.holds(not, value)) report('it is what it must not be');
+    if (not !== undefined && this.holds(not, value)) report('this value is not allowed');
     if (when !== undefined) this.validate(this.holds(when, value) ? then : otherwise, value, at, found);
   }
 
-  private text({ pattern }: Schema, value: string, at: string, found: Found[]): void {
+  private text({ pattern }: Schema, value: string, at: string, found: SchemaError[]): void {
     if (pattern === undefined || this.matches(pattern as string, value)) return;
     found.push({ message: `does not match the pattern ${String(pattern)}`, pointer: at });
   }
 
-  private items({ prefixItems = [], items }: Schema, value: unknown[], at: string, found: Found[]): void {
+  private items({ prefixItems = [], items }: Schema, value: unknown[], at: string, found: SchemaError[]): void {
     const first = prefixItems as unknown[];
     for (const [n, item] of value.entries()) this.validate(n < first.length ? first[n] : items, item, `${at}/${n}`, found);
   }
 
-  private object(schema: Schema, value: Schema, at: string, found: Found[]): void {
+  private object(schema: Schema, value: Schema, at: string, found: SchemaError[]): void {
     const { required = [], dependentRequired = {}, dependentSchemas = {}, propertyNames } = schema;
     const names = Object.keys(value);
-    const miss = (asked: unknown, message: (name: string) => string): void => {
-      for (const name of asked as string[]) if (!Object.hasOwn(value, name)) found.push({ message: message(name), pointer: join(at, name) });
+    const checkRequired = (keys: unknown, message: (name: string) => string): void => {
+      for (const name of keys as string[]) if (!Object.hasOwn(value, name)) found.push({ message: message(name), pointer: join(at, name) });
     };
-    miss(required, (name) => `${name} is required`);
+    checkRequired(required, (name) => `${name} is required`);
     for (const name of names) {
-      if (Object.hasOwn(dependentRequired as object, name)) miss((dependentRequired as Schema)[name], (other) => `${other} is required beside ${name}`);
+      if (Object.hasOwn(dependentRequired as object, name)) checkRequired((dependentRequired as Schema)[name], (other) => `${other} is required with ${name}`);
       if (Object.hasOwn(dependentSchemas as object, name)) this.validate((dependentSchemas as Schema)[name], value, at, found);
     }
-    const wrong = propertyNames === undefined ? undefined : names.find((name) => !this.holds(propertyNames, name));
-    if (wrong !== undefined) found.push({ message: `${wrong} is not allowed as a property name`, pointer: at });
+    const invalidName = propertyNames === undefined ? undefined : names.find((name) => !this.holds(propertyNames, name));
+    if (invalidName !== undefined) found.push({ message: `${invalidName} is not allowed as a property name`, pointer: at });
     this.properties(schema, value, at, found);
   }
 
-  private properties({ properties = {}, patternProperties = {}, additionalProperties }: Schema, value: Schema, at: string, found: Found[]): void {
+  private properties({ properties = {}, patternProperties = {}, additionalProperties }: Schema, value: Schema, at: string, found: SchemaError[]): void {
     for (const [name, inner] of Object.entries(value)) {
-      const asked = Object.entries(patternProperties as Schema).flatMap(([pattern, schema]) => (this.matches(pattern, name) ? [schema] : []));
-      if (Object.hasOwn(properties as object, name)) asked.push((properties as Schema)[name]);
-      if (asked.length === 0 && additionalProperties === false) found.push({ message: `there is no property ${name} here`, pointer: at });
-      else for (const schema of asked.length > 0 ? asked : [additionalProperties]) this.validate(schema, inner, join(at, name), found);
+      const schemas = Object.entries(patternProperties as Schema).flatMap(([pattern, schema]) => (this.matches(pattern, name) ? [schema] : []));
+      if (Object.hasOwn(properties as object, name)) schemas.push((properties as Schema)[name]);
+      if (schemas.length === 0 && additionalProperties === false) found.push({ message: `there is no property ${name} here`, pointer: at });
+      else for (const schema of schemas.length > 0 ? schemas : [additionalProperties]) this.validate(schema, inner, join(at, name), found);
     }
   }
 
@@ -102,31 +102,31 @@ export class SchemaValidator {
   }
 }
 
-type Rule = (value: unknown, asked: never) => string | undefined;
+type Rule = (value: unknown, expected: never) => string | undefined;
 
-const number = (holds: (value: number, asked: number) => boolean, words: string): Rule => (value, asked) =>
-  typeof value !== 'number' || holds(value, asked) ? undefined : `it must be ${words} ${asked}`;
-const sized = (size: (value: unknown) => number | undefined, most: boolean, what: string): Rule => (value, asked) => {
-  const has = size(value);
-  return has === undefined || (most ? has <= asked : has >= asked) ? undefined : `it has ${has} ${what}, ${most ? 'at most' : 'at least'} ${asked as number} are allowed`;
+const number = (holds: (value: number, expected: number) => boolean, comparison: string): Rule => (value, expected) =>
+  typeof value !== 'number' || holds(value, expected) ? undefined : `it must be ${comparison} ${expected}`;
+const sized = (size: (value: unknown) => number | undefined, isMax: boolean, what: string): Rule => (value, expected) => {
+  const actual = size(value);
+  return actual === undefined || (isMax ? actual <= expected : actual >= expected) ? undefined : `it has ${actual} ${what}, ${isMax ? 'at most' : 'at least'} ${expected as number} are allowed`;
 };
 /** In code points. */
-const letters = (value: unknown): number | undefined => (typeof value === 'string' ? [...value].length : undefined);
+const codePoints = (value: unknown): number | undefined => (typeof value === 'string' ? [...value].length : undefined);
 const length = (value: unknown): number | undefined => (Array.isArray(value) ? value.length : undefined);
 const count = (value: unknown): number | undefined => (isObject(value) ? Object.keys(value).length : undefined);
 
 /** Keywords that only look at the value itself. */
-const ALONE: Record<string, Rule> = {
-  type: (value, asked: string | string[]) => ([asked].flat().some((type) => isType(value, type)) ? undefined : `it must be ${[asked].flat().join(' or ')}`),
-  enum: (value, asked: unknown[]) => (asked.some((one) => same(one, value)) ? undefined : `it must be one of ${JSON.stringify(asked).slice(0, 200)}`),
-  const: (value, asked: unknown) => (same(asked, value) ? undefined : `it must be ${JSON.stringify(asked).slice(0, 200)}`),
-  minimum: number((value, asked) => value >= asked, 'at least'),
-  maximum: number((value, asked) => value <= asked, 'at most'),
-  exclusiveMinimum: number((value, asked) => value > asked, 'more than'),
-  exclusiveMaximum: number((value, asked) => value < asked, 'less than'),
+const VALUE_KEYWORDS: Record<string, Rule> = {
+  type: (value, expected: string | string[]) => ([expected].flat().some((type) => isType(value, type)) ? undefined : `it must be ${[expected].flat().join(' or ')}`),
+  enum: (value, expected: unknown[]) => (expected.some((one) => same(one, value)) ? undefined : `it must be one of ${JSON.stringify(expected).slice(0, 200)}`),
+  const: (value, expected: unknown) => (same(expected, value) ? undefined : `it must be ${JSON.stringify(expected).slice(0, 200)}`),
+  minimum: number((value, expected) => value >= expected, 'at least'),
+  maximum: number((value, expected) => value <= expected, 'at most'),
+  exclusiveMinimum: number((value, expected) => value > expected, 'more than'),
+  exclusiveMaximum: number((value, expected) => value < expected, 'less than'),
   multipleOf: number(isMultiple, 'a multiple of'),
-  minLength: sized(letters, false, 'characters'),
-  maxLength: sized(letters, true, 'characters'),
+  minLength: sized(codePoints, false, 'characters'),
+  maxLength: sized(codePoints, true, 'characters'),
   minItems: sized(length, false, 'items'),
   maxItems: sized(length, true, 'items'),
   minProperties: sized(count, false, 'properties'),
@@ -146,8 +146,8 @@ function same(a: unknown, b: unknown): boolean {
 
 /** Compares decimal digits, so that 0.3 is a multiple of 0.1. */
 function isMultiple(value: number, step: number): boolean {
-  const [a, b] = [value, step].map((given) => {
-    const [digits, exponent = '0'] = Math.abs(given).toString().split('e') as [string, string?];
+  const [a, b] = [value, step].map((operand) => {
+    const [digits, exponent = '0'] = Math.abs(operand).toString().split('e') as [string, string?];
     const point = digits.indexOf('.');
     return { digits: BigInt(digits.replace('.', '')), exponent: Number(exponent) - (point < 0 ? 0 : digits.length - point - 1) };
   }) as [Decimal, Decimal];

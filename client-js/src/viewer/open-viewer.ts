@@ -7,7 +7,7 @@ import { platform as world, type Platform } from '../sync/platform.js';
 import { Servers } from '../sync/servers.js';
 import { tokenOf } from '../sync/token.js';
 import type { JoinOptions, Viewer, ViewerOptions } from './viewer-api.js';
-import { Calls, type Port } from './worker-calls.js';
+import { WorkerCalls, type Port } from './worker-calls.js';
 import type { ViewerInternals } from './viewer-queries.js';
 import type { Snapshot } from './snapshot.js';
 import { FolderSource, ServerSource, type SnapshotSource } from './snapshot-source.js';
@@ -25,36 +25,36 @@ export interface ViewerWorld {
 }
 
 const MIB = 1_048_576;
-const BUDGET = { bytes: 8 * MIB, requests: 256 };
-const CACHE = 32 * MIB;
-const LOOK_EVERY = 30;
+const DEFAULT_BUDGET = { bytes: 8 * MIB, requests: 256 };
+const DEFAULT_CACHE_BYTES = 32 * MIB;
+const DEFAULT_POLL_SECONDS = 30;
 /** Milliseconds until the worker must have sent its first message. */
-const WORKER_WITHIN = 60_000;
+const WORKER_TIMEOUT_MS = 60_000;
 
 /**
  * `openViewer` with your own environment, for tests and Node. Rejects with StoreError if the viewer cannot be opened.
  */
-export async function openViewerOn(options: ViewerOptions, { platform: given, port, sign, seen }: ViewerWorld): Promise<Viewer> {
-  const platform = world(given);
+export async function openViewerOn(options: ViewerOptions, { platform: overrides, port, sign, seen }: ViewerWorld): Promise<Viewer> {
+  const platform = world(overrides);
   let viewer: LazyViewer | undefined;
-  const calls = new Calls(port(options), (total) => viewer?.counted(total));
-  const { wasmUrl, budget, cacheBytes = CACHE, wholeBytes = CACHE } = options;
+  const calls = new WorkerCalls(port(options), (total) => viewer?.updateTraffic(total));
+  const { wasmUrl, budget, cacheBytes = DEFAULT_CACHE_BYTES, wholeBytes = DEFAULT_CACHE_BYTES } = options;
   try {
-    const started = calls.ask<'start'>({ op: 'start', ...(wasmUrl === undefined ? {} : { wasmUrl }) });
-    const starting = within(WORKER_WITHIN, platform.timers, "the viewer's worker", started);
+    const started = calls.call<'start'>({ op: 'start', ...(wasmUrl === undefined ? {} : { wasmUrl }) });
+    const starting = within(WORKER_TIMEOUT_MS, platform.timers, "the viewer's worker", started);
     // The error surfaces when `starting` is awaited.
     starting.catch(() => undefined);
     const source = await sourceOf(options, platform);
-    const live = (file: () => Promise<Uint8Array>, snapshot: Snapshot, joining: JoinOptions): Promise<Store> => join(file, snapshot, { ...options, ...joining }, platform);
-    viewer = new LazyViewer(await source.newest(true), calls, source, { timers: platform.timers, sign }, { ...BUDGET, ...budget }, live);
+    const openLive = (file: () => Promise<Uint8Array>, snapshot: Snapshot, joining: JoinOptions): Promise<Store> => join(file, snapshot, { ...options, ...joining }, platform);
+    viewer = new LazyViewer(await source.newest(true), calls, source, { timers: platform.timers, sign }, { ...DEFAULT_BUDGET, ...budget }, openLive);
     await starting;
     const { token, end } = sign();
-    await viewer.open({ ours: source.ours, cacheBytes, wholeBytes, token }).finally(end);
+    await viewer.open({ etagIsHash: source.etagIsHash, cacheBytes, wholeBytes, token }).finally(end);
   } catch (error) {
     calls.end(new StoreError('closed', 'the viewer could not be opened'));
     throw error;
   }
-  lookAround(viewer, options.lookEvery ?? LOOK_EVERY, platform, seen);
+  pollForSnapshots(viewer, options.lookEvery ?? DEFAULT_POLL_SECONDS, platform, seen);
   return viewer;
 }
 
@@ -66,15 +66,15 @@ async function sourceOf({ base, url, project, token }: ViewerOptions, { fetch, t
   return new ServerSource(server, id, fetch, tokenOf(token, timers));
 }
 
-function lookAround(viewer: LazyViewer, seconds: number, { timers }: Platform, seen: () => boolean): void {
+function pollForSnapshots(viewer: LazyViewer, seconds: number, { timers }: Platform, seen: () => boolean): void {
   if (seconds <= 0) return;
-  const later = (): void => {
-    viewer.stopLooking = timers.after(seconds * 1000, () => {
-      if (seen()) void viewer.look();
-      if (!viewer.closed) later();
+  const schedule = (): void => {
+    viewer.stopPolling = timers.after(seconds * 1000, () => {
+      if (seen()) void viewer.checkForNewer();
+      if (!viewer.closed) schedule();
     });
   };
-  later();
+  schedule();
 }
 
 /**
@@ -85,16 +85,16 @@ async function join(file: () => Promise<Uint8Array>, { project }: Snapshot, opti
   const { device, engine, token, wasmUrl } = options;
   const url = new Servers(options.url).base;
   const rights = await new ServerSource(url, project, platform.fetch, tokenOf(token, platform.timers)).rights();
-  let here: Response | undefined = new Response((await file()) as BodyInit, { headers: { 'Sharelite-Rights': rights } });
+  let downloaded: Response | undefined = new Response((await file()) as BodyInit, { headers: { 'Sharelite-Rights': rights } });
   const { openStoreOn } = await import('../store/open-store.js');
-  const given: OpenOptions = {
+  const storeOptions: OpenOptions = {
     // The copy on the device is found by the name or id with which the application opens the project.
     url, ...(device ? { device, project: options.project ?? project } : { project }),
     ...(engine === undefined ? {} : { engine }), ...(token === undefined ? {} : { token }), ...(wasmUrl === undefined ? {} : { wasmUrl }),
   };
   const address = `${url}/v1/projects/${encodeURIComponent(project)}/db`;
-  const store = await openStoreOn(given, { ...platform, fetch: (asked, init) => (asked === address && here ? Promise.resolve(here) : platform.fetch(asked, init)) });
+  const store = await openStoreOn(storeOptions, { ...platform, fetch: (requested, init) => (requested === address && downloaded ? Promise.resolve(downloaded) : platform.fetch(requested, init)) });
   // Later downloads must get the current file.
-  here = undefined;
+  downloaded = undefined;
   return store;
 }

@@ -7,21 +7,21 @@ import { Paths, type Place } from '../paths/place.js';
 import type { QueryRows } from '../reactive/query-watch.js';
 import type { QueryCallback, PathCallback, RowsCallback } from '../reactive/subscriptions.js';
 import { Callbacks } from '../store/callbacks.js';
-import type { OpenedSnapshot, Opening } from '../worker/worker-messages.js';
+import type { OpenedSnapshot, OpenRequest } from '../worker/worker-messages.js';
 import type { JoinOptions, QueryOptions, Viewer } from './viewer-api.js';
 import { ViewerQueries, type ViewerInternals } from './viewer-queries.js';
-import type { Calls } from './worker-calls.js';
+import type { WorkerCalls } from './worker-calls.js';
 import type { Snapshot } from './snapshot.js';
 import type { SnapshotSource } from './snapshot-source.js';
 import type { Budget, Traffic } from './traffic.js';
-import { comparePlace, compareRows, Known } from './watched-results.js';
+import { comparePlace, compareRows, CachedResult } from './cached-result.js';
 
 type Query = { sql: string; params?: Value[] };
-type Anything = Known<Tree | undefined> | Known<QueryRows>;
+type AnyResult = CachedResult<Tree | undefined> | CachedResult<QueryRows>;
 
 /** Maximum number of cached paths without subscribers. */
-const KEPT = 20_000;
-const LOST = new Set(['retired', 'replaced', 'gone']);
+const MAX_CACHED = 20_000;
+const SNAPSHOT_LOST_CODES = new Set(['retired', 'replaced', 'gone']);
 
 export class LazyViewer implements Viewer {
   newer: Snapshot | undefined;
@@ -29,38 +29,38 @@ export class LazyViewer implements Viewer {
   contract!: Store['contract'];
   private paths!: Paths;
   private reported: Pick<Status, 'connection' | 'error'> = { connection: 'connecting' };
-  private readonly places = new Map<string, Known<Tree | undefined>>();
-  private readonly queries = new Map<string, Known<QueryRows>>();
+  private readonly places = new Map<string, CachedResult<Tree | undefined>>();
+  private readonly queries = new Map<string, CachedResult<QueryRows>>();
   private readonly lists = new Map<string, Callbacks<[undefined, ChangeInfo]>>();
   private readonly onStatus = new Callbacks<[Status]>();
   private readonly onNewer = new Callbacks<[Snapshot]>();
   private readonly onTraffic = new Callbacks<[Traffic]>();
   private readonly onContract = new Callbacks<[string]>();
   private readonly sender: ViewerQueries;
-  private moving: Promise<boolean> | undefined;
+  private refreshing: Promise<boolean> | undefined;
   private renewing: Promise<void> | undefined;
   /** Set when the snapshot is no longer available: the number of requests at that time. */
-  private lost: number | undefined;
-  /** Set by `open.ts`. Stops the checks for newer snapshots. */
-  stopLooking: () => void = () => undefined;
+  private lostAtRequest: number | undefined;
+  /** Set by `open-viewer.ts`. Stops the checks for newer snapshots. */
+  stopPolling: () => void = () => undefined;
 
   constructor(
     public snapshot: Snapshot,
-    private readonly calls: Calls,
+    private readonly calls: WorkerCalls,
     private readonly source: SnapshotSource,
     world: Pick<ViewerInternals, 'timers' | 'sign'>,
     budget: Budget,
-    private readonly live: (file: () => Promise<Uint8Array>, snapshot: Snapshot, options: JoinOptions) => Promise<Store>,
+    private readonly openLive: (file: () => Promise<Uint8Array>, snapshot: Snapshot, options: JoinOptions) => Promise<Store>,
   ) {
     const internals: ViewerInternals = {
-      ...world, address: () => this.snapshot.url, readdress: (expired) => this.readdress(expired), answered: () => this.answered(), failed: (error) => this.failed(error),
+      ...world, address: () => this.snapshot.url, renewUrl: (expired) => this.renewUrl(expired), onSuccess: () => this.onSuccess(), onFailure: (error) => this.onFailure(error),
     };
     this.sender = new ViewerQueries(calls, internals, budget);
   }
 
   /** Opens the snapshot in the worker. Must be called first. */
-  async open(how: Omit<Opening, 'op' | 'snapshot'>): Promise<void> {
-    this.opened(await this.sender.persist(() => this.calls.ask<'open'>({ op: 'open', snapshot: this.snapshot, ...how })));
+  async open(options: Omit<OpenRequest, 'op' | 'snapshot'>): Promise<void> {
+    this.setContract(await this.sender.withRetries(() => this.calls.call<'open'>({ op: 'open', snapshot: this.snapshot, ...options })));
   }
 
   get status(): Status {
@@ -69,29 +69,29 @@ export class LazyViewer implements Viewer {
 
   async fetch(path: string, options?: QueryOptions): Promise<Tree | undefined> {
     const place = this.place(path);
-    if (place.known) return place.value;
-    if (options === undefined) return place.again();
+    if (place.isLoaded) return place.value;
+    if (options === undefined) return place.reload();
     return this.read(path, options);
   }
 
   get(path: string): Tree | undefined {
     const place = this.place(path);
-    place.need();
+    place.ensureLoaded();
     return place.value;
   }
 
   query(sql: string, params: Value[] = [], options?: QueryOptions): Promise<QueryRows> {
     this.mustBeOpen();
-    return this.sender.ask<'query'>((extra) => ({ op: 'query', sql, params, ...extra }), options).then((rows) => rows.map((row) => Object.freeze(row)));
+    return this.sender.send<'query'>((extra) => ({ op: 'query', sql, params, ...extra }), options).then((rows) => rows.map((row) => Object.freeze(row)));
   }
 
   subscribe(path: string, callback: PathCallback): Unsubscribe;
   subscribe(query: Query, callback: QueryCallback): Unsubscribe;
   subscribe(list: { rows: string }, callback: RowsCallback): Unsubscribe;
-  subscribe(what: string | Query | { rows: string }, callback: PathCallback | QueryCallback | RowsCallback): Unsubscribe {
-    if (typeof what === 'string') return this.watch(this.place(what), callback as PathCallback);
-    if ('rows' in what) return this.watchList(what.rows, callback as RowsCallback);
-    const { sql, params = [] } = what;
+  subscribe(target: string | Query | { rows: string }, callback: PathCallback | QueryCallback | RowsCallback): Unsubscribe {
+    if (typeof target === 'string') return this.watch(this.place(target), callback as PathCallback);
+    if ('rows' in target) return this.watchList(target.rows, callback as RowsCallback);
+    const { sql, params = [] } = target;
     return this.watchRows(this.rows(sql, params), callback as QueryCallback);
   }
 
@@ -108,27 +108,27 @@ export class LazyViewer implements Viewer {
 
   refresh(): Promise<boolean> {
     this.mustBeOpen();
-    return (this.moving ??= this.move().finally(() => (this.moving = undefined)));
+    return (this.refreshing ??= this.switchToNewest().finally(() => (this.refreshing = undefined)));
   }
 
   async export(progress: JoinOptions['progress'] = () => undefined): Promise<Uint8Array> {
     this.mustBeOpen();
     const { size } = this.snapshot;
-    return this.sender.persist(() => this.calls.ask<'file'>({ op: 'file' }, { progress: (bytes) => progress(bytes, size) }));
+    return this.sender.withRetries(() => this.calls.call<'file'>({ op: 'file' }, { progress: (bytes) => progress(bytes, size) }));
   }
 
   async join(options: JoinOptions = {}): Promise<Store> {
     this.mustBeOpen();
-    return this.live(() => this.export(options.progress), this.snapshot, options);
+    return this.openLive(() => this.export(options.progress), this.snapshot, options);
   }
 
   close(): void {
     if (this.closed) return;
-    this.stopLooking();
-    this.state('closed');
+    this.stopPolling();
+    this.setConnection('closed');
     this.calls.end(new StoreError('closed', 'the viewer is closed'));
     for (const callbacks of [this.onStatus, this.onNewer, this.onTraffic, this.onContract]) callbacks.clear();
-    for (const known of [...this.places.values(), ...this.queries.values()]) known.watchers.clear();
+    for (const entry of [...this.places.values(), ...this.queries.values()]) entry.watchers.clear();
     this.lists.clear();
   }
 
@@ -137,59 +137,59 @@ export class LazyViewer implements Viewer {
   }
 
   /** Checks for a newer snapshot and announces it. Errors are shown in `status`. */
-  async look(): Promise<void> {
+  async checkForNewer(): Promise<void> {
     try {
-      this.announced(await this.source.newest(false));
-      this.answered();
+      this.announceIfNewer(await this.source.newest(false));
+      this.onSuccess();
     } catch (error) {
       if (!(error instanceof StoreError)) return report(error);
-      this.state('offline', error);
+      this.setConnection('offline', error);
     }
   }
 
-  counted(total: Traffic): void {
+  updateTraffic(total: Traffic): void {
     this.traffic = total;
     this.onTraffic.emit(total);
   }
 
-  private announced(snapshot: Snapshot): void {
-    const known = this.newer ?? this.snapshot;
-    if (this.closed || snapshot.hash === known.hash || snapshot.version <= known.version) return;
+  private announceIfNewer(snapshot: Snapshot): void {
+    const latest = this.newer ?? this.snapshot;
+    if (this.closed || snapshot.hash === latest.hash || snapshot.version <= latest.version) return;
     this.newer = snapshot;
     this.onNewer.emit(snapshot);
   }
 
-  private async move(): Promise<boolean> {
+  private async switchToNewest(): Promise<boolean> {
     const before = this.snapshot;
-    const snapshot = await this.sender.persist(() => this.source.newest(true));
+    const snapshot = await this.sender.withRetries(() => this.source.newest(true));
     // Caches may return an old announcement. An older snapshot is used only if the current one is no longer available.
-    if (snapshot.hash === before.hash || (snapshot.version <= before.version && this.lost === undefined)) return false;
-    const changed = await this.source.changed(before, snapshot);
+    if (snapshot.hash === before.hash || (snapshot.version <= before.version && this.lostAtRequest === undefined)) return false;
+    const changed = await this.source.changedPages(before, snapshot);
     this.mustBeOpen();
     // From here on, queries are answered from the other snapshot.
     this.snapshot = snapshot;
     try {
-      this.opened(await this.sender.persist(() => this.calls.ask<'move'>({ op: 'move', snapshot, ...(changed === undefined ? {} : { changed }) })));
+      this.setContract(await this.sender.withRetries(() => this.calls.call<'move'>({ op: 'move', snapshot, ...(changed === undefined ? {} : { changed }) })));
     } catch (error) {
       this.snapshot = before;
       throw error;
     }
-    this.lost = undefined;
+    this.lostAtRequest = undefined;
     this.newer = undefined;
     this.reported = { connection: 'online' };
     this.onStatus.emit(this.status);
-    await this.lookAgain();
+    await this.reloadResults();
     return true;
   }
 
-  private async lookAgain(): Promise<void> {
-    const again = (kept: Map<string, Anything>): Promise<unknown>[] =>
-      [...kept].flatMap(([id, known]) => (known.watchers.size > 0 ? [known.again()] : (kept.delete(id), [])));
+  private async reloadResults(): Promise<void> {
+    const reloadAll = (results: Map<string, AnyResult>): Promise<unknown>[] =>
+      [...results].flatMap(([id, entry]) => (entry.watchers.size > 0 ? [entry.reload()] : (results.delete(id), [])));
     for (const [path, callbacks] of this.lists) callbacks.emit(undefined, { origin: 'load', version: this.snapshot.version, paths: [path] });
-    for (const result of await Promise.allSettled([...again(this.places), ...again(this.queries)])) if (result.status === 'rejected') report(result.reason);
+    for (const result of await Promise.allSettled([...reloadAll(this.places), ...reloadAll(this.queries)])) if (result.status === 'rejected') report(result.reason);
   }
 
-  private opened({ hash, document }: OpenedSnapshot): void {
+  private setContract({ hash, document }: OpenedSnapshot): void {
     const before = this.contract?.hash;
     if (before === hash) return;
     this.contract = { hash, document };
@@ -198,7 +198,7 @@ export class LazyViewer implements Viewer {
   }
 
   /** Queries that fail at the same time share one renewal. */
-  private async readdress(expired: string): Promise<boolean> {
+  private async renewUrl(expired: string): Promise<boolean> {
     if (this.snapshot.url === expired) await (this.renewing ??= this.renew().finally(() => (this.renewing = undefined)));
     return this.snapshot.url !== expired;
   }
@@ -210,72 +210,72 @@ export class LazyViewer implements Viewer {
     url.search = new URL(newest.url).search;
     if (url.href === this.snapshot.url) return;
     this.snapshot = { ...this.snapshot, url: url.href };
-    await this.calls.ask<'address'>({ op: 'address', url: url.href });
+    await this.calls.call<'address'>({ op: 'address', url: url.href });
   }
 
   /** Cached data can be read even if the snapshot is lost. Only new requests show that it is available again. */
-  private answered(): void {
-    if (this.lost !== undefined && this.traffic.requests > this.lost) this.lost = undefined;
-    if (this.lost === undefined) this.state('online');
+  private onSuccess(): void {
+    if (this.lostAtRequest !== undefined && this.traffic.requests > this.lostAtRequest) this.lostAtRequest = undefined;
+    if (this.lostAtRequest === undefined) this.setConnection('online');
   }
 
-  private failed(error: StoreError): void {
-    if (LOST.has(error.code)) {
-      const first = this.lost === undefined;
-      this.lost = this.traffic.requests;
-      if (first) void this.look();
+  private onFailure(error: StoreError): void {
+    if (SNAPSHOT_LOST_CODES.has(error.code)) {
+      const first = this.lostAtRequest === undefined;
+      this.lostAtRequest = this.traffic.requests;
+      if (first) void this.checkForNewer();
     }
-    if (LOST.has(error.code) || UNREACHABLE.has(error.code)) this.state('offline', error);
+    if (SNAPSHOT_LOST_CODES.has(error.code) || OFFLINE_CODES.has(error.code)) this.setConnection('offline', error);
   }
 
-  private state(connection: Status['connection'], error?: StoreError): void {
+  private setConnection(connection: Status['connection'], error?: StoreError): void {
     if (this.closed || (connection === this.reported.connection && error?.code === this.reported.error?.code)) return;
     this.reported = { connection, ...(error === undefined ? {} : { error: { code: error.code, message: error.message } }) };
     this.onStatus.emit(this.status);
   }
 
-  private place(path: string): Known<Tree | undefined> {
+  private place(path: string): CachedResult<Tree | undefined> {
     this.mustBeOpen();
     const find = (): Place | undefined => attempt(() => this.paths.place(path));
-    return this.kept(this.places, find()?.path ?? path, () => new Known(() => this.read(path), comparePlace(find, path), () => this.snapshot));
+    return this.cached(this.places, find()?.path ?? path, () => new CachedResult(() => this.read(path), comparePlace(find, path), () => this.snapshot));
   }
 
-  private rows(sql: string, params: Value[]): Known<QueryRows> {
-    return this.kept(this.queries, JSON.stringify([sql, encodeKey(params)]), () => new Known(() => this.query(sql, params), compareRows, () => this.snapshot));
+  private rows(sql: string, params: Value[]): CachedResult<QueryRows> {
+    return this.cached(this.queries, JSON.stringify([sql, encodeKey(params)]), () => new CachedResult(() => this.query(sql, params), compareRows, () => this.snapshot));
   }
 
-  private kept<K extends Anything>(all: Map<string, K>, id: string, make: () => K): K {
-    let known = all.get(id);
-    if (known === undefined) all.set(id, (known = make()));
-    if (all.size > KEPT) for (const [oldest, { watchers }] of all) if (watchers.size === 0 && oldest !== id) return all.delete(oldest), known;
-    return known;
+  private cached<K extends AnyResult>(all: Map<string, K>, id: string, make: () => K): K {
+    let entry = all.get(id);
+    if (entry === undefined) all.set(id, (entry = make()));
+    if (all.size > MAX_CACHED) for (const [oldest, { watchers }] of all) if (watchers.size === 0 && oldest !== id) return all.delete(oldest), entry;
+    return entry;
   }
 
   /** A later contract may not have this place, which then has no value. */
   private async read(path: string, options?: QueryOptions): Promise<Tree | undefined> {
     try {
-      return await this.sender.ask<'read'>((extra) => ({ op: 'read', path, ...extra }), options);
+      return await this.sender.send<'read'>((extra) => ({ op: 'read', path, ...extra }), options);
     } catch (error) {
       if (error instanceof StoreError && error.code === 'not_found') return undefined;
       throw error;
     }
   }
 
-  private watch<T>(known: Known<T>, callback: (value: never, info: ChangeInfo) => void): Unsubscribe {
+  private watch<T>(entry: CachedResult<T>, callback: (value: never, info: ChangeInfo) => void): Unsubscribe {
     this.mustBeOpen();
-    const leave = known.watchers.add(callback as (value: T, info: ChangeInfo) => void);
-    known.need();
-    return leave;
+    const unsubscribe = entry.watchers.add(callback as (value: T, info: ChangeInfo) => void);
+    entry.ensureLoaded();
+    return unsubscribe;
   }
 
   /** Subscribers of rows are also called immediately. */
-  private watchRows(rows: Known<QueryRows>, callback: QueryCallback): Unsubscribe {
-    const leave = this.watch(rows, callback);
-    let here = true;
-    if (rows.known) queueMicrotask(() => here && callback(rows.value!, { origin: 'load', paths: [] }));
+  private watchRows(rows: CachedResult<QueryRows>, callback: QueryCallback): Unsubscribe {
+    const unsubscribe = this.watch(rows, callback);
+    let isSubscribed = true;
+    if (rows.isLoaded) queueMicrotask(() => isSubscribed && callback(rows.value!, { origin: 'load', paths: [] }));
     return () => {
-      here = false;
-      leave();
+      isSubscribed = false;
+      unsubscribe();
     };
   }
 
@@ -293,4 +293,4 @@ export class LazyViewer implements Viewer {
   }
 }
 
-const UNREACHABLE = new Set(['unreachable', 'unavailable', 'truncated', 'no_ranges', 'unreadable', 'forbidden']);
+const OFFLINE_CODES = new Set(['unreachable', 'unavailable', 'truncated', 'no_ranges', 'unreadable', 'forbidden']);

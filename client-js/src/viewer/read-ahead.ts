@@ -13,47 +13,47 @@ export interface ReadPlan {
 interface Head {
   at: number;
   /** Number of blocks in its last fetch. */
-  speed: number;
+  blocks: number;
 }
 
-const HEADS = 8;
+const MAX_HEADS = 8;
 /** Blocks to fetch when sequential reading is first detected. Saves two requests for each place, for about 8 KiB. */
-const SECOND = 4;
+const INITIAL_BLOCKS = 4;
 /** Interior pages lie between leaf pages, so a step over a few blocks still counts as sequential. */
-const STRIDE = 4;
+const MAX_STRIDE = 4;
 
 export class ReadAhead {
   private heads: Head[] = [];
 
-  /** `most`: maximum number of blocks in one fetch. */
-  constructor(private readonly most: number) {}
+  /** `maxBlocks`: maximum number of blocks in one fetch. */
+  constructor(private readonly maxBlocks: number) {}
 
   /** Records a read that needed no fetch. */
-  passed(block: number): void {
+  recordHit(block: number): void {
     const head = this.near(block);
     if (head !== undefined) this.use(head).at = block;
   }
 
   /** Returns what to fetch for a missing block. The range may extend beyond either end of the file. */
-  missed(block: number): ReadPlan {
+  planFetch(block: number): ReadPlan {
     const head = this.near(block);
     if (head === undefined || head.at === block) {
-      this.use(head ?? { at: block, speed: 1 });
+      this.use(head ?? { at: block, blocks: 1 });
       return { from: block, count: 1 };
     }
     const forwards = block > head.at;
-    head.speed = Math.min(head.speed === 1 ? SECOND : head.speed * 2, this.most);
+    head.blocks = Math.min(head.blocks === 1 ? INITIAL_BLOCKS : head.blocks * 2, this.maxBlocks);
     this.use(head).at = block;
-    return { from: forwards ? block : block - head.speed + 1, count: head.speed };
+    return { from: forwards ? block : block - head.blocks + 1, count: head.blocks };
   }
 
   private near(block: number): Head | undefined {
-    return this.heads.find(({ at }) => Math.abs(block - at) <= STRIDE);
+    return this.heads.find(({ at }) => Math.abs(block - at) <= MAX_STRIDE);
   }
 
   /** Keeps the most recently used heads. */
   private use(head: Head): Head {
-    this.heads = [head, ...this.heads.filter((other) => other !== head)].slice(0, HEADS);
+    this.heads = [head, ...this.heads.filter((other) => other !== head)].slice(0, MAX_HEADS);
     return head;
   }
 }

@@ -5,15 +5,15 @@ const CHUNK = 65_536;
 
 /** Synchronous, for callers that cannot wait. */
 export function snapshotHash(file: Uint8Array): string {
-  return hex(words(sha256(joined(chunks(file).map((chunk) => words(sha256(chunk)))))));
+  return hex(toBytes(sha256(concat(chunks(file).map((chunk) => toBytes(sha256(chunk)))))));
 }
 
 /** Uses the browser's SHA-256 if available (only in secure contexts), which is ten times faster. */
-export async function snapshotHashSoon(file: Uint8Array): Promise<string> {
+export async function snapshotHashAsync(file: Uint8Array): Promise<string> {
   const subtle = (globalThis.crypto as Crypto | undefined)?.subtle;
   if (subtle === undefined) return snapshotHash(file);
   const digest = async (bytes: Uint8Array): Promise<Uint8Array> => new Uint8Array(await subtle.digest('SHA-256', bytes as BufferSource));
-  return hex(await digest(joined(await Promise.all(chunks(file).map(digest)))));
+  return hex(await digest(concat(await Promise.all(chunks(file).map(digest)))));
 }
 
 function chunks(file: Uint8Array): Uint8Array[] {
@@ -21,13 +21,13 @@ function chunks(file: Uint8Array): Uint8Array[] {
   return Array.from({ length: pieces }, (_, at) => file.subarray(at * CHUNK, (at + 1) * CHUNK));
 }
 
-function words(state: Uint32Array): Uint8Array {
+function toBytes(state: Uint32Array): Uint8Array {
   const bytes = new DataView(new ArrayBuffer(32));
   state.forEach((word, at) => bytes.setUint32(at * 4, word));
   return new Uint8Array(bytes.buffer);
 }
 
-function joined(parts: Uint8Array[]): Uint8Array {
+function concat(parts: Uint8Array[]): Uint8Array {
   const all = new Uint8Array(parts.length * 32);
   parts.forEach((part, at) => all.set(part, at * 32));
   return all;

@@ -5,9 +5,9 @@
  */
 import { StoreError } from '../errors.js';
 import { ReadAhead } from './read-ahead.js';
-import { Blocks } from './blocks.js';
+import { BlockCache } from './block-cache.js';
 import type { Snapshot } from './snapshot.js';
-import { PASSING, SnapshotResponses, type RangeResponse, type Piece, type Span } from './verify-responses.js';
+import { TRANSIENT_CODES, SnapshotResponses, type RangeResponse, type Piece, type Span } from './verify-responses.js';
 import { Meter } from './traffic.js';
 
 /** Sends a request and waits for the response. Throws StoreError `unreachable`. */
@@ -18,20 +18,20 @@ export interface ReaderOptions {
   cacheBytes: number;
   /** Maximum size of a file that is downloaded completely if the server ignores Range. */
   wholeBytes: number;
-  /** The snapshot comes from a Sharelite server. */
-  ours: boolean;
+  /** Whether the entity tag is the snapshot's hash, as on a Sharelite server. */
+  etagIsHash: boolean;
   sameOrigin: boolean;
 }
 
-const LEAST_BLOCK = 4096;
-const FIRST = 32_768;
-const MOST = 262_144;
+const MIN_BLOCK_BYTES = 4096;
+const FIRST_FETCH_BYTES = 32_768;
+const MAX_FETCH_BYTES = 262_144;
 /** Truncated responses are requested once more immediately. */
-const TRIES = 2;
+const MAX_ATTEMPTS = 2;
 
 export class SnapshotReader {
-  readonly block: number;
-  readonly blocks: Blocks;
+  readonly blockSize: number;
+  readonly blocks: BlockCache;
   readonly responses: SnapshotResponses;
   readonly wholeBytes: number;
   /** URL of the snapshot. It may expire and be replaced by another URL of the same snapshot. */
@@ -39,24 +39,24 @@ export class SnapshotReader {
   /** Counts the traffic of the current query. */
   meter = new Meter();
   /** Called before every request. May throw to stop. */
-  before: () => void = () => undefined;
-  private readonly ahead: ReadAhead;
+  beforeRequest: () => void = () => undefined;
+  private readonly readAhead: ReadAhead;
   private whole: Uint8Array | undefined;
-  private broken: StoreError | undefined;
+  private fatalError: StoreError | undefined;
 
   constructor(
     readonly snapshot: Snapshot,
     private readonly transport: Transport,
-    { cacheBytes, wholeBytes, ours, sameOrigin }: ReaderOptions,
+    { cacheBytes, wholeBytes, etagIsHash, sameOrigin }: ReaderOptions,
     /** Counts all traffic. */
     readonly total = new Meter(),
   ) {
     this.url = snapshot.url;
     this.wholeBytes = wholeBytes;
-    this.block = Math.max(snapshot.pageSize, LEAST_BLOCK);
-    this.blocks = new Blocks(cacheBytes);
-    this.ahead = new ReadAhead(MOST / this.block);
-    this.responses = new SnapshotResponses(snapshot, ours, sameOrigin);
+    this.blockSize = Math.max(snapshot.pageSize, MIN_BLOCK_BYTES);
+    this.blocks = new BlockCache(cacheBytes);
+    this.readAhead = new ReadAhead(MAX_FETCH_BYTES / this.blockSize);
+    this.responses = new SnapshotResponses(snapshot, etagIsHash, sameOrigin);
   }
 
   get size(): number {
@@ -65,7 +65,7 @@ export class SnapshotReader {
 
   /** The beginning of the file, which has the schema. */
   get first(): Span {
-    return { from: 0, to: Math.min(Math.max(FIRST, this.block), this.size) };
+    return { from: 0, to: Math.min(Math.max(FIRST_FETCH_BYTES, this.blockSize), this.size) };
   }
 
   /** The whole file, if a server that ignores Range has sent it. */
@@ -77,9 +77,9 @@ export class SnapshotReader {
   read(offset: number, into: Uint8Array): number {
     const end = Math.min(offset + into.length, this.size);
     for (let at = offset; at < end; ) {
-      const number = Math.floor(at / this.block);
-      const start = number * this.block;
-      const part = this.get(number).subarray(at - start, Math.min(end - start, this.block));
+      const number = Math.floor(at / this.blockSize);
+      const start = number * this.blockSize;
+      const part = this.get(number).subarray(at - start, Math.min(end - start, this.blockSize));
       into.set(part, at - offset);
       at += part.length;
     }
@@ -87,79 +87,79 @@ export class SnapshotReader {
   }
 
   has({ from, to }: Span): boolean {
-    for (let at = from; at < to; at += this.block) if (!this.blocks.has(at / this.block)) return false;
+    for (let at = from; at < to; at += this.blockSize) if (!this.blocks.has(at / this.blockSize)) return false;
     return true;
   }
 
   /** Caches a fetched part, which must begin at a block boundary. */
-  take({ from, bytes }: Piece): void {
+  store({ from, bytes }: Piece): void {
     if (bytes.length === this.size) this.whole = bytes;
-    else for (let at = 0; at < bytes.length; at += this.block) this.blocks.put((from + at) / this.block, bytes.slice(at, at + this.block));
+    else for (let at = 0; at < bytes.length; at += this.blockSize) this.blocks.put((from + at) / this.blockSize, bytes.slice(at, at + this.blockSize));
   }
 
   /** Takes over the unchanged blocks of another snapshot. */
   inherit(before: SnapshotReader, changed: (page: number) => boolean): void {
-    if (before.block !== this.block) return;
-    const pages = this.block / this.snapshot.pageSize;
+    if (before.blockSize !== this.blockSize) return;
+    const pages = this.blockSize / this.snapshot.pageSize;
     for (const [number, block] of before.blocks.entries()) {
-      const full = block.length === this.block && (number + 1) * this.block <= this.size;
+      const full = block.length === this.blockSize && (number + 1) * this.blockSize <= this.size;
       if (full && !anyOf(number * pages + 1, pages, changed)) this.blocks.put(number, block);
     }
   }
 
   /** Drops all blocks because one of them is not from this snapshot. */
-  forget(): void {
+  clear(): void {
     for (const [number] of [...this.blocks.entries()]) this.blocks.drop(number);
     this.whole = undefined;
   }
 
   private get(number: number): Uint8Array {
-    const start = number * this.block;
-    if (this.whole !== undefined) return this.whole.subarray(start, start + this.block);
-    const kept = this.blocks.get(number);
-    if (kept === undefined) return this.miss(number);
-    this.ahead.passed(number);
-    return kept;
+    const start = number * this.blockSize;
+    if (this.whole !== undefined) return this.whole.subarray(start, start + this.blockSize);
+    const cached = this.blocks.get(number);
+    if (cached === undefined) return this.miss(number);
+    this.readAhead.recordHit(number);
+    return cached;
   }
 
   private miss(number: number): Uint8Array {
     const piece = this.fetch(this.spanOf(number));
-    this.take(piece);
-    const start = number * this.block - piece.from;
-    return piece.bytes.subarray(start, start + this.block);
+    this.store(piece);
+    const start = number * this.blockSize - piece.from;
+    return piece.bytes.subarray(start, start + this.blockSize);
   }
 
   /** The range to fetch: read-ahead up to the next cached block. */
   private spanOf(number: number): Span {
-    const plan = number === 0 ? { from: 0, count: Math.ceil(FIRST / this.block) } : this.ahead.missed(number);
+    const plan = number === 0 ? { from: 0, count: Math.ceil(FIRST_FETCH_BYTES / this.blockSize) } : this.readAhead.planFetch(number);
     let [first, last] = [number, number];
-    const end = Math.ceil(this.size / this.block);
+    const end = Math.ceil(this.size / this.blockSize);
     while (first > Math.max(plan.from, 0) && !this.blocks.has(first - 1)) first--;
     while (last + 1 < Math.min(plan.from + plan.count, end) && !this.blocks.has(last + 1)) last++;
-    return { from: first * this.block, to: Math.min((last + 1) * this.block, this.size) };
+    return { from: first * this.blockSize, to: Math.min((last + 1) * this.blockSize, this.size) };
   }
 
   private fetch(span: Span): Piece {
-    if (this.broken !== undefined) throw this.broken;
-    for (let left = TRIES; ; ) {
+    if (this.fatalError !== undefined) throw this.fatalError;
+    for (let remaining = MAX_ATTEMPTS; ; ) {
       try {
-        return this.ask(span);
+        return this.request(span);
       } catch (error) {
-        if (--left === 0 || !(error instanceof StoreError && PASSING.has(error.code))) throw error;
+        if (--remaining === 0 || !(error instanceof StoreError && TRANSIENT_CODES.has(error.code))) throw error;
       }
     }
   }
 
-  private ask(span: Span): Piece {
-    this.before();
-    this.meter.ask(span.to - span.from);
-    const response = this.counted(() => this.transport(this.url, this.responses.headers(span)));
-    if (response.status === 200 && response.body.length > this.wholeBytes) throw (this.broken = wantsRanges(this.wholeBytes));
+  private request(span: Span): Piece {
+    this.beforeRequest();
+    this.meter.checkBudget(span.to - span.from);
+    const response = this.metered(() => this.transport(this.url, this.responses.headers(span)));
+    if (response.status === 200 && response.body.length > this.wholeBytes) throw (this.fatalError = rangesRequiredError(this.wholeBytes));
     return this.responses.accept(span, response);
   }
 
   /** Failed requests count, too. */
-  private counted(request: () => RangeResponse): RangeResponse {
+  private metered(request: () => RangeResponse): RangeResponse {
     let bytes = 0;
     try {
       const response = request();
@@ -173,12 +173,12 @@ export class SnapshotReader {
 }
 
 /** Such a server would send the whole file for every request, so it is not asked again. */
-export function wantsRanges(most: number): StoreError {
+export function rangesRequiredError(maxBytes: number): StoreError {
   return new StoreError('no_ranges', 'the server or a proxy ignores Range requests;'
-    + ` enable 206 responses, or raise \`wholeBytes\` above ${most.toLocaleString('en')}`);
+    + ` enable 206 responses, or raise \`wholeBytes\` above ${maxBytes.toLocaleString('en')}`);
 }
 
-function anyOf(first: number, count: number, is: (page: number) => boolean): boolean {
-  for (let page = first; page < first + count; page++) if (is(page)) return true;
+function anyOf(first: number, count: number, predicate: (page: number) => boolean): boolean {
+  for (let page = first; page < first + count; page++) if (predicate(page)) return true;
   return false;
 }

@@ -7,15 +7,15 @@ import { readSnapshot, type Snapshot } from './snapshot.js';
 
 export interface SnapshotSource {
   /** Whether the snapshots' entity tags are their hashes. */
-  readonly ours: boolean;
-  /** `present`: get the current version, which the server publishes first if necessary. Rejects with StoreError. */
-  newest(present: boolean): Promise<Snapshot>;
+  readonly etagIsHash: boolean;
+  /** `current`: get the current version, which the server publishes first if necessary. Rejects with StoreError. */
+  newest(current: boolean): Promise<Snapshot>;
   /** The numbers of pages that may differ; undefined if unknown. */
-  changed(from: Snapshot, to: Snapshot): Promise<number[] | undefined>;
+  changedPages(from: Snapshot, to: Snapshot): Promise<number[] | undefined>;
 }
 
 export class ServerSource implements SnapshotSource {
-  readonly ours = true;
+  readonly etagIsHash = true;
 
   constructor(
     private readonly base: string,
@@ -24,23 +24,23 @@ export class ServerSource implements SnapshotSource {
     private readonly token: Token,
   ) {}
 
-  async newest(present: boolean): Promise<Snapshot> {
-    if (present) await this.publish();
-    const { url, body } = await this.ask('/snapshot');
+  async newest(current: boolean): Promise<Snapshot> {
+    if (current) await this.publish();
+    const { url, body } = await this.getJson('/snapshot');
     if (body === null) throw new StoreError('no_snapshot', 'no snapshot of this project has been published yet');
-    return readSnapshot(this.below(body as object), url, this.project);
+    return readSnapshot(this.withBaseUrl(body as object), url, this.project);
   }
 
   /** The server returns a path from its own root. A proxy may serve it below another path. */
-  private below(snapshot: object): object {
+  private withBaseUrl(snapshot: object): object {
     const path = 'url' in snapshot && typeof snapshot.url === 'string' ? /\/v1\/snapshots\/.+/.exec(snapshot.url)?.[0] : undefined;
     return path === undefined ? snapshot : { ...snapshot, url: this.base + path };
   }
 
   /** Without this list, everything is read again, so errors are ignored. */
-  async changed(from: Snapshot, to: Snapshot): Promise<number[] | undefined> {
+  async changedPages(from: Snapshot, to: Snapshot): Promise<number[] | undefined> {
     try {
-      const { body } = await this.ask(`/pages?from=${from.version}-${from.hash}&to=${to.version}-${to.hash}`);
+      const { body } = await this.getJson(`/pages?from=${from.version}-${from.hash}&to=${to.version}-${to.hash}`);
       const { pages } = (body ?? {}) as { pages?: unknown };
       return Array.isArray(pages) && pages.every(Number.isSafeInteger) ? (pages as number[]) : undefined;
     } catch (error) {
@@ -54,7 +54,7 @@ export class ServerSource implements SnapshotSource {
    * server answers.
    */
   async rights(): Promise<string> {
-    const { url, init } = await this.request('/db');
+    const { url, init } = await this.prepareRequest('/db');
     const { body, headers } = await checkedFetch(this.fetch, url, { headers: { ...init.headers, Range: 'bytes=0-0' } });
     // A proxy that ignores Range would send the whole file.
     await body?.cancel();
@@ -68,16 +68,16 @@ export class ServerSource implements SnapshotSource {
    * snapshot is requested.
    */
   private async publish(): Promise<void> {
-    const { url, init } = await this.request('/db');
+    const { url, init } = await this.prepareRequest('/db');
     await this.fetch(url, { ...init, method: 'HEAD' }).catch(() => undefined);
   }
 
-  private async ask(path: string): Promise<{ url: string; body: unknown }> {
-    const { url, init } = await this.request(path);
+  private async getJson(path: string): Promise<{ url: string; body: unknown }> {
+    const { url, init } = await this.prepareRequest(path);
     return { url, body: await json(this.fetch, url, init) };
   }
 
-  private async request(path: string): Promise<{ url: string; init: { headers?: Record<string, string> } }> {
+  private async prepareRequest(path: string): Promise<{ url: string; init: { headers?: Record<string, string> } }> {
     const token = await this.token();
     const url = `${this.base}/v1/projects/${encodeURIComponent(this.project)}${path}`;
     return { url, init: token === undefined ? {} : { headers: { Authorization: `Bearer ${token}` } } };
@@ -85,7 +85,7 @@ export class ServerSource implements SnapshotSource {
 }
 
 export class FolderSource implements SnapshotSource {
-  readonly ours = false;
+  readonly etagIsHash = false;
   private readonly url: string;
 
   constructor(base: string, private readonly fetch: Fetch) {
@@ -96,7 +96,7 @@ export class FolderSource implements SnapshotSource {
     return readSnapshot(await json(this.fetch, this.url, { cache: 'no-cache' }), this.url);
   }
 
-  async changed(): Promise<undefined> {
+  async changedPages(): Promise<undefined> {
     return undefined;
   }
 }
@@ -109,7 +109,7 @@ async function json(fetch: Fetch, url: string, init: RequestInit): Promise<unkno
 async function checkedFetch(fetch: Fetch, url: string, init: RequestInit): Promise<Response> {
   const response = await fetch(url, init).catch((error: Error) => Promise.reject(unreachable(url, error)));
   if (response.ok) return response;
-  throw await rejection(response, url);
+  throw await readError(response, url);
 }
 
 function unreachable(url: string, { message }: Error): StoreError {
@@ -117,7 +117,7 @@ function unreachable(url: string, { message }: Error): StoreError {
 }
 
 /** File hosts have their own error formats. */
-async function rejection(response: Response, url: string): Promise<StoreError> {
+async function readError(response: Response, url: string): Promise<StoreError> {
   try {
     const { code, message, errors } = readRejection(((await response.json()) as { error: Record<string, unknown> }).error);
     return new StoreError(code, message, errors);

@@ -15,8 +15,8 @@ export interface Snapshot {
 }
 
 const HASH = /^[0-9a-f]{64}$/;
-const LEAST_PAGE = 512;
-const MOST_PAGE = 65_536;
+const MIN_PAGE_SIZE = 512;
+const MAX_PAGE_SIZE = 65_536;
 
 /**
  * Parses the response of `GET /v1/projects/{p}/snapshot` or a `latest.json`. Throws StoreError `bad_snapshot` with the
@@ -28,7 +28,7 @@ export function readSnapshot(json: unknown, from: string, project?: string): Sna
   const { version, size, page_size: pageSize, hash, url, format = 1 } = fields;
   if (format !== 1) throw bad(`unknown format ${String(format)}`);
   if (!isCount(version)) throw bad('version');
-  if (!isCount(pageSize) || pageSize < LEAST_PAGE || pageSize > MOST_PAGE || (pageSize & (pageSize - 1)) !== 0) throw bad('page_size');
+  if (!isCount(pageSize) || pageSize < MIN_PAGE_SIZE || pageSize > MAX_PAGE_SIZE || (pageSize & (pageSize - 1)) !== 0) throw bad('page_size');
   if (!isCount(size) || size % pageSize !== 0) throw bad('size');
   if (typeof hash !== 'string' || !HASH.test(hash)) throw bad('hash');
   const id = project ?? fields.project;

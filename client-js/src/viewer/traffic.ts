@@ -19,7 +19,7 @@ export class Meter implements Traffic {
   constructor(private readonly budget?: Budget) {}
 
   /** Throws StoreError `budget`. */
-  ask(bytes: number): void {
+  checkBudget(bytes: number): void {
     const { budget } = this;
     if (budget === undefined || (this.bytes + bytes <= budget.bytes && this.requests < budget.requests)) return;
     throw new StoreError('budget', `this needs more than ${kib(budget.bytes)} or ${budget.requests} requests of the project's file`

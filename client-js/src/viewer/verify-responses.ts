@@ -29,7 +29,7 @@ export interface Piece {
 }
 
 /** Temporary errors, after which the same request may be repeated. */
-export const PASSING = new Set(['unreachable', 'unavailable', 'truncated']);
+export const TRANSIENT_CODES = new Set(['unreachable', 'unavailable', 'truncated']);
 
 /** Stands for a complete body without a tag. No partial response can be matched with it. */
 const UNTAGGED = '';
@@ -38,13 +38,13 @@ export class SnapshotResponses {
   /** The tag that all responses must have; undefined before the first one. */
   private tag: string | undefined;
 
-  /** `ours`: the snapshot comes from a Sharelite server, whose entity tags are hashes. */
+  /** `etagIsHash`: the snapshot comes from a Sharelite server, whose entity tags are hashes. */
   constructor(
     private readonly snapshot: Snapshot,
-    private readonly ours: boolean,
+    private readonly etagIsHash: boolean,
     private readonly sameOrigin: boolean,
   ) {
-    if (ours) this.tag = `"${snapshot.hash}"`;
+    if (etagIsHash) this.tag = `"${snapshot.hash}"`;
   }
 
   /** Browsers would send a CORS preflight request for If-Match, which not every file host allows. */
@@ -54,22 +54,22 @@ export class SnapshotResponses {
   }
 
   /** Throws StoreError unless the response is certainly from this snapshot. */
-  accept(wanted: Span, response: RangeResponse): Piece {
-    if (response.status === 206) return this.part(wanted, response);
+  accept(requested: Span, response: RangeResponse): Piece {
+    if (response.status === 206) return this.part(requested, response);
     if (response.status === 200) return this.whole(response);
-    throw this.rejected(response.status);
+    throw this.statusError(response.status);
   }
 
-  private part(wanted: Span, response: RangeResponse): Piece {
+  private part(requested: Span, response: RangeResponse): Piece {
     const contentRange = response.header('content-range');
-    if (contentRange === null) throw this.problem('unreadable', 'this page cannot read Content-Range; expose it and ETag with CORS');
+    if (contentRange === null) throw this.error('unreadable', 'this page cannot read Content-Range; expose it and ETag with CORS');
     const range = /^bytes (\d+)-(\d+)\/(\d+)$/.exec(contentRange);
-    if (range === null) throw this.problem('unreadable', `Content-Range: ${contentRange.slice(0, 100)}`);
+    if (range === null) throw this.error('unreadable', `Content-Range: ${contentRange.slice(0, 100)}`);
     const [from, last, total] = range.slice(1).map(Number) as [number, number, number];
-    if (total !== this.snapshot.size) throw this.replaced(`its size changed to ${total} bytes from ${this.snapshot.size}`);
+    if (total !== this.snapshot.size) throw this.replacedError(`its size changed to ${total} bytes from ${this.snapshot.size}`);
     this.checkTag(response);
-    if (from !== wanted.from || last !== wanted.to - 1) throw this.problem('unreadable', `bytes ${wanted.from}-${wanted.to - 1} were requested, got ${from}-${last}`);
-    if (response.body.length !== wanted.to - wanted.from) throw this.problem('truncated', `got ${response.body.length} of ${wanted.to - wanted.from} bytes`);
+    if (from !== requested.from || last !== requested.to - 1) throw this.error('unreadable', `bytes ${requested.from}-${requested.to - 1} were requested, got ${from}-${last}`);
+    if (response.body.length !== requested.to - requested.from) throw this.error('truncated', `got ${response.body.length} of ${requested.to - requested.from} bytes`);
     return { from, bytes: response.body };
   }
 
@@ -77,8 +77,8 @@ export class SnapshotResponses {
   private whole(response: RangeResponse): Piece {
     const { size, hash } = this.snapshot;
     const { body } = response;
-    if (body.length !== size) throw this.replaced(`got ${body.length} bytes instead of a part of ${size}`);
-    if (snapshotHash(body) !== hash) throw this.replaced('the download is complete, but its hash is wrong');
+    if (body.length !== size) throw this.replacedError(`got ${body.length} bytes instead of a part of ${size}`);
+    if (snapshotHash(body) !== hash) throw this.replacedError('the download is complete, but its hash is wrong');
     this.checkWhole(tagOf(response));
     return { from: 0, bytes: body };
   }
@@ -88,34 +88,34 @@ export class SnapshotResponses {
    * mixture.
    */
   private checkWhole(tag: string | undefined): void {
-    if (this.ours) return;
+    if (this.etagIsHash) return;
     this.tag ??= tag ?? UNTAGGED;
-    if (strong(tag ?? UNTAGGED) !== strong(this.tag)) throw this.replaced(`the whole file has the tag ${(tag ?? '(none)').slice(0, 100)}, its parts have ${this.tag || '(none)'}`);
+    if (strong(tag ?? UNTAGGED) !== strong(this.tag)) throw this.replacedError(`the whole file has the tag ${(tag ?? '(none)').slice(0, 100)}, its parts have ${this.tag || '(none)'}`);
   }
 
   private checkTag(response: RangeResponse): void {
     const tag = tagOf(response);
-    if (tag === undefined) throw this.problem('unreadable', 'this page cannot read ETag or Last-Modified, which tell versions apart; expose one with CORS');
+    if (tag === undefined) throw this.error('unreadable', 'this page cannot read ETag or Last-Modified, which tell versions apart; expose one with CORS');
     this.tag ??= tag;
-    if (strong(tag) !== strong(this.tag)) throw this.replaced(`its tag changed to ${tag.slice(0, 100)} from ${this.tag}`);
+    if (strong(tag) !== strong(this.tag)) throw this.replacedError(`its tag changed to ${tag.slice(0, 100)} from ${this.tag}`);
   }
 
-  private rejected(status: number): StoreError {
+  private statusError(status: number): StoreError {
     const { version } = this.snapshot;
-    if (status === 410) return this.problem('retired', `version ${version} is served no longer; refresh() goes on with a newer one`);
-    if (status === 412 || status === 416) return this.replaced(`the server answered ${status}`);
-    if (status === 401 || status === 403) return this.problem('forbidden', `the server answered ${status}; the address may have expired`);
-    if (status === 404) return this.problem('gone', 'the file is not there (404); refresh() looks for a newer one');
-    if (status === 429 || status >= 500) return this.problem('unavailable', `the server answered ${status}`);
-    return this.problem('unreadable', `the server answered ${status}`);
+    if (status === 410) return this.error('retired', `version ${version} is no longer served; call refresh() for a newer one`);
+    if (status === 412 || status === 416) return this.replacedError(`the server answered ${status}`);
+    if (status === 401 || status === 403) return this.error('forbidden', `the server answered ${status}; the URL may have expired`);
+    if (status === 404) return this.error('gone', 'the file was not found (404); call refresh() for a newer one');
+    if (status === 429 || status >= 500) return this.error('unavailable', `the server answered ${status}`);
+    return this.error('unreadable', `the server answered ${status}`);
   }
 
-  private replaced(how: string): StoreError {
-    return this.problem('replaced', `this is not version ${this.snapshot.version} any more: ${how}; refresh() goes on with a newer one`);
+  private replacedError(detail: string): StoreError {
+    return this.error('replaced', `this is not version ${this.snapshot.version} any more: ${detail}; call refresh() for a newer one`);
   }
 
-  private problem(code: string, what: string): StoreError {
-    return new StoreError(code, `${withoutQuery(this.snapshot.url)}: ${what}`);
+  private error(code: string, detail: string): StoreError {
+    return new StoreError(code, `${withoutQuery(this.snapshot.url)}: ${detail}`);
   }
 }
 

@@ -21,7 +21,7 @@ interface Struct { pointer: Pointer; dispose(): void; [member: `$${string}`]: nu
 type StructOf = new (pointer?: Pointer) => Struct;
 type Install = (what: { io?: unknown; vfs?: unknown }) => void;
 
-const LONGEST_NAME = 64;
+const MAX_PATH_LENGTH = 64;
 const JULIAN_DAY_1970 = 2_440_587.5;
 const DAY = 86_400_000;
 
@@ -39,18 +39,18 @@ export class SnapshotFileSystem {
     const system = this.struct('sqlite3_vfs');
     system.$iVersion = 2;
     system.$szOsFile = (sqlite3.capi as unknown as { sqlite3_file: { structInfo: { sizeof: number } } }).sqlite3_file.structInfo.sizeof;
-    system.$mxPathname = LONGEST_NAME;
-    system.$xRandomness = this.usual('$xRandomness');
+    system.$mxPathname = MAX_PATH_LENGTH;
+    system.$xRandomness = this.defaultMethod('$xRandomness');
     install({ vfs: { struct: system, name: FILE_SYSTEM, methods: this.systemMethods(io.pointer) } });
   }
 
   private struct(name: 'sqlite3_io_methods' | 'sqlite3_vfs' | 'sqlite3_file', pointer?: Pointer): Struct {
-    const Made = this.sqlite3.capi[name] as unknown as StructOf;
-    return pointer === undefined ? new Made() : new Made(pointer);
+    const Constructor = this.sqlite3.capi[name] as unknown as StructOf;
+    return pointer === undefined ? new Constructor() : new Constructor(pointer);
   }
 
   /** A method of SQLite's default VFS. */
-  private usual(member: `$${string}`): number {
+  private defaultMethod(member: `$${string}`): number {
     const system = this.struct('sqlite3_vfs', this.sqlite3.capi.sqlite3_vfs_find(null));
     const method = system[member]!;
     system.dispose();
@@ -80,12 +80,12 @@ export class SnapshotFileSystem {
 
   private fileMethods(): Record<string, Method> {
     const { capi, wasm } = this.sqlite3;
-    const [ok, never] = [(): number => capi.SQLITE_OK, (): number => capi.SQLITE_READONLY];
+    const [ok, readOnly] = [(): number => capi.SQLITE_OK, (): number => capi.SQLITE_READONLY];
     return {
       xClose: ok,
       xRead: (_: Pointer, to: Pointer, length: number, offset: bigint) => this.read(Number(to), length, Number(offset)),
-      xWrite: never,
-      xTruncate: never,
+      xWrite: readOnly,
+      xTruncate: readOnly,
       xSync: ok,
       xFileSize: (_: Pointer, out: Pointer) => (wasm.poke64(out, BigInt(this.file?.size ?? 0)), capi.SQLITE_OK),
       xLock: ok,

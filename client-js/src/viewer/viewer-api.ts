@@ -23,7 +23,7 @@ export interface ViewerOptions extends Partial<Pick<OpenOptions, 'project' | 'to
   wholeBytes?: number;
   /** Seconds between checks for a newer snapshot while the page is visible; 0 disables them. Default: 30. */
   lookEvery?: number;
-  /** Creates the worker, if the bundler does not find `worker/viewer.js`. */
+  /** Creates the worker, if the bundler does not find its script. */
   worker?: () => Worker;
 }
 

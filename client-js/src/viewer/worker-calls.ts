@@ -1,16 +1,16 @@
 /** Sends requests to the worker and matches its answers. */
 import { StoreError } from '../errors.js';
-import type { Answers, Asked, Letter, FromViewerWorker } from '../worker/worker-messages.js';
+import type { ViewerResults, ViewerRequest, ToViewerWorker, FromViewerWorker } from '../worker/worker-messages.js';
 import type { Traffic } from './traffic.js';
 
-export type Question<O extends Asked['op']> = Extract<Asked, { op: O }>;
+export type RequestOf<O extends ViewerRequest['op']> = Extract<ViewerRequest, { op: O }>;
 
 /** The page's connection to a worker. */
 export interface Port {
-  send(letter: Letter): void;
+  send(message: ToViewerWorker): void;
   onMessage: (message: FromViewerWorker) => void;
   /** Called when the worker has failed and will not answer any more. */
-  broken: (why: string) => void;
+  broken: (reason: string) => void;
   close(): void;
 }
 
@@ -20,32 +20,32 @@ export interface Listener {
   traffic?: ((spent: Traffic) => void) | undefined;
 }
 
-interface Waiting {
+interface PendingCall {
   resolve(value: never): void;
   reject(error: StoreError): void;
   listener: Listener;
 }
 
-export class Calls {
-  private readonly waiting = new Map<number, Waiting>();
-  private next = 1;
+export class WorkerCalls {
+  private readonly pending = new Map<number, PendingCall>();
+  private nextId = 1;
   private ended: StoreError | undefined;
 
   constructor(
     private readonly port: Port,
-    private readonly counted: (total: Traffic) => void,
+    private readonly onTraffic: (total: Traffic) => void,
   ) {
     port.onMessage = (message) => this.onMessage(message);
-    port.broken = (why) => this.end(new StoreError('internal', `the viewer's worker failed: ${why}`));
+    port.broken = (reason) => this.end(new StoreError('internal', `the viewer's worker failed: ${reason}`));
   }
 
   /** Rejects with StoreError. */
-  ask<O extends Asked['op']>(asked: Question<O>, listener: Listener = {}): Promise<Answers[O]> {
+  call<O extends ViewerRequest['op']>(request: RequestOf<O>, listener: Listener = {}): Promise<ViewerResults[O]> {
     if (this.ended !== undefined) return Promise.reject(this.ended);
-    const id = this.next++;
+    const id = this.nextId++;
     return new Promise((resolve, reject) => {
-      this.waiting.set(id, { resolve, reject, listener });
-      this.port.send({ id, asked });
+      this.pending.set(id, { resolve, reject, listener });
+      this.port.send({ id, request });
     });
   }
 
@@ -54,19 +54,19 @@ export class Calls {
     if (this.ended !== undefined) return;
     this.ended = error;
     this.port.close();
-    for (const { reject } of this.waiting.values()) reject(error);
-    this.waiting.clear();
+    for (const { reject } of this.pending.values()) reject(error);
+    this.pending.clear();
   }
 
   private onMessage(message: FromViewerWorker): void {
-    const waiting = this.waiting.get(message.id);
-    if (waiting === undefined) return;
-    if ('progress' in message) return waiting.listener.progress?.(message.progress);
-    this.waiting.delete(message.id);
-    this.counted(message.total);
-    waiting.listener.traffic?.(message.spent);
-    if ('value' in message) return waiting.resolve(message.value as never);
+    const pending = this.pending.get(message.id);
+    if (pending === undefined) return;
+    if ('progress' in message) return pending.listener.progress?.(message.progress);
+    this.pending.delete(message.id);
+    this.onTraffic(message.total);
+    pending.listener.traffic?.(message.spent);
+    if ('value' in message) return pending.resolve(message.value as never);
     const { failed } = message;
-    waiting.reject(new StoreError(failed.code, failed.message, failed.errors));
+    pending.reject(new StoreError(failed.code, failed.message, failed.errors));
   }
 }

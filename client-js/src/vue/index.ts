@@ -133,14 +133,14 @@ export function useUndo(): { [Name in keyof UndoState]: ComputedRef<UndoState[Na
 function useSource<T>(make: () => ObservableValue<T>): Readonly<ShallowRef<T>> {
   const first = make();
   const value = shallowRef(first.get()) as ShallowRef<T>;
-  let leave = (): void => undefined;
+  let unsubscribe = (): void => undefined;
   const follow = ({ follow, get }: ObservableValue<T>): void => {
-    leave();
-    leave = follow(() => (value.value = get()));
+    unsubscribe();
+    unsubscribe = follow(() => (value.value = get()));
     value.value = get();
   };
   follow(first);
   watch(make, follow, { flush: 'sync' });
-  onScopeDispose(() => leave());
+  onScopeDispose(() => unsubscribe());
   return value;
 }

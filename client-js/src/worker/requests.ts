@@ -1,7 +1,7 @@
 /** HTTP requests in a browser's worker: synchronous ones for SQLite, and asynchronous ones. */
 import { StoreError } from '../errors.js';
-import { wantsRanges, type Transport } from '../viewer/snapshot-reader.js';
-import type { Ask } from '../viewer/download-rest.js';
+import { rangesRequiredError, type Transport } from '../viewer/snapshot-reader.js';
+import type { AsyncTransport } from '../viewer/download-rest.js';
 import { withoutQuery } from '../viewer/verify-responses.js';
 import { withTimeouts } from '../sync/timeouts.js';
 import { timers } from '../sync/platform.js';
@@ -26,28 +26,28 @@ export const transport: Transport = (url, headers) => {
   return { status: request.status, header: (name) => request.getResponseHeader(name), body: new Uint8Array((request.response as ArrayBuffer | null) ?? []) };
 };
 
-export const ask: Ask = async (url, headers, most) => {
+export const asyncTransport: AsyncTransport = async (url, headers, maxBytes) => {
   try {
     const response = await fetchWithTimeouts(url, { headers }, TIMEOUT);
-    return { status: response.status, header: (name) => response.headers.get(name), body: await bodyOf(response, most) };
+    return { status: response.status, header: (name) => response.headers.get(name), body: await bodyOf(response, maxBytes) };
   } catch (error) {
     throw error instanceof StoreError ? error : unreachable(url, error);
   }
 };
 
-async function bodyOf(response: Response, most: number): Promise<Uint8Array> {
+async function bodyOf(response: Response, maxBytes: number): Promise<Uint8Array> {
   const parts: Uint8Array[] = [];
   const reader = response.body?.getReader();
-  let length = Number(response.headers.get('content-length') ?? 0) > most ? Infinity : 0;
-  while (reader !== undefined && length <= most) {
+  let length = Number(response.headers.get('content-length') ?? 0) > maxBytes ? Infinity : 0;
+  while (reader !== undefined && length <= maxBytes) {
     const { done, value } = await reader.read();
     if (done) break;
     parts.push(value);
     length += value.length;
   }
-  if (length > most) {
+  if (length > maxBytes) {
     void reader?.cancel();
-    throw wantsRanges(most);
+    throw rangesRequiredError(maxBytes);
   }
   const body = new Uint8Array(length);
   for (let at = 0; parts.length > 0; ) {

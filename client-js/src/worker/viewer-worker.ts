@@ -10,7 +10,7 @@ import type { Db } from '../engine/types.js';
 import { StoreError } from '../errors.js';
 import type { Snapshot } from '../viewer/snapshot.js';
 import { SnapshotReader, type Transport } from '../viewer/snapshot-reader.js';
-import { begin, wholeFile, type Ask } from '../viewer/download-rest.js';
+import { fetchFirstSpan, downloadFile, type AsyncTransport } from '../viewer/download-rest.js';
 import { Meter, type Budget, type Traffic } from '../viewer/traffic.js';
 import { FILE_NAME, FILE_SYSTEM, SnapshotFileSystem } from '../viewer/vfs.js';
 import { Paths } from '../paths/place.js';
@@ -18,22 +18,22 @@ import { readPlace } from '../paths/read-tree.js';
 import { query } from '../store/queries.js';
 import { ENGINE_WITHIN, within } from '../sync/timeouts.js';
 import { timers } from '../sync/platform.js';
-import type { Answers, Asked, Letter, OpenedSnapshot, Opening, FromViewerWorker } from './worker-messages.js';
+import type { ViewerResults, ViewerRequest, ToViewerWorker, OpenedSnapshot, OpenRequest, FromViewerWorker } from './worker-messages.js';
 
 /** What the worker needs from its environment. Tests replace it. */
-export interface HostWorld {
+export interface WorkerEnvironment {
   sqlite3(wasmUrl: string | undefined): Promise<Sqlite3>;
   transport: Transport;
-  ask: Ask;
+  asyncTransport: AsyncTransport;
   sameOrigin(url: string): boolean;
   /** Whether the page still waits for the answer. */
-  awaited(token: string): boolean;
+  isAwaited(token: string): boolean;
   /** In milliseconds. */
   now(): number;
 }
 
-type Answer = Answers[keyof Answers];
-interface Shown { reader: SnapshotReader; db: Db; paths: Paths; opened: OpenedSnapshot }
+type Answer = ViewerResults[keyof ViewerResults];
+interface OpenDatabase { reader: SnapshotReader; db: Db; paths: Paths; opened: OpenedSnapshot }
 
 const POSITION = 'SELECT project, version FROM main."_sharelite" WHERE id=1';
 const CONTRACT = 'SELECT contract_hash, contract FROM main."_sharelite" WHERE id=2';
@@ -44,105 +44,105 @@ const CANCEL_CHECK_INTERVAL = 50;
 
 export class ViewerWorker {
   private system: SnapshotFileSystem | undefined;
-  private shown: Shown | undefined;
-  private opening: Opening | undefined;
+  private database: OpenDatabase | undefined;
+  private opening: OpenRequest | undefined;
   private loading: Promise<Sqlite3> | undefined;
   private sqlite3: Sqlite3 | undefined;
-  private canSend = false;
+  private canCancel = false;
   private queue: Promise<void> = Promise.resolve();
   private token: string | undefined;
-  private looked = 0;
+  private lastCancelCheck = 0;
   private readonly total = new Meter();
 
   constructor(
-    private readonly world: HostWorld,
+    private readonly env: WorkerEnvironment,
     private readonly send: (message: FromViewerWorker, transfer: Transferable[]) => void,
   ) {}
 
-  receive({ id, asked }: Letter): void {
-    const answer = (): Promise<void> => this.answer(id, asked);
+  receive({ id, request }: ToViewerWorker): void {
+    const answer = (): Promise<void> => this.respond(id, request);
     // Loading the rest of a file may take minutes. Other requests are handled in the meantime.
-    if (asked.op === 'file') void answer();
+    if (request.op === 'file') void answer();
     else this.queue = this.queue.then(answer);
   }
 
-  private async answer(id: number, asked: Asked): Promise<void> {
+  private async respond(id: number, request: ViewerRequest): Promise<void> {
     const before = this.total.spent;
     const cost = (): { spent: Traffic; total: Traffic } => {
       const total = this.total.spent;
       return { spent: { bytes: total.bytes - before.bytes, requests: total.requests - before.requests }, total };
     };
     try {
-      const value = await this.work(id, asked);
+      const value = await this.execute(id, request);
       this.send({ id, value, ...cost() }, value instanceof Uint8Array ? [value.buffer as ArrayBuffer] : []);
     } catch (error) {
-      this.send({ id, failed: failed(error), ...cost() }, []);
+      this.send({ id, failed: serializeError(error), ...cost() }, []);
     }
   }
 
-  private work(id: number, asked: Asked): Answer | Promise<Answer> {
-    switch (asked.op) {
-      case 'start': return this.start(asked.wasmUrl);
-      case 'open': return this.open(asked);
-      case 'move': return this.move(asked.snapshot, asked.changed);
-      case 'address': this.now.reader.url = asked.url; return undefined;
-      case 'read': return this.question(asked, ({ db, paths }) => readPlace(db, paths.place(asked.path)));
-      case 'query': return this.question(asked, ({ db }) => query(db, asked.sql, asked.params));
-      case 'file': return wholeFile(this.now.reader, this.world.ask, (progress) => this.send({ id, progress }, []));
+  private execute(id: number, request: ViewerRequest): Answer | Promise<Answer> {
+    switch (request.op) {
+      case 'start': return this.start(request.wasmUrl);
+      case 'open': return this.open(request);
+      case 'move': return this.switchTo(request.snapshot, request.changed);
+      case 'address': this.current.reader.url = request.url; return undefined;
+      case 'read': return this.runQuery(request, ({ db, paths }) => readPlace(db, paths.place(request.path)));
+      case 'query': return this.runQuery(request, ({ db }) => query(db, request.sql, request.params));
+      case 'file': return downloadFile(this.current.reader, this.env.asyncTransport, (progress) => this.send({ id, progress }, []));
     }
   }
 
-  private get now(): Shown {
-    if (this.shown === undefined) throw new StoreError('closed', 'no snapshot is open');
-    return this.shown;
+  private get current(): OpenDatabase {
+    if (this.database === undefined) throw new StoreError('closed', 'no snapshot is open');
+    return this.database;
   }
 
   private start(wasmUrl: string | undefined): undefined {
-    this.loading = this.world.sqlite3(wasmUrl);
+    this.loading = this.env.sqlite3(wasmUrl);
     // The error surfaces when the snapshot is opened.
     this.loading.catch(() => undefined);
   }
 
-  private async open(opening: Opening): Promise<OpenedSnapshot> {
+  private async open(opening: OpenRequest): Promise<OpenedSnapshot> {
     this.opening = opening;
     // The page's content security policy may forbid such requests.
-    this.canSend = this.world.awaited(opening.token);
-    const reader = this.reader(opening.snapshot);
-    await begin(reader, this.world.ask);
-    this.sqlite3 = await within(ENGINE_WITHIN, timers, 'the address of the database engine', this.loading!);
+    this.canCancel = this.env.isAwaited(opening.token);
+    const reader = this.createReader(opening.snapshot);
+    await fetchFirstSpan(reader, this.env.asyncTransport);
+    this.sqlite3 = await within(ENGINE_WITHIN, timers, 'the URL of the database engine', this.loading!);
     this.system ??= new SnapshotFileSystem(this.sqlite3);
-    this.shown = this.show(reader);
-    return this.shown.opened;
+    this.database = this.openDatabase(reader);
+    return this.database.opened;
   }
 
   /** If the other snapshot cannot be opened, the current one stays open. */
-  private async move(snapshot: Snapshot, changed: number[] | undefined): Promise<OpenedSnapshot> {
-    const before = this.now;
-    const reader = this.reader(snapshot);
+  private async switchTo(snapshot: Snapshot, changed: number[] | undefined): Promise<OpenedSnapshot> {
+    const before = this.current;
+    const reader = this.createReader(snapshot);
     const differs = new Set(changed);
     if (changed !== undefined) reader.inherit(before.reader, (page) => page === 1 || differs.has(page));
-    await begin(reader, this.world.ask);
+    await fetchFirstSpan(reader, this.env.asyncTransport);
     before.db.close();
     try {
-      this.shown = this.show(reader);
+      this.database = this.openDatabase(reader);
     } catch (error) {
-      this.shown = this.show(before.reader);
+      this.database = this.openDatabase(before.reader);
       throw error;
     }
-    return this.shown.opened;
+    return this.database.opened;
   }
 
-  private reader(snapshot: Snapshot): SnapshotReader {
-    const { ours, cacheBytes, wholeBytes } = this.opening!;
-    return new SnapshotReader(snapshot, this.world.transport, { ours, cacheBytes, wholeBytes, sameOrigin: this.world.sameOrigin(snapshot.url) }, this.total);
+  private createReader(snapshot: Snapshot): SnapshotReader {
+    const { etagIsHash, cacheBytes, wholeBytes } = this.opening!;
+    return new SnapshotReader(snapshot, this.env.transport, { etagIsHash, cacheBytes, wholeBytes, sameOrigin: this.env.sameOrigin(snapshot.url) }, this.total);
   }
 
   /** Opens the reader's file and checks that it is the announced version. */
-  private show(reader: SnapshotReader): Shown {
+  private openDatabase(reader: SnapshotReader): OpenDatabase {
     const system = this.system!;
     system.file = reader;
-    return this.explained(() => {
-      const db = openFile(this.sqlite3!, FILE_NAME, FILE_SYSTEM, () => this.isLeft());
+    return this.withReadError(() => {
+      const db = openFile(this.sqlite3!, FILE_NAME, FILE_SYSTEM, () => this.isCancelled());
       try {
         db.all(OWN_CACHE);
         checkPosition(db, reader.snapshot);
@@ -157,51 +157,51 @@ export class ViewerWorker {
     }, 'bad_file');
   }
 
-  private question<T>({ budget, token }: { budget: Budget; token?: string }, fn: (shown: Shown) => T): T {
-    const shown = this.now;
-    shown.reader.meter = new Meter(budget);
-    shown.reader.before = () => this.stopIfLeft();
-    this.token = this.canSend ? token : undefined;
+  private runQuery<T>({ budget, token }: { budget: Budget; token?: string }, fn: (database: OpenDatabase) => T): T {
+    const database = this.current;
+    database.reader.meter = new Meter(budget);
+    database.reader.beforeRequest = () => this.throwIfCancelled();
+    this.token = this.canCancel ? token : undefined;
     try {
-      this.stopIfLeft();
-      return this.explained(() => fn(shown), 'failed');
+      this.throwIfCancelled();
+      return this.withReadError(() => fn(database), 'failed');
     } finally {
       this.token = undefined;
     }
   }
 
   /** SQLite only reports that a read failed. This adds the reader's error. */
-  private explained<T>(fn: () => T, otherwise: string): T {
+  private withReadError<T>(fn: () => T, fallbackCode: string): T {
     const system = this.system!;
     system.failure = undefined;
     try {
       return fn();
     } catch (error) {
       if (system.failure !== undefined) throw system.failure;
-      throw error instanceof StoreError ? error : new StoreError(otherwise, (error as Error).message);
+      throw error instanceof StoreError ? error : new StoreError(fallbackCode, (error as Error).message);
     }
   }
 
-  private stopIfLeft(): void {
-    if (this.token !== undefined && !this.world.awaited(this.token)) throw new StoreError('aborted', 'the request was cancelled');
+  private throwIfCancelled(): void {
+    if (this.token !== undefined && !this.env.isAwaited(this.token)) throw new StoreError('aborted', 'the request was cancelled');
   }
 
   /** For statements that compute for a long time without reading. */
-  private isLeft(): boolean {
-    if (this.token === undefined || this.world.now() - this.looked < CANCEL_CHECK_INTERVAL) return false;
-    this.looked = this.world.now();
-    return !this.world.awaited(this.token);
+  private isCancelled(): boolean {
+    if (this.token === undefined || this.env.now() - this.lastCancelCheck < CANCEL_CHECK_INTERVAL) return false;
+    this.lastCancelCheck = this.env.now();
+    return !this.env.isAwaited(this.token);
   }
 }
 
 function checkPosition(db: Db, snapshot: Snapshot): void {
   const [project, version] = db.get(POSITION) ?? [];
-  if (project !== snapshot.project) throw new StoreError('wrong_project', `the file belongs to project ${String(project)}, not of ${snapshot.project}`);
+  if (project !== snapshot.project) throw new StoreError('wrong_project', `the file belongs to project ${String(project)}, not to ${snapshot.project}`);
   const found = version instanceof Uint8Array && version.length === 8 ? Number(new DataView(version.buffer, version.byteOffset).getBigUint64(0)) : undefined;
   if (found !== snapshot.version) throw new StoreError('bad_file', `the file has version ${String(found)}, expected ${snapshot.version}`);
 }
 
-function failed(error: unknown): { code: string; message: string; errors: StoreError['errors'] } {
+function serializeError(error: unknown): { code: string; message: string; errors: StoreError['errors'] } {
   if (error instanceof StoreError) return { code: error.code, message: error.message, errors: error.errors };
   return { code: 'internal', message: String((error as Error).message ?? error), errors: [] };
 }

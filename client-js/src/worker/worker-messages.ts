@@ -3,28 +3,28 @@ import type { ValidationError, Tree, Value } from '../api.js';
 import type { Snapshot } from '../viewer/snapshot.js';
 import type { Budget, Traffic } from '../viewer/traffic.js';
 
-export interface Opening {
+export interface OpenRequest {
   op: 'open';
   snapshot: Snapshot;
-  ours: boolean;
+  etagIsHash: boolean;
   cacheBytes: number;
   wholeBytes: number;
   /** A URL that resolves, to test whether the worker can check such URLs. */
   token: string;
 }
 
-interface Question {
+interface QueryLimits {
   budget: Budget;
   /** A URL that stops resolving when the answer is no longer needed. */
   token?: string;
 }
 
-export type Asked =
+export type ViewerRequest =
   /** Loads the engine while the page still looks up the snapshot. */
   | { op: 'start'; wasmUrl?: string }
-  | Opening
-  | ({ op: 'read'; path: string } & Question)
-  | ({ op: 'query'; sql: string; params: Value[] } & Question)
+  | OpenRequest
+  | ({ op: 'read'; path: string } & QueryLimits)
+  | ({ op: 'query'; sql: string; params: Value[] } & QueryLimits)
   /** Switches to another snapshot. `changed`: the pages that may differ from the current one; missing if unknown. */
   | { op: 'move'; snapshot: Snapshot; changed?: number[] }
   /** Sets another URL for the same snapshot. */
@@ -38,7 +38,7 @@ export interface OpenedSnapshot {
 }
 
 /** The answer to each `op`. */
-export interface Answers {
+export interface ViewerResults {
   start: undefined;
   open: OpenedSnapshot;
   move: OpenedSnapshot;
@@ -48,7 +48,7 @@ export interface Answers {
   file: Uint8Array;
 }
 
-export interface Failed {
+export interface SerializedError {
   code: string;
   message: string;
   errors: ValidationError[];
@@ -56,11 +56,11 @@ export interface Failed {
 
 export type FromViewerWorker =
   /** `spent`: traffic of this request; `total`: all traffic so far. */
-  | { id: number; value: Answers[keyof Answers]; spent: Traffic; total: Traffic }
-  | { id: number; failed: Failed; spent: Traffic; total: Traffic }
+  | { id: number; value: ViewerResults[keyof ViewerResults]; spent: Traffic; total: Traffic }
+  | { id: number; failed: SerializedError; spent: Traffic; total: Traffic }
   | { id: number; progress: number };
 
-export interface Letter {
+export interface ToViewerWorker {
   id: number;
-  asked: Asked;
+  request: ViewerRequest;
 }

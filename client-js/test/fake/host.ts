@@ -4,8 +4,8 @@ import { StoreError } from '../../src/errors.js';
 import type { Snapshot } from '../../src/viewer/snapshot.js';
 import type { RangeResponse } from '../../src/viewer/verify-responses.js';
 import type { Transport } from '../../src/viewer/snapshot-reader.js';
-import { wantsRanges } from '../../src/viewer/snapshot-reader.js';
-import type { Ask } from '../../src/viewer/download-rest.js';
+import { rangesRequiredError } from '../../src/viewer/snapshot-reader.js';
+import type { AsyncTransport } from '../../src/viewer/download-rest.js';
 
 export const FAULTS = [
   'ignores Range', 'sends half', 'sends nothing', 'sends too much', 'sends the wrong range', 'sends a stale range', 'sends a stale range of the same size',
@@ -45,9 +45,9 @@ export class FileHost {
     return this.respond(request, this.faults.shift() ?? this.permanentFault);
   };
 
-  readonly ask: Ask = async (url, headers, maxBytes) => {
+  readonly asyncTransport: AsyncTransport = async (url, headers, maxBytes) => {
     const response = this.transport(url, headers);
-    if (response.body.length > maxBytes) throw wantsRanges(maxBytes);
+    if (response.body.length > maxBytes) throw rangesRequiredError(maxBytes);
     return response;
   };
 

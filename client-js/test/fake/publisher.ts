@@ -70,15 +70,15 @@ export class Publisher {
   private port(): Port {
     const port: Port = { send: (message) => void setImmediate(() => host.receive(structuredClone(message))), onMessage: () => undefined, broken: () => undefined, close: () => undefined };
     const transport = (url: string, headers: Record<string, string>): RangeResponse => this.hostFor(url).transport(url, headers);
-    const ask = (url: string, headers: Record<string, string>, maxBytes: number): Promise<RangeResponse> => this.hostFor(url).ask(url, headers, maxBytes);
+    const asyncTransport = (url: string, headers: Record<string, string>, maxBytes: number): Promise<RangeResponse> => this.hostFor(url).asyncTransport(url, headers, maxBytes);
     const host = new ViewerWorker(
-      { sqlite3: () => loadSqlite3({}), transport, ask, sameOrigin: () => true, awaited: (token) => !this.cancelled.has(token), now: () => performance.now() },
+      { sqlite3: () => loadSqlite3({}), transport, asyncTransport, sameOrigin: () => true, isAwaited: (token) => !this.cancelled.has(token), now: () => performance.now() },
       (told) => void setImmediate(() => port.onMessage(structuredClone(told))),
     );
     return port;
   }
 
-  private hostFor(url: string): Pick<FileHost, 'transport' | 'ask'> {
+  private hostFor(url: string): Pick<FileHost, 'transport' | 'asyncTransport'> {
     if (!this.reachable) throw new StoreError('unreachable', 'the host is unreachable');
     const host = this.snapshots.find(({ snapshot }) => snapshot.url === url.replace(/\?.*/, ''))!;
     const fault = this.retired.has(host) ? 'responds 410' : url.endsWith(this.signature) ? undefined : 'responds 403';

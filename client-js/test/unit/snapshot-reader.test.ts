@@ -3,13 +3,13 @@ import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { loadSqlite3, openFile, sqliteWasm } from '../../src/engine/sqlite-wasm.js';
 import { StoreError } from '../../src/errors.js';
-import { Blocks } from '../../src/viewer/blocks.js';
-import { snapshotHash, snapshotHashSoon } from '../../src/viewer/snapshot-hash.js';
+import { BlockCache } from '../../src/viewer/block-cache.js';
+import { snapshotHash, snapshotHashAsync } from '../../src/viewer/snapshot-hash.js';
 import { readSnapshot } from '../../src/viewer/snapshot.js';
-import { missing } from '../../src/viewer/missing-ranges.js';
+import { missingSpans } from '../../src/viewer/missing-ranges.js';
 import { SnapshotResponses } from '../../src/viewer/verify-responses.js';
 import { SnapshotReader, type ReaderOptions } from '../../src/viewer/snapshot-reader.js';
-import { begin, wholeFile } from '../../src/viewer/download-rest.js';
+import { fetchFirstSpan, downloadFile } from '../../src/viewer/download-rest.js';
 import { Meter } from '../../src/viewer/traffic.js';
 import { FILE_NAME, FILE_SYSTEM, SnapshotFileSystem } from '../../src/viewer/vfs.js';
 import { FAULTS, FileHost, hashOf } from '../fake/host.js';
@@ -37,7 +37,7 @@ function expectSame(actual: Uint8Array, expected: Uint8Array): void {
 }
 
 function reader(host: FileHost, options: Partial<ReaderOptions> = {}): SnapshotReader {
-  return new SnapshotReader(host.snapshot, host.transport, { cacheBytes: 1 << 20, wholeBytes: 1 << 20, ours: true, sameOrigin: true, ...options });
+  return new SnapshotReader(host.snapshot, host.transport, { cacheBytes: 1 << 20, wholeBytes: 1 << 20, etagIsHash: true, sameOrigin: true, ...options });
 }
 
 function read(from: SnapshotReader, offset: number, length: number): Uint8Array {
@@ -46,8 +46,8 @@ function read(from: SnapshotReader, offset: number, length: number): Uint8Array 
 }
 
 /** The results of the reads, without those that failed with an error that viewers handle. */
-function tryReads(from: SnapshotReader, expected: [number, number][]): [offset: number, actual: Uint8Array][] {
-  return expected.flatMap(([at, length]): [number, Uint8Array][] => {
+function tryReads(from: SnapshotReader, ranges: [number, number][]): [offset: number, actual: Uint8Array][] {
+  return ranges.flatMap(([at, length]): [number, Uint8Array][] => {
     const offset = Math.floor(at * from.size);
     try {
       return [[offset, read(from, offset, length)]];
@@ -88,7 +88,7 @@ describe('a snapshot that is read in parts', () => {
   it('never mixes two files, even if the host has its own ETags (V1)', () => {
     fc.assert(fc.property(snapshots, faults, reads, fc.constantFrom(0, 8192, 1 << 20), ({ pageSize, pages, seed }, injected, ranges, cacheBytes) => {
       const host = new FileHost(bytes(pageSize * pages, seed), pageSize);
-      const snapshot = reader(host, { ours: false, cacheBytes });
+      const snapshot = reader(host, { etagIsHash: false, cacheBytes });
       host.faults = [...injected];
       const from = (body: Uint8Array) => ([offset, actual]: [number, Uint8Array]): boolean => Buffer.compare(actual, body.slice(offset, offset + actual.length)) === 0;
       const answers = tryReads(snapshot, ranges);
@@ -98,7 +98,7 @@ describe('a snapshot that is read in parts', () => {
 
   it('does not combine a complete file with parts of an older one (V1)', () => {
     const host = new FileHost(bytes(9 * 4096, 1), 4096);
-    const snapshot = reader(host, { ours: false, cacheBytes: 0 });
+    const snapshot = reader(host, { etagIsHash: false, cacheBytes: 0 });
     host.faults = ['sends a stale range of the same size', 'ignores Range'];
     expectSame(read(snapshot, 0, 4096), host.older.slice(0, 4096));
     expect(errorCode(() => read(snapshot, 4096, 1))).toBe('replaced');
@@ -156,7 +156,7 @@ describe('a snapshot that is read in parts', () => {
   });
 
   it('limits its cache and evicts the least recently used blocks (V3)', () => {
-    const blocks = new Blocks(3 * 4096);
+    const blocks = new BlockCache(3 * 4096);
     for (const number of [1, 2, 3]) blocks.put(number, new Uint8Array(4096));
     blocks.get(1);
     blocks.put(4, new Uint8Array(4096));
@@ -198,7 +198,7 @@ describe('a snapshot that is read in parts', () => {
     const host = new FileHost(bytes(100 * 4096));
     host.permanentFault = 'ignores Range';
     const snapshot = reader(host, { wholeBytes: 50_000 });
-    await expect(begin(snapshot, host.ask)).rejects.toMatchObject({ code: 'no_ranges' });
+    await expect(fetchFirstSpan(snapshot, host.asyncTransport)).rejects.toMatchObject({ code: 'no_ranges' });
     expect(errorCode(() => read(snapshot, 0, 100))).toBe('no_ranges');
     expect(errorCode(() => read(snapshot, 0, 100))).toBe('no_ranges');
     expect(host.requests.length).toBe(2);
@@ -223,7 +223,7 @@ describe('a snapshot that is read in parts', () => {
       const [, from, last] = /(\d+)-(\d+)/.exec(headers.Range!)!.map(Number) as [number, number, number];
       const responseHeaders: Record<string, string> = { 'content-range': `bytes ${from}-${last}/${file.length}`, 'last-modified': changed };
       return { status: 206, header: (name) => responseHeaders[name] ?? null, body: file.slice(from, last + 1) };
-    }, { cacheBytes: 1, wholeBytes: 1, ours: false, sameOrigin: false });
+    }, { cacheBytes: 1, wholeBytes: 1, etagIsHash: false, sameOrigin: false });
     expectSame(read(snapshot, 0, 10), file.slice(0, 10));
     expectSame(read(snapshot, 200_000, 10), file.slice(200_000, 200_010));
     changed = 'Tue, 02 Jan 2024 00:00:00 GMT';
@@ -236,7 +236,7 @@ describe('the missing part of a snapshot', () => {
   it('is fetched in few requests and completes the file (V10)', () => {
     fc.assert(fc.property(fc.integer({ min: 1, max: 30_000_000 }), fc.uniqueArray(fc.nat(7500), { maxLength: 60 }), (size, blocks) => {
       const cached = blocks.filter((number) => number * 4096 < size);
-      const spans = missing(size, 4096, cached);
+      const spans = missingSpans(size, 4096, cached);
       const covered = [...spans, ...cached.map((number) => ({ from: number * 4096, to: Math.min((number + 1) * 4096, size) }))].sort((a, b) => a.from - b.from);
       let end = 0;
       for (const { from, to } of covered) {
@@ -251,21 +251,21 @@ describe('the missing part of a snapshot', () => {
   });
 
   it('is complete and verified, or an error, regardless of server errors (V10)', async () => {
-    await fc.assert(fc.asyncProperty(snapshots, faults, reads, fc.boolean(), async ({ pageSize, pages, seed }, injected, ranges, ours) => {
+    await fc.assert(fc.asyncProperty(snapshots, faults, reads, fc.boolean(), async ({ pageSize, pages, seed }, injected, ranges, etagIsHash) => {
       const host = new FileHost(bytes(pageSize * pages, seed), pageSize);
-      const snapshot = reader(host, { ours });
+      const snapshot = reader(host, { etagIsHash });
       for (const [at, length] of ranges) read(snapshot, Math.floor(at * host.file.length), length);
       host.faults = [...injected];
       const progress: number[] = [];
       try {
-        expectSame(await wholeFile(snapshot, host.ask, (loaded) => progress.push(loaded)), host.file);
+        expectSame(await downloadFile(snapshot, host.asyncTransport, (loaded) => progress.push(loaded)), host.file);
       } catch (error) {
         if (!(error instanceof StoreError)) throw error;
         expect(CODES).toContain(error.code);
       }
       expect(progress).toEqual([...progress].sort((a, b) => a - b));
       host.faults = [];
-      expectSame(await wholeFile(snapshot, host.ask, () => undefined), host.file);
+      expectSame(await downloadFile(snapshot, host.asyncTransport, () => undefined), host.file);
     }), { numRuns: RUNS });
   });
 
@@ -274,7 +274,7 @@ describe('the missing part of a snapshot', () => {
     const snapshot = reader(host, { cacheBytes: 1 << 24 });
     for (let page = 0; page < 500; page++) read(snapshot, page * 4096, 4096);
     const before = snapshot.total.bytes;
-    await wholeFile(snapshot, host.ask, () => undefined);
+    await downloadFile(snapshot, host.asyncTransport, () => undefined);
     expect(snapshot.total.bytes - before).toBe(host.file.length - before);
   });
 
@@ -282,8 +282,8 @@ describe('the missing part of a snapshot', () => {
     const host = new FileHost(bytes(200 * 4096));
     const snapshot = reader(host);
     for (let number = 50; number < 150; number++) snapshot.blocks.put(number, new Uint8Array(4096));
-    await expect(wholeFile(snapshot, host.ask, () => undefined).then(() => 'loaded')).rejects.toMatchObject({ code: 'replaced' });
-    expectSame(await wholeFile(snapshot, host.ask, () => undefined), host.file);
+    await expect(downloadFile(snapshot, host.asyncTransport, () => undefined).then(() => 'loaded')).rejects.toMatchObject({ code: 'replaced' });
+    expectSame(await downloadFile(snapshot, host.asyncTransport, () => undefined), host.file);
   });
 });
 
@@ -324,7 +324,7 @@ describe('the announcement of a snapshot', () => {
 it.each([0, 1, 65_536, 65_537, 200_000])('hashes %i bytes like the server (V10)', async (length) => {
   const file = bytes(length);
   expect(snapshotHash(file)).toBe(hashOf(file));
-  expect(await snapshotHashSoon(file)).toBe(hashOf(file));
+  expect(await snapshotHashAsync(file)).toBe(hashOf(file));
 });
 
 describe('a snapshot beyond 4 GiB', () => {
@@ -366,7 +366,7 @@ describe('a snapshot beyond 4 GiB', () => {
       const headers: Record<string, string> = { 'content-range': `bytes ${from}-${last}/${size}`, etag: '"h"' };
       const body = new Uint8Array(last + 1 - from).map((_byte, place) => at(from + place - (from + place) % PAGE));
       return { status: 206, body, header: (name) => headers[name] ?? null };
-    }, { cacheBytes: 1 << 20, wholeBytes: 1 << 20, ours: true, sameOrigin: true });
+    }, { cacheBytes: 1 << 20, wholeBytes: 1 << 20, etagIsHash: true, sameOrigin: true });
     for (let offset = size - PAGE; offset > 0; offset -= 100_003 * PAGE) {
       const page = read(reader, offset, PAGE);
       expect(page.every((byte) => byte === at(offset))).toBe(true);

@@ -1,7 +1,7 @@
 /** Watches a place that the contract does not have (any more). Its value is undefined until an upgrade adds it. */
-import type { Seen, Watch } from './watch.js';
+import type { WatchUpdate, Watch } from './watch.js';
 
-export class GoneWatch implements Watch {
+export class MissingWatch implements Watch {
   readonly scopes = [];
   value: unknown;
 
@@ -11,7 +11,7 @@ export class GoneWatch implements Watch {
     this.value = before.value;
   }
 
-  look(): Seen | undefined {
+  poll(): WatchUpdate | undefined {
     if (this.value === undefined) return undefined;
     this.value = undefined;
     return { value: undefined, paths: [] };

@@ -6,12 +6,12 @@ import { StoreError, report } from '../errors.js';
 import type { Alarms } from './alarms.js';
 import type { Backoff } from './backoff.js';
 import type { Http } from './http.js';
-import { LIMITS, type FromServer, type Limits } from './server-messages.js';
+import { DEFAULT_LIMITS, type FromServer, type Limits } from './server-messages.js';
 import type { Outbox } from './outbox.js';
 
 /** Errors after which nothing was recorded. The same bytes are sent again a little later. */
 export const NOT_PROCESSED = new Set(['out_of_order', 'rate_limited', 'unauthenticated', 'unavailable', 'unknown', 'unreachable']);
-const AGAIN = 'again';
+const RETRY_TIMER = 'again';
 
 export interface Wire {
   readonly live: boolean;
@@ -22,8 +22,8 @@ export interface Wire {
   cursor(): number;
 }
 
-export class Sending {
-  limits: Limits = LIMITS;
+export class PushSender {
+  limits: Limits = DEFAULT_LIMITS;
   /** The last mutation that was sent with POST. */
   private posted: MutationId | undefined;
 
@@ -38,17 +38,17 @@ export class Sending {
 
   /** After a reconnect, everything unanswered must be sent again. */
   restart(): void {
-    this.alarms.cancel(AGAIN);
-    this.outbox.again();
+    this.alarms.cancel(RETRY_TIMER);
+    this.outbox.retry();
   }
 
   flush(): void {
     // Mutations after an unprocessed one would be out of order.
-    while (this.wire.live && !this.isPosting && !this.alarms.has(AGAIN)) {
+    while (this.wire.live && !this.isPosting && !this.alarms.has(RETRY_TIMER)) {
       // Leaves one slot free: at its limit, the server stops reading and would not see pings.
       const next = this.outbox.next(Math.max(1, this.limits.in_flight - 1));
       if (next === undefined) return;
-      if (isLonger(next.text, this.limits.frame)) {
+      if (exceedsBytes(next.text, this.limits.frame)) {
         // A POST request may overtake the websocket, so all earlier mutations must be answered first.
         if (next.first) void this.post(next.id, next.text);
         return;
@@ -70,13 +70,13 @@ export class Sending {
   }
 
   rejected({ id, version, rejection, retryAfter }: Omit<Extract<FromServer, { type: 'rejected' }>, 'type'>): void {
-    if (NOT_PROCESSED.has(rejection.code)) this.again(id, retryAfter);
+    if (NOT_PROCESSED.has(rejection.code)) this.retry(id, retryAfter);
     else this.answered({ kind: 'rejected', id, version, rejection });
   }
 
-  private again(id: MutationId, retryAfter: number): void {
-    this.outbox.again(id);
-    if (!this.alarms.has(AGAIN)) this.alarms.set(AGAIN, this.backoff.next(retryAfter), () => this.flush());
+  private retry(id: MutationId, retryAfter: number): void {
+    this.outbox.retry(id);
+    if (!this.alarms.has(RETRY_TIMER)) this.alarms.set(RETRY_TIMER, this.backoff.next(retryAfter), () => this.flush());
   }
 
   /** The changefeed may deliver the commit before the request is answered, or if its answer is lost. */
@@ -96,11 +96,11 @@ export class Sending {
       this.wire.answered({ kind: 'no_op', id, version });
     } catch (error) {
       const answer = error instanceof StoreError ? error : undefined;
-      // For example, the function for the token has failed.
+      // For example, the token function has failed.
       if (answer === undefined) report(error);
       if (!this.outbox.isWaiting(id)) return;
       // An answer without a version says nothing about the mutation, for example if the user has lost access since.
-      if (answer?.version === undefined && answer?.code !== 'too_large') this.again(id, 0);
+      if (answer?.version === undefined && answer?.code !== 'too_large') this.retry(id, 0);
       else this.rejected({ id, version: answer.version ?? this.wire.cursor(), rejection: rejectionOf(answer), retryAfter: 0 });
     } finally {
       if (this.posted === id) this.posted = undefined;
@@ -114,7 +114,7 @@ function rejectionOf({ code, message, errors }: StoreError): Rejection {
 }
 
 /** Compares the length in UTF-8, but encodes the text only if necessary. */
-export function isLonger(text: string, bytes: number): boolean {
+export function exceedsBytes(text: string, bytes: number): boolean {
   if (text.length * 3 <= bytes) return false;
   return text.length > bytes || new TextEncoder().encode(text).length > bytes;
 }

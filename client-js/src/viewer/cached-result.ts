@@ -9,47 +9,47 @@ import { Callbacks } from '../store/callbacks.js';
 import type { Snapshot } from './snapshot.js';
 
 /** The current value, which is the same object if nothing differs, and the paths of all differences. */
-export interface Compared<T> {
+export interface Comparison<T> {
   value: T;
   paths: string[];
 }
 
-export class Known<T> {
+export class CachedResult<T> {
   value: T | undefined;
-  known = false;
+  isLoaded = false;
   readonly watchers = new Callbacks<[value: T, info: ChangeInfo]>();
-  private reading = false;
+  private isLoading = false;
 
   constructor(
     private readonly read: () => Promise<T>,
-    private readonly compare: (before: T | undefined, now: T) => Compared<T>,
+    private readonly compare: (before: T | undefined, now: T) => Comparison<T>,
     /** The snapshot that queries currently use. */
     private readonly snapshot: () => Snapshot,
   ) {}
 
-  /** Loads the value if nothing has yet. Subscribers are called when it is there. */
-  need(): void {
-    if (this.known || this.reading) return;
-    this.reading = true;
-    this.again().catch(report).finally(() => (this.reading = false));
+  /** Starts loading the value unless it is loaded or loading. Subscribers are called when it arrives. */
+  ensureLoaded(): void {
+    if (this.isLoaded || this.isLoading) return;
+    this.isLoading = true;
+    this.reload().catch(report).finally(() => (this.isLoading = false));
   }
 
   /**
    * Loads the value again and announces differences. Repeats this if the viewer has switched to another snapshot in the
    * meantime. Rejects with StoreError.
    */
-  async again(): Promise<T> {
+  async reload(): Promise<T> {
     for (;;) {
       const { hash } = this.snapshot();
       const now = await this.read();
-      if (hash === this.snapshot().hash) return this.learn(now);
+      if (hash === this.snapshot().hash) return this.update(now);
     }
   }
 
-  private learn(now: T): T {
-    const first = !this.known;
+  private update(now: T): T {
+    const first = !this.isLoaded;
     const { value, paths } = this.compare(this.value, freeze(now as Tree) as T);
-    this.known = true;
+    this.isLoaded = true;
     const same = value === this.value;
     this.value = value;
     if (first ? value !== undefined : !same) this.watchers.emit(value, { origin: 'load', version: this.snapshot().version, paths });
@@ -58,7 +58,7 @@ export class Known<T> {
 }
 
 /** `find`: the place in the current contract, which may not have it. */
-export function comparePlace(find: () => Place | undefined, path: string): (before: Tree | undefined, now: Tree | undefined) => Compared<Tree | undefined> {
+export function comparePlace(find: () => Place | undefined, path: string): (before: Tree | undefined, now: Tree | undefined) => Comparison<Tree | undefined> {
   return (before, now) => {
     const place = find();
     const paths: string[] = [];
@@ -68,6 +68,6 @@ export function comparePlace(find: () => Place | undefined, path: string): (befo
   };
 }
 
-export function compareRows(before: QueryRows | undefined, now: QueryRows): Compared<QueryRows> {
+export function compareRows(before: QueryRows | undefined, now: QueryRows): Comparison<QueryRows> {
   return { value: before !== undefined && sameTree(before as Tree, now as Tree) ? before : now, paths: [] };
 }
