@@ -91,9 +91,9 @@ def fill(port: int) -> None:
     without a second effect. Raises Remote, CommandFailed.
     """
     with RemoteServer(f"http://127.0.0.1:{port}", None) as server:
-        projects = server.ask("GET", "/v1/projects")["projects"]
+        projects = server.request("GET", "/v1/projects")["projects"]
         there = next((each for each in projects if each["name"] == PROJECT), None)
-        project = there or server.ask("POST", "/v1/projects", {"name": PROJECT, "contract": CONTRACT})
+        project = there or server.request("POST", "/v1/projects", {"name": PROJECT, "contract": CONTRACT})
         title = SCENE["title"]
         _, found = server.sql(project["id"], f"SELECT 1 FROM scene WHERE title = '{title}'")
         if found["results"][0]["rows"]:

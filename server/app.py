@@ -308,11 +308,11 @@ class Sharelite(Starlette):
         scheduler = BackupScheduler(catalog, worker, data, policy)
 
         def replaced(project: str) -> None:
-            scheduler.forget(project)
+            scheduler.invalidate(project)
             filtered_copies.invalidate(project)
 
         catalog.on_missing_rows.append(scheduler.fetch_rows)
-        catalog.on_close.append(scheduler.closed)
+        catalog.on_close.append(scheduler.on_project_closed)
         return Backup(scheduler, RestoreService(catalog, data, worker.restore, scheduler.upload_now, replaced))
 
     @asynccontextmanager

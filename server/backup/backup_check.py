@@ -14,13 +14,13 @@ from ..storage.files import Files
 from ..storage.object_store import ObjectNotFound, ObjectStore, ObjectStoreError
 from .backup_layout import BackupIndex
 from .project_restorer import Progress, Restorer, no_progress
-from .restore_point import Point
+from .restore_point import RestorePoint
 
 #: Maximum clock difference. S3 rejects requests at 15 minutes.
 CLOCK_SECONDS = 60.0
 
 
-class Step(Struct, frozen=True):
+class CheckResult(Struct, frozen=True):
     """The result of one check. `error` is empty if it passed."""
 
     what: str
@@ -28,44 +28,44 @@ class Step(Struct, frozen=True):
     error: str = ""
 
 
-def check(backup: ObjectStore) -> Iterator[Step]:
+def check(backup: ObjectStore) -> Iterator[CheckResult]:
     """Write, find, read, list and delete an object, and compare clocks. Stops at the first failure."""
     name, content = f"check/{secrets.token_hex(8)}", secrets.token_bytes(100_000)
 
-    def right(found: bool, what: str) -> None:
+    def require(found: bool, what: str) -> None:
         if not found:
             raise ObjectStoreError(backup.address, what, "do not use this store for backups")
 
-    def clock() -> None:
+    def check_clock() -> None:
         found = backup.stat(name)
-        off = 0.0 if found is None else time.time() - found.at
-        right(found is not None and found.size == len(content), "an object that was just written is missing")
-        if abs(off) > CLOCK_SECONDS:
+        skew = 0.0 if found is None else time.time() - found.at
+        require(found is not None and found.size == len(content), "an object that was just written is missing")
+        if abs(skew) > CLOCK_SECONDS:
             raise ObjectStoreError(
                 backup.address,
-                f"its clock differs from this machine's by {off:.0f} s",
+                f"its clock differs from this machine's by {skew:.0f} s",
                 "synchronise this machine with NTP",
             )
 
-    def gone() -> None:
+    def check_delete() -> None:
         backup.delete(name)
-        right(backup.stat(name) is None, "a deleted object still exists")
+        require(backup.stat(name) is None, "a deleted object still exists")
 
     steps: dict[str, Callable[[], None]] = {
         "write": lambda: backup.put(name, content),
-        "find, and compare clocks": clock,
-        "read": lambda: right(backup.get(name) == content, "an object has other content than was written"),
-        "list": lambda: right(name in {each.name for each in backup.names("check/")}, "the list is incomplete"),
-        "delete": gone,
+        "find, and compare clocks": check_clock,
+        "read": lambda: require(backup.get(name) == content, "an object has other content than was written"),
+        "list": lambda: require(name in {each.name for each in backup.names("check/")}, "the list is incomplete"),
+        "delete": check_delete,
     }
     for what, step in steps.items():
         started = time.monotonic()
         try:
             step()
         except ShareliteError as problem:
-            yield Step(what, time.monotonic() - started, str(problem))
+            yield CheckResult(what, time.monotonic() - started, str(problem))
             return
-        yield Step(what, time.monotonic() - started)
+        yield CheckResult(what, time.monotonic() - started)
 
 
 def verify_restore(
@@ -75,15 +75,17 @@ def verify_restore(
     the problems found."""
     files, problems = Files(), []
     try:
-        found = Restorer(backup, files, index, progress).restore(Point(), folder / index.id, index.id, index.epoch)
-        problems += [f"the snapshot of version {version} cannot be read" for version in found.without]
+        found = Restorer(backup, files, index, progress).restore(
+            RestorePoint(), folder / index.id, index.id, index.epoch
+        )
+        problems += [f"the snapshot of version {version} cannot be read" for version in found.unreadable]
         if found.version != index.version:
             problems.append(f"the restored version is {found.version}, not {index.version}")
     except ShareliteError as problem:
         problems.append(str(problem))
     finally:
         files.remove_folder(folder / index.id)
-    for name in sorted(index.named()):
+    for name in sorted(index.object_names()):
         if backup.stat(name) is None:
             versions = [snapshot.version for snapshot in index.snapshots if snapshot.name == name]
             problems.append(

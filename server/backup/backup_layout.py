@@ -81,12 +81,12 @@ class BackupIndex(Struct, frozen=True):
     snapshots: tuple[StoredSnapshot, ...] = ()
     former: tuple[FormerLog, ...] = ()
 
-    def named(self) -> set[str]:
+    def object_names(self) -> set[str]:
         """Names of all objects of this project that must be kept, except chunks."""
         logs = (self.log, *(each.log for each in self.former))
         snapshots = (self.snapshots, *(each.snapshots for each in self.former))
         names = {segment.name for log in logs for segment in log} | {
-            snapshot.name for some in snapshots for snapshot in some
+            snapshot.name for group in snapshots for snapshot in group
         }
         return names | ({self.base} if self.base else set())
 
@@ -113,27 +113,27 @@ class ChunkList(Struct, frozen=True):
     hash: str = ""
 
 
-def of_project(project: str) -> str:
+def index_key(project: str) -> str:
     return f"{PROJECTS}{project}/project.json"
 
 
-def of_snapshot(manifest: Manifest) -> str:
+def snapshot_key(manifest: Manifest) -> str:
     return f"{PROJECTS}{manifest.project}/snapshots/{manifest.epoch}-{manifest.seq}-{manifest.version}.json"
 
 
-def of_base(project: str, hash: str) -> str:
+def base_key(project: str, hash: str) -> str:
     return f"{PROJECTS}{project}/snapshots/base-{hash}.json"
 
 
-def of_segment(project: str, epoch: str, first: int, last: int) -> str:
+def segment_key(project: str, epoch: str, first: int, last: int) -> str:
     return f"{PROJECTS}{project}/log/{epoch}-{first}-{last}.gz"
 
 
-def of_chunk(digest: str) -> str:
+def chunk_key(digest: str) -> str:
     return f"{CHUNKS}{digest[:2]}/{digest}"
 
 
-def pieces(manifest: Manifest) -> ChunkList:
+def chunk_list(manifest: Manifest) -> ChunkList:
     chunks = [manifest.chunk(index).hex() for index in range(manifest.count())]
     return ChunkList(
         FORMAT, manifest.project, manifest.size, chunks, CHUNK, manifest.epoch, manifest.seq, manifest.version,

@@ -12,8 +12,8 @@ from ..platforms import system
 from ..storage.files import Files
 from ..storage.folder_store import open_backup
 from ..worker_process import Request, serve
-from .garbage_collection import sweep_in_time
-from .project_restorer import Restorer, fetch_rows, find
+from .garbage_collection import sweep_if_due
+from .project_restorer import Restorer, fetch_rows, find_project
 from .restore_service import RestoredFiles, RestoreRequest
 from .uploader import Uploader, UploadReport, UploadTask
 
@@ -21,7 +21,7 @@ from .uploader import Uploader, UploadReport, UploadTask
 CONCURRENCY = 4
 
 
-class BackupWork:
+class BackupOperations:
     """The operations that the server can request. All raise ShareliteError."""
 
     def __init__(self, address: str, data: Path, policy: BackupPolicy) -> None:
@@ -30,27 +30,29 @@ class BackupWork:
         self._uploader: Uploader | None = None
 
     def upload(self, request: Request, task: UploadTask) -> UploadReport:
-        return self._opened().upload(task, request.check)
+        return self._get_uploader().upload(task, request.check)
 
     def delete(self, request: Request, project: str) -> None:
-        self._opened().delete(project)
+        self._get_uploader().delete(project)
 
     def delete_missed(self, request: Request) -> None:
-        self._opened().delete_missed(self._data / "catalog")
+        self._get_uploader().delete_missed(self._data / "catalog")
 
     def sweep(self, request: Request) -> int:
-        return sweep_in_time(open_backup(self._address), self._policy)
+        return sweep_if_due(open_backup(self._address), self._policy)
 
     def fetch_rows(self, request: Request, project: str) -> int:
         return fetch_rows(open_backup(self._address), Files(), project, self._data / "projects" / project)
 
-    def restore(self, request: Request, wanted: RestoreRequest) -> RestoredFiles:
+    def restore(self, request: Request, restore_request: RestoreRequest) -> RestoredFiles:
         backup = open_backup(self._address)
-        found = find(backup, wanted.project)
-        restored = Restorer(backup, Files(), found).restore(wanted.point, Path(wanted.folder), wanted.id, wanted.epoch)
+        found = find_project(backup, restore_request.project)
+        restored = Restorer(backup, Files(), found).restore(
+            restore_request.point, Path(restore_request.folder), restore_request.id, restore_request.epoch
+        )
         return RestoredFiles(found.name, found.contract, found.public, restored)
 
-    def _opened(self) -> Uploader:
+    def _get_uploader(self) -> Uploader:
         """Created on first use, so that an invalid address is reported to the caller."""
         with self._lock:
             if self._uploader is None:
@@ -60,4 +62,4 @@ class BackupWork:
 
 def main(address: str, data: str, policy: str) -> None:
     system.lower_priority()
-    serve(BackupWork(address, Path(data), msgspec.json.decode(policy, type=BackupPolicy)), CONCURRENCY)
+    serve(BackupOperations(address, Path(data), msgspec.json.decode(policy, type=BackupPolicy)), CONCURRENCY)

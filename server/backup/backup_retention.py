@@ -7,7 +7,7 @@ from collections.abc import Sequence
 from ..config import BackupPolicy
 from .backup_layout import FormerLog, StoredSnapshot
 
-MINUTES, HOUR, DAY = 600_000, 3600_000, 86_400_000
+TEN_MINUTES, HOUR, DAY = 600_000, 3600_000, 86_400_000
 
 
 def expired_snapshots(snapshots: Sequence[StoredSnapshot], policy: BackupPolicy, now: int) -> list[StoredSnapshot]:
@@ -16,22 +16,22 @@ def expired_snapshots(snapshots: Sequence[StoredSnapshot], policy: BackupPolicy,
     The newest snapshot is always kept. The one before it is never removed because of its age, in case the newest is
     damaged.
     """
-    gone: list[StoredSnapshot] = []
+    expired: list[StoredSnapshot] = []
     for snapshot, successor in zip(snapshots[:-2], snapshots[1:], strict=False):
         age = now - snapshot.at
-        if age > policy.days * DAY or _span(snapshot.at, age) == _span(successor.at, age):
-            gone.append(snapshot)
-    names = {snapshot.name for snapshot in gone}
-    left = [snapshot for snapshot in snapshots if snapshot.name not in names]
-    return gone + left[: max(0, len(left) - max(1, policy.snapshots))]
+        if age > policy.days * DAY or _interval(snapshot.at, age) == _interval(successor.at, age):
+            expired.append(snapshot)
+    names = {snapshot.name for snapshot in expired}
+    retained = [snapshot for snapshot in snapshots if snapshot.name not in names]
+    return expired + retained[: max(0, len(retained) - max(1, policy.snapshots))]
 
 
-def remaining(former: Sequence[FormerLog], policy: BackupPolicy, now: float) -> tuple[FormerLog, ...]:
+def retained_logs(former: Sequence[FormerLog], policy: BackupPolicy, now: float) -> tuple[FormerLog, ...]:
     """The replaced logs to keep. `now` is the time of a garbage collection by the storage's clock, in seconds since
     1970."""
     return tuple(each for each in former if now * 1000 - each.at <= policy.days * DAY)
 
 
-def _span(at: int, age: int) -> int:
+def _interval(at: int, age: int) -> int:
     """Number of the interval that contains a time: ten minutes, or an hour or a day for older snapshots."""
-    return at // (DAY if age > DAY else HOUR if age > HOUR else MINUTES)
+    return at // (DAY if age > DAY else HOUR if age > HOUR else TEN_MINUTES)

@@ -39,27 +39,27 @@ SWEEP_SECONDS, FIRST_SWEEP_SECONDS = 3600.0, 600.0
 SWEEPING = "sweeping"
 #: Seconds between checks for unused projects.
 IDLE_SECONDS, DAY_SECONDS = 3600.0, 86_400.0
-EVICTING = "lightening"
+EVICTING = "evicting"
 #: Time limit for the final uploads when the server stops.
-LAST_SECONDS = 5.0
+SHUTDOWN_SECONDS = 5.0
 #: A manifest needs 67 bytes per chunk and is always uploaded whole, so large projects upload snapshots less often.
 SECONDS_PER_CHUNK = 0.06
 
 
-class BackupState(Struct):
+class PendingBackup(Struct):
     """A project with changes that may not be in the backup. Times are in seconds of the event loop's clock. `seq` is
     the last log entry seen, or -1 if the project has not been checked."""
 
     seq: int
     since: float
-    moved: float
+    changed_at: float
     failures: int = 0
     not_before: float = 0.0
 
 
-def due(seen: BackupState, policy: BackupPolicy, now: float) -> bool:
+def is_due(state: PendingBackup, policy: BackupPolicy, now: float) -> bool:
     """Whether the project should be uploaded now."""
-    return now >= seen.not_before and (now - seen.moved >= policy.quiet or now - seen.since >= policy.every)
+    return now >= state.not_before and (now - state.changed_at >= policy.quiet or now - state.since >= policy.every)
 
 
 class BackupScheduler:
@@ -68,18 +68,18 @@ class BackupScheduler:
     def __init__(self, catalog: Catalog, worker: BackupWorker, data: Path, policy: BackupPolicy) -> None:
         self._catalog, self._worker, self._data, self._policy = catalog, worker, data, policy
         self.address = worker.address
-        self._seen: dict[str, BackupState] = {}
+        self._pending: dict[str, PendingBackup] = {}
         self._reports: dict[str, UploadReport] = {}
         #: Earliest time of the next snapshot upload, by project.
         self._next_snapshot: dict[str, float] = {}
         self._uploads: dict[str, asyncio.Task[Any]] = {}
-        self._known: dict[str, ProjectRecord] = {}
-        self._listed = 0.0
+        self._records: dict[str, ProjectRecord] = {}
+        self._listed_at = 0.0
         self._leading = False
         #: Whether the backup may lack deletions from before this node became the leader.
-        self._may_have_missed = True
+        self._may_lack_deletions = True
         self._task: asyncio.Task[None] | None = None
-        self._next_sweep = self._next_idle = self._paused = 0.0
+        self._next_sweep = self._next_idle = self._paused_until = 0.0
         self._failures = 0
         #: Why no backup is possible now, and why individual projects cannot be backed up.
         self.problem: str | None = None
@@ -90,15 +90,15 @@ class BackupScheduler:
         self._task = asyncio.create_task(self._run())
 
     async def close(self) -> None:
-        """Try pending uploads once more, within LAST_SECONDS."""
+        """Try pending uploads once more, within SHUTDOWN_SECONDS."""
         if self._task is not None:
             self._task.cancel()
             await asyncio.wait([self._task])
         if self.problem is None and self._leading:
             now = asyncio.get_running_loop().time()
             with suppress(TimeoutError):
-                async with asyncio.timeout(LAST_SECONDS):
-                    self._list(now)
+                async with asyncio.timeout(SHUTDOWN_SECONDS):
+                    self._scan_catalog(now)
                     self._find_changes(now)
                     await self._flush()
         for task in self._uploads.values():
@@ -107,10 +107,10 @@ class BackupScheduler:
         await self._worker.close()
 
     @property
-    def behind(self) -> float:
+    def lag_seconds(self) -> float:
         """Age in seconds of the oldest change that is not in the backup."""
         now = asyncio.get_running_loop().time()
-        return max((now - seen.since for seen in self._seen.values() if seen.seq >= 0), default=0.0)
+        return max((now - state.since for state in self._pending.values() if state.seq >= 0), default=0.0)
 
     @property
     def pid(self) -> int | None:
@@ -123,18 +123,18 @@ class BackupScheduler:
         return self.problem is not None or bool(self.problems)
 
     @property
-    def waiting(self) -> int:
-        return len(self._seen)
+    def pending_count(self) -> int:
+        return len(self._pending)
 
     def uploaded(self, project: str) -> UploadReport | None:
         """What the backup contains of a project, as far as this server knows."""
         return self._reports.get(project)
 
-    def forget(self, project: str) -> None:
+    def invalidate(self, project: str) -> None:
         """Discard what is known of a project, because its log was replaced."""
         self._reports.pop(project, None)
         self._next_snapshot.pop(project, None)
-        self._known.pop(project, None)
+        self._records.pop(project, None)
 
     @property
     def _owns_backup(self) -> bool:
@@ -166,20 +166,20 @@ class BackupScheduler:
         now = asyncio.get_running_loop().time()
         if not self._catalog.is_leader:
             self._leading = False
-            self._seen.clear()
+            self._pending.clear()
             for task in self._uploads.values():  # the new leader continues them
                 task.cancel()
             return
         if not self._leading:  # the previous leader may have uploaded more
-            self._leading = self._may_have_missed = True
+            self._leading = self._may_lack_deletions = True
             self._reports.clear()
-            self._known.clear()
-            self._listed = 0.0
-        if now - self._listed >= LIST_SECONDS:
-            self._listed = now
-            self._list(now)
+            self._records.clear()
+            self._listed_at = 0.0
+        if now - self._listed_at >= LIST_SECONDS:
+            self._listed_at = now
+            self._scan_catalog(now)
         self._find_changes(now)
-        if now < self._paused:
+        if now < self._paused_until:
             return
         if self._policy.idle_days is not None and now >= self._next_idle and EVICTING not in self._uploads:
             self._next_idle = now + min(IDLE_SECONDS, self._policy.idle_days * DAY_SECONDS / 10)
@@ -187,13 +187,13 @@ class BackupScheduler:
         if self._owns_backup and now >= self._next_sweep and SWEEPING not in self._uploads:
             self._next_sweep = now + SWEEP_SECONDS
             self._uploads[SWEEPING] = asyncio.create_task(self._sweep())
-        for project, seen in list(self._seen.items()):
+        for project, state in list(self._pending.items()):
             if len(self._uploads) >= CONCURRENCY:
                 return
-            if self._can_upload(project) and due(seen, self._policy, now):
-                self._uploads[project] = asyncio.create_task(self._upload(project, seen))
+            if self._can_upload(project) and is_due(state, self._policy, now):
+                self._uploads[project] = asyncio.create_task(self._upload(project, state))
 
-    def closed(self, project: str, seq: int) -> None:
+    def on_project_closed(self, project: str, seq: int) -> None:
         """Record the final position of a project that was closed."""
         if self._leading:
             self._mark_changed(project, seq, asyncio.get_running_loop().time())
@@ -202,7 +202,7 @@ class BackupScheduler:
         """Fetch the rows of a project that has only its log on this node. On failure, they are rebuilt from the log."""
         if self.problem is None:
             try:
-                version = await self._worker.ask("fetch_rows", project)
+                version = await self._worker.call("fetch_rows", project)
                 logger.info("rows fetched", extra={"project": project, "version": version})
             except ShareliteError as problem:
                 logger.warning("project %s: the rows are rebuilt from the log: %s", project, problem)
@@ -210,7 +210,7 @@ class BackupScheduler:
     async def _evict_unused(self, days: float) -> None:
         """Delete local data except the log for projects not opened for this many days, if the backup is complete."""
         try:
-            busy = self._seen.keys() | self._uploads.keys()
+            busy = self._pending.keys() | self._uploads.keys()
             stored = [project for project, report in self._reports.items() if report.snapshot and project not in busy]
             for project in await asyncio.to_thread(self._unused, stored, days):
                 if await self._catalog.keep_only_log(project):
@@ -229,15 +229,15 @@ class BackupScheduler:
 
     async def _sweep(self) -> None:
         """Run garbage collection if the backup says that it is due. Another node may have done it already."""
-        missed, self._may_have_missed = self._may_have_missed, False
+        missed, self._may_lack_deletions = self._may_lack_deletions, False
         try:
             if missed:
-                await self._worker.ask("delete_missed")
+                await self._worker.call("delete_missed")
                 missed = False
-            if gone := await self._worker.ask("sweep"):
-                logger.info("deleted unneeded objects from the backup", extra={"objects": gone})
+            if removed := await self._worker.call("sweep"):
+                logger.info("deleted unneeded objects from the backup", extra={"objects": removed})
         except ShareliteError as problem:
-            self._may_have_missed |= missed
+            self._may_lack_deletions |= missed
             logger.warning("garbage collection of the backup failed, retrying later: %s", problem)
         finally:
             del self._uploads[SWEEPING]
@@ -246,49 +246,49 @@ class BackupScheduler:
         """Find projects with new changes. Closed projects cost nothing."""
         own = self._catalog.own
         if own is not None and not self._owns_backup:  # the catalog must be uploaded first
-            self._seen.setdefault(own.id, BackupState(own.position.seq, now, now - self._policy.quiet))
+            self._pending.setdefault(own.id, PendingBackup(own.position.seq, now, now - self._policy.quiet))
         for project in [*([own] if own is not None else []), *self._catalog.open_projects()]:
             self._mark_changed(project.id, project.position.seq, now)
         for id in [id for id, at in self._next_snapshot.items() if now >= at]:
             del self._next_snapshot[id]
             report = self._reports.get(id)
-            if report is not None and id not in self._seen and self._is_snapshot_due(id, report, now):
-                self._seen[id] = BackupState(report.seq, now, now - self._policy.quiet)
+            if report is not None and id not in self._pending and self._is_snapshot_due(id, report, now):
+                self._pending[id] = PendingBackup(report.seq, now, now - self._policy.quiet)
 
-    def _list(self, now: float) -> None:
+    def _scan_catalog(self, now: float) -> None:
         """Find new projects and projects whose catalog record has changed."""
         for record in self._catalog.projects.ready():
-            if self._known.get(record.id) != record:
-                self._known[record.id] = record
-                self._seen.setdefault(record.id, BackupState(-1, now, now - self._policy.quiet))
+            if self._records.get(record.id) != record:
+                self._records[record.id] = record
+                self._pending.setdefault(record.id, PendingBackup(-1, now, now - self._policy.quiet))
         self._record_deletions()
 
     def _record_deletions(self) -> None:
         """Also covers projects that were created and deleted between two checks."""
-        for project in (self._known.keys() | self._seen.keys() | self._reports.keys()) - {CATALOG_ID}:
+        for project in (self._records.keys() | self._pending.keys() | self._reports.keys()) - {CATALOG_ID}:
             if self._catalog.projects.get_any(project) is None and self._can_upload(project):
-                self._known.pop(project, None)
+                self._records.pop(project, None)
                 self._uploads[project] = asyncio.create_task(self._delete(project))
 
     def _mark_changed(self, project: str, seq: int, now: float) -> None:
-        seen, report = self._seen.get(project), self._reports.get(project)
-        if seen is not None:
-            if seen.seq != seq:
-                seen.seq, seen.moved = seq, now
+        state, report = self._pending.get(project), self._reports.get(project)
+        if state is not None:
+            if state.seq != seq:
+                state.seq, state.changed_at = seq, now
         elif report is None or report.seq < seq or self._is_snapshot_due(project, report, now):
-            self._seen[project] = BackupState(seq, now, now)
+            self._pending[project] = PendingBackup(seq, now, now)
 
     def _is_snapshot_due(self, project: str, report: UploadReport, now: float) -> bool:
         newer = project != CATALOG_ID and self._catalog.snapshot_stores.of(project).version > report.snapshot
         return newer and now >= self._next_snapshot.get(project, 0.0)
 
     async def _delete(self, project: str) -> None:
-        for known in (self._seen, self._reports, self.problems, self._next_snapshot):
-            known.pop(project, None)
+        for mapping in (self._pending, self._reports, self.problems, self._next_snapshot):
+            mapping.pop(project, None)
         try:
             while True:
                 try:
-                    await self._worker.ask("delete", project)
+                    await self._worker.call("delete", project)
                     return
                 except ShareliteError as problem:
                     logger.warning("recording the deletion of project %s failed, retrying: %s", project, problem)
@@ -299,37 +299,37 @@ class BackupScheduler:
     def _can_upload(self, project: str) -> bool:
         return project not in self._uploads and (project == CATALOG_ID or self._owns_backup)
 
-    async def _upload(self, project: str, seen: BackupState) -> None:
+    async def _upload(self, project: str, state: PendingBackup) -> None:
         """Changes that arrive during the upload start the next one."""
-        loop, seq = asyncio.get_running_loop(), seen.seq
+        loop, seq = asyncio.get_running_loop(), state.seq
         started = loop.time()
         try:
             self._reports[project] = report = await self._upload_files(project, started)
             self._failures, self.problem = 0, None
             self.problems.pop(project, None)
-            if seen.seq in (seq, -1) or report.seq >= seen.seq:
-                self._seen.pop(project, None)
+            if state.seq in (seq, -1) or report.seq >= state.seq:
+                self._pending.pop(project, None)
             else:
-                seen.since, seen.failures = started, 0
+                state.since, state.failures = started, 0
         except ShareliteError as problem:
-            self._failed(project, seen, problem, loop.time())
+            self._on_upload_failed(project, state, problem, loop.time())
         finally:
             del self._uploads[project]
 
-    def _failed(self, project: str, seen: BackupState, problem: ShareliteError, now: float) -> None:
+    def _on_upload_failed(self, project: str, state: PendingBackup, problem: ShareliteError, now: float) -> None:
         if self._catalog.projects.get_any(project) is None and project != CATALOG_ID:
             return  # deleted meanwhile; `_record_deletions` handles it
         if problem.code == "backup":  # the storage is unavailable for all projects
             self._failures += 1
-            self._paused = now + min(MAX_PAUSE, FIRST_PAUSE * 2 ** min(self._failures - 1, 20))
+            self._paused_until = now + min(MAX_PAUSE, FIRST_PAUSE * 2 ** min(self._failures - 1, 20))
             if self.problem is None:
                 logger.error("the backup is unavailable, retrying: %s", problem)
             self.problem = str(problem)
             return
         if project == CATALOG_ID and problem.code == "backup_conflict":
             self._reports.clear()
-        seen.failures += 1
-        seen.not_before = now + min(MAX_PAUSE, FIRST_PAUSE * 2 ** min(seen.failures - 1, 20))
+        state.failures += 1
+        state.not_before = now + min(MAX_PAUSE, FIRST_PAUSE * 2 ** min(state.failures - 1, 20))
         if project not in self.problems:
             logger.error("backing up project %s failed, retrying: %s", project, problem)
         self.problems[project] = str(problem)
@@ -360,11 +360,11 @@ class BackupScheduler:
 
     async def _flush(self) -> None:
         """Upload everything that is pending, unless an upload fails."""
-        while self._seen and self.problem is None:
+        while self._pending and self.problem is None:
             self._record_deletions()
-            for project, seen in list(self._seen.items()):
+            for project, state in list(self._pending.items()):
                 if self._can_upload(project) and project not in self.problems and len(self._uploads) < CONCURRENCY:
-                    self._uploads[project] = asyncio.create_task(self._upload(project, seen))
+                    self._uploads[project] = asyncio.create_task(self._upload(project, state))
             if not self._uploads:
                 return
             await asyncio.wait(self._uploads.values(), return_when=asyncio.FIRST_COMPLETED)

@@ -28,8 +28,8 @@ class BackupWorker:
     def pid(self) -> int | None:
         return self._process.pid
 
-    async def ask(self, method: str, *arguments: Any) -> Any:
-        """Call a method of `backup_process.BackupWork`. Raises ShareliteError."""
+    async def call(self, method: str, *arguments: Any) -> Any:
+        """Call a method of `backup_process.BackupOperations`. Raises ShareliteError."""
         try:
             return await self._process.ask(method, *arguments)
         except ProcessEnded:
@@ -41,12 +41,12 @@ class BackupWorker:
 
     async def upload(self, task: UploadTask) -> UploadReport:
         """Upload what the backup lacks of a project. Raises ShareliteError."""
-        report: UploadReport = await self.ask("upload", task)
+        report: UploadReport = await self.call("upload", task)
         return report
 
     async def restore(self, request: RestoreRequest) -> RestoredFiles:
         """Restore a project to a folder. Raises ShareliteError."""
-        restored: RestoredFiles = await self.ask("restore", request)
+        restored: RestoredFiles = await self.call("restore", request)
         return restored
 
     async def close(self) -> None:

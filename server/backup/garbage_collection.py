@@ -23,11 +23,11 @@ from .backup_layout import (
     BackupIndex,
     ChunkList,
     Garbage,
+    chunk_key,
     decode,
     encode,
-    of_chunk,
 )
-from .backup_retention import remaining
+from .backup_retention import retained_logs
 
 DAY_SECONDS = 86_400
 T = TypeVar("T")
@@ -40,10 +40,10 @@ ROOT_DOCUMENT = b"""{
 """
 
 
-def sweep_in_time(backup: ObjectStore, policy: BackupPolicy) -> int:
+def sweep_if_due(backup: ObjectStore, policy: BackupPolicy) -> int:
     """Run `sweep` if enough time has passed since the last run on any node."""
-    about = backup.stat(ROOT)
-    return 0 if about is not None and time.time() - about.at < policy.sweep else sweep(backup, policy)
+    root = backup.stat(ROOT)
+    return 0 if root is not None and time.time() - root.at < policy.sweep else sweep(backup, policy)
 
 
 def sweep(backup: ObjectStore, policy: BackupPolicy) -> int:
@@ -52,49 +52,49 @@ def sweep(backup: ObjectStore, policy: BackupPolicy) -> int:
     Raises ObjectStoreError and Damaged, and then removes nothing more.
     """
     backup.put(ROOT, ROOT_DOCUMENT)
-    about = backup.stat(ROOT)
-    now = time.time() if about is None else about.at
+    root = backup.stat(ROOT)
+    now = time.time() if root is None else root.at
     before = backup.stat(GARBAGE)
     if before is not None and now - before.at < policy.grace:
         return 0
-    unneeded = _unneeded(backup, policy, now)
-    known = set(decode(backup.get(GARBAGE), Garbage, GARBAGE).names) if before is not None else set()
-    gone = [name for name in unneeded if name in known]
+    unreferenced = _unreferenced(backup, policy, now)
+    recorded = set(decode(backup.get(GARBAGE), Garbage, GARBAGE).names) if before is not None else set()
+    garbage = [name for name in unreferenced if name in recorded]
     # Remove project.json last, so that an interrupted run can be continued.
     removed = 0
     for last in (False, True):
-        some = [name for name in gone if name.endswith("/project.json") == last]
-        removed += sum(in_parallel(lambda name: _removed(backup, name, now - policy.grace), some))
-    backup.put(GARBAGE, encode(Garbage(FORMAT, [name for name in unneeded if name not in known])))
+        names = [name for name in garbage if name.endswith("/project.json") == last]
+        removed += sum(in_parallel(lambda name: _remove_if_old(backup, name, now - policy.grace), names))
+    backup.put(GARBAGE, encode(Garbage(FORMAT, [name for name in unreferenced if name not in recorded])))
     return removed
 
 
-def _removed(backup: ObjectStore, name: str, old: float) -> bool:
+def _remove_if_old(backup: ObjectStore, name: str, old: float) -> bool:
     """Remove an object unless it was rewritten since it was listed."""
-    there = backup.stat(name)
-    if there is None or there.at > old:
+    stored = backup.stat(name)
+    if stored is None or stored.at > old:
         return False
     backup.delete(name)
     return True
 
 
-def _unneeded(backup: ObjectStore, policy: BackupPolicy, now: float) -> list[str]:
+def _unreferenced(backup: ObjectStore, policy: BackupPolicy, now: float) -> list[str]:
     """Unreferenced objects, except those written recently. The objects of deleted projects and replaced logs are kept
     for some days."""
     objects = list(backup.names(PROJECTS))
     indexes = [stored for stored in objects if stored.name.endswith("/project.json")]
     oldest = now - policy.days * DAY_SECONDS
-    named: set[str] = set()
+    referenced: set[str] = set()
     for stored, index in zip(
         indexes, in_parallel(lambda stored: _read(backup, stored.name, BackupIndex), indexes), strict=True
     ):
         if index.deleted is None or stored.at >= oldest:
-            named |= replace(index, former=remaining(index.former, policy, now)).named() | {stored.name}
-    snapshots = [name for name in named if "/snapshots/" in name]
+            referenced |= replace(index, former=retained_logs(index.former, policy, now)).object_names() | {stored.name}
+    snapshots = [name for name in referenced if "/snapshots/" in name]
     for document in in_parallel(lambda name: _read(backup, name, ChunkList), snapshots):
-        named.update(map(of_chunk, document.chunks))
+        referenced.update(map(chunk_key, document.chunks))
     objects += backup.names(CHUNKS)
-    return [stored.name for stored in objects if stored.name not in named and stored.at <= now - policy.grace]
+    return [stored.name for stored in objects if stored.name not in referenced and stored.at <= now - policy.grace]
 
 
 def _read(backup: ObjectStore, name: str, type: type[T]) -> T:

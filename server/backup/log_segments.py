@@ -62,7 +62,7 @@ def unpack(content: bytes, segment: LogSegment, before: bytes) -> Iterator[LogRo
         raise Damaged(segment.name, f"does not end with entry {segment.last}")
 
 
-def record(row: LogRow) -> LogRecord:
+def to_record(row: LogRow) -> LogRecord:
     return LogRecord(row.seq, row.kind, row.version, row.body)  # type: ignore[arg-type]
 
 

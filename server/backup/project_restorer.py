@@ -39,13 +39,13 @@ from .backup_layout import (
     FormerLog,
     LogSegment,
     StoredSnapshot,
+    base_key,
+    chunk_key,
     decode,
-    of_base,
-    of_chunk,
-    of_project,
+    index_key,
 )
 from .log_segments import LogRow, unpack
-from .restore_point import Point, up_to
+from .restore_point import RestorePoint, records_up_to
 
 logger = logging.getLogger(__name__)
 
@@ -53,7 +53,7 @@ logger = logging.getLogger(__name__)
 PREFETCH, ENTRIES_PER_TRANSACTION = 4, 2_000
 WAL_PAGES = 4_000
 EPOCH = "SELECT epoch FROM identity"
-TAKE_OVER = 'UPDATE "_sharelite" SET project=?, epoch=?, log_digest=? WHERE id=1'
+SET_IDENTITY = 'UPDATE "_sharelite" SET project=?, epoch=?, log_digest=? WHERE id=1'
 
 #: Progress callback. Called with a description and the number of steps, then with None and the number of steps
 #: completed.
@@ -66,13 +66,13 @@ class Unrestorable(ShareliteError):
     code = "unrestorable"
 
 
-class Restored(Struct, frozen=True):
-    """The restored files of a project. `without` lists the versions of snapshots that could not be read."""
+class RestoreResult(Struct, frozen=True):
+    """The restored files of a project. `unreadable` lists the versions of snapshots that could not be read."""
 
     version: int
     seq: int
     snapshot: int
-    without: tuple[int, ...] = ()
+    unreadable: tuple[int, ...] = ()
 
 
 def no_progress(what: str | None, steps: int) -> None: ...
@@ -85,23 +85,23 @@ def all_projects(backup: ObjectStore) -> list[BackupIndex]:
     return sorted(found, key=lambda each: (each.name, -each.at))
 
 
-def find(backup: ObjectStore, project: str) -> BackupIndex:
+def find_project(backup: ObjectStore, project: str) -> BackupIndex:
     """Find a project by ID or name. Among deleted projects with the same name, returns the most recent.
 
     Raises NotFound, and Unrestorable if several existing projects have this name.
     """
     if is_project_id(project):
         try:
-            return decode(backup.get(of_project(project)), BackupIndex, project)
+            return decode(backup.get(index_key(project)), BackupIndex, project)
         except ObjectNotFound:
             pass
-    named = [each for each in all_projects(backup) if each.name == project]
-    if not named:
+    matches = [each for each in all_projects(backup) if each.name == project]
+    if not matches:
         raise NotFound("project in the backup", project)
-    existing = [f"{each.id} (version {each.version})" for each in named if each.deleted is None]
+    existing = [f"{each.id} (version {each.version})" for each in matches if each.deleted is None]
     if len(existing) > 1:
         raise Unrestorable(f"the backup has several projects {project!r}; use one of their ids: {', '.join(existing)}")
-    return min(named, key=lambda each: (each.deleted is not None, -each.at))
+    return min(matches, key=lambda each: (each.deleted is not None, -each.at))
 
 
 def fetch_rows(backup: ObjectStore, files: Files, project: str, folder: Path) -> int:
@@ -110,7 +110,7 @@ def fetch_rows(backup: ObjectStore, files: Files, project: str, folder: Path) ->
 
     Opening the project then applies the rest of the log, and verifies that the rows match. Raises Unrestorable.
     """
-    index = decode(backup.get(of_project(project)), BackupIndex, project)
+    index = decode(backup.get(index_key(project)), BackupIndex, project)
     with closing(files.log(folder / "log.db", read_only=True)) as reader:
         ((epoch,),) = reader.execute(EPOCH).fetchall()
     if index.epoch != epoch or not index.snapshots:
@@ -132,7 +132,7 @@ class Restorer:
     def __init__(self, backup: ObjectStore, files: Files, index: BackupIndex, progress: Progress = no_progress) -> None:
         self._backup, self._files, self._index, self._progress = backup, files, index, progress
 
-    def restore(self, point: Point, folder: Path, id: str, epoch: str) -> Restored:
+    def restore(self, point: RestorePoint, folder: Path, id: str, epoch: str) -> RestoreResult:
         """Restore the project to a new folder, with a new `id` and `epoch`. Replaces an existing folder.
 
         Raises Unrestorable, ObjectStoreError, OSError and apsw errors, and then removes the folder.
@@ -163,19 +163,19 @@ class Restorer:
             raise
 
     def _restore_files(
-        self, point: Point, databases: ProjectDatabases, epoch: str, snapshots: Sequence[StoredSnapshot]
-    ) -> Restored:
+        self, point: RestorePoint, databases: ProjectDatabases, epoch: str, snapshots: Sequence[StoredSnapshot]
+    ) -> RestoreResult:
         name, folder = self._index.name, databases.log_path.parent
         log = ProjectLog(databases.log(), databases.project, epoch, str(databases.log_path))
         try:
             self._progress("log", sum(segment.last - segment.first + 1 for segment in self._segments))
-            records = up_to(self._rows(), point)
-            while some := list(islice(records, ENTRIES_PER_TRANSACTION)):
-                self._restore_base(some[0], folder)
-                log.receive_all(some)
+            records = records_up_to(self._rows(), point)
+            while batch := list(islice(records, ENTRIES_PER_TRANSACTION)):
+                self._restore_base(batch[0], folder)
+                log.receive_all(batch)
                 if databases.wal_pages() > WAL_PAGES:
                     databases.checkpoint()
-                self._progress(None, len(some))
+                self._progress(None, len(batch))
             version = log.position.version
             if version == 0:
                 raise Unrestorable(f"project {name!r} did not exist yet at that time")
@@ -183,7 +183,7 @@ class Restorer:
                 raise Unrestorable(
                     f"project {name!r} has no version {point.version} in the backup; the newest is {version}"
                 )
-            snapshot, without = self._restore_rows(databases, log, snapshots)
+            snapshot, unreadable = self._restore_rows(databases, log, snapshots)
             apply = catch_up_with_log(databases, log)
             if not snapshot and apply.position.seq:
                 logger.info("project %s: rebuilding the rows from the whole log", name)
@@ -193,7 +193,7 @@ class Restorer:
                 if digests.database_digest(reader, read_tables(reader).values()) != apply.row_digest:
                     raise Unrestorable(f"project {name!r}: its rows do not match their digest")
             databases.truncate_wal()
-            return Restored(version, log.position.seq, snapshot, without)
+            return RestoreResult(version, log.position.seq, snapshot, unreadable)
         finally:
             databases.close()
 
@@ -203,7 +203,7 @@ class Restorer:
             try:
                 yield from unpack(content, segment, before)
             except Damaged as problem:
-                raise self._broken(segment, str(problem)) from problem
+                raise self._unrestorable(segment, str(problem)) from problem
             before = bytes.fromhex(segment.digest)
 
     def _fetch(self, segment: LogSegment) -> bytes:
@@ -211,25 +211,25 @@ class Restorer:
         try:
             return self._backup.get(segment.name)
         except ObjectNotFound as problem:
-            raise self._broken(segment, str(problem)) from problem
+            raise self._unrestorable(segment, str(problem)) from problem
 
-    def _broken(self, segment: LogSegment, why: str) -> Unrestorable:
+    def _unrestorable(self, segment: LogSegment, why: str) -> Unrestorable:
         """Build an error that says which versions are lost and which can still be restored."""
         before = max((earlier.version for earlier in self._segments if earlier.last < segment.first), default=0)
-        touched = f"versions {before + 1} to {segment.version} and later ones cannot be restored"
+        affected = f"versions {before + 1} to {segment.version} and later ones cannot be restored"
         advice = f"; version {before} can" if before else ""
-        return Unrestorable(f"project {self._index.name!r}: {why}: {touched}{advice}")
+        return Unrestorable(f"project {self._index.name!r}: {why}: {affected}{advice}")
 
     def _restore_base(self, first: LogRecord, folder: Path) -> None:
         """Restore the file on which the log is based, before writing the log entry that refers to it."""
         base = decode_base(first.body) if first.kind == "base" else None
         if base is not None:
-            name = of_base(self._index.id, base.hash)
+            name = base_key(self._index.id, base.hash)
             path = folder / f"base-{base.hash}.db"
-            pieces = decode(self._backup.get(name), ChunkList, name)
-            found = self.assemble(pieces, path, "imported file")
+            chunk_list = decode(self._backup.get(name), ChunkList, name)
+            found = self.assemble(chunk_list, path, "imported file")
             if base.snapshot:
-                found = sha256(b"".join(map(bytes.fromhex, pieces.chunks))).hexdigest()
+                found = sha256(b"".join(map(bytes.fromhex, chunk_list.chunks))).hexdigest()
             if found != base.hash:
                 raise Unrestorable(f"{name}: its chunks do not match the hash {base.hash}")
 
@@ -238,7 +238,7 @@ class Restorer:
     ) -> tuple[int, tuple[int, ...]]:
         """Restore the newest readable snapshot within the log as data.db. Returns its version (0 if there is none), and
         the versions of unreadable snapshots."""
-        without: list[int] = []
+        unreadable: list[int] = []
         for snapshot in reversed(snapshots):
             chained = log.digest_at(snapshot.seq)
             if chained is None:
@@ -250,18 +250,18 @@ class Restorer:
                     row: Any = connection.execute(POSITION).fetchone()
                     if int.from_bytes(row[0], "big") != snapshot.seq:
                         raise Damaged("data.db", f"does not match entry {snapshot.seq}")
-                    connection.execute(TAKE_OVER, (log.project, log.epoch, chained))
-                return snapshot.version, tuple(without)
+                    connection.execute(SET_IDENTITY, (log.project, log.epoch, chained))
+                return snapshot.version, tuple(unreadable)
             except (Damaged, ObjectNotFound, apsw.Error) as problem:
                 if isinstance(problem, apsw.Error) and not is_damage(problem):
                     raise
                 logger.warning(
                     "project %s: the snapshot of version %d: %s", self._index.name, snapshot.version, problem
                 )
-                without.append(snapshot.version)
+                unreadable.append(snapshot.version)
                 for path in databases.data_path.parent.glob("data.db*"):
                     path.unlink()
-        return 0, tuple(without)
+        return 0, tuple(unreadable)
 
     def assemble(self, document: ChunkList, path: Path, what: str) -> str:
         """Assemble a file from its chunks, verifying each. Returns the SHA-256 of the file."""
@@ -277,7 +277,7 @@ class Restorer:
         return found.hexdigest()
 
     def _chunk(self, name: str) -> bytes:
-        content = self._backup.get(of_chunk(name))
+        content = self._backup.get(chunk_key(name))
         if sha256(content).hexdigest() != name:
-            raise Damaged(of_chunk(name), "is damaged")
+            raise Damaged(chunk_key(name), "is damaged")
         return content

@@ -17,9 +17,9 @@ from ..catalog.project_folders import CATALOG_ID, RESTORE_FOLDER
 from ..errors import Damaged, ShareliteError
 from ..storage.files import Files
 from ..storage.object_store import ObjectNotFound, ObjectStore, in_parallel
-from .backup_layout import BackupIndex, decode, of_project
+from .backup_layout import BackupIndex, decode, index_key
 from .project_restorer import Progress, Restorer, Unrestorable
-from .restore_point import Point
+from .restore_point import RestorePoint
 
 READY = "SELECT id, name FROM project WHERE state='ready' ORDER BY name"
 #: Projects restored in parallel, each with several requests.
@@ -34,7 +34,7 @@ class RestoreOutcome(Struct, frozen=True):
     version: int = 0
     missing: bool = False
     problem: str = ""
-    without: tuple[int, ...] = ()
+    unreadable: tuple[int, ...] = ()
 
 
 def restore_everything(
@@ -49,8 +49,8 @@ def restore_everything(
     for folder in (RESTORE_FOLDER, "projects", "catalog"):
         files.remove_folder(data / folder)
     catalog = data / RESTORE_FOLDER / CATALOG_ID
-    point = Point(at=at)
-    Restorer(backup, files, _document(backup, CATALOG_ID)).restore(point, catalog, CATALOG_ID, secrets.token_hex(16))
+    point = RestorePoint(at=at)
+    Restorer(backup, files, _read_index(backup, CATALOG_ID)).restore(point, catalog, CATALOG_ID, secrets.token_hex(16))
     with closing(files.data(catalog / "data.db", "read")) as reader:
         projects: Any = reader.execute(READY).fetchall()
     progress("projects", len(projects))
@@ -67,19 +67,21 @@ def restore_everything(
     return outcomes
 
 
-def _restore(backup: ObjectStore, files: Files, data: Path, project: tuple[str, str], point: Point) -> RestoreOutcome:
+def _restore(
+    backup: ObjectStore, files: Files, data: Path, project: tuple[str, str], point: RestorePoint
+) -> RestoreOutcome:
     id, name = project
     try:
-        index = _document(backup, id)
+        index = _read_index(backup, id)
     except ObjectNotFound:
         return RestoreOutcome(id, name, missing=True)
     try:
         found = Restorer(backup, files, index).restore(point, data / RESTORE_FOLDER / id, id, secrets.token_hex(16))
     except (ShareliteError, Damaged) as problem:
         return RestoreOutcome(id, name, problem=str(problem))
-    return RestoreOutcome(id, name, found.version, without=found.without)
+    return RestoreOutcome(id, name, found.version, unreadable=found.unreadable)
 
 
-def _document(backup: ObjectStore, project: str) -> BackupIndex:
+def _read_index(backup: ObjectStore, project: str) -> BackupIndex:
     """Read a project's index. Raises ObjectNotFound."""
-    return decode(backup.get(of_project(project)), BackupIndex, of_project(project))
+    return decode(backup.get(index_key(project)), BackupIndex, index_key(project))

@@ -12,25 +12,25 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from ..sync.log_entry import LogEntry, LogRecord, decode, encode, entry_time, join, part_count
-from .log_segments import LogRow, record
+from .log_segments import LogRow, to_record
 
 
-class Point(Struct, frozen=True):
+class RestorePoint(Struct, frozen=True):
     """The version or time to restore, in ms since 1970. Without either, the newest version."""
 
     version: int | None = None
     at: int | None = None
 
 
-def up_to(rows: Iterable[LogRow], point: Point) -> Iterator[LogRecord]:
+def records_up_to(rows: Iterable[LogRow], point: RestorePoint) -> Iterator[LogRecord]:
     """Records of the restored log, up to and including the given point."""
-    waiting: list[LogRecord] = []
+    pending: list[LogRecord] = []
     for row in rows:
-        waiting.append(record(row))
+        pending.append(to_record(row))
         if row.version is None:
             continue
         count = part_count(row.body) if row.kind == "part" else 1
-        dropped, entry, waiting = waiting[:-count], waiting[-count:], []
+        dropped, entry, pending = pending[:-count], pending[-count:], []
         if point.at is not None and entry_time(entry[0].body) > point.at:
             return
         if point.version is not None and row.version > point.version:
@@ -46,10 +46,10 @@ def _truncate(records: list[LogRecord], version: int) -> list[LogRecord]:
     if entry.base_version >= version:
         return []
     outcomes = []
-    for kept in entry.outcomes:  # in the order in which the mutations were processed
-        if kept.outcome.version > version:
+    for recorded in entry.outcomes:  # in the order in which the mutations were processed
+        if recorded.outcome.version > version:
             break
-        outcomes.append(kept)
+        outcomes.append(recorded)
     commits = entry.commits[: version - entry.base_version]
     return encode(replace(entry, seq=records[0].seq, commits=commits, outcomes=tuple(outcomes)))
 
@@ -61,5 +61,5 @@ def _without_build(row: LogRecord) -> LogRecord:
         return row
     entry: LogEntry = decode(row.body)
     assert entry.snapshot is not None, "a `published` entry names a snapshot"
-    (made,) = encode(replace(entry, snapshot=replace(entry.snapshot, build=b"")))
-    return made
+    (stripped,) = encode(replace(entry, snapshot=replace(entry.snapshot, build=b"")))
+    return stripped

@@ -18,15 +18,15 @@ from ..catalog.project_folders import RESTORE_FOLDER
 from ..errors import AlreadyExists, Conflict, Rejected
 from ..names import valid_project_name
 from ..project.worker_pool import uncancelled
-from .project_restorer import Restored
-from .restore_point import Point
+from .project_restorer import RestoreResult
+from .restore_point import RestorePoint
 
 
 class RestoreRequest(Struct, frozen=True):
     """Restore a project, given by ID or name, to `folder`, with a new `id` and `epoch`."""
 
     project: str
-    point: Point
+    point: RestorePoint
     folder: str
     id: str
     epoch: str
@@ -38,31 +38,34 @@ class RestoredFiles(Struct, frozen=True):
     name: str
     contract: str | None
     public: bool
-    restored: Restored
+    restored: RestoreResult
 
 
 #: Restores files as requested. Raises ShareliteError, and then leaves no folder.
-Make = Callable[[RestoreRequest], Awaitable[RestoredFiles]]
+RestoreFunction = Callable[[RestoreRequest], Awaitable[RestoredFiles]]
 
 
 class RestoreService:
-    """`upload_now` uploads all changes of a project before it is replaced. `replaced` reports that it has a new log."""
+    """`upload_now` uploads all changes of a project before it is replaced. `on_replaced` reports that it has a new
+    log."""
 
     def __init__(
         self,
         catalog: Catalog,
         data: Path,
-        make: Make,
+        restore_files: RestoreFunction,
         upload_now: Callable[[str], Awaitable[None]],
-        replaced: Callable[[str], None],
+        on_replaced: Callable[[str], None],
     ) -> None:
-        self._catalog, self._data, self.make = catalog, data, make
-        self._upload_now, self._replaced = upload_now, replaced
+        self._catalog, self._data, self.restore_files = catalog, data, restore_files
+        self._upload_now, self._on_replaced = upload_now, on_replaced
         #: Projects currently being replaced.
         self._in_progress: set[str] = set()
 
     @uncancelled
-    async def as_new(self, project: str, point: Point, name: str | None, by: str) -> tuple[ProjectRecord, Restored]:
+    async def restore_as_new(
+        self, project: str, point: RestorePoint, name: str | None, by: str
+    ) -> tuple[ProjectRecord, RestoreResult]:
         """Restore as a new project, with the given name or its original name if that is free.
 
         `project` is looked up on this server first, then in the backup. Raises AlreadyExists, NotFound and
@@ -70,13 +73,13 @@ class RestoreService:
         """
         if name is not None and self._catalog.projects.by_name(valid_project_name(name)) is not None:
             raise AlreadyExists("project", name)
-        id, known = secrets.token_hex(16), self._catalog.projects.by_name(project)
-        ready = await self._restore_files(project if known is None else known.id, point, id)
-        record = ProjectRecord(id, name or ready.name, "creating", 0, by, ready.contract, ready.public)
-        return await self._catalog.create_from_backup(record, self._folder(id)), ready.restored
+        id, existing = secrets.token_hex(16), self._catalog.projects.by_name(project)
+        files = await self._restore_files(project if existing is None else existing.id, point, id)
+        record = ProjectRecord(id, name or files.name, "creating", 0, by, files.contract, files.public)
+        return await self._catalog.create_from_backup(record, self._folder(id)), files.restored
 
     @uncancelled
-    async def in_place(self, record: ProjectRecord, point: Point) -> Restored:
+    async def restore_in_place(self, record: ProjectRecord, point: RestorePoint) -> RestoreResult:
         """Replace a project with an earlier version. Its current state is backed up first, so that this can be undone.
 
         Raises Rejected in a cluster, where other nodes have the old log, and Conflict if the project is already being
@@ -89,15 +92,17 @@ class RestoreService:
         self._in_progress.add(record.id)
         try:
             await self._upload_now(record.id)
-            ready = await self._restore_files(record.id, point, record.id)
+            files = await self._restore_files(record.id, point, record.id)
             await self._catalog.replace(record.id, self._folder(record.id), lambda: self._upload_now(record.id))
-            self._replaced(record.id)
-            return ready.restored
+            self._on_replaced(record.id)
+            return files.restored
         finally:
             self._in_progress.discard(record.id)
 
-    async def _restore_files(self, project: str, point: Point, id: str) -> RestoredFiles:
-        return await self.make(RestoreRequest(project, point, str(self._folder(id)), id, secrets.token_hex(16)))
+    async def _restore_files(self, project: str, point: RestorePoint, id: str) -> RestoredFiles:
+        return await self.restore_files(
+            RestoreRequest(project, point, str(self._folder(id)), id, secrets.token_hex(16))
+        )
 
     def _folder(self, id: str) -> Path:
         return self._data / RESTORE_FOLDER / id

@@ -41,16 +41,16 @@ from .backup_layout import (
     FormerLog,
     LogSegment,
     StoredSnapshot,
+    base_key,
+    chunk_key,
+    chunk_list,
     decode,
     encode,
-    of_base,
-    of_chunk,
-    of_project,
-    of_segment,
-    of_snapshot,
-    pieces,
+    index_key,
+    segment_key,
+    snapshot_key,
 )
-from .backup_retention import expired_snapshots, remaining
+from .backup_retention import expired_snapshots, retained_logs
 from .log_segments import PAGE_BYTES, LogRow, pack, segments_to_merge
 
 EPOCH = "SELECT epoch FROM identity"
@@ -116,8 +116,8 @@ class Uploader:
         self._chunks = ChunkStore(files, data / "chunks")
         #: Last written documents, because a store may return an outdated object.
         self._written: dict[str, BackupIndex] = {}
-        self._lately: dict[str, float] = {}
-        self._again = min(REUPLOAD_SECONDS, policy.grace / 2)
+        self._uploaded_at: dict[str, float] = {}
+        self._reupload_seconds = min(REUPLOAD_SECONDS, policy.grace / 2)
 
     def upload(self, task: UploadTask, check: Callable[[], None] = lambda: None) -> UploadReport:
         """Upload all new log entries. `check` raises an exception if the upload was cancelled. Raises ObjectStoreError,
@@ -134,8 +134,8 @@ class Uploader:
             if found.seq and _digest_at(reader, found.seq) != found.digest:
                 raise BackupConflict(address, task, f"has a different entry {found.seq} in the backup")
             former = found.former
-            if former and (about := self._backup.stat(ROOT)) is not None:  # written by each garbage collection
-                former = remaining(former, self._policy, about.at)
+            if former and (root := self._backup.stat(ROOT)) is not None:  # written by each garbage collection
+                former = retained_logs(former, self._policy, root.at)
             index = replace(
                 found, name=task.name, contract=task.contract, public=task.public, created=task.created, by=task.by,
                 deleted=None, former=former,
@@ -166,12 +166,12 @@ class Uploader:
         reported a deletion. Projects of other servers are not affected."""
         stored = {name.name.split("/")[1] for name in self._backup.names(PROJECTS)}
         with self._files.reading_log(catalog) as reader:
-            for project in stored & deleted(reader):
+            for project in stored & deleted_projects(reader):
                 self.delete(project)
 
     def _read(self, project: str) -> BackupIndex:
         """Read a project's index. Raises ObjectNotFound."""
-        name = of_project(project)
+        name = index_key(project)
         return decode(self._backup.get(name), BackupIndex, name)
 
     def _find_index(self, task: UploadTask, epoch: str, first: str) -> BackupIndex:
@@ -201,9 +201,9 @@ class Uploader:
         """Upload the imported file on which the log is based, if there is one."""
         row: Any = reader.execute(FIRST).fetchone()
         base = None if row is None else decode_base(row[0])
-        if base is None or index.base == of_base(task.id, base.hash):
+        if base is None or index.base == base_key(task.id, base.hash):
             return index
-        name = of_base(task.id, base.hash)
+        name = base_key(task.id, base.hash)
         chunks = list(in_parallel(self._put_chunk, self._base_chunks(task, base), CONCURRENCY))
         self._backup.put(name, encode(ChunkList(FORMAT, task.id, base.size, chunks, hash=base.hash)))
         return replace(index, base=name)
@@ -233,14 +233,14 @@ class Uploader:
     ) -> BackupIndex:
         """Upload the entries that the backup lacks. Small segments at its end are merged with them."""
         while index.seq < end:
-            rows = _rows(reader, index.seq, end, PAGE_BYTES)
+            rows = _read_rows(reader, index.seq, end, PAGE_BYTES)
             content = pack(rows)
             merged = segments_to_merge(index.log, len(content))
             if merged:
-                rows = _rows(reader, index.log[-merged].first - 1, rows[-1].seq)
+                rows = _read_rows(reader, index.log[-merged].first - 1, rows[-1].seq)
                 content = pack(rows)
             last = rows[-1]
-            name = of_segment(task.id, index.epoch, rows[0].seq, last.seq)
+            name = segment_key(task.id, index.epoch, rows[0].seq, last.seq)
             version = max((row.version for row in rows if row.version is not None), default=index.version)
             self._backup.put(name, content)
             segment = LogSegment(name, rows[0].seq, last.seq, version, last.digest.hex(), len(content))
@@ -256,10 +256,10 @@ class Uploader:
             manifest = None if task.snapshot is None else read_manifest(task.snapshot)
         newest = index.snapshots[-1] if index.snapshots else None
         if manifest is not None and manifest.epoch == index.epoch and (newest is None or newest.seq < manifest.seq):
-            name, document, known = of_snapshot(manifest), pieces(manifest), set[str]()
+            name, document, uploaded = snapshot_key(manifest), chunk_list(manifest), set[str]()
             if newest is not None:
-                known.update(decode(self._backup.get(newest.name), ChunkList, newest.name).chunks)
-            new = [chunk for chunk in dict.fromkeys(document.chunks) if chunk not in known]
+                uploaded.update(decode(self._backup.get(newest.name), ChunkList, newest.name).chunks)
+            new = [chunk for chunk in dict.fromkeys(document.chunks) if chunk not in uploaded]
             list(in_parallel(self._put_chunk, (self._chunks.read(bytes.fromhex(chunk)) for chunk in new), CONCURRENCY))
             self._backup.put(name, encode(document))
             newest = StoredSnapshot(name, manifest.seq, manifest.version, manifest.at, manifest.size, manifest.hash)
@@ -269,11 +269,11 @@ class Uploader:
 
     def _put_chunk(self, content: bytes) -> str:
         name, now = sha256(content).hexdigest(), time.monotonic()
-        if now - self._lately.get(name, -self._again) >= self._again:
-            self._backup.put(of_chunk(name), content)
-            if len(self._lately) >= MAX_REMEMBERED:
-                self._lately.clear()
-            self._lately[name] = now
+        if now - self._uploaded_at.get(name, -self._reupload_seconds) >= self._reupload_seconds:
+            self._backup.put(chunk_key(name), content)
+            if len(self._uploaded_at) >= MAX_REMEMBERED:
+                self._uploaded_at.clear()
+            self._uploaded_at[name] = now
         return name
 
     def _write(self, index: BackupIndex, found: BackupIndex, check: Callable[[], None] = lambda: None) -> BackupIndex:
@@ -287,7 +287,7 @@ class Uploader:
             raise BackupIndexChanged(index.name)
         check()
         index = replace(index, at=_now())
-        self._backup.put(of_project(index.id), encode(index))
+        self._backup.put(index_key(index.id), encode(index))
         self._written[index.id] = index
         return index
 
@@ -296,19 +296,19 @@ def _is_ahead(stored: BackupIndex, index: BackupIndex) -> bool:
     """Whether a stored index has anything that the other one lacks."""
     if stored.epoch != index.epoch:
         return index.epoch in {former.epoch for former in stored.former}
-    newest, mine = (each.snapshots[-1].seq if each.snapshots else 0 for each in (stored, index))
-    return stored.seq > index.seq or newest > mine
+    newest, own = (each.snapshots[-1].seq if each.snapshots else 0 for each in (stored, index))
+    return stored.seq > index.seq or newest > own
 
 
-def deleted(reader: apsw.Connection) -> set[str]:
+def deleted_projects(reader: apsw.Connection) -> set[str]:
     """Projects that the log of a catalog has deleted. IDs are never reused."""
-    found: set[str] = set()
+    projects: set[str] = set()
     for _, entry in read_entries(reader):
         for commit in entry.commits:
             if b'"d","project"' in commit.json:
                 changes = msgspec.json.decode(commit.json)["changes"]
-                found.update(change[2][0] for change in changes if change[:2] == ["d", "project"])
-    return found
+                projects.update(change[2][0] for change in changes if change[:2] == ["d", "project"])
+    return projects
 
 
 def _digest_at(reader: apsw.Connection, seq: int) -> str:
@@ -316,20 +316,20 @@ def _digest_at(reader: apsw.Connection, seq: int) -> str:
     return "" if row is None else str(row[0].hex())
 
 
-def _rows(reader: apsw.Connection, after: int, last: int, most: int | None = None) -> list[LogRow]:
+def _read_rows(reader: apsw.Connection, after: int, last: int, max_bytes: int | None = None) -> list[LogRow]:
     """Records after an entry, up to another entry or a number of bytes. Raises Damaged if their digests do not match,
     so that a damaged log never reaches the backup."""
     rows: list[LogRow] = []
-    while after < last and not (rows and most is not None):
-        before, found = read_records(reader, after, PAGE_BYTES if most is None else most)
+    while after < last and not (rows and max_bytes is not None):
+        before, found = read_records(reader, after, PAGE_BYTES if max_bytes is None else max_bytes)
         chained = before or digests.START
-        for seq, kind, version, body, stated in found:
+        for seq, kind, version, body, digest in found:
             if seq > last:
                 break
             chained = digests.chain(chained, body)
-            if chained != stated:
+            if chained != digest:
                 raise Damaged(reader.filename, f"entry {seq} is damaged")
-            rows.append(LogRow(seq, kind, version, stated, body))
+            rows.append(LogRow(seq, kind, version, digest, body))
         after = rows[-1].seq
     return rows
 

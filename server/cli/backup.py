@@ -13,14 +13,14 @@ from rich.markup import escape
 
 from ..backup.backup_check import check as steps_of
 from ..backup.backup_check import verify_restore
-from ..backup.project_restorer import all_projects, find
+from ..backup.project_restorer import all_projects, find_project
 from ..config import BackupPolicy
 from ..errors import NotFound
 from ..storage.folder_store import open_backup
-from .progress import progress_of
+from .progress import progress_callback
 from .text_table import print_table
 
-WHERE = click.argument("address", envvar="SHARELITE_BACKUP")
+ADDRESS_ARGUMENT = click.argument("address", envvar="SHARELITE_BACKUP")
 
 
 @click.group()
@@ -43,7 +43,7 @@ def backup() -> None:
 
 
 @backup.command()
-@WHERE
+@ADDRESS_ARGUMENT
 def check(address: str) -> None:
     """Check access to the backup.
 
@@ -58,20 +58,20 @@ def check(address: str) -> None:
 
 
 @backup.command()
-@WHERE
+@ADDRESS_ARGUMENT
 def status(address: str) -> None:
     """List the projects in a backup."""
     rows = []
     for each in all_projects(open_backup(address)):
         snapshot = each.snapshots[-1].version if each.snapshots else ""
-        name = f"{each.name} (deleted {_when(each.deleted)})" if each.deleted is not None else each.name
+        name = f"{each.name} (deleted {_format_time(each.deleted)})" if each.deleted is not None else each.name
         log = f"{sum(segment.size for segment in each.log) // 1024:,}"
-        rows.append((name, each.version, _when(each.updated), snapshot, len(each.snapshots), log, each.id))
+        rows.append((name, each.version, _format_time(each.updated), snapshot, len(each.snapshots), log, each.id))
     print_table(("Name", "Version", "Last change", "Snapshot", "Snapshots", "Log KiB", "Id"), rows)
 
 
 @backup.command()
-@WHERE
+@ADDRESS_ARGUMENT
 @click.option("--project", "projects", multiple=True, help="Verify only this project (id or name); repeatable.")
 def verify(address: str, projects: tuple[str, ...]) -> None:
     """Test whether all projects can be restored.
@@ -79,35 +79,35 @@ def verify(address: str, projects: tuple[str, ...]) -> None:
     Restores every project to a temporary folder and compares all digests. Exits with status 1 if a project cannot be
     restored exactly.
     """
-    there = open_backup(address)
-    known = [find(there, name) for name in projects] if projects else all_projects(there)
-    if not known:
+    store = open_backup(address)
+    indexes = [find_project(store, name) for name in projects] if projects else all_projects(store)
+    if not indexes:
         raise NotFound("project in the backup", address)
     failed = 0
-    with tempfile.TemporaryDirectory(prefix="sharelite-verify-") as folder, progress_of() as progress:
-        for each in known:
-            problems = verify_restore(there, each, Path(folder), progress)
+    with tempfile.TemporaryDirectory(prefix="sharelite-verify-") as folder, progress_callback() as progress:
+        for each in indexes:
+            problems = verify_restore(store, each, Path(folder), progress)
             failed += bool(problems)
             for problem in problems:
                 click.echo(f"{each.name}: {problem}")
     out = Console(stderr=True, highlight=False, soft_wrap=True)
     if failed:
-        out.print(f"[bold red]{failed} of {len(known)}[/] projects cannot be restored exactly")
+        out.print(f"[bold red]{failed} of {len(indexes)}[/] projects cannot be restored exactly")
         sys.exit(1)
-    out.print(f"[bold]{len(known)} of {len(known)}[/] projects can be restored exactly")
+    out.print(f"[bold]{len(indexes)} of {len(indexes)}[/] projects can be restored exactly")
 
 
 @backup.command()
-@WHERE
+@ADDRESS_ARGUMENT
 @click.option(
     "--days", default=BackupPolicy().days, show_default=True, help="Keep deleted projects for this many days."
 )
 def sweep(address: str, days: float) -> None:
     """Delete unreferenced objects. A running server does this once a day."""
-    from ..backup.garbage_collection import sweep as swept
+    from ..backup.garbage_collection import sweep as collect_garbage
 
-    click.echo(f"{swept(open_backup(address), BackupPolicy(days=days)):,} objects removed")
+    click.echo(f"{collect_garbage(open_backup(address), BackupPolicy(days=days)):,} objects removed")
 
 
-def _when(at: int) -> str:
+def _format_time(at: int) -> str:
     return datetime.fromtimestamp(at / 1000).strftime("%Y-%m-%d %H:%M:%S") if at else ""

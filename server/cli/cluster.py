@@ -19,7 +19,7 @@ from .remote_server import RemoteServer, pass_server, server_options
 from .text_table import print_table
 
 KEY_FILE = "cluster.key"
-COUNTS = (1, 3, 5)
+CLUSTER_SIZES = (1, 3, 5)
 NODE = re.compile(r"[A-Za-z0-9_-]{1,32}=\S+\Z")
 
 
@@ -67,7 +67,7 @@ def init(
             "--data creates the first node of a cluster: give one --node, then add the others while it runs"
         )
     for path in (folder / KEY_FILE, *(folder / f"{node}.toml" for node in addresses)):
-        _check_free(path)
+        _check_absent(path)
     if data is None:
         name = new_key()[:32]
     else:
@@ -77,22 +77,22 @@ def init(
                 why = f"already belongs to node {node} of a cluster; start it with that node's configuration"
                 raise CommandFailed(f"{data} {why}")
             name = update_identity(Files(), data, next(iter(addresses))).cluster
-    _write(folder / KEY_FILE, new_key() + "\n", secret=True)
+    _create_file(folder / KEY_FILE, new_key() + "\n", secret=True)
     for node in addresses:
-        _write(folder / f"{node}.toml", to_toml(ClusterConfig(name, node, b"", addresses), KEY_FILE))
+        _create_file(folder / f"{node}.toml", to_toml(ClusterConfig(name, node, b"", addresses), KEY_FILE))
         _print_start_command(folder / f"{node}.toml", addresses[node], data)
 
 
 def _addresses(nodes: tuple[str, ...], raft_port: int, peer_port: int, http_port: int) -> dict[str, NodeAddress]:
     """Raises CommandFailed."""
-    named = [_named(node) for node in nodes]
-    if len(dict(named)) != len(named):
+    hosts = [_parse_node(node) for node in nodes]
+    if len(dict(hosts)) != len(hosts):
         raise CommandFailed("two nodes have the same name")
-    if len(named) not in COUNTS:
-        raise CommandFailed(f"a cluster starts with 1, 3 or 5 nodes; got {len(named)}")
-    one_machine = len({host for _, host in named}) < len(named)
+    if len(hosts) not in CLUSTER_SIZES:
+        raise CommandFailed(f"a cluster starts with 1, 3 or 5 nodes; got {len(hosts)}")
+    one_machine = len({host for _, host in hosts}) < len(hosts)
     addresses = {}
-    for index, (name, host) in enumerate(named):
+    for index, (name, host) in enumerate(hosts):
         shift = index if one_machine else 0
         addresses[name] = _address(host, raft_port + shift, peer_port + shift, http_port + shift)
     return addresses
@@ -139,13 +139,13 @@ def add(config: Path, node: str, raft_port: int, peer_port: int, http_port: int)
     NODE is NAME=HOST. CONFIG is the configuration of an existing node; the new file is written next to it. Start the
     new node with it: it copies all data and becomes a member once it has caught up.
     """
-    known = read_cluster_config(config)
-    name, host = _named(node)
-    if name in known.nodes:
+    existing = read_cluster_config(config)
+    name, host = _parse_node(node)
+    if name in existing.nodes:
         raise CommandFailed(f"there is already a node {name}; choose another name")
-    addresses = {**known.nodes, name: _address(host, raft_port, peer_port, http_port)}
-    joining = ClusterConfig(known.cluster, name, b"", addresses, joins=True)
-    _write(config.parent / f"{name}.toml", to_toml(joining, KEY_FILE))
+    addresses = {**existing.nodes, name: _address(host, raft_port, peer_port, http_port)}
+    joining = ClusterConfig(existing.cluster, name, b"", addresses, joins=True)
+    _create_file(config.parent / f"{name}.toml", to_toml(joining, KEY_FILE))
     _print_start_command(config.parent / f"{name}.toml", addresses[name])
 
 
@@ -154,7 +154,7 @@ def add(config: Path, node: str, raft_port: int, peer_port: int, http_port: int)
 @pass_server
 def status(server: RemoteServer, as_json: bool) -> None:
     """Show the nodes, their roles and how far each is behind."""
-    found = server.ask("GET", "/v1/cluster")
+    found = server.request("GET", "/v1/cluster")
     if as_json:
         click.echo(json.dumps(found, indent=2))
         return
@@ -172,7 +172,7 @@ def status(server: RemoteServer, as_json: bool) -> None:
 @pass_server
 def remove(server: RemoteServer, node: str) -> None:
     """Remove a node from the cluster. Stop it before or afterwards; its data directory is kept."""
-    server.ask("POST", "/v1/cluster", {"remove": node})
+    server.request("POST", "/v1/cluster", {"remove": node})
 
 
 @cluster.command()
@@ -180,7 +180,7 @@ def remove(server: RemoteServer, node: str) -> None:
 @pass_server
 def transfer(server: RemoteServer, node: str | None) -> None:
     """Transfer leadership to NODE, or to the most up-to-date follower."""
-    response: Any = server.ask("POST", "/v1/cluster", {"transfer": node})
+    response: Any = server.request("POST", "/v1/cluster", {"transfer": node})
     click.echo(f"{response['leads']} is now the leader.")
 
 
@@ -194,11 +194,11 @@ def replicas(server: RemoteServer, project: str, as_json: bool) -> None:
     PROJECT is an id or name. This also works if no node can serve the project. Equal digests mean identical logs and
     rows.
     """
-    found = server.ask("GET", f"/v1/cluster/projects/{server.project(project)['id']}")
+    found = server.request("GET", f"/v1/cluster/projects/{server.project(project)['id']}")
     if as_json:
         click.echo(json.dumps(found, indent=2))
         return
-    _show(found["replicas"])
+    _print_replicas(found["replicas"])
 
 
 @cluster.command()
@@ -215,31 +215,33 @@ def choose(server: RemoteServer, project: str, node: str, yes: bool) -> None:
     """
     id = server.project(project)["id"]
     if not yes:
-        found = server.ask("GET", f"/v1/cluster/projects/{id}")["replicas"]
-        _show(found)
-        for line in lost(found, node):
+        found = server.request("GET", f"/v1/cluster/projects/{id}")["replicas"]
+        _print_replicas(found)
+        for line in describe_losses(found, node):
             click.echo(line)
         click.confirm(f"Replace the copies on the other nodes with that of {node}?", abort=True)
-    server.ask("POST", "/v1/cluster", {"choose": {"project": id, "node": node}})
+    server.request("POST", "/v1/cluster", {"choose": {"project": id, "node": node}})
     click.echo(f"The other nodes are copying it from {node}. Check progress with `sharelite cluster status`.")
 
 
-def _show(found: list[dict[str, Any]]) -> None:
+def _print_replicas(found: list[dict[str, Any]]) -> None:
     rows = []
     for each in found:
-        if (has := each["replica"]) is None:
+        if (replica := each["replica"]) is None:
             rows.append((each["node"], *["?"] * 6))
             continue
-        at = datetime.fromtimestamp(has["updated"] / 1000).isoformat(" ", "seconds") if has["updated"] else ""
-        size = f"{has['size'] // 1024:,}"
-        rows.append((each["node"], has["version"], has["seq"], has["log"][:8], has["rows"][:8], size, at))
+        at = datetime.fromtimestamp(replica["updated"] / 1000).isoformat(" ", "seconds") if replica["updated"] else ""
+        size = f"{replica['size'] // 1024:,}"
+        rows.append(
+            (each["node"], replica["version"], replica["seq"], replica["log"][:8], replica["rows"][:8], size, at)
+        )
     print_table(("Node", "Version", "Entry", "Log", "Rows", "KiB", "Last change"), rows)
     for each in found:
         if each["problem"] is not None:
             click.echo(f"{each['node']}: {each['problem']}")
 
 
-def lost(found: list[dict[str, Any]], node: str) -> list[str]:
+def describe_losses(found: list[dict[str, Any]], node: str) -> list[str]:
     """Describe what is lost if a node's copy is chosen. Raises CommandFailed if it has no readable copy."""
     replicas = {each["node"]: each["replica"] for each in found if each["replica"] is not None}
     if node not in replicas:
@@ -256,7 +258,7 @@ def lost(found: list[dict[str, Any]], node: str) -> list[str]:
     return losses
 
 
-def _named(node: str) -> tuple[str, str]:
+def _parse_node(node: str) -> tuple[str, str]:
     """Raises CommandFailed."""
     if not NODE.match(node):
         raise CommandFailed(f"--node {node}: expected NAME=HOST; the name may have letters, digits, - and _")
@@ -275,15 +277,15 @@ def _print_start_command(config: Path, address: NodeAddress, data: Path | None =
     click.echo(f"sharelite serve {data or 'DATA'}{others} --cluster {config}")
 
 
-def _write(path: Path, content: str, secret: bool = False) -> None:
+def _create_file(path: Path, content: str, secret: bool = False) -> None:
     """Create a file. Raises CommandFailed if it exists, because it may be a key or a configuration."""
-    _check_free(path)
+    _check_absent(path)
     path.parent.mkdir(parents=True, exist_ok=True)
     path.touch(0o600 if secret else 0o644, exist_ok=False)
     path.write_text(content, "utf-8")
 
 
-def _check_free(path: Path) -> None:
+def _check_absent(path: Path) -> None:
     """Raises CommandFailed."""
     if path.exists():
         raise CommandFailed(f"{path} already exists; remove it or choose another folder")

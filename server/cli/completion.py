@@ -16,15 +16,15 @@ from .shell import completions
 logger = logging.getLogger(__name__)
 
 
-class Words(Completer):
+class WordCompleter(Completer):
     """Completes words for one prompt; the schema may have changed by the next one."""
 
     def __init__(self, words: Sequence[str]) -> None:
         self._words = words
 
     def get_completions(self, document: Document, complete_event: CompleteEvent) -> Iterator[Completion]:
-        begun, found = completions(document.text_before_cursor, self._words)
-        yield from [Completion(word, start_position=-len(begun)) for word in found]
+        prefix, found = completions(document.text_before_cursor, self._words)
+        yield from [Completion(word, start_position=-len(prefix)) for word in found]
 
 
 def history() -> History:

@@ -14,7 +14,7 @@ import click
 from ..errors import ContractInvalid
 from ..schema.contract_files import SUFFIX, read
 from ..sql_syntax import quoted
-from .remote_server import ADDRESS, RemoteServer, error_line, pass_server, server_options
+from .remote_server import DEFAULT_URL, RemoteServer, error_line, pass_server, server_options
 
 FILE = click.Path(exists=True, dir_okay=False, path_type=Path)
 
@@ -39,19 +39,19 @@ def contract(context: click.Context, url: str, token: str | None) -> None:
 @click.argument("files", nargs=-1, required=True, type=FILE)
 def check(files: tuple[Path, ...]) -> None:
     """Validate contract files and list the tables they define."""
-    wrong = 0
+    failures = 0
     for file in files:
         try:
             found = read(file)
         except ContractInvalid as invalid:
             click.echo(str(invalid), err=True)
-            wrong += 1
+            failures += 1
             continue
         click.echo(f"{file}: {found.hash}")
         for table in found.tables.values():
             kind = "single row" if table.singleton else f"key {', '.join(table.key)}"
             click.echo(f"  {table.name}: {len(table.columns)} columns, {kind}")
-    if wrong:
+    if failures:
         raise click.exceptions.Exit(1)
 
 
@@ -70,37 +70,39 @@ def push(server: RemoteServer, file: Path, name: str | None, dry_run: bool, yes:
     """
     found = read(file)
     path = f"/v1/contracts/{quote(name or found.name, safe='')}"
-    plan = server.ask("PUT", f"{path}?dry_run=true", found.document, None)
+    plan = server.request("PUT", f"{path}?dry_run=true", found.document, None)
     needs_decision = any(each["problem"] or each["losses"] for each in plan["projects"]) and not yes
     is_done = not dry_run and not needs_decision
-    done = server.ask("PUT", f"{path}?lose_data={str(yes).lower()}", found.document, None) if is_done else plan
+    done = server.request("PUT", f"{path}?lose_data={str(yes).lower()}", found.document, None) if is_done else plan
     invalid = [each for each in done["projects"] if each["problem"]]
     failed = {each["id"] for each in invalid}
     valid = [each for each in plan["projects"] if each["summary"] and each["id"] not in failed]
-    losing, changed = [each for each in valid if each["losses"]], [each for each in valid if not each["losses"]]
+    lossy, changed = [each for each in valid if each["losses"]], [each for each in valid if not each["losses"]]
     if as_json:
         click.echo(json.dumps({**done, "pushed": is_done}, indent=2, ensure_ascii=False))
     else:
         click.echo(f"{plan['name']}: version {plan['version']}")
         for line in dict.fromkeys(line for each in plan["projects"] for line in each["summary"]):
             click.echo(f"  {line}")
-        _show("upgraded" if is_done else "can be upgraded", changed)
+        _print_projects("upgraded" if is_done else "can be upgraded", changed)
         if plan["projects"] and not (valid or invalid):
             click.echo("All projects have this contract already.")
-        _show("upgraded, with losses" if is_done else "would lose values", losing, is_done)
-        _show("not upgraded, because of invalid rows" if is_done else "with rows that the contract forbids", invalid)
+        _print_projects("upgraded, with losses" if is_done else "would lose values", lossy, is_done)
+        _print_projects(
+            "not upgraded, because of invalid rows" if is_done else "with rows that the contract forbids", invalid
+        )
     if needs_decision and not as_json:
-        options = [] if server.url == os.environ.get("SHARELITE_URL", ADDRESS) else ["--url", server.url]
+        options = [] if server.url == os.environ.get("SHARELITE_URL", DEFAULT_URL) else ["--url", server.url]
         command = ["sharelite", "contract", *options, "push", str(file), *(["--name", name] if name else []), "--yes"]
         click.echo("Nothing was changed." + (" Correct the rows, then push again." if invalid else ""))
         if valid:
             what = "upgrade the projects with valid rows" if invalid else "go on"
-            click.echo(f"To {what}{' and lose these values' if losing else ''}:\n  {shlex.join(command)}")
+            click.echo(f"To {what}{' and lose these values' if lossy else ''}:\n  {shlex.join(command)}")
     if needs_decision or invalid:
         raise click.exceptions.Exit(1)
 
 
-def _show(what: str, projects: list[dict[str, Any]], is_lost: bool = False) -> None:
+def _print_projects(what: str, projects: list[dict[str, Any]], is_lost: bool = False) -> None:
     if projects:
         click.echo(f"{len(projects):,} project{'s' * (len(projects) > 1)} {what}:")
     for project in projects:
@@ -124,7 +126,7 @@ def _show(what: str, projects: list[dict[str, Any]], is_lost: bool = False) -> N
 @pass_server
 def pull(server: RemoteServer, name: str, output: Path | None) -> None:
     """Download a contract from the server to a file, as one document."""
-    response = server.ask("GET", f"/v1/contracts/{quote(name, safe='')}")
+    response = server.request("GET", f"/v1/contracts/{quote(name, safe='')}")
     target = output or Path(f"{Path(name).name}{SUFFIX}")
     target.write_text(json.dumps(response["document"], indent=2, ensure_ascii=False) + "\n", encoding="utf-8")
     click.echo(f"{target}: {name} version {response['version']}")

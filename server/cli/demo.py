@@ -27,9 +27,9 @@ from ..schema.contract_files import SUFFIX, read
 from .command_failed import CommandFailed
 from .demo_data import CITIES, Cities, batches, operations
 from .demo_places import SCENE
-from .http_server import HttpServer, configured
+from .http_server import HttpServer, uvicorn_config
 from .progress import progress_bar
-from .serve import PORT, bound, data_directory_errors
+from .serve import PORT, bind_socket, data_directory_errors
 
 PROJECT, CONTRACT, BY = "World", "annotation", "demo"
 BATCH = 1_000
@@ -38,7 +38,7 @@ CONTRACT_FILES = (
     Path(__file__).parents[2] / "contracts" / f"{CONTRACT}{SUFFIX}",
     STATIC / "demo" / f"{CONTRACT}{SUFFIX}",
 )
-LOADED = "SELECT 1 FROM scene WHERE title = ?"
+IS_LOADED = "SELECT 1 FROM scene WHERE title = ?"
 
 
 @click.command()
@@ -60,7 +60,7 @@ def demo(data: Path, port: int, browser: bool | None) -> None:
     if not (STATIC / "demo" / "index.html").exists():
         raise ClientNotBuilt("the demo")
     logs.set_up("rich" if sys.stderr.isatty() else "json", "WARNING")
-    app, listener = create_app(data), bound("127.0.0.1", port)
+    app, listener = create_app(data), bind_socket("127.0.0.1", port)
     address = f"http://127.0.0.1:{listener.getsockname()[1]}/demo/"
 
     def ready() -> None:
@@ -79,29 +79,29 @@ def demo(data: Path, port: int, browser: bool | None) -> None:
 async def _serve(app: Sharelite, listener: socket.socket, ready: Callable[[], None]) -> None:
     """Open the data directory and load the demo data before the server accepts connections."""
     async with app.running():
-        await fill(app.state.backend.catalog)
-        server = HttpServer(configured(app, app.schedule, lifespan="off"), ready, app.disconnect_clients)
+        await create_demo_project(app.state.backend.catalog)
+        server = HttpServer(uvicorn_config(app, app.schedule, lifespan="off"), ready, app.disconnect_clients)
         await server.serve(sockets=[listener])
 
 
-async def fill(catalog: Catalog, cities: int = CITIES) -> str:
+async def create_demo_project(catalog: Catalog, cities: int = CITIES) -> str:
     """Create the demo project, or complete one that an interrupted run left. Returns its id. Raises CommandFailed,
     CitiesMissing."""
     contract = packaged_contract()
     await catalog.contracts.put(CONTRACT, contract.document, BY)
     record = catalog.projects.by_name(PROJECT) or await catalog.create(PROJECT, CONTRACT, BY)
     async with catalog.hold(record.id) as project:
-        if not await project.read(lambda connection: connection.execute(LOADED, (SCENE["title"],)).fetchall()):
+        if not await project.read(lambda connection: connection.execute(IS_LOADED, (SCENE["title"],)).fetchall()):
             await load(project, Cities(cities))
     return record.id
 
 
 async def load(project: Project, cities: Cities) -> None:
     """Write all data with mutations of 1,000 rows. Safe to repeat: existing rows are updated."""
-    every = list(operations(cities))
+    all_operations = list(operations(cities))
     with progress_bar(MofNCompleteColumn()) as bar:
-        task = bar.add_task("Loading places", total=len(every))
-        for part in batches(every, BATCH):
+        task = bar.add_task("Loading places", total=len(all_operations))
+        for part in batches(all_operations, BATCH):
             outcome = await project.mutate(Mutation(BY, Edit(part), tag="load"))
             if outcome.rejection is not None:
                 raise CommandFailed(f"the demo's data was rejected: {outcome.rejection.message}")

@@ -11,8 +11,8 @@ import click
 from .progress import progress_bar
 from .remote_server import RemoteServer, server_options
 
-FORMS = ("db", "sql", "json", "csv", "zip", "ndjson")
-ENDINGS = {"": "db", "sqlite": "db", "sqlite3": "db", "db3": "db", "jsonl": "ndjson"}
+FORMATS = ("db", "sql", "json", "csv", "zip", "ndjson")
+FORMAT_BY_EXTENSION = {"": "db", "sqlite": "db", "sqlite3": "db", "db3": "db", "jsonl": "ndjson"}
 
 
 @click.command("export")
@@ -20,7 +20,7 @@ ENDINGS = {"": "db", "sqlite": "db", "sqlite3": "db", "db3": "db", "jsonl": "ndj
 @click.option(
     "--format",
     "form",
-    type=click.Choice(FORMS),
+    type=click.Choice(FORMATS),
     help="The export format. Default: from the extension of -o, otherwise db.",
 )
 @click.option(
@@ -41,10 +41,10 @@ def export(project: str, form: str | None, output: Path | None, url: str, token:
       sharelite export plan -o plan.zip
       sharelite export plan --format ndjson -o history.ndjson
     """
-    ending = output.suffix.lower().lstrip(".") if output is not None else ""
-    chosen = form or ENDINGS.get(ending, ending)
-    if chosen not in FORMS:
-        raise click.UsageError(f"unknown file extension .{ending}: choose a format with --format")
+    extension = output.suffix.lower().lstrip(".") if output is not None else ""
+    chosen = form or FORMAT_BY_EXTENSION.get(extension, extension)
+    if chosen not in FORMATS:
+        raise click.UsageError(f"unknown file extension .{extension}: choose a format with --format")
     if output is not None and not output.parent.is_dir():
         raise click.UsageError(f"the folder {output.parent} does not exist")
     with RemoteServer(url, token) as server, progress_bar() as progress:
@@ -55,7 +55,9 @@ def export(project: str, form: str | None, output: Path | None, url: str, token:
                 raise click.UsageError(
                     f"a project with several tables is exported as a ZIP archive: use -o {output.with_suffix('.zip')}"
                 )
-            target = output or Path(_named(response.headers.get("content-disposition", ""), f"{found['id']}.{chosen}"))
+            target = output or Path(
+                _file_name(response.headers.get("content-disposition", ""), f"{found['id']}.{chosen}")
+            )
             temporary = target.with_name(target.name + ".part")
             try:
                 with open(temporary, "wb") as file:
@@ -65,16 +67,16 @@ def export(project: str, form: str | None, output: Path | None, url: str, token:
                 os.replace(temporary, target)
             finally:
                 temporary.unlink(missing_ok=True)
-            left = json.loads(response.headers.get("sharelite-left-out", "[]"))
+            left_out = json.loads(response.headers.get("sharelite-left-out", "[]"))
     click.echo(str(target))
-    for trigger in left:
+    for trigger in left_out:
         click.echo(f"not exported: trigger {trigger['trigger']}: {trigger['reason']}", err=True)
 
 
-def _named(disposition: str, otherwise: str) -> str:
+def _file_name(disposition: str, default: str) -> str:
     """The file name from a Content-Disposition header, without any path."""
     from urllib.parse import unquote
 
     name = unquote(disposition.rpartition("filename*=UTF-8''")[2])
     plain = "".join(letter for letter in name if letter.isprintable() and letter not in '/\\:*?"<>|')
-    return plain.lstrip(".") or otherwise
+    return plain.lstrip(".") or default

@@ -10,7 +10,7 @@ from urllib.parse import urlencode
 
 import click
 
-from .remote_server import Remote, RemoteServer, error_line, pass_server, server_options
+from .remote_server import RemoteServer, ServerError, error_line, pass_server, server_options
 from .text_table import print_table
 
 
@@ -59,22 +59,22 @@ def log(
     if table is not None:
         options["key"] = json.dumps([int(part) if part.isdecimal() else part for part in key])
     query = urlencode({name: value for name, value in options.items() if value is not None})
-    found = server.ask("GET", f"{_at(server, project)}/history?{query}")
-    versions = server.ask("GET", f"{_at(server, project)}/versions")["versions"]
+    found = server.request("GET", f"{_project_path(server, project)}/history?{query}")
+    versions = server.request("GET", f"{_project_path(server, project)}/versions")["versions"]
     names = {each["version"]: each["name"] for each in versions}
-    projects = {each["id"]: each["name"] for each in server.ask("GET", "/v1/projects")["projects"]}
+    projects = {each["id"]: each["name"] for each in server.request("GET", "/v1/projects")["projects"]}
     rows = []
     for each in found["commits"]:
         if "rows" in each:
-            about = ", ".join(f"{count} of {table}" for table, count in each["rows"].items()) or "no rows"
+            description = ", ".join(f"{count} of {table}" for table, count in each["rows"].items()) or "no rows"
         else:
-            about = "; ".join(map(_as_text, each["changes"]))
-        back = f"rollback to {each['restored']}: " if "restored" in each else ""
+            description = "; ".join(map(_format_change, each["changes"]))
+        prefix = f"rollback to {each['restored']}: " if "restored" in each else ""
         if "source" in each:
             other = each["source"]
-            back = f"from {projects.get(other['project'], other['project'])}, version {other['version']}: "
+            prefix = f"from {projects.get(other['project'], other['project'])}, version {other['version']}: "
         named = " ".join(f"[{text}]" for text in (names.get(each["v"]), each.get("tag")) if text)
-        rows.append((each["v"], _when(each["at"]), each["by"], f"{each['kind']}: {back}{about}", named))
+        rows.append((each["v"], _format_time(each["at"]), each["by"], f"{each['kind']}: {prefix}{description}", named))
     print_table(("Version", "When", "Who", "What", ""), rows)
     if found["next"]:
         click.echo(f"show older commits with --before {found['next']}", err=True)
@@ -85,8 +85,8 @@ def log(
 @pass_server
 def versions(server: RemoteServer, project: str) -> None:
     """List the named versions."""
-    found = server.ask("GET", f"{_at(server, project)}/versions")["versions"]
-    rows = [(each["version"], each["name"], _when(each["at"]), each["by"]) for each in found]
+    found = server.request("GET", f"{_project_path(server, project)}/versions")["versions"]
+    rows = [(each["version"], each["name"], _format_time(each["at"]), each["by"]) for each in found]
     print_table(("Version", "Name", "When", "Who"), rows)
 
 
@@ -98,7 +98,7 @@ def versions(server: RemoteServer, project: str) -> None:
 def name(server: RemoteServer, project: str, name: str, version: int | None) -> None:
     """Name a version and print its number."""
     body = {"name": name, **({} if version is None else {"version": version})}
-    click.echo(server.ask("POST", f"{_at(server, project)}/versions", body)["version"])
+    click.echo(server.request("POST", f"{_project_path(server, project)}/versions", body)["version"])
 
 
 @history.command()
@@ -108,7 +108,11 @@ def name(server: RemoteServer, project: str, name: str, version: int | None) -> 
 @pass_server
 def rename(server: RemoteServer, project: str, name: str, new_name: str) -> None:
     """Rename a named version."""
-    server.ask("PATCH", f"{_at(server, project)}/versions/{_named(server, project, name)['id']}", {"name": new_name})
+    server.request(
+        "PATCH",
+        f"{_project_path(server, project)}/versions/{_find_named_version(server, project, name)['id']}",
+        {"name": new_name},
+    )
 
 
 @history.command()
@@ -117,7 +121,9 @@ def rename(server: RemoteServer, project: str, name: str, new_name: str) -> None
 @pass_server
 def forget(server: RemoteServer, project: str, name: str) -> None:
     """Remove the name of a version. The version itself is kept."""
-    server.ask("DELETE", f"{_at(server, project)}/versions/{_named(server, project, name)['id']}")
+    server.request(
+        "DELETE", f"{_project_path(server, project)}/versions/{_find_named_version(server, project, name)['id']}"
+    )
 
 
 @history.command()
@@ -135,13 +141,13 @@ def diff(server: RemoteServer, project: str, start: str, end: str | None, as_jso
     if end is not None:
         query["to"] = _version(server, project, end)
     while True:
-        found = server.ask("GET", f"{_at(server, project)}/diff?{urlencode(query)}")
+        found = server.request("GET", f"{_project_path(server, project)}/diff?{urlencode(query)}")
         for row in found["rows"]:
-            who = found["commits"][str(row["version"])]["by"]
+            author = found["commits"][str(row["version"])]["by"]
             if as_json:
                 click.echo(json.dumps(row))
             elif not row["change"][1].endswith("._updates"):  # the property shows the change of a shared text
-                click.echo(f"{_as_text(row['change'])}  ({who}, version {row['version']})")
+                click.echo(f"{_format_change(row['change'])}  ({author}, version {row['version']})")
         if found["next"] is None:
             break
         query |= {"after": found["next"], "to": found["to"]}
@@ -161,8 +167,8 @@ def rollback(server: RemoteServer, project: str, version: str, dry_run: bool, pa
     VERSION is a number or a name. The rollback is a new commit.
     """
     body = {"to": int(version) if version.isdecimal() else version, "dry_run": dry_run, "partial": partial}
-    result = server.ask("POST", f"{_at(server, project)}/rollback", body)
-    _show_rows(result)
+    result = server.request("POST", f"{_project_path(server, project)}/rollback", body)
+    _print_row_counts(result)
     for error in result["left"]:
         click.echo(f"not restored: {error_line(error)}", err=True)
     if result["changed"]:
@@ -186,12 +192,12 @@ def merge(server: RemoteServer, project: str, other: str, prefer: str | None, dr
     --dry-run to list all conflicts.
     """
     body = {"from": server.project(other)["id"], "prefer": prefer, "dry_run": dry_run, "tag": tag}
-    result = server.ask("POST", f"{_at(server, project)}/merge", body)
-    _show_rows(result)
+    result = server.request("POST", f"{_project_path(server, project)}/merge", body)
+    _print_row_counts(result)
     for each in result["conflicts"]:
         click.echo(f"conflict: {error_line(each)}", err=True)
-    if (unnamed := result["conflicting"] - len(result["conflicts"])) > 0:
-        click.echo(f"{unnamed:,} more conflicts", err=True)
+    if (unlisted := result["conflicting"] - len(result["conflicts"])) > 0:
+        click.echo(f"{unlisted:,} more conflicts", err=True)
     if result["changed"]:
         click.echo(f"merged as version {result['version']}; {_undo_hint(project, result)}")
 
@@ -200,42 +206,42 @@ def _undo_hint(project: str, result: dict[str, Any]) -> str:
     return f"undo with: sharelite history rollback {shlex.quote(project)} {result['version'] - 1}"
 
 
-def _show_rows(result: dict[str, Any]) -> None:
+def _print_row_counts(result: dict[str, Any]) -> None:
     counts = []
     for table, rows in result["rows"].items():
         counts.append(f"{table}: " + ", ".join(f"{count} {kind}" for kind, count in rows.items() if count))
     click.echo("; ".join(counts) or "no differences")
 
 
-def _at(server: RemoteServer, project: str) -> str:
+def _project_path(server: RemoteServer, project: str) -> str:
     return f"/v1/projects/{server.project(project)['id']}"
 
 
-def _named(server: RemoteServer, project: str, name: str) -> dict[str, Any]:
-    for each in server.ask("GET", f"{_at(server, project)}/versions")["versions"]:
+def _find_named_version(server: RemoteServer, project: str, name: str) -> dict[str, Any]:
+    for each in server.request("GET", f"{_project_path(server, project)}/versions")["versions"]:
         if each["name"] == name:
             return dict(each)
-    raise Remote(f"there is no version named {name!r}; list them with `sharelite history versions`")
+    raise ServerError(f"there is no version named {name!r}; list them with `sharelite history versions`")
 
 
 def _version(server: RemoteServer, project: str, version: str) -> int:
-    return int(version) if version.isdecimal() else int(_named(server, project, version)["version"])
+    return int(version) if version.isdecimal() else int(_find_named_version(server, project, version)["version"])
 
 
-def _as_text(change: list[Any]) -> str:
+def _format_change(change: list[Any]) -> str:
     op, table, key, *cells = change
     new, old = [*cells, None][:2]
     row = f"{table} {json.dumps(key, ensure_ascii=False)[1:-1]}"
     if op == "u":
-        parts = [f"{name} {_cell(old[name])} -> {_cell(value)}" for name, value in new.items()]
+        parts = [f"{name} {_format_value(old[name])} -> {_format_value(value)}" for name, value in new.items()]
         return f"{row}: {', '.join(parts)}"
     return f"{row}: {'deleted' if op == 'd' else 'inserted'}"
 
 
-def _cell(value: Any) -> str:
+def _format_value(value: Any) -> str:
     text = json.dumps(value, ensure_ascii=False)
     return text if len(text) <= 60 else text[:57] + "..."
 
 
-def _when(at: int) -> str:
+def _format_time(at: int) -> str:
     return time.strftime("%Y-%m-%d %H:%M", time.localtime(at / 1000))

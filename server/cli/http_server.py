@@ -65,7 +65,7 @@ class HttpProtocol(HttpToolsProtocol):
     def connection_made(self, transport: asyncio.Transport) -> None:  # type: ignore[override]
         self._in_head, self._head_bytes = True, 0
         #: Data of a request that waits for its project's turn.
-        self._waiting = b""
+        self._deferred = b""
         self._head_timer: asyncio.TimerHandle | None = None
         self._body_timer: asyncio.TimerHandle | None = None
         self._reader_timer: asyncio.TimerHandle | None = None
@@ -82,31 +82,31 @@ class HttpProtocol(HttpToolsProtocol):
         """Parse a request about a project only when it is the project's turn, because parsing hundreds of them at once
         would delay all others."""
         self._unset_keepalive_if_required()
-        if self._waiting:
-            self._waiting += data
+        if self._deferred:
+            self._deferred += data
             self.transport.pause_reading()
         elif self._in_head and not self._head_bytes and (project := PROJECT.match(data[:MAX_PATH_LENGTH])):
-            self._waiting = data
+            self._deferred = data
             self._cancel(self._head_timer)  # its time does not run while it waits
-            self._schedule(project[1].decode("latin-1"), self._begin)
+            self._schedule(project[1].decode("latin-1"), self._parse_deferred)
         else:
             self._parse(data)
 
-    def _begin(self) -> None:
-        data, self._waiting = self._waiting, b""
+    def _parse_deferred(self) -> None:
+        data, self._deferred = self._deferred, b""
         if data and not self.transport.is_closing():
             self._unset_keepalive_if_required()  # the previous response may have ended while this request waited
             self.transport.resume_reading()
             self._parse(data)
 
     def shutdown(self) -> None:
-        self._begin()  # a request that has arrived gets its answer
+        self._parse_deferred()  # a request that has arrived gets its answer
         super().shutdown()
 
     def _parse(self, data: bytes) -> None:
         while data and not self.transport.is_closing():
-            room = LIMITS.header - self._head_bytes if self._in_head else len(data)
-            piece, data = data[:room], data[room:]
+            available = LIMITS.header - self._head_bytes if self._in_head else len(data)
+            piece, data = data[:available], data[available:]
             if self._in_head:
                 self._head_bytes += len(piece)
             try:
@@ -143,32 +143,32 @@ class HttpProtocol(HttpToolsProtocol):
         if not self._in_head:
             self._body_timer = self.loop.call_later(LINGER_SECONDS, self.transport.close)
         if self.transport.is_closing():
-            self._expect_reader()
+            self._start_reader_timer()
 
     def timeout_keep_alive_handler(self) -> None:
         super().timeout_keep_alive_handler()
-        self._expect_reader()
+        self._start_reader_timer()
 
     def pause_writing(self) -> None:
         super().pause_writing()
-        self._expect_reader()
+        self._start_reader_timer()
 
     def resume_writing(self) -> None:
         super().resume_writing()
         if not self.transport.is_closing():
             self._cancel(self._reader_timer)
 
-    def _expect_reader(self) -> None:
+    def _start_reader_timer(self) -> None:
         """Disconnect the client if its unsent data does not shrink within a while."""
         self._cancel(self._reader_timer)
-        if left := self.transport.get_write_buffer_size():
-            self._reader_timer = self.loop.call_later(UNREAD_SECONDS, self._check_reader, left)
+        if unsent := self.transport.get_write_buffer_size():
+            self._reader_timer = self.loop.call_later(UNREAD_SECONDS, self._check_reader, unsent)
 
     def _check_reader(self, before: int) -> None:
         if self.transport.get_write_buffer_size() >= before:
             self.transport.abort()
         else:
-            self._expect_reader()
+            self._start_reader_timer()
 
     def _upgrade(self, rest: bytes) -> None:
         """Switch to the websocket protocol. Data after the handshake already belongs to its first frames."""
@@ -227,13 +227,13 @@ class ResponseTransport:
 class WebsocketProtocol(WebSocketsSansIOProtocol):
     """Websockets with limits for tiny frames, pings, and clients that do not read."""
 
-    _rest = b""
+    _unparsed = b""
     _pings, _second = 0, 0.0
 
     def data_received(self, data: bytes) -> None:
-        if self._rest:
-            self._rest += data
-            if len(self._rest) > MAX_UNREAD_BYTES:
+        if self._unparsed:
+            self._unparsed += data
+            if len(self._unparsed) > MAX_UNREAD_BYTES:
                 self.transport.abort()
         else:
             self._parse(data)
@@ -246,12 +246,12 @@ class WebsocketProtocol(WebSocketsSansIOProtocol):
                 return
             super().data_received(data[start : start + PARSE_BYTES])
             if time.perf_counter() > until and start + PARSE_BYTES < len(data):
-                self._rest = data[start + PARSE_BYTES :]
+                self._unparsed = data[start + PARSE_BYTES :]
                 self.loop.call_soon(self._resume_parsing)
                 return
 
     def _resume_parsing(self) -> None:
-        data, self._rest = self._rest, b""
+        data, self._unparsed = self._unparsed, b""
         self._parse(data)
 
     def handle_cont(self, event: Frame) -> None:
@@ -311,7 +311,7 @@ class HttpServer(uvicorn.Server):
         await super().shutdown(sockets)
 
 
-def configured(app: ASGIApp, schedule: Schedule = run_now, **more: Any) -> uvicorn.Config:
+def uvicorn_config(app: ASGIApp, schedule: Schedule = run_now, **more: Any) -> uvicorn.Config:
     """The uvicorn configuration of Sharelite. `schedule`: see `Sharelite.schedule`."""
     return uvicorn.Config(
         app,

@@ -19,9 +19,9 @@ from rich.console import Console
 
 from .command_failed import CommandFailed
 from .import_history import replay
-from .import_rows import fill
+from .import_rows import import_rows
 from .progress import progress_bar
-from .remote_server import TRIES, WAIT_SECONDS, Remote, RemoteServer, server_options
+from .remote_server import RETRIES, RETRY_SECONDS, RemoteServer, ServerError, server_options
 
 MAGIC = b"SQLite format 3\x00"
 POLL_SECONDS = 0.2
@@ -35,7 +35,7 @@ READ_SECONDS = 10.0
 TRIGGERS = "SELECT name, sql FROM main.sqlite_schema WHERE type='trigger' ORDER BY rowid"
 
 
-def stored(file: Path) -> list[tuple[str, str]]:
+def read_triggers(file: Path) -> list[tuple[str, str]]:
     """Name and statement of each trigger of a SQLite file, in order of creation. None of them is run. Raises
     FileRejected."""
     from ..storage.foreign.foreign_database import Clock, foreign_database
@@ -45,20 +45,20 @@ def stored(file: Path) -> list[tuple[str, str]]:
         return list(rows)
 
 
-def take(server: RemoteServer, project: str, triggers: Sequence[tuple[str, str]]) -> dict[str, str | None]:
+def create_triggers(server: RemoteServer, project: str, triggers: Sequence[tuple[str, str]]) -> dict[str, str | None]:
     """Create triggers, given as names and statements, in order, with SQL as the current user, so that all checks apply.
-    Returns for each name the reason for its rejection, or None. Raises Remote if the server cannot be reached."""
+    Returns for each name the reason for its rejection, or None. Raises ServerError if the server cannot be reached."""
     rejections: dict[str, str | None] = {}
     for name, statement in triggers:
         status, response = server.sql(project, statement)
         if status >= 500:
-            raise Remote(response["error"]["message"])
+            raise ServerError(response["error"]["message"])
         reason = None if status == 200 else response["error"]["message"].partition("\n")[0][:300]
         rejections[name] = reason and f"rejected by the server: {reason}"
     return rejections
 
 
-def _known(context: click.Context, option: click.Parameter, encoding: str | None) -> str | None:
+def _check_encoding(context: click.Context, option: click.Parameter, encoding: str | None) -> str | None:
     try:
         "".encode(encoding or "utf-8")
     except LookupError as problem:
@@ -77,7 +77,9 @@ def _known(context: click.Context, option: click.Parameter, encoding: str | None
     is_flag=True,
     help="Also import the triggers of a SQLite file. With --into: run the project's triggers.",
 )
-@click.option("--encoding", callback=_known, help="With --into: the text encoding, unless it is UTF-8 or UTF-16.")
+@click.option(
+    "--encoding", callback=_check_encoding, help="With --into: the text encoding, unless it is UTF-8 or UTF-16."
+)
 @click.option("--replace", is_flag=True, help="With --into: update rows whose key exists instead of rejecting them.")
 @server_options
 def import_(
@@ -117,7 +119,7 @@ def import_(
     with RemoteServer(url, token) as server:
         with open(file, "rb") as opened:
             is_database = opened.read(16) == MAGIC
-        ending = file.suffix.lower()
+        extension = file.suffix.lower()
         if into is not None:
             if is_database:
                 raise CommandFailed("a SQLite file is imported as a new project: omit --into")
@@ -125,21 +127,21 @@ def import_(
                 raise CommandFailed(
                     "--name creates a new project and --into fills an existing one: use only one of them"
                 )
-            fill(server, file, into, table, "s" if replace else "i", encoding, triggers)
+            import_rows(server, file, into, table, "s" if replace else "i", encoding, triggers)
         elif is_database:
-            _make(server, file, name or file.stem, public, triggers)
-        elif ending == ".sql":
-            with _run(file) as database:
-                _make(server, database, name or file.stem, public, triggers)
-        elif ending in (".ndjson", ".jsonl"):
+            _import_database(server, file, name or file.stem, public, triggers)
+        elif extension == ".sql":
+            with _database_from_sql(file) as database:
+                _import_database(server, database, name or file.stem, public, triggers)
+        elif extension in (".ndjson", ".jsonl"):
             replay(server, file, name or file.stem, public)
         else:
-            whole = ", or only --into to import a whole project" if ending in (".json", ".zip") else ""
+            whole = ", or only --into to import a whole project" if extension in (".json", ".zip") else ""
             raise CommandFailed(f"{file} is not a SQLite file; to fill a table use --into and --table{whole}")
 
 
 @contextmanager
-def _run(text: Path) -> Iterator[Path]:
+def _database_from_sql(text: Path) -> Iterator[Path]:
     """Run SQL text in a temporary database that cannot access other files. Raises CommandFailed."""
     with tempfile.TemporaryDirectory(prefix="sharelite-") as folder:
         database = Path(folder) / "text.db"
@@ -159,25 +161,25 @@ def _run(text: Path) -> Iterator[Path]:
         yield database
 
 
-def _make(server: RemoteServer, file: Path, name: str, public: bool, triggers: bool) -> None:
+def _import_database(server: RemoteServer, file: Path, name: str, public: bool, triggers: bool) -> None:
     with _consistent_copy(file) as whole, progress_bar() as progress:
-        definitions = stored(whole) if triggers else []
+        definitions = read_triggers(whole) if triggers else []
         size = whole.stat().st_size
         bar = progress.add_task("reading", total=size)
         digest = _hash(whole, lambda read: progress.update(bar, completed=read))
         new = {"name": name, "size": size, "public": public}
-        found = _unfinished(server, name, size) or server.ask("POST", "/v1/imports", new)
+        found = _find_unfinished(server, name, size) or server.request("POST", "/v1/imports", new)
         progress.update(bar, description="uploading", completed=found["received"])
-        found = _send(server, whole, found, lambda sent: progress.update(bar, completed=sent))
-        found = server.ask("POST", f"/v1/imports/{found['id']}/finish", {"hash": digest})
+        found = _upload(server, whole, found, lambda sent: progress.update(bar, completed=sent))
+        found = server.request("POST", f"/v1/imports/{found['id']}/finish", {"hash": digest})
         while found["state"] == "working":
             at = found["progress"] or {"phase": "working", "done": 0, "of": 0}
             progress.update(bar, description=at["phase"], completed=at["done"], total=at["of"] or None)
             time.sleep(POLL_SECONDS)
-            found = server.ask("GET", f"/v1/imports/{found['id']}")
+            found = server.request("GET", f"/v1/imports/{found['id']}")
     if found["state"] != "ready":
         raise CommandFailed(f"{file}: {found['problem']}")
-    _print_report(found, take(server, found["project"], definitions))
+    _print_report(found, create_triggers(server, found["project"], definitions))
 
 
 @contextmanager
@@ -197,15 +199,15 @@ def _consistent_copy(file: Path) -> Iterator[Path]:
         yield copy
 
 
-def _unfinished(server: RemoteServer, name: str, size: int) -> dict[str, Any] | None:
+def _find_unfinished(server: RemoteServer, name: str, size: int) -> dict[str, Any] | None:
     """An interrupted import of a file with this name and size."""
-    for each in server.ask("GET", "/v1/imports")["imports"]:
+    for each in server.request("GET", "/v1/imports")["imports"]:
         if (each["name"], each["size"], each["state"]) == (name, size, "receiving"):
             return dict(each)
     return None
 
 
-def _send(server: RemoteServer, file: Path, found: dict[str, Any], progress: Any) -> dict[str, Any]:
+def _upload(server: RemoteServer, file: Path, found: dict[str, Any], progress: Any) -> dict[str, Any]:
     """Upload the rest of the file. After a lost connection, continue where the server stopped."""
     failures = 0
     with open(file, "rb") as opened:
@@ -213,14 +215,14 @@ def _send(server: RemoteServer, file: Path, found: dict[str, Any], progress: Any
             opened.seek(found["received"])
             piece = opened.read(found["piece"])
             try:
-                found = server.ask("PUT", f"/v1/imports/{found['id']}?offset={found['received']}", piece)
+                found = server.request("PUT", f"/v1/imports/{found['id']}?offset={found['received']}", piece)
                 failures = 0
-            except Remote as problem:
+            except ServerError as problem:
                 failures += 1
-                if failures > TRIES or problem.status == httpx.codes.REQUEST_ENTITY_TOO_LARGE:
+                if failures > RETRIES or problem.status == httpx.codes.REQUEST_ENTITY_TOO_LARGE:
                     raise
-                time.sleep(WAIT_SECONDS * failures)
-                found = server.ask("GET", f"/v1/imports/{found['id']}")
+                time.sleep(RETRY_SECONDS * failures)
+                found = server.request("GET", f"/v1/imports/{found['id']}")
             progress(found["received"])
     return found
 
@@ -241,9 +243,9 @@ def _print_report(found: dict[str, Any], triggers: dict[str, str | None]) -> Non
         out.print(
             f"Not imported exactly: {', '.join(_pluralize(count, kind) for kind, count in kinds.items())}", style="dim"
         )
-    for (kind, reason), some in list(names.items())[:MAX_LISTED]:
-        more = f" and {len(some) - NAMES_PER_LINE} more" if len(some) > NAMES_PER_LINE else ""
-        out.print(f"  {kind} {', '.join(some[:NAMES_PER_LINE])}{more}: {reason}", style="dim", markup=False)
+    for (kind, reason), group in list(names.items())[:MAX_LISTED]:
+        more = f" and {len(group) - NAMES_PER_LINE} more" if len(group) > NAMES_PER_LINE else ""
+        out.print(f"  {kind} {', '.join(group[:NAMES_PER_LINE])}{more}: {reason}", style="dim", markup=False)
     if len(names) > MAX_LISTED:
         out.print(f"  ... and {len(names) - MAX_LISTED} more", style="dim")
     click.echo(found["project"])

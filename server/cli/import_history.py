@@ -15,14 +15,14 @@ from rich.console import Console
 from ..names import BEING_IMPORTED
 from .command_failed import CommandFailed
 from .progress import progress_bar
-from .remote_server import Remote, RemoteServer
+from .remote_server import RemoteServer, ServerError
 
 
 def replay(server: RemoteServer, file: Path, name: str, public: bool) -> None:
     """Create a project and push every commit of the file as one mutation. The project is deleted if that fails.
 
     The whole file is validated first. Authors and times are not preserved: the commits belong to the current user. An
-    interrupted import of the same file is resumed. Raises CommandFailed, Remote.
+    interrupted import of the same file is resumed. Raises CommandFailed, ServerError.
     """
     contract, newest = _check(file)
     # Repeated imports of a file push the same mutation ids, so that nothing is applied twice.
@@ -30,9 +30,9 @@ def replay(server: RemoteServer, file: Path, name: str, public: bool) -> None:
         digest = hashlib.file_digest(content, "sha256")
     digest.update(name.encode())
     client = digest.hexdigest()[:32]
-    hidden = f"{name} ({client[:8]}{BEING_IMPORTED}"
-    project = _unfinished(server, hidden) or server.ask(
-        "POST", "/v1/projects", {"name": hidden, "contract": contract, "public": False}
+    temporary_name = f"{name} ({client[:8]}{BEING_IMPORTED}"
+    project = _find_unfinished(server, temporary_name) or server.request(
+        "POST", "/v1/projects", {"name": temporary_name, "contract": contract, "public": False}
     )
     try:
         with progress_bar() as progress:
@@ -47,13 +47,13 @@ def replay(server: RemoteServer, file: Path, name: str, public: bool) -> None:
                     if status != 200:
                         raise CommandFailed(f"{file}, line {line}: {response['error']['message']}")
                 progress.advance(bar, commit["bytes"])
-        version = server.ask("GET", f"/v1/projects/{project['id']}")["version"]
+        version = server.request("GET", f"/v1/projects/{project['id']}")["version"]
         if version != newest:
             raise CommandFailed(f"{file}: replaying {newest:,} commits created {version:,} versions")
-        server.ask("PATCH", f"/v1/projects/{project['id']}", {"name": name, "public": public})
+        server.request("PATCH", f"/v1/projects/{project['id']}", {"name": name, "public": public})
     except BaseException:
-        with suppress(Remote):  # keep the first error
-            server.ask("DELETE", f"/v1/projects/{project['id']}")
+        with suppress(ServerError):  # keep the first error
+            server.request("DELETE", f"/v1/projects/{project['id']}")
         raise
     Console(stderr=True, highlight=False).print(f"[bold]{name}[/]: {newest:,} versions")
     click.echo(project["id"])
@@ -82,13 +82,13 @@ def _check(file: Path) -> tuple[dict[str, Any], int]:
     return contract, version
 
 
-def _unfinished(server: RemoteServer, hidden: str) -> dict[str, Any] | None:
+def _find_unfinished(server: RemoteServer, temporary_name: str) -> dict[str, Any] | None:
     """The unfinished project of an earlier import of the same file."""
-    listed: list[dict[str, Any]] = server.ask("GET", "/v1/projects")["projects"]
-    known = next((project for project in listed if project["name"] == hidden), None)
-    if known is None:
+    projects: list[dict[str, Any]] = server.request("GET", "/v1/projects")["projects"]
+    existing = next((project for project in projects if project["name"] == temporary_name), None)
+    if existing is None:
         return None
-    found: dict[str, Any] = server.ask("GET", f"/v1/projects/{known['id']}")
+    found: dict[str, Any] = server.request("GET", f"/v1/projects/{existing['id']}")
     text = f"resuming an interrupted import of this file after version {found['version']:,}"
     Console(stderr=True, highlight=False).print(text)
     return found

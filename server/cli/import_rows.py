@@ -21,14 +21,14 @@ if TYPE_CHECKING:
     from ..transfer.import_documents import DocumentRow
 
 MAX_CHANGES, MAX_BYTES = 1000, 1 << 20
-WHOLE_CHANGES, WHOLE_BYTES = 150_000, 24 << 20
+MAX_PROJECT_CHANGES, MAX_PROJECT_BYTES = 150_000, 24 << 20
 MAX_LISTED = 20
 ROWS = TextColumn("{task.completed:,.0f} rows")
 #: Formats that can hold a whole project.
 PROJECT_FORMATS = frozenset({"json", "zip"})
 
 
-def fill(
+def import_rows(
     server: RemoteServer,
     file: Path,
     into: str,
@@ -40,15 +40,15 @@ def fill(
     """Fill one table, or without `table` all tables that a document contains.
 
     `op`: `i` inserts, `s` also updates existing rows. `triggers`: run the project's triggers for the rows of a whole
-    document. Raises CommandFailed, InvalidDocument, Remote.
+    document. Raises CommandFailed, InvalidDocument, ServerError.
     """
     from ..schema.contract import Contract
     from ..transfer import import_documents
     from ..transfer.documents import as_utf8
 
-    form = import_documents.FORMS.get(file.suffix.lower())
+    form = import_documents.FORMATS.get(file.suffix.lower())
     if form is None:
-        raise CommandFailed(f"{file}: unsupported file extension; expected {', '.join(import_documents.FORMS)}")
+        raise CommandFailed(f"{file}: unsupported file extension; expected {', '.join(import_documents.FORMATS)}")
     if table is None and form not in PROJECT_FORMATS:
         raise CommandFailed(
             "choose a table with --table; only .json files and .zip archives of CSV files can hold a whole project"
@@ -56,23 +56,23 @@ def fill(
     if table is not None and form == "zip":
         raise CommandFailed("omit --table: each file in the archive is a table")
     project = server.project(into)["id"]
-    contract = Contract.parse(server.ask("GET", f"/v1/projects/{project}/contract")["document"])
-    new = import_documents.NewIds(lambda: secrets.token_hex(16), lambda: secrets.randbits(52))
+    contract = Contract.parse(server.request("GET", f"/v1/projects/{project}/contract")["document"])
+    new = import_documents.KeyFactory(lambda: secrets.token_hex(16), lambda: secrets.randbits(52))
     content = file.read_bytes() if form == "zip" else as_utf8(file.read_bytes(), encoding)
     with progress_bar(ROWS) as progress:
         bar = progress.add_task("checking", total=None)
-        found = import_documents.items(
+        found = import_documents.read_rows(
             content, form, contract, table, op, new, lambda rows: progress.update(bar, completed=rows)
         )
-    changes, size = (WHOLE_CHANGES, WHOLE_BYTES) if table is None else (MAX_CHANGES, MAX_BYTES)
+    changes, size = (MAX_PROJECT_CHANGES, MAX_PROJECT_BYTES) if table is None else (MAX_CHANGES, MAX_BYTES)
     if op == "s":
         changes, size = changes // 2, size // 2  # leaves room for the deleted list items in the same mutation
 
-    exactly = {"triggers": False} if table is None and contract.triggers and not triggers else {}
+    options = {"triggers": False} if table is None and contract.triggers and not triggers else {}
 
     def body(batch: list[Any]) -> dict[str, Any]:
-        written = [change for item in batch for change in item.changes]
-        return {"changes": dropped(server, project, contract.tables, batch) + written, **exactly}
+        writes = [change for item in batch for change in item.changes]
+        return {"changes": obsolete_items(server, project, contract.tables, batch) + writes, **options}
 
     _push(server, project, list(import_documents.batches(found, changes, size)), body)
 
@@ -87,15 +87,15 @@ def _push(
     from ..transfer.documents import DocumentError
 
     client, number, done, version, rows = secrets.token_hex(16), 0, 0, 0, sum(map(len, batches))
-    waiting = batches[::-1]
+    pending = batches[::-1]
     with progress_bar(ROWS) as progress:
         bar = progress.add_task("writing", total=rows)
-        while waiting:
-            batch = waiting.pop()
+        while pending:
+            batch = pending.pop()
             content = body(batch)
             if len(content["changes"]) > wire_format.MAX_OPERATIONS and len(batch) > 1:
                 half = len(batch) // 2
-                waiting += [batch[half:], batch[:half]]
+                pending += [batch[half:], batch[:half]]
                 continue
             number += 1
             status, response = server.push(project, {"id": [client, number], "acked": number - 1, **content})
@@ -115,16 +115,16 @@ PARENTS_PER_STATEMENT = 500
 _encode = msgspec.json.encode
 
 
-def dropped(
-    server: RemoteServer, project: str, tables: Mapping[str, Table], some: Sequence[DocumentRow]
+def obsolete_items(
+    server: RemoteServer, project: str, tables: Mapping[str, Table], batch: Sequence[DocumentRow]
 ) -> list[list[Any]]:
-    """Operations that delete these items, to be sent in the mutation that writes the new ones. Items that others add
-    after this query are kept, as if they were added after the import. Raises Remote."""
+    """Operations that delete the list items that a batch replaces, for the mutation that writes the new ones. Items
+    that others add after this query are kept, as if they were added after the import. Raises ServerError."""
     parents: dict[str, list[Any]] = {}
-    for item in some:
+    for item in batch:
         for name in item.lists:
             parents.setdefault(name, []).append(item.changes[0][2])
-    written = {(change[1], _encode(change[2])) for item in some for change in item.changes}
+    writes = {(change[1], _encode(change[2])) for item in batch for change in item.changes}
     deletions = []
     for name, keys in parents.items():
         table = tables[name]
@@ -136,6 +136,6 @@ def dropped(
             sql = f"SELECT {columns} FROM {quoted(name)} WHERE ({parent_columns}) IN (VALUES {values})"
             statement = {"sql": sql, "params": [value for key in page for value in key]}
             body = {"statements": [statement], "level": "linearizable"}
-            rows = server.ask("POST", f"/v1/projects/{project}/sql", body)["results"][0]["rows"]
-            deletions += [["d", name, key] for key in rows if (name, _encode(key)) not in written]
+            rows = server.request("POST", f"/v1/projects/{project}/sql", body)["results"][0]["rows"]
+            deletions += [["d", name, key] for key in rows if (name, _encode(key)) not in writes]
     return deletions

@@ -28,7 +28,7 @@ def progress_bar(count: ProgressColumn | None = None) -> Progress:
 
 
 @contextmanager
-def progress_of() -> Iterator[Callable[[str | None, int], None]]:
+def progress_callback() -> Iterator[Callable[[str | None, int], None]]:
     """Yields a thread-safe callback: call it with a description and the number of steps to start a phase, then with
     None and the number of steps completed."""
     lock = threading.Lock()

@@ -43,7 +43,7 @@ def list_(server: RemoteServer, as_json: bool) -> None:
     A project with an older version of its contract could not be upgraded, or was not opened since the contract changed.
     `sharelite contract push` shows why, and goes on.
     """
-    found = server.ask("GET", "/v1/projects")["projects"]
+    found = server.request("GET", "/v1/projects")["projects"]
     if as_json:
         click.echo(json.dumps(found, indent=2))
         return
@@ -70,7 +70,7 @@ def create(server: RemoteServer, name: str, contract: str | None, public: bool) 
         from ..schema.contract_files import load
 
         body["contract"] = load(Path(contract))
-    project = server.ask("POST", "/v1/projects", body)
+    project = server.request("POST", "/v1/projects", body)
     click.echo(project["id"])
 
 
@@ -86,7 +86,7 @@ def fork(server: RemoteServer, project: str, name: str, version: str | None, pub
     origin: dict[str, Any] = {"project": server.project(project)["id"]}
     if version is not None:
         origin["version"] = int(version) if version.isdecimal() else version
-    click.echo(server.ask("POST", "/v1/projects", {"name": name, "public": public, "from": origin})["id"])
+    click.echo(server.request("POST", "/v1/projects", {"name": name, "public": public, "from": origin})["id"])
 
 
 @projects.command()
@@ -116,7 +116,7 @@ def filtered_copy(server: RemoteServer, project: str, name: str, parts: tuple[st
             chosen["properties"] = [name.strip() for name in names.split(",") if name.strip()]
         only[table.strip()] = chosen
     origin = {"project": server.project(project)["id"], "only": only}
-    click.echo(server.ask("POST", "/v1/projects", {"name": name, "public": public, "from": origin}, None)["id"])
+    click.echo(server.request("POST", "/v1/projects", {"name": name, "public": public, "from": origin}, None)["id"])
 
 
 @projects.command()
@@ -125,7 +125,7 @@ def filtered_copy(server: RemoteServer, project: str, name: str, parts: tuple[st
 @pass_server
 def rename(server: RemoteServer, project: str, name: str) -> None:
     """Rename a project (id or name)."""
-    server.ask("PATCH", f"/v1/projects/{server.project(project)['id']}", {"name": name})
+    server.request("PATCH", f"/v1/projects/{server.project(project)['id']}", {"name": name})
 
 
 @projects.command()
@@ -137,4 +137,4 @@ def delete(server: RemoteServer, project: str, yes: bool) -> None:
     found = server.project(project)
     if not yes:
         click.confirm(f"Delete {found['name']!r} (version {found['version']}) and its history?", abort=True)
-    server.ask("DELETE", f"/v1/projects/{found['id']}")
+    server.request("DELETE", f"/v1/projects/{found['id']}")

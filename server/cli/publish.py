@@ -20,7 +20,7 @@ from ..storage.files import Files
 from ..storage.snapshots.chunk_store import ChunkStore
 from ..storage.snapshots.manifest import CHUNK, Snapshot, describe
 from .progress import progress_bar
-from .remote_server import Remote, RemoteServer, server_options
+from .remote_server import RemoteServer, ServerError, server_options
 
 FORMAT = 1
 LATEST = "latest.json"
@@ -64,18 +64,18 @@ def publish(project: str, folder: Path, url: str, token: str | None, data: Path 
 
 
 def _from_server(server: RemoteServer, project: str, folder: Path) -> None:
-    found, below = server.project(project), urlsplit(server.url).path.rstrip("/")
+    found, prefix = server.project(project), urlsplit(server.url).path.rstrip("/")
 
     def attempt() -> None:
-        server.ask("HEAD", f"/v1/projects/{found['id']}/db")
-        snapshot = server.ask("GET", f"/v1/projects/{found['id']}/snapshot")
+        server.request("HEAD", f"/v1/projects/{found['id']}/db")
+        snapshot = server.request("GET", f"/v1/projects/{found['id']}/snapshot")
         # A server mounted under a path includes it in the URL; behind a proxy that strips the path, it does not.
-        with server.stream(snapshot["url"].removeprefix(below)) as response:
+        with server.stream(snapshot["url"].removeprefix(prefix)) as response:
             write(folder, found["name"], snapshot, response.pieces())
 
     try:
         attempt()
-    except (Remote, Damaged):  # the server rebuilds damaged chunks, so a second attempt succeeds
+    except (ServerError, Damaged):  # the server rebuilds damaged chunks, so a second attempt succeeds
         attempt()
 
 
@@ -137,11 +137,11 @@ def write(
 
 def _chunks(pieces: Iterable[bytes]) -> Iterator[bytes]:
     """The same bytes in chunks of 64 KiB; the last one may be shorter."""
-    waiting = bytearray()
+    buffer = bytearray()
     for piece in pieces:
-        waiting += piece
-        while len(waiting) >= CHUNK:
-            yield bytes(waiting[:CHUNK])
-            del waiting[:CHUNK]
-    if waiting:
-        yield bytes(waiting)
+        buffer += piece
+        while len(buffer) >= CHUNK:
+            yield bytes(buffer[:CHUNK])
+            del buffer[:CHUNK]
+    if buffer:
+        yield bytes(buffer)

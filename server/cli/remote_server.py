@@ -12,14 +12,14 @@ import httpx
 
 from .command_failed import CommandFailed
 
-ADDRESS = "http://127.0.0.1:8080"
+DEFAULT_URL = "http://127.0.0.1:8080"
 #: The nginx setting of docs/operating.md, large enough for the largest mutation.
 NGINX_LIMIT = "client_max_body_size 32m"
 #: Retries of a request, and the delay before the first one, which grows with each.
-TRIES, WAIT_SECONDS = 6, 1.0
+RETRIES, RETRY_SECONDS = 6, 1.0
 
 
-class Remote(CommandFailed):
+class ServerError(CommandFailed):
     """An error response of a server, or a failed connection, which has no `status`."""
 
     def __init__(self, message: str, status: int | None = None) -> None:
@@ -37,15 +37,15 @@ class RemoteServer:
     """HTTP client of a running server."""
 
     def __init__(self, url: str, token: str | None) -> None:
-        """Raises Remote for an invalid address."""
+        """Raises ServerError for an invalid address."""
         self.url, self.token = url, token
         headers = {"authorization": f"Bearer {token}"} if token else {}
         if not url.startswith(("http://", "https://")):
-            raise Remote(f"--url {url}: not a server address; expected a URL like {ADDRESS}")
+            raise ServerError(f"--url {url}: not a server address; expected a URL like {DEFAULT_URL}")
         try:
             self._client = httpx.Client(base_url=url.rstrip("/"), headers=headers, timeout=60.0)
         except (httpx.InvalidURL, ValueError) as problem:
-            raise Remote(f"--url {url}: not a server address: {problem}") from None
+            raise ServerError(f"--url {url}: not a server address: {problem}") from None
 
     def __enter__(self) -> RemoteServer:
         return self
@@ -53,80 +53,80 @@ class RemoteServer:
     def __exit__(self, *_: object) -> None:
         self._client.close()
 
-    def _request(self, method: str, path: str, **options: Any) -> httpx.Response:
-        """Send a request. Raises Remote if there is no response."""
+    def _send(self, method: str, path: str, **options: Any) -> httpx.Response:
+        """Send a request. Raises ServerError if there is no response."""
         try:
             return self._client.request(method, path, **options)
         except httpx.HTTPError as problem:
-            raise Remote(
+            raise ServerError(
                 f"{self._client.base_url}: {problem}; is the server running? Start it with `sharelite serve`"
             ) from None
 
-    def ask(self, method: str, path: str, body: Any = None, seconds: float | None = 60.0) -> Any:
+    def request(self, method: str, path: str, body: Any = None, seconds: float | None = 60.0) -> Any:
         """Send a request, with a body of bytes or JSON, and return the JSON of the response. `seconds`: timeout; None
-        waits indefinitely. Raises Remote."""
+        waits indefinitely. Raises ServerError."""
         if isinstance(body, bytes):
             headers = {"content-type": "application/octet-stream"}
-            response = self._request(method, path, content=body, headers=headers, timeout=seconds)
+            response = self._send(method, path, content=body, headers=headers, timeout=seconds)
         else:
-            response = self._request(method, path, json=body, timeout=seconds)
+            response = self._send(method, path, json=body, timeout=seconds)
         if response.is_error:
-            raise Remote(_error_text(response), response.status_code)
+            raise ServerError(_error_text(response), response.status_code)
         return response.json() if response.content else None
 
     def push(self, project: str, body: dict[str, Any]) -> tuple[int, dict[str, Any]]:
-        """Send a mutation with an id, retrying until it is answered. Returns status and body. Raises Remote."""
-        lost = rejection = ""
-        for attempt in range(TRIES + 1):
+        """Send a mutation with an id, retrying until it is answered. Returns status and body. Raises ServerError."""
+        connection_error = rejection = ""
+        for attempt in range(RETRIES + 1):
             try:
                 response = self._client.post(f"/v1/projects/{project}/mutations", json=body)
             except httpx.HTTPError as problem:
-                lost = f"{self._client.base_url}: {problem}. The changes sent last may have been written. "
+                connection_error = f"{self._client.base_url}: {problem}. The changes sent last may have been written. "
             else:
                 is_final = response.status_code not in (429, 503)
                 if is_final:
-                    content = _decoded(response)
-                    if not lost or "version" in content:  # other errors are not about the mutation
+                    content = _json_body(response)
+                    if not connection_error or "version" in content:  # other errors are not about the mutation
                         return response.status_code, content
                 rejection = _error_text(response)
                 if is_final:
                     break
-            time.sleep(WAIT_SECONDS * (attempt + 1) if attempt < TRIES else 0)
-        raise Remote((lost + rejection).strip())
+            time.sleep(RETRY_SECONDS * (attempt + 1) if attempt < RETRIES else 0)
+        raise ServerError((connection_error + rejection).strip())
 
     def sql(self, project: str, statement: str) -> tuple[int, dict[str, Any]]:
-        """Run one statement. Returns status and body. Raises Remote."""
-        response = self._request("POST", f"/v1/projects/{project}/sql", json={"statements": [statement]})
-        return response.status_code, _decoded(response)
+        """Run one statement. Returns status and body. Raises ServerError."""
+        response = self._send("POST", f"/v1/projects/{project}/sql", json={"statements": [statement]})
+        return response.status_code, _json_body(response)
 
     @contextmanager
     def stream(self, path: str) -> Iterator[Download]:
-        """Stream a response. Raises Remote, also if the connection breaks off."""
+        """Stream a response. Raises ServerError, also if the connection breaks off."""
         try:
             with self._client.stream("GET", path, timeout=600.0) as response:
                 if response.is_error:
                     response.read()
-                    raise Remote(_error_text(response))
+                    raise ServerError(_error_text(response))
                 yield Download(response.headers, response.iter_bytes)
         except httpx.HTTPError as problem:
-            raise Remote(f"{self._client.base_url}: {problem or type(problem).__name__}") from None
+            raise ServerError(f"{self._client.base_url}: {problem or type(problem).__name__}") from None
 
     def project(self, name: str) -> dict[str, Any]:
-        """The project with this id or name. Raises Remote."""
-        projects: list[dict[str, Any]] = self.ask("GET", "/v1/projects")["projects"]
+        """The project with this id or name. Raises ServerError."""
+        projects: list[dict[str, Any]] = self.request("GET", "/v1/projects")["projects"]
         for project in projects:
             if name in (project["id"], project["name"]):
                 return project
-        raise Remote(f"there is no project {name!r}; list the projects with `sharelite projects list`")
+        raise ServerError(f"there is no project {name!r}; list the projects with `sharelite projects list`")
 
 
-def _decoded(response: httpx.Response) -> dict[str, Any]:
-    """The JSON of a response. Raises Remote if it has none, because it comes from a proxy."""
+def _json_body(response: httpx.Response) -> dict[str, Any]:
+    """The JSON of a response. Raises ServerError if it has none, because it comes from a proxy."""
     try:
         decoded: dict[str, Any] = response.json()
         return decoded
     except ValueError:
-        raise Remote(_error_text(response), response.status_code) from None
+        raise ServerError(_error_text(response), response.status_code) from None
 
 
 def error_line(error: Mapping[str, Any]) -> str:
@@ -153,7 +153,7 @@ def server_options(command: Callable[..., Any]) -> Callable[..., Any]:
         "--url",
         "--server",
         "url",
-        default=ADDRESS,
+        default=DEFAULT_URL,
         envvar="SHARELITE_URL",
         show_default=True,
         show_envvar=True,
@@ -171,13 +171,13 @@ def server_options(command: Callable[..., Any]) -> Callable[..., Any]:
 def pass_server(command: Callable[..., None]) -> Callable[..., None]:
     """Pass the group's RemoteServer to a subcommand, which accepts `--url` and `--token` as well."""
     url = click.option(
-        "--url", "--server", "url", expose_value=False, callback=_another, help="The address of the server."
+        "--url", "--server", "url", expose_value=False, callback=_override_server, help="The address of the server."
     )
-    token = click.option("--token", expose_value=False, callback=_another, help="Your access token.")
+    token = click.option("--token", expose_value=False, callback=_override_server, help="Your access token.")
     return url(token(click.pass_obj(command)))
 
 
-def _another(context: click.Context, option: click.Parameter, value: str | None) -> None:
+def _override_server(context: click.Context, option: click.Parameter, value: str | None) -> None:
     if value is not None:
         before: RemoteServer = context.obj
         url, token = (value, before.token) if option.name == "url" else (before.url, value)

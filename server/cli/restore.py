@@ -14,18 +14,18 @@ from rich.markup import escape
 
 from ..api.http.backend import Backend
 from ..app import create_app
-from ..backup.project_restorer import Progress, Restorer, find
+from ..backup.project_restorer import Progress, Restorer, find_project
 from ..backup.restore_all import RestoreOutcome, restore_everything
-from ..backup.restore_point import Point
+from ..backup.restore_point import RestorePoint
 from ..backup.restore_service import RestoredFiles, RestoreRequest, RestoreService
 from ..storage.directory_lock import DirectoryLock
 from ..storage.files import Files
 from ..storage.folder_store import open_backup
-from .progress import progress_of
-from .remote_server import ADDRESS, RemoteServer
+from .progress import progress_callback
+from .remote_server import DEFAULT_URL, RemoteServer
 
 
-class Moment(click.ParamType[int]):
+class Timestamp(click.ParamType[int]):
     name = "time"
 
     def convert(self, value: Any, param: click.Parameter | None, context: click.Context | None) -> int:
@@ -48,7 +48,7 @@ class Moment(click.ParamType[int]):
 )
 @click.option("--project", help="Restore only this project (id or name).")
 @click.option("--version", type=click.IntRange(1), help="The version to restore. Default: the newest.")
-@click.option("--at", type=Moment(), help="The time to restore, e.g. '2026-12-18 09:30' (local time).")
+@click.option("--at", type=Timestamp(), help="The time to restore, e.g. '2026-12-18 09:30' (local time).")
 @click.option("--as", "name", help="The name of the restored project. Required if its own name is taken.")
 @click.option("--replace", is_flag=True, help="Replace the existing project; its id and name stay the same.")
 @click.option(
@@ -87,16 +87,16 @@ def restore(
         raise click.UsageError("a replaced project keeps its name: omit --as")
     if project is None and (data is None or name or replace or version):
         raise click.UsageError("choose a --project, or give only DATA to restore all projects into that directory")
-    point = Point(version, at)
+    point = RestorePoint(version, at)
     if data is None:
         body = {"project": project, "version": version, "at": at, "name": name, "replace": replace}
-        with RemoteServer(url or ADDRESS, token) as server, Console(stderr=True).status("restoring"):
-            restored = server.ask("POST", "/v1/backup/restore", body, seconds=None)
+        with RemoteServer(url or DEFAULT_URL, token) as server, Console(stderr=True).status("restoring"):
+            restored = server.request("POST", "/v1/backup/restore", body, seconds=None)
         click.echo(f"restored {restored['name']} at version {restored['version']} ({restored['id']})")
         return
     if address is None:
         raise click.UsageError("missing option --backup: the backup to restore from")
-    with progress_of() as progress:
+    with progress_callback() as progress:
         if project is None:
             with DirectoryLock(data):
                 done = restore_everything(open_backup(address), Files(), data, at, progress)
@@ -116,12 +116,12 @@ async def _delete_missing(data: Path, outcomes: list[RestoreOutcome]) -> None:
 
 
 async def _restore_project(
-    data: Path, address: str, project: str, point: Point, name: str | None, replace: bool, progress: Progress
+    data: Path, address: str, project: str, point: RestorePoint, name: str | None, replace: bool, progress: Progress
 ) -> RestoreOutcome:
     """Restore one project as the server would, with progress bars. A restored copy under a new id is not backed up
     here: the server does that when it runs."""
 
-    async def make(request: RestoreRequest) -> RestoredFiles:
+    async def restore_files(request: RestoreRequest) -> RestoredFiles:
         return await asyncio.to_thread(_restore_files, address, request, progress)
 
     app = create_app(data, backup=address if replace else None)
@@ -129,13 +129,13 @@ async def _restore_project(
         backend: Backend = app.state.backend
         if backend.backup is not None:
             restores = backend.backup.restores
-            restores.make = make
+            restores.restore_files = restore_files
             record = backend.catalog.projects.by_name(project) or backend.catalog.projects.get(project)
-            done = await restores.in_place(record, point)
+            done = await restores.restore_in_place(record, point)
         else:
-            restores = RestoreService(backend.catalog, data, make, _skip_upload, lambda project: None)
-            record, done = await restores.as_new(project, point, name, "restore")
-        return RestoreOutcome(record.id, record.name, done.version, without=done.without)
+            restores = RestoreService(backend.catalog, data, restore_files, _skip_upload, lambda project: None)
+            record, done = await restores.restore_as_new(project, point, name, "restore")
+        return RestoreOutcome(record.id, record.name, done.version, unreadable=done.unreadable)
 
 
 async def _skip_upload(project: str) -> None:
@@ -144,7 +144,7 @@ async def _skip_upload(project: str) -> None:
 
 def _restore_files(address: str, request: RestoreRequest, progress: Progress) -> RestoredFiles:
     backup = open_backup(address)
-    project = find(backup, request.project)
+    project = find_project(backup, request.project)
     done = Restorer(backup, Files(), project, progress).restore(
         request.point, Path(request.folder), request.id, request.epoch
     )
@@ -160,7 +160,7 @@ def _print_report(data: Path, done: list[RestoreOutcome]) -> None:
             out.print(f"[bold red]{escape(each.name)}[/]: {escape(each.problem)}")
         else:
             click.echo(f"restored {each.name} at version {each.version} ({each.id})")
-    back = sum(not (each.missing or each.problem) for each in done)
-    out.print(f"[bold]{back}[/] of {len(done)} projects restored; next: `sharelite serve {escape(str(data))}`")
+    restored = sum(not (each.missing or each.problem) for each in done)
+    out.print(f"[bold]{restored}[/] of {len(done)} projects restored; next: `sharelite serve {escape(str(data))}`")
     if any(each.problem for each in done):
         sys.exit(1)

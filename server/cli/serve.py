@@ -26,7 +26,7 @@ from ..platforms import system
 from ..storage.node_identity import NodeIdentity
 from ..storage.object_store import parse_address
 from .command_failed import CommandFailed
-from .http_server import HttpServer, configured
+from .http_server import HttpServer, uvicorn_config
 
 logger = logging.getLogger(__name__)
 SWITCH_SECONDS = 0.0005
@@ -212,7 +212,7 @@ def raft_port(config: ClusterConfig, node: NodeIdentity, data: Path, joins: bool
 
 def run(app: Sharelite, host: str, port: int, note: str = "") -> None:
     """Serve until SIGINT or SIGTERM. Startup errors are raised with a one-line message."""
-    listener = bound(host, port)
+    listener = bind_socket(host, port)
     address = f"http://{'[' + host + ']' if ':' in host else host}:{listener.getsockname()[1]}"
 
     def ready() -> None:
@@ -259,18 +259,18 @@ async def _serve(app: Sharelite, listener: socket.socket, ready: Callable[[], No
     Raises CommandFailed if a cluster node had to stop, because it cannot trust or write its files."""
     why: list[str] = []
     task = asyncio.current_task()
-    server = HttpServer(configured(app, app.schedule, lifespan="off"), ready, app.disconnect_clients)
+    server = HttpServer(uvicorn_config(app, app.schedule, lifespan="off"), ready, app.disconnect_clients)
 
-    def ended(reason: str) -> None:
+    def stop_server(reason: str) -> None:
         why.append(reason)
         server.should_exit = True
         if not server.started and task is not None:
             task.cancel()
 
-    app.ended = ended
+    app.ended = stop_server
     try:
         async with app.running():
-            listening(listener)
+            start_listening(listener)
             await server.serve(sockets=[listener])
     except (asyncio.CancelledError, OSError) as problem:  # a failing disk raises again while files are closed
         if not why:
@@ -280,12 +280,12 @@ async def _serve(app: Sharelite, listener: socket.socket, ready: Callable[[], No
         raise CommandFailed(f"this cluster node has stopped: {why[0]}")
 
 
-def bound(host: str, port: int) -> socket.socket:
+def bind_socket(host: str, port: int) -> socket.socket:
     """A socket bound to the address before anything else starts. Raises CommandFailed."""
     family = socket.AF_INET6 if ":" in host else socket.AF_INET
     listener = socket.socket(family, socket.SOCK_STREAM)
     try:
-        system.own_address(listener)
+        system.set_address_reuse(listener)
         listener.bind((host, port))
     except OSError as problem:
         listener.close()
@@ -294,7 +294,7 @@ def bound(host: str, port: int) -> socket.socket:
     return listener
 
 
-def listening(listener: socket.socket) -> None:
+def start_listening(listener: socket.socket) -> None:
     """Start to accept connections. Several servers that start together can bind the same port, but only one can listen.
     Raises CommandFailed."""
     host, port, *_ = listener.getsockname()

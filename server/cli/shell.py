@@ -17,10 +17,10 @@ from rich.table import Table
 from rich.text import Text
 
 from ..dbapi import Connection, Cursor, connect
-from ..dbapi.driver_statements import ha
+from ..dbapi.driver_statements import parse_ha
 from ..json_values import decode_value
 from ..sql_syntax import first_word
-from .remote_server import Remote, RemoteServer
+from .remote_server import RemoteServer, ServerError
 
 MODES = ("table", "line", "csv", "json")
 TABLES = """SELECT name FROM sqlite_schema WHERE type = 'table'
@@ -30,13 +30,13 @@ SCHEMA = """SELECT type, name, sql || ';' FROM sqlite_schema WHERE sql IS NOT NU
     AND tbl_name NOT GLOB 'sqlite_*' AND NOT (type = 'view' AND name GLOB '*_full')
     AND (:table IS NULL OR tbl_name = :table COLLATE NOCASE) ORDER BY rowid"""
 COLUMNS = "SELECT DISTINCT p.name FROM sqlite_schema m, pragma_table_info(m.name) p WHERE m.type = 'table'"
-WORDS = """SELECT INSERT UPDATE DELETE FROM WHERE VALUES INTO SET ORDER GROUP BY LIMIT OFFSET JOIN LEFT ON AND OR NOT
+KEYWORDS = """SELECT INSERT UPDATE DELETE FROM WHERE VALUES INTO SET ORDER GROUP BY LIMIT OFFSET JOIN LEFT ON AND OR NOT
     NULL DISTINCT LIKE BETWEEN CREATE ALTER DROP TABLE INDEX BEGIN COMMIT ROLLBACK SAVEPOINT RETURNING EXPLAIN"""
 #: An incomplete name before the cursor, with dots and possibly an opening quote.
 PARTIAL_NAME = re.compile(r"\"(?:[^\"]|\"\")*\Z|[\w.$]*\Z")
-PLAIN = re.compile(r"[^\W\d][\w$]*\Z")
+BARE_NAME = re.compile(r"[^\W\d][\w$]*\Z")
 #: Control characters that a terminal would interpret.
-CONTROLS = re.compile(r"[\x00-\x08\x0b-\x1f\x7f-\x9f]")
+CONTROL_CHARACTERS = re.compile(r"[\x00-\x08\x0b-\x1f\x7f-\x9f]")
 MAX_WIDTH = 1_000_000
 HISTORY = re.compile(
     r"\s*HA\s+(?P<verb>SNAPSHOT|RESTORE)\s+(?:'(?P<quoted>(?:[^']|'')+)'|(?P<bare>[\w-]+))\s*;?\s*", re.IGNORECASE
@@ -63,7 +63,7 @@ HA RESTORE 'NAME'    restore all rows of a named version, or of a version number
 BEGIN, COMMIT, ROLLBACK and SAVEPOINT are supported. A transaction that has written is rolled back if idle for 2 s."""
 
 
-DOTTED = [line.split()[0] for line in HELP.splitlines() if line.startswith(".")] + [".help"]
+DOT_COMMANDS = [line.split()[0] for line in HELP.splitlines() if line.startswith(".")] + [".help"]
 
 
 def is_command(line: str) -> bool:
@@ -86,9 +86,9 @@ class Shell:
     ) -> None:
         """`at`: read this version of the project, not the current one."""
         scheme, _, host = url.rstrip("/").partition("://")
-        safe, user = "s" if scheme == "https" else "", f"{quote(token, safe='')}@" if token else ""
+        tls, user = "s" if scheme == "https" else "", f"{quote(token, safe='')}@" if token else ""
         self.url = url.rstrip("/")
-        self._address = f"sharelite{safe}://{user}{host}/"
+        self._address = f"sharelite{tls}://{user}{host}/"
         self._server, self._show, self._width, self._at = server, show, width, at
         self.mode, self.timer, self.finished, self.project = mode, False, False, ""
         self._connection: Connection | None = None
@@ -117,32 +117,32 @@ class Shell:
         names = []
         if self._connection is not None:
             names = [row[0] for sql in (TABLES, COLUMNS) for row in self._connection.execute(sql)]
-        return [*WORDS.split(), *dict.fromkeys(quoted(name) for name in names)]
+        return [*KEYWORDS.split(), *dict.fromkeys(quoted(name) for name in names)]
 
     def run(self, text: str) -> None:
-        """Run one statement or command. Raises Error, Remote."""
+        """Run one statement or command. Raises Error, ServerError."""
         if is_command(text):
             self._command(*text.split(maxsplit=1))
         elif (command := HISTORY.fullmatch(text)) is not None:
             name, path = (command["quoted"] or command["bare"]).replace("''", "'"), self._path()
             if command["verb"].lower() == "snapshot":
-                response = self._server.ask("POST", f"{path}/versions", {"name": name})
+                response = self._server.request("POST", f"{path}/versions", {"name": name})
             else:
                 to = int(name) if command["bare"] and name.isdecimal() else name
-                response = self._server.ask("POST", f"{path}/rollback", {"to": to})
+                response = self._server.request("POST", f"{path}/rollback", {"to": to})
             self._show_members(["version"], [response])
-        elif (about := ha(text)) is not None and about.name is not None and not about.rest:
-            if about.verb == "use":
-                self.use(about.name)
+        elif (ha_command := parse_ha(text)) is not None and ha_command.name is not None and not ha_command.rest:
+            if ha_command.verb == "use":
+                self.use(ha_command.name)
             else:
-                created = self._server.ask("POST", "/v1/projects", {"name": about.name})
+                created = self._server.request("POST", "/v1/projects", {"name": ha_command.name})
                 self._show_members(["dbId"], [{"dbId": created["id"]}])
         elif first_word(text) or text.strip(" \t\r\n;"):
             start = time.perf_counter()
             if self._at is None:
-                self._rows(self._open().execute(text))
+                self._show_result(self._require_connection().execute(text))
             else:
-                found = self._server.ask("POST", f"{self._path()}/sql", {"statements": [text], "at": self._at})
+                found = self._server.request("POST", f"{self._path()}/sql", {"statements": [text], "at": self._at})
                 (result,) = found["results"]
                 rows = [tuple(map(decode_value, row)) for row in result["rows"]]
                 self._show("\n".join(format_rows(self.mode, result["columns"], rows)))
@@ -151,16 +151,16 @@ class Shell:
 
     def _path(self) -> str:
         """The path of the current project on the server."""
-        self._open()
+        self._require_connection()
         return f"/v1/projects/{self._server.project(self.project)['id']}"
 
     def _show_members(self, names: list[str], objects: list[dict[str, Any]]) -> None:
         rows = [tuple([each[name] for name in names]) for each in objects]
         self._show("\n".join(format_rows(self.mode, names, rows)))
 
-    def _open(self) -> Connection:
+    def _require_connection(self) -> Connection:
         if self._connection is None:
-            raise Remote("no project selected: list them with .projects, choose one with .use PROJECT")
+            raise ServerError("no project selected: list them with .projects, choose one with .use PROJECT")
         return self._connection
 
     def _command(self, name: str, argument: str = "") -> None:
@@ -171,33 +171,35 @@ class Shell:
             case ".quit" | ".exit" | "quit" | "exit":
                 self.finished = True
             case ".projects":
-                found = self._server.ask("GET", "/v1/projects")["projects"]
+                found = self._server.request("GET", "/v1/projects")["projects"]
                 for each in found:
-                    self._show(f"{each['id']}  {visible(each['name'])}")
+                    self._show(f"{each['id']}  {escape_controls(each['name'])}")
                 if not found:
                     self._show("there are no projects yet; create one with HA CREATE DB NAME;")
             case ".nodes":
-                cluster = self._server.ask("GET", "/v1/cluster")
+                cluster = self._server.request("GET", "/v1/cluster")
                 self._show_members(["node", "role", "connected", "behind", "url"], cluster["nodes"])
                 for problem in cluster["problems"]:
                     self._show(problem)
             case ".versions":
-                versions = self._server.ask("GET", f"{self._path()}/versions")["versions"]
+                versions = self._server.request("GET", f"{self._path()}/versions")["versions"]
                 self._show_members(["version", "name", "by"], versions)
             case ".use" if argument:
                 self.use(argument)
             case ".tables":
-                self._rows(self._open().execute(TABLES))
+                self._show_result(self._require_connection().execute(TABLES))
             case ".indexes":
-                self._rows(self._open().execute(INDEXES))
+                self._show_result(self._require_connection().execute(INDEXES))
             case ".schema":
-                contract = self._open().contract()["properties"]
-                statements = self._open().execute(SCHEMA, {"table": unquoted(argument) or None}).fetchall()
+                contract = self._require_connection().contract()["properties"]
+                statements = (
+                    self._require_connection().execute(SCHEMA, {"table": unquoted(argument) or None}).fetchall()
+                )
                 for kind, table, sql in statements:
                     items = contract.get(table, {}).get("items", {})
                     self._show(_with_constraints(sql, items) if kind == "table" else sql)
                 if argument and not statements:
-                    raise Remote(f"there is no table {argument}; list them with .tables")
+                    raise ServerError(f"there is no table {argument}; list them with .tables")
             case ".mode" if argument in MODES:
                 self.mode = argument
             case ".timer" if argument in ("on", "off"):
@@ -206,9 +208,9 @@ class Shell:
                 with self._server.stream(f"{self._path()}/export?format=sql") as download:
                     self._show(b"".join(download.pieces()).decode().rstrip("\n"))
             case _:
-                raise Remote(f"{name} {argument}".strip() + ": unknown command or argument; see .help")
+                raise ServerError(f"{name} {argument}".strip() + ": unknown command or argument; see .help")
 
-    def _rows(self, cursor: Cursor) -> None:
+    def _show_result(self, cursor: Cursor) -> None:
         if cursor.description is None:
             if cursor.rowcount >= 0:
                 self._show(f"{cursor.rowcount} row{'' if cursor.rowcount == 1 else 's'}")
@@ -220,22 +222,24 @@ class Shell:
 def completions(text: str, words: Sequence[str]) -> tuple[str, list[str]]:
     """The incomplete word at the end of `text`, and its possible completions."""
     if re.fullmatch(r"\s*\.\w*", text):
-        begun = text.strip()
-        return begun, [command for command in DOTTED if command.startswith(begun.lower())]
+        prefix = text.strip()
+        return prefix, [command for command in DOT_COMMANDS if command.startswith(prefix.lower())]
     if mode := re.fullmatch(r"\s*\.mode\s+(\w*)", text):
         return mode[1], [each for each in MODES if each.startswith(mode[1])]
     found = PARTIAL_NAME.search(text)
-    begun = found[0] if found else ""
-    plain = unquoted(begun if begun[-1:] == '"' != begun else begun + '"') if begun[:1] == '"' else begun
+    prefix = found[0] if found else ""
+    plain = unquoted(prefix if prefix[-1:] == '"' != prefix else prefix + '"') if prefix[:1] == '"' else prefix
     if not plain:
-        return begun, []
-    fitting = [word for word in words if unquoted(word).lower().startswith(plain.lower())]
-    return begun, [word for word in fitting if begun[:1] != '"' or word not in WORDS.split()]
+        return prefix, []
+    matches = [word for word in words if unquoted(word).lower().startswith(plain.lower())]
+    return prefix, [word for word in matches if prefix[:1] != '"' or word not in KEYWORDS.split()]
 
 
 def quoted(name: str) -> str:
     """A name for use in SQL, quoted if necessary."""
-    return name if PLAIN.match(name) and name.upper() not in WORDS.split() else '"' + name.replace('"', '""') + '"'
+    return (
+        name if BARE_NAME.match(name) and name.upper() not in KEYWORDS.split() else '"' + name.replace('"', '""') + '"'
+    )
 
 
 def unquoted(name: str) -> str:
@@ -264,11 +268,14 @@ def format_rows(mode: str, names: list[str], rows: list[tuple[Any, ...]], width:
         case "csv":
             out = io.StringIO()
             writer = csv.writer(out, lineterminator="\n")
-            writer.writerows([names, *[[_cell(cell, "") for cell in row] for row in rows]])
+            writer.writerows([names, *[[_format_value(cell, "") for cell in row] for row in rows]])
             yield out.getvalue().rstrip("\n")
         case "line":
             for row in rows:
-                yield from [f"{visible(name)} = {visible(_cell(cell))}" for name, cell in zip(names, row, strict=True)]
+                yield from [
+                    f"{escape_controls(name)} = {escape_controls(_format_value(cell))}"
+                    for name, cell in zip(names, row, strict=True)
+                ]
                 yield ""
         case _:
             table = _table(names, rows)
@@ -282,21 +289,21 @@ def _table(names: list[str], rows: list[tuple[Any, ...]]) -> str:
     """A table as wide as its content."""
     table = Table(box=None, header_style="bold")
     for name in names:
-        table.add_column(Text(visible(name)), no_wrap=True)
+        table.add_column(Text(escape_controls(name)), no_wrap=True)
     for row in rows:
-        table.add_row(*[Text(visible(_cell(cell))) for cell in row])
+        table.add_row(*[Text(escape_controls(_format_value(cell))) for cell in row])
     console = Console(width=MAX_WIDTH)
     with console.capture() as captured:
         console.print(table)
     return "\n".join(line.rstrip() for line in captured.get().splitlines())
 
 
-def visible(text: str) -> str:
+def escape_controls(text: str) -> str:
     """Escape control characters, so that data cannot manipulate the terminal."""
-    return CONTROLS.sub(lambda found: f"\\x{ord(found[0]):02x}", text)
+    return CONTROL_CHARACTERS.sub(lambda found: f"\\x{ord(found[0]):02x}", text)
 
 
-def _cell(cell: Any, null: str = "NULL") -> str:
+def _format_value(cell: Any, null: str = "NULL") -> str:
     if cell is None:
         return null
     return f"x'{cell.hex()}'" if isinstance(cell, bytes) else str(cell)

@@ -12,7 +12,7 @@ import click
 from ..dbapi import Error
 from ..dbapi.driver_statements import statements
 from ..errors import ShareliteError
-from .remote_server import Remote, RemoteServer, server_options
+from .remote_server import RemoteServer, ServerError, server_options
 from .shell import MODES, Shell, is_command
 
 
@@ -57,12 +57,12 @@ def sql(
             else:
                 # Text mode would turn "\r\n" inside of texts into "\n".
                 stdin = (line.decode() for line in sys.stdin.buffer)
-                for text in pieces(stdin if command is None else command.splitlines(keepends=True)):
+                for text in split_input(stdin if command is None else command.splitlines(keepends=True)):
                     shell.run(text)
                     if shell.finished:
                         return
         except Error as problem:
-            raise Remote(str(problem)) from None
+            raise ServerError(str(problem)) from None
         finally:
             shell.close()
 
@@ -72,37 +72,37 @@ def _terminal_width() -> int | None:
     return shutil.get_terminal_size().columns if sys.stdout.isatty() else None
 
 
-def pieces(lines: Iterable[str]) -> Iterator[str]:
+def split_input(lines: Iterable[str]) -> Iterator[str]:
     """Split input into statements, which may span or share lines, and dot commands, which take one line each."""
-    begun = ""
+    pending = ""
     for line in lines:
-        if not begun.strip() and is_command(line):
+        if not pending.strip() and is_command(line):
             yield line
             continue
-        begun += line
-        if complete_statement(begun):
-            yield from statements(begun)
-            begun = ""
-    yield from statements(begun)
+        pending += line
+        if complete_statement(pending):
+            yield from statements(pending)
+            pending = ""
+    yield from statements(pending)
 
 
 def _run_interactive(shell: Shell) -> None:
     """Read and run input until the user leaves. Errors are printed and do not end the loop."""
     from prompt_toolkit import PromptSession
 
-    from .completion import Words, history
+    from .completion import WordCompleter, history
 
     click.echo(f"Connected to {shell.url}. End statements with ;  Type .help for help, Ctrl+D to exit.", err=True)
     session: PromptSession[str] = PromptSession(history=history(), complete_while_typing=False)
     while not shell.finished:
         running = False
         try:
-            completer = Words(shell.words() if not shell.in_transaction else [])
+            completer = WordCompleter(shell.words() if not shell.in_transaction else [])
             text = session.prompt(shell.prompt, completer=completer)
             while not is_command(text) and text.strip() and not complete_statement(text):
                 text += "\n" + session.prompt("   ...> ", completer=completer)
             running = True
-            for each in pieces([text]):
+            for each in split_input([text]):
                 shell.run(each)
         except KeyboardInterrupt:
             if running:

@@ -92,7 +92,7 @@ def token(
         raise click.UsageError(f"--kid: choose one of {', '.join(keys) or 'none: no key in this file can sign tokens'}")
     if edits and role not in (None, "reader"):
         raise click.UsageError(f"--edits applies to readers only; the role {role} can edit everything")
-    if wrong := next((edit for edit in edits if not is_valid_edit_right(edit)), None):
-        raise click.UsageError(f"--edits: expected a form like wall, wall.status or comment@author, got {wrong!r}")
+    if invalid := next((edit for edit in edits if not is_valid_edit_right(edit)), None):
+        raise click.UsageError(f"--edits: expected a form like wall, wall.status or comment@author, got {invalid!r}")
     granted: Role = role or ("reader" if edits else "editor")
     click.echo(issue(keys[kid], kid, user, {project: granted for project in projects}, expires, edits))

@@ -12,7 +12,7 @@ from rich.markup import escape
 from ..catalog.data_verifier import Finding, Verifier
 from ..storage.directory_lock import DirectoryLock
 from ..storage.node_identity import in_cluster
-from .progress import progress_of
+from .progress import progress_callback
 
 REPAIR_HINT = "Repair chunks with `sharelite publish`; restore logs and databases with `sharelite restore`."
 
@@ -37,7 +37,7 @@ def verify(data: Path, replay: bool) -> None:
       sharelite verify data --replay
     """
     out = Console(stderr=True, highlight=False, soft_wrap=True)
-    with DirectoryLock(data), progress_of() as progress:
+    with DirectoryLock(data), progress_callback() as progress:
         verifier = Verifier(data, progress)
         findings = verifier.run(replay)
     for finding in findings:
@@ -46,8 +46,10 @@ def verify(data: Path, replay: bool) -> None:
         places = "one place" if len(findings) == 1 else f"{len(findings)} places"
         out.print(f"[bold red]{escape(str(data))} is damaged[/] in {places}. {REPAIR_HINT}")
         sys.exit(1)
-    spare = f" {verifier.unreferenced} unreferenced chunks will be garbage-collected." if verifier.unreferenced else ""
-    out.print(f"[bold]{escape(str(data))}[/]: OK.{spare}")
+    garbage = (
+        f" {verifier.unreferenced} unreferenced chunks will be garbage-collected." if verifier.unreferenced else ""
+    )
+    out.print(f"[bold]{escape(str(data))}[/]: OK.{garbage}")
     if in_cluster(data):
         out.print(CLUSTER_HINT)
 
@@ -55,5 +57,5 @@ def verify(data: Path, replay: bool) -> None:
 def line(finding: Finding) -> str:
     """One finding as a line of text."""
     versions = ", ".join(map(str, finding.versions))
-    touches = f" (touches version{'s' if len(finding.versions) > 1 else ''} {versions})" if versions else ""
-    return f"{finding.project}: {finding.what}{touches}"
+    affected = f" (touches version{'s' if len(finding.versions) > 1 else ''} {versions})" if versions else ""
+    return f"{finding.project}: {finding.what}{affected}"

@@ -11,7 +11,7 @@ from sqlite3 import complete_statement
 from typing import TYPE_CHECKING, Literal
 
 from .connection import LEGACY_TRANSACTION_CONTROL, Connection, connect
-from .cursor import Cursor, Row, StatementKind
+from .cursor import Cursor, Row, TypeObject
 from .exceptions import (
     ConnectionLost,
     DatabaseError,
@@ -46,11 +46,11 @@ Date, Time, Timestamp = datetime.date, datetime.time, datetime.datetime
 DateFromTicks, TimestampFromTicks = datetime.date.fromtimestamp, datetime.datetime.fromtimestamp
 Binary = memoryview
 STRING, BINARY, DATETIME = (
-    StatementKind("TEXT"),
-    StatementKind("BLOB"),
-    StatementKind("DATE", "TIME", "DATETIME", "TIMESTAMP"),
+    TypeObject("TEXT"),
+    TypeObject("BLOB"),
+    TypeObject("DATE", "TIME", "DATETIME", "TIMESTAMP"),
 )
-NUMBER, ROWID = StatementKind("INTEGER", "REAL", "NUMERIC"), StatementKind("INTEGER")
+NUMBER, ROWID = TypeObject("INTEGER", "REAL", "NUMERIC"), TypeObject("INTEGER")
 
 
 def TimeFromTicks(ticks: float) -> datetime.time:

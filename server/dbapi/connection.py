@@ -15,7 +15,7 @@ from typing import Any, Literal, Self, TypeVar, cast
 from ..sql_syntax import first_word, is_blank
 from . import exceptions
 from .cursor import Cursor
-from .driver_statements import SAVEPOINTS, SCHEMA, Ha, control, ha
+from .driver_statements import DDL, SAVEPOINTS, HaCommand, parse_ha, parse_transaction_command
 from .dump import dump
 from .exceptions import (
     ConnectionLost,
@@ -28,13 +28,13 @@ from .exceptions import (
 from .failover import FailoverConnection
 from .project_url import parse, with_token
 from .sql_socket import Prepared, SocketLost, SqlSocket
-from .type_conversion import Params, bound, size
+from .type_conversion import Params, bind_parameters, encode_with_size
 
 T = TypeVar("T")
 #: As in `sqlite3`: the first write begins a transaction, reads do not.
 LEGACY_TRANSACTION_CONTROL = -1
 #: Maximum number of parameter sets and of bytes in one message of `executemany`.
-SETS, BYTES = 1000, 1 << 20
+MAX_SETS, MAX_MESSAGE_BYTES = 1000, 1 << 20
 #: Bytes reserved in a message for everything except the parameters.
 OVERHEAD_BYTES = 1024
 LEVELS = {"": "deferred", "DEFERRED": "deferred", "IMMEDIATE": "immediate", "EXCLUSIVE": "immediate"}
@@ -56,17 +56,18 @@ class Connection:
     InternalError, ProgrammingError = exceptions.InternalError, exceptions.ProgrammingError
     NotSupportedError = exceptions.NotSupportedError
 
-    def __init__(self, line: FailoverConnection, autocommit: bool | int, isolation_level: Isolation) -> None:
-        #: `_home`: the current project; `_line`: the project of the open transaction; `_lines`: all projects in use.
-        self._home = self._line = line
-        self._lines: dict[str, FailoverConnection] = {line.address.project: line}
+    def __init__(self, failover: FailoverConnection, autocommit: bool | int, isolation_level: Isolation) -> None:
+        #: `_default`: the current project; `_failover`: the project of the open transaction; `_failovers`: all projects
+        #: in use.
+        self._default = self._failover = failover
+        self._failovers: dict[str, FailoverConnection] = {failover.address.project: failover}
         self._lock, self._closed = threading.RLock(), False
         #: The number of the open transaction, and its socket.
         self._transaction: tuple[str, SqlSocket] | None = None
         #: Whether the transaction may have written.
         self._wrote = False
         #: Why the server ended the transaction; set until the program rolls it back.
-        self._over: str | None = None
+        self._abort_reason: str | None = None
         self._autocommit, self._isolation_level = autocommit, isolation_level
         self.row_factory: Callable[[Cursor, tuple[Any, ...]], Any] | None = None
         #: How transactions begin if autocommit is off: `deferred`, `immediate` or `read_only`.
@@ -80,15 +81,15 @@ class Connection:
     @property
     def version(self) -> int:
         """The newest version of the project that this connection has seen; no later read of it shows an older one."""
-        return self._line.version
+        return self._failover.version
 
     @version.setter
     def version(self, seen: int) -> None:
-        self._line.version = max(self._line.version, seen)
+        self._failover.version = max(self._failover.version, seen)
 
     @property
     def in_transaction(self) -> bool:
-        return self._transaction is not None or self._over is not None
+        return self._transaction is not None or self._abort_reason is not None
 
     @property
     def autocommit(self) -> bool | int:
@@ -127,11 +128,11 @@ class Connection:
                 self.commit()
 
     def cursor(self, factory: Callable[[Connection], Cursor] = Cursor) -> Cursor:
-        self._check()
-        made = factory(self)
-        if not isinstance(made, Cursor):
-            raise TypeError(f"factory must return a cursor, not {type(made).__name__}")
-        return made
+        self._check_open()
+        cursor = factory(self)
+        if not isinstance(cursor, Cursor):
+            raise TypeError(f"factory must return a cursor, not {type(cursor).__name__}")
+        return cursor
 
     def execute(self, sql: str, parameters: Params = (), /) -> Cursor:
         return self.cursor().execute(sql, parameters)
@@ -153,15 +154,15 @@ class Connection:
     def begin(self, mode: str = "deferred") -> None:
         """Begin a transaction: `deferred`, `immediate` or `read_only`."""
         with self._lock:
-            self._check()
+            self._check_open()
             if self.in_transaction:
                 raise OperationalError("a transaction is already open; commit it or roll it back", "bad_request")
 
-            def ask(live: SqlSocket) -> tuple[SqlSocket, dict[str, Any]]:
-                return live, live.ask("begin", mode=mode, version=self.version)
+            def send(socket: SqlSocket) -> tuple[SqlSocket, dict[str, Any]]:
+                return socket, socket.request("begin", mode=mode, version=self.version)
 
-            wire, begun = self._line.repeat(ask)
-            self._transaction, self._wrote = (begun["transaction"], wire), False
+            socket, begun = self._failover.retry(send)
+            self._transaction, self._wrote = (begun["transaction"], socket), False
             self.version = begun["version"]
 
     def commit(self) -> None:
@@ -171,9 +172,9 @@ class Connection:
         them back, and OutcomeUnknown if no server confirmed the commit in time.
         """
         with self._lock:
-            self._check()
-            if self._over is not None:
-                why = self._over
+            self._check_open()
+            if self._abort_reason is not None:
+                why = self._abort_reason
                 self.rollback()
                 raise OperationalError(f"the transaction had already been rolled back: {why}", "lease_expired")
             if self._transaction is None:
@@ -185,22 +186,24 @@ class Connection:
             self._transaction = None
             name = [secrets.token_hex(16), 1]
             try:
-                answer = self._line.repeat(lambda wire: wire.ask("commit", id=name, transaction=number), writes=True)
+                answer = self._failover.retry(
+                    lambda socket: socket.request("commit", id=name, transaction=number), writes=True
+                )
                 self.version = answer["version"]
             finally:
-                self._line = self._home
+                self._failover = self._default
 
     def rollback(self) -> None:
         """Roll back the open transaction, if there is one."""
         with self._lock:
-            self._check()
-            was, self._transaction = self._transaction, None
-            wire, over = (was[1] if was else self._line.wire), self._over
-            self._over, self._line = None, self._home
-            if (was is None and over is None) or wire is None or not wire.alive:
+            self._check_open()
+            transaction, self._transaction = self._transaction, None
+            socket, abort_reason = (transaction[1] if transaction else self._failover.socket), self._abort_reason
+            self._abort_reason, self._failover = None, self._default
+            if (transaction is None and abort_reason is None) or socket is None or not socket.alive:
                 return
             try:
-                wire.ask("rollback")
+                socket.request("rollback")
             except SocketLost:
                 return  # the server rolls back when a connection closes
 
@@ -210,15 +213,15 @@ class Connection:
         Raises ConnectionLost if none answers, or if the connection broke during a transaction.
         """
         with self._lock:
-            self._check()
-            ask: Callable[[SqlSocket], Answer] = lambda wire: wire.ask("ping")  # noqa: E731
-            self._inside(ask) if self.in_transaction else self._line.repeat(ask)
+            self._check_open()
+            send: Callable[[SqlSocket], Answer] = lambda socket: socket.request("ping")  # noqa: E731
+            self._in_transaction(send) if self.in_transaction else self._failover.retry(send)
 
     def contract(self) -> dict[str, Any]:
         """The JSON Schema document of the project's current contract."""
         with self._lock:
-            self._check()
-            document: dict[str, Any] = self._line.contract()["document"]
+            self._check_open()
+            document: dict[str, Any] = self._failover.contract()["document"]
             return document
 
     @property
@@ -228,11 +231,11 @@ class Connection:
     def close(self) -> None:
         """Roll back the open transaction and close the connection. Requests of other threads fail. Can be repeated."""
         self._closed = True
-        for line in list(self._lines.values()):
-            line.end()
+        for failover in list(self._failovers.values()):
+            failover.shut_down()
 
     def __enter__(self) -> Self:
-        self._check()
+        self._check_open()
         return self
 
     def __exit__(
@@ -252,11 +255,11 @@ class Connection:
         transaction under LEGACY_TRANSACTION_CONTROL.
         """
         with self._lock:
-            self._check()
-            self._traced(sql)
-            if (about := ha(sql)) is not None:
-                return self._ha(about, parameters, begins)
-            if (command := control(sql)) is not None:
+            self._check_open()
+            self._trace_statement(sql)
+            if (ha_command := parse_ha(sql)) is not None:
+                return self._run_ha(ha_command, parameters, begins)
+            if (command := parse_transaction_command(sql)) is not None:
                 if parameters:
                     raise ProgrammingError(f"{command.verb.upper()} has no parameters")
                 if command.verb == "begin":
@@ -268,12 +271,12 @@ class Connection:
                 return None
             if is_blank(sql):
                 return None
-            if first_word(sql) in SCHEMA | SAVEPOINTS:
-                return self._text(sql, parameters), False
-            prepared = self._prepared(sql)
-            values = bound(parameters, prepared.parameters, prepared.names)
+            if first_word(sql) in DDL | SAVEPOINTS:
+                return self._run_unprepared(sql, parameters), False
+            prepared = self._prepare(sql)
+            values = bind_parameters(parameters, prepared.parameters, prepared.names)
             self._begin_if_due(prepared.reads or not begins)
-            return self._statement(sql, prepared.reads, {"params": values}), prepared.reads
+            return self._run_prepared(sql, prepared.reads, {"params": values}), prepared.reads
 
     def run_many(self, sql: str, parameters: Iterable[Params], done: Callable[[Answer], None]) -> None:
         """Run a statement with many parameter sets, split into messages, and pass the result of each message to `done`.
@@ -281,24 +284,24 @@ class Connection:
         Outside a transaction, each message is a commit.
         """
         with self._lock:
-            self._check()
-            self._traced(sql)
-            if first_word(sql) in SCHEMA | SAVEPOINTS or control(sql) is not None:
+            self._check_open()
+            self._trace_statement(sql)
+            if first_word(sql) in DDL | SAVEPOINTS or parse_transaction_command(sql) is not None:
                 raise ProgrammingError("executemany runs INSERT, UPDATE, DELETE and REPLACE")
-            prepared = self._prepared(sql)
+            prepared = self._prepare(sql)
             if prepared.reads:
                 raise ProgrammingError("executemany runs statements that write; this one only reads")
-            most = min(BYTES, self._line.connected().most) - OVERHEAD_BYTES
-            for sets in _messages(parameters, prepared, most):
+            max_bytes = min(MAX_MESSAGE_BYTES, self._failover.ensure_connected().max_message_bytes) - OVERHEAD_BYTES
+            for sets in _messages(parameters, prepared, max_bytes):
                 self._begin_if_due(False)
-                done(self._statement(sql, False, {"many": sets}))
+                done(self._run_prepared(sql, False, {"many": sets}))
 
-    def finish(self) -> None:
+    def commit_before_script(self) -> None:
         """Commit before `executescript`, but only under LEGACY_TRANSACTION_CONTROL, as in `sqlite3`."""
         if self._autocommit == LEGACY_TRANSACTION_CONTROL:
             self.commit()
 
-    def _ha(self, command: Ha, parameters: Params, begins: bool) -> tuple[Answer, bool] | None:
+    def _run_ha(self, command: HaCommand, parameters: Params, begins: bool) -> tuple[Answer, bool] | None:
         """Run HA CREATE DB or HA USE.
 
         `HA USE name; statement` runs one statement in another project; a transaction that it begins stays there until
@@ -308,21 +311,21 @@ class Connection:
         if command.verb == "create":
             if command.rest or more:
                 raise ProgrammingError("HA CREATE DB takes exactly one name")
-            row = (self._line.create(name),)
+            row = (self._failover.create(name),)
             return {"columns": ["dbId"], "types": ["TEXT"], "rows": [row], "affected": -1, "last_id": None}, True
-        line = self._lines.get(name) or self._lines.setdefault(name, self._home.for_project(name))
-        if self.in_transaction and line is not self._line:
+        failover = self._failovers.get(name) or self._failovers.setdefault(name, self._default.for_project(name))
+        if self.in_transaction and failover is not self._failover:
             raise OperationalError("a transaction is open in another project; commit it or roll it back", "bad_request")
-        self._line = line
+        self._failover = failover
         try:
             if command.rest:
                 return self.run(command.rest, more, begins)
-            self.version = line.connected().welcome["version"]
-            self._home = line
+            self.version = failover.ensure_connected().welcome["version"]
+            self._default = failover
             return None
         finally:
             if not self.in_transaction:
-                self._line = self._home
+                self._failover = self._default
 
     def _begin_if_due(self, reads: bool) -> None:
         if self.in_transaction or self._autocommit is True:
@@ -332,7 +335,7 @@ class Connection:
         elif not reads and self._isolation_level is not None:
             self.begin(LEVELS[self._isolation_level])
 
-    def _text(self, sql: str, parameters: Params) -> Answer:
+    def _run_unprepared(self, sql: str, parameters: Params) -> Answer:
         """Run DDL, which commits by itself, or a savepoint statement, which needs a transaction."""
         if parameters:
             raise ProgrammingError(f"{first_word(sql)} has no parameters")
@@ -341,58 +344,64 @@ class Connection:
                 self.begin(self.mode)
             if not self.in_transaction:
                 raise OperationalError(f"{first_word(sql)} needs a transaction: BEGIN first", "bad_request")
-        ask: Callable[[SqlSocket], Answer] = lambda wire: wire.ask("sql", statements=[sql])  # noqa: E731
-        answer = self._record_result(self._inside(ask) if self.in_transaction else self._line.once(ask))
+        send: Callable[[SqlSocket], Answer] = lambda socket: socket.request("sql", statements=[sql])  # noqa: E731
+        answer = self._record_result(
+            self._in_transaction(send) if self.in_transaction else self._failover.run_once(send)
+        )
         return {**answer, "affected": -1}
 
-    def _prepared(self, sql: str) -> Prepared:
+    def _prepare(self, sql: str) -> Prepared:
         """Raises ProgrammingError if the text contains no statement."""
         if is_blank(sql):
             raise ProgrammingError("the text contains no statement")
-        ask: Callable[[SqlSocket], Prepared] = lambda wire: wire.prepare(sql, self.version)  # noqa: E731
-        return self._inside(ask) if self.in_transaction else self._line.repeat(ask)
+        send: Callable[[SqlSocket], Prepared] = lambda socket: socket.prepare(sql, self.version)  # noqa: E731
+        return self._in_transaction(send) if self.in_transaction else self._failover.retry(send)
 
-    def _statement(self, sql: str, reads: bool, values: dict[str, Any]) -> Answer:
-        def ask(wire: SqlSocket, **more: Any) -> Answer:
-            return wire.ask("sql", statements=[{"prepared": wire.prepare(sql, self.version).number, **values}], **more)
+    def _run_prepared(self, sql: str, reads: bool, values: dict[str, Any]) -> Answer:
+        def send(socket: SqlSocket, **more: Any) -> Answer:
+            return socket.request(
+                "sql", statements=[{"prepared": socket.prepare(sql, self.version).number, **values}], **more
+            )
 
         if self.in_transaction:
             self._wrote = self._wrote or not reads
-            return self._record_result(self._inside(ask))
+            return self._record_result(self._in_transaction(send))
         if reads:
             seen = {"level": "session", "version": self.version}
-            return self._record_result(self._line.repeat(lambda wire: ask(wire, **seen)))
-        return self._record_result(self._write(ask))
+            return self._record_result(self._failover.retry(lambda socket: send(socket, **seen)))
+        return self._record_result(self._write(send))
 
-    def _write(self, ask: Callable[..., Answer]) -> Answer:
+    def _write(self, send: Callable[..., Answer]) -> Answer:
         """Run a write as one commit. Its id lets the server recognize repeats."""
-        acked = self._line.count  # the server can forget the results of all earlier writes
-        self._line.count += 1
-        name = [self._line.sender, self._line.count]
-        return self._line.repeat(lambda wire: ask(wire, id=name, acked=acked), writes=True)
+        acked = self._failover.count  # the server can forget the results of all earlier writes
+        self._failover.count += 1
+        name = [self._failover.sender, self._failover.count]
+        return self._failover.retry(lambda socket: send(socket, id=name, acked=acked), writes=True)
 
-    def _inside(self, ask: Callable[[SqlSocket], T]) -> T:
+    def _in_transaction(self, send: Callable[[SqlSocket], T]) -> T:
         """Run a request of the open transaction on its socket."""
-        if self._over is not None or self._transaction is None:
-            raise OperationalError(f"the transaction has ended ({self._over}); call rollback()", "lease_expired")
+        if self._abort_reason is not None or self._transaction is None:
+            raise OperationalError(
+                f"the transaction has ended ({self._abort_reason}); call rollback()", "lease_expired"
+            )
         try:
-            return ask(self._transaction[1])
+            return send(self._transaction[1])
         except KeyboardInterrupt:
-            self._end("the statement was interrupted")
+            self._abort("the statement was interrupted")
             raise
         except SocketLost as lost:
-            self._end(f"the connection broke: {lost}")
+            self._abort(f"the connection broke: {lost}")
             why = f"the transaction is rolled back: the connection broke: {lost}"
             raise ConnectionLost(why, "unavailable") from lost
         except DatabaseError as problem:
-            if problem.over:
-                self._end(str(problem))
-            if problem.over and isinstance(problem, IntegrityError):
+            if problem.ends_transaction:
+                self._abort(str(problem))
+            if problem.ends_transaction and isinstance(problem, IntegrityError):
                 self.rollback()  # OR ROLLBACK has ended the transaction, so the program need not roll back
             raise
 
-    def _end(self, why: str) -> None:
-        self._transaction, self._over = None, why
+    def _abort(self, why: str) -> None:
+        self._transaction, self._abort_reason = None, why
 
     def _record_result(self, answer: Answer) -> Answer:
         self.version = answer["version"]
@@ -402,16 +411,16 @@ class Connection:
         self.total_changes += max(0, result["affected"])
         return result
 
-    def _traced(self, sql: str) -> None:
+    def _trace_statement(self, sql: str) -> None:
         if self._trace is not None:
             self._trace(sql)
 
-    def _check(self) -> None:
+    def _check_open(self) -> None:
         if self._closed:
             raise ProgrammingError("the connection is closed")
-        forked = [line.forked() for line in {self._home, self._line, *self._lines.values()}]
+        forked = [failover.detect_fork() for failover in {self._default, self._failover, *self._failovers.values()}]
         if any(forked) and self._transaction is not None:
-            self._end("it belongs to the parent process")
+            self._abort("it belongs to the parent process")
 
 
 def _split_project(parameters: Params) -> tuple[str, Params]:
@@ -421,19 +430,19 @@ def _split_project(parameters: Params) -> tuple[str, Params]:
     return parameters[0], parameters[1:]
 
 
-def _messages(parameters: Iterable[Params], prepared: Prepared, most: int) -> Iterable[list[Any]]:
-    """Group parameter sets into messages of at most SETS sets and `most` bytes."""
-    gathered: list[Any] = []
-    held = 0
+def _messages(parameters: Iterable[Params], prepared: Prepared, max_bytes: int) -> Iterable[list[Any]]:
+    """Group parameter sets into messages of at most MAX_SETS sets and `max_bytes` bytes."""
+    batch: list[Any] = []
+    batch_bytes = 0
     for params in parameters:
-        encoded, length = size(bound(params, prepared.parameters, prepared.names))
-        if gathered and (len(gathered) == SETS or held + length > most):
-            yield gathered
-            gathered, held = [], 0
-        gathered.append(encoded)
-        held += length + 1
-    if gathered:
-        yield gathered
+        encoded, length = encode_with_size(bind_parameters(params, prepared.parameters, prepared.names))
+        if batch and (len(batch) == MAX_SETS or batch_bytes + length > max_bytes):
+            yield batch
+            batch, batch_bytes = [], 0
+        batch.append(encoded)
+        batch_bytes += length + 1
+    if batch:
+        yield batch
 
 
 def connect(
@@ -464,5 +473,5 @@ def connect(
     connection = Connection(FailoverConnection(address, timeout, min(cached_statements, 500), renew), autocommit, "")
     connection.isolation_level = isolation_level
     connection.autocommit = autocommit
-    connection.version = connection._line.connected().welcome["version"]
+    connection.version = connection._failover.ensure_connected().welcome["version"]
     return connection

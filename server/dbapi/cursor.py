@@ -8,7 +8,7 @@ from string import ascii_lowercase, ascii_uppercase
 from typing import TYPE_CHECKING, Any, Self
 
 from ..sql_syntax import first_word
-from .driver_statements import SCHEMA, statements
+from .driver_statements import DDL, statements
 from .exceptions import ProgrammingError, ResultLost
 from .type_conversion import Params
 
@@ -42,7 +42,7 @@ class Cursor:
 
     def execute(self, sql: str, parameters: Params = (), /) -> Self:
         """Run one statement. Parameters are a sequence for `?` and a mapping for `:name`."""
-        self._forget()
+        self._reset()
         answer = self._connection.run(sql, parameters)
         if answer is None:
             return self
@@ -52,7 +52,7 @@ class Cursor:
             self.description = tuple([(name, kind, None, None, None, None, None) for name, kind in pairs])
         self._rows = iter(result["rows"])
         if not reads:
-            self.rowcount = result["affected"] if first_word(sql) not in SCHEMA else -1
+            self.rowcount = result["affected"] if first_word(sql) not in DDL else -1
             if result["last_id"] is not None:
                 self.lastrowid = result["last_id"]
         if result.get("repeated") and "RETURNING" in sql.upper():
@@ -64,31 +64,31 @@ class Cursor:
 
         Outside a transaction, each message is a commit. `rowcount` is the number of rows written, also after an error.
         """
-        self._forget()
+        self._reset()
         self.rowcount = 0
-        self._connection.run_many(sql, parameters, self._count)
+        self._connection.run_many(sql, parameters, self._add_rowcount)
         return self
 
     def executescript(self, sql_script: str, /) -> Self:
         """Run the statements of a script. Commits the open transaction first, unless autocommit is off."""
-        self._forget()
-        self._connection.finish()
+        self._reset()
+        self._connection.commit_before_script()
         for each in statements(sql_script):
             self._connection.run(each, (), begins=False)
         return self
 
     def fetchone(self) -> Any:
         """The next row, or None."""
-        self._check()
+        self._check_open()
         return next(self, None)
 
     def fetchmany(self, size: int | None = None) -> list[Any]:
-        self._check()
+        self._check_open()
         count = self.arraysize if size is None else size
         return list(islice(self, max(0, count)))
 
     def fetchall(self) -> list[Any]:
-        self._check()
+        self._check_open()
         return list(self)
 
     def setinputsizes(self, sizes: Any, /) -> None:
@@ -105,7 +105,7 @@ class Cursor:
         return self
 
     def __next__(self) -> Any:
-        self._check()
+        self._check_open()
         row = next(self._rows)
         if (factory := self._connection.text_factory) is not str:
             row = tuple([factory(cell.encode()) if isinstance(cell, str) else cell for cell in row])
@@ -115,14 +115,14 @@ class Cursor:
         """The remaining rows as plain tuples, without applying `row_factory` and `text_factory`."""
         return list(self._rows)
 
-    def _forget(self) -> None:
-        self._check()
+    def _reset(self) -> None:
+        self._check_open()
         self._rows, self.description, self.rowcount = iter(()), None, -1
 
-    def _count(self, result: dict[str, Any]) -> None:
+    def _add_rowcount(self, result: dict[str, Any]) -> None:
         self.rowcount = -1 if result["affected"] < 0 or self.rowcount < 0 else self.rowcount + result["affected"]
 
-    def _check(self) -> None:
+    def _check_open(self) -> None:
         if self._closed:
             raise ProgrammingError("the cursor is closed")
         if self._connection.closed:
@@ -173,7 +173,7 @@ class Row:
 Sequence.register(Row)
 
 
-class StatementKind:
+class TypeObject:
     """A PEP 249 type object. It equals each declared type of its kind: `description[0][1] == STRING`."""
 
     def __init__(self, *types: str) -> None:

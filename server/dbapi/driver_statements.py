@@ -19,19 +19,19 @@ _HA = re.compile(
         (?:\?|'(?P<quoted>(?:[^']|'')+)'|"(?P<double>(?:[^"]|"")+)"|(?P<bare>[\w-]+)) \s* (?:;(?P<rest>.*))?""",
     re.VERBOSE | re.IGNORECASE | re.DOTALL,
 )
-SCHEMA = frozenset({"CREATE", "ALTER", "DROP"})
+DDL = frozenset({"CREATE", "ALTER", "DROP"})
 SAVEPOINTS = frozenset({"SAVEPOINT", "RELEASE", "ROLLBACK"})
 Verb = Literal["begin", "commit", "rollback"]
 
 
-class Control(NamedTuple):
+class TransactionCommand(NamedTuple):
     """A statement that begins or ends a transaction. `mode`: see SPEC Q."""
 
     verb: Verb
     mode: str = "deferred"
 
 
-class Ha(NamedTuple):
+class HaCommand(NamedTuple):
     """A statement that creates or selects a project. `name`: None if it is the first parameter."""
 
     verb: Literal["create", "use"]
@@ -39,7 +39,7 @@ class Ha(NamedTuple):
     rest: str
 
 
-def ha(sql: str) -> Ha | None:
+def parse_ha(sql: str) -> HaCommand | None:
     """Parse `HA CREATE DB name` or `HA USE name; statement`. The name is quoted, bare or `?`."""
     start = BLANK.match(sql)
     found = _HA.fullmatch(sql, start.end() if start else 0)
@@ -48,28 +48,30 @@ def ha(sql: str) -> Ha | None:
     quoted, double = found["quoted"], found["double"]
     name = quoted.replace("''", "'") if quoted else double.replace('""', '"') if double else found["bare"]
     rest = found["rest"] or ""
-    return Ha("create" if found["create"] else "use", name, "" if is_blank(rest) else rest)
+    return HaCommand("create" if found["create"] else "use", name, "" if is_blank(rest) else rest)
 
 
-def control(sql: str) -> Control | None:
+def parse_transaction_command(sql: str) -> TransactionCommand | None:
     """Parse BEGIN, COMMIT, END or ROLLBACK; None for any other text."""
     start = BLANK.match(sql)
     found = _CONTROL.fullmatch(sql, start.end() if start else 0)
     if found is None:
         return None
     if found["begin"]:
-        return Control("begin", "deferred" if (found["mode"] or "DEFERRED").upper() == "DEFERRED" else "immediate")
-    return Control("commit" if found["commit"] else "rollback")
+        return TransactionCommand(
+            "begin", "deferred" if (found["mode"] or "DEFERRED").upper() == "DEFERRED" else "immediate"
+        )
+    return TransactionCommand("commit" if found["commit"] else "rollback")
 
 
 def statements(script: str) -> Iterator[str]:
     """Split a script into statements, each with its semicolon. Triggers stay in one piece."""
-    begun = ""
+    pending = ""
     for part in re.split(r"(?<=;)", script):
-        begun += part
-        if complete_statement(begun):
-            if not is_blank(begun):
-                yield begun
-            begun = ""
-    if not is_blank(begun):
-        yield begun
+        pending += part
+        if complete_statement(pending):
+            if not is_blank(pending):
+                yield pending
+            pending = ""
+    if not is_blank(pending):
+        yield pending

@@ -19,8 +19,8 @@ COLUMNS = "SELECT name FROM pragma_table_info(?) ORDER BY cid"
 
 def dump(connection: Connection, filter: str | None) -> Iterator[str]:
     """Yield the statements of the script. Reads in a read-only transaction, unless one is already open."""
-    mine = not connection.in_transaction
-    if mine:
+    owns_transaction = not connection.in_transaction
+    if owns_transaction:
         connection.begin("read_only")
     try:
         yield "BEGIN TRANSACTION;"
@@ -34,7 +34,7 @@ def dump(connection: Connection, filter: str | None) -> Iterator[str]:
         yield from after
         yield "COMMIT;"
     finally:
-        if mine and connection.in_transaction:
+        if owns_transaction and connection.in_transaction:
             connection.rollback()
 
 

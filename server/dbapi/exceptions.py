@@ -32,7 +32,7 @@ class Error(Exception):
         #: A JSON pointer into the row (`/text`) or into the request (`/statements/0/many/999`).
         self.pointer: str | None = first.get("pointer")
         #: Whether the error ended the open transaction.
-        self.over = False
+        self.ends_transaction = False
 
 
 class InterfaceError(Error):
@@ -121,13 +121,13 @@ def untrusted(host: str, problem: BaseException | None) -> Untrusted | None:
     return None
 
 
-def rejection(message: Mapping[str, Any]) -> DatabaseError:
+def error_from_answer(message: Mapping[str, Any]) -> DatabaseError:
     """Convert an answer with an `error` (SPEC Q) to an exception. Unknown codes become an OperationalError."""
     error = message["error"]
     kind = CLASSES.get(error["code"], OperationalError)
     errors = [_with_decoded_key(each) for each in error.get("errors") or ()]
     exception = kind(error["message"], error["code"], errors, message.get("version"))
-    exception.over = message.get("transaction") == "gone"
+    exception.ends_transaction = message.get("transaction") == "gone"
     return exception
 
 

@@ -14,10 +14,10 @@ import msgspec
 
 from ..json_values import commit_from_json
 from ..model import Commit
-from .exceptions import DatabaseError, OperationalError, rejection, untrusted
+from .exceptions import DatabaseError, OperationalError, error_from_answer, untrusted
 from .failover import MIN_RETRY_SECONDS, project_id
 from .project_url import ProjectUrl, parse, with_token
-from .sql_socket import FINAL, SocketLost
+from .sql_socket import FINAL_CODES, SocketLost
 
 #: Seconds without data after which the connection counts as lost. The server sends something every 15 s.
 TIMEOUT_SECONDS = 40.0
@@ -51,7 +51,7 @@ async def follow(
                     project = await asyncio.to_thread(project_id, address, host, timeout)
                 if cursor is None:
                     response = await http.get(f"{address.http(host)}/v1/projects/{project}")
-                    _check(response.status_code, response.content)
+                    _raise_for_status(response.status_code, response.content)
                     cursor = int(response.json()["version"])
                 async with aclosing(_events(http, address, host, project, cursor)) as events:
                     async for commit in events:
@@ -68,13 +68,13 @@ async def follow(
 async def _events(
     http: httpx.AsyncClient, address: ProjectUrl, host: str, project: str, cursor: int | str
 ) -> AsyncGenerator[Commit]:
-    """Yield commits until the stream ends. Raises Lost and the errors of `rejection`."""
+    """Yield commits until the stream ends. Raises SocketLost and the errors of `error_from_answer`."""
     url = f"{address.http(host)}/v1/projects/{project}/commits"
     headers = {"accept": "text/event-stream", "last-event-id": str(cursor)}
-    asked = http.stream("GET", url, headers=headers)
-    async with asked as response:
+    request = http.stream("GET", url, headers=headers)
+    async with request as response:
         if response.status_code != 200:
-            _check(response.status_code, await response.aread())
+            _raise_for_status(response.status_code, await response.aread())
         if (epoch := response.headers.get("sharelite-epoch")) is not None:
             http.params = httpx.QueryParams(epoch=epoch)  # the server refuses to resume in another log
         event = id = ""
@@ -89,8 +89,8 @@ async def _events(
                     raise OperationalError(
                         f"the feed cannot continue from version {version}; load the project again", code
                     )
-                if code in FINAL:
-                    raise rejection(
+                if code in FINAL_CODES:
+                    raise error_from_answer(
                         {"error": {"code": code, "message": f"the feed ended at version {version}: {code}"}}
                     )
                 raise SocketLost(code)
@@ -99,14 +99,14 @@ async def _events(
                 yield commit_from_json(msgspec.json.decode(line.removeprefix("data: ")), cursor)
 
 
-def _check(status: int, body: bytes) -> None:
-    """Raises Lost if retrying can help, otherwise the errors of `rejection`."""
+def _raise_for_status(status: int, body: bytes) -> None:
+    """Raises SocketLost if retrying can help, otherwise the errors of `error_from_answer`."""
     if status == 200:
         return
     try:
-        problem: DatabaseError = rejection(msgspec.json.decode(body))
+        problem: DatabaseError = error_from_answer(msgspec.json.decode(body))
     except (msgspec.DecodeError, KeyError, TypeError):
         raise SocketLost(f"HTTP {status}") from None
-    if problem.code not in FINAL | {"reset"}:
+    if problem.code not in FINAL_CODES | {"reset"}:
         raise SocketLost(str(problem))
     raise problem

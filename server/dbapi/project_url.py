@@ -24,26 +24,26 @@ _HOST = re.compile(r"(?P<host>\[[0-9A-Fa-f:.]+\]|[^\s:\[\],]+)(?::(?P<port>\d{1,
 class ProjectUrl(NamedTuple):
     """A parsed address.
 
-    `hosts`: nodes as `host:port`; `project`: id or name; `safe`: whether to use TLS; `ca`: a file of trusted
+    `hosts`: nodes as `host:port`; `project`: id or name; `tls`: whether to use TLS; `ca`: a file of trusted
     certificates (None: those of the system).
     """
 
     hosts: tuple[str, ...]
     project: str
     token: str | None
-    safe: bool
+    tls: bool
     ca: str | None = None
 
     def http(self, host: str) -> str:
-        return f"{'https' if self.safe else 'http'}://{host}"
+        return f"{'https' if self.tls else 'http'}://{host}"
 
     def sql(self, host: str, project: str) -> str:
         """The address of the SQL websocket of a project, given its id."""
-        return f"{'wss' if self.safe else 'ws'}://{host}/v1/projects/{quote(project, safe='')}/sql"
+        return f"{'wss' if self.tls else 'ws'}://{host}/v1/projects/{quote(project, safe='')}/sql"
 
     def context(self) -> ssl.SSLContext | None:
         """The TLS settings; None without TLS. Raises InterfaceError if the certificates cannot be read."""
-        return _context(self.ca) if self.safe else None
+        return _context(self.ca) if self.tls else None
 
 
 @lru_cache
@@ -62,22 +62,22 @@ def parse(url: str, project: str | None = None) -> ProjectUrl:
             f"{_without_token(url)!r} is not a valid address; use sharelite://token@host1:port,host2:port/project "
             "(sharelites:// for TLS, optionally with ?ca=FILE; the token is optional)"
         )
-    named = project if project is not None else unquote(found["project"] or "")
-    if not named:
+    name = project if project is not None else unquote(found["project"] or "")
+    if not name:
         raise InterfaceError(f"{_without_token(url)!r} names no project; add its id or name: .../project")
     token = unquote(found["token"]) if found["token"] else None
     hosts = tuple([_host(host, bool(found["safe"])) for host in found["hosts"].split(",")])
     ca = unquote(found["ca"]) if found["ca"] else None
     if ca is not None and not found["safe"]:
         raise InterfaceError("ca: is only for sharelites://, which uses TLS")
-    return ProjectUrl(hosts, named, token, bool(found["safe"]), ca)
+    return ProjectUrl(hosts, name, token, bool(found["safe"]), ca)
 
 
-def _host(text: str, safe: bool) -> str:
+def _host(text: str, tls: bool) -> str:
     found = _HOST.fullmatch(text)
     if found is None or int(found["port"] or 1) not in range(1, 65536):
         raise InterfaceError(f"{text!r} is not a valid host; use name:port or [address]:port")
-    return f"{found['host']}:{found['port'] or (443 if safe else PORT)}"
+    return f"{found['host']}:{found['port'] or (443 if tls else PORT)}"
 
 
 def with_token(

@@ -15,14 +15,14 @@ from websockets.sync.client import connect
 
 from ..json_values import decode_sql_value
 from ..tcp_keepalive import enable_keepalive
-from .exceptions import DataError, InternalError, rejection, untrusted
+from .exceptions import DataError, InternalError, error_from_answer, untrusted
 from .type_conversion import decode_rows
 
 PROTOCOL = 1
 #: A host that is silent for this long is lost. Shorter than the default `timeout`, so that another one can take over.
 SILENT_SECONDS = 4
 #: Codes of a `goodbye` after which reconnecting, even to another node, gives the same result.
-FINAL = frozenset({"unauthenticated", "forbidden", "not_found", "bad_request"})
+FINAL_CODES = frozenset({"unauthenticated", "forbidden", "not_found", "bad_request"})
 
 
 class SocketLost(Exception):
@@ -46,20 +46,26 @@ class SqlSocket:
     """An SQL websocket. Not thread-safe: callers hold a lock."""
 
     def __init__(
-        self, host: str, url: str, token: str | None, timeout: float, kept: int, context: SSLContext | None = None
+        self,
+        host: str,
+        url: str,
+        token: str | None,
+        timeout: float,
+        cached_statements: int,
+        context: SSLContext | None = None,
     ) -> None:
-        """Connect and send `hello`. Raises Lost, Untrusted and the errors of `rejection`.
+        """Connect and send `hello`. Raises SocketLost, Untrusted and the errors of `error_from_answer`.
 
-        `timeout`: seconds for each of the two steps. `kept`: maximum number of prepared statements.
+        `timeout`: seconds for each of the two steps. `cached_statements`: maximum number of prepared statements.
         """
-        self.host, self._held = host, ExitStack()
+        self.host, self._stack = host, ExitStack()
         try:
             opened = connect(url, open_timeout=timeout, compression=None, max_size=None, close_timeout=1, ssl=context)
-            self._socket = self._held.enter_context(opened)
+            self._socket = self._stack.enter_context(opened)
             enable_keepalive(self._socket.socket, SILENT_SECONDS)
         except (OSError, InvalidHandshake, ConnectionClosed) as problem:
             raise untrusted(host, problem) or SocketLost(str(problem)) from problem
-        self._kept, self._n = kept, 0
+        self._cached_statements, self._n = cached_statements, 0
         self._prepared: OrderedDict[str, Prepared] = OrderedDict()
         self._closed = False
         hello = {"type": "hello", "protocol": PROTOCOL} | ({} if token is None else {"token": token})
@@ -71,53 +77,55 @@ class SqlSocket:
         return not self._closed and self._socket.state is State.OPEN
 
     @property
-    def most(self) -> int:
+    def max_message_bytes(self) -> int:
         """Maximum size of a message in bytes."""
         return int(self.welcome["limits"]["message"])
 
-    def ask(self, type: str, **members: Any) -> dict[str, Any]:
-        """Send a request and return its answer with decoded rows. Raises Lost and the errors of `rejection`."""
+    def request(self, type: str, **members: Any) -> dict[str, Any]:
+        """Send a request and return its answer with decoded rows. Raises SocketLost and the errors of
+        `error_from_answer`."""
         self._n += 1
         request = msgspec.json.encode({"type": type, "n": self._n, **members})
-        if len(request) > self.most:
-            limit = f"the limit is {self.most:,}; send larger values with POST /v1/projects/.../sql"
+        if len(request) > self.max_message_bytes:
+            limit = f"the limit is {self.max_message_bytes:,}; send larger values with POST /v1/projects/.../sql"
             raise DataError(f"the request has {len(request):,} bytes, {limit}", "too_large")
         message = self._exchange(request)
         if message.get("n") != self._n:
             self.close()
             raise InternalError(f"expected the answer to request {self._n}, got {message.get('n')}")
         if message["type"] == "error":
-            raise rejection(message)
+            raise error_from_answer(message)
         return message
 
-    def prepare(self, sql: str, seen: int = 0) -> Prepared:
+    def prepare(self, sql: str, min_version: int = 0) -> Prepared:
         """Prepare a statement or return it from the cache, which drops the least recently used one when it is full.
 
-        `seen`: the server prepares the statement at this version or a newer one.
+        `min_version`: the server prepares the statement at this version or a newer one.
         """
         if (found := self._prepared.get(sql)) is not None:
             self._prepared.move_to_end(sql)
             return found
         while self._prepared and (
-            len(self._prepared) >= self._kept or sum(map(len, self._prepared)) + len(sql) > MAX_PREPARED_TEXT
+            len(self._prepared) >= self._cached_statements
+            or sum(map(len, self._prepared)) + len(sql) > MAX_PREPARED_TEXT
         ):
             _, old = self._prepared.popitem(last=False)
-            self.ask("forget", prepared=old.number)
-        answer = self.ask("prepare", sql=sql, version=seen)
+            self.request("forget", prepared=old.number)
+        answer = self.request("prepare", sql=sql, version=min_version)
         prepared = Prepared(answer["prepared"], answer["parameters"], answer["names"], answer["reads"])
         self._prepared[sql] = prepared
         return prepared
 
     def close(self) -> None:
         self._closed = True
-        self._held.close()
+        self._stack.close()
 
     def _exchange(self, message: bytes, timeout: float | None = None) -> dict[str, Any]:
-        before: dict[int, list[Any]] = {}
+        streamed: dict[int, list[Any]] = {}
         try:
             self._socket.send(message, text=True)
             while (answer := self._receive(timeout))["type"] == "rows":
-                before.setdefault(answer["statement"], []).extend(decode_rows(answer["rows"]))
+                streamed.setdefault(answer["statement"], []).extend(decode_rows(answer["rows"]))
         except (ConnectionClosed, OSError, EOFError) as problem:
             self.close()
             raise SocketLost(str(problem)) from problem
@@ -126,14 +134,14 @@ class SqlSocket:
             raise
         for index, result in enumerate(answer.get("results", ())):
             if "rows" in result:
-                result["rows"] = before.get(index, []) + decode_rows(result["rows"])
+                result["rows"] = streamed.get(index, []) + decode_rows(result["rows"])
                 result["last_id"] = decode_sql_value(result["last_id"])
         return answer
 
     def _receive(self, timeout: float | None) -> dict[str, Any]:
         message: dict[str, Any] = msgspec.json.decode(self._socket.recv(timeout, decode=False))
         if message["type"] == "goodbye":
-            if message["code"] in FINAL:
-                raise rejection({"error": message})
+            if message["code"] in FINAL_CODES:
+                raise error_from_answer({"error": message})
             raise ConnectionResetError(f"the server closed the connection: {message['message']}")
         return message

@@ -19,7 +19,7 @@ from sqlalchemy.engine.reflection import cache
 
 from ..sql_syntax import first_word
 from .connection import LEVELS, Connection
-from .driver_statements import SCHEMA
+from .driver_statements import DDL
 from .exceptions import ConnectionLost
 
 MODES = frozenset({*LEVELS.values(), "read_only"})
@@ -39,7 +39,7 @@ class BeginMode(ConnectionCharacteristic):
         cast(Connection, dbapi_connection).mode = cast(ShareliteDialect, dialect).mode
 
     def set_characteristic(self, dialect: Dialect, dbapi_connection: DBAPIConnection, value: Any) -> None:
-        cast(Connection, dbapi_connection).mode = known_mode(value)
+        cast(Connection, dbapi_connection).mode = validate_mode(value)
 
     def get_characteristic(self, dialect: Dialect, dbapi_connection: DBAPIConnection) -> Any:
         return cast(Connection, dbapi_connection).mode
@@ -55,7 +55,7 @@ class ShareliteDialect(_SQLite):  # type: ignore[misc]
 
     def __init__(self, begin: str = "deferred", **options: Any) -> None:
         super().__init__(**options)
-        self.mode = known_mode(begin)
+        self.mode = validate_mode(begin)
         if "alembic.ddl" in sys.modules:
             from . import alembic_impl  # noqa: F401  importing it registers the dialect with Alembic
 
@@ -73,9 +73,9 @@ class ShareliteDialect(_SQLite):  # type: ignore[misc]
         return [address(url)], {name: OPTIONS[name](str(value)) for name, value in more.items()}
 
     def connect(self, *arguments: Any, **options: Any) -> Any:
-        made = self.loaded_dbapi.connect(*arguments, **{"autocommit": False, **options})
-        made.mode = self.mode
-        return made
+        connection = self.loaded_dbapi.connect(*arguments, **{"autocommit": False, **options})
+        connection.mode = self.mode
+        return connection
 
     def get_isolation_level_values(self, dbapi_connection: Any) -> list[str]:
         return ["SERIALIZABLE", "AUTOCOMMIT"]
@@ -187,7 +187,7 @@ class SafeDialect(ShareliteDialect):
     supports_statement_cache = True
 
 
-def known_mode(mode: Any) -> str:
+def validate_mode(mode: Any) -> str:
     """Raises ArgumentError."""
     if mode not in MODES:
         raise exc.ArgumentError(f"{mode!r} is not a transaction mode; use one of {', '.join(sorted(MODES))}")
@@ -216,5 +216,5 @@ def _constraint(index: dict[str, Any]) -> dict[str, Any]:
 
 def _commit_before_ddl(cursor: Any, statement: str) -> None:
     """Commit the open transaction before DDL, which is a commit of its own, as in MySQL and Oracle."""
-    if first_word(statement) in SCHEMA and cursor.connection.in_transaction:
+    if first_word(statement) in DDL and cursor.connection.in_transaction:
         cursor.connection.commit()

@@ -59,7 +59,7 @@ def decode_rows(rows: list[list[Any]]) -> list[tuple[Value, ...]]:
     return [tuple(row) if _TAGGED.isdisjoint(map(type, row)) else tuple(map(decode_sql_value, row)) for row in rows]
 
 
-def bound(params: Params, count: int, names: Sequence[str | None] | None) -> list[Any] | dict[str, Any]:
+def bind_parameters(params: Params, count: int, names: Sequence[str | None] | None) -> list[Any] | dict[str, Any]:
     """Check and encode the parameters of a statement: `count` by position (`?`, `?1`), or those of `names`.
 
     Raises ProgrammingError if they do not match.
@@ -68,7 +68,7 @@ def bound(params: Params, count: int, names: Sequence[str | None] | None) -> lis
         if names is None and count:
             raise ProgrammingError(f"the statement has {count} parameters by position (?); a sequence is needed")
         expected = [name or f"?{index + 1}" for index, name in enumerate(names or ())]
-        return {name: encode(_named(params, name)) for name in expected}
+        return {name: encode(_named_value(params, name)) for name in expected}
     if isinstance(params, str | bytes) or not (hasattr(params, "__getitem__") and hasattr(params, "__len__")):
         raise ProgrammingError(f"parameters are a sequence or a mapping, not {type(params).__name__!r}")
     named = [name for name in names or () if name is not None and not name.isdigit()]
@@ -80,14 +80,14 @@ def bound(params: Params, count: int, names: Sequence[str | None] | None) -> lis
     return [value if value is None or (type(value) is str and value.isascii()) else encode(value) for value in values]
 
 
-def _named(params: Mapping[str, Any], name: str) -> Any:
+def _named_value(params: Mapping[str, Any], name: str) -> Any:
     try:
         return params[name]  # not `in`: a defaultdict creates missing values
     except KeyError:
         raise ProgrammingError(f"the parameter :{name} has no value") from None
 
 
-def size(params: list[Any] | dict[str, Any]) -> tuple[msgspec.Raw, int]:
+def encode_with_size(params: list[Any] | dict[str, Any]) -> tuple[msgspec.Raw, int]:
     """Encode parameters as JSON, and return their size in bytes."""
     encoded = msgspec.json.encode(params)
     return msgspec.Raw(encoded), len(encoded)

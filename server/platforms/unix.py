@@ -34,7 +34,7 @@ M_ARENA_MAX = -8
 NICE = 10
 #: Linux may first divide the processor between sessions and apply niceness only within each (sched(7), "The autogroup
 #: feature"). Without this setting, a process with its own session would get as much as the whole server.
-GROUP = Path("/proc/self/autogroup")
+AUTOGROUP = Path("/proc/self/autogroup")
 
 # Files. A handle is a file descriptor.
 
@@ -103,7 +103,7 @@ def sync_folder(path: Path) -> None:
         os.close(handle)
 
 
-def start_writing(handle: int, *, wait: bool = False) -> None:
+def start_writeback(handle: int, *, wait: bool = False) -> None:
     """Ask the system to start writing cached data to the disk, so that a later sync takes less time. Linux only.
 
     With `wait`, first wait for the previous request: called repeatedly while a large file is written, this keeps the
@@ -145,7 +145,7 @@ def lower_priority() -> None:
     os.nice(NICE)
     if os.getsid(0) == os.getpid():
         with suppress(OSError):  # another system, or a kernel without autogroups
-            GROUP.write_text(str(NICE), "utf-8")
+            AUTOGROUP.write_text(str(NICE), "utf-8")
 
 
 def limit_memory_arenas() -> None:
@@ -166,14 +166,14 @@ def release_memory() -> None:
         _malloc_trim(0)
 
 
-def allow_open_files(wanted: int) -> None:
+def allow_open_files(limit: int) -> None:
     """Raise the limit of open files to this number, or as far as allowed. Raises OSError and ValueError."""
     soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
-    wanted = wanted if hard == resource.RLIM_INFINITY else min(hard, wanted)
+    limit = limit if hard == resource.RLIM_INFINITY else min(hard, limit)
     if sys.platform == "darwin":
-        wanted = min(wanted, MACOS_OPEN_MAX)
-    if soft != resource.RLIM_INFINITY and soft < wanted:
-        resource.setrlimit(resource.RLIMIT_NOFILE, (wanted, hard))
+        limit = min(limit, MACOS_OPEN_MAX)
+    if soft != resource.RLIM_INFINITY and soft < limit:
+        resource.setrlimit(resource.RLIMIT_NOFILE, (limit, hard))
 
 
 def limit_resources(
@@ -285,7 +285,7 @@ def ignore_stop_signals() -> None:
         signal.signal(number, signal.SIG_IGN)
 
 
-def own_address(sock: socket.socket) -> None:
+def set_address_reuse(sock: socket.socket) -> None:
     """Before `bind`: take the address from connections of an earlier process, but from no socket that listens."""
     sock.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
 
@@ -293,15 +293,15 @@ def own_address(sock: socket.socket) -> None:
 # Functions of the C library that only some systems have
 
 
-def _found(name: str, *arguments: type[ctypes._SimpleCData[int]]) -> ctypes._NamedFuncPointer | None:
+def _libc_function(name: str, *arguments: type[ctypes._SimpleCData[int]]) -> ctypes._NamedFuncPointer | None:
     function = getattr(ctypes.CDLL(None), name, None) if sys.platform == "linux" else None
     if function is not None:
         function.argtypes = arguments
     return function
 
 
-_sync_file_range = _found("sync_file_range", ctypes.c_int, ctypes.c_int64, ctypes.c_int64, ctypes.c_uint)
-_mallopt = _found("mallopt", ctypes.c_int, ctypes.c_int)
-_malloc_trim = _found("malloc_trim", ctypes.c_size_t)
+_sync_file_range = _libc_function("sync_file_range", ctypes.c_int, ctypes.c_int64, ctypes.c_int64, ctypes.c_uint)
+_mallopt = _libc_function("mallopt", ctypes.c_int, ctypes.c_int)
+_malloc_trim = _libc_function("malloc_trim", ctypes.c_size_t)
 #: Linux stops CLOCK_MONOTONIC while the machine sleeps; macOS does not, but stops time.monotonic().
 _CLOCK = time.CLOCK_BOOTTIME if sys.platform == "linux" else time.CLOCK_MONOTONIC

@@ -28,7 +28,7 @@ logger = logging.getLogger(__name__)
 #: Bytes copied per call.
 PIECE = 1 << 20
 #: Byte of a file that `try_lock` locks. Locked bytes cannot be read by other processes, so it lies behind the content.
-LOCKED = 1 << 30
+LOCK_OFFSET = 1 << 30
 #: An empty file beside the paths of `using` and `replacing`. Each name locks one of its bytes.
 LOCKS = ".locks"
 LOCKFILE_EXCLUSIVE_LOCK = 2
@@ -84,7 +84,7 @@ _kernel.AssignProcessToJobObject.argtypes = (wintypes.HANDLE, wintypes.HANDLE)
 _kernel.SetInformationJobObject.argtypes = (wintypes.HANDLE, ctypes.c_int, wintypes.LPVOID, wintypes.DWORD)
 
 
-def _problem(path: str | Path | None = None) -> OSError:
+def _last_error(path: str | Path | None = None) -> OSError:
     """The exception for the last error of this thread."""
     code = ctypes.get_last_error()
     return OSError(0, ctypes.FormatError(code), None if path is None else str(path), code)
@@ -94,7 +94,7 @@ def _create(path: str | Path, access: int, how: int, flags: int = 0) -> int:
     """Open a file or folder that others may rename or delete meanwhile. Returns a handle of Windows."""
     handle = _kernel.CreateFileW(str(path), access, FILE_SHARE_ALL, None, how, flags, None)
     if handle == wintypes.HANDLE(-1).value:
-        raise _problem(path)
+        raise _last_error(path)
     return int(handle)
 
 
@@ -111,7 +111,7 @@ def read_at(handle: int, size: int, offset: int) -> bytes:
     at = Overlapped(offset=offset)
     if not _kernel.ReadFile(msvcrt.get_osfhandle(handle), buffer, size, ctypes.byref(done), ctypes.byref(at)):
         if ctypes.get_last_error() != ERROR_HANDLE_EOF:
-            raise _problem()
+            raise _last_error()
     return ctypes.string_at(buffer, done.value)
 
 
@@ -119,7 +119,7 @@ def write_at(handle: int, data: bytes | memoryview, offset: int) -> int:
     content, done = bytes(data), wintypes.DWORD()
     at = Overlapped(offset=offset)
     if not _kernel.WriteFile(msvcrt.get_osfhandle(handle), content, len(content), ctypes.byref(done), ctypes.byref(at)):
-        raise _problem()
+        raise _last_error()
     return done.value
 
 
@@ -128,10 +128,10 @@ def read_cached(handle: int, size: int, offset: int) -> bytes | None:
 
 
 def try_lock(handle: int) -> bool:
-    if _kernel.LockFile(msvcrt.get_osfhandle(handle), LOCKED, 0, 1, 0):
+    if _kernel.LockFile(msvcrt.get_osfhandle(handle), LOCK_OFFSET, 0, 1, 0):
         return True
     if ctypes.get_last_error() != ERROR_LOCK_VIOLATION:
-        raise _problem()
+        raise _last_error()
     return False
 
 
@@ -154,26 +154,26 @@ def _locked(path: str | Path, flags: int) -> Iterator[None]:
         if handle is not None:
             stack.callback(_kernel.CloseHandle, handle)
             if not _kernel.LockFileEx(handle, flags, 0, 1, 0, ctypes.byref(Overlapped(offset=byte))):
-                raise _problem(path)
+                raise _last_error(path)
             stack.callback(_kernel.UnlockFile, handle, byte, 0, 1, 0)
         yield
 
 
 def sync(handle: int) -> None:
     if not _kernel.FlushFileBuffers(msvcrt.get_osfhandle(handle)):
-        raise _problem()
+        raise _last_error()
 
 
 def sync_folder(path: Path) -> None:
     handle = _create(path, GENERIC_READ | GENERIC_WRITE, OPEN_EXISTING, FILE_FLAG_BACKUP_SEMANTICS)
     try:
         if not _kernel.FlushFileBuffers(handle):
-            raise _problem(path)
+            raise _last_error(path)
     finally:
         _kernel.CloseHandle(handle)
 
 
-def start_writing(handle: int, *, wait: bool = False) -> None: ...
+def start_writeback(handle: int, *, wait: bool = False) -> None: ...
 
 
 def append(source: int, target: int) -> None:
@@ -187,7 +187,7 @@ def append(source: int, target: int) -> None:
 
 def lower_priority() -> None:
     if not _kernel.SetPriorityClass(_kernel.GetCurrentProcess(), BELOW_NORMAL_PRIORITY_CLASS):
-        raise _problem()
+        raise _last_error()
 
 
 def limit_memory_arenas() -> None: ...
@@ -196,7 +196,7 @@ def limit_memory_arenas() -> None: ...
 def release_memory() -> None: ...
 
 
-def allow_open_files(wanted: int) -> None: ...
+def allow_open_files(limit: int) -> None: ...
 
 
 def limit_resources(
@@ -216,7 +216,7 @@ def limit_resources(
         )
         and _kernel.AssignProcessToJobObject(job, _kernel.GetCurrentProcess())
     ):
-        raise _problem()
+        raise _last_error()
 
 
 now = time.monotonic
@@ -332,6 +332,6 @@ def ignore_stop_signals() -> None:
         signal.signal(number, signal.SIG_IGN)
 
 
-def own_address(sock: socket.socket) -> None:
+def set_address_reuse(sock: socket.socket) -> None:
     """With SO_REUSEADDR, another process could take the address from a listening socket."""
     sock.setsockopt(socket.SOL_SOCKET, socket.SO_EXCLUSIVEADDRUSE, 1)

@@ -247,13 +247,13 @@ class Files:
         partly extended."""
         with open(path, "ab", buffering=0) as file:
             file.write(bytes(max(0, size - os.fstat(file.fileno()).st_size)))
-            system.start_writing(file.fileno())
+            system.start_writeback(file.fileno())
 
-    def start_writing(self, path: Path) -> None:
+    def start_writeback(self, path: Path) -> None:
         """Ask the system to start writing a file's data to disk, so that the next sync is faster."""
         handle = system.open_file(path)
         try:
-            system.start_writing(handle)
+            system.start_writeback(handle)
         finally:
             os.close(handle)
 
@@ -322,7 +322,7 @@ class Files:
             while piece := reader.read(WRITEBACK_BYTES):
                 hasher.update(piece)
                 writer.write(piece)
-                system.start_writing(writer.fileno(), wait=True)
+                system.start_writeback(writer.fileno(), wait=True)
             writer.flush()
             system.sync(writer.fileno())
         if hasher.hexdigest() != digest:

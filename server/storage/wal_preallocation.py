@@ -54,7 +54,7 @@ class WalPreallocator:
                     self._files.extend(self._path, self._allocated)
             elif not 0 <= frames - self._writeback_frame < WRITEBACK_FRAMES:
                 self._writeback_frame = frames
-                self._files.start_writing(self._path)
+                self._files.start_writeback(self._path)
         except OSError as problem:  # the commit is complete; the next sync reports disk errors
             if problem.errno not in (errno.ENOSPC, errno.EDQUOT):
                 logger.warning("%s: %s", self._path, problem)

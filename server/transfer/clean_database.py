@@ -16,7 +16,7 @@ from ..schema.plain_tables import PlainTable, create_plain, plain_tables
 from ..sql_syntax import quoted
 
 #: Triggers left out of an export, with the reason.
-Left = dict[str, str]
+SkippedTriggers = dict[str, str]
 
 #: Header fields by which programs recognise their files.
 HEADER = ("user_version", "application_id")
@@ -28,15 +28,15 @@ SET_SEQUENCE = "INSERT INTO main.sqlite_sequence(name, seq) SELECT ?, seq FROM p
 COLUMNS = "SELECT name FROM pragma_table_info(?, 'main') ORDER BY cid"
 
 
-def cleaned(source: Path, target: Path, contract: Contract) -> Left:
+def write_database(source: Path, target: Path, contract: Contract) -> SkippedTriggers:
     """Write the database to a file. Returns the triggers left out."""
     connection, tables = _create_tables(source, target, contract)
     for table in tables:
-        _fill(connection, table)
+        _copy_rows(connection, table)
     return _finish(connection, contract, tables)
 
 
-def open_with_views(source: Path, target: Path, contract: Contract) -> tuple[apsw.Connection, Left]:
+def open_with_views(source: Path, target: Path, contract: Contract) -> tuple[apsw.Connection, SkippedTriggers]:
     """Open a connection that shows each table's rows under its original name, in order. Also returns the triggers left
     out.
 
@@ -45,14 +45,14 @@ def open_with_views(source: Path, target: Path, contract: Contract) -> tuple[aps
     connection, tables = _create_tables(source, target, contract)
     for table in tables:
         if table.converts:
-            _fill(connection, table)
-    left = _finish(connection, contract, tables)
+            _copy_rows(connection, table)
+    skipped = _finish(connection, contract, tables)
     for table in tables:
         rows = f"SELECT * FROM main.{quoted(table.name)}{table.order}"
         if not table.converts:
-            rows = f"{_rows(table)} ORDER BY _rowid_"
-        connection.execute(f"CREATE TEMP VIEW {quoted(table.name)}({_names(table)}) AS {rows}")
-    return connection, left
+            rows = f"{_select_rows(table)} ORDER BY _rowid_"
+        connection.execute(f"CREATE TEMP VIEW {quoted(table.name)}({_column_list(table)}) AS {rows}")
+    return connection, skipped
 
 
 def _create_tables(source: Path, target: Path, contract: Contract) -> tuple[apsw.Connection, list[PlainTable]]:
@@ -70,57 +70,64 @@ def _create_tables(source: Path, target: Path, contract: Contract) -> tuple[apsw
     for table in tables:
         # Columns with values that their declared type would change are exported without it.
         altered: list[str] = []
-        if doubtful := [column for column in table.columns if column.altered]:
-            maxima = ", ".join(f"max({column.altered})" for column in doubtful)
+        if at_risk := [column for column in table.columns if column.altered]:
+            maxima = ", ".join(f"max({column.altered})" for column in at_risk)
             row: Any = connection.execute(f"SELECT {maxima} FROM project.{quoted(table.source)}").fetchone()
-            altered = [column.name for column, changes in zip(doubtful, row, strict=True) if changes]
+            altered = [column.name for column, changes in zip(at_risk, row, strict=True) if changes]
         connection.execute(create_plain(contract, contract.tables[table.source], altered))
         if table.autoincrement:
             connection.execute(SET_SEQUENCE, (table.name, table.source))
     return connection, tables
 
 
-def _finish(connection: apsw.Connection, contract: Contract, tables: list[PlainTable]) -> Left:
+def _finish(connection: apsw.Connection, contract: Contract, tables: list[PlainTable]) -> SkippedTriggers:
     """Create indexes and triggers after the rows, so that no trigger fires, and commit. A trigger that refers to names
     that do not exist in the export would break every write to its table, so it is left out."""
     for table in tables:
         for index in table.indexes:
             connection.execute(index)
-    left: Left = {}
+    skipped: SkippedTriggers = {}
     for name, statement in contract.triggers.items():
         try:
             connection.execute(statement)
-            _try(connection, connection.execute(TABLE_OF, (name,)).fetchone())
+            _compile_triggers(connection, connection.execute(TABLE_OF, (name,)).fetchone())
         except apsw.Error as problem:
             connection.execute(f"DROP TRIGGER IF EXISTS main.{quoted(name)}")
-            left[name] = str(problem)
+            skipped[name] = str(problem)
     connection.execute("COMMIT")
-    return left
+    return skipped
 
 
-def _fill(connection: apsw.Connection, table: PlainTable) -> None:
+def _copy_rows(connection: apsw.Connection, table: PlainTable) -> None:
     if table.keeps_rowid:
-        columns, rows = f"(_rowid_, {_names(table)})", _rows(table).replace("SELECT ", "SELECT _rowid_, ", 1)
+        columns, rows = (
+            f"(_rowid_, {_column_list(table)})",
+            _select_rows(table).replace("SELECT ", "SELECT _rowid_, ", 1),
+        )
     else:
-        columns, rows = "", _rows(table)
+        columns, rows = "", _select_rows(table)
     connection.execute(f"INSERT INTO main.{quoted(table.name)}{columns} {rows} ORDER BY _rowid_")
 
 
-def _rows(table: PlainTable) -> str:
+def _select_rows(table: PlainTable) -> str:
     return f"SELECT {', '.join(column.value for column in table.columns)} FROM project.{quoted(table.source)}"
 
 
-def _names(table: PlainTable) -> str:
+def _column_list(table: PlainTable) -> str:
     return ", ".join(quoted(column.name) for column in table.columns)
 
 
-def _try(connection: apsw.Connection, found: Any) -> None:
+def _compile_triggers(connection: apsw.Connection, found: Any) -> None:
     """Compile statements that fire the triggers of a table. Raises apsw errors."""
     columns = [quoted(str(name)) for (name,) in connection.execute(COLUMNS, (found[0],)).fetchall()]
-    table, listed, same = quoted(found[0]), ", ".join(columns), ", ".join(f"{column}={column}" for column in columns)
+    table, column_list, assignments = (
+        quoted(found[0]),
+        ", ".join(columns),
+        ", ".join(f"{column}={column}" for column in columns),
+    )
     for statement in (
-        f"INSERT INTO main.{table}({listed}) SELECT {listed} FROM main.{table}",
-        f"UPDATE main.{table} SET {same}",
+        f"INSERT INTO main.{table}({column_list}) SELECT {column_list} FROM main.{table}",
+        f"UPDATE main.{table} SET {assignments}",
         f"DELETE FROM main.{table}",
     ):
         connection.execute(f"EXPLAIN {statement}").fetchall()

@@ -15,10 +15,10 @@ import apsw
 from ..errors import ShareliteError
 from ..schema.contract_column import ColumnType
 from ..sql_syntax import quoted
-from .sql_lines import joined
+from .sql_lines import concat_sql
 
 #: Bytes to collect before writing, and before scanning for special characters.
-PIECE, LOOK = 1 << 20, 1 << 13
+PIECE, SCAN_BYTES = 1 << 20, 1 << 13
 CELL = re.compile(r'(?:"((?:[^"]++|"")*+)"|([^",\r\n][^,\r\n]*+|))(,|\r\n|\r|\n|\Z)')
 #: Placeholders for separators, until a piece is written. These bytes never occur in UTF-8, so a single scan of many
 #: rows shows whether any text needs quotes.
@@ -51,41 +51,41 @@ class CsvHeading(NamedTuple):
     any_bytes: bool
 
 
-def written(connection: apsw.Connection, table: str, headings: Sequence[CsvHeading]) -> Iterator[bytes]:
+def generate(connection: apsw.Connection, table: str, headings: Sequence[CsvHeading]) -> Iterator[bytes]:
     """Write a table as CSV in large pieces: a header line, then its rows."""
     connection.create_scalar_function("base64", _base64, 1, deterministic=True)
-    yield (",".join(map(_named, headings)) + "\r\n").encode()
+    yield (",".join(map(_header_cell, headings)) + "\r\n").encode()
     texts = [index for index, heading in enumerate(headings) if heading.type == "TEXT"]
-    cells = joined([_cell(heading) for heading in headings], between=_literal(COMMA))
+    cells = concat_sql([_cell_sql(heading) for heading in headings], separator=_literal(COMMA))
     rows = connection.execute(f"SELECT CAST({cells} AS BLOB) FROM {quoted(table)}")
-    some = bytearray()
-    for few in _few(rows):
-        together = END.join(few)
-        some += END.join([_quote_texts(line, texts) for line in few]) if _needs_quotes(together) else together
-        some += END
-        if len(some) > PIECE:
-            yield _piece(some)
-            some.clear()
-    if some:
-        yield _piece(some)
+    buffer = bytearray()
+    for batch in _batches(rows):
+        combined = END.join(batch)
+        buffer += END.join([_quote_texts(line, texts) for line in batch]) if _needs_quotes(combined) else combined
+        buffer += END
+        if len(buffer) > PIECE:
+            yield _replace_placeholders(buffer)
+            buffer.clear()
+    if buffer:
+        yield _replace_placeholders(buffer)
 
 
-def _few(rows: Iterable[Any]) -> Iterator[list[bytes]]:
+def _batches(rows: Iterable[Any]) -> Iterator[list[bytes]]:
     """Group the values of a single-column result."""
-    some: list[bytes] = []
+    batch: list[bytes] = []
     size = 0
     for (line,) in rows:
-        some.append(line)
+        batch.append(line)
         size += len(line)
-        if size > LOOK:
-            yield some
-            some, size = [], 0
-    if some:
-        yield some
+        if size > SCAN_BYTES:
+            yield batch
+            batch, size = [], 0
+    if batch:
+        yield batch
 
 
-def _piece(some: bytearray) -> bytes:
-    return bytes(some).replace(COMMA, b",").replace(QUOTE, b'"').replace(END, b"\r\n")
+def _replace_placeholders(buffer: bytearray) -> bytes:
+    return bytes(buffer).replace(COMMA, b",").replace(QUOTE, b'"').replace(END, b"\r\n")
 
 
 def _needs_quotes(text: bytes) -> bool:
@@ -110,7 +110,7 @@ def read(text: str) -> Iterator[tuple[int, list[CsvCell]]]:
     while position < len(text) or row:
         match = CELL.match(text, position)
         if match is None:
-            raise InvalidCsv(line, _wrong(text, position))
+            raise InvalidCsv(line, _syntax_error(text, position))
         inside, bare, end = match.groups()
         row.append(CsvCell(bare, False) if inside is None else CsvCell(inside.replace('""', '"'), True))
         line += len(BREAK.findall(inside)) if inside else 0
@@ -135,7 +135,7 @@ def file_names(names: Iterable[str]) -> list[str]:
     return out
 
 
-def _wrong(text: str, position: int) -> str:
+def _syntax_error(text: str, position: int) -> str:
     """Describe a syntax error. Only cells that start with a quote can be invalid."""
     closed = re.compile(r'"(?:[^"]++|"")*+"').match(text, position)
     if closed is None:
@@ -143,12 +143,12 @@ def _wrong(text: str, position: int) -> str:
     return f"expected a comma or the end of the line after the closing quote, got {text[closed.end()]!r}"
 
 
-def _named(heading: CsvHeading) -> str:
+def _header_cell(heading: CsvHeading) -> str:
     special = not heading.name or any(letter in heading.name for letter in '",\r\n')
     return '"' + heading.name.replace('"', '""') + '"' if special else heading.name
 
 
-def _cell(heading: CsvHeading) -> str:
+def _cell_sql(heading: CsvHeading) -> str:
     """SQL expression that formats a cell. Cells of text columns are quoted later, if necessary."""
     name, quote = quoted(heading.name), _literal(QUOTE)
     in_quotes = f"""concat({quote},replace({name},'"',{_literal(QUOTE * 2)}),{quote})"""
@@ -172,5 +172,5 @@ def _base64(*arguments: Any) -> str:
     return base64.b64encode(arguments[0]).decode() or '""'
 
 
-def _literal(these: bytes) -> str:
-    return f"x'{these.hex()}'"
+def _literal(value: bytes) -> str:
+    return f"x'{value.hex()}'"

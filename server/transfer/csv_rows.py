@@ -12,10 +12,10 @@ from ..schema.canonical_json import InvalidValue
 from ..schema.contract_column import Column
 from ..schema.contract_table import Table
 from . import csv_format
-from .documents import DocumentError, Trees, no_number, put
+from .documents import DocumentError, Trees, reject_constant, set_path
 
 NOT_UTF8 = "is not UTF-8 text; pass the encoding with --encoding (cp1252 for most Excel files)"
-NOTHING = csv_format.CsvCell("", False)
+EMPTY_CELL = csv_format.CsvCell("", False)
 #: A JSON number (RFC 8259 section 6). Python also accepts 1_000, 007 and nan, which are texts here.
 NUMBER = re.compile(r"-?(?:0|[1-9][0-9]*)(\.[0-9]+)?([eE][+-]?[0-9]+)?")
 #: An SQL literal, which exports use in columns that may also hold texts.
@@ -35,7 +35,7 @@ def rows(content: bytes, table: Table, errors: list[DocumentError]) -> Trees:
     try:
         for number, cells in csv_format.read(text):
             if names is None:
-                if cells == [NOTHING]:
+                if cells == [EMPTY_CELL]:
                     continue
                 names = [cell.text for cell in cells]
                 columns = _columns(table, names, f"line {number}", errors)
@@ -44,7 +44,7 @@ def rows(content: bytes, table: Table, errors: list[DocumentError]) -> Trees:
                 continue
             location = f"line {number}"
             # An empty line is a row with a single NULL, if there is only one column and it may be NULL.
-            if cells == [NOTHING] and (len(columns) > 1 or columns[0] is None or columns[0].required):
+            if cells == [EMPTY_CELL] and (len(columns) > 1 or columns[0] is None or columns[0].required):
                 continue
             if len(cells) != len(names):
                 errors.append(
@@ -59,19 +59,19 @@ def rows(content: bytes, table: Table, errors: list[DocumentError]) -> Trees:
 
 
 def _columns(table: Table, names: Sequence[str], location: str, errors: list[DocumentError]) -> list[Column | None]:
-    known = {column.original_name: column for column in table.columns.values()} | dict(table.columns)
-    found = [known.get(name) or known.get(name.strip()) for name in names]
+    by_name = {column.original_name: column for column in table.columns.values()} | dict(table.columns)
+    found = [by_name.get(name) or by_name.get(name.strip()) for name in names]
     for name, column in zip(names, found, strict=True):
         if column is None:
             # In many countries, programs separate columns by semicolons. The whole first line is then read as one name.
-            other = next((mark for mark in ";\t|" if not known.keys().isdisjoint(name.split(mark))), None)
+            other = next((mark for mark in ";\t|" if not by_name.keys().isdisjoint(name.split(mark))), None)
             hint = "" if other is None else f"; columns must be separated by commas, not by {other!r}"
             errors.append(
-                DocumentError(location, f"{table.name} has no property {name!r}; it has {', '.join(known)}{hint}")
+                DocumentError(location, f"{table.name} has no property {name!r}; it has {', '.join(by_name)}{hint}")
             )
-    times = Counter(column.name for column in found if column is not None)
+    counts = Counter(column.name for column in found if column is not None)
     errors += [
-        DocumentError(location, f"has the column {name!r} {count} times") for name, count in times.items() if count > 1
+        DocumentError(location, f"has the column {name!r} {count} times") for name, count in counts.items() if count > 1
     ]
     return found
 
@@ -83,16 +83,16 @@ def _from_cells(
     for column, cell in zip(columns, cells, strict=True):
         if column is None:
             continue
-        nothing = cell.text == "" and not (cell.in_quotes and (column.form == "base64" or _takes_text(column)))
+        is_null = cell.text == "" and not (cell.in_quotes and (column.form == "base64" or _accepts_text(column)))
         try:
-            value = None if nothing else _from_cell(column, cell)
-            put(tree, column.path or (column.name,), value if column.path else column.to_stored(value))
+            value = None if is_null else _from_cell(column, cell)
+            set_path(tree, column.path or (column.name,), value if column.path else column.to_stored(value))
         except (ValueError, InvalidValue) as problem:
             errors.append(DocumentError(f"{location}, {column.pointer}", str(problem)))
     return tree
 
 
-def _takes_text(column: Column) -> bool:
+def _accepts_text(column: Column) -> bool:
     if column.form == "plain":
         return column.type == "TEXT" or "string" in column.kinds
     return column.form == "any"
@@ -108,12 +108,12 @@ def _from_cell(column: Column, cell: csv_format.CsvCell) -> Any:
             raise ValueError(f"must be true or false, not {text[:80]!r}")
         return BOOLEANS[text.lower()]
     if column.form == "json":
-        return json.loads(text, parse_constant=no_number)
-    if cell.in_quotes and _takes_text(column):
+        return json.loads(text, parse_constant=reject_constant)
+    if cell.in_quotes and _accepts_text(column):
         return text
     if column.form == "any" and (literal := BYTES.match(text)) is not None:
         return bytes.fromhex(literal[1])
-    if _takes_text(column):
+    if _accepts_text(column):
         try:
             return text if (number := _number(text)) is None else column.to_stored(number)
         except InvalidValue:

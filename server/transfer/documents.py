@@ -56,7 +56,7 @@ def as_utf8(content: bytes, encoding: str | None) -> bytes:
 def read_json(content: bytes, errors: list[DocumentError]) -> Any:
     """Parse a value. On failure, adds an error and returns None."""
     try:
-        return json.loads(content.decode("utf-8-sig"), parse_constant=no_number)
+        return json.loads(content.decode("utf-8-sig"), parse_constant=reject_constant)
     except UnicodeDecodeError as problem:
         errors.append(DocumentError(f"byte {problem.start}", "is not UTF-8 text"))
     except json.JSONDecodeError as problem:
@@ -66,12 +66,12 @@ def read_json(content: bytes, errors: list[DocumentError]) -> Any:
     return None
 
 
-def no_number(text: str) -> Any:
+def reject_constant(text: str) -> Any:
     """For `parse_constant`: rejects NaN and infinities, which are not valid JSON."""
     raise ValueError(f"{text} is not a JSON number")
 
 
-def put(tree: dict[str, Any], path: Sequence[str], value: Any) -> None:
+def set_path(tree: dict[str, Any], path: Sequence[str], value: Any) -> None:
     """Set the value at a path, creating parent objects."""
     for step in path[:-1]:
         tree = tree.setdefault(step, {})

@@ -19,13 +19,13 @@ from ..schema.contract import Contract
 from ..schema.contract_table import Table
 from ..schema.plain_tables import exported_columns, plain_name, plain_tables
 from . import csv_format, json_tree, sql_text
-from .clean_database import Left, cleaned, open_with_views
+from .clean_database import SkippedTriggers, open_with_views, write_database
 
 PIECE = 1 << 20
 CONTRACT = 'SELECT contract FROM "_sharelite" WHERE id=2'
 
 
-def write(source: Path, form: str, out: IO[bytes], report_progress: Callable[[Left], None]) -> None:
+def write(source: Path, form: str, out: IO[bytes], report_progress: Callable[[SkippedTriggers], None]) -> None:
     """Write a copy of data.db as `db`, `sql`, `json`, `csv` (its only table) or `zip` (one CSV file per table).
 
     Before the first byte, `report_progress` receives what is left out. Uses the folder of the copy for temporary files.
@@ -35,16 +35,16 @@ def write(source: Path, form: str, out: IO[bytes], report_progress: Callable[[Le
     contract, clean = Contract.parse(json.loads(row[0])), source.with_name("clean.db")
     if form == "json":
         report_progress({})
-        json_tree.written(copy, contract, out)
+        json_tree.write(copy, contract, out)
     elif form == "db":
-        report_progress(cleaned(source, clean, contract))
+        report_progress(write_database(source, clean, contract))
         with open(clean, "rb") as file:
             while piece := file.read(PIECE):
                 out.write(piece)
     elif form == "sql":
-        connection, left = open_with_views(source, clean, contract)
-        report_progress(left)
-        sql_text.written(connection, plain_tables(contract), left, out)
+        connection, skipped = open_with_views(source, clean, contract)
+        report_progress(skipped)
+        sql_text.write(connection, plain_tables(contract), skipped, out)
     else:
         report_progress({})
         connection, tables = open_with_views(source, clean, contract)[0], list(contract.tables.values())
@@ -52,28 +52,31 @@ def write(source: Path, form: str, out: IO[bytes], report_progress: Callable[[Le
             _zip(connection, tables, out)
         else:
             (only,) = tables
-            out.writelines(_commas(connection, only))
+            out.writelines(_csv(connection, only))
     out.flush()
 
 
 def _zip(connection: apsw.Connection, tables: Sequence[Table], out: IO[bytes]) -> None:
     """Write an archive with one CSV file per table. Compression runs in parallel with reading."""
     files = csv_format.file_names(map(plain_name, tables))
-    with zipfile.ZipFile(out, "w", zipfile.ZIP_DEFLATED, compresslevel=1) as archive, ThreadPoolExecutor(1) as packer:
+    with (
+        zipfile.ZipFile(out, "w", zipfile.ZIP_DEFLATED, compresslevel=1) as archive,
+        ThreadPoolExecutor(1) as compressor,
+    ):
         for table, file in zip(tables, files, strict=True):
             with archive.open(file, "w", force_zip64=True) as entry:
-                before: Future[int] | None = None
-                for piece in _commas(connection, table):
-                    if before is not None:
-                        before.result()
-                    before = packer.submit(entry.write, piece)
-                if before is not None:
-                    before.result()
+                pending: Future[int] | None = None
+                for piece in _csv(connection, table):
+                    if pending is not None:
+                        pending.result()
+                    pending = compressor.submit(entry.write, piece)
+                if pending is not None:
+                    pending.result()
 
 
-def _commas(connection: apsw.Connection, table: Table) -> Iterator[bytes]:
+def _csv(connection: apsw.Connection, table: Table) -> Iterator[bytes]:
     headings = [
         csv_format.CsvHeading(column.original_name, column.type, column.form == "any")
         for column in exported_columns(table)
     ]
-    return csv_format.written(connection, plain_name(table), headings)
+    return csv_format.generate(connection, plain_name(table), headings)

@@ -44,10 +44,10 @@ class ExportFailed(ShareliteError):
 
 
 class Export(NamedTuple):
-    """An export. `left` holds the triggers left out, with the reason. `content` is generated while it is read."""
+    """An export. `skipped` holds the triggers left out, with the reason. `content` is generated while it is read."""
 
     version: int
-    left: Mapping[str, str]
+    skipped: Mapping[str, str]
     content: AsyncGenerator[bytes]
 
 
@@ -83,22 +83,22 @@ class ExportService:
                     await project.history.snapshot(at)
                 version = await project.readers.query(copy, at)
                 call = await process.request("export", str(folder / "copy.db"), form)
-                left = await _next(call)
+                skipped = await _next_part(call)
         except BaseException:
             await self._clean_up(folder, process)
             raise
-        return Export(version, left or {}, self._bytes(folder, process, call))
+        return Export(version, skipped or {}, self._stream(folder, process, call))
 
     async def close(self) -> None:
         """Wait until finished exports are cleaned up."""
         await asyncio.gather(*self._cleanups, return_exceptions=True)
 
-    async def _bytes(self, folder: Path, process: WorkerProcess, call: WorkerCall) -> AsyncGenerator[bytes]:
+    async def _stream(self, folder: Path, process: WorkerProcess, call: WorkerCall) -> AsyncGenerator[bytes]:
         """Reads one part per slot, so that an export with a slow reader does not block others."""
         try:
             while True:
                 async with self._working:
-                    part: bytes | None = await _next(call)
+                    part: bytes | None = await _next_part(call)
                 if part is None:
                     return
                 yield part
@@ -139,7 +139,7 @@ class ExportService:
         return int.from_bytes(row[0], "big")
 
 
-async def _next(call: WorkerCall) -> Any:
+async def _next_part(call: WorkerCall) -> Any:
     """The next part of the export, or None at its end. Raises ExportFailed."""
     try:
         return await anext(call, None)

@@ -8,7 +8,7 @@ from typing import Any
 
 from ..schema.contract_column import Column
 from ..schema.contract_table import Table
-from .documents import DocumentError, Trees, put, read_json
+from .documents import DocumentError, Trees, read_json, set_path
 
 #: Column names for the coordinates of a point, and below for its height. They may be the last part of a nested name.
 POINTS = (("lon", "lat"), ("lng", "lat"), ("longitude", "latitude"), ("x", "y"))
@@ -38,12 +38,12 @@ def features(document: Any, table: Table, errors: list[DocumentError]) -> Trees:
             errors.append(DocumentError(location, "a feature must be an object"))
             continue
         try:
-            tree, left = mapper.tree(feature)
+            tree, unmapped = mapper.tree(feature)
         except ValueError as problem:
             errors.append(DocumentError(location, str(problem)))
             continue
         why = f"{table.name} has no column for it, and no JSON column `properties` for the rest"
-        errors += [DocumentError(f"{location}/properties/{name}", why) for name in left]
+        errors += [DocumentError(f"{location}/properties/{name}", why) for name in unmapped]
         yield location, tree
 
 
@@ -55,7 +55,7 @@ class _FeatureMapper:
         self._table = table
         self._names = {column.original_name.lower(): column for column in table.properties}
         self._names |= {column.name.lower(): column for column in table.properties}
-        self._point = self._found_point()
+        self._point = self._find_point_columns()
         self._geometry = next((self._names[name] for name in GEOMETRIES if name in self._names), None)
         rest = self._names.get("properties")
         self._rest = rest if rest is not None and rest.form == "json" else None
@@ -78,17 +78,17 @@ class _FeatureMapper:
             if column is None or column is self._rest:
                 rest[name] = value
             elif value is not None or column is not self._id:
-                put(tree, column.path, value)
+                set_path(tree, column.path, value)
         if rest and self._rest is not None:
-            put(tree, self._rest.path, rest)
+            set_path(tree, self._rest.path, rest)
         if "id" in feature and self._id is not None and self._id.path[0] not in tree:
-            known = feature["id"]
-            put(tree, self._id.path, str(known) if self._id.type == "TEXT" else known)
+            id = feature["id"]
+            set_path(tree, self._id.path, str(id) if self._id.type == "TEXT" else id)
         if feature.get("geometry") is not None:
-            self._location(tree, feature["geometry"])
+            self._set_location(tree, feature["geometry"])
         return tree, [] if self._rest is not None else list(rest)
 
-    def _location(self, tree: dict[str, Any], geometry: Any) -> None:
+    def _set_location(self, tree: dict[str, Any], geometry: Any) -> None:
         kind = geometry.get("type") if isinstance(geometry, dict) else None
         if kind == "Point" and self._point is not None:
             at = geometry.get("coordinates")
@@ -97,20 +97,20 @@ class _FeatureMapper:
             if any(at[len(self._point) :]):
                 raise ValueError(f"{self._table.name} has no column for the height of a point, such as altitude")
             for column, value in zip(self._point, at, strict=False):
-                put(tree, column.path, value)
+                set_path(tree, column.path, value)
         elif self._geometry is not None:
             value = geometry if self._geometry.form == "json" else json.dumps(geometry, separators=(",", ":"))
-            put(tree, self._geometry.path, value)
+            set_path(tree, self._geometry.path, value)
         else:
             needed = "two numbers such as lon and lat" if kind == "Point" else "a property `geometry` of any JSON value"
             raise ValueError(f"{self._table.name} has no column for a {kind}; it needs {needed}")
 
-    def _found_point(self) -> tuple[Column, ...] | None:
+    def _find_point_columns(self) -> tuple[Column, ...] | None:
         numbers = {column.name.lower(): column for column in self._table.properties if column.type == "REAL"}
         for first, second in POINTS:
             for name, column in numbers.items():
-                above = name.removesuffix(first)
-                if name == above + first and above + second in numbers and above[-1:] in ("", "."):
-                    heights = [numbers[above + word] for word in HEIGHTS if above + word in numbers]
-                    return (column, numbers[above + second], *heights[:1])
+                prefix = name.removesuffix(first)
+                if name == prefix + first and prefix + second in numbers and prefix[-1:] in ("", "."):
+                    heights = [numbers[prefix + suffix] for suffix in HEIGHTS if prefix + suffix in numbers]
+                    return (column, numbers[prefix + second], *heights[:1])
         return None

@@ -68,9 +68,9 @@ def build(path: Path, target: Path, seconds: float, report_progress: ReportProgr
         check(source)
         report_progress("looking", 0, 0)
         inferred = infer(survey(source, clock))
-        left = _copied(source, target, inferred, report_progress)
+        left = _copy_tables(source, target, inferred, report_progress)
     contract = inferred.contract
-    total = _summed(target, report_progress)
+    total = _row_digest(target, report_progress)
     connection = _open_target(target)
     finish_base(connection, contract.document, contract.hash, total)
     connection.close()
@@ -93,7 +93,7 @@ def _open_target(path: Path) -> apsw.Connection:
     return connection
 
 
-def _copied(
+def _copy_tables(
     source: apsw.Connection, path: Path, inferred: InferenceResult, report_progress: ReportProgress
 ) -> list[LeftOut]:
     """Create tables, copy rows, then create indexes and views, in the order of the contract."""
@@ -105,7 +105,7 @@ def _copied(
         tables = inferred.contract.tables
         for table in tables.values():
             target.execute(create_table(table))
-        left = [each for plan in inferred.plans for each in _rows(source, target, plan, inferred, report_progress)]
+        left = [each for plan in inferred.plans for each in _copy_rows(source, target, plan, inferred, report_progress)]
         report_progress("indexing", 0, 0)
         for table in tables.values():
             for index in table.indexes:
@@ -122,54 +122,54 @@ def _copied(
     return left
 
 
-def _rows(
+def _copy_rows(
     source: apsw.Connection,
     target: apsw.Connection,
     plan: TablePlan,
     inferred: InferenceResult,
     report_progress: ReportProgress,
 ) -> list[LeftOut]:
-    whole = sum(each.rows for each in inferred.plans)
+    total = sum(each.rows for each in inferred.plans)
     before = sum(each.rows for each in inferred.plans[: inferred.plans.index(plan)])
     done = 0
 
     def progress(rows: int) -> None:
         nonlocal done
         done = min(done + rows, plan.rows)
-        report_progress("copying", before + done, whole)
+        report_progress("copying", before + done, total)
 
-    report_progress("copying", before, whole)
+    report_progress("copying", before, total)
     if inferred.contract.tables[plan.name].autoincrement:
         continue_sequence(source, target, plan)
     names = [*([ROWID] if plan.hidden else []), *(column.name for column in plan.columns)]
-    places = ",".join("?" * len(names))
-    insert = f"INSERT INTO main.{quoted(plan.name)}({', '.join(map(quoted, names))}) VALUES({places})"
+    placeholders = ",".join("?" * len(names))
+    insert = f"INSERT INTO main.{quoted(plan.name)}({', '.join(map(quoted, names))}) VALUES({placeholders})"
     return copy(source, target, plan, insert, progress)
 
 
-def _summed(path: Path, report_progress: ReportProgress) -> int:
+def _row_digest(path: Path, report_progress: ReportProgress) -> int:
     """Compute the row digest in several processes, because hashing is most of the work."""
     connection = _open_target(path)
-    pieces = list(_pieces(connection, path))
+    ranges = list(_row_ranges(connection, path))
     connection.close()
-    if len(pieces) <= 1 or path.stat().st_size < PARALLEL_BYTES or (os.cpu_count() or 1) == 1:
-        return sum(map(_sum, pieces)) % digests.MODULUS
+    if len(ranges) <= 1 or path.stat().st_size < PARALLEL_BYTES or (os.cpu_count() or 1) == 1:
+        return sum(map(_range_digest, ranges)) % digests.MODULUS
     total = 0
     with multiprocessing.get_context(system.START_METHOD).Pool(WORKERS) as pool:
-        for number, part in enumerate(pool.imap_unordered(_sum, pieces)):
-            report_progress("summing", number, len(pieces))
+        for number, part in enumerate(pool.imap_unordered(_range_digest, ranges)):
+            report_progress("summing", number, len(ranges))
             total += part
     return total % digests.MODULUS
 
 
-class _Piece(Struct, frozen=True):
+class _RowRange(Struct, frozen=True):
     path: Path
     shape: StoredTable
     first: int
     last: int
 
 
-def _pieces(connection: apsw.Connection, path: Path) -> Iterator[_Piece]:
+def _row_ranges(connection: apsw.Connection, path: Path) -> Iterator[_RowRange]:
     """Split tables into ranges of rowids. `_rowid_` always works, because no column has this name."""
     for shape in read_tables(connection).values():
         row: Any = connection.execute(
@@ -180,13 +180,15 @@ def _pieces(connection: apsw.Connection, path: Path) -> Iterator[_Piece]:
             continue
         width = max(1, (last - first + 1) * ROWS_PER_TASK // count)
         for start in range(first, last + 1, width):
-            yield _Piece(path, shape, start, min(start + width - 1, last))
+            yield _RowRange(path, shape, start, min(start + width - 1, last))
 
 
-def _sum(piece: _Piece) -> int:
+def _range_digest(row_range: _RowRange) -> int:
     flags = apsw.SQLITE_OPEN_READONLY
-    with system.using(piece.path.parent), closing(apsw.Connection(str(piece.path), flags=flags)) as connection:
-        return digests.table_digest(connection, piece.shape, "WHERE _rowid_ BETWEEN ? AND ?", (piece.first, piece.last))
+    with system.using(row_range.path.parent), closing(apsw.Connection(str(row_range.path), flags=flags)) as connection:
+        return digests.table_digest(
+            connection, row_range.shape, "WHERE _rowid_ BETWEEN ? AND ?", (row_range.first, row_range.last)
+        )
 
 
 def _sync_and_hash(path: Path) -> tuple[str, int]:

@@ -23,10 +23,10 @@ from ..schema.plain_tables import plain_name
 from ..schema.row_trees import flatten
 from ..sync import wire_format
 from . import csv_format, csv_rows, geojson_rows
-from .documents import DocumentError, InvalidDocument, Trees, no_number, read_json
+from .documents import DocumentError, InvalidDocument, Trees, read_json, reject_constant
 
 Form = Literal["csv", "json", "ndjson", "geojson", "zip"]
-FORMS: dict[str, Form] = {
+FORMATS: dict[str, Form] = {
     ".csv": "csv",
     ".json": "json",
     ".ndjson": "ndjson",
@@ -53,20 +53,20 @@ class DocumentRow(Struct, frozen=True):
     lists: tuple[str, ...] = ()
 
 
-class NewIds(Struct, frozen=True):
+class KeyFactory(Struct, frozen=True):
     """Generates hidden keys for rows without one."""
 
     text: Callable[[], str]
     number: Callable[[], int]
 
 
-def items(
+def read_rows(
     content: bytes,
     form: Form,
     contract: Contract,
     table: str | None,
     op: str,
-    new: NewIds,
+    keys: KeyFactory,
     progress: Callable[[int], None] = lambda rows: None,
 ) -> list[DocumentRow]:
     """Convert and validate a document. Without `table`, it contains a whole project. Parents come first.
@@ -75,9 +75,9 @@ def items(
     validated rows. Raises InvalidDocument.
     """
     errors: list[DocumentError] = []
-    reader = _Reader(contract, op, new, errors)
+    reader = _DocumentReader(contract, op, keys, errors)
     found: list[DocumentRow] = []
-    known: dict[tuple[str, bytes], str] = {}
+    locations: dict[tuple[str, bytes], str] = {}
     if table is not None:
         rows = reader.table(content, form, table)
     else:
@@ -86,10 +86,10 @@ def items(
         found.append(item)
         for _, name, key, _ in item.changes:
             text = msgspec.json.encode(key)
-            if (name, text) in known:
-                why = f"the key {text.decode()} of {name} already occurs at {known[name, text]}"
+            if (name, text) in locations:
+                why = f"the key {text.decode()} of {name} already occurs at {locations[name, text]}"
                 errors.append(DocumentError(item.location, why))
-            known[name, text] = item.location
+            locations[name, text] = item.location
         if len(found) % PROGRESS_ROWS == 0:
             progress(len(found))
     if errors:
@@ -97,11 +97,11 @@ def items(
     return found
 
 
-class _Reader:
+class _DocumentReader:
     """Reads the rows of a document and adds what is wrong with them to `errors`."""
 
-    def __init__(self, contract: Contract, op: str, new: NewIds, errors: list[DocumentError]) -> None:
-        self._contract, self._op, self._new, self._errors = contract, op, new, errors
+    def __init__(self, contract: Contract, op: str, keys: KeyFactory, errors: list[DocumentError]) -> None:
+        self._contract, self._op, self._keys, self._errors = contract, op, keys, errors
 
     def table(self, content: bytes, form: Form, name: str) -> Iterator[DocumentRow]:
         """Read the rows of one table. Only CSV can import into a nested list, because it has columns for the parent's
@@ -159,16 +159,16 @@ class _Reader:
         for location, tree in rows:
             start = _pop_hidden(table, tree)
             try:
-                found = flatten(tables, table.name, tree, self._new.text, self._new.number, start, op == "s")
+                found = flatten(tables, table.name, tree, self._keys.text, self._keys.number, start, op == "s")
             except Rejected as rejected:
                 for error in rejected.errors:
-                    self._error(_joined(location, error.pointer), error.message)
+                    self._error(_join_location(location, error.pointer), error.message)
                 continue
             before, changes = len(self._errors), []
-            for name, some in found.items():
-                for row in some:
+            for name, batch in found.items():
+                for row in batch:
                     for error in _row_errors(tables[name], row, op == "s" and name == table.name):
-                        self._error(_joined(location, error.pointer), error.message)
+                        self._error(_join_location(location, error.pointer), error.message)
                     changes.append(_change(tables[name], row, op))
             if len(self._errors) > before:
                 continue
@@ -207,7 +207,7 @@ def _pop_hidden(table: Table, tree: Any) -> Row:
     return {name: value for name in hidden if (value := tree.pop(name, None)) is not None}
 
 
-def _joined(location: str, pointer: str | None) -> str:
+def _join_location(location: str, pointer: str | None) -> str:
     inner = "" if pointer in (None, "/") else str(pointer)
     return location + inner if location.startswith("/") else f"{location}, {inner}" if inner else location
 
@@ -238,7 +238,7 @@ def _parents_first(contract: Contract) -> list[Table]:
     return list(done.values())
 
 
-def _rows(content: bytes, table: Table, errors: list[DocumentError]) -> Trees:
+def _json_rows(content: bytes, table: Table, errors: list[DocumentError]) -> Trees:
     document = read_json(content, errors)
     if errors:
         return
@@ -252,43 +252,47 @@ def _rows(content: bytes, table: Table, errors: list[DocumentError]) -> Trees:
         errors.append(DocumentError("/", "expected a list of rows; to import a whole project, omit --table"))
 
 
-def _lines(content: bytes, table: Table, errors: list[DocumentError]) -> Trees:
+def _ndjson_rows(content: bytes, table: Table, errors: list[DocumentError]) -> Trees:
     for number, line in enumerate(content.removeprefix(codecs.BOM_UTF8).splitlines(), 1):
         if not line.strip():
             continue
         try:
-            yield f"line {number}", json.loads(line.decode(), parse_constant=no_number)
+            yield f"line {number}", json.loads(line.decode(), parse_constant=reject_constant)
         except (ValueError, RecursionError) as problem:
             errors.append(DocumentError(f"line {number}", str(problem)))
 
 
 READERS: dict[str, Callable[[bytes, Table, list[DocumentError]], Trees]] = {
     "csv": csv_rows.rows,
-    "json": _rows,
-    "ndjson": _lines,
+    "json": _json_rows,
+    "ndjson": _ndjson_rows,
     "geojson": geojson_rows.rows,
 }
 
 
-def batches(found: Sequence[DocumentRow], most: int, most_bytes: int) -> Iterator[list[DocumentRow]]:
+def batches(found: Sequence[DocumentRow], max_changes: int, max_bytes: int) -> Iterator[list[DocumentRow]]:
     """Group rows into mutations with limited numbers of changes and bytes. Each has at least one row."""
-    some: list[DocumentRow] = []
+    batch: list[DocumentRow] = []
     changes = size = 0
     for item in found:
-        if some and (changes + len(item.changes) > most or size + item.size > most_bytes):
-            yield some
-            some, changes, size = [], 0, 0
-        some.append(item)
+        if batch and (changes + len(item.changes) > max_changes or size + item.size > max_bytes):
+            yield batch
+            batch, changes, size = [], 0, 0
+        batch.append(item)
         changes, size = changes + len(item.changes), size + item.size
-    if some:
-        yield some
+    if batch:
+        yield batch
 
 
-def locate_errors(some: Iterable[DocumentRow], errors: Sequence[Mapping[str, Any]]) -> list[DocumentError]:
+def locate_errors(batch: Iterable[DocumentRow], errors: Sequence[Mapping[str, Any]]) -> list[DocumentError]:
     """Map errors from the server to locations in the document."""
-    known = {(change[1], msgspec.json.encode(change[2])): item.location for item in some for change in item.changes}
+    locations = {
+        (change[1], msgspec.json.encode(change[2])): item.location for item in batch for change in item.changes
+    }
     out = []
     for error in errors:
-        location = known.get((error.get("table"), msgspec.json.encode(error.get("key"))), "")
-        out.append(DocumentError(_joined(location, error.get("pointer")) or "the server", str(error.get("message"))))
+        location = locations.get((error.get("table"), msgspec.json.encode(error.get("key"))), "")
+        out.append(
+            DocumentError(_join_location(location, error.get("pointer")) or "the server", str(error.get("message")))
+        )
     return out

@@ -50,7 +50,7 @@ logger = logging.getLogger(__name__)
 T = TypeVar("T")
 
 State = Literal["receiving", "working", "ready", "failed"]
-KEPT_SECONDS = 24 * 3600
+EXPIRY_SECONDS = 24 * 3600
 #: Required disk space as a multiple of the file size: the file, the imported database, its copy as data.db, and a
 #: reserve.
 SPACE_FACTOR = 4
@@ -97,24 +97,24 @@ class ImportService:
     def __init__(self, catalog: Catalog, files: Files, data: Path, workers: Workers, limits: Limits) -> None:
         self._catalog, self._files, self._workers, self._limits = catalog, files, workers, limits
         self._folder = data / "imports"
-        self._known: dict[str, Import] = {}
+        self._imports: dict[str, Import] = {}
         self._locks: dict[str, asyncio.Lock] = {}
         self._tasks: dict[str, asyncio.Task[None]] = {}
-        self._room = asyncio.Semaphore(CONCURRENCY)
+        self._slots = asyncio.Semaphore(CONCURRENCY)
 
     def start(self) -> None:
         """Resume imports after a restart, and remove old ones."""
         for name in self._files.folders(self._folder):
-            found = self._read(name)
-            if found is None or time.time() - found.created / 1000 > KEPT_SECONDS:
+            job = self._read(name)
+            if job is None or time.time() - job.created / 1000 > EXPIRY_SECONDS:
                 self._files.remove_folder(self._folder / name)
                 continue
-            self._known[name] = found
-            if found.state == "working":
-                was_made = any(record.id == found.project for record in self._catalog.projects.ready())
-                found.state = "ready" if was_made else "receiving"
-            if found.state == "receiving":
-                found.received = min(found.size, self._path(found).stat().st_size if self._path(found).exists() else 0)
+            self._imports[name] = job
+            if job.state == "working":
+                was_created = any(record.id == job.project for record in self._catalog.projects.ready())
+                job.state = "ready" if was_created else "receiving"
+            if job.state == "receiving":
+                job.received = min(job.size, self._path(job).stat().st_size if self._path(job).exists() else 0)
 
     async def close(self) -> None:
         """Stop running imports. They can be resumed after the next start."""
@@ -125,14 +125,14 @@ class ImportService:
 
     def find(self, name: str, user: str) -> Import:
         """Find an import. Raises NotFound, also if it belongs to another user."""
-        found = self._known.get(name)
-        if found is None or found.user != user:
+        job = self._imports.get(name)
+        if job is None or job.user != user:
             raise NotFound("import", name)
-        return found
+        return job
 
     def list(self, user: str) -> list[Import]:
         """Imports of a user, oldest first."""
-        own = (each for each in self._known.values() if each.user == user)
+        own = (each for each in self._imports.values() if each.user == user)
         return sorted(own, key=lambda each: (each.created, each.id))
 
     async def begin(self, name: str, size: int, user: str, public: bool) -> Import:
@@ -143,103 +143,103 @@ class ImportService:
             raise AlreadyExists("project", name)
         if size > self._limits.file:
             raise TooLarge("the file", size, self._limits.file)
-        for old in list(self._known.values()):
-            if time.time() - old.created / 1000 > KEPT_SECONDS and old.id not in self._tasks:
-                self._known.pop(old.id)
+        for old in list(self._imports.values()):
+            if time.time() - old.created / 1000 > EXPIRY_SECONDS and old.id not in self._tasks:
+                self._imports.pop(old.id)
                 self._locks.pop(old.id, None)
                 self._workers.reads.submit(self._files.remove_folder, self._folder / old.id)
-        if sum(each.user == user and each.unfinished for each in self._known.values()) >= self._limits.imports:
+        if sum(each.user == user and each.unfinished for each in self._imports.values()) >= self._limits.imports:
             raise RateLimited("unfinished imports", 60.0)
         new = Import(secrets.token_hex(16), name, user, size, public, time.time_ns() // 1_000_000)
-        await self._on(self._prepare, new)
-        self._known[new.id] = new
+        await self._in_thread(self._prepare, new)
+        self._imports[new.id] = new
         return new
 
-    async def take(self, name: str, user: str, offset: int, piece: bytes) -> Import:
+    async def append(self, name: str, user: str, offset: int, piece: bytes) -> Import:
         """Append a piece of the file. Raises Conflict if `offset` is wrong; continue at `received`."""
-        found = self.find(name, user)
+        job = self.find(name, user)
         async with self._locks.setdefault(name, asyncio.Lock()):
-            self._expect(found, "receiving")
-            if offset != found.received:
-                raise Conflict(f"expected the piece at offset {found.received:,}, got {offset:,}")
-            if offset + len(piece) > found.size:
-                raise TooLarge("the file", offset + len(piece), found.size)
-            await self._on(self._append, found, offset, piece)
-            found.received = offset + len(piece)
-        return found
+            self._expect(job, "receiving")
+            if offset != job.received:
+                raise Conflict(f"expected the piece at offset {job.received:,}, got {offset:,}")
+            if offset + len(piece) > job.size:
+                raise TooLarge("the file", offset + len(piece), job.size)
+            await self._in_thread(self._append, job, offset, piece)
+            job.received = offset + len(piece)
+        return job
 
     async def finish(self, name: str, user: str, digest: str | None) -> Import:
         """Convert the file after all data has arrived. Idempotent. Poll the import for its result. Raises Conflict."""
-        found = self.find(name, user)
+        job = self.find(name, user)
         async with self._locks.setdefault(name, asyncio.Lock()):
-            if found.state in ("working", "ready"):
-                return found
-            self._expect(found, "receiving", "failed")
-            if found.received != found.size:
-                raise Conflict(f"only {found.received:,} of {found.size:,} bytes have arrived")
+            if job.state in ("working", "ready"):
+                return job
+            self._expect(job, "receiving", "failed")
+            if job.received != job.size:
+                raise Conflict(f"only {job.received:,} of {job.size:,} bytes have arrived")
             project = secrets.token_hex(16)
             # Written first: if the disk is full, the import is still `receiving` and can be finished later.
-            await self._on(self._write, msgspec.structs.replace(found, state="working", problem=None, project=project))
-            found.state, found.problem, found.progress, found.project = "working", None, ("waiting", 0, 0), project
-            self._tasks[name] = asyncio.create_task(self._work(found, digest))
-        return found
+            await self._in_thread(
+                self._write, msgspec.structs.replace(job, state="working", problem=None, project=project)
+            )
+            job.state, job.problem, job.progress, job.project = "working", None, ("waiting", 0, 0), project
+            self._tasks[name] = asyncio.create_task(self._run(job, digest))
+        return job
 
-    async def abandon(self, name: str, user: str) -> None:
+    async def cancel(self, name: str, user: str) -> None:
         """Cancel an import and delete its data. A project that was already created remains."""
-        found = self.find(name, user)
+        job = self.find(name, user)
         task = self._tasks.pop(name, None)
         if task is not None:
             task.cancel()
             await asyncio.gather(task, return_exceptions=True)
-        self._known.pop(found.id, None)
-        self._locks.pop(found.id, None)
-        await self._on(self._files.remove_folder, self._folder / found.id)
+        self._imports.pop(job.id, None)
+        self._locks.pop(job.id, None)
+        await self._in_thread(self._files.remove_folder, self._folder / job.id)
 
-    async def _work(self, found: Import, digest: str | None) -> None:
+    async def _run(self, job: Import, digest: str | None) -> None:
         try:
-            async with self._room:
-                await self._create_project(found, digest)
-            found.state, found.progress = "ready", None
+            async with self._slots:
+                await self._create_project(job, digest)
+            job.state, job.progress = "ready", None
         except asyncio.CancelledError:
-            found.state, found.progress = "receiving", None
+            job.state, job.progress = "receiving", None
             raise
         except FileRejected as rejected:
-            found.state, found.problem, found.progress, found.received = "failed", str(rejected), None, 0
+            job.state, job.problem, job.progress, job.received = "failed", str(rejected), None, 0
         except ShareliteError as problem:
-            found.state, found.problem, found.progress = "failed", str(problem), None
+            job.state, job.problem, job.progress = "failed", str(problem), None
         except Exception:
-            logger.exception("import failed", extra={"import": found.id})
-            found.state, found.problem, found.progress = "failed", "the server failed; see its log", None
+            logger.exception("import failed", extra={"import": job.id})
+            job.state, job.problem, job.progress = "failed", "the server failed; see its log", None
         finally:
-            self._tasks.pop(found.id, None)
-        logger.info("import %s", found.state, extra={"import": found.id, "project": found.project, "user": found.user})
-        await self._on(self._save_result, found)
+            self._tasks.pop(job.id, None)
+        logger.info("import %s", job.state, extra={"import": job.id, "project": job.project, "user": job.user})
+        await self._in_thread(self._save_result, job)
 
-    async def _create_project(self, found: Import, digest: str | None) -> None:
-        folder = self._folder / found.id
+    async def _create_project(self, job: Import, digest: str | None) -> None:
+        folder = self._folder / job.id
         base = folder / "base.db"
-        if digest is not None and await self._on(_hash, self._path(found)) != digest:
+        if digest is not None and await self._in_thread(_hash, self._path(job)) != digest:
             raise FileRejected("its SHA-256 does not match, so it was damaged during the upload; send it again")
-        await self._on(lambda: base.unlink(missing_ok=True))
+        await self._in_thread(lambda: base.unlink(missing_ok=True))
 
         def report_progress(phase: str, done: int, of: int) -> None:
-            found.progress = (phase, done, of)
+            job.progress = (phase, done, of)
 
-        built = await transfer_worker.build(self._path(found), base, report_progress)
-        contract = await self._on(Contract.parse, built.contract)
-        found.report = ImportReport(built.rows, built.left)
+        built = await transfer_worker.build(self._path(job), base, report_progress)
+        contract = await self._in_thread(Contract.parse, built.contract)
+        job.report = ImportReport(built.rows, built.left)
         report_progress("making", 0, 0)
-        assert found.project is not None
-        await self._catalog.create_from_import(
-            found.project, found.name, contract, built.base, base, found.user, found.public
-        )
+        assert job.project is not None
+        await self._catalog.create_from_import(job.project, job.name, contract, built.base, base, job.user, job.public)
 
-    def _expect(self, found: Import, *states: State) -> None:
-        if found.state not in states:
-            raise Conflict(f"the import is {found.state}")
+    def _expect(self, job: Import, *states: State) -> None:
+        if job.state not in states:
+            raise Conflict(f"the import is {job.state}")
 
-    def _path(self, found: Import) -> Path:
-        return self._folder / found.id / "file"
+    def _path(self, job: Import) -> Path:
+        return self._folder / job.id / "file"
 
     def _prepare(self, item: Import) -> None:
         self._files.make_folder(self._folder)
@@ -252,16 +252,16 @@ class ImportService:
         self._path(item).touch()
         self._write(item)
 
-    def _write(self, found: Import) -> None:
-        self._files.write(self._folder / found.id / "import.json", msgspec.json.encode(found))
+    def _write(self, job: Import) -> None:
+        self._files.write(self._folder / job.id / "import.json", msgspec.json.encode(job))
 
-    def _save_result(self, found: Import) -> None:
+    def _save_result(self, job: Import) -> None:
         """Save the result. Keep the file only if the import can be retried, for example after a name conflict or a full
         disk."""
-        with system.replacing(folder := self._folder / found.id):
-            for name in ("base.db",) if found.unfinished else ("base.db", "file"):
+        with system.replacing(folder := self._folder / job.id):
+            for name in ("base.db",) if job.unfinished else ("base.db", "file"):
                 (folder / name).unlink(missing_ok=True)
-        self._write(found)
+        self._write(job)
 
     def _read(self, name: str) -> Import | None:
         content = self._files.read(self._folder / name / "import.json")
@@ -271,12 +271,12 @@ class ImportService:
             logger.warning("%s", Damaged(str(self._folder / name), f"is not an import: {problem}"))
             return None
 
-    def _append(self, found: Import, offset: int, piece: bytes) -> None:
-        with system.using(self._folder / found.id), open(self._path(found), "ab") as file:
+    def _append(self, job: Import, offset: int, piece: bytes) -> None:
+        with system.using(self._folder / job.id), open(self._path(job), "ab") as file:
             file.truncate(offset)
             file.write(piece)
 
-    async def _on(self, function: Callable[..., T], *args: Any) -> T:
+    async def _in_thread(self, function: Callable[..., T], *args: Any) -> T:
         """Run a function on a thread. Raises Unavailable if a file cannot be read or written."""
         try:
             return await asyncio.get_running_loop().run_in_executor(self._workers.reads, function, *args)

@@ -19,18 +19,18 @@ _encode = msgspec.json.Encoder().encode
 BUFFER = 1 << 20
 
 
-def written(connection: apsw.Connection, contract: Contract, out: IO[bytes]) -> None:
+def write(connection: apsw.Connection, contract: Contract, out: IO[bytes]) -> None:
     """Write `{table: [rows] | {singleton}}`. Importing it under the same contract gives the same rows."""
     buffer = bytearray(b"{")
     top_level = [table for table in contract.tables.values() if table.parent is None]
     for number, table in enumerate(top_level):
         buffer += b",\n" * bool(number) + _encode(table.name) + b":"
         if table.singleton:
-            for tree in _Reading(connection, contract, table).trees():
+            for tree in _TableReader(connection, contract, table).trees():
                 buffer += _encode(tree)
             continue
         buffer += b"["
-        for row, tree in enumerate(_Reading(connection, contract, table).trees()):
+        for row, tree in enumerate(_TableReader(connection, contract, table).trees()):
             buffer += b",\n" if row else b"\n"
             buffer += _encode(tree)
             if len(buffer) > BUFFER:
@@ -41,20 +41,21 @@ def written(connection: apsw.Connection, contract: Contract, out: IO[bytes]) -> 
     out.flush()
 
 
-class _Reading:
+class _TableReader:
     """Reads the rows of a table as JSON objects with their nested lists."""
 
     def __init__(self, connection: apsw.Connection, contract: Contract, table: Table) -> None:
         self._table = table
-        self._above = len(table.key) - len(table.own_key)
+        self._parent_key_length = len(table.key) - len(table.own_key)
         self._lists = {
-            nest.table: _Reading(connection, contract, contract.tables[nest.table]) for nest in table.root.lists
+            nested.table: _TableReader(connection, contract, contract.tables[nested.table])
+            for nested in table.root.lists
         }
         names = list(table.columns)
-        listed = ", ".join(map(quoted, names))
+        column_list = ", ".join(map(quoted, names))
         self._names = names
         self._rows: Iterator[Any] = iter(
-            connection.execute(f"SELECT {listed} FROM {quoted(table.name)}{_sort_by_key(table)}")
+            connection.execute(f"SELECT {column_list} FROM {quoted(table.name)}{_sort_by_key(table)}")
         )
         self._next: tuple[tuple[Any, ...], Row] | None = None
         #: Whether all cells are shown unchanged, which is common and can be done faster.
@@ -72,7 +73,7 @@ class _Reading:
         while (row := self._take()) is not None:
             yield self._tree(row)
 
-    def of(self, parent: tuple[Any, ...]) -> list[dict[str, Any]]:
+    def items_of(self, parent: tuple[Any, ...]) -> list[dict[str, Any]]:
         """The items of one parent, in order. Call with parents in key order."""
         items = []
         while (row := self._peek()) is not None and row[0] == parent:
@@ -92,7 +93,7 @@ class _Reading:
             if row is None:
                 return None
             cells = dict(zip(self._names, row, strict=True))
-            self._next = tuple(cells[name] for name in self._table.key[: self._above]), cells
+            self._next = tuple(cells[name] for name in self._table.key[: self._parent_key_length]), cells
         return self._next
 
     def _tree(self, row: Row) -> dict[str, Any]:
@@ -100,7 +101,7 @@ class _Reading:
             return {name: cell for name, cell in row.items() if cell is not None}
         table = self._table
         key = tuple(row[name] for name in table.key)
-        tree = row_to_object(table.root, row, lambda nest: self._lists[nest.table].of(key)) or {}
+        tree = row_to_object(table.root, row, lambda nested: self._lists[nested.table].items_of(key)) or {}
         return {"_id": row["_id"], **tree} if table.own_key == ("_id",) and not table.singleton else tree
 
 

@@ -11,8 +11,8 @@ import apsw
 
 from ..schema.plain_tables import PlainColumn, PlainTable
 from ..sql_syntax import quoted
-from .clean_database import HEADER, Left
-from .sql_lines import joined
+from .clean_database import HEADER, SkippedTriggers
+from .sql_lines import concat_sql
 
 #: Rows per INSERT statement.
 ROWS_PER_INSERT = 50
@@ -26,7 +26,7 @@ SET_SEQUENCE = (
 )
 
 
-def written(connection: apsw.Connection, tables: Iterable[PlainTable], left: Left, out: IO[bytes]) -> None:
+def write(connection: apsw.Connection, tables: Iterable[PlainTable], skipped: SkippedTriggers, out: IO[bytes]) -> None:
     out.write(b"PRAGMA foreign_keys=OFF;\n")
     for name in HEADER:
         if value := connection.pragma(name):
@@ -37,13 +37,13 @@ def written(connection: apsw.Connection, tables: Iterable[PlainTable], left: Lef
         if table.autoincrement:
             out.writelines(f"{count};\n".encode() for (count,) in connection.execute(SET_SEQUENCE, (table.name,)))
         head = f"INSERT INTO {quoted(table.name)} VALUES".encode()
-        values = f"'(' || {joined([_literal(column) for column in table.columns])} || ')'"
-        for rows in _several(connection.execute(f"SELECT {values} FROM {quoted(table.name)}")):
+        values = f"'(' || {concat_sql([_literal(column) for column in table.columns])} || ')'"
+        for rows in _batches(connection.execute(f"SELECT {values} FROM {quoted(table.name)}")):
             out.write(head + ",\n".join([row[0] for row in rows]).encode() + b";\n")
     for kind in ("index", "trigger"):
         for statement in _statements(connection, kind):
             out.write(f"{statement};\n".encode())
-    for name, reason in left.items():
+    for name, reason in skipped.items():
         out.write(f"-- left out: trigger {' '.join(f'{name}: {reason}'.split())}\n".encode())
     out.write(b"COMMIT;\n")
 
@@ -62,6 +62,6 @@ def _literal(column: PlainColumn) -> str:
     return f"CASE WHEN {zeros} THEN 'CAST(x''' || hex({name}) || ''' AS TEXT)' ELSE quote({name}) END"
 
 
-def _several(rows: Iterator[Any]) -> Iterator[list[Any]]:
-    while some := list(islice(rows, ROWS_PER_INSERT)):
-        yield some
+def _batches(rows: Iterator[Any]) -> Iterator[list[Any]]:
+    while batch := list(islice(rows, ROWS_PER_INSERT)):
+        yield batch

@@ -65,11 +65,11 @@ class Transfer:
         """Send the triggers that are left out, with the reason, and then the data."""
         from . import export_files
 
-        with io.BufferedWriter(_Parts(request), PIECE) as out:
+        with io.BufferedWriter(_AnswerWriter(request), PIECE) as out:
             export_files.write(Path(source), form, out, request.send)
 
 
-class _Parts(io.RawIOBase):
+class _AnswerWriter(io.RawIOBase):
     """A file whose content becomes the parts of an answer."""
 
     def __init__(self, request: Request) -> None:
@@ -87,7 +87,7 @@ class _Parts(io.RawIOBase):
 
 @contextmanager
 def _limited(source: Path, seconds: float) -> Iterator[None]:
-    limit(source, seconds)
+    limit_resources(source, seconds)
     try:
         yield
     except MemoryError:
@@ -96,7 +96,7 @@ def _limited(source: Path, seconds: float) -> Iterator[None]:
         raise OSError(errno.ENOSPC, "the disk is full") from None
 
 
-def limit(source: Path, seconds: float) -> None:
+def limit_resources(source: Path, seconds: float) -> None:
     """Set hard resource limits. The time limit inside SQLite is shorter and gives a better error message."""
     file_size = source.stat().st_size * GROWTH + SPARE_BYTES
     system.limit_resources(int(seconds) + 5, memory=MAX_MEMORY_BYTES, file_size=file_size, files=MAX_FILES)

@@ -31,9 +31,9 @@ ReportProgress = Callable[[str, int, int], None]
 
 def transfer_process(scratch: Path) -> WorkerProcess:
     """Return a process that has not started yet. Close it after its request. `scratch` is for temporary files."""
-    known = {name: os.environ[name] for name in ENVIRONMENT if name in os.environ}
+    inherited = {name: os.environ[name] for name in ENVIRONMENT if name in os.environ}
     # glibc otherwise reserves 64 MiB of address space for each thread, which counts towards the memory limit.
-    env = {**known, "SQLITE_TMPDIR": str(scratch), "TMP": str(scratch), "MALLOC_ARENA_MAX": "1"}
+    env = {**inherited, "SQLITE_TMPDIR": str(scratch), "TMP": str(scratch), "MALLOC_ARENA_MAX": "1"}
     return WorkerProcess(f"{__package__}.transfer_process", env=env, max_message_bytes=MAX_ANSWER_BYTES)
 
 
@@ -54,7 +54,7 @@ async def build(source: Path, target: Path, report_progress: ReportProgress) -> 
     except TimeoutError:
         raise FileRejected(TOO_LONG) from None
     except ProcessEnded as problem:
-        raise _ended(problem) from None
+        raise _ended_early(problem) from None
     except OSError as problem:
         raise Unavailable(f"the import failed on the disk ({problem.strerror or problem})", 30.0) from None
     finally:
@@ -78,13 +78,13 @@ def infer(source: Path) -> InferredContract:
             except NoProgress:
                 raise FileRejected(TOO_LONG) from None
             except ProcessEnded as problem:
-                raise _ended(problem) from None
+                raise _ended_early(problem) from None
 
 
 def _cpu_seconds(source: Path) -> float:
     return SECONDS + SECONDS_PER_MIB * source.stat().st_size / (1 << 20)
 
 
-def _ended(problem: ProcessEnded) -> FileRejected:
+def _ended_early(problem: ProcessEnded) -> FileRejected:
     why = "it needed too much memory or time" if problem.status < 0 else f"exit status {problem.status}"
     return FileRejected(f"the process that was reading it ended early: {problem.cause or why}")

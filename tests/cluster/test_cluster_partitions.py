@@ -49,7 +49,7 @@ import sharelite
 
 ann = sharelite.connect(sys.argv[1], autocommit=True)
 ann.execute("INSERT INTO note(id) VALUES ('before')")
-print(ann._line.wire.host, flush=True)
+print(ann._failover.socket.host, flush=True)
 sys.stdin.read()
 begun = time.monotonic()
 ann.execute("INSERT INTO note(id) VALUES ('after')")

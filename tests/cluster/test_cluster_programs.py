@@ -56,7 +56,7 @@ def followers(cluster: ClusterProcesses) -> list[str]:
 
 def used(cluster: ClusterProcesses, connection: Connection) -> NodeProcess:
     """The node that a connection uses."""
-    wire = connection._line.connected()
+    wire = connection._failover.ensure_connected()
     return next(node for node in cluster.nodes.values() if wire.host.endswith(f":{node.port}"))
 
 

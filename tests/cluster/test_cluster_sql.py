@@ -72,7 +72,9 @@ def test_transactions_work_at_any_node(cluster: InProcessCluster, node: str, mod
         assert ann.execute(ALL).fetchall() == [("a", "one"), ("b", None)]
     for other in "abc":
         ben = at(cluster, other, project)
-        assert ben._line.connected().ask("sql", statements=[ALL], level="linearizable")["results"][0]["rows"] == [
+        assert ben._failover.ensure_connected().request("sql", statements=[ALL], level="linearizable")["results"][0][
+            "rows"
+        ] == [
             ("a", "one"),
             ("b", None),
         ]
@@ -230,10 +232,10 @@ def test_an_oversized_response_is_rejected_and_the_transaction_continues(cluster
 
 def moved(connection: Connection, host: str) -> None:
     """Close the connection to its node, and make it use `host` next."""
-    wire = connection._line.wire
+    wire = connection._failover.socket
     assert wire is not None
     wire.close()
-    connection._line._hosts = [host]
+    connection._failover._hosts = [host]
 
 
 def test_a_client_that_switches_nodes_reads_its_earlier_writes(cluster: InProcessCluster) -> None:  # Q22

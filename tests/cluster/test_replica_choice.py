@@ -10,7 +10,7 @@ import pytest
 from click.testing import CliRunner, Result
 
 from sharelite.__main__ import sharelite
-from sharelite.cli.cluster import lost
+from sharelite.cli.cluster import describe_losses
 from sharelite.cli.command_failed import CommandFailed
 from sharelite.cluster.replication import divergence
 from tests.cluster.test_catch_up import same_everywhere, wiped
@@ -72,8 +72,8 @@ def test_choosing_a_replica_shows_the_lost_commits() -> None:  # K72
         return {"node": node, "replica": {"version": version, "seq": 9, "log": "l", "rows": rows, "rows_seq": rows_seq}}
 
     found = [held("a", 5, "x", 8), held("b", 7, "x"), held("c", 5, "y"), {"node": "d", "replica": None}]
-    one, other, entry = lost(found, "a")
+    one, other, entry = describe_losses(found, "a")
     assert "versions 6 to 7 of node b" in one and "node c" in other and "entries 9 to 9" in entry
-    assert lost(found[1:], "b") == ["Lost: other differences on node c."]
+    assert describe_losses(found[1:], "b") == ["Lost: other differences on node c."]
     with pytest.raises(CommandFailed, match="choose from a, b, c"):
-        lost(found, "d")
+        describe_losses(found, "d")

@@ -16,10 +16,10 @@ import pytest
 from msgspec.structs import replace
 
 from sharelite.backup.backup_check import verify_restore
-from sharelite.backup.backup_layout import FormerLog, encode, of_project
+from sharelite.backup.backup_layout import FormerLog, encode, index_key
 from sharelite.backup.garbage_collection import sweep
-from sharelite.backup.project_restorer import Restorer, Unrestorable, find
-from sharelite.backup.restore_point import Point
+from sharelite.backup.project_restorer import Restorer, Unrestorable, find_project
+from sharelite.backup.restore_point import RestorePoint
 from sharelite.backup.uploader import BackupConflict, BackupIndexChanged, Uploader, UploadReport, UploadTask
 from sharelite.catalog.project_folders import CATALOG_ID
 from sharelite.config import BackupPolicy, SnapshotPolicy
@@ -98,7 +98,7 @@ def two_versions(tmp_path_factory: pytest.TempPathFactory) -> TwoVersions:
 
 def whole(backup: ObjectStore, project: str, folder: Path) -> int:
     """Check that all objects exist and can be restored. Returns the version in the backup."""
-    there = find(backup, project)
+    there = find_project(backup, project)
     assert verify_restore(backup, there, folder) == []
     return there.version
 
@@ -171,20 +171,20 @@ def test_an_upload_keeps_the_mark_of_a_project_that_was_deleted_meanwhile(
     slow = InterleavingStore(tmp_path / "kept", lambda: two_versions.uploader(backup, 3).delete(two_versions.project))
     with pytest.raises(BackupIndexChanged):
         two_versions.upload(slow, 3)
-    assert find(backup, two_versions.project).deleted is not None
+    assert find_project(backup, two_versions.project).deleted is not None
 
 
 def test_a_replaced_log_stays_in_the_backup_until_it_is_old(two_versions: TwoVersions, tmp_path: Path) -> None:  # A10
     backup = open_backup(str(tmp_path / "kept"))
     two_versions.upload(backup, 2)
-    there = find(backup, two_versions.project)
+    there = find_project(backup, two_versions.project)
     replaced = FormerLog("e" * 32, 0, there.log, ())  # so long ago by the clock of this server
-    backup.put(of_project(two_versions.project), encode(replace(there, former=(replaced,))))
+    backup.put(index_key(two_versions.project), encode(replace(there, former=(replaced,))))
     two_versions.upload(backup, 3)
-    assert find(backup, two_versions.project).former == (replaced,)
+    assert find_project(backup, two_versions.project).former == (replaced,)
     sweep(backup, BackupPolicy())
     two_versions.upload(backup, 3)
-    assert find(backup, two_versions.project).former == ()
+    assert find_project(backup, two_versions.project).former == ()
 
 
 @pytest.mark.long
@@ -205,10 +205,10 @@ def test_a_restore_in_place_killed_at_any_step_is_atomic(two_versions: TwoVersio
 def test_stale_reads_of_the_backup_store_lose_no_data(two_versions: TwoVersions, tmp_path: Path) -> None:  # A15
     backup = open_backup(str(tmp_path / "kept"))
     two_versions.upload(backup, 2)
-    old = backup.get(of_project(two_versions.project))
+    old = backup.get(index_key(two_versions.project))
     uploader = two_versions.uploader(backup, 3)
     two_versions.upload(backup, 3, uploader)
-    backup.put(of_project(two_versions.project), old)
+    backup.put(index_key(two_versions.project), old)
     assert two_versions.upload(backup, 3, uploader).version == 3
     assert whole(backup, two_versions.project, tmp_path) == 3
 
@@ -217,14 +217,14 @@ def test_a_different_log_does_not_overwrite_the_backup(two_versions: TwoVersions
     """For example from an older copy of a data directory, or from a server that started with an empty disk."""
     backup = open_backup(str(tmp_path / "kept"))
     two_versions.upload(backup, 3)
-    before = backup.get(of_project(two_versions.project))
+    before = backup.get(index_key(two_versions.project))
     with pytest.raises(BackupConflict, match="is at entry .* is this data directory an older copy"):
         two_versions.upload(backup, 2)
     uploader, catalog = two_versions.uploader(backup, 3), str(two_versions.folder / "at3" / "catalog")
     uploader.upload(UploadTask(CATALOG_ID, catalog, "catalog"))
     with pytest.raises(BackupConflict, match="is a different project in the backup"):
         uploader.upload(UploadTask(two_versions.project, catalog, "Plan"))
-    assert backup.get(of_project(two_versions.project)) == before
+    assert backup.get(index_key(two_versions.project)) == before
 
 
 def test_a_restore_uses_an_older_snapshot_if_the_newest_is_damaged(
@@ -233,14 +233,14 @@ def test_a_restore_uses_an_older_snapshot_if_the_newest_is_damaged(
     backup = open_backup(str(tmp_path / "kept"))
     two_versions.upload(backup, 2)
     two_versions.upload(backup, 3)
-    there = find(backup, two_versions.project)
+    there = find_project(backup, two_versions.project)
     backup.delete(there.snapshots[-1].name)
-    done = Restorer(backup, Files(), there).restore(Point(), tmp_path / "folder", "f" * 32, "e" * 32)
-    assert (done.version, done.snapshot, done.without) == (3, 2, (3,))
+    done = Restorer(backup, Files(), there).restore(RestorePoint(), tmp_path / "folder", "f" * 32, "e" * 32)
+    assert (done.version, done.snapshot, done.unreadable) == (3, 2, (3,))
     for name in [each.name for each in backup.names("chunks/")]:
         backup.put(name, b"harmed")
-    done = Restorer(backup, Files(), there).restore(Point(), tmp_path / "folder", "f" * 32, "e" * 32)
-    assert (done.version, done.snapshot, done.without) == (3, 0, (3, 2))
+    done = Restorer(backup, Files(), there).restore(RestorePoint(), tmp_path / "folder", "f" * 32, "e" * 32)
+    assert (done.version, done.snapshot, done.unreadable) == (3, 0, (3, 2))
 
 
 def test_a_restore_on_a_full_disk_fails_and_leaves_no_files(two_versions: TwoVersions, tmp_path: Path) -> None:  # A15
@@ -254,8 +254,8 @@ def test_a_restore_on_a_full_disk_fails_and_leaves_no_files(two_versions: TwoVer
 
     files.sync_file = full  # type: ignore[method-assign]
     with pytest.raises(Unrestorable, match="the disk is full"):
-        Restorer(backup, files, find(backup, two_versions.project)).restore(
-            Point(), tmp_path / "mine" / "folder", "f" * 32, "e" * 32
+        Restorer(backup, files, find_project(backup, two_versions.project)).restore(
+            RestorePoint(), tmp_path / "mine" / "folder", "f" * 32, "e" * 32
         )
     assert list((tmp_path / "mine").iterdir()) == []
 

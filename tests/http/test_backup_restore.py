@@ -18,8 +18,8 @@ from click.testing import CliRunner, Result
 
 from sharelite import dbapi
 from sharelite.__main__ import sharelite
-from sharelite.backup.backup_layout import BackupIndex, encode, of_project
-from sharelite.backup.project_restorer import Unrestorable, find
+from sharelite.backup.backup_layout import BackupIndex, encode, index_key
+from sharelite.backup.project_restorer import Unrestorable, find_project
 from sharelite.catalog.project_lifecycle import GRACE_SECONDS
 from sharelite.config import BackupPolicy, SnapshotPolicy
 from sharelite.storage.folder_store import open_backup
@@ -208,11 +208,11 @@ def test_restoring_as_a_new_project_does_not_change_the_backup(tmp_path: Path) -
 def test_an_ambiguous_name_in_the_backup_is_rejected(tmp_path: Path) -> None:  # A6
     backup = open_backup(str(tmp_path))
     for id, deleted in (("a", None), ("b", 1), ("c", None)):
-        backup.put(of_project(id), encode(BackupIndex(1, id, "Plan", "e", deleted=deleted)))
+        backup.put(index_key(id), encode(BackupIndex(1, id, "Plan", "e", deleted=deleted)))
     with pytest.raises(Unrestorable, match=r"use one of their ids: . \(version 0\), . \(version 0\)$"):
-        find(backup, "Plan")
-    backup.delete(of_project("c"))
-    assert find(backup, "Plan").id == "a"
+        find_project(backup, "Plan")
+    backup.delete(index_key("c"))
+    assert find_project(backup, "Plan").id == "a"
 
 
 def test_an_unacknowledged_mutation_is_applied_once_after_a_restore(server: Serving) -> None:  # A8

@@ -18,7 +18,7 @@ from click.testing import CliRunner
 
 from sharelite.__main__ import sharelite
 from sharelite.backup import backup_scheduler
-from sharelite.backup.backup_layout import BackupIndex, encode, of_project
+from sharelite.backup.backup_layout import BackupIndex, encode, index_key
 from sharelite.backup.backup_worker import BackupWorker
 from sharelite.config import BackupPolicy, Limits, SnapshotPolicy
 from sharelite.storage.folder_store import open_backup
@@ -68,10 +68,10 @@ def test_a_database_can_be_assembled_from_backup_files_alone(server: Serving, tm
     for each in [*backup.names(f"projects/{project}/"), *backup.names("chunks/")]:  # as `aws s3 sync` does
         (tmp_path / each.name).parent.mkdir(parents=True, exist_ok=True)
         (tmp_path / each.name).write_bytes(backup.get(each.name))
-    deleted = {**json.loads(backup.get(of_project(project))), "deleted": 1, "snapshots": []}
+    deleted = {**json.loads(backup.get(index_key(project))), "deleted": 1, "snapshots": []}
     for former in range(9):  # former projects with the same name
-        (tmp_path / of_project(str(former))).parent.mkdir()
-        (tmp_path / of_project(str(former))).write_text(json.dumps(deleted))
+        (tmp_path / index_key(str(former))).parent.mkdir()
+        (tmp_path / index_key(str(former))).write_text(json.dumps(deleted))
     script = Path(__file__).resolve().parents[2] / "examples" / "restore_snapshot.py"
     subprocess.run([sys.executable, script, tmp_path, "Plan B", tmp_path / "plan.db"], check=True)
     with closing(sqlite3.connect(tmp_path / "plan.db")) as database:
@@ -102,13 +102,13 @@ def test_missed_deletions_are_searched_once(tmp_path: Path, monkeypatch: pytest.
     monkeypatch.setattr(backup_scheduler, "FIRST_SWEEP_SECONDS", 0.0)
     monkeypatch.setattr(backup_scheduler, "SWEEP_SECONDS", 0.0)
     requests: list[str] = []
-    ask = BackupWorker.ask
+    ask = BackupWorker.call
 
     async def spy(worker: BackupWorker, verb: str, *arguments: Any) -> Any:
         requests.append(verb)
         return await ask(worker, verb, *arguments)
 
-    monkeypatch.setattr(BackupWorker, "ask", spy)
+    monkeypatch.setattr(BackupWorker, "call", spy)
     with Serving(tmp_path / "data", backup=str(tmp_path / "kept"), backup_policy=FAST_BACKUP):
         wait_for(lambda: requests.count("sweep") > 2)
     assert requests.count("delete_missed") == 1
@@ -121,7 +121,7 @@ def test_a_missed_deletion_is_found_after_a_restart(tmp_path: Path, monkeypatch:
         deleted, stays = server.project(), server.project()
         reached(backup, deleted, 1)
         reached(backup, stays, 1)
-    backup.put(of_project("f" * 32), encode(BackupIndex(1, "f" * 32, "of another server", "e")))
+    backup.put(index_key("f" * 32), encode(BackupIndex(1, "f" * 32, "of another server", "e")))
     with Serving(tmp_path / "data") as server:  # The backup does not learn of it, as after kill -9.
         assert server.http.delete(f"/v1/projects/{deleted}").status_code == 204
     with Serving(tmp_path / "data", backup=str(tmp_path / "kept"), backup_policy=FAST_BACKUP):

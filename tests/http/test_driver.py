@@ -23,7 +23,7 @@ import pytest
 
 import sharelite
 from sharelite.dbapi import Connection, Cursor, connect
-from sharelite.dbapi.driver_statements import control, statements
+from sharelite.dbapi.driver_statements import parse_transaction_command, statements
 from sharelite.dbapi.project_url import parse
 from sharelite.dbapi.sql_socket import SocketLost, SqlSocket
 from tests.support.server_process import RunningServer
@@ -241,14 +241,14 @@ def test_closing_a_connection_interrupts_its_running_statement(url: str, ann: Co
     endless = "WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n) "
     with ThreadPoolExecutor() as threads:
         running = threads.submit(bob.execute, endless + sql)
-        wire = bob._line.connected()
+        wire = bob._failover.ensure_connected()
         while wire._n < 2:  # first prepared, then executed
             time.sleep(0.01)
         bob.close()
         kind = sharelite.ConnectionLost if sql.startswith("SELECT") else sharelite.OutcomeUnknown
         with pytest.raises(kind, match="closed"):
             running.result(TIMEOUT)
-    assert bob._line.wire is None and ids(ann) == []
+    assert bob._failover.socket is None and ids(ann) == []
 
 
 def test_an_error_names_its_row_and_has_the_right_class(ann: Connection, bob: Connection) -> None:  # D5
@@ -317,7 +317,7 @@ def test_a_script_runs_statement_by_statement(ann: Connection, bob: Connection) 
 
 def test_a_statement_is_prepared_once_and_kept(url: str) -> None:  # D8
     with connect(url, cached_statements=2) as ann:
-        numbers = [ann._prepared(f"SELECT {n}").number for n in (1, 1, 2, 1, 3, 1, 2)]
+        numbers = [ann._prepare(f"SELECT {n}").number for n in (1, 1, 2, 1, 3, 1, 2)]
         assert numbers == [1, 1, 2, 1, 3, 1, 4]
     ann.close()
     with pytest.raises(sharelite.ProgrammingError, match="closed"):
@@ -417,20 +417,20 @@ def test_reads_and_autocommit_writes_survive_a_restart(tmp_path: Path) -> None: 
         server.kill()
         server.start()
         assert ids(ann) == ["a", "b", "c"]
-        ann._line.timeout = 0.2
+        ann._failover.timeout = 0.2
 
         def cut(wire: SqlSocket) -> None:
-            wire.ask("sql", statements=["INSERT INTO note(id) VALUES ('d')"])
+            wire.request("sql", statements=["INSERT INTO note(id) VALUES ('d')"])
             server.kill()
             wire.close()
             raise SocketLost("the answer did not come")
 
         with pytest.raises(sharelite.OutcomeUnknown, match="did not come"):
-            ann._line.repeat(cut, writes=True)
+            ann._failover.retry(cut, writes=True)
         with pytest.raises(sharelite.ConnectionLost):
             ann.execute(INSERT, ("e", "x"))
         server.start()
-        ann._line.timeout = TIMEOUT
+        ann._failover.timeout = TIMEOUT
         assert ids(ann) == ["a", "b", "c", "d"]
         ann.close()
 
@@ -439,20 +439,20 @@ def test_reads_and_autocommit_writes_survive_a_restart(tmp_path: Path) -> None: 
     "sql", ["BEGIN", " /* x */ begin immediate transaction;", "END", "COMMIT TRANSACTION", "rollback;"]
 )
 def test_transaction_statements_are_understood(sql: str) -> None:  # D4
-    assert control(sql) is not None and control(sql + " TO x") is None
+    assert parse_transaction_command(sql) is not None and parse_transaction_command(sql + " TO x") is None
 
 
 def lose_the_next_answer(connection: Connection) -> None:
     """The server processes the next request, but its response is lost."""
-    wire = connection._line.connected()
-    ask = wire.ask
+    wire = connection._failover.ensure_connected()
+    ask = wire.request
 
     def cut(type: str, **members: Any) -> dict[str, Any]:
         ask(type, **members)
         wire.close()
         raise SocketLost("the answer did not come")
 
-    wire.ask = cut  # type: ignore[method-assign]
+    wire.request = cut  # type: ignore[method-assign]
 
 
 def test_a_write_with_a_lost_response_is_applied_once(ann: Connection, bob: Connection) -> None:  # D6
@@ -513,15 +513,15 @@ def test_an_invalid_ha_statement_is_reported(ann: Connection, sql: str, paramete
 
 
 def test_a_prepared_write_retried_at_another_host_is_applied_once(ann: Connection, bob: Connection) -> None:  # D6
-    one, other = ann._line.connected(), bob._line.connected()
+    one, other = ann._failover.ensure_connected(), bob._failover.ensure_connected()
     one.prepare("SELECT 1")
     name = [secrets.token_hex(16), 1]
     numbers = [wire.prepare(INSERT).number for wire in (one, other)]
     assert numbers[0] != numbers[1]
     first, again = [
-        wire.ask("sql", statements=[{"prepared": number, "params": ["a", "x"]}], id=name)
+        wire.request("sql", statements=[{"prepared": number, "params": ["a", "x"]}], id=name)
         for wire, number in zip((one, other), numbers, strict=True)
     ]
     assert again["repeated"] and again["version"] == first["version"]
     with pytest.raises(sharelite.dbapi.InternalError, match="used for another mutation"):
-        one.ask("sql", statements=[{"prepared": numbers[0], "params": ["a", "y"]}], id=name)
+        one.request("sql", statements=[{"prepared": numbers[0], "params": ["a", "y"]}], id=name)

@@ -69,14 +69,14 @@ def cut(wire: SqlSocket) -> None:
 
 
 def cut_before(connection: Connection) -> None:
-    wire = connection._line.wire
+    wire = connection._failover.socket
     assert wire is not None
     cut(wire)
 
 
 def lose_next_response(connection: Connection) -> None:
     """The server receives the next request, but its response is lost."""
-    wire = connection._line.wire
+    wire = connection._failover.socket
     assert wire is not None
     exchange = wire._exchange
 
@@ -127,7 +127,7 @@ def test_a_lost_connection_interrupts_its_statement_and_releases_the_lock(
     ann: Connection, bob: Connection
 ) -> None:  # Q13, Q21
     ann.begin("immediate")
-    wire = ann._line.wire
+    wire = ann._failover.socket
     assert wire is not None
     endless = "WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n) SELECT max(i) FROM n"
     failed: list[BaseException] = []

@@ -7,8 +7,8 @@ from collections.abc import Callable
 from contextlib import closing
 from typing import Any
 
-from sharelite.cli.http_server import HttpServer, configured
-from sharelite.cli.serve import bound
+from sharelite.cli.http_server import HttpServer, uvicorn_config
+from sharelite.cli.serve import bind_socket
 
 REQUEST = b"GET /v1/projects/%b HTTP/1.1\r\nhost: localhost\r\n\r\n"
 
@@ -39,10 +39,10 @@ async def _send_two_requests() -> None:
     async def disconnect_clients() -> None:
         pass
 
-    config = configured(app, schedule, lifespan="off")
+    config = uvicorn_config(app, schedule, lifespan="off")
     config.timeout_keep_alive = 0.5  # type: ignore[assignment]
     server = HttpServer(config, ready.set, disconnect_clients)
-    with closing(bound("127.0.0.1", 0)) as listener:
+    with closing(bind_socket("127.0.0.1", 0)) as listener:
         serving = asyncio.create_task(server.serve([listener]))
         await ready.wait()
         reader, writer = await asyncio.open_connection(*listener.getsockname())

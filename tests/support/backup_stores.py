@@ -11,7 +11,7 @@ from typing import Any
 
 from moto.server import ThreadedMotoServer
 
-from sharelite.backup.backup_layout import BackupIndex, decode, of_project
+from sharelite.backup.backup_layout import BackupIndex, decode, index_key
 from sharelite.storage.object_store import ObjectNotFound, ObjectStore
 
 TIMEOUT = 30.0
@@ -57,7 +57,7 @@ def make_bucket(endpoint: str, name: str) -> str:
 def backed_up(backup: ObjectStore, project: str) -> BackupIndex | None:
     """The backup's index of a project."""
     try:
-        return decode(backup.get(of_project(project)), BackupIndex, project)
+        return decode(backup.get(index_key(project)), BackupIndex, project)
     except ObjectNotFound:
         return None
 

@@ -14,7 +14,7 @@ from pathlib import Path
 
 from sharelite.errors import FileRejected
 from sharelite.transfer import import_database
-from sharelite.transfer.transfer_process import limit
+from sharelite.transfer.transfer_process import limit_resources
 from tests.support.foreign_databases import mutants
 
 SECONDS = 10.0
@@ -42,7 +42,7 @@ def main(file: Path, folder: Path, count: int, seed: int) -> None:
 
 
 def _read(path: Path, target: Path) -> int:
-    limit(path, SECONDS)
+    limit_resources(path, SECONDS)
     try:
         import_database.build(path, target, SECONDS, lambda phase, done, of: None)
         return MADE

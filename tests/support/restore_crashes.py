@@ -16,8 +16,8 @@ from collections import Counter
 from pathlib import Path
 from typing import Any
 
-from sharelite.backup.project_restorer import Restorer, find
-from sharelite.backup.restore_point import Point
+from sharelite.backup.project_restorer import Restorer, find_project
+from sharelite.backup.restore_point import RestorePoint
 from sharelite.catalog.catalog import Catalog
 from sharelite.catalog.project_folders import RESTORE_FOLDER
 from sharelite.storage.files import Files
@@ -39,7 +39,7 @@ def replaced(data: Path, backup: str, project: str, last: int) -> int:
         async with catalog.hold(project):
             pass
         step._left = last
-        Restorer(there, files, find(there, project)).restore(Point(), folder, project, EPOCH)
+        Restorer(there, files, find_project(there, project)).restore(RestorePoint(), folder, project, EPOCH)
         await catalog.replace(project, folder, closed)
         return DONE
 

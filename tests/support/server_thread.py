@@ -17,8 +17,8 @@ from websockets.exceptions import ConnectionClosed
 from websockets.sync.client import ClientConnection, connect
 
 from sharelite.app import Sharelite, create_app
-from sharelite.cli.http_server import HttpServer, configured, run_now
-from sharelite.cli.serve import bound
+from sharelite.cli.http_server import HttpServer, run_now, uvicorn_config
+from sharelite.cli.serve import bind_socket
 from sharelite.platforms import system
 
 TIMEOUT = 60.0
@@ -39,7 +39,7 @@ class Serving:
 
     def __init__(self, data: Path, app: Sharelite | None = None, token: str = "", **options: Any) -> None:
         self.app = app or create_app(data, **options)
-        self._listener = bound("127.0.0.1", 0)
+        self._listener = bind_socket("127.0.0.1", 0)
         self.port = self._listener.getsockname()[1]
         self.url = f"http://127.0.0.1:{self.port}"
         self.token = token
@@ -112,7 +112,7 @@ class Serving:
     async def _serve(self) -> None:
         async with self.app.running():
             schedule = getattr(self.app, "schedule", run_now)  # an application around Sharelite has none
-            config = configured(self.app, schedule, lifespan="off")
+            config = uvicorn_config(self.app, schedule, lifespan="off")
             self._server = HttpServer(config, self._ready.set, self.app.disconnect_clients)
             await self._server.serve(sockets=[self._listener])
 

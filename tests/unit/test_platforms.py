@@ -77,8 +77,8 @@ def test_a_file_is_locked_by_one_process_and_can_be_read_by_all(handle: int, pat
 
 def test_files_and_folders_are_synced(handle: int, path: Path) -> None:
     system.write_at(handle, b"x", 0)
-    system.start_writing(handle)
-    system.start_writing(handle, wait=True)
+    system.start_writeback(handle)
+    system.start_writeback(handle, wait=True)
     system.sync(handle)
     system.sync_folder(path.parent)
 
@@ -137,7 +137,7 @@ def test_ctrl_c_reaches_the_event_loop() -> None:
 def test_one_server_listens_on_an_address() -> None:
     with closing(socket.socket()) as first, closing(socket.socket()) as second:
         for each in (first, second):
-            system.own_address(each)
+            system.set_address_reuse(each)
         first.bind(("127.0.0.1", 0))
         first.listen()
         with pytest.raises(OSError):

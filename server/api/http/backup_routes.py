@@ -5,7 +5,7 @@ from __future__ import annotations
 from msgspec import Struct
 from msgspec.structs import asdict
 
-from ...backup.restore_point import Point
+from ...backup.restore_point import RestorePoint
 from ...errors import BadRequest, ShareliteError
 from .api_route import RouteCall
 from .backend import Backend, Backup
@@ -85,12 +85,12 @@ async def restore(call: RouteCall, body: RestoreBody) -> RestoredProject:
         raise BadRequest("give either `version` or `at`, not both")
     if body.replace and body.name is not None:
         raise BadRequest("a replaced project keeps its name: omit `name`")
-    point = Point(body.version, body.at)
+    point = RestorePoint(body.version, body.at)
     if body.replace:
         record = catalog.projects.by_name(body.project) or catalog.projects.get(body.project)
-        done = await restores.in_place(record, point)
+        done = await restores.restore_in_place(record, point)
     else:
-        record, done = await restores.as_new(body.project, point, body.name, call.user)
+        record, done = await restores.restore_as_new(body.project, point, body.name, call.user)
         call.created(f"/v1/projects/{record.id}")
     return RestoredProject(record.id, record.name, done.version, body.replace)
 
@@ -98,7 +98,7 @@ async def restore(call: RouteCall, body: RestoreBody) -> RestoredProject:
 def progress(backup: Backup) -> BackupProgress:
     """How far the backup is behind. Visible to everyone."""
     scheduler = backup.scheduler
-    return BackupProgress(round(scheduler.behind, 1), scheduler.waiting, scheduler.failing)
+    return BackupProgress(round(scheduler.lag_seconds, 1), scheduler.pending_count, scheduler.failing)
 
 
 def _backup(server: Backend) -> Backup:

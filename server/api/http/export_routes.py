@@ -64,7 +64,7 @@ async def export(request: Request) -> Response:
         else:
             result = await server.exports.export(project, form, at)
             version, content = result.version, await prefetch_first(result.content)
-            left_out = _left_out_header(result.left)
+            left_out = _left_out_header(result.skipped)
         name = f"{quote(record.name, safe='')}-{version}{extension}"
         headers = {
             "sharelite-version": str(version),

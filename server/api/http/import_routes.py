@@ -92,7 +92,7 @@ async def upload_piece(call: RouteCall, query: PieceQuery) -> ImportStatus:
     name, imports, limits = call.request.path_params["import_id"], call.server.imports, call.server.settings.limits
     imports.find(name, call.user)
     piece = await read_bytes(call.request, limits.piece, limits.body_seconds)
-    return _status(call, await imports.take(name, call.user, query.offset, piece))
+    return _status(call, await imports.append(name, call.user, query.offset, piece))
 
 
 async def finish_import(call: RouteCall, body: FinishImport) -> ImportStatus:
@@ -108,7 +108,7 @@ async def finish_import(call: RouteCall, body: FinishImport) -> ImportStatus:
 
 async def cancel_import(call: RouteCall) -> None:
     """Cancel an import."""
-    await call.server.imports.abandon(call.request.path_params["import_id"], call.user)
+    await call.server.imports.cancel(call.request.path_params["import_id"], call.user)
 
 
 def _status(call: RouteCall, found: Import) -> ImportStatus:

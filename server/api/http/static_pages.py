@@ -125,5 +125,5 @@ async def metrics(request: Request) -> Response:
         )
     if server.backup is not None:
         scheduler = server.backup.scheduler
-        server.metrics.set_backup(scheduler.behind, scheduler.waiting, scheduler.failing)
+        server.metrics.set_backup(scheduler.lag_seconds, scheduler.pending_count, scheduler.failing)
     return Response(server.metrics.render(), headers={"content-type": CONTENT_TYPE, "cache-control": "no-store"})

@@ -120,7 +120,7 @@ def listening_socket(address: str) -> socket.socket:
     except OSError as problem:
         raise CannotListen("raft", address, problem) from None
     try:
-        system.own_address(sock)
+        system.set_address_reuse(sock)
         sock.bind(found)
         sock.listen(64)
         sock.setblocking(False)

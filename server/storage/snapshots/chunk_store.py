@@ -117,7 +117,7 @@ class ChunkStore:
                 with self._opened(manifest.chunk(index)) as handle:
                     system.append(handle, written.fileno())
                 if (index + 1) % (WRITEBACK_BYTES // CHUNK) == 0:
-                    system.start_writing(written.fileno(), wait=True)
+                    system.start_writeback(written.fileno(), wait=True)
             system.sync(written.fileno())
         self._files.rename(temporary, target)
         self._files.sync_folder(target.parent)
@@ -201,7 +201,7 @@ class ChunkBatch:
             temporary = path.with_name(f"{path.name}.{self._token}{NEW}")
             self._waiting[digest] = temporary
             self._files.create(temporary, content)
-            self._files.start_writing(temporary)
+            self._files.start_writeback(temporary)
             if len(self._waiting) >= CHUNKS_PER_SYNC:
                 self._flush()
         return digest

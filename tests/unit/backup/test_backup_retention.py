@@ -17,14 +17,14 @@ from sharelite.backup.backup_layout import (
     BackupIndex,
     LogSegment,
     StoredSnapshot,
-    of_chunk,
-    of_project,
+    chunk_key,
+    index_key,
 )
 from sharelite.backup.backup_layout import encode as document
 from sharelite.backup.backup_retention import DAY, HOUR, expired_snapshots
-from sharelite.backup.garbage_collection import sweep, sweep_in_time
+from sharelite.backup.garbage_collection import sweep, sweep_if_due
 from sharelite.backup.log_segments import LogRow, pack, segments_to_merge, unpack
-from sharelite.backup.restore_point import Point, up_to
+from sharelite.backup.restore_point import RestorePoint, records_up_to
 from sharelite.config import BackupPolicy, SnapshotPolicy
 from sharelite.errors import Damaged
 from sharelite.model import EncodedCommit, MutationId, Outcome
@@ -58,23 +58,23 @@ def group(seq: int, base: int, count: int, text: str = "{}") -> LogEntry:
 
 def test_a_version_within_a_group_commit_can_be_reached() -> None:  # A7
     log = rows(group(1, 0, 1), group(2, 1, 4), group(3, 5, 1))
-    *_, last = up_to(log, Point(version=3))
+    *_, last = records_up_to(log, RestorePoint(version=3))
     cut = decode(last.body)
     assert (cut.version, [kept.id.counter for kept in cut.outcomes]) == (3, [2, 3])
-    assert [each.version for each in up_to(log, Point(version=1))] == [1]
-    assert [each.version for each in up_to(log, Point(at=2500))] == [1, 5]
+    assert [each.version for each in records_up_to(log, RestorePoint(version=1))] == [1]
+    assert [each.version for each in records_up_to(log, RestorePoint(at=2500))] == [1, 5]
 
 
 def test_segments_do_not_split_an_entry() -> None:  # A7
     log = rows(group(1, 0, 1), group(2, 1, 3, "x" * PART_BYTES))
-    assert [each.seq for each in up_to(log[:-1], Point())] == [1]
-    parts = list(up_to(log, Point(version=3)))[1:]
+    assert [each.seq for each in records_up_to(log[:-1], RestorePoint())] == [1]
+    parts = list(records_up_to(log, RestorePoint(version=3)))[1:]
     assert decode(join([part.body for part in parts])).version == 3
 
 
 def test_a_restored_log_has_no_snapshot_hashes() -> None:  # A6
     published = LogEntry(2, 1, 5, kind="published", snapshot=Published(1, 1, "ab" * 32, b"build"))
-    *_, last = up_to(rows(group(1, 0, 1), published), Point())
+    *_, last = records_up_to(rows(group(1, 0, 1), published), RestorePoint())
     assert decode(last.body).snapshot == Published(1, 1, "ab" * 32, b"")
 
 
@@ -140,8 +140,8 @@ def test_unreferenced_objects_are_deleted_after_a_day(kept: tuple[Path, str, Bac
     os.utime(folder / chunk, (0, 0))
     assert sweep(backup, policy) == 0, "it has only just become unreferenced"
     os.utime(folder / "garbage.json", (0, 0))
-    assert sweep_in_time(backup, BackupPolicy()) == 0, "the collection has just run"
-    assert sweep_in_time(backup, policy) == 1
+    assert sweep_if_due(backup, BackupPolicy()) == 0, "the collection has just run"
+    assert sweep_if_due(backup, policy) == 1
     assert {each.name for each in backup.names("")} == before | about
 
 
@@ -173,7 +173,7 @@ def test_backups_can_be_listed(kept: tuple[Path, str, BackupIndex]) -> None:  # 
 
 
 def test_a_deleted_project_is_kept_for_days_by_the_clock_of_the_storage(tmp_path: Path) -> None:  # A10
-    backup, name, policy = FolderStore(tmp_path), of_project("a"), BackupPolicy(grace=0.0)
+    backup, name, policy = FolderStore(tmp_path), index_key("a"), BackupPolicy(grace=0.0)
     backup.put(name, document(BackupIndex(1, "a", "Plan", "e", deleted=1)))  # 1970 by the clock of the server
     assert [sweep(backup, policy) for _ in range(3)] == [0, 0, 0]
     os.utime(tmp_path / name, (0, 0))
@@ -191,7 +191,7 @@ class WrittenMeanwhile(FolderStore):
 
 
 def test_a_chunk_reused_during_garbage_collection_is_kept(tmp_path: Path) -> None:  # A10
-    backup, name = WrittenMeanwhile(tmp_path), of_chunk("ab" * 32)
+    backup, name = WrittenMeanwhile(tmp_path), chunk_key("ab" * 32)
     backup.put(name, b"of a snapshot that went long ago, and of the one that goes up now")
     for _ in range(2):
         os.utime(tmp_path / name, (0, 0))

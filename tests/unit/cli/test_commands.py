@@ -19,7 +19,7 @@ from click.testing import CliRunner, Result
 
 from sharelite.__main__ import COMMANDS, sharelite
 from sharelite.cli.command_failed import CommandFailed
-from sharelite.cli.serve import bound, listening, raise_file_limit
+from sharelite.cli.serve import bind_socket, raise_file_limit, start_listening
 from sharelite.errors import ShareliteError
 from tests.support.foreign_databases import made
 from tests.support.free_ports import free_port
@@ -69,10 +69,10 @@ def test_a_used_port_is_reported(tmp_path: Path) -> None:  # W25
 
 
 def test_one_of_two_servers_on_a_port_reports_that_it_is_used() -> None:  # W25
-    with bound("127.0.0.1", 0) as one, bound("127.0.0.1", one.getsockname()[1]) as other:
-        listening(one)
+    with bind_socket("127.0.0.1", 0) as one, bind_socket("127.0.0.1", one.getsockname()[1]) as other:
+        start_listening(one)
         with pytest.raises(CommandFailed, match="Address already in use; choose another --port"):
-            listening(other)
+            start_listening(other)
 
 
 def test_a_data_directory_in_use_is_reported_with_its_process(tmp_path: Path) -> None:  # W22

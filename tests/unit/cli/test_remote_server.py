@@ -9,7 +9,7 @@ from http.server import BaseHTTPRequestHandler, HTTPServer
 import pytest
 
 from sharelite.cli import remote_server
-from sharelite.cli.remote_server import Remote, RemoteServer
+from sharelite.cli.remote_server import RemoteServer, ServerError
 
 REFUSED = b'{"error": {"code": "unauthenticated", "message": "a valid token is required", "errors": []}}'
 
@@ -52,15 +52,15 @@ def url(request: pytest.FixtureRequest) -> Iterator[str]:
 def test_a_lost_answer_is_reported_even_if_the_next_request_is_refused(
     url: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:  # J11
-    monkeypatch.setattr(remote_server, "WAIT_SECONDS", 0)
-    with RemoteServer(url, None) as server, pytest.raises(Remote, match="may have been written. a valid token"):
+    monkeypatch.setattr(remote_server, "RETRY_SECONDS", 0)
+    with RemoteServer(url, None) as server, pytest.raises(ServerError, match="may have been written. a valid token"):
         server.push("plan", {"changes": []})
 
 
 @pytest.mark.parametrize("url", [ProxyWithLimit], indirect=True)
 def test_the_limit_of_a_proxy_is_explained(url: str) -> None:  # J11
     with RemoteServer(url, None) as server:
-        with pytest.raises(Remote, match="raise its limit"):
+        with pytest.raises(ServerError, match="raise its limit"):
             server.push("plan", {"changes": []})
-        with pytest.raises(Remote, match="raise its limit"):
+        with pytest.raises(ServerError, match="raise its limit"):
             server.sql("plan", "SELECT 1")

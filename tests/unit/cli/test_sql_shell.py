@@ -17,7 +17,7 @@ from prompt_toolkit.output import DummyOutput
 from sharelite.__main__ import sharelite
 from sharelite.cli.remote_server import RemoteServer
 from sharelite.cli.shell import Shell, completions
-from sharelite.cli.sql import _run_interactive, pieces
+from sharelite.cli.sql import _run_interactive, split_input
 from tests.support.server_thread import Serving
 from tests.support.terminal import at_terminal
 from tests.support.write_pipelines import SCENE
@@ -124,7 +124,8 @@ def test_the_first_error_ends_a_script(server: Serving, plan: str, wrong: str) -
 
 
 def test_lines_become_statements_and_commands() -> None:  # D11
-    assert [each.strip() for each in pieces(["SELECT\n", "'.x;\n", ".y';\n", ".tables\n", "SELECT 1; SELECT 2"])] == [
+    lines = ["SELECT\n", "'.x;\n", ".y';\n", ".tables\n", "SELECT 1; SELECT 2"]
+    assert [each.strip() for each in split_input(lines)] == [
         "SELECT\n'.x;\n.y';", ".tables", "SELECT 1;", "SELECT 2",
     ]  # fmt: skip
 

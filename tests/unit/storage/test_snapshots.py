@@ -250,7 +250,7 @@ def test_a_large_copy_is_written_back_gradually(tmp_path: Path, monkeypatch: pyt
         if wait:
             sizes.append(os.fstat(handle).st_size)
 
-    monkeypatch.setattr(system, "start_writing", spy)
+    monkeypatch.setattr(system, "start_writeback", spy)
     with publishing_project(tmp_path) as here:
         here.write(0, 300, any="x" * 20_000)
         snapshot = here.publish()

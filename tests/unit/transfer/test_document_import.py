@@ -12,7 +12,7 @@ import pytest
 from sharelite.schema.contract import Contract
 from sharelite.transfer import csv_rows
 from sharelite.transfer.documents import InvalidDocument
-from sharelite.transfer.import_documents import DocumentRow, Form, NewIds, batches, items, locate_errors
+from sharelite.transfer.import_documents import DocumentRow, Form, KeyFactory, batches, locate_errors, read_rows
 from tests.support.write_pipelines import SCENE
 
 GIS = Path(__file__).resolve().parents[3] / "contracts/gis-feature.schema.json"
@@ -58,8 +58,8 @@ def read(
     raw = content if isinstance(content, bytes) else content if isinstance(content, str) else json.dumps(content)
     raw = raw.encode() if isinstance(raw, str) else raw
     numbers = count(1)
-    new = NewIds(lambda: f"n{next(numbers)}", lambda: next(numbers))
-    return items(raw, form, Contract.parse(contract), table, "i", new)
+    new = KeyFactory(lambda: f"n{next(numbers)}", lambda: next(numbers))
+    return read_rows(raw, form, Contract.parse(contract), table, "i", new)
 
 
 def changes(found: list[DocumentRow]) -> list[Any]:

@@ -25,7 +25,7 @@ def test_an_import_can_be_finished_once_the_disk_has_space_again(tmp_path: Path)
         with ThreadPoolExecutor(2) as pool:
             imports = ImportService(catalog, FaultyFiles(steps), tmp_path, workers_on(pool), Limits())
             plan = (await imports.begin("plan", len(content), "ann", False)).id
-            await imports.take(plan, "ann", 0, content)
+            await imports.append(plan, "ann", 0, content)
             steps.fail()
             with pytest.raises(Unavailable, match="No space left"):
                 await imports.finish(plan, "ann", None)

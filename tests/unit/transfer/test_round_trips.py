@@ -20,11 +20,10 @@ from hypothesis import strategies as st
 from sharelite.schema.contract import Contract
 from sharelite.sql_syntax import quoted
 from sharelite.sync import wire_format
-from sharelite.transfer import csv_format
+from sharelite.transfer import csv_format, json_tree
 from sharelite.transfer.export_files import write
 from sharelite.transfer.import_database import build
-from sharelite.transfer.import_documents import DocumentRow, NewIds, items
-from sharelite.transfer.json_tree import written
+from sharelite.transfer.import_documents import DocumentRow, KeyFactory, read_rows
 from tests.support.contract_files import database, everything, insert
 from tests.support.contract_strategies import documents, rows_of
 from tests.support.import_export import content
@@ -203,14 +202,14 @@ def values(connection: apsw.Connection, contract: Contract) -> dict[str, list[st
 def from_csv(contract: Contract, exported: bytes) -> apsw.Connection:
     """A new project whose tables are filled from their CSV files."""
     numbers = count(1)
-    new = NewIds(lambda: f"n{next(numbers)}", lambda: next(numbers))
+    new = KeyFactory(lambda: f"n{next(numbers)}", lambda: next(numbers))
     texts = [exported]
     if len(contract.tables) > 1:
         backup = zipfile.ZipFile(io.BytesIO(exported))
         texts = [backup.read(name) for name in backup.namelist()]
     connection = database(contract)
     for table, text in zip(contract.tables.values(), texts, strict=True):
-        written_in(connection, contract, items(text, "csv", contract, table.name, "i", new))
+        written_in(connection, contract, read_rows(text, "csv", contract, table.name, "i", new))
     return connection
 
 
@@ -245,7 +244,7 @@ def test_other_programs_parse_long_csv_correctly() -> None:  # J15
     connection.execute("CREATE TABLE t(a TEXT, b TEXT)")
     with connection:
         connection.executemany("INSERT INTO t VALUES(?, ?)", rows)
-    pieces = list(csv_format.written(connection, "t", [csv_format.CsvHeading(name, "TEXT", False) for name in "ab"]))
+    pieces = list(csv_format.generate(connection, "t", [csv_format.CsvHeading(name, "TEXT", False) for name in "ab"]))
     assert len(pieces) > 2
     text = b"".join(pieces).decode()
     parsed = [[(cell.text, cell.in_quotes) for cell in cells] for _, cells in csv_format.read(text)]
@@ -259,16 +258,16 @@ def test_other_programs_parse_long_csv_correctly() -> None:  # J15
 
 def tree_of(connection: apsw.Connection, contract: Contract) -> bytes:
     out = io.BytesIO()
-    written(connection, contract, out)
+    json_tree.write(connection, contract, out)
     return out.getvalue()
 
 
 def filled(contract: Contract, tree: bytes) -> apsw.Connection:
     """A new project with the content of a tree. Rows are written in any order; references are checked at the end."""
     numbers = count(1)
-    new = NewIds(lambda: f"n{next(numbers)}", lambda: next(numbers))
+    new = KeyFactory(lambda: f"n{next(numbers)}", lambda: next(numbers))
     connection = database(contract)
-    written_in(connection, contract, items(tree, "json", contract, None, "i", new))
+    written_in(connection, contract, read_rows(tree, "json", contract, None, "i", new))
     return connection
 
 
