@@ -8,7 +8,7 @@ export const MERCATOR_EDGE = 85.05;
 export const EARTH_METRES = 6_371_000;
 
 export const clamp = (value: number, low: number, high: number): number => Math.min(high, Math.max(low, value));
-export const mix = (a: number, b: number, share: number): number => a + (b - a) * share;
+export const mix = (a: number, b: number, fraction: number): number => a + (b - a) * fraction;
 
 /** Normalizes a longitude, or a difference of longitudes, to -180..180. */
 export function wrapDegrees(lon: number): number {
@@ -38,12 +38,12 @@ export function arc(a: Place, b: Place): number {
 
 /** Places on the great circle from a to b, including both, at most `step` degrees apart. */
 export function greatCircle(a: Place, b: Place, step: number): Place[] {
-  const whole = arc(a, b);
-  const pieces = Math.max(1, Math.ceil(whole / (step * RADIANS)));
-  if (pieces === 1 || whole > Math.PI - 1e-6) return [a, b];
+  const angle = arc(a, b);
+  const pieces = Math.max(1, Math.ceil(angle / (step * RADIANS)));
+  if (pieces === 1 || angle > Math.PI - 1e-6) return [a, b];
   const [p, q] = [unit(a), unit(b)];
   return Array.from({ length: pieces + 1 }, (_, k) => {
-    const s = Math.sin(whole * (1 - k / pieces)) / Math.sin(whole), t = Math.sin((whole * k) / pieces) / Math.sin(whole);
+    const s = Math.sin(angle * (1 - k / pieces)) / Math.sin(angle), t = Math.sin((angle * k) / pieces) / Math.sin(angle);
     const [x, y, z] = [p[0] * s + q[0] * t, p[1] * s + q[1] * t, p[2] * s + q[2] * t];
     return { lon: Math.atan2(y, x) / RADIANS, lat: Math.atan2(z, Math.hypot(x, y)) / RADIANS };
   });

@@ -2,8 +2,8 @@
 import { openStoreOn, type OpenOptions, type Store } from 'sharelite';
 import type { Viewer } from 'sharelite/viewer';
 import type { Project } from '../types/project';
-import { deviceAccess } from './signIn';
-import { BROWSER } from './storage';
+import { deviceOptions } from './signIn';
+import { BROWSER_ID } from './storage';
 
 declare module 'sharelite' {
   interface Register { project: Project }
@@ -14,37 +14,37 @@ export interface Opened { store: Store; viewer?: Viewer; project: string; user: 
 
 const NAMES = ['Ada', 'Kai', 'Mira', 'Noor', 'Rui', 'Sol', 'Tove', 'Yuki'];
 
-/** `asked` is called when the project's file has been requested. Before that, the page should not use the processor. */
-export async function openFromAddress(address: URLSearchParams, asked: () => void): Promise<Opened> {
+/** `onRequested` is called once the project's file has been requested. Until then, the page should keep the CPU free. */
+export async function openFromAddress(address: URLSearchParams, onRequested: () => void): Promise<Opened> {
   const project = projectIn(address);
   if (address.has('view')) {
-    asked();
+    onRequested();
     return (await import('./viewing/open')).openView(project);
   }
   const engine = address.get('engine');
-  const options: OpenOptions = { ...deviceAccess(), project };
+  const options: OpenOptions = { ...deviceOptions(), project };
   if (engine === 'sqljs' || engine === 'sqlite-wasm') options.engine = engine;
   const store = await openStoreOn(options, {
     fetch: (url, init) => {
-      const answer = fetch(url, init);
-      if (url.endsWith('/db')) asked();
-      return answer;
+      const response = fetch(url, init);
+      if (url.endsWith('/db')) onRequested();
+      return response;
     },
   });
-  mustBeScene(store);
+  assertScene(store);
   return { store, project: project.replace(/^name:/, ''), user: userName() };
 }
 
 /** The parts of the contract that the page needs. */
-const PARTS = ['scene', 'layer', 'annotation', 'route', 'area'];
+const REQUIRED_TABLES = ['scene', 'layer', 'annotation', 'route', 'area'];
 
 export class NotAScene extends Error {
   constructor(readonly missing: readonly string[]) { super(`the contract of this project lacks ${missing.join(', ')}`); }
 }
 
 /** Throws NotAScene for projects with another contract. */
-export function mustBeScene({ contract }: Pick<Store, 'contract'>): void {
-  const missing = PARTS.filter((part) => !Object.hasOwn((contract.document.properties ?? {}) as object, part));
+export function assertScene({ contract }: Pick<Store, 'contract'>): void {
+  const missing = REQUIRED_TABLES.filter((part) => !Object.hasOwn((contract.document.properties ?? {}) as object, part));
   if (missing.length > 0) throw new NotAScene(missing);
 }
 
@@ -55,5 +55,5 @@ export function projectIn(address: URLSearchParams): string {
 
 /** The same in all windows of a browser, unless the URL names the user. */
 export function userName(): string {
-  return new URLSearchParams(location.search).get('user') || (NAMES[Number(BROWSER) % NAMES.length] ?? 'Guest');
+  return new URLSearchParams(location.search).get('user') || (NAMES[Number(BROWSER_ID) % NAMES.length] ?? 'Guest');
 }

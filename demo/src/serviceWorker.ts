@@ -11,7 +11,7 @@ import { NetworkOnly } from 'workbox-strategies';
 declare const FILES: PrecacheEntry[];
 const TIMEOUT_SECONDS = 2;
 
-const kept = new PrecacheFallbackPlugin({ fallbackURL: 'index.html' });
-registerRoute(new NavigationRoute(new NetworkOnly({ networkTimeoutSeconds: TIMEOUT_SECONDS, plugins: [kept] })));
+const fallback = new PrecacheFallbackPlugin({ fallbackURL: 'index.html' });
+registerRoute(new NavigationRoute(new NetworkOnly({ networkTimeoutSeconds: TIMEOUT_SECONDS, plugins: [fallback] })));
 precacheAndRoute(FILES);
 cleanupOutdatedCaches();

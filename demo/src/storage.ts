@@ -3,17 +3,17 @@
  * until the page is closed.
  */
 
-type Place = 'localStorage' | 'sessionStorage';
+type StorageArea = 'localStorage' | 'sessionStorage';
 
-export function remembered(name: string, place: Place = 'localStorage'): string | null {
-  try { return window[place].getItem(name); } catch { return null; }
+export function readStored(name: string, area: StorageArea = 'localStorage'): string | null {
+  try { return window[area].getItem(name); } catch { return null; }
 }
 
-export function remember(name: string, text: string, place: Place = 'localStorage'): void {
-  try { window[place].setItem(name, text); } catch { return; }
+export function writeStored(name: string, text: string, area: StorageArea = 'localStorage'): void {
+  try { window[area].setItem(name, text); } catch { return; }
 }
 
 const BROWSER_KEY = 'sharelite demo browser';
 /** A random number that all windows of this browser have in common. */
-export const BROWSER = remembered(BROWSER_KEY) ?? String(Math.floor(Math.random() * 1e12));
-remember(BROWSER_KEY, BROWSER);
+export const BROWSER_ID = readStored(BROWSER_KEY) ?? String(Math.floor(Math.random() * 1e12));
+writeStored(BROWSER_KEY, BROWSER_ID);

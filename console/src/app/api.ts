@@ -8,7 +8,7 @@ import { t } from './text';
 export const SERVER = new URL('.', document.baseURI).href;
 const POLL_MS = 2000;
 /** Writes may copy a whole project, and downloads may export one. */
-const READ_MS = 30_000, LONG_MS = 600_000;
+const READ_TIMEOUT_MS = 30_000, LONG_TIMEOUT_MS = 600_000;
 
 // A server on this machine is also reachable while the browser is offline.
 export const queries = new QueryClient({ defaultOptions: { queries: { retry: false, networkMode: 'always' }, mutations: { networkMode: 'always' } } });
@@ -43,7 +43,7 @@ export class ServerError extends Error {
 
 export const statusOf = (error: Error | null): number | undefined => (error instanceof ServerError ? error.status : undefined);
 
-export async function request(method: string, path: string, body?: unknown, { bearer = token.get(), timeout = method === 'GET' ? READ_MS : LONG_MS, accept = '*/*' } = {}): Promise<Response> {
+export async function request(method: string, path: string, body?: unknown, { bearer = token.get(), timeout = method === 'GET' ? READ_TIMEOUT_MS : LONG_TIMEOUT_MS, accept = '*/*' } = {}): Promise<Response> {
   const headers = new Headers({ Accept: accept, ...(bearer && { Authorization: `Bearer ${bearer}` }) });
   if (body !== undefined) headers.set('Content-Type', body instanceof Blob ? 'application/octet-stream' : 'application/json');
   const options = { method, headers, signal: AbortSignal.timeout(timeout), body: body instanceof Blob ? body : JSON.stringify(body) };
@@ -74,7 +74,7 @@ export const useContracts = () => usePolled<{ contracts: { name: string; version
 export const useUser = () => usePolled<{ user: string | null; role: Role | null; can_create: boolean }>('v1/me');
 
 /** Options for the functions of the client. */
-export const access = (project: string) => ({ url: SERVER, project, token: token.get() || undefined });
+export const clientOptions = (project: string) => ({ url: SERVER, project, token: token.get() || undefined });
 
 export interface Statement { sql: string; params?: Value[] }
 export interface SqlResult { columns: string[]; rows: Value[][]; affected?: number; ms: number }
@@ -104,7 +104,7 @@ export function saveFile(content: Blob, name: string): void {
 
 /** Saves a file of a project as `NAME-VERSION.EXTENSION`. A link could not send the token. */
 export async function download(project: ProjectInfo, path: string, extension: string): Promise<void> {
-  const response = await request('GET', `v1/projects/${project.id}/${path}`, undefined, { timeout: LONG_MS });
+  const response = await request('GET', `v1/projects/${project.id}/${path}`, undefined, { timeout: LONG_TIMEOUT_MS });
   const isArchive = response.headers.get('Content-Type')?.includes('zip');
   saveFile(await response.blob(), `${project.name}-${response.headers.get('Sharelite-Version')}.${extension}${isArchive ? '.zip' : ''}`);
 }

@@ -13,8 +13,8 @@ export const route = shared(parse());
 addEventListener('hashchange', () => route.set(parse()));
 
 export function href(path: string, parameters: Parameters = {}): string {
-  const given = Object.entries(parameters).flatMap(([name, value]) => (value ? [[name, String(value)]] : []));
-  return `#/${path}${given.length > 0 ? `?${new URLSearchParams(given)}` : ''}`;
+  const entries = Object.entries(parameters).flatMap(([name, value]) => (value ? [[name, String(value)]] : []));
+  return `#/${path}${entries.length > 0 ? `?${new URLSearchParams(entries)}` : ''}`;
 }
 
 /** Changes parameters of the current route without a new entry in the browser's history. */

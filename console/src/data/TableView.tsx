@@ -10,7 +10,7 @@ import { Cell } from './Cell';
 import { deleteRows, useEditableStore, useLoadedRows } from './editing';
 import { Grid } from './Grid';
 import { NewRowPanel, RowPanel } from './RowPanel';
-import { cellValue, equalTo, hasPath, MAX_MATCHES, PAGE, rowsHref, useRows, type Row, type View } from './rows';
+import { cellValue, equalTo, hasPath, MAX_MATCHES, PAGE_SIZE, rowsHref, useRows, type Row, type View } from './rows';
 import { inDisplayOrder, typeName } from './values';
 
 const DEFAULT_COLUMNS = 16;
@@ -41,7 +41,7 @@ export function TableView({ table, parent, view, onChange, children }: Props) {
 
   const leaves = inDisplayOrder(table, table.root.leaves);
   const columns = chosenColumns ?? leaves.map(({ column }) => column).filter((column) => column !== table.order).slice(0, DEFAULT_COLUMNS);
-  const shown = leaves.filter(({ column }) => columns.includes(column));
+  const visibleLeaves = leaves.filter(({ column }) => columns.includes(column));
   const storeFor = (key: Key) => (hasPath(table, key) ? partial : undefined);
   // The store also has the edits that the server has not confirmed yet.
   const isCurrent = store && data && (store.status.version >= data.version || store.status.pending > 0);
@@ -74,7 +74,7 @@ export function TableView({ table, parent, view, onChange, children }: Props) {
         {children}
         <span className="grow" />
         {selected.length > 0 && <button className="danger" onClick={deleteSelected}>{t('Delete {n} row|Delete {n} rows', { n: selected.length })}</button>}
-        <DialogButton title={t('Columns')} label={<><Icon name="columns" /><span className="wide-only">{t('Columns')} <span className="soft">{shown.length}/{leaves.length}</span></span></>}>
+        <DialogButton title={t('Columns')} label={<><Icon name="columns" /><span className="wide-only">{t('Columns')} <span className="soft">{visibleLeaves.length}/{leaves.length}</span></span></>}>
           <div className="fields">
             {leaves.map(({ column }) => <label key={column} className="check"><input type="checkbox" checked={columns.includes(column)} onChange={() => setChosenColumns(toggled(columns, column))} />{column}</label>)}
           </div>
@@ -92,7 +92,7 @@ export function TableView({ table, parent, view, onChange, children }: Props) {
               <td className="control" />
               {parentTable && <th>{parentTable.name}</th>}
               {table.children.map(({ table: child }) => <th key={child.name}>{child.name.slice(table.name.length + 1)} <small>list</small></th>)}
-              {shown.map((leaf) => (
+              {visibleLeaves.map((leaf) => (
                 <th key={leaf.column} aria-sort={view.sort !== leaf.column ? undefined : view.isDescending ? 'descending' : 'ascending'}>
                   <button tabIndex={-1} onClick={() => sortBy(leaf.column)}>
                     {table.key.includes(leaf.column) && <Icon name="key" />}{leaf.column} <small>{typeName(leaf)}</small>
@@ -121,10 +121,10 @@ export function TableView({ table, parent, view, onChange, children }: Props) {
                         </button>
                       </td>
                     ))}
-                    {shown.map((leaf) => <Cell key={leaf.column} table={table} leaf={leaf} row={row} value={row.read(leaf)} partial={row.partial} at={view.at} />)}
+                    {visibleLeaves.map((leaf) => <Cell key={leaf.column} table={table} leaf={leaf} row={row} value={row.read(leaf)} partial={row.partial} at={view.at} />)}
                   </tr>
                   {lists.filter(({ path }) => expanded.includes(path)).map(({ child, path }) => (
-                    <tr key={path} className="nested"><td colSpan={(parentTable ? 3 : 2) + lists.length + shown.length}><NestedList table={child} parent={row.key} at={view.at} /></td></tr>
+                    <tr key={path} className="nested"><td colSpan={(parentTable ? 3 : 2) + lists.length + visibleLeaves.length}><NestedList table={child} parent={row.key} at={view.at} /></td></tr>
                   ))}
                 </Fragment>
               );
@@ -155,7 +155,7 @@ function NestedList({ table, parent, at }: { table: Table; parent: Key; at: numb
 }
 
 function Pager({ page, count, hasMore, onChange }: { page: number; count: number | undefined; hasMore: boolean; onChange: (page: number) => void }) {
-  const pages = count === undefined ? undefined : Math.max(1, Math.ceil(count / PAGE));
+  const pages = count === undefined ? undefined : Math.max(1, Math.ceil(count / PAGE_SIZE));
   return (
     <span className="pager">
       <IconButton icon="first" label={t('First page')} disabled={page === 0} onClick={() => onChange(0)} />

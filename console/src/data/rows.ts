@@ -1,12 +1,12 @@
 /** Reads pages of a table with SQL on the server. */
 import { keepPreviousData, useQuery } from '@tanstack/react-query';
 import { createSearch, type Key, type Tree, type Value } from 'sharelite';
-import { access, runSql, type SqlResult, type Statement } from '../app/api';
+import { clientOptions, runSql, type SqlResult, type Statement } from '../app/api';
 import { keyText, numberOf, quoted, rowPath, showLeaf, type Leaf, type Table } from '../app/clientInternals';
 import { href } from '../app/route';
 import { liveKey, useProject } from '../project/context';
 
-export const PAGE = 50;
+export const PAGE_SIZE = 50;
 export const MAX_MATCHES = 1000;
 
 const COMPARISONS = { '=': '=', '≠': 'IS NOT', '<': '<', '≤': '<=', '>': '>', '≥': '>=' };
@@ -46,8 +46,8 @@ const column = (name: string): string => `t.${quoted(name)}`;
 export const fromTable = (table: Table): string => `FROM ${quoted(`${table.name}_full`)} AS t`;
 
 export function orderBy(table: Table, sort?: string, isDescending = false): string {
-  const usual = [...table.key.slice(0, -table.own.length), ...(table.order ? [table.order] : []), ...table.own];
-  return `ORDER BY ${(sort ? [sort, ...table.key] : usual).map((name) => column(name) + (isDescending ? ' DESC' : '')).join(', ')}`;
+  const defaultOrder = [...table.key.slice(0, -table.own.length), ...(table.order ? [table.order] : []), ...table.own];
+  return `ORDER BY ${(sort ? [sort, ...table.key] : defaultOrder).map((name) => column(name) + (isDescending ? ' DESC' : '')).join(', ')}`;
 }
 
 export function combine(conditions: Statement[], operator: 'AND' | 'OR'): Statement {
@@ -71,7 +71,7 @@ export function useRows(table: Table, { filters, page, search = '', sort, isDesc
   const searchCondition = async (): Promise<Statement & { isCut?: boolean }> => {
     const words = search.split(/\s+/).filter(Boolean);
     if (words.length > 0 && hasIndex) {
-      const { rows, more } = await createSearch(access(id))(search, { table: table.name, limit: MAX_MATCHES });
+      const { rows, more } = await createSearch(clientOptions(id))(search, { table: table.name, limit: MAX_MATCHES });
       const keys = rows.map(({ key }) => `(${key.map(() => '?').join()})`).join();
       return { sql: keys ? `(${table.key.map(column).join()}) IN (VALUES ${keys})` : '0', params: rows.flatMap(({ key }) => key), isCut: more };
     }
@@ -79,10 +79,10 @@ export function useRows(table: Table, { filters, page, search = '', sort, isDesc
     return combine(words.map((word) => combine(texts.map((leaf) => condition(table, [leaf.column, 'contains', word])), 'OR')), 'AND');
   };
 
-  const select = async (what: string, rest = '') => {
+  const select = async (columns: string, rest = '') => {
     const found = await searchCondition();
     const { sql, params } = combine([found, ...filters.map((filter) => condition(table, filter))], 'AND');
-    const { version, results } = await runSql(id, [{ sql: `SELECT ${what} ${fromTable(table)} WHERE ${sql} ${rest}`, params }], at);
+    const { version, results } = await runSql(id, [{ sql: `SELECT ${columns} ${fromTable(table)} WHERE ${sql} ${rest}`, params }], at);
     return { version, result: results[0]!, isCut: found.isCut };
   };
 
@@ -92,12 +92,12 @@ export function useRows(table: Table, { filters, page, search = '', sort, isDesc
       const isChild = table.key.map((name, part) => `c.${quoted(child.key[part]!)} = ${column(name)}`).join(' AND ');
       return `(SELECT count(*) FROM ${quoted(child.name)} AS c WHERE ${isChild}) AS _length${index}`;
     });
-    const { version, result, isCut } = await select([...columns, ...lengths].join(', '), `${orderBy(table, sort, isDescending)} LIMIT ${PAGE + 1} OFFSET ${page * PAGE}`);
-    const rows = byColumn(result).slice(0, PAGE).map((cells): Row => {
+    const { version, result, isCut } = await select([...columns, ...lengths].join(', '), `${orderBy(table, sort, isDescending)} LIMIT ${PAGE_SIZE + 1} OFFSET ${page * PAGE_SIZE}`);
+    const rows = byColumn(result).slice(0, PAGE_SIZE).map((cells): Row => {
       const key = table.key.map((name) => cells.get(name)!);
       return { id: keyText(key), key, path: rowPath(table, key), cells, lengths: lengths.map((_, index) => Number(cells.get(`_length${index}`))) };
     });
-    return { version, rows, isCut, hasMore: result.rows.length > PAGE };
+    return { version, rows, isCut, hasMore: result.rows.length > PAGE_SIZE };
   };
 
   const selection = [schema.hash, table.name, filters, search];

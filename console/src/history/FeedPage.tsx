@@ -8,14 +8,14 @@ import { liveKey, useProject } from '../project/context';
 import { ErrorMessage, Loading } from '../ui/messages';
 import { CommitLine, CommitSummary, Diff } from './changes';
 
-const COMMITS = 15;
+const MAX_COMMITS = 15;
 /** Larger commits only link to the history. */
 const INLINE_ROWS = 5;
 
 export function FeedPage() {
   const { project, history } = useProject();
   const [isPaused, setPaused] = useState(false);
-  const { data, error, isLoading } = useQuery({ queryKey: liveKey(project.id, 'feed'), queryFn: () => history.commits({ limit: COMMITS }), enabled: !isPaused });
+  const { data, error, isLoading } = useQuery({ queryKey: liveKey(project.id, 'feed'), queryFn: () => history.commits({ limit: MAX_COMMITS }), enabled: !isPaused });
   const authorization = token.get() && ' -H "Authorization: Bearer $TOKEN"';
   return (
     <div className="page">

@@ -61,7 +61,7 @@ export function Diff({ from, to }: { from: number; to: number }) {
 function namesOf({ name, parent, formerNames }: Table): string[] {
   if (!parent) return [name, ...formerNames];
   const path = name.slice(parent.name.length);
-  return namesOf(parent).flatMap((above) => [path, ...formerNames.map((former) => path.replace(/[^.]+$/, former))].map((own) => above + own));
+  return namesOf(parent).flatMap((parentName) => [path, ...formerNames.map((former) => path.replace(/[^.]+$/, former))].map((own) => parentName + own));
 }
 
 export function RowHistory({ table, rowKey }: { table: Table; rowKey: Key }) {

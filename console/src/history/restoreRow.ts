@@ -12,15 +12,15 @@ type Cells = Map<string, Value>;
 export async function restoreRow(partial: PartialStore, schema: Schema, table: Table, key: Key, version: number): Promise<void> {
   const { project } = partial.store;
   const past = await queries.fetchQuery(schemaQuery(project, version));
-  const family = (parent: Table): Table[] => [parent, ...parent.children.flatMap((list) => family(list.table))];
-  const tables = [...past.tables.values()].filter(({ name }) => family(table).includes(tableOf(schema, name)!));
+  const withDescendants = (parent: Table): Table[] => [parent, ...parent.children.flatMap((list) => withDescendants(list.table))];
+  const tables = [...past.tables.values()].filter(({ name }) => withDescendants(table).includes(tableOf(schema, name)!));
   const { results } = await runSql(project, tables.map((each) => ({ sql: `SELECT * ${fromTable(each)} ${whereKey(each, key)} ${orderBy(each)}`, params: key })), version);
   /** By their present table, with the present names and types. */
   const rows = new Map(tables.map((each, index) => {
-    const present = tableOf(schema, each.name)!;
-    return [present, byColumn(results[index]!).map((cells): Cells => {
+    const current = tableOf(schema, each.name)!;
+    return [current, byColumn(results[index]!).map((cells): Cells => {
       const [, , , now] = renamed(schema, ['i', each.name, [], Object.fromEntries(cells)] satisfies Operation, past);
-      return new Map([...Object.entries(now), ...present.key.map((column, at) => [column, cells.get(each.key[at]!)!] as const)]);
+      return new Map([...Object.entries(now), ...current.key.map((column, at) => [column, cells.get(each.key[at]!)!] as const)]);
     })];
   }));
   const cells = rows.get(table)?.[0];

@@ -1,7 +1,7 @@
 import { useEffect, useMemo } from 'react';
 import { createHistory } from 'sharelite';
 import { RejectedEditList, StoreProvider, SyncStatus, useStatus, useUndo } from 'sharelite/react';
-import { access, usePolled, type ProjectInfo } from '../app/api';
+import { clientOptions, usePolled, type ProjectInfo } from '../app/api';
 import type { PartialStore } from '../app/clientInternals';
 import { href, route } from '../app/route';
 import { PageError } from '../app/SignIn';
@@ -40,7 +40,7 @@ function Project({ project, error }: { project: ProjectInfo; error: Error | null
   const { data: schema, error: schemaError } = useSchema(id, section.name === 'data' ? Number(query.at) || undefined : undefined);
   const { partial, error: storeError } = usePartialStore(id, size !== null && !project.follows);
   const store = partial?.store;
-  const history = useMemo(() => createHistory(access(id)), [id]);
+  const history = useMemo(() => createHistory(clientOptions(id)), [id]);
   // Queries that failed while the server was away run again when it is back.
   useLiveQueries(id, error ? null : project.version, store);
   const isEditor = project.role !== 'reader' && !project.follows;

@@ -5,7 +5,7 @@
 import { queryOptions, useQuery } from '@tanstack/react-query';
 import { createContext, useContext, useEffect, useMemo, useRef, useState } from 'react';
 import type { History, Store } from 'sharelite';
-import { access, json, queries, type ProjectInfo } from '../app/api';
+import { clientOptions, json, queries, type ProjectInfo } from '../app/api';
 import { openPartialStore, readContract, type Contract, type PartialStore } from '../app/clientInternals';
 import { notifyError } from '../ui/messages';
 
@@ -35,8 +35,8 @@ export function schemaQuery(id: string, at?: number) {
   const queryKey = at ? ['schema', id, at] : liveKey(id, 'schema'), version = at ? `?version=${at}` : '';
   const queryFn = async (): Promise<Schema> => {
     const { contract, tables } = await json<{ contract: string; tables: TableInfo[] }>('GET', `v1/projects/${id}/tables${version}`);
-    const known = queries.getQueryData<Schema>(queryKey);
-    if (known?.hash === contract) return known;
+    const cached = queries.getQueryData<Schema>(queryKey);
+    if (cached?.hash === contract) return cached;
     const { document, hash } = await json<Store['contract']>('GET', `v1/projects/${id}/contract${version}`);
     if (hash !== contract) return queryFn();
     const model = readContract(document, hash);
@@ -50,16 +50,16 @@ export const useSchema = (id: string, at?: number) => useQuery(schemaQuery(id, a
 
 const RETRY_MS = 2000;
 
-/** Opens a store for the project while `isWanted`, and tries again after errors. */
-export function usePartialStore(id: string, isWanted: boolean): { partial?: PartialStore; error?: Error } {
+/** Opens a store for the project while `isEnabled`, and tries again after errors. */
+export function usePartialStore(id: string, isEnabled: boolean): { partial?: PartialStore; error?: Error } {
   const [state, setState] = useState({});
   useEffect(() => {
-    if (!isWanted) return undefined;
+    if (!isEnabled) return undefined;
     let isOpen = true;
     const open = async (): Promise<(() => void) | undefined> => {
       while (isOpen) {
         try {
-          const partial = await openPartialStore(access(id));
+          const partial = await openPartialStore(clientOptions(id));
           if (isOpen) setState({ partial });
           return protectEdits(partial.store);
         } catch (error) {
@@ -75,7 +75,7 @@ export function usePartialStore(id: string, isWanted: boolean): { partial?: Part
       setState({});
       void opening.then((close) => close?.());
     };
-  }, [id, isWanted]);
+  }, [id, isEnabled]);
   return state;
 }
 

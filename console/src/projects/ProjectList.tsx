@@ -10,7 +10,7 @@ import { Icon } from '../ui/Icon';
 import { Empty, ErrorMessage, Loading } from '../ui/messages';
 import { ImportButton, Imports } from './Imports';
 
-const PAGE = 100;
+const PAGE_SIZE = 100;
 const SAMPLE = `import { openStore } from 'sharelite';
 const store = await openStore({ project: 'name:plan', contract: 'todo' });`;
 
@@ -20,7 +20,7 @@ export function ProjectList() {
   const { data, error } = useProjects();
   const canCreate = useUser().data?.can_create;
   const [filter, setFilter] = useState('');
-  const [limit, setLimit] = useState(PAGE);
+  const [limit, setLimit] = useState(PAGE_SIZE);
   if (statusOf(error) === 401) return <main><PageError error={error} /></main>;
   const projects = data?.projects ?? [];
   const matches = projects.filter(({ name }) => name.toLowerCase().includes(filter.trim().toLowerCase())).sort((a, b) => a.name.localeCompare(b.name));
@@ -50,7 +50,7 @@ export function ProjectList() {
           <tbody>{matches.slice(0, limit).map((project) => <ProjectRow key={project.id} project={project} origin={projects.find(({ id }) => id === project.filtered_copy?.of)} />)}</tbody>
         </table></div>
       )}
-      {matches.length > limit && <button className="more" onClick={() => setLimit(limit + PAGE)}>{t('Show more')}</button>}
+      {matches.length > limit && <button className="more" onClick={() => setLimit(limit + PAGE_SIZE)}>{t('Show more')}</button>}
     </div></main>
   );
 }

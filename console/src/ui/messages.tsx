@@ -36,14 +36,14 @@ export function attempt(action: () => Promise<unknown>): void {
 
 /** The latest notification. An error stays until it is closed. */
 export function Toast() {
-  const shown = toast.use();
+  const current = toast.use();
   useEffect(() => {
-    const timer = shown && !shown.isError ? setTimeout(() => toast.set(undefined), 6000) : undefined;
+    const timer = current && !current.isError ? setTimeout(() => toast.set(undefined), 6000) : undefined;
     return () => clearTimeout(timer);
-  }, [shown]);
+  }, [current]);
   return (
     <div aria-live="polite">
-      {shown && <div className={shown.isError ? 'toast bad' : 'toast'}>{shown.text}<IconButton icon="close" label={t('Close')} onClick={() => toast.set(undefined)} /></div>}
+      {current && <div className={current.isError ? 'toast bad' : 'toast'}>{current.text}<IconButton icon="close" label={t('Close')} onClick={() => toast.set(undefined)} /></div>}
     </div>
   );
 }

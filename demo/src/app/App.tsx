@@ -2,50 +2,50 @@
 import { useEffect, useRef, useState, type ReactElement } from 'react';
 import { useCell } from '../cell';
 import { showDrafts, createUndoManager, type Store } from 'sharelite';
-import { takeDrops } from '../drop/drop';
+import { acceptDrops } from '../drop/drop';
 import { userName, type Opened } from '../open';
 import { Panel } from '../panel/Panel';
 import { Rejected } from '../panel/Rejected';
 import { Editing } from '../scene/editing';
 import { People } from '../scene/people';
 import { World } from '../scene/world';
-import { bareGlobe, prepare, type Assets } from './globe';
+import { createGlobe, prepare, type Assets } from './globe';
 import { PanelProvider, useApp, type AppServices } from './context';
 import { versionsCell } from './commands';
 import { Dialogs } from './Dialogs';
 import { Keys } from './Keys';
 import { FreeView, MapControls, Tooltip } from './MapControls';
 import { expose } from './probe';
-import { selectTogether } from './selection';
+import { shareMapSelection } from './selection';
 import { Sidebar } from './Sidebar';
 import { themeCell } from './themes';
 import { Toasts, ToastList } from './Toasts';
 import { TopBar } from './TopBar';
-import { Past, Versions } from '../versions/Versions';
-import { Ended, reasonOf, Waiting } from './Waiting';
+import { PastVersionBar, Versions } from '../versions/Versions';
+import { ConnectionEnded, reasonOf, Waiting } from './Waiting';
 import { wordsCell } from './words';
 
 const LOADING_DELAY_MS = 400;
 
 /** `downloading` never resolves if the project is read from the device. */
-export interface Opening { store: Promise<Opened>; downloading: Promise<void>; assets: Promise<Assets>; address: string }
+export interface PendingProject { store: Promise<Opened>; downloading: Promise<void>; assets: Promise<Assets>; address: string }
 
-export function App({ opening: first }: { opening: Opening }): ReactElement {
+export function App({ opening: first }: { opening: PendingProject }): ReactElement {
   const [opening, setOpening] = useState(first);
   const host = useRef<HTMLDivElement>(null);
   const [toasts] = useState(() => new ToastList());
   const [app, setApp] = useState<AppServices>();
   const [failure, setFailure] = useState<unknown>();
   useEffect(() => {
-    const ends: (() => void)[] = [];
+    const cleanups: (() => void)[] = [];
     let open = true;
-    const again = (next: Opened): void => {
+    const reopen = (next: Opened): void => {
       setApp(undefined);
       setOpening({ ...opening, store: Promise.resolve(next) });
     };
-    start(host.current!, opening, toasts, ends, again).then(
+    start(host.current!, opening, toasts, cleanups, reopen).then(
       (started) => { if (open) setApp(started); }, setFailure);
-    return () => { open = false; ends.reverse().forEach((end) => end()); };
+    return () => { open = false; cleanups.reverse().forEach((cleanup) => cleanup()); };
   }, [opening, toasts]);
   return (
     <>
@@ -60,11 +60,11 @@ export function App({ opening: first }: { opening: Opening }): ReactElement {
 function Chrome(): ReactElement {
   const { world, notify } = useApp();
   useEffect(() => {
-    let here = true;
+    let isMounted = true;
     // Without a GPU, the first frame blocks the page, so it is drawn after the panels. Labels follow later.
     world.stage.open();
-    drawn().then(() => (here ? world.annotations.openNames() : undefined)).catch((error: unknown) => { if (here) notify(reason(error), 'problem'); });
-    return () => { here = false; };
+    nextFrame().then(() => (isMounted ? world.annotations.openLabels() : undefined)).catch((error: unknown) => { if (isMounted) notify(reason(error), 'problem'); });
+    return () => { isMounted = false; };
   }, [world, notify]);
   const versions = useCell(versionsCell);
   const theme = useCell(themeCell);
@@ -73,56 +73,56 @@ function Chrome(): ReactElement {
       <FreeView />
       <TopBar />
       {versions ? <Versions /> : <Sidebar />}
-      <Past />
+      <PastVersionBar />
       <Panel />
       <MapControls />
       <Tooltip />
       <Keys />
       <Dialogs />
-      <Ended />
+      <ConnectionEnded />
       <Rejected />
     </div>
   );
 }
 
-/** Shows the globe while the project is still loading. Cleanup functions are added to `ends`. */
-async function start(host: HTMLElement, opening: Opening, toasts: ToastList, ends: (() => void)[], again: (next: Opened) => void): Promise<AppServices> {
-  const globe = bareGlobe(host, themeCell.get());
+/** Shows the globe while the project is still loading. Cleanup functions are added to `cleanups`. */
+async function start(host: HTMLElement, opening: PendingProject, toasts: ToastList, cleanups: (() => void)[], reopen: (next: Opened) => void): Promise<AppServices> {
+  const globe = createGlobe(host, themeCell.get());
   const prepared = prepare(globe, opening.assets);
   prepared.catch(() => undefined); // the error surfaces when it is awaited below
   // Do not leave the page empty during a long download. But if the project is about to arrive, drawing a frame now
   // would only delay it.
   const delay = setTimeout(() => void Promise.all([prepared, opening.downloading]).then(() => globe.stage.open(), () => undefined), LOADING_DELAY_MS);
-  ends.push(() => clearTimeout(delay), () => globe.stage.dispose());
+  cleanups.push(() => clearTimeout(delay), () => globe.stage.dispose());
   // A canvas is not redrawn when a font arrives. If loading fails, the system font is used.
-  const letters = document.fonts.load("13px 'Inter Variable'", 'Aāạ').catch(() => []);
+  const fontLoaded = document.fonts.load("13px 'Inter Variable'", 'Aāạ').catch(() => []);
   const { store, viewer, user, project } = await opening.store;
   clearTimeout(delay);
   const editing = new Editing(store, (error) => toasts.notify(reason(error), 'problem'), !viewer);
   const people = new People(store, user);
   const world = new World(globe.stage, globe.ground, store, editing, people, themeCell);
-  ends.push(() => people.close(), () => world.close(), askBeforeLeaving(editing));
+  cleanups.push(() => people.close(), () => world.close(), confirmBeforeUnload(editing));
   if (!viewer) {
-    const shown = showDrafts(store);
-    ends.push(() => shown.stop(), takeDrops(editing, toasts.notify));
+    const remoteDrafts = showDrafts(store);
+    cleanups.push(() => remoteDrafts.stop(), acceptDrops(editing, toasts.notify));
   }
-  ends.push(store.on('rejected', ({ rejection }) => toasts.notify(wordsCell.get().rejected(rejection), 'problem')), expose(world));
+  cleanups.push(store.on('rejected', ({ rejection }) => toasts.notify(wordsCell.get().rejected(rejection), 'problem')), expose(world));
   const undo = viewer ? undefined : createUndoManager(store);
-  if (undo) ends.push(() => undo.close());
-  await Promise.all([letters, prepared]);
+  if (undo) cleanups.push(() => undo.close());
+  await Promise.all([fontLoaded, prepared]);
   await world.open();
-  const joined = (live: Store): void => {
+  const onJoined = (live: Store): void => {
     history.replaceState(null, '', editAddress());
-    again({ store: live, project, user: userName() });
+    reopen({ store: live, project, user: userName() });
     viewer?.close();
   };
-  const selection = selectTogether(world.selection, store, user);
-  ends.push(() => selection.stop());
-  return { store, editing, people, world, selection, theme: themeCell, project, address: opening.address, ...(viewer && { viewer }), ...(undo && { history: undo }), joined, notify: toasts.notify };
+  const selection = shareMapSelection(world.selection, store, user);
+  cleanups.push(() => selection.stop());
+  return { store, editing, people, world, selection, theme: themeCell, project, address: opening.address, ...(viewer && { viewer }), ...(undo && { history: undo }), onJoined, notify: toasts.notify };
 }
 
 /** Resolves after the next frame. */
-const drawn = (): Promise<void> => new Promise((resolve) => requestAnimationFrame(() => setTimeout(resolve)));
+const nextFrame = (): Promise<void> => new Promise((resolve) => requestAnimationFrame(() => setTimeout(resolve)));
 
 function editAddress(): string {
   const address = new URL(location.href);
@@ -130,10 +130,10 @@ function editAddress(): string {
   return address.href;
 }
 
-function askBeforeLeaving(editing: Editing): () => void {
-  const ask = (event: BeforeUnloadEvent): void => { if (editing.unsaved) event.preventDefault(); };
-  window.addEventListener('beforeunload', ask);
-  return () => window.removeEventListener('beforeunload', ask);
+function confirmBeforeUnload(editing: Editing): () => void {
+  const onBeforeUnload = (event: BeforeUnloadEvent): void => { if (editing.unsaved) event.preventDefault(); };
+  window.addEventListener('beforeunload', onBeforeUnload);
+  return () => window.removeEventListener('beforeunload', onBeforeUnload);
 }
 
 function reason(error: unknown): string {

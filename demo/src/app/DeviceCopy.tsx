@@ -3,7 +3,7 @@ import { useEffect, useState, type ReactElement } from 'react';
 import { deviceCopy, type DeviceCopy } from 'sharelite';
 import { useStatus } from 'sharelite/react';
 import { saveFile } from '../saveFile';
-import { deviceAccess, signOut } from '../signIn';
+import { deviceOptions, signOut } from '../signIn';
 import { useWords } from './words';
 
 const REFRESH_MS = 2000;
@@ -12,14 +12,14 @@ const REFRESH_MS = 2000;
 function useDeviceCopy(): { copy?: DeviceCopy; error?: string } {
   const [state, setState] = useState<ReturnType<typeof useDeviceCopy>>({});
   useEffect(() => {
-    let isShown = true;
+    let isMounted = true;
     const read = async (): Promise<void> => {
-      if (!isShown) return;
-      setState(await deviceCopy(deviceAccess()).then((copy) => ({ copy }), (error: Error) => ({ error: error.message })));
+      if (!isMounted) return;
+      setState(await deviceCopy(deviceOptions()).then((copy) => ({ copy }), (error: Error) => ({ error: error.message })));
       setTimeout(() => void read(), REFRESH_MS);
     };
     void read();
-    return () => { isShown = false; };
+    return () => { isMounted = false; };
   }, []);
   return state;
 }

@@ -1,6 +1,6 @@
 /** A button with only an icon. Its name and shortcut appear while it is hovered or focused. */
 import type { ButtonHTMLAttributes, ReactElement } from 'react';
-import { keysShown } from './commands';
+import { formatKeys } from './commands';
 
 interface Props extends ButtonHTMLAttributes<HTMLButtonElement> { label: string; icon: string; keys?: string; 'data-testid'?: string }
 
@@ -12,7 +12,7 @@ export function IconButton({ label, icon, keys, ...rest }: Props): ReactElement 
   );
 }
 
-export const tip = (label: string, keys?: string): string => (keys ? `${label}  ${keysShown(keys)}` : label);
+export const tip = (label: string, keys?: string): string => (keys ? `${label}  ${formatKeys(keys)}` : label);
 
 export function Icon({ path }: { path: string }): ReactElement {
   return <svg viewBox="0 0 16 16" aria-hidden="true"><path d={path} /></svg>;

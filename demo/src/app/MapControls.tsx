@@ -5,11 +5,11 @@ import { idIn, rowOf, tableOf } from '../scene/paths';
 import { useRow } from 'sharelite/react';
 import { addPlace } from './commands';
 import { useReadOnly, useApp } from './context';
-import { countryName, people } from './Sidebar';
+import { countryName, formatPopulation } from './Sidebar';
 import { useWords } from './words';
 
 /** Height in pixels at the bottom of the map. */
-const CONTROLS = 44;
+const CONTROLS_HEIGHT = 44;
 
 /** Centres the view in the area that the panels leave free, which the style sheet defines. */
 export function FreeView(): ReactElement {
@@ -18,13 +18,13 @@ export function FreeView(): ReactElement {
   useEffect(() => {
     const { stage } = world;
     const { width, height } = host.current!.getBoundingClientRect();
-    world.fit(width, height - CONTROLS);
-    const look = (): void => {
+    world.fit(width, height - CONTROLS_HEIGHT);
+    const recenter = (): void => {
       const { left, right, top, bottom } = host.current!.getBoundingClientRect();
-      stage.lookAside((left + right - innerWidth) / 2, (top + bottom - innerHeight) / 2);
+      stage.setCenterOffset((left + right - innerWidth) / 2, (top + bottom - innerHeight) / 2);
     };
-    look(); // before the first frame, so that the view does not jump
-    const observer = new ResizeObserver(look);
+    recenter(); // before the first frame, so that the view does not jump
+    const observer = new ResizeObserver(recenter);
     observer.observe(host.current!);
     return () => observer.disconnect();
   }, [world]);
@@ -37,17 +37,17 @@ export function MapControls(): ReactElement {
   const round = useCell(world.round);
   const readOnly = useReadOnly('annotation');
   const zoom = (by: number): void => world.gestures.zoomAt(...world.stage.camera.middle, by, 240);
-  const upright = (): void => world.stage.flyTo({ pitch: 0, bearing: 0 });
+  const resetNorth = (): void => world.stage.flyTo({ pitch: 0, bearing: 0 });
   return (
     <div className="map-controls">
       <div className="segmented" role="group">
-        <button type="button" aria-pressed={round} onClick={() => world.turn(true)} data-testid="globe">{words.globe}</button>
-        <button type="button" aria-pressed={!round} onClick={() => world.turn(false)} data-testid="map">{words.map}</button>
+        <button type="button" aria-pressed={round} onClick={() => world.setRound(true)} data-testid="globe">{words.globe}</button>
+        <button type="button" aria-pressed={!round} onClick={() => world.setRound(false)} data-testid="map">{words.map}</button>
       </div>
       <div className="segmented">
         <button type="button" title={words.closer} aria-label={words.closer} onClick={() => zoom(1)} data-testid="closer">+</button>
         <button type="button" title={words.farther} aria-label={words.farther} onClick={() => zoom(-1)} data-testid="farther">−</button>
-        <button type="button" title={words.north} aria-label={words.north} onClick={upright} data-testid="upright">N</button>
+        <button type="button" title={words.north} aria-label={words.north} onClick={resetNorth} data-testid="upright">N</button>
       </div>
       {!readOnly && <AddButton />}
       <span className="credit">{words.credit}</span>
@@ -71,26 +71,26 @@ function TooltipOf({ path, x, y }: { path: string; x: number; y: number }): Reac
   const style = { transform: `translate(${x + 14}px, ${y + 12}px)` };
   return (
     <div className="tooltip" style={style} data-testid="tooltip">
-      {tableOf(path) === 'annotation' ? <AboutCity id={idIn(path)!} /> : path === rowOf(path) ? <AboutRoute path={path} /> : <AboutPoint path={path} />}
+      {tableOf(path) === 'annotation' ? <CityTooltip id={idIn(path)!} /> : path === rowOf(path) ? <RouteTooltip path={path} /> : <PointTooltip path={path} />}
     </div>
   );
 }
 
-function AboutCity({ id }: { id: string }): ReactElement {
+function CityTooltip({ id }: { id: string }): ReactElement {
   const words = useWords();
   const { world } = useApp();
   const read = world.annotations.data.read(world.annotations.data.index.get(id) ?? -1);
   const population = Number(read('population') ?? 0);
-  const facts = [countryName(String(read('country') ?? '')), population ? words.people(people(population)) : '', String(read('interaction.tooltip') ?? '')];
+  const facts = [countryName(String(read('country') ?? '')), population ? words.people(formatPopulation(population)) : '', String(read('interaction.tooltip') ?? '')];
   return <><b>{String(read('name') ?? '')}</b><small>{facts.filter(Boolean).join(' · ')}</small></>;
 }
 
-function AboutRoute({ path }: { path: string }): ReactElement {
+function RouteTooltip({ path }: { path: string }): ReactElement {
   const title = useRow<string>(`${path}/title`);
   return <b>{String(title ?? '')}</b>;
 }
 
-function AboutPoint({ path }: { path: string }): ReactElement {
+function PointTooltip({ path }: { path: string }): ReactElement {
   const words = useWords();
   const name = useRow<string>(`${path}/name`);
   const readOnly = useReadOnly();

@@ -9,11 +9,11 @@ import { Editing } from '../scene/editing';
 import { People } from '../scene/people';
 import { PanelProvider, type PanelServices } from './context';
 import { UndoButtons } from './Keys';
-import { followedSelection } from './selection';
+import { sharePanelSelection } from './selection';
 import { themeCell } from './themes';
 import { Toasts, ToastList } from './Toasts';
 import { StatusPill } from './TopBar';
-import { Ended, Waiting } from './Waiting';
+import { ConnectionEnded, Waiting } from './Waiting';
 import { useWords, wordsCell } from './words';
 
 export function PanelWindow({ opening, address }: { opening: Promise<Opened>; address: string }): ReactElement {
@@ -23,7 +23,7 @@ export function PanelWindow({ opening, address }: { opening: Promise<Opened>; ad
   const [panel, setPanel] = useState<PanelServices>();
   const [failure, setFailure] = useState<unknown>();
   useEffect(() => {
-    opening.then((opened) => setPanel(internalsOf(opened, address, toasts)), setFailure);
+    opening.then((opened) => setPanel(createServices(opened, address, toasts)), setFailure);
   }, [opening, address, toasts]);
   return (
     <div className="panel-window" data-theme={theme.name}>
@@ -35,7 +35,7 @@ export function PanelWindow({ opening, address }: { opening: Promise<Opened>; ad
           </header>
           <Rejected />
           <Panel />
-          <Ended />
+          <ConnectionEnded />
         </PanelProvider>
       ) : <Waiting failure={failure} />}
       <Toasts list={toasts} />
@@ -43,9 +43,9 @@ export function PanelWindow({ opening, address }: { opening: Promise<Opened>; ad
   );
 }
 
-function internalsOf({ store, viewer, user }: Opened, address: string, toasts: ToastList): PanelServices {
+function createServices({ store, viewer, user }: Opened, address: string, toasts: ToastList): PanelServices {
   const editing = new Editing(store, (error) => toasts.notify(error instanceof Error ? error.message : String(error), 'problem'), !viewer);
-  const selection = followedSelection(store, user);
+  const selection = sharePanelSelection(store, user);
   editing.spread = (path) => selection.group.spread(path);
   store.on('rejected', ({ rejection }) => toasts.notify(wordsCell.get().rejected(rejection), 'problem'));
   if (!viewer) showDrafts(store);

@@ -5,7 +5,7 @@ import { pathTo, rowOf } from '../scene/paths';
 import { move, type Value } from 'sharelite';
 import { useQuery } from 'sharelite/react';
 import { useReadOnly, useApp } from './context';
-import { useIdsByWords } from './searching';
+import { useSearchIds } from './searching';
 import { useWords, wordsCell } from './words';
 
 const CITIES = `SELECT a.id, a.name, a.country, a.population, l.color FROM annotation a LEFT JOIN layer l ON l.id = a.layer
@@ -18,14 +18,14 @@ const DEFAULT_COLOR: Record<string, string> = { route: '#e5731a', area: '#43a047
 type Rows = readonly Record<string, Value>[];
 
 const regions: Record<string, Intl.DisplayNames> = {}, numbers: Record<string, Intl.NumberFormat> = {};
-export const like = (text: string): string => `%${text.replace(/[\\%_]/g, (sign) => `\\${sign}`)}%`;
+export const likePattern = (text: string): string => `%${text.replace(/[\\%_]/g, (sign) => `\\${sign}`)}%`;
 
 export function countryName(code: string): string {
   const { language } = wordsCell.get();
   const names = (regions[language] ??= new Intl.DisplayNames([language], { type: 'region' }));
   try { return code ? names.of(code) ?? code : ''; } catch { return code; } // not every pair of letters is a region
 }
-export function people(count: number): string {
+export function formatPopulation(count: number): string {
   const { language } = wordsCell.get();
   return (numbers[language] ??= new Intl.NumberFormat(language, { notation: 'compact', maximumFractionDigits: 1 })).format(count);
 }
@@ -33,16 +33,16 @@ export function people(count: number): string {
 export function Sidebar(): ReactElement {
   const words = useWords();
   const [text, setText] = useState('');
-  const wanted = useDeferredValue(text);
-  const cities = useQuery(CITIES, [like(wanted), useIdsByWords(wanted)]);
+  const deferredText = useDeferredValue(text);
+  const cities = useQuery(CITIES, [likePattern(deferredText), useSearchIds(deferredText)]);
   const count = Number(useQuery(COUNT)[0]?.n ?? 0);
   const { world } = useApp();
   const choose = (path: string): void => { world.selected.set(path); world.goTo(path); };
-  const keys = (event: React.KeyboardEvent): void => { if (event.key === 'Enter' && text && cities[0]) choose(pathTo('annotation', String(cities[0].id))); };
+  const onKeyDown = (event: React.KeyboardEvent): void => { if (event.key === 'Enter' && text && cities[0]) choose(pathTo('annotation', String(cities[0].id))); };
   return (
     <nav className="panel left" data-testid="sidebar">
       <div className="panel-tools">
-        <input type="search" placeholder={words.search(count.toLocaleString(words.language))} aria-label={words.search(count.toLocaleString(words.language))} value={text} onChange={(event) => setText(event.target.value)} onKeyDown={keys} data-testid="search" />
+        <input type="search" placeholder={words.search(count.toLocaleString(words.language))} aria-label={words.search(count.toLocaleString(words.language))} value={text} onChange={(event) => setText(event.target.value)} onKeyDown={onKeyDown} data-testid="search" />
       </div>
       <div className="panel-scroll">
         {text === '' && <><Layers /><Shapes /></>}
@@ -66,7 +66,7 @@ function Cities({ rows, choose }: { rows: Rows; choose: (path: string) => void }
             <button type="button" aria-current={selected === path} onClick={(event) => (event.shiftKey ? world.group.toggle(path) : choose(path))} data-testid={`city:${String(row.id)}`}>
               <i className="dot" style={{ background: String(row.color ?? DEFAULT_COLOR.layer) }} />
               <span>{String(row.name)}<small>{countryName(String(row.country ?? ''))}</small></span>
-              <em>{people(Number(row.population ?? 0))}</em>
+              <em>{formatPopulation(Number(row.population ?? 0))}</em>
             </button>
           </li>
         );
@@ -85,17 +85,17 @@ function Layers(): ReactElement {
   const readOnly = useReadOnly('layer');
   const paths = rows.map((row) => pathTo('layer', String(row.id)));
   /** Moves a layer to the position of another one: before it when moving up, after it when moving down. */
-  const put = (path: string, target: string | undefined): void => {
+  const moveLayer = (path: string, target: string | undefined): void => {
     if (!target || path === target || readOnly || !paths.includes(path)) return;
     const up = paths.indexOf(target) < paths.indexOf(path);
     editing.transact((t) => { move(store, t, path, up ? { before: target } : { after: target }); }, 'order of layers');
   };
-  const drop = (event: React.DragEvent, target: string): void => { event.preventDefault(); setOver(undefined); put(event.dataTransfer.getData('text/plain'), target); };
-  const keys = (event: React.KeyboardEvent, path: string): void => {
+  const drop = (event: React.DragEvent, target: string): void => { event.preventDefault(); setOver(undefined); moveLayer(event.dataTransfer.getData('text/plain'), target); };
+  const onKeyDown = (event: React.KeyboardEvent, path: string): void => {
     const step = event.altKey && event.key === 'ArrowUp' ? -1 : event.altKey && event.key === 'ArrowDown' ? 1 : 0;
     if (step === 0) return;
     event.preventDefault();
-    put(path, paths[paths.indexOf(path) + step]);
+    moveLayer(path, paths[paths.indexOf(path) + step]);
   };
   return (
     <>
@@ -106,7 +106,7 @@ function Layers(): ReactElement {
           return (
             <li key={String(row.id)} className="with-action" draggable={!readOnly} data-over={over === path || undefined} title={readOnly ? undefined : words.moveLayer} data-layer={String(row.id)}
               onDragStart={(event) => event.dataTransfer.setData('text/plain', path)} onDragOver={(event) => { event.preventDefault(); setOver(path); }}
-              onDragLeave={() => setOver(undefined)} onDrop={(event) => drop(event, path)} onKeyDown={(event) => keys(event, path)}>
+              onDragLeave={() => setOver(undefined)} onDrop={(event) => drop(event, path)} onKeyDown={(event) => onKeyDown(event, path)}>
               <button type="button" aria-current={selected === path} onClick={() => world.selected.set(path)} data-testid={`layer:${String(row.id)}`} data-dim={!visible || undefined}>
                 <i className="dot" style={{ background: String(row.color ?? DEFAULT_COLOR.layer) }} /><span>{String(row.title)}</span><em>{Number(row.n) > 0 ? Number(row.n).toLocaleString(words.language) : ''}</em>
               </button>

@@ -2,46 +2,46 @@
 import { useEffect, useState, type ReactElement } from 'react';
 import { Cell, useCell } from '../cell';
 
-export interface Action { label: string; act: () => void }
+export interface Action { label: string; run: () => void }
 export interface Toast { id: number; message: string; kind: 'info' | 'problem'; action?: Action | undefined }
 /** Returns a function that removes the message. Of the messages with an action, only the newest is shown. */
 export type Notify = (message: string, kind?: Toast['kind'], action?: Action) => () => void;
 
 /** In milliseconds. Messages with an action stay longer, so that users can reach it, also with the keyboard. */
-const SHOWN_MS = 6000, WITH_ACTION_MS = 20_000, MOST = 4;
+const DURATION_MS = 6000, WITH_ACTION_MS = 20_000, MAX_TOASTS = 4;
 
 export class ToastList {
-  readonly shown = new Cell<Toast[]>([]);
+  readonly toasts = new Cell<Toast[]>([]);
   private next = 1;
 
   readonly notify: Notify = (message, kind = 'info', action) => {
     const id = this.next++;
-    const others = this.shown.get().filter((toast) => !action || !toast.action);
-    this.shown.set([...others, { id, message, kind, action }].slice(-MOST));
+    const others = this.toasts.get().filter((toast) => !action || !toast.action);
+    this.toasts.set([...others, { id, message, kind, action }].slice(-MAX_TOASTS));
     return () => this.dismiss(id);
   };
 
-  dismiss(id: number): void { this.shown.set(this.shown.get().filter((toast) => toast.id !== id)); }
+  dismiss(id: number): void { this.toasts.set(this.toasts.get().filter((toast) => toast.id !== id)); }
 }
 
 export function Toasts({ list }: { list: ToastList }): ReactElement {
-  const shown = useCell(list.shown);
-  return <div className="toasts" aria-live="polite">{shown.map((toast) => <ToastItem key={toast.id} toast={toast} list={list} />)}</div>;
+  const toasts = useCell(list.toasts);
+  return <div className="toasts" aria-live="polite">{toasts.map((toast) => <ToastItem key={toast.id} toast={toast} list={list} />)}</div>;
 }
 
 function ToastItem({ toast, list }: { toast: Toast; list: ToastList }): ReactElement {
-  const [held, hold] = useState(false);
+  const [isPaused, setPaused] = useState(false);
   useEffect(() => {
-    if (held) return undefined;
-    const timer = setTimeout(() => list.dismiss(toast.id), toast.action ? WITH_ACTION_MS : SHOWN_MS);
+    if (isPaused) return undefined;
+    const timer = setTimeout(() => list.dismiss(toast.id), toast.action ? WITH_ACTION_MS : DURATION_MS);
     return () => clearTimeout(timer);
-  }, [held, list, toast]);
+  }, [isPaused, list, toast]);
   const { id, message, kind, action } = toast;
-  const hover = { onMouseEnter: () => hold(true), onMouseLeave: () => hold(false), onFocus: () => hold(true), onBlur: () => hold(false) };
+  const hover = { onMouseEnter: () => setPaused(true), onMouseLeave: () => setPaused(false), onFocus: () => setPaused(true), onBlur: () => setPaused(false) };
   return (
     <div className={`toast ${kind}`} {...hover} data-testid="toast">
       <button type="button" onClick={() => list.dismiss(id)}>{message}</button>
-      {action && <button type="button" className="toast-action" onClick={() => { list.dismiss(id); action.act(); }} data-testid="toast-action">{action.label}</button>}
+      {action && <button type="button" className="toast-action" onClick={() => { list.dismiss(id); action.run(); }} data-testid="toast-action">{action.label}</button>}
     </div>
   );
 }

@@ -6,7 +6,7 @@ import { Share } from '../viewing/Share';
 import { ViewBar } from '../viewing/ViewBar';
 import { DARK, LIGHT } from '../scene/theme';
 import { useRow, useStatus } from 'sharelite/react';
-import { dialogCell, download, keysShown, versionsCell } from './commands';
+import { dialogCell, download, formatKeys, versionsCell } from './commands';
 import { useApp } from './context';
 import { Icon, ICONS, IconButton } from './IconButton';
 import { UndoButtons } from './Keys';
@@ -25,7 +25,7 @@ export function TopBar(): ReactElement {
       </button>
       <span className="spacer" />
       <button type="button" className="find-button" onClick={() => dialogCell.set('find')} data-testid="find-button">
-        <Icon path={ICONS.search} /><span>{words.findAnything}</span><kbd>{keysShown('Ctrl+K')}</kbd>
+        <Icon path={ICONS.search} /><span>{words.findAnything}</span><kbd>{formatKeys('Ctrl+K')}</kbd>
       </button>
       <span className="spacer" />
       {history && <UndoButtons history={history} />}

@@ -20,7 +20,7 @@ function Failed({ failure }: { failure: unknown }): ReactElement {
     <div className="opening failed" role="alert" data-testid="failed">
       <p>{words.cannotOpen}</p>
       <small>{reason}</small>
-      {SIGN_IN.has(codeOf(failure)) && <><SaveUnsent /><SignIn /></>}
+      {SIGN_IN_CODES.has(codeOf(failure)) && <><SaveUnsent /><SignIn /></>}
       <span>
         <button type="button" className="bar-button primary" onClick={() => location.reload()} data-testid="again">{words.again}</button>
         <a className="bar-button" href="../" data-testid="all-projects">{words.allProjects}</a>
@@ -30,7 +30,7 @@ function Failed({ failure }: { failure: unknown }): ReactElement {
 }
 
 /** Errors that a token may solve. */
-const SIGN_IN: ReadonlySet<string> = new Set(['unauthenticated', 'forbidden', 'not_found']);
+const SIGN_IN_CODES: ReadonlySet<string> = new Set(['unauthenticated', 'forbidden', 'not_found']);
 
 function SignIn(): ReactElement {
   const words = useWords();
@@ -49,9 +49,9 @@ function SignIn(): ReactElement {
 /**
  * The connection has ended permanently while the scene was open, because access was revoked or the project was deleted.
  */
-export function Ended(): ReactElement | null {
+export function ConnectionEnded(): ReactElement | null {
   const { connection, error } = useStatus();
-  return connection === 'offline' && error && SIGN_IN.has(error.code) ? <Failed failure={error} /> : null;
+  return connection === 'offline' && error && SIGN_IN_CODES.has(error.code) ? <Failed failure={error} /> : null;
 }
 
 /** The reason of an error, translated if it is known. */
@@ -68,7 +68,7 @@ function codeOf(failure: unknown): string {
 }
 
 /** Catches errors during rendering and offers a way back instead of an empty window. */
-export class Guard extends Component<{ children: ReactNode }, { failure?: unknown }> {
+export class ErrorBoundary extends Component<{ children: ReactNode }, { failure?: unknown }> {
   override state: { failure?: unknown } = {};
 
   static getDerivedStateFromError(error: unknown): { failure: unknown } {

@@ -26,14 +26,14 @@ export const versionsCell = new Cell(false);
 export function commandsOf(app: AppServices, words: Words): Command[] {
   return [
     { name: words.findAnything, keys: 'Ctrl+K', anywhere: true, run: () => dialogCell.set('find') },
-    ...(app.history && !app.editing.looking.get() ? edits(app, words, app.history) : []),
+    ...(app.history && !app.editing.pastVersion.get() ? editCommands(app, words, app.history) : []),
     ...(app.history ? [{ name: words.showVersions, keys: 'Ctrl+H', anywhere: true as const, run: () => versionsCell.set(!versionsCell.get()) }] : []),
-    ...views(app, words),
+    ...viewCommands(app, words),
     { name: words.keyboard, keys: '?', run: () => dialogCell.set('keys') },
   ];
 }
 
-function edits(app: AppServices, words: Words, history: NonNullable<AppServices['history']>): Command[] {
+function editCommands(app: AppServices, words: Words, history: NonNullable<AppServices['history']>): Command[] {
   const { world, editing } = app;
   const session: Command[] = editing.session.get()
     ? [{ name: words.save, keys: 'Ctrl+S', anywhere: true, run: () => editing.save() }, { name: words.cancel, run: () => editing.cancel() }]
@@ -47,11 +47,11 @@ function edits(app: AppServices, words: Words, history: NonNullable<AppServices[
   ];
 }
 
-function views(app: AppServices, words: Words): Command[] {
+function viewCommands(app: AppServices, words: Words): Command[] {
   const { world, theme } = app;
   const round = world.round.get(), dark = theme.get() === DARK;
   return [
-    { name: round ? words.map : words.globe, run: () => world.turn(!round) },
+    { name: round ? words.map : words.globe, run: () => world.setRound(!round) },
     { name: words.north, run: () => world.stage.flyTo({ pitch: 0, bearing: 0 }) },
     { name: words.sceneProperties, run: () => world.selected.set('scene') },
     { name: dark ? words.day : words.night, run: () => theme.set(dark ? LIGHT : DARK) },
@@ -70,9 +70,9 @@ export function download({ store, project, notify }: AppServices, words: Words):
   const address = `../v1/projects/${store.project}/export?format=db`;
   if (!signedIn()) return location.assign(address);
   const save = async (): Promise<void> => {
-    const answer = await fetch(address, { headers: authorization() });
-    if (!answer.ok) throw new Error(words.files.status(answer.status));
-    saveFile(await answer.blob(), `${project}.db`);
+    const response = await fetch(address, { headers: authorization() });
+    if (!response.ok) throw new Error(words.files.status(response.status));
+    saveFile(await response.blob(), `${project}.db`);
   };
   save().catch((error: unknown) => notify(reasonOf(error, words), 'problem'));
 }
@@ -85,17 +85,17 @@ export function addPlace({ world, editing, store }: AppServices, words: Words): 
   if (editing.transact((t) => { t.insert('annotation', row); })) world.selected.set(`annotation/${id}`);
 }
 
-const SAME: Record<string, string> = { Backspace: 'Delete', 'Ctrl+Y': 'Ctrl+Shift+Z' };
+const KEY_ALIASES: Record<string, string> = { Backspace: 'Delete', 'Ctrl+Y': 'Ctrl+Shift+Z' };
 
 /** The pressed keys in the notation of commands. */
 export function keysOf({ key, ctrlKey, metaKey, altKey, shiftKey }: KeyboardEvent): string {
   const letter = /^[a-z]$/i.test(key);
   const pressed = `${ctrlKey || metaKey ? 'Ctrl+' : ''}${altKey ? 'Alt+' : ''}${shiftKey && letter ? 'Shift+' : ''}${letter ? key.toUpperCase() : key}`;
-  return SAME[pressed] ?? pressed;
+  return KEY_ALIASES[pressed] ?? pressed;
 }
 
 const MAC = /Mac|iPhone|iPad/.test(navigator.platform);
 
-export function keysShown(keys: string): string {
+export function formatKeys(keys: string): string {
   return MAC ? keys.replace('Ctrl+', '⌘').replace('Shift+', '⇧').replace('Alt+', '⌥') : keys;
 }

@@ -32,7 +32,7 @@ export interface AppServices extends PanelServices {
   theme: Cell<Theme>;
   project: string;
   /** Called when the viewer has become a live store. */
-  joined: (store: Store) => void;
+  onJoined: (store: Store) => void;
 }
 
 const Context = createContext<PanelServices | AppServices | undefined>(undefined);
@@ -62,7 +62,7 @@ export function useApp(): AppServices {
 /** Whether the user may not write at a path, or anywhere. */
 export function useReadOnly(path?: string): boolean {
   const { editing, store } = usePanel();
-  const looking = useCell(editing.looking);
+  const pastVersion = useCell(editing.pastVersion);
   useStatus(); // the user's rights may change
-  return !store.canWrite(path) || looking !== undefined;
+  return !store.canWrite(path) || pastVersion !== undefined;
 }

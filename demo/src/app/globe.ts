@@ -7,7 +7,7 @@ import { PLAIN_POINT, PointCloud } from '../view/points';
 import { Ribbons, strokeOf } from '../view/ribbons';
 import type { CameraUniforms } from '../view/shaders';
 import { Stage } from '../view/stage';
-import { groundLook } from '../scene/looks';
+import { groundStyle } from '../scene/styles';
 import type { Theme } from '../scene/theme';
 import { readBorders } from '../world/borders';
 import bordersUrl from '../world/borders.bin?url';
@@ -16,37 +16,37 @@ import landUrl from '../world/land.png';
 export interface Assets { land: ImageBitmap; borders: Place[][] }
 export interface Globe { stage: Stage; ground: Ground }
 
-const PLAIN: Record<string, number | boolean> = { 'grid.visible': false, 'light.azimuth': 315, 'light.elevation': 45, 'light.intensity': 1, 'light.ambient': 0.4 };
+const DEFAULT_SCENE: Record<string, number | boolean> = { 'grid.visible': false, 'light.azimuth': 315, 'light.elevation': 45, 'light.intensity': 1, 'light.ambient': 0.4 };
 
 export async function loadAssets(): Promise<Assets> {
   const [land, borders] = await Promise.all([
     // In Chromium, `blob()` can fail while a preloaded file is still arriving.
-    fetched(landUrl).then(async (response) => new Blob([await response.arrayBuffer()])).then((blob) => createImageBitmap(blob, { premultiplyAlpha: 'none', colorSpaceConversion: 'none' })),
-    fetched(bordersUrl).then((response) => response.arrayBuffer()).then(readBorders),
+    fetchAsset(landUrl).then(async (response) => new Blob([await response.arrayBuffer()])).then((blob) => createImageBitmap(blob, { premultiplyAlpha: 'none', colorSpaceConversion: 'none' })),
+    fetchAsset(bordersUrl).then((response) => response.arrayBuffer()).then(readBorders),
   ]);
   return { land, borders };
 }
 
-export function bareGlobe(host: HTMLElement, theme: Theme): Globe {
+export function createGlobe(host: HTMLElement, theme: Theme): Globe {
   const stage = new Stage(host);
   const ground = new Ground(stage.uniforms);
-  ground.show(groundLook((name) => PLAIN[name], theme));
-  stage.before(() => ground.follow(stage.camera.eye.position.toArray()));
+  ground.show(groundStyle((name) => DEFAULT_SCENE[name], theme));
+  stage.onBeforeFrame(() => ground.follow(stage.camera.eye.position.toArray()));
   return { stage, ground };
 }
 
 /** Resolves when the globe can be drawn. */
 export async function prepare({ stage, ground }: Globe, assets: Promise<Assets>): Promise<void> {
-  const things = [...ground.parts, ...examples(stage.uniforms)];
-  await stage.compile(...things);
+  const objects = [...ground.parts, ...sampleObjects(stage.uniforms)];
+  await stage.compile(...objects);
   const { land, borders } = await assets;
   ground.fill(land, borders);
-  stage.warmUp(...things);
+  stage.warmUp(...objects);
   stage.add(...ground.parts);
 }
 
 /** One object of each type that is added later, so that its shader program is compiled now. */
-function examples(camera: CameraUniforms): Object3D[] {
+function sampleObjects(camera: CameraUniforms): Object3D[] {
   const points = new PointCloud(camera, 2), line = new Ribbons(camera), fill = new Fill(camera);
   points.write(0, PLAIN_POINT);
   points.write(1, { ...PLAIN_POINT, shape: 'star' });
@@ -57,10 +57,10 @@ function examples(camera: CameraUniforms): Object3D[] {
   return [points.mesh, line.mesh, fill.mesh];
 }
 
-const ASSET_MS = 120_000;
+const ASSET_TIMEOUT_MS = 120_000;
 
-async function fetched(url: string): Promise<Response> {
-  const response = await fetch(url, { signal: AbortSignal.timeout(ASSET_MS) });
+async function fetchAsset(url: string): Promise<Response> {
+  const response = await fetch(url, { signal: AbortSignal.timeout(ASSET_TIMEOUT_MS) });
   if (!response.ok) throw new Error(`${url} could not be loaded (${response.status})`);
   return response;
 }

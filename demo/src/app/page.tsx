@@ -5,12 +5,12 @@ import { App } from './App';
 import { loadAssets } from './globe';
 import { PanelWindow } from './PanelWindow';
 import './themes';
-import { Guard } from './Waiting';
+import { ErrorBoundary } from './Waiting';
 
 export function show(opened: Promise<Opened>, downloading: Promise<void>, project: string, panel: boolean): void {
   const root = createRoot(document.getElementById('root')!);
   if (panel) {
     document.body.dataset.panel = '';
-    root.render(<Guard><PanelWindow opening={opened} address={project} /></Guard>);
-  } else root.render(<Guard><App opening={{ store: opened, downloading, assets: loadAssets(), address: project }} /></Guard>);
+    root.render(<ErrorBoundary><PanelWindow opening={opened} address={project} /></ErrorBoundary>);
+  } else root.render(<ErrorBoundary><App opening={{ store: opened, downloading, assets: loadAssets(), address: project }} /></ErrorBoundary>);
 }

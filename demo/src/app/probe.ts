@@ -1,7 +1,7 @@
 /**
  * `window.__scene` exposes what is drawn, read-only, so that browser tests can check that the view follows the data.
  */
-import type { Look, Spot } from '../view/camera';
+import type { CameraView, ScreenPoint } from '../view/camera';
 import type { Area } from '../view/labelDrawing';
 import type { PointCloud } from '../view/points';
 import { idIn } from '../scene/paths';
@@ -13,14 +13,14 @@ export interface Probe {
   readonly cost: { frame: number; webgl: number };
   readonly uploads: PointCloud['uploads'];
   readonly still: boolean;
-  camera(): Look & { round: number };
+  camera(): CameraView & { round: number };
   /** The contents of the vertex buffers for an annotation. */
   drawn(id: string): ReturnType<PointCloud['read']> | undefined;
   /** The position of an annotation on the canvas, in CSS pixels. */
-  project(id: string): Spot | undefined;
-  projectPlace(lon: number, lat: number): Spot;
+  project(id: string): ScreenPoint | undefined;
+  projectPlace(lon: number, lat: number): ScreenPoint;
   /** The position of a route point's handle, and its coordinates. */
-  routePoint(path: string): (Spot & { lon: number; lat: number }) | undefined;
+  routePoint(path: string): (ScreenPoint & { lon: number; lat: number }) | undefined;
   labels(): string[];
   /** The areas of place names, and of user names at selected objects. */
   names(): { places: Area[]; people: readonly Area[] };
@@ -44,13 +44,13 @@ export function expose(world: World): () => void {
     get frames() { return stage.frames; },
     get cost() { return { ...stage.cost }; },
     get uploads() { return { ...annotations.points.uploads }; },
-    get still() { return stage.still && annotations.named; },
-    camera: () => ({ ...stage.camera.look, round: stage.camera.round }),
+    get still() { return stage.still && annotations.hasLabels; },
+    camera: () => ({ ...stage.camera.view, round: stage.camera.round }),
     drawn: (id) => { const index = indexOf(id); return index === undefined ? undefined : annotations.points.read(index); },
     project: (id) => { const index = indexOf(id); return index === undefined ? undefined : { ...stage.camera.project(annotations.lon(index), annotations.lat(index)) }; },
     projectPlace: (lon, lat) => ({ ...stage.camera.project(lon, lat) }),
     routePoint: (path) => { const point = world.routes.point(path); return point && { ...stage.camera.project(point.lon, point.lat), lon: point.lon, lat: point.lat }; },
-    labels: () => annotations.labels.placed.map((label) => label.look.text),
+    labels: () => annotations.labels.placed.map((label) => label.style.text),
     names: () => ({ places: annotations.labels.placed.map(({ box: { x, y, width, height } }) => ({ x, y, width, height })), people: world.markers?.tags ?? [] }),
     selected: () => world.selected.get(),
     group: () => world.group.all().flatMap((path) => { const index = indexOf(idIn(path) ?? ''); return index === undefined ? [] : [{ path, lon: annotations.lon(index), lat: annotations.lat(index), ...spotOf(world, index) }]; }),

@@ -23,16 +23,16 @@ export function remove(panel: PanelServices, words: Words, rows: readonly string
 export function offerUndo(panel: PanelServices, words: Words, message: string, tag: string): void {
   const { history, notify } = panel;
   if (!history) return;
-  const dismiss = notify(message, 'info', { label: words.undo, act: () => reportSkipped(panel, words, history.undo()) });
+  const dismiss = notify(message, 'info', { label: words.undo, run: () => reportSkipped(panel, words, history.undo()) });
   const stop = history.subscribe(() => { if (history.undoTag !== tag) { dismiss(); stop(); } });
 }
 
 /** Shows what could not be undone, and why. */
 export function reportSkipped({ notify }: PanelServices, words: Words, { left }: Undone): void {
-  if (left.length > 0) notify(leftWords(words, left), 'problem');
+  if (left.length > 0) notify(describeSkipped(words, left), 'problem');
 }
 
-export function leftWords(words: Words, left: readonly Left[]): string {
+export function describeSkipped(words: Words, left: readonly Left[]): string {
   const [{ path, reason }] = left as [Left];
   const more = left.length > 1 ? ` ${words.andMore(left.length - 1)}` : '';
   return `${words.notUndone(idIn(path) ?? path)} ${words.why[reason]}${more}`;

@@ -1,7 +1,7 @@
 /** The selection, shared by the panels and by all windows of a user. */
 import { createSharedValue, type SharedValue, type Store } from 'sharelite';
 import { Cell } from '../cell';
-import { remember, remembered } from '../storage';
+import { writeStored, readStored } from '../storage';
 import { Group } from '../scene/group';
 
 export interface Selection {
@@ -14,26 +14,26 @@ export interface Selection {
 /** A selection shared between windows. */
 export interface SharedSelection extends Selection {
   /** Clears the selection in this window because the object no longer exists. Other windows check for themselves. */
-  forget(): void;
+  clearLocally(): void;
   stop(): void;
 }
 
 interface Selected { selected?: string | undefined; rows: readonly string[] }
 
-/** The object to which a window without a map has last sent the maps, and when. */
+/** The latest request of a panel window to move all maps to an object, and its time. */
 const destinationOf = (store: Store, user: string): SharedValue<{ path: string; closer?: number | undefined; at: number }> =>
   createSharedValue(store, `destination of ${user}`, { path: '', at: 0 });
 
 /** A new or reloaded window takes over the selection of the others, or its own last one. */
 function share({ selected, group, goTo }: Selection, store: Store, user: string): SharedSelection {
   const name = `sharelite demo selection: ${store.project} ${user}`;
-  const shared = createSharedValue<Selected>(store, name, restored(name));
+  const shared = createSharedValue<Selected>(store, name, loadSelection(name));
   let isUpdating = false;
-  const update = (value: Selected, act: () => void): void => {
+  const update = (value: Selected, action: () => void): void => {
     if (isUpdating) return;
     isUpdating = true;
-    try { act(); } finally { isUpdating = false; }
-    remember(name, JSON.stringify(value), 'sessionStorage');
+    try { action(); } finally { isUpdating = false; }
+    writeStored(name, JSON.stringify(value), 'sessionStorage');
   };
   const show = (value: Selected): void => update(value, () => { selected.set(value.selected); group.rows.set(value.rows); });
   const publish = (): void => {
@@ -42,24 +42,24 @@ function share({ selected, group, goTo }: Selection, store: Store, user: string)
   };
   show(shared.get());
   const stops = [shared.subscribe(show), selected.watch(publish), group.rows.watch(publish), shared.close];
-  return { selected, group, goTo, forget: () => show({ rows: [] }), stop: () => stops.forEach((stop) => stop()) };
+  return { selected, group, goTo, clearLocally: () => show({ rows: [] }), stop: () => stops.forEach((stop) => stop()) };
 }
 
 /** The selection of a window with a map. */
-export function selectTogether(own: Selection, store: Store, user: string): SharedSelection {
+export function shareMapSelection(own: Selection, store: Store, user: string): SharedSelection {
   const selection = share(own, store, user), destination = destinationOf(store, user), opened = Date.now();
   destination.subscribe(({ path, closer, at }) => { if (at >= opened) own.goTo(path, closer); });
   return { ...selection, stop: () => { selection.stop(); destination.close(); } };
 }
 
 /** The selection of a window without a map. The other windows move their maps for it. */
-export function followedSelection(store: Store, user: string): SharedSelection {
+export function sharePanelSelection(store: Store, user: string): SharedSelection {
   const selected = new Cell<string | undefined>(undefined), destination = destinationOf(store, user);
   return share({ selected, group: new Group(selected), goTo: (path, closer) => destination.set({ path, closer, at: Date.now() }) }, store, user);
 }
 
-function restored(name: string): Selected {
-  try { return { rows: [], ...JSON.parse(remembered(name, 'sessionStorage') ?? '{}') as Partial<Selected> }; } catch { return { rows: [] }; }
+function loadSelection(name: string): Selected {
+  try { return { rows: [], ...JSON.parse(readStored(name, 'sessionStorage') ?? '{}') as Partial<Selected> }; } catch { return { rows: [] }; }
 }
 
 export function openPanelWindow({ address: project }: { address: string }): void {

@@ -1,7 +1,7 @@
 /** All texts of the page in English and Chinese. The English titles of properties come from the contract. */
 import { errorMessage, type ErrorLike } from 'sharelite/zh';
 import { Cell, useCell } from '../cell';
-import { remember, remembered } from '../storage';
+import { writeStored, readStored } from '../storage';
 import { titlesInChinese } from './titles';
 
 const en = {
@@ -378,11 +378,11 @@ export function otherLanguage(): void {
 
 /** The language from the URL, the last choice or the browser. */
 function first(): string {
-  const asked = new URLSearchParams(location.search).get('lang') ?? remembered(KEPT) ?? navigator.language;
+  const asked = new URLSearchParams(location.search).get('lang') ?? readStored(KEPT) ?? navigator.language;
   return asked.startsWith('zh') ? 'zh' : 'en';
 }
 
 function keep(language: string): void {
   document.documentElement.lang = language;
-  remember(KEPT, language);
+  writeStored(KEPT, language);
 }

@@ -2,25 +2,25 @@
 import type { Tree } from 'sharelite';
 import { wordsCell } from '../app/words';
 
-export interface Placed { list: 'annotation' | 'route' | 'area'; value: { [property: string]: Tree } }
-export interface Reading { rows: Placed[]; skipped: number }
+export interface ImportedRow { list: 'annotation' | 'route' | 'area'; value: { [property: string]: Tree } }
+export interface ImportResult { rows: ImportedRow[]; skipped: number }
 
 type Position = [lon: number, lat: number];
-interface Named { name: string; note?: string; population?: number; country?: string }
+interface FeatureInfo { name: string; note?: string; population?: number; country?: string }
 
 /** Throws if the text is not GeoJSON. Counts geometries that cannot be shown on the globe. */
-export function read(text: string, fileName: string, newId: () => string): Reading {
+export function readGeoJson(text: string, fileName: string, newId: () => string): ImportResult {
   const document = JSON.parse(text) as unknown;
   const features = featuresOf(document);
   if (features === undefined) throw new Error(wordsCell.get().files.notGeoJson(fileName));
-  const reading: Reading = { rows: [], skipped: 0 };
+  const result: ImportResult = { rows: [], skipped: 0 };
   for (const feature of features) {
     const { properties, geometry } = fields(feature);
-    const before = reading.rows.length;
-    place(reading, fields(geometry), named(fields(properties), fileName), newId);
-    if (reading.rows.length === before) reading.skipped++;
+    const before = result.rows.length;
+    addGeometry(result, fields(geometry), featureInfo(fields(properties), fileName), newId);
+    if (result.rows.length === before) result.skipped++;
   }
-  return reading;
+  return result;
 }
 
 function featuresOf(document: unknown): unknown[] | undefined {
@@ -30,35 +30,35 @@ function featuresOf(document: unknown): unknown[] | undefined {
   return Array.isArray(coordinates) || Array.isArray(geometries) ? [{ properties: {}, geometry: document }] : undefined;
 }
 
-function place(reading: Reading, { type, coordinates, geometries }: Record<string, unknown>, about: Named, newId: () => string): void {
+function addGeometry(result: ImportResult, { type, coordinates, geometries }: Record<string, unknown>, info: FeatureInfo, newId: () => string): void {
   const all = Array.isArray(coordinates) ? coordinates : [];
-  const each = (kind: string): void => { for (const part of all) place(reading, { type: kind, coordinates: part }, about, newId); };
-  if (type === 'Point') point(reading, all, about, newId);
-  else if (type === 'LineString') path(reading, 'route', all, 2, about, newId);
-  else if (type === 'Polygon') path(reading, 'area', opened(Array.isArray(all[0]) ? all[0] : []), 3, about, newId);
+  const each = (kind: string): void => { for (const part of all) addGeometry(result, { type: kind, coordinates: part }, info, newId); };
+  if (type === 'Point') addPoint(result, all, info, newId);
+  else if (type === 'LineString') addPath(result, 'route', all, 2, info, newId);
+  else if (type === 'Polygon') addPath(result, 'area', openRing(Array.isArray(all[0]) ? all[0] : []), 3, info, newId);
   else if (type === 'MultiPoint') each('Point');
   else if (type === 'MultiLineString') each('LineString');
   else if (type === 'MultiPolygon') each('Polygon');
-  else if (Array.isArray(geometries)) for (const part of geometries) place(reading, fields(part), about, newId);
+  else if (Array.isArray(geometries)) for (const part of geometries) addGeometry(result, fields(part), info, newId);
 }
 
-function point(reading: Reading, coordinates: unknown[], { name, ...about }: Named, newId: () => string): void {
+function addPoint(result: ImportResult, coordinates: unknown[], { name, ...info }: FeatureInfo, newId: () => string): void {
   const at = position(coordinates);
-  if (at !== undefined) reading.rows.push({ list: 'annotation', value: { id: newId(), name, ...about, position: { lon: at[0], lat: at[1] } } });
+  if (at !== undefined) result.rows.push({ list: 'annotation', value: { id: newId(), name, ...info, position: { lon: at[0], lat: at[1] } } });
 }
 
-function path(reading: Reading, list: 'route' | 'area', coordinates: unknown[], fewest: number, about: Named, newId: () => string): void {
+function addPath(result: ImportResult, list: 'route' | 'area', coordinates: unknown[], minPoints: number, info: FeatureInfo, newId: () => string): void {
   const points = coordinates.map(position).filter((at) => at !== undefined);
-  if (points.length < fewest || points.length < coordinates.length || points.length > MOST_POINTS) return;
-  const value = { id: newId(), title: about.name };
-  if (list === 'route') reading.rows.push({ list, value: { ...value, points: points.map(([lon, lat]) => ({ id: newId(), lon, lat })) } });
-  else reading.rows.push({ list, value: { ...value, corners: points.map(([lon, lat]) => ({ lon, lat })) } });
+  if (points.length < minPoints || points.length < coordinates.length || points.length > MAX_POINTS) return;
+  const value = { id: newId(), title: info.name };
+  if (list === 'route') result.rows.push({ list, value: { ...value, points: points.map(([lon, lat]) => ({ id: newId(), lon, lat })) } });
+  else result.rows.push({ list, value: { ...value, corners: points.map(([lon, lat]) => ({ lon, lat })) } });
 }
 
-const MOST_POINTS = 10_000;
+const MAX_POINTS = 10_000;
 
 /** Removes the last position of a ring, which repeats the first. */
-function opened(ring: unknown[]): unknown[] {
+function openRing(ring: unknown[]): unknown[] {
   return JSON.stringify(ring[0]) === JSON.stringify(ring.at(-1)) ? ring.slice(0, -1) : ring;
 }
 
@@ -68,19 +68,19 @@ function position(coordinates: unknown): Position | undefined {
   return Math.abs(lon) <= 180 && Math.abs(lat) <= 90 ? [lon, lat] : undefined;
 }
 
-function named(properties: Record<string, unknown>, fileName: string): Named {
+function featureInfo(properties: Record<string, unknown>, fileName: string): FeatureInfo {
   const lower = Object.fromEntries(Object.entries(properties).map(([name, value]) => [name.toLowerCase(), value]));
   const { population, country } = lower;
-  const about: Named = { name: text(lower.name ?? lower.title ?? lower.id, 200) || fileName.slice(0, 200) };
+  const info: FeatureInfo = { name: text(lower.name ?? lower.title ?? lower.id, 200) || fileName.slice(0, 200) };
   const note = text(lower.note ?? lower.description, 4000);
-  if (note) about.note = note;
-  if (typeof population === 'number' && Number.isSafeInteger(population) && population >= 0) about.population = population;
-  if (typeof country === 'string' && country.length <= 2) about.country = country;
-  return about;
+  if (note) info.note = note;
+  if (typeof population === 'number' && Number.isSafeInteger(population) && population >= 0) info.population = population;
+  if (typeof country === 'string' && country.length <= 2) info.country = country;
+  return info;
 }
 
-function text(value: unknown, most: number): string {
-  return typeof value === 'string' || typeof value === 'number' ? String(value).trim().slice(0, most) : '';
+function text(value: unknown, maxLength: number): string {
+  return typeof value === 'string' || typeof value === 'number' ? String(value).trim().slice(0, maxLength) : '';
 }
 
 function fields(value: unknown): Record<string, unknown> {

@@ -18,7 +18,7 @@ export interface Parts {
   Changed: ComponentType<Place>;
 }
 
-export interface Neighbour { client: string; name: string; color: string }
+export interface FieldEditor { client: string; name: string; color: string }
 
 interface GroupProps { node: FieldNode; path: string; name: string; filter: Filter; parts: Parts }
 
@@ -40,7 +40,7 @@ function Group({ node, path, name, filter, parts, depth }: GroupProps & { depth:
 
 function Section({ node, path, name, filter, parts, depth }: GroupProps & { depth: number }): ReactElement | null {
   const words = useWords();
-  const [opened, setOpened] = useState(depth > 0 || OPEN_AT_FIRST.has(name));
+  const [opened, setOpened] = useState(depth > 0 || INITIALLY_OPEN.has(name));
   const open = opened || filter.text !== '' || filter.changedOnly;
   if (!leavesOf(node, `${name}.`).some(([leaf, { title }]) => matches(title, leaf, node.title, filter.text))) return null;
   const inner = matchesText(node.title, filter.text) ? { ...filter, text: '' } : filter;
@@ -56,14 +56,14 @@ function Section({ node, path, name, filter, parts, depth }: GroupProps & { dept
   );
 }
 
-const OPEN_AT_FIRST = new Set(['icon', 'line', 'grid', 'fill']);
+const INITIALLY_OPEN = new Set(['icon', 'line', 'grid', 'fill']);
 
 export function ChangedCount({ count }: { count: number }): ReactElement {
   const words = useWords();
   return <>{count > 0 && <em className="changed-count" title={words.differ(count)}>{count}</em>}</>;
 }
 
-interface RowProps { state: FieldState; node: FieldNode; field: Field; name: string; user: string | undefined; people: readonly Neighbour[]; children: ReactNode }
+interface RowProps { state: FieldState; node: FieldNode; field: Field; name: string; user: string | undefined; people: readonly FieldEditor[]; children: ReactNode }
 
 /** A property with its title, control, reset button and messages. */
 export function FieldRow({ state, node, field, name, user, people, children }: RowProps): ReactElement {
@@ -72,25 +72,25 @@ export function FieldRow({ state, node, field, name, user, people, children }: R
   const title = words.title(node.title);
   return (
     <div className={`field of-${controlOf(node)}`} data-changed={changed || undefined} data-drafted={state.drafted || undefined} data-testid={`field:${name}`} title={node.description} onFocus={field.focus} onBlur={field.blur}>
-      <span className="field-title">{title}{people.map((person) => <Here key={person.client} person={person} />)}</span>
+      <span className="field-title">{title}{people.map((person) => <EditorBadge key={person.client} person={person} />)}</span>
       <fieldset disabled={state.readOnly}>{children}</fieldset>
       <button type="button" className="reset" disabled={!changed || state.readOnly} onClick={field.reset} title={words.toDefault} aria-label={words.reset(title)} data-testid={`reset:${name}`}>
         <svg viewBox="0 0 16 16"><path d="M3.5 6.5h6a3 3 0 1 1 0 6H7M3.5 6.5 6 4M3.5 6.5 6 9" /></svg>
       </button>
-      {state.conflict && <Conflicting theirs={state.conflict.theirs} by={state.conflict.by} user={user} name={name} field={field} />}
+      {state.conflict && <ConflictNote theirs={state.conflict.theirs} by={state.conflict.by} user={user} name={name} field={field} />}
       {state.errors.length > 0 && <p className="field-note error" role="alert" data-testid={`error:${name}`}>{state.errors.map(({ message }) => message).join(' ')}</p>}
     </div>
   );
 }
 
 /** Another user who is at this field. */
-function Here({ person }: { person: Neighbour }): ReactElement {
+function EditorBadge({ person }: { person: FieldEditor }): ReactElement {
   const label = useWords().isHere(person.name);
   return <b className="here" style={{ background: person.color }} title={label} role="img" aria-label={label} data-testid="here" data-name={person.name}>{person.name.slice(0, 1).toUpperCase()}</b>;
 }
 
 /** Another user has changed the same property as this draft. Shows both values and lets the user choose. */
-function Conflicting({ theirs, by, user, name, field }: { theirs: Tree | undefined; by: string | undefined; user: string | undefined; name: string; field: Field }): ReactElement {
+function ConflictNote({ theirs, by, user, name, field }: { theirs: Tree | undefined; by: string | undefined; user: string | undefined; name: string; field: Field }): ReactElement {
   const words = useWords();
   const value = theirs === undefined || theirs === null ? words.none : String(theirs);
   return (

@@ -1,6 +1,6 @@
 /** The property panel: the selected object, the edit session and the form. */
 import { useEffect, useRef, useState, type ReactElement } from 'react';
-import { keysShown } from '../app/commands';
+import { formatKeys } from '../app/commands';
 import { ICONS, IconButton } from '../app/IconButton';
 import { remove } from '../app/removing';
 import { openPanelWindow } from '../app/selection';
@@ -25,8 +25,8 @@ export function Panel(): ReactElement {
   const [filter, setFilter] = useState<Filter>({ text: '', changedOnly: false });
   // The selection survives reloads, but a contract upgrade may have removed its table.
   const known = useFieldsAt(row ?? '') !== undefined;
-  useEffect(() => { if (row && !known) selection.forget(); }, [row, known, selection]);
-  return row && known ? <Selected key={row} row={row} filter={filter} setFilter={setFilter} /> : <Nothing />;
+  useEffect(() => { if (row && !known) selection.clearLocally(); }, [row, known, selection]);
+  return row && known ? <Selected key={row} row={row} filter={filter} setFilter={setFilter} /> : <EmptyPanel />;
 }
 
 /**
@@ -37,19 +37,19 @@ function Selected({ row, filter, setFilter }: { row: string; filter: Filter; set
   const { selection, notify, viewer } = usePanel();
   const words = useWords();
   // In the read-only view, the row may still be loading, and is never deleted.
-  const here = useRow(row) !== undefined || viewer !== undefined;
-  const seen = useRef(here);
+  const exists = useRow(row) !== undefined || viewer !== undefined;
+  const existed = useRef(exists);
   useEffect(() => {
-    if (seen.current && !here) {
-      selection.forget();
+    if (existed.current && !exists) {
+      selection.clearLocally();
       notify(words.removed);
     }
-    seen.current = here;
-  }, [here, selection, notify, words]);
-  if (!here) return <Nothing />;
+    existed.current = exists;
+  }, [exists, selection, notify, words]);
+  if (!exists) return <EmptyPanel />;
   return (
     <aside className="panel right" data-testid="panel" data-row={row}>
-      <Head row={row} />
+      <Header row={row} />
       <div className="panel-tools">
         <input type="search" placeholder={words.find} aria-label={words.find} value={filter.text} onChange={(event) => setFilter({ ...filter, text: event.target.value })} data-testid="property-search" />
         <button type="button" className="chip" aria-pressed={filter.changedOnly} onClick={() => setFilter({ ...filter, changedOnly: !filter.changedOnly })} data-testid="changed-only">{words.changed}</button>
@@ -58,12 +58,12 @@ function Selected({ row, filter, setFilter }: { row: string; filter: Filter; set
         <PropertyPanel path={row} filter={filter} />
         {tableOf(row) === 'route' && row === rowOf(row) && <Points route={row} />}
       </div>
-      <Foot />
+      <Footer />
     </aside>
   );
 }
 
-function Nothing(): ReactElement {
+function EmptyPanel(): ReactElement {
   const session = useCell(usePanel().editing.session);
   const readOnly = useReadOnly();
   const words = useWords();
@@ -71,13 +71,13 @@ function Nothing(): ReactElement {
     <aside className="panel right hint" data-testid="panel">
       <h2>{words.nothingSelected}</h2>
       <p>{words.howToSelect}{!readOnly && <> {words.howToMove} <span className="with-keys">{words.howToSelectMore}</span></>}</p>
-      {!('panel' in document.body.dataset) && <p className="keys-hint">{words.howToFind.map(([key, what]) => <span key={key}><kbd>{keysShown(key)}</kbd> {what} </span>)}</p>}
-      {session && <Foot />}
+      {!('panel' in document.body.dataset) && <p className="keys-hint">{words.howToFind.map(([key, what]) => <span key={key}><kbd>{formatKeys(key)}</kbd> {what} </span>)}</p>}
+      {session && <Footer />}
     </aside>
   );
 }
 
-function Head({ row }: { row: string }): ReactElement {
+function Header({ row }: { row: string }): ReactElement {
   const panel = usePanel();
   const { selection } = panel;
   const words = useWords();
@@ -100,7 +100,7 @@ function Head({ row }: { row: string }): ReactElement {
   );
 }
 
-function Foot(): ReactElement {
+function Footer(): ReactElement {
   const { editing } = usePanel();
   const { draft, changes, conflicts } = useOpenDraft();
   const words = useWords();
@@ -109,17 +109,17 @@ function Foot(): ReactElement {
     return (
       <footer className="panel-foot">
         <button type="button" className="primary" onClick={() => editing.begin()} title={words.editSessionHint} data-testid="edit">{words.editSession}</button>
-        <Live />
+        <LiveToggle />
         <span className="foot-note">{words.sentWhenLetGo}</span>
       </footer>
     );
   }
   return (
     <>
-      <Lost />
+      <LostEdits />
       <footer className="panel-foot session" data-testid="session">
         <span><b data-testid="session-count">{words.changes(changes.length)}</b>{conflicts.length > 0 && <em data-testid="session-conflicts">{words.conflicts(conflicts.length)}</em>}</span>
-        <Live />
+        <LiveToggle />
         <button type="button" onClick={() => editing.cancel()} data-testid="cancel">{words.cancel}</button>
         <button type="button" className="primary" onClick={() => editing.save()} data-testid="save">{words.save}</button>
       </footer>
@@ -127,7 +127,7 @@ function Foot(): ReactElement {
   );
 }
 
-function Live(): ReactElement {
+function LiveToggle(): ReactElement {
   const { editing } = usePanel();
   const live = useCell(editing.live);
   const words = useWords();
@@ -139,7 +139,7 @@ function Live(): ReactElement {
 }
 
 /** Edits of the session that no longer apply. They stay until they apply again or the user discards them. */
-function Lost(): ReactElement | null {
+function LostEdits(): ReactElement | null {
   const { draft, lost } = useOpenDraft();
   const words = useWords();
   if (!draft || lost.length === 0) return null;

@@ -21,8 +21,8 @@ const Property = memo(function Property({ path, name, changedOnly }: Place & { c
   const { user } = useStatus();
   const readOnly = useReadOnly();
   if (!state.node || (changedOnly && !state.changed)) return null;
-  const props = { state: readOnly ? { ...state, readOnly } : state, node: state.node, field, name, user, hand: editing };
-  return <FieldRow {...props} people={people.known(state.editors)}>{state.node.references ? <Reference {...props} /> : <Control {...props} />}</FieldRow>;
+  const props = { state: readOnly ? { ...state, readOnly } : state, node: state.node, field, name, user, editing };
+  return <FieldRow {...props} people={people.among(state.editors)}>{state.node.references ? <Reference {...props} /> : <Control {...props} />}</FieldRow>;
 });
 
 function Reference(props: ControlProps): ReactElement {

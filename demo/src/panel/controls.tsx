@@ -1,6 +1,6 @@
 /**
- * A control for each type of property. All of them call `hold` when an interaction starts, `set` for each value and
- * `release` at the end.
+ * A control for each type of property. All of them call `beginInteraction` first, `set` for each value and
+ * `endInteraction` last.
  */
 import { useEffect, useRef, type CSSProperties, type ReactElement, type RefObject } from 'react';
 import type { Tree } from 'sharelite';
@@ -9,18 +9,18 @@ import { useWords } from '../app/words';
 import { controlOf } from '../scene/fields';
 
 /** Groups the edits of one interaction. */
-export interface Hand { hold(): void; release(): void; abandon(): void }
+export interface InteractionHandler { beginInteraction(): void; endInteraction(): void; cancelInteraction(): void }
 
-export interface ControlProps { state: FieldState; node: FieldNode; field: Field; name: string; hand: Hand }
+export interface ControlProps { state: FieldState; node: FieldNode; field: Field; name: string; editing: InteractionHandler }
 
-type Entry = HTMLInputElement | HTMLTextAreaElement;
+type InputElement = HTMLInputElement | HTMLTextAreaElement;
 
 /**
  * Browsers send `input` events during an interaction and `change` at its end. All values in between form one commit.
  * `parse` returns undefined for invalid or incomplete input; the control keeps showing it, and the property returns to
  * its previous value.
  */
-function useStroke<E extends Entry>({ field, hand, state }: ControlProps, parse: (entry: E) => Tree | undefined): { ref: RefObject<E | null> } {
+function useInteraction<E extends InputElement>({ field, editing, state }: ControlProps, parse: (entry: E) => Tree | undefined): { ref: RefObject<E | null> } {
   const words = useWords();
   const ref = useRef<E>(null);
   const latest = useRef({ parse, value: state.value, words });
@@ -37,43 +37,43 @@ function useStroke<E extends Entry>({ field, hand, state }: ControlProps, parse:
       entry.setCustomValidity(typed === undefined ? words.notValid : '');
       entry.title = entry.validationMessage;
       if (typed === undefined && !held) return;
-      if (!held) { hand.hold(); before = value; }
+      if (!held) { editing.beginInteraction(); before = value; }
       held = true;
       field.set(typed === undefined ? before : typed);
     };
-    const end = (take: boolean) => (): void => {
-      if (held) { if (take) hand.release(); else hand.abandon(); }
+    const end = (commit: boolean) => (): void => {
+      if (held) { if (commit) editing.endInteraction(); else editing.cancelInteraction(); }
       held = false;
       if (document.activeElement !== entry) { entry.setCustomValidity(''); entry.title = ''; }
     };
     const resetDropped = (): void => { dropped = false; };
-    const key = (event: Event): void => {
+    const onKeyDown = (event: Event): void => {
       if ((event as KeyboardEvent).key !== 'Escape') return resetDropped();
       dropped = held && entry.type === 'range';
       end(false)();
       entry.blur();
     };
     const done = end(true);
-    const hands = ['pointerdown', 'pointerup'] as const;
-    hands.forEach((hand) => entry.addEventListener(hand, resetDropped));
+    const pointerEvents = ['pointerdown', 'pointerup'] as const;
+    pointerEvents.forEach((type) => entry.addEventListener(type, resetDropped));
     entry.addEventListener('input', input);
     entry.addEventListener('change', done);
     entry.addEventListener('blur', done);
-    entry.addEventListener('keydown', key);
+    entry.addEventListener('keydown', onKeyDown);
     return () => {
       done();
-      hands.forEach((hand) => entry.removeEventListener(hand, resetDropped));
+      pointerEvents.forEach((type) => entry.removeEventListener(type, resetDropped));
       entry.removeEventListener('input', input);
       entry.removeEventListener('change', done);
       entry.removeEventListener('blur', done);
-      entry.removeEventListener('keydown', key);
+      entry.removeEventListener('keydown', onKeyDown);
     };
-  }, [field, hand]);
+  }, [field, editing]);
   return { ref };
 }
 
 /** Shows the stored value, except while the user types, because incomplete input may not be a valid number. */
-function useShown<E extends Entry>(ref: RefObject<E | null>, value: string): void {
+function useSyncedValue<E extends InputElement>(ref: RefObject<E | null>, value: string): void {
   useEffect(() => {
     const entry = ref.current!;
     if (document.activeElement !== entry || entry.type === 'range' || entry.type === 'color') entry.value = value;
@@ -86,9 +86,9 @@ function useShown<E extends Entry>(ref: RefObject<E | null>, value: string): voi
 function Slider(props: ControlProps): ReactElement {
   const { state: { value }, node, name } = props;
   const { minimum = 0, maximum = 1 } = node;
-  const { ref } = useStroke<HTMLInputElement>(props, (entry) => entry.valueAsNumber);
+  const { ref } = useInteraction<HTMLInputElement>(props, (entry) => entry.valueAsNumber);
   const shown = Number(value ?? node.default ?? minimum);
-  useShown(ref, String(shown));
+  useSyncedValue(ref, String(shown));
   const share = ((shown - minimum) / (maximum - minimum)) * 100;
   return (
     <span className="slider">
@@ -100,8 +100,8 @@ function Slider(props: ControlProps): ReactElement {
 }
 
 function stepOf({ extra, step }: FieldNode): number | 'any' {
-  const wish = extra['x-step'];
-  return typeof wish === 'number' ? wish : step ?? 'any';
+  const preferred = extra['x-step'];
+  return typeof preferred === 'number' ? preferred : step ?? 'any';
 }
 
 function NumberEntry(props: ControlProps): ReactElement {
@@ -113,8 +113,8 @@ function NumberEntry(props: ControlProps): ReactElement {
     if (!Number.isFinite(number) || (minimum !== undefined && number < minimum) || (maximum !== undefined && number > maximum)) return undefined;
     return kind === 'integer' ? Math.round(number) : number;
   };
-  const { ref } = useStroke<HTMLInputElement>(props, parse);
-  useShown(ref, value === undefined || value === null ? '' : String(round(Number(value))));
+  const { ref } = useInteraction<HTMLInputElement>(props, parse);
+  useSyncedValue(ref, value === undefined || value === null ? '' : String(round(Number(value))));
   return (
     <span className="number">
       <input ref={ref} type="number" min={minimum} max={maximum} step="any" aria-label={useWords().title(node.title)} data-testid={`number:${name}`} />
@@ -127,23 +127,23 @@ const round = (number: number): number => Math.round(number * 1e6) / 1e6;
 
 function TextEntry(props: ControlProps): ReactElement {
   const { state: { value }, node, name } = props;
-  const { ref } = useStroke<HTMLInputElement>(props, (entry) => (entry.value === '' && node.required ? undefined : entry.value));
-  useShown(ref, String(value ?? ''));
+  const { ref } = useInteraction<HTMLInputElement>(props, (entry) => (entry.value === '' && node.required ? undefined : entry.value));
+  useSyncedValue(ref, String(value ?? ''));
   return <input ref={ref} type="text" maxLength={node.longest} aria-label={useWords().title(node.title)} data-testid={`text:${name}`} />;
 }
 
 function TextArea(props: ControlProps): ReactElement {
   const { state: { value }, node, name } = props;
-  const { ref } = useStroke<HTMLTextAreaElement>(props, (entry) => entry.value);
-  useShown(ref, String(value ?? ''));
+  const { ref } = useInteraction<HTMLTextAreaElement>(props, (entry) => entry.value);
+  useSyncedValue(ref, String(value ?? ''));
   return <textarea ref={ref} rows={2} maxLength={node.longest} aria-label={useWords().title(node.title)} data-testid={`text:${name}`} />;
 }
 
 function ColorEntry(props: ControlProps): ReactElement {
   const { state: { value }, node, name } = props;
   const words = useWords();
-  const { ref } = useStroke<HTMLInputElement>(props, (entry) => entry.value);
-  useShown(ref, String(value ?? '#808080'));
+  const { ref } = useInteraction<HTMLInputElement>(props, (entry) => entry.value);
+  useSyncedValue(ref, String(value ?? '#808080'));
   const automatic = value === undefined || value === null;
   return (
     <label className="color">
@@ -166,7 +166,7 @@ function Checkbox({ state, node, field, name }: ControlProps): ReactElement {
 /** A choice from the contract, or from the rows that the property may refer to. */
 export function Select({ state, node, field, name, rows }: ControlProps & { rows?: readonly { [property: string]: Tree }[] }): ReactElement {
   const words = useWords();
-  const choices = rows?.map(({ id, title, name: called }) => [String(id), String(title ?? called ?? id)]) ?? (node.choices ?? []).map((choice) => [String(choice), String(choice)]);
+  const choices = rows?.map(({ id, title, name: rowName }) => [String(id), String(title ?? rowName ?? id)]) ?? (node.choices ?? []).map((choice) => [String(choice), String(choice)]);
   return (
     <select value={String(state.value ?? '')} onChange={(event) => field.set(event.target.value === '' ? null : event.target.value)}
       aria-label={words.title(node.title)} data-testid={`select:${name}`}>

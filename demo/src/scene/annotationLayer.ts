@@ -2,7 +2,7 @@
 import type { ChangeInfo, Store } from 'sharelite';
 import type { Cell } from '../cell';
 import type { Area } from '../view/labelDrawing';
-import type { LabelLook } from '../view/labelLook';
+import type { LabelStyle } from '../view/labelStyle';
 import { Labels, type LabelSource } from '../view/labels';
 import type { Frame } from '../view/gestures';
 import { PointCloud } from '../view/points';
@@ -10,7 +10,7 @@ import { Ribbons } from '../view/ribbons';
 import type { Stage } from '../view/stage';
 import { Annotations } from './annotations';
 import type { LayerTable } from './layerTable';
-import { labelLook, pointLook } from './looks';
+import { labelStyle, pointStyle } from './styles';
 import { idIn } from './paths';
 import type { Theme } from './theme';
 
@@ -21,16 +21,16 @@ export class AnnotationLayer implements LabelSource {
   readonly points: PointCloud;
   readonly labels: Labels;
   /** Whether the labels have loaded. */
-  named = false;
+  hasLabels = false;
   /** The areas of other labels. Set by the code that draws them. */
-  taken: () => readonly Area[] = () => [];
+  occupied: () => readonly Area[] = () => [];
   private readonly leaders: Ribbons;
-  private readonly looks = new Map<number, LabelLook>();
+  private readonly styles = new Map<number, LabelStyle>();
   private readonly stops: (() => void)[] = [];
 
   constructor(
     private readonly store: Store, private readonly stage: Stage, private readonly layers: LayerTable,
-    private readonly theme: Cell<Theme>, private readonly keep: () => readonly (string | undefined)[],
+    private readonly theme: Cell<Theme>, private readonly pinnedIds: () => readonly (string | undefined)[],
   ) {
     this.data = new Annotations(store);
     this.points = new PointCloud(stage.uniforms, 0);
@@ -50,15 +50,15 @@ export class AnnotationLayer implements LabelSource {
   }
 
   /** Loads the labels after the icons, which appear first. */
-  async openNames(): Promise<void> {
-    await this.data.loadNames();
+  async openLabels(): Promise<void> {
+    await this.data.loadLabels();
     this.stage.overlay((context) => {
       const moving = this.labels.draw(context, this.stage.camera);
       this.leaders.show(this.labels.leaders);
       return moving;
     });
-    this.looks.clear();
-    this.named = true;
+    this.styles.clear();
+    this.hasLabels = true;
     this.stage.invalidate();
   }
 
@@ -66,7 +66,7 @@ export class AnnotationLayer implements LabelSource {
   arrange(): void {
     const levels: number[][] = [[], ...this.layers.rows.map(() => [])];
     for (const index of this.data.importance()) levels[this.layers.rank(this.data.layer(index)) + 1]!.push(index);
-    const [none, ...layers] = levels, selected = this.kept().slice(0, 1);
+    const [none, ...layers] = levels, selected = this.pinned().slice(0, 1);
     const order = new Uint32Array(this.data.index.size + selected.length);
     let at = 0;
     for (const level of [none!, ...layers.reverse(), selected]) for (let k = level.length - 1; k >= 0; k--) order[at++] = level[k]!;
@@ -79,16 +79,16 @@ export class AnnotationLayer implements LabelSource {
   order(): readonly number[] { return this.data.importance(); }
   lon(index: number): number { return this.data.lon[index]!; }
   lat(index: number): number { return this.data.lat[index]!; }
-  kept(): readonly number[] { return this.keep().map((id) => this.data.index.get(id ?? '') ?? -1).filter((index) => index >= 0); }
+  pinned(): readonly number[] { return this.pinnedIds().map((id) => this.data.index.get(id ?? '') ?? -1).filter((index) => index >= 0); }
 
-  look(index: number): LabelLook {
-    let look = this.looks.get(index);
-    if (!look) {
+  style(index: number): LabelStyle {
+    let style = this.styles.get(index);
+    if (!style) {
       const read = this.data.read(index);
-      look = labelLook(read, this.layers.look(read('layer')), this.theme.get());
-      this.looks.set(index, look);
+      style = labelStyle(read, this.layers.style(read('layer')), this.theme.get());
+      this.styles.set(index, style);
     }
-    return look;
+    return style;
   }
 
   /** Ids of the annotations whose icons are inside a rectangle on the screen, most important first. */
@@ -140,37 +140,37 @@ export class AnnotationLayer implements LabelSource {
   }
 
   private async reload(): Promise<void> {
-    const gone = await this.data.loadIcons();
-    await this.data.loadNames();
-    gone.forEach((index) => this.points.hide(index));
+    const removed = await this.data.loadIcons();
+    await this.data.loadLabels();
+    removed.forEach((index) => this.points.hide(index));
     this.redraw();
   }
 
   private refresh(id: string): void {
     const row = this.data.refresh(id);
     if (!row) return;
-    this.looks.delete(row.index);
+    this.styles.delete(row.index);
     this.points.reserve(this.data.count);
     if (row.gone) this.points.hide(row.index);
-    else this.points.update(row.index, this.pointLook(row.index));
+    else this.points.update(row.index, this.pointStyleAt(row.index));
   }
 
   private redraw(): void {
-    this.looks.clear();
+    this.styles.clear();
     this.points.reserve(this.data.count);
     const first = new Map<string, number>();
     for (const index of this.data.index.values()) {
-      const kind = this.data.kind(index), alike = kind === undefined ? undefined : first.get(kind);
-      if (alike !== undefined) { this.points.repeat(alike, index, this.lon(index), this.lat(index)); continue; }
-      this.points.write(index, this.pointLook(index));
+      const kind = this.data.kind(index), sameKind = kind === undefined ? undefined : first.get(kind);
+      if (sameKind !== undefined) { this.points.repeat(sameKind, index, this.lon(index), this.lat(index)); continue; }
+      this.points.write(index, this.pointStyleAt(index));
       if (kind !== undefined) first.set(kind, index);
     }
     this.points.uploadAll();
     this.arrange();
   }
 
-  private pointLook(index: number): ReturnType<typeof pointLook> {
+  private pointStyleAt(index: number): ReturnType<typeof pointStyle> {
     const read = this.data.read(index);
-    return pointLook(read, this.layers.look(read('layer')), this.theme.get());
+    return pointStyle(read, this.layers.style(read('layer')), this.theme.get());
   }
 }

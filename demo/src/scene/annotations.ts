@@ -9,12 +9,12 @@
 import type { Store, Tree, Value } from 'sharelite';
 import { fieldsAt, type FieldNode } from 'sharelite/forms';
 import { flatten, leavesOf } from './fields';
-import type { Read } from './looks';
+import type { Read } from './styles';
 
 const COMMON = ['name', 'country', 'population', 'layer', 'position.lon', 'position.lat', 'icon.size', 'icon.scale.enabled', 'icon.outline.visible'] as const;
-const AT = Object.fromEntries(['id', ...COMMON].map((name, at) => [name, at])) as Record<'id' | (typeof COMMON)[number], number>;
+const COLUMN_INDEX = Object.fromEntries(['id', ...COMMON].map((name, at) => [name, at])) as Record<'id' | (typeof COMMON)[number], number>;
 /** Properties that affect icons, besides the common ones. */
-const OF_ICONS = /^(icon|visibility|position)\.(?!badge\.)/;
+const ICON_PROPERTIES = /^(icon|visibility|position)\.(?!badge\.)/;
 const quoted = (columns: readonly string[]): string => columns.map((column) => `"${column}"`).join(', ');
 
 type Cells = Record<string, Tree | undefined>;
@@ -28,11 +28,11 @@ export class Annotations {
   order: number[] = [];
   private readonly fields: Map<string, FieldNode>;
   private readonly booleans: Set<string>;
-  /** By index: the values of the `AT` columns. */
+  /** By index: the values of the `COLUMN_INDEX` columns. */
   private readonly common: Value[][] = [];
-  private readonly whole = new Map<number, Cells>();
-  /** Rows in `whole` that were read again since the icons were loaded. */
-  private readonly taken = new Set<number>();
+  private readonly fullRows = new Map<number, Cells>();
+  /** Rows in `fullRows` that were read again since the icons were loaded. */
+  private readonly reloaded = new Set<number>();
   private readonly weights: number[] = [];
   private readonly free: number[] = [];
   private sorted = false;
@@ -44,27 +44,27 @@ export class Annotations {
 
   get count(): number { return this.ids.length; }
 
-  /** Loads what icons need. Returns the indexes of rows that no longer exist. Call `loadNames` next. */
+  /** Loads what icons need. Returns the indexes of rows that no longer exist. Call `loadLabels` next. */
   async loadIcons(): Promise<number[]> {
     const before = new Map(this.index);
-    const [found] = await this.store.query(`SELECT json_group_array(json_array(id, ${quoted(COMMON)}, coalesce(${quoted(this.rest(true))}) IS NOT NULL)) AS rows FROM annotation`);
+    const [found] = await this.store.query(`SELECT json_group_array(json_array(id, ${quoted(COMMON)}, coalesce(${quoted(this.uncommonColumns(true))}) IS NOT NULL)) AS rows FROM annotation`);
     const rows = JSON.parse(found!.rows as string) as Value[][], special: string[] = [];
-    this.taken.clear();
+    this.reloaded.clear();
     for (const cells of rows) {
-      const id = cells[AT.id] as string;
+      const id = cells[COLUMN_INDEX.id] as string;
       if (cells.pop() === 1) special.push(id);
       before.delete(id);
-      this.common[this.place(id, cells[AT['position.lon']], cells[AT['position.lat']], weight(cells[AT.population]))] = cells;
+      this.common[this.allocate(id, cells[COLUMN_INDEX['position.lon']], cells[COLUMN_INDEX['position.lat']], weight(cells[COLUMN_INDEX.population]))] = cells;
     }
-    if (special.length > 0) this.take(await this.store.query('SELECT * FROM annotation WHERE id IN (SELECT value FROM json_each(?))', [JSON.stringify(special)]));
+    if (special.length > 0) this.putRows(await this.store.query('SELECT * FROM annotation WHERE id IN (SELECT value FROM json_each(?))', [JSON.stringify(special)]));
     for (const [id, index] of before) this.remove(id, index);
     return [...before.values()];
   }
 
   /** Loads all other values that differ from the defaults: labels, lines, badges and interaction. */
-  async loadNames(): Promise<void> {
-    this.take(await this.store.query(`SELECT * FROM annotation WHERE coalesce(${quoted(this.rest(false))}) IS NOT NULL`));
-    for (const index of this.whole.keys()) if (!this.taken.has(index)) this.whole.delete(index);
+  async loadLabels(): Promise<void> {
+    this.putRows(await this.store.query(`SELECT * FROM annotation WHERE coalesce(${quoted(this.uncommonColumns(false))}) IS NOT NULL`));
+    for (const index of this.fullRows.keys()) if (!this.reloaded.has(index)) this.fullRows.delete(index);
   }
 
   /** Reads a row again. Returns undefined if it does not exist; its index is then free. */
@@ -80,25 +80,25 @@ export class Annotations {
   }
 
   read(index: number): Read {
-    const whole = this.whole.get(index);
-    if (whole) return (name) => whole[name] ?? this.fields.get(name)?.default;
+    const fullRow = this.fullRows.get(index);
+    if (fullRow) return (name) => fullRow[name] ?? this.fields.get(name)?.default;
     const cells = this.common[index] ?? [];
     return (name) => {
-      const value = cells[AT[name as keyof typeof AT]] ?? undefined;
-      return value === undefined ? this.fields.get(name)?.default : this.typed(name, value);
+      const value = cells[COLUMN_INDEX[name as keyof typeof COLUMN_INDEX]] ?? undefined;
+      return value === undefined ? this.fields.get(name)?.default : this.convert(name, value);
     };
   }
 
   /** Reads the layer directly instead of with `read`, because it is needed for all rows at once. */
   layer(index: number): Tree | undefined {
-    return this.whole.get(index)?.layer ?? this.common[index]?.[AT.layer];
+    return this.fullRows.get(index)?.layer ?? this.common[index]?.[COLUMN_INDEX.layer];
   }
 
   /** Icons with the same key differ only in their positions; undefined if the icon is unique. */
   kind(index: number): string | undefined {
     const cells = this.common[index];
-    if (!cells || this.whole.has(index)) return undefined;
-    return `${cells[AT['icon.size']]} ${cells[AT['icon.scale.enabled']]} ${cells[AT['icon.outline.visible']]} ${cells[AT.layer]}`;
+    if (!cells || this.fullRows.has(index)) return undefined;
+    return `${cells[COLUMN_INDEX['icon.size']]} ${cells[COLUMN_INDEX['icon.scale.enabled']]} ${cells[COLUMN_INDEX['icon.outline.visible']]} ${cells[COLUMN_INDEX.layer]}`;
   }
 
   importance(): number[] {
@@ -107,31 +107,31 @@ export class Annotations {
   }
 
   /** The columns that are not common: those of icons, or all others. */
-  private rest(ofIcons: boolean): string[] {
-    return [...this.fields.keys()].filter((name) => !(name in AT) && OF_ICONS.test(name) === ofIcons);
+  private uncommonColumns(forIcons: boolean): string[] {
+    return [...this.fields.keys()].filter((name) => !(name in COLUMN_INDEX) && ICON_PROPERTIES.test(name) === forIcons);
   }
 
   /** Converts stored rows to properties: omits NULL, and converts 0 and 1 to booleans. */
-  private take(rows: readonly Record<string, Value>[]): void {
+  private putRows(rows: readonly Record<string, Value>[]): void {
     for (const row of rows) {
       const cells: Cells = {};
-      for (const [name, value] of Object.entries(row)) if (value !== null) cells[name] = this.typed(name, value);
+      for (const [name, value] of Object.entries(row)) if (value !== null) cells[name] = this.convert(name, value);
       this.put(row.id as string, cells);
     }
   }
 
-  private typed(name: string, value: Value): Tree {
+  private convert(name: string, value: Value): Tree {
     return this.booleans.has(name) ? value === 1 : value;
   }
 
   private put(id: string, cells: Cells): number {
-    const index = this.place(id, cells['position.lon'], cells['position.lat'], weight(cells.population, cells['visibility.priority']));
-    this.whole.set(index, cells);
-    this.taken.add(index);
+    const index = this.allocate(id, cells['position.lon'], cells['position.lat'], weight(cells.population, cells['visibility.priority']));
+    this.fullRows.set(index, cells);
+    this.reloaded.add(index);
     return index;
   }
 
-  private place(id: string, lon: Tree | undefined, lat: Tree | undefined, weight: number): number {
+  private allocate(id: string, lon: Tree | undefined, lat: Tree | undefined, weight: number): number {
     let index = this.index.get(id);
     if (index === undefined) {
       index = this.free.pop() ?? this.ids.length;
@@ -148,7 +148,7 @@ export class Annotations {
 
   private remove(id: string, index: number): void {
     this.index.delete(id);
-    this.whole.delete(index);
+    this.fullRows.delete(index);
     this.common[index] = [];
     this.ids[index] = '';
     this.free.push(index);

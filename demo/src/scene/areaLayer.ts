@@ -30,15 +30,15 @@ export class AreaLayer {
   close(): void { this.stops.forEach((stop) => stop()); }
 
   pick(place: Place): string | undefined {
-    const hit = [...this.areas].reverse().find((area) => this.strength(area) > 0 && insideRing(place, area.corners));
+    const hit = [...this.areas].reverse().find((area) => this.opacityOf(area) > 0 && insideRing(place, area.corners));
     return hit && pathTo('area', hit.id);
   }
 
   private read(): void {
     this.areas = this.store.get('area') ?? [];
-    const here = new Set(this.areas.map((area) => area.id));
+    const ids = new Set(this.areas.map((area) => area.id));
     for (const [id, { fill, outline }] of [...this.drawn]) {
-      if (here.has(id)) continue;
+      if (ids.has(id)) continue;
       this.stage.remove(fill.mesh, outline.mesh);
       fill.dispose();
       outline.dispose();
@@ -47,20 +47,20 @@ export class AreaLayer {
     for (const area of this.areas) if (this.drawn.get(area.id)?.area !== area) this.build(area);
   }
 
-  private strength(area: Area): number {
-    const layer = this.layers.look(area.layer ?? undefined);
+  private opacityOf(area: Area): number {
+    const layer = this.layers.style(area.layer ?? undefined);
     return area.visible && layer.visible ? layer.opacity : 0;
   }
 
   private build(area: Area): void {
-    const drawn = this.drawn.get(area.id) ?? this.make(area);
+    const drawn = this.drawn.get(area.id) ?? this.createMeshes(area);
     drawn.area = area;
-    drawn.fill.show({ corners: area.corners, color: area.fill.color, opacity: area.fill.opacity * this.strength(area), pattern: area.fill.pattern });
+    drawn.fill.show({ corners: area.corners, color: area.fill.color, opacity: area.fill.opacity * this.opacityOf(area), pattern: area.fill.pattern });
     drawn.outline.show(this.pieces(area));
     this.stage.invalidate();
   }
 
-  private make(area: Area): Drawn {
+  private createMeshes(area: Area): Drawn {
     const drawn = { fill: new Fill(this.stage.uniforms), outline: new Ribbons(this.stage.uniforms), area };
     drawn.fill.mesh.renderOrder = drawn.outline.mesh.renderOrder = LAYER_ORDER;
     this.drawn.set(area.id, drawn);
@@ -69,7 +69,7 @@ export class AreaLayer {
   }
 
   private pieces({ outline, corners, ...area }: Area): Piece[] {
-    const opacity = outline.visible ? outline.opacity * this.strength({ outline, corners, ...area }) : 0;
+    const opacity = outline.visible ? outline.opacity * this.opacityOf({ outline, corners, ...area }) : 0;
     if (opacity === 0 || corners.length < 3) return [];
     const stroke = strokeOf(outline.color, opacity, outline.width, outline.dash, 'round');
     let along = 0;

@@ -18,21 +18,21 @@ export class Editing {
   /** Whether other users see each step: as commits, or in a session as a preview that is never stored. */
   readonly live = new Cell(false);
   /** The past version that is shown instead of the current one. Editing is disabled in the meantime. */
-  readonly looking = new Cell<LookBack | undefined>(undefined);
-  private stroke: Draft | undefined;
-  private held = false;
+  readonly pastVersion = new Cell<LookBack | undefined>(undefined);
+  private dragDraft: Draft | undefined;
+  private isInteracting = false;
   private stopSharing: (() => void) | undefined;
-  private readonly waiting = new Map<string, Tree>();
+  private readonly pendingWrites = new Map<string, Tree>();
   /** The same property of all objects that are selected together. */
   spread: (path: string) => readonly string[] = (path) => [path];
-  private asked = 0;
+  private frameRequest = 0;
 
   constructor(private readonly store: Store, private readonly report: (error: unknown) => void, isEditor: boolean) {
     if (isEditor) {
       store.on('drafts', (drafts) => this.follow(drafts));
       this.follow(store.drafts);
       // Otherwise the user's other windows would keep the unfinished drag.
-      addEventListener('pagehide', () => this.abandon());
+      addEventListener('pagehide', () => this.cancelInteraction());
     }
     this.session.watch(() => this.share());
     this.live.watch(() => this.share());
@@ -49,16 +49,16 @@ export class Editing {
     this.stopSharing = draft && shareDraft(this.store, draft);
   }
 
-  /** Starts an interaction. Edits until `release` belong together. */
-  hold(): void {
-    this.held = true;
+  /** Starts an interaction. Edits until `endInteraction` belong together. */
+  beginInteraction(): void {
+    this.isInteracting = true;
     this.cancelOtherDrags();
-    this.attempt(() => { if (!this.session.get() && !this.live.get()) this.stroke ??= this.store.draft(); });
+    this.attempt(() => { if (!this.session.get() && !this.live.get()) this.dragDraft ??= this.store.draft(); });
   }
 
   /** A window that was killed during a drag leaves its draft behind, which would hide later edits. */
   private cancelOtherDrags(): void {
-    for (const draft of [...this.store.drafts]) if (draft.name === undefined && draft !== this.stroke) draft.cancel();
+    for (const draft of [...this.store.drafts]) if (draft.name === undefined && draft !== this.dragDraft) draft.cancel();
   }
 
   /** Writes a property of all selected objects, for bound fields. */
@@ -71,31 +71,31 @@ export class Editing {
     let sent: Sent | undefined;
     this.attempt(() => {
       this.cancelOtherDrags();
-      const draft = this.session.get() ?? this.stroke;
+      const draft = this.session.get() ?? this.dragDraft;
       if (draft) draft.transact(write);
-      else if (this.held && this.live.get()) for (const [path, value] of writes) this.soon(path, value);
-      else sent = this.sent(this.store.transact(write, { missing: 'skip', ...(tag === undefined ? {} : { tag }) }));
+      else if (this.isInteracting && this.live.get()) for (const [path, value] of writes) this.writeOnFrame(path, value);
+      else sent = this.reportErrors(this.store.transact(write, { missing: 'skip', ...(tag === undefined ? {} : { tag }) }));
     });
     return sent;
   }
 
-  release(): void {
-    this.held = false;
+  endInteraction(): void {
+    this.isInteracting = false;
     this.attempt(() => this.flush());
-    const stroke = this.stroke;
-    this.stroke = undefined;
-    if (!this.attempt(() => this.sent(stroke?.save({ missing: 'skip' })))) stroke?.cancel();
+    const dragDraft = this.dragDraft;
+    this.dragDraft = undefined;
+    if (!this.attempt(() => this.reportErrors(dragDraft?.save({ missing: 'skip' })))) dragDraft?.cancel();
   }
 
-  /** Discards all edits since `hold`. */
-  abandon(): void {
-    this.held = false;
-    this.waiting.clear();
-    this.stroke?.cancel();
-    this.stroke = undefined;
+  /** Discards all edits since `beginInteraction`. */
+  cancelInteraction(): void {
+    this.isInteracting = false;
+    this.pendingWrites.clear();
+    this.dragDraft?.cancel();
+    this.dragDraft = undefined;
   }
 
-  get readOnly(): boolean { return !this.store.canWrite() || this.looking.get() !== undefined; }
+  get readOnly(): boolean { return !this.store.canWrite() || this.pastVersion.get() !== undefined; }
 
   canWrite(path: string): boolean { return !this.readOnly && this.store.canWrite(path); }
 
@@ -106,12 +106,12 @@ export class Editing {
   transact(write: (t: Transaction) => void, tag?: string): boolean {
     return this.attempt(() => {
       const draft = this.session.get();
-      if (draft) draft.transact(write); else this.sent(this.store.transact(write, tag === undefined ? {} : { tag }));
+      if (draft) draft.transact(write); else this.reportErrors(this.store.transact(write, tag === undefined ? {} : { tag }));
     });
   }
 
   begin(): void {
-    this.abandon();
+    this.cancelInteraction();
     this.attempt(() => { if (!this.session.get()) this.session.set(this.store.draft([], { name: SESSION })); });
   }
 
@@ -119,19 +119,19 @@ export class Editing {
   save(): void {
     const draft = this.session.get();
     this.attempt(() => {
-      const sent = this.sent(draft?.save({ missing: 'skip', tag: SESSION }));
+      const sent = this.reportErrors(draft?.save({ missing: 'skip', tag: SESSION }));
       this.session.set(undefined);
-      sent?.confirmed.then(({ kind }) => { if (kind === 'rejected') this.goOn(draft!); }, () => undefined);
+      sent?.confirmed.then(({ kind }) => { if (kind === 'rejected') this.reopen(draft!); }, () => undefined);
     });
   }
 
   /** Opens a rejected edit as an edit session. */
-  again(id: string): void {
+  editRejected(id: string): void {
     if (this.session.get()) return;
     this.attempt(() => this.session.set(this.store.rejected.edit(id, { name: SESSION })));
   }
 
-  private goOn(draft: Draft): void {
+  private reopen(draft: Draft): void {
     if (this.session.get()) return;
     this.attempt(() => { draft.reopen(); this.session.set(draft); });
   }
@@ -143,28 +143,28 @@ export class Editing {
   }
 
   /** Commits at most once per frame and property, with the last value. */
-  private soon(path: string, value: Tree): void {
-    this.waiting.set(path, value);
-    this.asked ||= requestAnimationFrame(() => this.attempt(() => this.flush()));
+  private writeOnFrame(path: string, value: Tree): void {
+    this.pendingWrites.set(path, value);
+    this.frameRequest ||= requestAnimationFrame(() => this.attempt(() => this.flush()));
   }
 
   private flush(): void {
-    cancelAnimationFrame(this.asked);
-    this.asked = 0;
-    if (this.waiting.size === 0) return;
-    const writes = [...this.waiting];
-    this.waiting.clear();
-    this.sent(this.store.transact((t) => { for (const [path, value] of writes) t.set(path, value); }, { missing: 'skip', tag: 'live' }));
+    cancelAnimationFrame(this.frameRequest);
+    this.frameRequest = 0;
+    if (this.pendingWrites.size === 0) return;
+    const writes = [...this.pendingWrites];
+    this.pendingWrites.clear();
+    this.reportErrors(this.store.transact((t) => { for (const [path, value] of writes) t.set(path, value); }, { missing: 'skip', tag: 'live' }));
   }
 
   /** The store's events report rejections, and its status shows connection problems. */
-  private sent(sent: Sent | undefined): Sent | undefined {
+  private reportErrors(sent: Sent | undefined): Sent | undefined {
     sent?.confirmed.catch(this.report);
     return sent;
   }
 
-  private attempt(act: () => void): boolean {
-    if (this.looking.get()) { this.report(wordsCell.get().onlyLooking); return false; }
-    try { act(); return true; } catch (error) { this.report(error); return false; }
+  private attempt(action: () => void): boolean {
+    if (this.pastVersion.get()) { this.report(wordsCell.get().onlyLooking); return false; }
+    try { action(); return true; } catch (error) { this.report(error); return false; }
   }
 }

@@ -9,13 +9,13 @@ export type ControlKind = 'slider' | 'number' | 'checkbox' | 'select' | 'color' 
 
 /** The control for a property; undefined if forms do not show it. */
 export function controlOf({ kind, extra, choices, references, readOnly, minimum, maximum }: FieldNode): ControlKind | undefined {
-  const wish = extra['x-component'];
-  if (readOnly || wish === 'hidden' || !SCALAR.has(kind)) return undefined;
-  if (wish === 'textarea' || wish === 'color') return wish;
+  const component = extra['x-component'];
+  if (readOnly || component === 'hidden' || !SCALAR.has(kind)) return undefined;
+  if (component === 'textarea' || component === 'color') return component;
   if (choices || references !== undefined) return 'select';
   if (kind === 'boolean') return 'checkbox';
   if (kind !== 'number' && kind !== 'integer') return 'text';
-  return wish !== 'number' && minimum !== undefined && maximum !== undefined ? 'slider' : 'number';
+  return component !== 'number' && minimum !== undefined && maximum !== undefined ? 'slider' : 'number';
 }
 
 const SCALAR: ReadonlySet<FieldNode['kind']> = new Set(['string', 'number', 'integer', 'boolean']);

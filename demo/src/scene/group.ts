@@ -4,7 +4,7 @@ import { wrapDegrees } from '../geo';
 import { Cell } from '../cell';
 import { rowOf, tableOf } from './paths';
 
-export const MOST = 1000;
+export const MAX_SELECTED = 1000;
 
 export class Group {
   /** The selected rows, including the one that the panel shows; empty if at most one object is selected. */
@@ -23,7 +23,7 @@ export class Group {
   }
 
   set(paths: readonly string[]): void {
-    const rows = paths.slice(0, MOST);
+    const rows = paths.slice(0, MAX_SELECTED);
     this.rows.set(rows.length > 1 ? rows : []);
     if (!rows.includes(this.selected.get() ?? '')) this.selected.set(rows.at(-1));
   }
@@ -53,11 +53,11 @@ export class GroupDrag {
 
   to(place: Place): [path: string, value: { lon: number; lat: number }][] {
     const east = wrapDegrees(place.lon - this.from.lon), north = place.lat - this.from.lat;
-    return this.places.map(({ path, place: { lon, lat } }) => [`${path}/position`, moved(lon + east, lat + north)]);
+    return this.places.map(({ path, place: { lon, lat } }) => [`${path}/position`, normalizePosition(lon + east, lat + north)]);
   }
 }
 
-export function moved(lon: number, lat: number): { lon: number; lat: number } {
+export function normalizePosition(lon: number, lat: number): { lon: number; lat: number } {
   return { lon: roundDegrees(wrapDegrees(lon)), lat: roundDegrees(Math.max(-89, Math.min(89, lat))) };
 }
 

@@ -1,13 +1,13 @@
 /** The layers, and the properties that annotations, routes and areas inherit from them. */
 import type { Store, Tree } from 'sharelite';
-import type { LayerLook } from './looks';
+import type { LayerStyle } from './styles';
 
-export interface LayerRow extends LayerLook { id: string; title: string }
-const NONE: LayerLook = { color: '#2f7ed8', opacity: 1, visible: true };
+export interface LayerRow extends LayerStyle { id: string; title: string }
+const DEFAULT_STYLE: LayerStyle = { color: '#2f7ed8', opacity: 1, visible: true };
 
 export class LayerTable {
   rows: LayerRow[] = [];
-  private readonly looks = new Map<string, LayerLook>();
+  private readonly styles = new Map<string, LayerStyle>();
   private readonly ranks = new Map<string, number>();
   private readonly watchers = new Set<() => void>();
   private readonly stop: () => void;
@@ -22,7 +22,7 @@ export class LayerTable {
   /** 0 is the topmost layer; -1 means no layer. */
   rank(id: Tree | undefined): number { return this.ranks.get(String(id ?? '')) ?? -1; }
 
-  look(id: Tree | undefined): LayerLook { return this.looks.get(String(id ?? '')) ?? NONE; }
+  style(id: Tree | undefined): LayerStyle { return this.styles.get(String(id ?? '')) ?? DEFAULT_STYLE; }
 
   watch(watcher: () => void): () => void {
     this.watchers.add(watcher);
@@ -31,9 +31,9 @@ export class LayerTable {
 
   private read(): void {
     this.rows = this.store.get('layer') ?? [];
-    this.looks.clear();
+    this.styles.clear();
     this.ranks.clear();
-    for (const [at, row] of this.rows.entries()) { this.looks.set(row.id, row); this.ranks.set(row.id, at); }
+    for (const [at, row] of this.rows.entries()) { this.styles.set(row.id, row); this.ranks.set(row.id, at); }
     for (const watcher of [...this.watchers]) watcher();
   }
 }

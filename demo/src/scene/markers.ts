@@ -11,10 +11,10 @@ export interface Mark { x: number; y: number; radius: number }
 export type FindMark = (path: string) => Mark | undefined;
 
 /** This user's own markers. */
-export interface Mine { selected?: string | undefined; group: readonly string[]; hovered?: string | undefined; frame?: Frame | undefined; accent: string }
+export interface OwnMarkers { selected?: string | undefined; group: readonly string[]; hovered?: string | undefined; frame?: Frame | undefined; accent: string }
 
 /** With more selected objects than this, the rings are drawn closer, so that the map stays visible. */
-const CROWD = 50;
+const MANY_SELECTED = 50;
 
 interface Drift { lon: number; lat: number }
 
@@ -23,24 +23,24 @@ export class Markers {
   tags: readonly Area[] = [];
   private readonly drifts = new Map<string, Drift>();
 
-  constructor(private readonly stage: Stage, private readonly people: People, private readonly find: FindMark, private readonly mine: () => Mine) {
+  constructor(private readonly stage: Stage, private readonly people: People, private readonly find: FindMark, private readonly mine: () => OwnMarkers) {
     stage.overlay((context) => this.draw(context));
     people.others.watch(() => stage.invalidate());
   }
 
   private draw(context: CanvasRenderingContext2D): boolean {
     const { selected, group, hovered, frame, accent } = this.mine();
-    if (hovered && hovered !== selected) this.ring(context, hovered, accent, 1, 0.7);
-    let moving = this.tagged(context);
-    const many = group.length > CROWD;
-    for (const path of group) if (path !== selected) this.ring(context, path, accent, many ? 1 : 1.5, many ? 0.75 : 0.9, many ? 1.5 : 4);
-    if (selected) this.ring(context, selected, accent, 2, 1);
-    if (frame) around(context, frame, accent);
-    for (const person of this.people.others.get()) moving = this.cursor(context, person) || moving;
+    if (hovered && hovered !== selected) this.drawRing(context, hovered, accent, 1, 0.7);
+    let moving = this.drawTags(context);
+    const many = group.length > MANY_SELECTED;
+    for (const path of group) if (path !== selected) this.drawRing(context, path, accent, many ? 1 : 1.5, many ? 0.75 : 0.9, many ? 1.5 : 4);
+    if (selected) this.drawRing(context, selected, accent, 2, 1);
+    if (frame) drawFrame(context, frame, accent);
+    for (const person of this.people.others.get()) moving = this.drawCursor(context, person) || moving;
     return moving;
   }
 
-  private ring(context: CanvasRenderingContext2D, path: string, color: string, width: number, alpha: number, gap = 4): Mark | undefined {
+  private drawRing(context: CanvasRenderingContext2D, path: string, color: string, width: number, alpha: number, gap = 4): Mark | undefined {
     const mark = this.find(path);
     if (!mark) return undefined;
     context.globalAlpha = alpha;
@@ -54,13 +54,13 @@ export class Markers {
   }
 
   /** Draws the names of users below the objects that they have selected. Returns whether any of them has moved. */
-  private tagged(context: CanvasRenderingContext2D): boolean {
+  private drawTags(context: CanvasRenderingContext2D): boolean {
     const before = this.tags, tags: Area[] = [], ends = new Map<string, number>();
     for (const person of this.people.others.get()) {
       const path = person.selected;
-      const mark = path && this.ring(context, path, person.color, 2, 1);
+      const mark = path && this.drawRing(context, path, person.color, 2, 1);
       if (!mark || person.at) continue;
-      const tag = flag(context, person, mark.x, (ends.get(path) ?? mark.y + mark.radius + 7) + 3, true);
+      const tag = drawNameTag(context, person, mark.x, (ends.get(path) ?? mark.y + mark.radius + 7) + 3, true);
       ends.set(path, tag.y + tag.height);
       tags.push(tag);
     }
@@ -69,7 +69,7 @@ export class Markers {
   }
 
   /** Moves cursors smoothly to their latest position. */
-  private cursor(context: CanvasRenderingContext2D, person: Person): boolean {
+  private drawCursor(context: CanvasRenderingContext2D, person: Person): boolean {
     if (!person.at) { this.drifts.delete(person.client); return false; }
     const drift = this.drifts.get(person.client) ?? { ...person.at };
     const east = wrapDegrees(person.at.lon - drift.lon), north = person.at.lat - drift.lat;
@@ -78,14 +78,14 @@ export class Markers {
     this.drifts.set(person.client, drift);
     const spot = this.stage.camera.project(drift.lon, drift.lat);
     if (spot.visible) {
-      arrow(context, person.color, spot.x, spot.y);
-      flag(context, person, spot.x + 12, spot.y + 16);
+      drawArrow(context, person.color, spot.x, spot.y);
+      drawNameTag(context, person, spot.x + 12, spot.y + 16);
     }
     return Math.hypot(east, north) * this.stage.camera.scale > 10;
   }
 }
 
-function around(context: CanvasRenderingContext2D, { left, top, right, bottom }: Frame, color: string): void {
+function drawFrame(context: CanvasRenderingContext2D, { left, top, right, bottom }: Frame, color: string): void {
   context.strokeStyle = context.fillStyle = color;
   context.lineWidth = 1;
   context.globalAlpha = 0.12;
@@ -94,7 +94,7 @@ function around(context: CanvasRenderingContext2D, { left, top, right, bottom }:
   context.strokeRect(left + 0.5, top + 0.5, right - left, bottom - top);
 }
 
-function arrow(context: CanvasRenderingContext2D, color: string, x: number, y: number): void {
+function drawArrow(context: CanvasRenderingContext2D, color: string, x: number, y: number): void {
   context.beginPath();
   context.moveTo(x, y);
   context.lineTo(x + 4.5, y + 15);
@@ -108,7 +108,7 @@ function arrow(context: CanvasRenderingContext2D, color: string, x: number, y: n
   context.stroke();
 }
 
-function flag(context: CanvasRenderingContext2D, { name, color, editing }: Person, at: number, y: number, centred = false): Area {
+function drawNameTag(context: CanvasRenderingContext2D, { name, color, editing }: Person, at: number, y: number, centred = false): Area {
   const text = editing ? wordsCell.get().isEditing(name) : name;
   context.font = "600 11px 'Inter Variable', system-ui, sans-serif";
   context.letterSpacing = '0px';

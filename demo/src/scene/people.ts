@@ -4,7 +4,7 @@ import type { Editor, FieldOptions } from 'sharelite/forms';
 import { Cell } from '../cell';
 import { wordsCell } from '../app/words';
 import type { Place } from '../geo';
-import { BROWSER } from '../storage';
+import { BROWSER_ID } from '../storage';
 
 export interface Person {
   client: string;
@@ -22,7 +22,7 @@ export interface Person {
 }
 
 const COLORS = ['#f2b35d', '#5cc8bb', '#c58cf0', '#f07f8b', '#7fb2ff', '#9ad36a', '#f39ad0', '#e2d060'];
-const EVERY_MS = 45;
+const THROTTLE_MS = 45;
 
 export class People {
   readonly others = new Cell<Person[]>([]);
@@ -38,17 +38,17 @@ export class People {
   private readonly stop: () => void;
 
   constructor(private readonly store: Store, name: string) {
-    const id = `${BROWSER} ${name}`;
+    const id = `${BROWSER_ID} ${name}`;
     this.color = createSharedValue(store, `color of ${name}`, colorOf(id));
     this.me = { client: store.status.client, id, name, color: this.color.get(), editing: false };
-    this.color.subscribe((color) => { this.publish({ color }); this.meet(read(store.presence.peers)); });
-    this.stop = store.presence.subscribe((peers) => this.meet(read(peers)));
-    this.meet(read(store.presence.peers));
+    this.color.subscribe((color) => { this.publish({ color }); this.updateOthers(parsePeers(store.presence.peers)); });
+    this.stop = store.presence.subscribe((peers) => this.updateOthers(parsePeers(peers)));
+    this.updateOthers(parsePeers(store.presence.peers));
     this.send();
   }
 
   /** The other users among a field's editors. */
-  known(editors: readonly Editor[]): Person[] {
+  among(editors: readonly Editor[]): Person[] {
     return this.others.get().filter((person) => editors.some(({ client }) => client === person.client));
   }
 
@@ -60,11 +60,11 @@ export class People {
 
   publish(update: Partial<Pick<Person, 'at' | 'selected' | 'editing' | 'field' | 'color'>>): void {
     Object.assign(this.me, update);
-    this.timer ??= setTimeout(() => this.send(), Math.max(0, EVERY_MS - (performance.now() - this.lastSent)));
+    this.timer ??= setTimeout(() => this.send(), Math.max(0, THROTTLE_MS - (performance.now() - this.lastSent)));
   }
 
   /** If two users have the same colour, the one with the later id chooses another, as long as one is free. */
-  private meet(people: Person[]): void {
+  private updateOthers(people: Person[]): void {
     // A window that cannot use the device has a presence of its own.
     const others = people.filter(({ id }) => id !== this.me.id);
     const isTaken = others.some(({ id, color }) => color === this.me.color && id < this.me.id);
@@ -100,7 +100,7 @@ function colorOf(client: string): string {
  * Only users who may edit: visitors of a public project could send anything, including another user's name. The format
  * of presence states is not guaranteed, so it is checked.
  */
-function read(peers: Presence['peers']): Person[] {
+function parsePeers(peers: Presence['peers']): Person[] {
   return [...peers].flatMap(([client, { user, state, canEdit }]) => {
     if (!canEdit || state === null || typeof state !== 'object' || Array.isArray(state) || state instanceof Uint8Array) return [];
     const { name, color, at, selected, editing, id } = state as Record<string, Tree>;

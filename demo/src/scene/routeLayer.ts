@@ -2,9 +2,9 @@
 import type { Store } from 'sharelite';
 import type { Cell } from '../cell';
 import { arc, greatCircle, type Place } from '../geo';
-import type { Spot } from '../view/camera';
+import type { ScreenPoint } from '../view/camera';
 import { overlaps, type Area } from '../view/labelDrawing';
-import { PLAIN_POINT, PointCloud, type PointLook } from '../view/points';
+import { PLAIN_POINT, PointCloud, type PointStyle } from '../view/points';
 import { Ribbons, strokeOf, type Piece } from '../view/ribbons';
 import type { Stage } from '../view/stage';
 import type { LayerTable } from './layerTable';
@@ -52,30 +52,30 @@ export class RouteLayer {
 
   /** The path of the route whose line is at a pixel. */
   pickLine(x: number, y: number): string | undefined {
-    const hit = this.routes.find((route) => this.shown(route) && this.legs(route).some((leg) => near(leg.map((place) => this.stage.camera.project(place.lon, place.lat)), x, y, Math.max(5, route.line.width))));
+    const hit = this.routes.find((route) => this.isVisible(route) && this.legs(route).some((leg) => near(leg.map((place) => this.stage.camera.project(place.lon, place.lat)), x, y, Math.max(5, route.line.width))));
     return hit && pathTo('route', hit.id);
   }
 
   point(path: string): RoutePoint | undefined { return this.handleAt.find((handle) => handle.path === path)?.point; }
 
-  private nearest(x: number, y: number, answer: (handle: Handle) => string): string | undefined {
-    let best: Handle | undefined, least = 11;
+  private nearest(x: number, y: number, select: (handle: Handle) => string): string | undefined {
+    let best: Handle | undefined, minDistance = 11;
     for (const handle of this.handleAt) {
       const spot = this.stage.camera.project(handle.point.lon, handle.point.lat);
       const off = Math.hypot(spot.x - x, spot.y - y);
-      if (spot.visible && off < least) [best, least] = [handle, off];
+      if (spot.visible && off < minDistance) [best, minDistance] = [handle, off];
     }
-    return best && answer(best);
+    return best && select(best);
   }
 
-  private shown(route: Route): boolean { return route.visible && this.layers.look(route.layer ?? undefined).visible; }
+  private isVisible(route: Route): boolean { return route.visible && this.layers.style(route.layer ?? undefined).visible; }
 
   /** Unchanged rows are the same objects as before, so only the others are built again. */
   private read(): void {
     this.routes = this.store.get('route') ?? [];
-    const here = new Set(this.routes.map((route) => route.id));
+    const ids = new Set(this.routes.map((route) => route.id));
     for (const [id, { ribbons }] of [...this.ribbons]) {
-      if (here.has(id)) continue;
+      if (ids.has(id)) continue;
       this.stage.remove(ribbons.mesh);
       ribbons.dispose();
       this.ribbons.delete(id);
@@ -108,9 +108,9 @@ export class RouteLayer {
   }
 
   private pieces(route: Route): Piece[] {
-    if (!this.shown(route)) return [];
+    if (!this.isVisible(route)) return [];
     const { line } = route;
-    const stroke = strokeOf(line.color, line.opacity * this.layers.look(route.layer ?? undefined).opacity, line.width, line.dash, line.cap);
+    const stroke = strokeOf(line.color, line.opacity * this.layers.style(route.layer ?? undefined).opacity, line.width, line.dash, line.cap);
     let along = 0;
     return this.legs(route).flatMap((leg) => leg.slice(1).map((to, k) => {
       const from = leg[k]!, start = along;
@@ -121,14 +121,14 @@ export class RouteLayer {
 
   private showHandles(): void {
     const selected = this.selected.get();
-    this.handleAt = this.routes.filter((route) => this.shown(route)).flatMap((route) => route.points.map((point) => ({ path: pathTo('route', route.id, 'points', point.id), route: route.id, point })));
+    this.handleAt = this.routes.filter((route) => this.isVisible(route)).flatMap((route) => route.points.map((point) => ({ path: pathTo('route', route.id, 'points', point.id), route: route.id, point })));
     this.handles.reserve(this.handleAt.length);
-    this.handleAt.forEach((handle, index) => this.handles.write(index, this.handleLook(handle, selected)));
+    this.handleAt.forEach((handle, index) => this.handles.write(index, this.handleStyle(handle, selected)));
     this.handles.uploadAll();
     this.stage.invalidate();
   }
 
-  private handleLook({ path, route, point }: Handle, selected: string | undefined): PointLook {
+  private handleStyle({ path, route, point }: Handle, selected: string | undefined): PointStyle {
     const { line } = this.routes.find((other) => other.id === route)!;
     const theme = this.theme.get();
     const inSelected = selected !== undefined && rowOf(selected) === pathTo('route', route);
@@ -144,7 +144,7 @@ export class RouteLayer {
     context.textAlign = 'center';
     this.names.length = 0;
     for (const route of this.routes) {
-      if (!this.shown(route)) continue;
+      if (!this.isVisible(route)) continue;
       if (route.line.arrows) this.drawChevrons(context, route);
       if (selected && rowOf(selected) === pathTo('route', route.id)) this.drawStops(context, route);
     }
@@ -162,7 +162,7 @@ export class RouteLayer {
       const spot = this.stage.camera.project(point.lon, point.lat);
       if (!spot.visible) return;
       // The full name if there is room, otherwise the number, otherwise nothing.
-      const name = [...(point.name ? [`${k + 1} · ${point.name}`] : []), String(k + 1)].find((text) => this.take(context, text, spot));
+      const name = [...(point.name ? [`${k + 1} · ${point.name}`] : []), String(k + 1)].find((text) => this.reserveArea(context, text, spot));
       if (name === undefined) return;
       context.strokeStyle = theme.paper;
       context.strokeText(name, spot.x, spot.y + 10);
@@ -171,7 +171,7 @@ export class RouteLayer {
     });
   }
 
-  private take(context: CanvasRenderingContext2D, text: string, { x, y }: Spot): boolean {
+  private reserveArea(context: CanvasRenderingContext2D, text: string, { x, y }: ScreenPoint): boolean {
     const width = context.measureText(text).width + 6;
     const area = { x: x - width / 2, y: y + 8, width, height: 15 };
     if (this.names.some((other) => overlaps(area, other))) return false;
@@ -200,7 +200,7 @@ export class RouteLayer {
 }
 
 /** Whether a pixel is within `reach` of a line on the screen. */
-function near(spots: Spot[], x: number, y: number, reach: number): boolean {
+function near(spots: ScreenPoint[], x: number, y: number, reach: number): boolean {
   return spots.slice(1).some((b, k) => {
     const a = spots[k]!;
     if (!a.visible || !b.visible) return false;

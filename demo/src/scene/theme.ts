@@ -1,4 +1,4 @@
-/** Night and day: what automatic colours become. */
+/** The colours that replace automatic ones in the dark and the light theme. */
 export interface Theme {
   name: 'dark' | 'light';
   sea: string; land: string; air: string; grid: string;

@@ -3,16 +3,16 @@ import type { Store } from 'sharelite';
 import type { Selection } from '../app/selection';
 import { Cell } from '../cell';
 import type { Place } from '../geo';
-import { Gestures, type Frame, type Pointing } from '../view/gestures';
+import { Gestures, type Frame, type PointerHandler } from '../view/gestures';
 import type { Ground } from '../view/ground';
 import type { Stage } from '../view/stage';
 import { AnnotationLayer } from './annotationLayer';
 import { AreaLayer } from './areaLayer';
 import type { Editing } from './editing';
 import { flatten } from './fields';
-import { Group, GroupDrag, MOST, roundDegrees, moved } from './group';
+import { Group, GroupDrag, MAX_SELECTED, roundDegrees, normalizePosition } from './group';
 import { LayerTable } from './layerTable';
-import { groundLook } from './looks';
+import { groundStyle } from './styles';
 import { Markers, type Mark } from './markers';
 import { idIn, pathTo, rowOf, tableOf } from './paths';
 import type { People } from './people';
@@ -22,9 +22,9 @@ import type { Theme } from './theme';
 export interface Hover { path: string; x: number; y: number }
 
 /** Below this zoom, the whole globe fits into a normal window. */
-const WHOLE_GLOBE = 2.5;
+const WHOLE_GLOBE_ZOOM = 2.5;
 
-export class World implements Pointing {
+export class World implements PointerHandler {
   readonly selected = new Cell<string | undefined>(undefined);
   readonly group = new Group(this.selected);
   readonly hovered = new Cell<Hover | undefined>(undefined);
@@ -36,9 +36,9 @@ export class World implements Pointing {
   readonly gestures: Gestures;
   markers: Markers | undefined;
   private grabbed: { path: string; moved: boolean; together?: GroupDrag } | undefined;
-  private framed: Frame | undefined;
+  private selectionBox: Frame | undefined;
   private lastPlace: Place | undefined;
-  private asked = 0;
+  private frameRequest = 0;
   private readonly stops: (() => void)[] = [];
 
   constructor(readonly stage: Stage, private readonly ground: Ground, readonly store: Store, readonly editing: Editing, readonly people: People, readonly theme: Cell<Theme>) {
@@ -46,7 +46,7 @@ export class World implements Pointing {
     this.areas = new AreaLayer(store, this.stage, this.layers);
     this.annotations = new AnnotationLayer(store, this.stage, this.layers, theme, () => [this.selectedAnnotation(), this.hoveredAnnotation()]);
     this.routes = new RouteLayer(store, this.stage, this.layers, theme, this.selected);
-    this.annotations.taken = () => this.routes.names;
+    this.annotations.occupied = () => this.routes.names;
     this.gestures = new Gestures(this.stage, this.stage.overlayCanvas, this);
     this.stops.push(
       store.subscribe('scene', () => this.showGround()), theme.watch(() => this.showGround()),
@@ -56,15 +56,15 @@ export class World implements Pointing {
     );
     editing.spread = (path) => this.group.spread(path);
     this.showGround();
-    this.look();
+    this.restoreView();
   }
 
   async open(): Promise<void> {
     await this.annotations.open();
     const markers = this.markers = new Markers(this.stage, this.people, (path) => this.mark(path), () => ({
-      selected: this.selected.get(), group: this.group.rows.get(), hovered: this.hovered.get()?.path, frame: this.framed, accent: this.theme.get().accent,
+      selected: this.selected.get(), group: this.group.rows.get(), hovered: this.hovered.get()?.path, frame: this.selectionBox, accent: this.theme.get().accent,
     }));
-    this.annotations.taken = () => [...this.routes.names, ...markers.tags];
+    this.annotations.occupied = () => [...this.routes.names, ...markers.tags];
     this.stage.invalidate();
   }
 
@@ -84,9 +84,9 @@ export class World implements Pointing {
     if (place) this.stage.flyTo({ lon: place.lon, lat: place.lat, zoom: Math.max(this.stage.camera.zoom, closer) });
   }
 
-  turn(round: boolean): void {
+  setRound(round: boolean): void {
     this.round.set(round);
-    this.stage.shape(round ? 1 : 0);
+    this.stage.setRoundness(round ? 1 : 0);
   }
 
   // The hovered object.
@@ -113,12 +113,12 @@ export class World implements Pointing {
   }
 
   frame(box: Frame | undefined): void {
-    this.framed = box;
+    this.selectionBox = box;
     this.stage.invalidate();
   }
 
   enclose(box: Frame): void {
-    const found = this.annotations.within(box).filter((id) => this.selectable(id)).slice(0, MOST);
+    const found = this.annotations.within(box).filter((id) => this.selectable(id)).slice(0, MAX_SELECTED);
     if (found.length > 0) this.group.set(found.map((id) => pathTo('annotation', id)));
   }
 
@@ -130,7 +130,7 @@ export class World implements Pointing {
       const place = this.place(path);
       if (!place) return [];
       const east = (right * degrees) / Math.max(0.05, Math.cos((place.lat * Math.PI) / 180));
-      return [[`${path}/position`, moved(place.lon + east, place.lat - down * degrees)]];
+      return [[`${path}/position`, normalizePosition(place.lon + east, place.lat - down * degrees)]];
     }), 'nudge');
   }
 
@@ -152,7 +152,7 @@ export class World implements Pointing {
       grabbed.moved = true;
       this.hovered.set(undefined);
       this.selected.set(grabbed.path);
-      this.editing.hold();
+      this.editing.beginInteraction();
     }
     if (grabbed.together) return this.dragTogether(grabbed.together, place);
     const value = { lon: roundDegrees(place.lon), lat: roundDegrees(place.lat) };
@@ -162,19 +162,19 @@ export class World implements Pointing {
   /** Moves hundreds of rows at most once per frame, however often the pointer moves. */
   private dragTogether(together: GroupDrag, place: Place): void {
     this.lastPlace = place;
-    this.asked ||= requestAnimationFrame(() => this.settleDrag(together));
+    this.frameRequest ||= requestAnimationFrame(() => this.flushDrag(together));
   }
 
-  private settleDrag(together: GroupDrag | undefined): void {
-    cancelAnimationFrame(this.asked);
-    this.asked = 0;
+  private flushDrag(together: GroupDrag | undefined): void {
+    cancelAnimationFrame(this.frameRequest);
+    this.frameRequest = 0;
     if (together && this.lastPlace) this.editing.setAll(together.to(this.lastPlace));
     this.lastPlace = undefined;
   }
 
   drop(cancelled: boolean): void {
-    this.settleDrag(cancelled ? undefined : this.grabbed?.together);
-    if (this.grabbed?.moved) { if (cancelled) this.editing.abandon(); else this.editing.release(); }
+    this.flushDrag(cancelled ? undefined : this.grabbed?.together);
+    if (this.grabbed?.moved) { if (cancelled) this.editing.cancelInteraction(); else this.editing.endInteraction(); }
     this.grabbed = undefined;
   }
 
@@ -242,7 +242,7 @@ export class World implements Pointing {
 
   private showGround(): void {
     const scene = flatten(this.store.get('scene'));
-    this.ground.show(groundLook((name) => scene[name], this.theme.get()));
+    this.ground.show(groundStyle((name) => scene[name], this.theme.get()));
     this.stage.uniforms.shared.uExaggeration.value = Number(scene['exaggeration'] ?? 1);
     this.stage.invalidate();
   }
@@ -253,11 +253,11 @@ export class World implements Pointing {
    */
   fit(width: number, height: number): void {
     const { camera } = this.stage;
-    if (camera.zoom < WHOLE_GLOBE) camera.set({ zoom: Math.min(camera.zoom, camera.showing(0.94 * Math.min(width, height))) });
+    if (camera.zoom < WHOLE_GLOBE_ZOOM) camera.set({ zoom: Math.min(camera.zoom, camera.zoomForDiameter(0.94 * Math.min(width, height))) });
   }
 
   /** Restores the scene's stored view. */
-  private look(): void {
+  private restoreView(): void {
     const scene = flatten(this.store.get('scene'));
     const at = (name: string): number => Number(scene[`view.${name}`] ?? 0);
     this.stage.camera.set({ lon: at('lon'), lat: at('lat'), zoom: at('zoom'), pitch: at('pitch'), bearing: at('bearing') });

@@ -6,21 +6,21 @@ import { usePanel, useApp } from '../app/context';
 import { useWords } from '../app/words';
 import type { Line } from './lines';
 
-const MOST = 12, PROPERTIES = 3;
+const MAX_ROWS = 12, MAX_PROPERTIES = 3;
 
 export function Changes({ history, line }: { history: History; line: Line }): ReactElement {
   const { notify } = usePanel();
   const words = useWords();
   const [found, setFound] = useState<{ items: RowDifference[]; next?: number }>();
   useEffect(() => {
-    let here = true;
-    history.diff(line.before, line.version, { limit: MOST }).then((page) => { if (here) setFound(page); }, (error: Error) => notify(error.message, 'problem'));
-    return () => { here = false; };
+    let isCurrent = true;
+    history.diff(line.before, line.version, { limit: MAX_ROWS }).then((page) => { if (isCurrent) setFound(page); }, (error: Error) => notify(error.message, 'problem'));
+    return () => { isCurrent = false; };
   }, [history, line.before, line.version, notify]);
   return (
     <ul className="changes" data-testid="changes">
       {found?.items.map((row) => <Changed key={`${row.table} ${row.key.join()}`} row={row} />)}
-      {found?.next !== undefined && <li>{words.andMore(line.rows - MOST)}</li>}
+      {found?.next !== undefined && <li>{words.andMore(line.rows - MAX_ROWS)}</li>}
       {found?.items.length === 0 && <li>{words.nothingDiffers}</li>}
     </ul>
   );
@@ -38,7 +38,7 @@ function Changed({ row }: { row: RowDifference }): ReactElement {
     <li data-change={row.change}>
       <button type="button" disabled={!shown} onClick={() => { world.selected.set(path); world.goTo(path); }}>{String(shown?.name ?? shown?.title ?? cells['name'] ?? cells['title'] ?? words.kinds[row.table] ?? row.table)}</button>
       {row.change === 'updated'
-        ? Object.keys(row.new).slice(0, PROPERTIES).map((property) => <small key={property}>{title(property)}: {text(row.old[property], words.byDefault)} → {text(row.new[property], words.byDefault)}</small>)
+        ? Object.keys(row.new).slice(0, MAX_PROPERTIES).map((property) => <small key={property}>{title(property)}: {text(row.old[property], words.byDefault)} → {text(row.new[property], words.byDefault)}</small>)
         : <small>{row.change === 'inserted' ? words.wasAdded : words.wasRemoved}</small>}
     </li>
   );
@@ -50,5 +50,5 @@ function pathOf({ table, key }: RowDifference): string {
   return key[0] === 1 ? table : names.map((name, k) => `${name}/${encodeURIComponent(String(key[k]))}`).join('/');
 }
 
-const text = (value: Value | undefined, otherwise: string): string =>
-  value === null || value === undefined ? otherwise : typeof value === 'number' ? String(Math.round(value * 1e4) / 1e4) : String(value).slice(0, 40);
+const text = (value: Value | undefined, fallback: string): string =>
+  value === null || value === undefined ? fallback : typeof value === 'number' ? String(Math.round(value * 1e4) / 1e4) : String(value).slice(0, 40);

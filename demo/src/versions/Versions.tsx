@@ -11,73 +11,73 @@ import { ICONS, IconButton } from '../app/IconButton';
 import { offerUndo } from '../app/removing';
 import { useWords, type Words } from '../app/words';
 import { useCell } from '../cell';
-import { access } from '../signIn';
+import { clientOptions } from '../signIn';
 import { Changes } from './Changes';
 import { linesOf, type Line } from './lines';
 
 /** In milliseconds. Other users may commit many times per second. */
-const AGAIN_MS = 400;
-const PAGE = 100;
+const REFRESH_DELAY_MS = 400;
+const PAGE_SIZE = 100;
 const RESTORE = 'restore';
 
 export function Versions(): ReactElement {
   const app = useApp();
   const words = useWords();
-  const looking = useCell(app.editing.looking);
-  const history = useMemo(() => createHistory(access(app.store.project)), [app]);
-  const [count, setCount] = useState(PAGE);
-  const { lines, more, again } = useLines(history, count, app);
-  const open = (line: Line): void => void look(app, history, line.version === app.store.status.version ? undefined : line.version);
+  const pastVersion = useCell(app.editing.pastVersion);
+  const history = useMemo(() => createHistory(clientOptions(app.store.project)), [app]);
+  const [count, setCount] = useState(PAGE_SIZE);
+  const { lines, more, reload } = useLines(history, count, app);
+  const open = (line: Line): void => void showVersion(app, history, line.version === app.store.status.version ? undefined : line.version);
   return (
     <nav className="panel left versions" data-testid="versions" aria-label={words.versions}>
       <header className="panel-head">
         <div><h2>{words.versions}</h2></div>
         <IconButton label={words.close} icon={ICONS.close} onClick={() => versionsCell.set(false)} data-testid="close-versions" />
       </header>
-      <Naming history={history} version={looking?.version} named={again} />
+      <NameForm history={history} version={pastVersion?.version} onNamed={reload} />
       <div className="panel-scroll">
         <ol className="timeline">
           {lines.map((line, k) => (
             <li key={line.version} data-named={line.namedVersion && true}>
-              <button type="button" aria-current={looking ? looking.version === line.version : k === 0} onClick={() => open(line)} data-testid={`version:${line.version}`}>
-                <b>{line.namedVersion?.name ?? (k === 0 ? words.now : when(line.at, words))}</b>
-                <small>{[line.namedVersion || k === 0 ? when(line.at, words) : '', who(line.by, words), line.restored === undefined ? words.changedThings(line.rows) : words.wentBackTo(line.restored)].filter(Boolean).join(' · ')}</small>
+              <button type="button" aria-current={pastVersion ? pastVersion.version === line.version : k === 0} onClick={() => open(line)} data-testid={`version:${line.version}`}>
+                <b>{line.namedVersion?.name ?? (k === 0 ? words.now : formatTime(line.at, words))}</b>
+                <small>{[line.namedVersion || k === 0 ? formatTime(line.at, words) : '', formatUser(line.by, words), line.restored === undefined ? words.changedThings(line.rows) : words.wentBackTo(line.restored)].filter(Boolean).join(' · ')}</small>
               </button>
-              {looking?.version === line.version && <Changes history={history} line={line} />}
+              {pastVersion?.version === line.version && <Changes history={history} line={line} />}
             </li>
           ))}
         </ol>
-        {more && <button type="button" className="bar-button quiet" onClick={() => setCount(count + PAGE)} data-testid="older">{words.older}</button>}
+        {more && <button type="button" className="bar-button quiet" onClick={() => setCount(count + PAGE_SIZE)} data-testid="older">{words.older}</button>}
       </div>
     </nav>
   );
 }
 
 /** Reads the history again when there are new commits and the panel is visible. */
-function useLines(history: History, count: number, { notify }: AppServices): { lines: Line[]; more: boolean; again: () => void } {
+function useLines(history: History, count: number, { notify }: AppServices): { lines: Line[]; more: boolean; reload: () => void } {
   const { version } = useStatus();
   const [read, setRead] = useState<{ lines: Line[]; more: boolean }>({ lines: [], more: false });
-  const [asked, ask] = useState(0);
+  const [reloads, setReloads] = useState(0);
   useEffect(() => {
-    let here = true;
+    let isCurrent = true;
     const timer = setTimeout(() => {
       Promise.all([history.commits({ limit: count }), history.namedVersions()]).then(
-        ([{ items, next }, namedVersions]) => { if (here) setRead({ lines: linesOf(items, namedVersions), more: next !== undefined }); },
+        ([{ items, next }, namedVersions]) => { if (isCurrent) setRead({ lines: linesOf(items, namedVersions), more: next !== undefined }); },
         (error: Error) => notify(error.message, 'problem'));
-    }, read.lines.length > 0 ? AGAIN_MS : 0);
-    return () => { here = false; clearTimeout(timer); };
-  }, [history, count, version, asked, notify]);
-  return { ...read, again: () => ask(asked + 1) };
+    }, read.lines.length > 0 ? REFRESH_DELAY_MS : 0);
+    return () => { isCurrent = false; clearTimeout(timer); };
+  }, [history, count, version, reloads, notify]);
+  return { ...read, reload: () => setReloads(reloads + 1) };
 }
 
 /** Names the version that is shown. */
-function Naming({ history, version, named }: { history: History; version: number | undefined; named: () => void }): ReactElement {
+function NameForm({ history, version, onNamed }: { history: History; version: number | undefined; onNamed: () => void }): ReactElement {
   const { notify } = useApp();
   const words = useWords();
   const [name, setName] = useState('');
   const submit = (event: FormEvent): void => {
     event.preventDefault();
-    history.name(name, version).then(() => { setName(''); named(); }, (error: Error) => notify(error.message, 'problem'));
+    history.name(name, version).then(() => { setName(''); onNamed(); }, (error: Error) => notify(error.message, 'problem'));
   };
   return (
     <form className="panel-tools" onSubmit={submit}>
@@ -88,29 +88,29 @@ function Naming({ history, version, named }: { history: History; version: number
 }
 
 /** Shows a past version on the map; undefined returns to the current one. */
-async function look({ store, editing, notify }: AppServices, history: History, version: number | undefined): Promise<void> {
+async function showVersion({ store, editing, notify }: AppServices, history: History, version: number | undefined): Promise<void> {
   try {
     const next = version === undefined ? undefined : await lookBack(store, history, version);
-    editing.looking.get()?.stop();
-    editing.looking.set(next);
+    editing.pastVersion.get()?.stop();
+    editing.pastVersion.set(next);
   } catch (error) {
     notify((error as Error).message, 'problem');
   }
 }
 
 /** A bar above the map while a past version is shown, with buttons to return or to restore it. */
-export function Past(): ReactElement | null {
+export function PastVersionBar(): ReactElement | null {
   const app = useApp();
   const { store, editing, project, notify } = app;
   const words = useWords();
-  const looking = useCell(editing.looking);
+  const pastVersion = useCell(editing.pastVersion);
   const [busy, setBusy] = useState(false);
-  if (!looking) return null;
+  if (!pastVersion) return null;
   const history = createHistory({ project: store.project });
   const failed = (error: Error): void => void notify(error.message, 'problem');
-  const { version } = looking;
-  const leave = (): void => { looking.stop(); editing.looking.set(undefined); };
-  const back = (): void => {
+  const { version } = pastVersion;
+  const leave = (): void => { pastVersion.stop(); editing.pastVersion.set(undefined); };
+  const rollBack = (): void => {
     setBusy(true);
     const restore = async (): Promise<void> => {
       const { version: now, changed } = await history.rollback(version, { tag: RESTORE });
@@ -121,24 +121,24 @@ export function Past(): ReactElement | null {
     };
     restore().catch(failed).finally(() => setBusy(false));
   };
-  const copy = (): void => {
+  const fork = (): void => {
     const name = words.copyName(project, version);
-    history.fork(name, version).then((id) => notify(words.copyMade(name), 'info', { label: words.openIt, act: () => void open(`?project=${id}`) }), failed);
+    history.fork(name, version).then((id) => notify(words.copyMade(name), 'info', { label: words.openIt, run: () => void open(`?project=${id}`) }), failed);
   };
   return (
     <div className="past" role="status" data-testid="past" data-version={version}>
       <span>{words.asItWas(version)}</span>
       <button type="button" className="bar-button" onClick={leave} data-testid="present">{words.toPresent}</button>
-      <button type="button" className="bar-button" onClick={copy} data-testid="fork">{words.copyIt}</button>
-      <button type="button" className="bar-button primary" disabled={busy} onClick={back} data-testid="go-back">{words.goBackHere}</button>
+      <button type="button" className="bar-button" onClick={fork} data-testid="fork">{words.copyIt}</button>
+      <button type="button" className="bar-button primary" disabled={busy} onClick={rollBack} data-testid="go-back">{words.goBackHere}</button>
     </div>
   );
 }
 
 /** Without authentication, all users of this computer have the same name. */
-const who = (by: string, words: Words): string => (by === 'local' ? words.thisComputer : by);
+const formatUser = (by: string, words: Words): string => (by === 'local' ? words.thisComputer : by);
 
-function when(at: number, { language }: Words): string {
+function formatTime(at: number, { language }: Words): string {
   const date = new Date(at), today = date.toDateString() === new Date().toDateString();
   return date.toLocaleString(language, today ? { hour: '2-digit', minute: '2-digit' } : { month: 'short', day: 'numeric', hour: '2-digit', minute: '2-digit' });
 }

@@ -11,30 +11,30 @@ import { clamp, latitudeOf, mercator, MERCATOR_EDGE, mix, RADIANS, wrapDegrees, 
 const FIELD_OF_VIEW = 32;
 export const ZOOM_LIMITS = { least: 0.2, most: 13 };
 
-export interface Spot { x: number; y: number; visible: boolean }
-export interface Look extends Place { zoom: number; pitch: number; bearing: number }
+export interface ScreenPoint { x: number; y: number; visible: boolean }
+export interface CameraView extends Place { zoom: number; pitch: number; bearing: number }
 
 export class Camera {
   readonly eye = new PerspectiveCamera(FIELD_OF_VIEW, 1, 0.001, 10);
   lon = 10; lat = 25; zoom = 1.8; pitch = 0; bearing = 0; round = 1;
   width = 1; height = 1;
   /** Distance in pixels, to the right and down, of the camera's place from the middle of the canvas. */
-  aside = { x: 0, y: 0 };
+  centerOffset = { x: 0, y: 0 };
   private readonly matrix = new Matrix4();
   private readonly inverse = new Matrix4();
   private readonly point = new Vector3();
   private sinLat = 0; private cosLat = 1; private mercator0 = 0;
 
-  get look(): Look { return { lon: this.lon, lat: this.lat, zoom: this.zoom, pitch: this.pitch, bearing: this.bearing }; }
+  get view(): CameraView { return { lon: this.lon, lat: this.lat, zoom: this.zoom, pitch: this.pitch, bearing: this.bearing }; }
 
   /** Pixels per radian of arc in the middle of the view. */
   get scale(): number { return ((512 * 2 ** this.zoom) / (2 * Math.PI)) / mix(this.cosLat, 1, this.round); }
   /** The pixel of the camera's place. */
-  get middle(): [number, number] { return [this.width / 2 + this.aside.x, this.height / 2 + this.aside.y]; }
+  get middle(): [number, number] { return [this.width / 2 + this.centerOffset.x, this.height / 2 + this.centerOffset.y]; }
   get mercatorMiddle(): number { return this.mercator0; }
 
   /** The zoom at which the globe has this diameter in pixels. */
-  showing(diameter: number): number {
+  zoomForDiameter(diameter: number): number {
     const screen = this.height / (2 * Math.tan((FIELD_OF_VIEW / 2) * RADIANS)); // pixels from the eye to the middle
     const toMiddle = Math.hypot(1, (2 * screen) / diameter);
     return Math.log2(((screen / (toMiddle - 1)) * 2 * Math.PI) / 512);
@@ -47,8 +47,8 @@ export class Camera {
     this.update();
   }
 
-  set(look: Partial<Look>): void {
-    Object.assign(this, look);
+  set(view: Partial<CameraView>): void {
+    Object.assign(this, view);
     this.update();
   }
 
@@ -72,24 +72,24 @@ export class Camera {
     this.eye.lookAt(0, 0, 0);
     this.eye.near = distance * 0.02;
     this.eye.far = distance * 20 + 4;
-    this.eye.setViewOffset(this.width, this.height, -this.aside.x, -this.aside.y, this.width, this.height);
+    this.eye.setViewOffset(this.width, this.height, -this.centerOffset.x, -this.centerOffset.y, this.width, this.height);
     this.eye.updateMatrixWorld();
     this.matrix.multiplyMatrices(this.eye.projectionMatrix, this.eye.matrixWorldInverse);
     this.inverse.copy(this.matrix).invert();
   }
 
   /** The screen position of a place. `alt` is in radians of arc. Must match `placed` in shaders.ts. */
-  project(lon: number, lat: number, alt = 0, out: Spot = { x: 0, y: 0, visible: false }): Spot {
-    const p = this.placed(lon, lat, alt);
-    const seen = this.round < 0.5 || this.beforeHorizon(p);
+  project(lon: number, lat: number, alt = 0, out: ScreenPoint = { x: 0, y: 0, visible: false }): ScreenPoint {
+    const p = this.toCameraSpace(lon, lat, alt);
+    const isFacing = this.round < 0.5 || this.beforeHorizon(p);
     p.applyMatrix4(this.matrix);
     out.x = (p.x * 0.5 + 0.5) * this.width;
     out.y = (0.5 - p.y * 0.5) * this.height;
-    out.visible = seen && p.z < 1 && p.z > -1;
+    out.visible = isFacing && p.z < 1 && p.z > -1;
     return out;
   }
 
-  private placed(lon: number, lat: number, alt: number): Vector3 {
+  private toCameraSpace(lon: number, lat: number, alt: number): Vector3 {
     const l = wrapDegrees(lon - this.lon) * RADIANS, f = lat * RADIANS;
     const c = Math.cos(f), s = Math.sin(f), r = 1 + alt;
     const sphere = [r * c * Math.sin(l), r * (this.cosLat * s - this.sinLat * c * Math.cos(l)), r * (this.sinLat * s + this.cosLat * c * Math.cos(l)) - 1] as const;
@@ -129,7 +129,7 @@ export class Camera {
   }
 
   /** Moves the camera so that `place` is at a pixel again, after zooming or while dragging. */
-  hold(place: Place, x: number, y: number): void {
+  keepAtPixel(place: Place, x: number, y: number): void {
     for (let k = 0; k < 3; k++) {
       const now = this.unproject(x, y);
       if (!now) return;

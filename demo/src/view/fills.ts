@@ -3,9 +3,9 @@ import { BufferAttribute, BufferGeometry, Color, Mesh, NoColorSpace, ShaderMater
 import { RADIANS, wrapDegrees, type Place } from '../geo';
 import { PLACED, type CameraUniforms } from './shaders';
 
-export interface FillLook { corners: Place[]; color: string; opacity: number; pattern: string }
+export interface FillStyle { corners: Place[]; color: string; opacity: number; pattern: string }
 
-const LARGEST_SIDE = 2.5;
+const MAX_SIDE = 2.5;
 const PATTERNS = ['plain', 'hatched', 'dotted'];
 
 const VERTEX = /* glsl */ `
@@ -45,7 +45,7 @@ export class Fill {
     this.mesh.frustumCulled = false;
   }
 
-  show({ corners, color, opacity, pattern }: FillLook): void {
+  show({ corners, color, opacity, pattern }: FillStyle): void {
     this.uniforms.uColor!.value = new Color().setStyle(color, NoColorSpace);
     this.uniforms.uOpacity!.value = opacity;
     this.uniforms.uPattern!.value = PATTERNS.indexOf(pattern);
@@ -66,18 +66,18 @@ function triangles(corners: Place[]): Float32Array<ArrayBuffer> {
   const base = corners[0]!.lon;
   const ring = corners.map(({ lon, lat }) => new Vector2(wrapDegrees(lon - base), lat));
   const out: number[] = [];
-  for (const [a, b, c] of ShapeUtils.triangulateShape(ring, []) as [number, number, number][]) cut(ring[a]!, ring[b]!, ring[c]!, out);
+  for (const [a, b, c] of ShapeUtils.triangulateShape(ring, []) as [number, number, number][]) subdivide(ring[a]!, ring[b]!, ring[c]!, out);
   const vertices = new Float32Array((out.length / 2) * 3);
   for (let k = 0; k < out.length / 2; k++) vertices.set([base * RADIANS, out[k * 2]! * RADIANS, out[k * 2 + 1]! * RADIANS], k * 3);
   return vertices;
 }
 
-function cut(a: Vector2, b: Vector2, c: Vector2, out: number[]): void {
+function subdivide(a: Vector2, b: Vector2, c: Vector2, out: number[]): void {
   const sides = [a.distanceTo(b), b.distanceTo(c), c.distanceTo(a)];
   const longest = Math.max(...sides);
-  if (longest <= LARGEST_SIDE) { out.push(a.x, a.y, b.x, b.y, c.x, c.y); return; }
+  if (longest <= MAX_SIDE) { out.push(a.x, a.y, b.x, b.y, c.x, c.y); return; }
   const [p, q, r] = sides[0] === longest ? [a, b, c] : sides[1] === longest ? [b, c, a] : [c, a, b];
   const middle = p.clone().add(q).multiplyScalar(0.5);
-  cut(p, middle, r, out);
-  cut(middle, q, r, out);
+  subdivide(p, middle, r, out);
+  subdivide(middle, q, r, out);
 }

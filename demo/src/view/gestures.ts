@@ -3,11 +3,10 @@ import type { Place } from '../geo';
 import type { Stage } from './stage';
 
 /** What the editor does with pointer input. Positions are in canvas pixels. */
-export interface Pointing {
+export interface PointerHandler {
   /** The pointer moved; undefined: it left the canvas. */
   hover(x: number, y: number, place: Place | undefined): void;
-  /** `more`: add to the selection. */
-  click(x: number, y: number, place: Place | undefined, more: boolean): void;
+  click(x: number, y: number, place: Place | undefined, addToSelection: boolean): void;
   /** A selection rectangle is being drawn; undefined: it was cancelled. */
   frame(box: Frame | undefined): void;
   /** The selection rectangle is complete. */
@@ -32,14 +31,14 @@ export class Gestures {
   private speed = { x: 0, y: 0, at: 0 };
   private readonly listening = new AbortController();
 
-  constructor(private readonly stage: Stage, private readonly target: HTMLElement, private readonly pointing: Pointing) {
+  constructor(private readonly stage: Stage, private readonly target: HTMLElement, private readonly handler: PointerHandler) {
     const on = <K extends keyof HTMLElementEventMap>(type: K, listener: (event: HTMLElementEventMap[K]) => void): void =>
       target.addEventListener(type, listener as EventListener, { signal: this.listening.signal, passive: false });
     on('pointerdown', (event) => this.down(event));
     on('pointermove', (event) => this.move(event));
     on('pointerup', (event) => this.up(event, false));
     on('pointercancel', (event) => this.up(event, true));
-    on('pointerleave', () => { if (this.mode === 'none') pointing.leave(); });
+    on('pointerleave', () => { if (this.mode === 'none') handler.leave(); });
     on('wheel', (event) => this.wheel(event));
     on('dblclick', (event) => { const p = this.at(event); this.zoomAt(p.x, p.y, 1.2, 260); });
     on('contextmenu', (event) => event.preventDefault());
@@ -51,10 +50,10 @@ export class Gestures {
   zoomAt(x: number, y: number, by: number, length: number): void {
     const { camera } = this.stage;
     const place = camera.unproject(x, y), from = camera.zoom;
-    this.stage.halt('flight');
+    this.stage.stop('flight');
     this.stage.start('zoom', length, (t) => {
       camera.set({ zoom: from + by * (1 - (1 - t) ** 3) });
-      if (place) camera.hold(place, x, y);
+      if (place) camera.keepAtPixel(place, x, y);
     });
   }
 
@@ -67,21 +66,21 @@ export class Gestures {
     const p = this.at(event);
     this.pointers.set(event.pointerId, p);
     this.target.setPointerCapture(event.pointerId);
-    this.stage.halt('flight');
-    this.stage.halt('glide');
+    this.stage.stop('flight');
+    this.stage.stop('glide');
     this.last = p;
     this.start = { ...p, moved: false };
     this.speed = { x: 0, y: 0, at: performance.now() };
     if (this.pointers.size === 2) this.mode = 'pinch';
     else if (event.button === 2 || event.ctrlKey) this.mode = 'tilt';
     else if (event.button === 0 && event.shiftKey) this.mode = 'frame';
-    else this.mode = event.button === 0 && this.pointing.grab(p.x, p.y) ? 'drag' : 'pan';
+    else this.mode = event.button === 0 && this.handler.grab(p.x, p.y) ? 'drag' : 'pan';
   }
 
   private move(event: PointerEvent): void {
     const p = this.at(event);
     const before = this.pointers.get(event.pointerId);
-    if (!before || this.mode === 'none') { this.pointing.hover(p.x, p.y, this.stage.camera.unproject(p.x, p.y)); return; }
+    if (!before || this.mode === 'none') { this.handler.hover(p.x, p.y, this.stage.camera.unproject(p.x, p.y)); return; }
     if (Math.hypot(p.x - this.start.x, p.y - this.start.y) > CLICK_PIXELS) this.start.moved = true;
     if (this.mode === 'pinch') this.pinch(event.pointerId, p);
     this.pointers.set(event.pointerId, p);
@@ -90,10 +89,10 @@ export class Gestures {
     this.last = p;
     if (this.mode === 'pan') this.pan(dx, dy);
     if (this.mode === 'tilt') this.tilt(dx, dy);
-    if (this.mode === 'frame') { this.pointing.frame(this.framed(p)); return; }
+    if (this.mode === 'frame') { this.handler.frame(this.selectionBox(p)); return; }
     const place = this.stage.camera.unproject(p.x, p.y);
-    if (this.mode === 'drag' && place) this.pointing.drag(place);
-    this.pointing.hover(p.x, p.y, place);
+    if (this.mode === 'drag' && place) this.handler.drag(place);
+    this.handler.hover(p.x, p.y, place);
   }
 
   private up(event: PointerEvent, cancelled: boolean): void {
@@ -101,19 +100,19 @@ export class Gestures {
     this.pointers.delete(event.pointerId);
     if (this.mode === 'pan' && this.start.moved && !cancelled) this.glide();
     const clicked = !this.start.moved && !cancelled && event.button === 0;
-    if (this.mode === 'frame' && this.start.moved && !cancelled) this.pointing.enclose(this.framed(p));
+    if (this.mode === 'frame' && this.start.moved && !cancelled) this.handler.enclose(this.selectionBox(p));
     this.finish(cancelled || !this.start.moved);
-    if (clicked) this.pointing.click(p.x, p.y, this.stage.camera.unproject(p.x, p.y), event.shiftKey);
+    if (clicked) this.handler.click(p.x, p.y, this.stage.camera.unproject(p.x, p.y), event.shiftKey);
   }
 
-  private framed(p: { x: number; y: number }): Frame {
+  private selectionBox(p: { x: number; y: number }): Frame {
     const { x, y } = this.start;
     return { left: Math.min(x, p.x), top: Math.min(y, p.y), right: Math.max(x, p.x), bottom: Math.max(y, p.y) };
   }
 
   private finish(cancelled: boolean): void {
-    if (this.mode === 'drag') this.pointing.drop(cancelled);
-    if (this.mode === 'frame') this.pointing.frame(undefined);
+    if (this.mode === 'drag') this.handler.drop(cancelled);
+    if (this.mode === 'frame') this.handler.frame(undefined);
     this.mode = 'none';
   }
 
@@ -133,9 +132,9 @@ export class Gestures {
     const { x, y } = this.speed;
     let done = 0;
     this.stage.start('glide', 480, (t) => {
-      const way = (1 - (1 - t) ** 3) * 160;
-      this.pan(x * (way - done), y * (way - done));
-      done = way;
+      const distance = (1 - (1 - t) ** 3) * 160;
+      this.pan(x * (distance - done), y * (distance - done));
+      done = distance;
     });
   }
 
@@ -153,7 +152,7 @@ export class Gestures {
     const middle = { x: (p.x + other.x) / 2, y: (p.y + other.y) / 2 };
     const place = camera.unproject((before.x + other.x) / 2, (before.y + other.y) / 2);
     camera.set({ zoom: camera.zoom + Math.log2(grown) });
-    if (place) camera.hold(place, middle.x, middle.y);
+    if (place) camera.keepAtPixel(place, middle.x, middle.y);
     this.start.moved = true;
     this.stage.invalidate();
   }

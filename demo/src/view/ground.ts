@@ -11,7 +11,7 @@ const COLUMNS = 160, ROWS = 100;
 const BORDER = { opacity: 0.32, width: 0.8 };
 
 /** How to draw the ground. Colours are final. */
-export interface GroundLook {
+export interface GroundStyle {
   sea: string; land: string; air: string;
   grid: { color: string; opacity: number; step: number };
   light: { azimuth: number; elevation: number; intensity: number; ambient: number };
@@ -20,9 +20,9 @@ export interface GroundLook {
 
 const GROUND_VERTEX = /* glsl */ `
   ${PLACED}
-  varying vec3 vPlace;  // lon, lat, how far from the eye
+  varying vec3 vPlace;  // lon, lat, distance from the eye
   varying vec3 vNormal;
-  // Denser around the middle, so that the mesh is exact where one looks closely.
+  // Denser around the middle, so that the mesh is exact where the user looks.
   float spread(float t) { return sign(t) * pow(abs(t), 3.0); }
   void main() {
     float l = spread(position.x) * PI;
@@ -49,7 +49,7 @@ const GROUND_FRAGMENT = /* glsl */ `
     return 1.0 - smoothstep(0.1, 1.0, d);
   }
   void main() {
-    // How far from the coast, which is at 0: so its edge is sharp however large a pixel of the texture gets.
+    // Signed distance from the coast, which keeps the edge sharp at any magnification of the texture.
     float inland = texture2D(uLandAt, vec2(vPlace.x / (2.0 * PI) + 0.5, 0.5 - vPlace.y / PI)).r - 0.5;
     float edge = max(fwidth(inland), 0.002);
     float body = smoothstep(-0.7 * edge, 0.7 * edge, inland);
@@ -59,7 +59,7 @@ const GROUND_FRAGMENT = /* glsl */ `
     color = mix(color, uGridColor, lines * uGrid.x * (0.62 - 0.4 * body));
     vec3 n = normalize(vNormal);
     float lit = uGrid.z + uGrid.w * max(dot(n, uLight), 0.0);
-    // A shadow that gives the night its depth looks like dirt on a bright ground.
+    // Shading gives the dark theme depth, but looks like dirt on a bright ground.
     color *= mix(1.0, clamp(0.55 + 0.45 * lit, 0.0, 1.6), uRound * (1.0 - 0.75 * uSea.g));
     float away = mix(length(vPlace.xy) * 0.0, 1.0 - max(dot(n, normalize(uEye + vec3(0.0, 0.0, 1.0))), 0.0), uRound);
     color = mix(color, uFogColor, uFog * smoothstep(0.1, 1.0, away));
@@ -123,19 +123,19 @@ export class Ground {
     this.showBorders();
   }
 
-  show(look: GroundLook): void {
+  show(style: GroundStyle): void {
     const u = this.uniforms;
-    u.uSea!.value = color(look.sea);
-    u.uLand!.value = color(look.land);
-    u.uAir!.value = color(look.air);
-    u.uGridColor!.value = color(look.grid.color);
-    u.uFogColor!.value = color(look.fog.color);
-    u.uFog!.value = look.fog.density;
-    u.uGrid!.value = [look.grid.opacity, (look.grid.step * Math.PI) / 180, look.light.ambient, look.light.intensity];
-    const a = (look.light.azimuth * Math.PI) / 180, e = (look.light.elevation * Math.PI) / 180;
+    u.uSea!.value = color(style.sea);
+    u.uLand!.value = color(style.land);
+    u.uAir!.value = color(style.air);
+    u.uGridColor!.value = color(style.grid.color);
+    u.uFogColor!.value = color(style.fog.color);
+    u.uFog!.value = style.fog.density;
+    u.uGrid!.value = [style.grid.opacity, (style.grid.step * Math.PI) / 180, style.light.ambient, style.light.intensity];
+    const a = (style.light.azimuth * Math.PI) / 180, e = (style.light.elevation * Math.PI) / 180;
     u.uLight!.value = [Math.sin(a) * Math.cos(e), Math.cos(a) * Math.cos(e), Math.sin(e)];
-    if (look.grid.color === this.lineColor) return;
-    this.lineColor = look.grid.color;
+    if (style.grid.color === this.lineColor) return;
+    this.lineColor = style.grid.color;
     this.showBorders();
   }
 
@@ -163,8 +163,8 @@ export class Ground {
   }
 }
 
-function landTexture(snapshot: ImageBitmap): Texture<ImageBitmap> {
-  const texture = new Texture<ImageBitmap>(snapshot);
+function landTexture(bitmap: ImageBitmap): Texture<ImageBitmap> {
+  const texture = new Texture<ImageBitmap>(bitmap);
   texture.format = RedFormat;
   texture.flipY = false;
   texture.colorSpace = NoColorSpace;

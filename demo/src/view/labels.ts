@@ -3,9 +3,9 @@
  * visible labels to WebGL.
  */
 import { clamp, wrapDegrees } from '../geo';
-import type { Camera, Spot } from './camera';
+import type { Camera, ScreenPoint } from './camera';
 import { boxOf, drawLabel, overlaps, type Area, type Box } from './labelDrawing';
-import type { LabelLook } from './labelLook';
+import type { LabelStyle } from './labelStyle';
 import { leaderPieces } from './leaders';
 import type { Piece } from './ribbons';
 
@@ -14,25 +14,25 @@ export interface LabelSource {
   order(): readonly number[];
   lon(index: number): number;
   lat(index: number): number;
-  look(index: number): LabelLook;
+  style(index: number): LabelStyle;
   /** Labels that are always shown (selected or hovered), even over others. */
-  kept(): readonly number[];
+  pinned(): readonly number[];
   /** Areas that are already occupied. */
-  taken(): readonly Area[];
+  occupied(): readonly Area[];
 }
 
-interface Placed { index: number; look: LabelLook; box: Box; spot: Spot }
+interface PlacedLabel { index: number; style: LabelStyle; box: Box; spot: ScreenPoint }
 
 const NOWHERE: Box = { x: -1e6, y: -1e6, width: 0, height: 0, lines: [] };
-const MOST_TESTED = 2500;
+const MAX_CANDIDATES = 2500;
 const PIXELS_PER_LABEL = 19_000;
-const FADE_MS = 220, LONGEST_FRAME_MS = 110;
+const FADE_MS = 220, MAX_FRAME_MS = 110;
 
 export class Labels {
   /** The labels of the last frame, for `probe.ts`. */
-  placed: Placed[] = [];
+  placed: PlacedLabel[] = [];
   leaders: Piece[] = [];
-  private readonly shown = new Map<number, number>();
+  private readonly alphas = new Map<number, number>();
   private drawnAt = 0;
 
   constructor(private readonly source: LabelSource) {}
@@ -45,66 +45,66 @@ export class Labels {
     let moving = this.fade(now, step);
     this.leaders = [];
     for (const label of [...this.placed].reverse()) {
-      const strength = this.shown.get(label.index) ?? 1;
-      drawLabel(context, label.look, label.box, label.spot, strength);
-      const { index, look } = label;
-      if (look.leader) this.leaders.push(...leaderPieces(look.leader, this.source.lon(index), this.source.lat(index), strength));
+      const alpha = this.alphas.get(label.index) ?? 1;
+      drawLabel(context, label.style, label.box, label.spot, alpha);
+      const { index, style } = label;
+      if (style.leader) this.leaders.push(...leaderPieces(style.leader, this.source.lon(index), this.source.lat(index), alpha));
     }
-    for (const index of [...this.shown.keys()]) if (!now.has(index)) moving = this.drawLeaving(context, camera, index, step) || moving;
+    for (const index of [...this.alphas.keys()]) if (!now.has(index)) moving = this.drawLeaving(context, camera, index, step) || moving;
     return moving;
   }
 
   private place(context: CanvasRenderingContext2D, camera: Camera): void {
     const budget = clamp(Math.round((camera.width * camera.height) / PIXELS_PER_LABEL), 12, 110);
-    const kept = this.source.kept();
+    const pinned = this.source.pinned();
     this.placed = [];
-    for (const index of kept) this.try(context, camera, index, true);
+    for (const index of pinned) this.tryPlace(context, camera, index, true);
     const near = reach(camera);
     let tested = 0;
     for (const index of this.source.order()) {
-      if (this.placed.length >= budget || tested > MOST_TESTED) break;
+      if (this.placed.length >= budget || tested > MAX_CANDIDATES) break;
       if (Math.abs(this.source.lat(index) - camera.lat) > near.lat || Math.abs(wrapDegrees(this.source.lon(index) - camera.lon)) > near.lon) continue;
       tested++;
-      if (!kept.includes(index)) this.try(context, camera, index, false);
+      if (!pinned.includes(index)) this.tryPlace(context, camera, index, false);
     }
   }
 
-  private try(context: CanvasRenderingContext2D, camera: Camera, index: number, kept: boolean): void {
+  private tryPlace(context: CanvasRenderingContext2D, camera: Camera, index: number, isPinned: boolean): void {
     const spot = camera.project(this.source.lon(index), this.source.lat(index));
     if (!spot.visible || spot.x < -60 || spot.y < -30 || spot.x > camera.width + 60 || spot.y > camera.height + 30) return;
-    const look = this.source.look(index);
-    if (!look.shown || camera.zoom < look.from || camera.zoom > look.to + 0.01) return;
-    if (!look.text && !look.leader && !look.badge) return;
-    const box = boxOf(context, look, spot);
-    const covered = !kept && look.collide && (this.placed.some((other) => overlaps(box, other.box)) || this.source.taken().some((area) => overlaps(box, area)));
-    if (!covered) this.placed.push({ index, look, box, spot });
-    else if (look.badge) this.placed.push({ index, look, box: NOWHERE, spot }); // a badge belongs to the icon
+    const style = this.source.style(index);
+    if (!style.shown || camera.zoom < style.from || camera.zoom > style.to + 0.01) return;
+    if (!style.text && !style.leader && !style.badge) return;
+    const box = boxOf(context, style, spot);
+    const covered = !isPinned && style.collide && (this.placed.some((other) => overlaps(box, other.box)) || this.source.occupied().some((area) => overlaps(box, area)));
+    if (!covered) this.placed.push({ index, style, box, spot });
+    else if (style.badge) this.placed.push({ index, style, box: NOWHERE, spot }); // a badge belongs to the icon
   }
 
   /** How far labels fade in this frame. After a pause, they still fade in gradually. */
   private step(): number {
     const now = performance.now(), since = now - this.drawnAt;
     this.drawnAt = now;
-    return Math.min(since, LONGEST_FRAME_MS) / FADE_MS;
+    return Math.min(since, MAX_FRAME_MS) / FADE_MS;
   }
 
   private fade(now: Set<number>, step: number): boolean {
     let moving = false;
     for (const index of now) {
-      const strength = Math.min(1, (this.shown.get(index) ?? 0) + step);
-      if (strength < 1) moving = true;
-      this.shown.set(index, strength);
+      const alpha = Math.min(1, (this.alphas.get(index) ?? 0) + step);
+      if (alpha < 1) moving = true;
+      this.alphas.set(index, alpha);
     }
     return moving;
   }
 
   private drawLeaving(context: CanvasRenderingContext2D, camera: Camera, index: number, step: number): boolean {
-    const strength = (this.shown.get(index) ?? 0) - step * 1.5;
+    const alpha = (this.alphas.get(index) ?? 0) - step * 1.5;
     const spot = camera.project(this.source.lon(index), this.source.lat(index));
-    const look = this.source.look(index);
-    if (strength <= 0 || !spot.visible || !look.shown) { this.shown.delete(index); return false; }
-    this.shown.set(index, strength);
-    drawLabel(context, look, boxOf(context, look, spot), spot, strength);
+    const style = this.source.style(index);
+    if (alpha <= 0 || !spot.visible || !style.shown) { this.alphas.delete(index); return false; }
+    this.alphas.set(index, alpha);
+    drawLabel(context, style, boxOf(context, style, spot), spot, alpha);
     return true;
   }
 }

@@ -1,22 +1,22 @@
 /** Leader lines for WebGL: attached to a place, with lengths in screen pixels. */
-import type { LabelLook, Marker } from './labelLook';
+import type { LabelStyle, Marker } from './labelStyle';
 import type { Piece, Stroke } from './ribbons';
 
-type Leader = NonNullable<LabelLook['leader']>;
+type Leader = NonNullable<LabelStyle['leader']>;
 interface Point { x: number; y: number }
 
 const ELBOW = 14;
 const CURVE_PIECES = 10;
 
-export function leaderPieces(leader: Leader, lon: number, lat: number, strength: number): Piece[] {
+export function leaderPieces(leader: Leader, lon: number, lat: number, alpha: number): Piece[] {
   const points = shapeOf(leader);
-  const stroke = { ...leader.stroke, opacity: leader.stroke.opacity * strength };
+  const stroke = { ...leader.stroke, opacity: leader.stroke.opacity * alpha };
   let along = 0;
   const piece = (a: Point, b: Point, use: Stroke): Piece => ({ from: { lon, lat, ...a, along: -along }, to: { lon, lat, ...b, along: 0 }, stroke: use });
   const pieces = points.slice(1).map((point, k) => {
-    const made = piece(points[k]!, point, stroke);
+    const next = piece(points[k]!, point, stroke);
     along += Math.hypot(point.x - points[k]!.x, point.y - points[k]!.y);
-    return made;
+    return next;
   });
   const solid = { ...stroke, gap: 0, cap: true };
   const ends = [[leader.start, points[0]!, points[1]!], [leader.end, points.at(-1)!, points.at(-2)!]] as const;

@@ -16,8 +16,8 @@ export const POINT_VERTEX = /* glsl */ `
   varying vec4 vGlow, vShadow, vSpread;
 #endif
   const float METRE = 1.0 / 6371000.0;
-  const float SOFT = 0.6;     // pixels that an edge fades over, and a little
-  const float CORNERS = 1.25; // how much farther than a circle the corners of shapes reach when they are turned
+  const float SOFT = 0.6;     // width of an edge's fade in pixels, with a margin
+  const float CORNERS = 1.25; // how far the corners of rotated shapes reach, relative to a circle
 
   float within() {
     float fade = max(aRange.z, 0.001);
@@ -54,7 +54,7 @@ export const POINT_VERTEX = /* glsl */ `
 `;
 
 const SHAPES = /* glsl */ `
-  // Angles are counted from where the tip or the edge is; y points down.
+  // Angles are measured from the tip or the edge; y points down.
   float polygon(vec2 p, float n, float r) {
     float a = atan(p.x, p.y), s = 6.2831853 / n;
     return cos(floor(0.5 + a / s) * s - a) * length(p) - r;

@@ -10,7 +10,7 @@ export const SHAPES = ['circle', 'square', 'diamond', 'triangle', 'star', 'pin',
 export const DASHES = ['solid', 'dashed', 'dotted'] as const;
 
 /** Drawing parameters of a point: lengths in pixels, angles in degrees, final colours. */
-export interface PointLook {
+export interface PointStyle {
   lon: number; lat: number; alt: number;
   size: number; shape: string; rotation: number;
   color: string; opacity: number;
@@ -24,7 +24,7 @@ export interface PointLook {
   behind: boolean;
 }
 
-export const PLAIN_POINT: PointLook = {
+export const PLAIN_POINT: PointStyle = {
   lon: 0, lat: 0, alt: 0, size: 8, shape: 'circle', rotation: 0, color: '#ffffff', opacity: 1,
   outline: { color: '#000000', opacity: 0, width: 0, dash: 'solid' }, glow: { color: '#ffffff', strength: 0, radius: 0 },
   shadow: { color: '#000000', opacity: 0, blur: 0, x: 0, y: 0 }, shift: { x: 0, y: 0 }, scale: { near: 1, far: 1 },
@@ -47,7 +47,7 @@ const COLUMNS: Column[] = [
 
 const PLAIN = 0, RICH = 1;
 /** Maximum number of program changes per frame. With more, all points use the full program. */
-const MOST_TURNS = 500;
+const MAX_DRAW_GROUPS = 500;
 
 export class PointCloud {
   readonly mesh: Points;
@@ -68,7 +68,7 @@ export class PointCloud {
     });
     this.mesh = new Points(this.geometry, [material({ PLAIN: '' }), material({})]);
     this.mesh.frustumCulled = false;
-    this.takeTurns();
+    this.updateGroups();
     this.reserve(capacity);
   }
 
@@ -95,70 +95,70 @@ export class PointCloud {
   arrange(order: Uint32Array<ArrayBuffer>): void {
     this.geometry.setIndex(new BufferAttribute(order, 1));
     this.geometry.setDrawRange(0, order.length);
-    this.takeTurns();
+    this.updateGroups();
   }
 
   /** Determines which program draws which points, in drawing order. */
-  private takeTurns(): void {
-    const turns = this.rich.size > 0 ? this.turns() : [];
+  private updateGroups(): void {
+    const groups = this.rich.size > 0 ? this.drawGroups() : [];
     this.geometry.clearGroups();
-    if (turns.length === 0 || turns.length > MOST_TURNS) this.geometry.addGroup(0, Infinity, turns.length === 0 ? PLAIN : RICH);
-    else for (const { start, end, program } of turns) this.geometry.addGroup(start, end - start, program);
+    if (groups.length === 0 || groups.length > MAX_DRAW_GROUPS) this.geometry.addGroup(0, Infinity, groups.length === 0 ? PLAIN : RICH);
+    else for (const { start, end, program } of groups) this.geometry.addGroup(start, end - start, program);
   }
 
-  private turns(): { start: number; end: number; program: number }[] {
-    const order = this.geometry.index?.array, turns: { start: number; end: number; program: number }[] = [];
+  private drawGroups(): { start: number; end: number; program: number }[] {
+    const order = this.geometry.index?.array, groups: { start: number; end: number; program: number }[] = [];
     for (let at = 0; at < this.geometry.drawRange.count; at++) {
-      const program = this.rich.has(order ? order[at]! : at) ? RICH : PLAIN, last = turns.at(-1);
+      const program = this.rich.has(order ? order[at]! : at) ? RICH : PLAIN, last = groups.at(-1);
       if (last?.program === program) last.end = at + 1;
-      else turns.push({ start: at, end: at + 1, program });
+      else groups.push({ start: at, end: at + 1, program });
     }
-    return turns;
+    return groups;
   }
 
   /** Sets a point without uploading it, for the initial load. Returns whether its program has changed. */
-  write(index: number, look: PointLook): boolean {
-    this.put('aPlace', index, look.lon, look.lat, look.alt);
-    this.put('aIcon', index, look.size, look.outline.width, (look.rotation * Math.PI) / 180, Math.max(0, (SHAPES as readonly string[]).indexOf(look.shape)));
-    this.paint('aColor', index, look.color, look.opacity);
-    this.paint('aOutline', index, look.outline.color, look.outline.opacity);
-    this.paint('aGlow', index, look.glow.color, look.glow.strength);
-    this.paint('aShadow', index, look.shadow.color, look.shadow.opacity);
-    this.put('aSpread', index, look.glow.radius, look.shadow.blur, look.shadow.x, look.shadow.y);
-    this.put('aShift', index, look.shift.x, look.shift.y, look.scale.near, look.scale.far);
-    this.put('aRange', index, look.range.from, look.range.to, look.range.fade, Math.max(0, (DASHES as readonly string[]).indexOf(look.outline.dash)));
-    this.put('aPulse', index, look.pulse.period, look.pulse.reach, look.behind ? 1 : 0);
-    const pulses = look.pulse.reach > 0 && look.opacity > 0;
+  write(index: number, style: PointStyle): boolean {
+    this.put('aPlace', index, style.lon, style.lat, style.alt);
+    this.put('aIcon', index, style.size, style.outline.width, (style.rotation * Math.PI) / 180, Math.max(0, (SHAPES as readonly string[]).indexOf(style.shape)));
+    this.paint('aColor', index, style.color, style.opacity);
+    this.paint('aOutline', index, style.outline.color, style.outline.opacity);
+    this.paint('aGlow', index, style.glow.color, style.glow.strength);
+    this.paint('aShadow', index, style.shadow.color, style.shadow.opacity);
+    this.put('aSpread', index, style.glow.radius, style.shadow.blur, style.shadow.x, style.shadow.y);
+    this.put('aShift', index, style.shift.x, style.shift.y, style.scale.near, style.scale.far);
+    this.put('aRange', index, style.range.from, style.range.to, style.range.fade, Math.max(0, (DASHES as readonly string[]).indexOf(style.outline.dash)));
+    this.put('aPulse', index, style.pulse.period, style.pulse.reach, style.behind ? 1 : 0);
+    const pulses = style.pulse.reach > 0 && style.opacity > 0;
     mark(this.pulsing, index, pulses);
-    const plain = look.shape === 'circle' || (look.shape === 'diamond' && look.rotation === 0);
-    return mark(this.rich, index, !plain || pulses || look.outline.dash !== 'solid' || look.glow.strength > 0 || look.shadow.opacity > 0);
+    const plain = style.shape === 'circle' || (style.shape === 'diamond' && style.rotation === 0);
+    return mark(this.rich, index, !plain || pulses || style.outline.dash !== 'solid' || style.glow.strength > 0 || style.shadow.opacity > 0);
   }
 
   /** Sets a point that looks like another one at a different position, without uploading it. */
-  repeat(like: number, index: number, lon: number, lat: number): void {
-    for (const { array, itemSize } of this.attributes) for (let k = 0; k < itemSize; k++) array[index * itemSize + k] = array[like * itemSize + k]!;
+  repeat(source: number, index: number, lon: number, lat: number): void {
+    for (const { array, itemSize } of this.attributes) for (let k = 0; k < itemSize; k++) array[index * itemSize + k] = array[source * itemSize + k]!;
     const { array } = this.attributes[0]!;
     array[index * 3] = lon;
     array[index * 3 + 1] = lat;
-    mark(this.pulsing, index, this.pulsing.has(like));
-    mark(this.rich, index, this.rich.has(like));
+    mark(this.pulsing, index, this.pulsing.has(source));
+    mark(this.rich, index, this.rich.has(source));
   }
 
   /** Sets a point and uploads only its part of each buffer. */
-  update(index: number, look: PointLook): void {
-    if (this.write(index, look)) this.takeTurns();
-    this.send(index);
+  update(index: number, style: PointStyle): void {
+    if (this.write(index, style)) this.updateGroups();
+    this.upload(index);
   }
 
   hide(index: number): void {
     for (const { name, items, bytes } of COLUMNS) if (bytes) this.put(name, index, ...new Array<number>(items).fill(0));
     mark(this.pulsing, index, false);
-    this.send(index);
+    this.upload(index);
   }
 
   /** Uploads all buffers after the initial load. */
   uploadAll(): void {
-    this.takeTurns();
+    this.updateGroups();
     for (const { name } of COLUMNS) {
       const attribute = this.attribute(name);
       attribute.clearUpdateRanges();
@@ -208,7 +208,7 @@ export class PointCloud {
     return Array.from(array.slice(index * itemSize, (index + 1) * itemSize));
   }
 
-  private send(index: number): void {
+  private upload(index: number): void {
     for (const { name, items, bytes } of COLUMNS) {
       const attribute = this.attribute(name);
       attribute.addUpdateRange(index * items, items);
@@ -220,20 +220,20 @@ export class PointCloud {
 }
 
 /** Adds an index to a set or removes it. Returns whether the set has changed. */
-function mark(set: Set<number>, index: number, is: boolean): boolean {
-  if (set.has(index) === is) return false;
-  return is ? Boolean(set.add(index)) : set.delete(index);
+function mark(set: Set<number>, index: number, isMember: boolean): boolean {
+  if (set.has(index) === isMember) return false;
+  return isMember ? Boolean(set.add(index)) : set.delete(index);
 }
 
-const known = new Map<string, [number, number, number]>();
+const rgbCache = new Map<string, [number, number, number]>();
 
 /** Red, green and blue as bytes. */
 export function rgbOf(css: string): [number, number, number] {
-  let rgb = known.get(css);
+  let rgb = rgbCache.get(css);
   if (!rgb) {
     const c = new Color().setStyle(css, NoColorSpace);
     rgb = [Math.round(c.r * 255), Math.round(c.g * 255), Math.round(c.b * 255)];
-    known.set(css, rgb);
+    rgbCache.set(css, rgb);
   }
   return rgb;
 }

@@ -45,7 +45,7 @@ const VERTEX = /* glsl */ `
     vColor = vec4(aColor.rgb, aColor.a * shown);
     vStroke = aStroke;
     vAt = vec3(t, across, size);
-    // What lies before this piece: pixels for lines on the screen, arc times scale for lines on the ground.
+    // Length of the line before this piece: pixels for lines on the screen, arc times scale for lines on the ground.
     vStart = aFrom.w < 0.0 ? -aFrom.w : aFrom.w * uScale;
     gl_Position = vec4(at / half_, 0.0, 1.0);
   }

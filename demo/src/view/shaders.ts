@@ -50,7 +50,7 @@ export const PLACED = /* glsl */ `
     return vec3(l * uMiddle.w, (m - uMercator) * uMiddle.w, alt);
   }
 
-  /** l: longitude relative to the middle, not wrapped. (Spelt out: \`mix\` may round where one of both is all.) */
+  /** l: longitude relative to the middle, not wrapped. Not \`mix\`, which may round when uRound is 0 or 1. */
   vec3 placed(float l, float f, float alt) {
     return onMap(l, f, alt) * (1.0 - uRound) + onSphere(l, f, alt) * uRound;
   }

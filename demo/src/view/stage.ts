@@ -1,7 +1,7 @@
 /** The canvases and the render loop, which draws only when requested. */
 import { LinearSRGBColorSpace, Scene, WebGLRenderer, type Object3D } from 'three';
 import { mix, wrapDegrees } from '../geo';
-import { Camera, type Look } from './camera';
+import { Camera, type CameraView } from './camera';
 import { CameraUniforms } from './shaders';
 
 /** Draws on the 2D canvas above. Returns whether it needs another frame. */
@@ -9,12 +9,12 @@ export type Overlay = (context: CanvasRenderingContext2D) => boolean;
 
 const FLIGHT_MS = 700;
 const TURN_MS = 650;
-const ASIDE_MS = 200;
+const OFFSET_MS = 200;
 
 /** The browser does not support WebGL 2, because it is too old or has no trusted graphics driver. */
 export class NoWebGL extends Error {}
 
-interface Motion { start: number; length: number; step: (share: number) => void }
+interface Motion { start: number; duration: number; step: (progress: number) => void }
 
 export class Stage {
   readonly camera = new Camera();
@@ -28,12 +28,12 @@ export class Stage {
   private readonly scene = new Scene();
   private readonly context: CanvasRenderingContext2D;
   private readonly overlays: Overlay[] = [];
-  private readonly befores: (() => void)[] = [];
+  private readonly beforeFrame: (() => void)[] = [];
   private readonly animated: (() => boolean)[] = [];
   private readonly motions = new Map<string, Motion>();
-  private readonly calm = matchMedia('(prefers-reduced-motion: reduce)');
-  private readonly resizing: ResizeObserver;
-  private asked = 0;
+  private readonly reducedMotion = matchMedia('(prefers-reduced-motion: reduce)');
+  private readonly resizeObserver: ResizeObserver;
+  private frameRequest = 0;
   private prepared = false;
 
   constructor(private readonly host: HTMLElement) {
@@ -50,15 +50,15 @@ export class Stage {
     this.renderer.outputColorSpace = LinearSRGBColorSpace; // colours are already in the output colour space
     this.renderer.setClearColor(0, 0);
     this.context = this.overlayCanvas.getContext('2d')!;
-    this.resizing = new ResizeObserver(() => this.resize());
-    this.resizing.observe(host);
+    this.resizeObserver = new ResizeObserver(() => this.resize());
+    this.resizeObserver.observe(host);
     this.resize();
   }
 
   add(...parts: Object3D[]): void { this.scene.add(...parts); this.invalidate(); }
   remove(...parts: Object3D[]): void { this.scene.remove(...parts); this.invalidate(); }
   overlay(overlay: Overlay): void { this.overlays.push(overlay); }
-  before(prepare: () => void): void { this.befores.push(prepare); }
+  onBeforeFrame(prepare: () => void): void { this.beforeFrame.push(prepare); }
   animate(needed: () => boolean): void { this.animated.push(needed); }
 
   /** Compiles shaders in parallel to everything else at startup. */
@@ -87,29 +87,29 @@ export class Stage {
   }
 
   invalidate(): void {
-    if (this.prepared && !this.asked) this.asked = requestAnimationFrame((now) => this.frame(now));
+    if (this.prepared && !this.frameRequest) this.frameRequest = requestAnimationFrame((now) => this.frame(now));
   }
 
   /** Draws immediately, so that the drawing buffer can be read. */
   frame(now = performance.now()): void {
-    this.asked = 0;
+    this.frameRequest = 0;
     const start = performance.now();
-    let again = this.move(now);
-    this.befores.forEach((prepare) => prepare());
+    let needsFrame = this.move(now);
+    this.beforeFrame.forEach((prepare) => prepare());
     this.uniforms.follow(this.camera, this.renderer.getPixelRatio());
     this.uniforms.shared.uTime.value = (now / 1000) % 3600;
-    again = this.drawOverlays() || again;
+    needsFrame = this.drawOverlays() || needsFrame;
     const gl = performance.now();
     this.renderer.render(this.scene, this.camera.eye);
     this.frames++;
     this.cost.webgl = performance.now() - gl;
     this.cost.frame = performance.now() - start;
-    if (again || this.animated.some((needed) => needed())) this.invalidate();
+    if (needsFrame || this.animated.some((needed) => needed())) this.invalidate();
   }
 
-  flyTo(look: Partial<Look>): void {
-    const from = this.camera.look;
-    const to = { ...from, ...look };
+  flyTo(view: Partial<CameraView>): void {
+    const from = this.camera.view;
+    const to = { ...from, ...view };
     const far = Math.hypot(wrapDegrees(to.lon - from.lon), to.lat - from.lat);
     const dip = Math.min(2.2, (far / 60) * Math.max(0, Math.min(from.zoom, to.zoom) - 2)); // zooms out and in again for long distances
     this.start('flight', FLIGHT_MS + Math.min(500, far * 6), (t) => {
@@ -122,13 +122,13 @@ export class Stage {
   }
 
   /** Moves the middle of the view away from the middle of the canvas, for example next to a panel. */
-  lookAside(x: number, y: number): void {
-    const from = this.camera.aside;
-    this.start('aside', this.frames > 0 ? ASIDE_MS : 0, (t) => { this.camera.aside = { x: mix(from.x, x, t), y: mix(from.y, y, t) }; this.camera.update(); });
+  setCenterOffset(x: number, y: number): void {
+    const from = this.camera.centerOffset;
+    this.start('aside', this.frames > 0 ? OFFSET_MS : 0, (t) => { this.camera.centerOffset = { x: mix(from.x, x, t), y: mix(from.y, y, t) }; this.camera.update(); });
   }
 
   /** Changes between the globe (1) and the flat map (0). */
-  shape(round: number): void {
+  setRoundness(round: number): void {
     const from = this.camera.round;
     this.start('shape', TURN_MS, (t) => { this.camera.round = mix(from, round, t * t * (3 - 2 * t)); this.camera.update(); });
   }
@@ -137,17 +137,17 @@ export class Stage {
    * Starts an animation, which replaces one with the same name. `step` gets values from 0 to 1; with reduced motion,
    * only 1.
    */
-  start(name: string, length: number, step: (share: number) => void): void {
-    this.motions.set(name, { start: performance.now(), length: this.calm.matches ? 0 : length, step });
+  start(name: string, duration: number, step: (progress: number) => void): void {
+    this.motions.set(name, { start: performance.now(), duration: this.reducedMotion.matches ? 0 : duration, step });
     this.invalidate();
   }
 
-  halt(name: string): void { this.motions.delete(name); }
+  stop(name: string): void { this.motions.delete(name); }
   get still(): boolean { return this.motions.size === 0; }
 
   dispose(): void {
-    cancelAnimationFrame(this.asked);
-    this.resizing.disconnect();
+    cancelAnimationFrame(this.frameRequest);
+    this.resizeObserver.disconnect();
     this.renderer.dispose();
     this.glCanvas.remove();
     this.overlayCanvas.remove();
@@ -155,9 +155,9 @@ export class Stage {
 
   private move(now: number): boolean {
     for (const [name, motion] of [...this.motions]) {
-      const share = motion.length ? Math.min(1, Math.max(0, (now - motion.start) / motion.length)) : 1;
-      motion.step(share);
-      if (share >= 1 && this.motions.get(name) === motion) this.motions.delete(name);
+      const progress = motion.duration ? Math.min(1, Math.max(0, (now - motion.start) / motion.duration)) : 1;
+      motion.step(progress);
+      if (progress >= 1 && this.motions.get(name) === motion) this.motions.delete(name);
     }
     return this.motions.size > 0;
   }
@@ -184,7 +184,7 @@ export class Stage {
 function renderer(canvas: HTMLCanvasElement): WebGLRenderer {
   try {
     return new WebGLRenderer({ canvas, antialias: false, alpha: true, depth: false, powerPreference: 'high-performance' });
-  } catch (problem) {
-    throw new NoWebGL(undefined, { cause: problem });
+  } catch (cause) {
+    throw new NoWebGL(undefined, { cause: cause });
   }
 }

@@ -2,17 +2,17 @@
 import { useEffect, useState, type ReactElement } from 'react';
 import type { Traffic, Viewer } from 'sharelite/viewer';
 import { useStatus } from 'sharelite/react';
-import { deviceAccess } from '../signIn';
+import { deviceOptions } from '../signIn';
 import { useApp } from '../app/context';
 import { useWords } from '../app/words';
 
 export function ViewBar({ viewer }: { viewer: Viewer }): ReactElement {
-  return <><Newer viewer={viewer} /><Taken viewer={viewer} /><Edit viewer={viewer} /></>;
+  return <><Newer viewer={viewer} /><TrafficMeter viewer={viewer} /><Edit viewer={viewer} /></>;
 }
 
 const megabytes = (bytes: number, language: string): string => (bytes / 1e6).toLocaleString(language, { maximumFractionDigits: bytes < 1e7 ? 1 : 0, minimumFractionDigits: bytes < 1e7 ? 1 : 0 });
 
-function Taken({ viewer }: { viewer: Viewer }): ReactElement {
+function TrafficMeter({ viewer }: { viewer: Viewer }): ReactElement {
   const status = useStatus();
   const [traffic, setTraffic] = useState<Traffic>(viewer.traffic);
   useEffect(() => {
@@ -39,9 +39,9 @@ function Newer({ viewer }: { viewer: Viewer }): ReactElement | null {
   const [newer, setNewer] = useState(viewer.newer);
   const [busy, setBusy] = useState(false);
   useEffect(() => {
-    const look = (): void => setNewer(viewer.newer);
-    look();
-    const stops = [viewer.on('newer', look), viewer.on('status', look)];
+    const update = (): void => setNewer(viewer.newer);
+    update();
+    const stops = [viewer.on('newer', update), viewer.on('status', update)];
     return () => stops.forEach((stop) => stop());
   }, [viewer]);
   if (!newer) return null;
@@ -57,17 +57,17 @@ function Newer({ viewer }: { viewer: Viewer }): ReactElement | null {
  * version.
  */
 function Edit({ viewer }: { viewer: Viewer }): ReactElement {
-  const { notify, joined } = useApp();
+  const { notify, onJoined } = useApp();
   const words = useWords();
-  const [share, setShare] = useState<number>();
+  const [percent, setPercent] = useState<number>();
   const join = (): void => {
-    setShare(0);
-    viewer.join({ ...deviceAccess(), progress: (here, of) => setShare(Math.floor((here / of) * 100)) })
-      .then(joined, (error: Error) => { notify(words.cannotEdit(error.message), 'problem'); setShare(undefined); });
+    setPercent(0);
+    viewer.join({ ...deviceOptions(), progress: (loaded, total) => setPercent(Math.floor((loaded / total) * 100)) })
+      .then(onJoined, (error: Error) => { notify(words.cannotEdit(error.message), 'problem'); setPercent(undefined); });
   };
   return (
-    <button type="button" className="bar-button" disabled={share !== undefined} onClick={join} title={words.editHint} data-testid="join">
-      {share === undefined ? words.edit : words.loading(share)}
+    <button type="button" className="bar-button" disabled={percent !== undefined} onClick={join} title={words.editHint} data-testid="join">
+      {percent === undefined ? words.edit : words.loading(percent)}
     </button>
   );
 }

@@ -15,7 +15,7 @@ export class ViewStore implements Store<any> {
   get status(): Store['status'] { return this.viewer.status; }
   get contract(): Store['contract'] { return this.viewer.contract; }
   get(path: string): Tree | undefined { return this.viewer.get(path); }
-  query(...asked: Parameters<Store['query']>): ReturnType<Store['query']> { return this.viewer.query(...asked); }
+  query(...args: Parameters<Store['query']>): ReturnType<Store['query']> { return this.viewer.query(...args); }
   export(): Promise<Uint8Array> { return this.viewer.export(); }
   close(): void { this.viewer.close(); }
 

@@ -2,7 +2,7 @@
 import type { Stroke } from './ribbons';
 
 export interface Marker { marker: string; size: number }
-export interface LabelLook {
+export interface LabelStyle {
   text: string;
   font: { family: string; size: number; weight: number; style: string; underline: boolean };
   color: string; opacity: number; shown: boolean;

@@ -1,21 +1,21 @@
 /** Converts properties of the contract to drawing parameters. */
 import type { Tree } from 'sharelite';
-import type { GroundLook } from '../view/ground';
-import type { LabelLook } from '../view/labelLook';
-import type { PointLook } from '../view/points';
+import type { GroundStyle } from '../view/ground';
+import type { LabelStyle } from '../view/labelStyle';
+import type { PointStyle } from '../view/points';
 import { strokeOf } from '../view/ribbons';
 import type { Theme } from './theme';
 
 /** Reads a row's properties by dotted name, with defaults filled in; undefined if there is no value. */
 export type Read = (name: string) => Tree | undefined;
-export interface LayerLook { color: string; opacity: number; visible: boolean }
+export interface LayerStyle { color: string; opacity: number; visible: boolean }
 
 const number = (read: Read, name: string): number => Number(read(name) ?? 0);
 const text = (read: Read, name: string): string => String(read(name) ?? '');
 const on = (read: Read, name: string): boolean => Boolean(read(name));
 const color = (read: Read, name: string, automatic: string): string => (read(name) as string | null | undefined) ?? automatic;
 
-export function pointLook(read: Read, layer: LayerLook, theme: Theme): PointLook {
+export function pointStyle(read: Read, layer: LayerStyle, theme: Theme): PointStyle {
   const shown = on(read, 'visibility.visible') && layer.visible ? layer.opacity : 0;
   const icon = on(read, 'icon.visible') ? shown : 0;
   const size = number(read, 'icon.size'), scaled = on(read, 'icon.scale.enabled');
@@ -44,10 +44,10 @@ export function pointLook(read: Read, layer: LayerLook, theme: Theme): PointLook
   };
 }
 
-export function labelLook(read: Read, layer: LayerLook, theme: Theme): LabelLook {
+export function labelStyle(read: Read, layer: LayerStyle, theme: Theme): LabelStyle {
   const shown = on(read, 'visibility.visible') && layer.visible ? layer.opacity : 0;
   return {
-    text: on(read, 'text.visible') ? cased(text(read, 'text.content') || text(read, 'name'), text(read, 'text.transform')) : '',
+    text: on(read, 'text.visible') ? transformCase(text(read, 'text.content') || text(read, 'name'), text(read, 'text.transform')) : '',
     font: {
       family: text(read, 'text.font.family'), size: number(read, 'text.font.size'), weight: number(read, 'text.font.weight'),
       style: text(read, 'text.font.style'), underline: on(read, 'text.font.underline'),
@@ -68,11 +68,11 @@ export function labelLook(read: Read, layer: LayerLook, theme: Theme): LabelLook
     collide: on(read, 'visibility.collide'), from: number(read, 'visibility.minZoom'), to: number(read, 'visibility.maxZoom'),
     badge: on(read, 'icon.badge.visible')
       ? { text: text(read, 'icon.badge.text'), color: text(read, 'icon.badge.color'), ink: text(read, 'icon.badge.textColor'), size: number(read, 'icon.badge.size'), corner: text(read, 'icon.badge.corner') } : undefined,
-    leader: on(read, 'leader.visible') ? leaderLook(read, shown, theme) : undefined,
+    leader: on(read, 'leader.visible') ? leaderStyle(read, shown, theme) : undefined,
   };
 }
 
-function leaderLook(read: Read, shown: number, theme: Theme): LabelLook['leader'] {
+function leaderStyle(read: Read, shown: number, theme: Theme): LabelStyle['leader'] {
   const width = number(read, 'leader.width');
   const lengths = { dash: number(read, 'leader.dashLength'), gap: number(read, 'leader.gap') };
   return {
@@ -83,7 +83,7 @@ function leaderLook(read: Read, shown: number, theme: Theme): LabelLook['leader'
   };
 }
 
-export function groundLook(read: Read, theme: Theme): GroundLook {
+export function groundStyle(read: Read, theme: Theme): GroundStyle {
   return {
     sea: color(read, 'background', theme.sea), land: color(read, 'land', theme.land), air: theme.air,
     grid: { color: color(read, 'grid.color', theme.grid), opacity: on(read, 'grid.visible') ? number(read, 'grid.opacity') : 0, step: number(read, 'grid.step') || 15 },
@@ -92,7 +92,7 @@ export function groundLook(read: Read, theme: Theme): GroundLook {
   };
 }
 
-function cased(value: string, transform: string): string {
+function transformCase(value: string, transform: string): string {
   if (transform === 'uppercase') return value.toLocaleUpperCase();
   if (transform === 'lowercase') return value.toLocaleLowerCase();
   return transform === 'capitalize' ? value.replace(/\b\p{L}/gu, (letter) => letter.toLocaleUpperCase()) : value;
