@@ -2,8 +2,8 @@
  * The SQL of the capture: TEMP triggers that log each change of a row, with types, into a TEMP table.
  *
  * Each of these details is necessary; without it, changes are lost: COLLATE BINARY ('abc' to 'ABC' in a NOCASE column),
- * typeof (1 to 1.0), no column list in the key's UPDATE trigger (it would miss `SET rowid =`), and recursive_triggers
- * (rows deleted by REPLACE). test/fuzz/capture.test.ts removes each one and must detect it.
+ * typeof (1 to 1.0), the names of the rowid in the key's UPDATE trigger (`SET rowid =`), and recursive_triggers (rows
+ * deleted by REPLACE). test/fuzz/capture.test.ts removes each one and must detect it.
  */
 import type { TableInfo } from '../core/core-types.js';
 import { quoted } from './quote-sql.js';
@@ -52,10 +52,13 @@ export function dropSql(tables: Iterable<TableInfo>): string[] {
 export function triggersSql(table: TableInfo, place: number): string[] {
   const text = new TriggerText(table, place);
   const properties = table.columns.filter((column) => !table.key.includes(column));
+  // Without this list, SQLite would compile the key's trigger, which copies the whole row twice, into every UPDATE.
+  // The names need not exist in the table (https://sqlite.org/lang_createtrigger.html, section 2).
+  const keyUpdate = `UPDATE OF ${table.key.map(quoted).join()}, rowid, oid, _rowid_`;
   return [
     text.trigger('i', 'INSERT', ON, text.rowLines('I', 'NEW')),
     text.trigger('d', 'DELETE', ON, text.rowLines('D', 'OLD')),
-    text.trigger('k', 'UPDATE', `${ON} AND ${text.keyDiffers}`, [...text.rowLines('D', 'OLD'), ...text.rowLines('I', 'NEW')]),
+    text.trigger('k', keyUpdate, `${ON} AND ${text.keyDiffers}`, [...text.rowLines('D', 'OLD'), ...text.rowLines('I', 'NEW')]),
     ...properties.map((column) =>
       text.trigger(
         updateName(column),

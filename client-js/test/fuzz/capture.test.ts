@@ -25,6 +25,7 @@ const VALUES = ['NULL', '0', '1', '1.0', '2.5', "'1'", "'abc'", "'ABC'", "'é�
 /** SQLite 3.54 stores -0.0 in a NUMERIC column as the integer 0, 3.55 keeps it. STRICT tables have no such columns. */
 const STRICT_VALUES = [...VALUES, '-0.0'];
 const TEXTS = ["'abc'", "'ABC'", "'Abc'", "'x'", "'y'", "'y' || char(0)", "'é'"];
+const ROWID_NAMES = ['rowid', 'oid', '_rowid_'];
 const VERBS = ['INSERT', 'INSERT OR IGNORE', 'INSERT OR REPLACE', 'REPLACE'];
 
 /** A random statement: all kinds of inserts, updates of properties, keys and rowids, deletes with and without WHERE. */
@@ -39,7 +40,7 @@ function statement(random: Random): string {
     () => `INSERT INTO a VALUES(${small()}, ${text()}, 1, 1) ON CONFLICT(u) DO UPDATE SET u = excluded.u, id = id`,
     () => `UPDATE OR REPLACE a SET u = ${text()}, v = ${value()} WHERE ${where}`,
     () => `UPDATE OR REPLACE a SET id = ${small()} WHERE ${where}`,
-    () => `UPDATE OR IGNORE a SET rowid = ${small()}, n = ${value()} WHERE ${where}`,
+    () => `UPDATE OR IGNORE a SET ${random.pick([...ROWID_NAMES, '"RowID"', 'ID'])} = ${small()}, n = ${value()} WHERE ${where}`,
     () => `UPDATE a SET v = child.v FROM child WHERE child.parent = a.id`,
     () => `${random.pick(VERBS)} INTO b VALUES(${small()}, ${text()}, ${value()}, ${value()})`,
     () => `UPDATE OR REPLACE b SET q = ${text()}, w = ${value()} WHERE p = ${small()}`,
@@ -119,12 +120,11 @@ function replayMatches(engine: Engine, from: Uint8Array, changes: readonly Chang
 
 const ROUNDS = Number(process.env['FUZZ_ROUNDS'] ?? 40);
 const SEEDS = Array.from({ length: ROUNDS }, (_, i) => i + 1);
-const KEYS: Record<string, string> = { a: 'id', b: 'p, q', c: 'p, q', s: 'id', child: 'id', leaf: 'id' };
 
 const BUGS: [string, Bug][] = [
   ['no COLLATE BINARY', rewriteSql((sql) => sql.replaceAll(' COLLATE BINARY', ''))],
   ['no typeof', rewriteSql((sql) => sql.replace(/ OR typeof\([^)]*\)<>typeof\([^)]*\)/g, ''))],
-  ['UPDATE OF the key', rewriteSql((sql) => sql.replace(/AFTER UPDATE ON main\."(\w+)"/g, (_, t: string) => `AFTER UPDATE OF ${KEYS[t]!} ON main."${t}"`))],
+  ...ROWID_NAMES.map((name): [string, Bug] => [`no UPDATE OF ${name}`, rewriteSql((sql) => sql.replaceAll(`, ${name}`, ''))]),
   ['recursive_triggers off', (db) => (db.all('PRAGMA recursive_triggers=OFF'), db)],
 ];
 
