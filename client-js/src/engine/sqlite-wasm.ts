@@ -282,6 +282,9 @@ class WasmDb implements Db {
   }
 }
 
+/** Up to this length, copying ASCII in a loop is faster than a call of TextEncoder or TextDecoder. */
+const SHORT = 12;
+
 /** Access to the engine's memory: a scratch area for input, and decoders for output. */
 class Memory {
   private size = 4096;
@@ -303,13 +306,18 @@ class Memory {
   /** Writes text (as UTF-8) or bytes into the scratch area and returns the number of bytes. */
   write(content: string | Uint8Array): number {
     this.reserve(typeof content === 'string' ? content.length * 3 : content.length);
-    if (typeof content === 'string') return this.encoder.encodeInto(content, this.heap.subarray(this.area)).written;
-    this.heap.set(content, this.area);
+    const { heap, area } = this;
+    if (typeof content !== 'string') heap.set(content, area);
+    else if (content.length > SHORT || /[^\0-\x7f]/.test(content)) return this.encoder.encodeInto(content, heap.subarray(area)).written;
+    else for (let at = 0; at < content.length; at++) heap[area + at] = content.charCodeAt(at);
     return content.length;
   }
 
   text(start: Pointer, bytes: number): string {
-    return this.decoder.decode(this.heap.subarray(start, start + bytes));
+    const { heap } = this;
+    let text = '';
+    if (bytes <= SHORT) for (let at = start; at < start + bytes && heap[at]! < 0x80; at++) text += String.fromCharCode(heap[at]!);
+    return text.length === bytes ? text : this.decoder.decode(heap.subarray(start, start + bytes));
   }
 
   copy(start: Pointer, bytes: number): Uint8Array {

@@ -4,26 +4,41 @@ import { quoted } from '../capture/quote-sql.js';
 import type { Check, Edited } from '../core/core-types.js';
 import { attempt, invalid } from '../errors.js';
 import { changedPaths } from '../paths/build-paths.js';
+import { Subscriptions } from '../reactive/subscriptions.js';
+import { Outbox } from '../sync/outbox.js';
+import { hitsOf } from './change-origin.js';
 import type { Loaded } from './loaded.js';
 import type { WritePath } from './writing.js';
 
 /**
- * Installs the capture triggers, then changes one text or number in a dry run. Browsers compile each function of the
+ * Installs the capture triggers, then changes one text and one number in dry runs. Browsers compile each function of the
  * client and of SQLite at its first call.
  */
 export function warmUp(loaded: Loaded, writing: WritePath): void {
   const { core, db, contract } = loaded;
   core.prepareCapture();
-  for (const table of core.tables.values()) {
-    const column = table.columns.find((name) => !table.key.includes(name));
-    const [value, ...key] = (column && db.get(`SELECT ${[column, ...table.key].map(quoted).join()} FROM main.${quoted(table.name)} LIMIT 1`)) || [];
-    if (typeof value !== 'string' && typeof value !== 'number') continue;
-    const [path] = changedPaths(contract, [['u', table.name, key as Key, { [column!]: value }, {}]]);
-    const other = typeof value === 'string' ? `${value}1` : value + 1;
-    const dryRun = (check: Check): Edited => core.edit((writer) => writing.body(writer).run((t) => t.set(path!, other)), (edited) => {
-      check(edited);
-      throw invalid('a dry run is always rolled back');
+  const untried = new Set(['string', 'number']);
+  for (const { name, columns, key } of core.tables.values()) {
+    const values = db.get(`SELECT ${[...key, ...columns].map(quoted).join()} FROM main.${quoted(name)} LIMIT 1`) ?? [];
+    const rowKey = values.splice(0, key.length) as Key;
+    values.forEach((value, at) => {
+      if (key.includes(columns[at]!) || !untried.delete(typeof value)) return;
+      const [path] = changedPaths(contract, [['u', name, rowKey, { [columns[at]!]: value }, {}]]);
+      // Appends a digit to a text.
+      attempt(() => dryRun(loaded, writing, path!, (value as number) + 1), true);
     });
-    return void attempt(() => writing.write('local', {}, dryRun), true);
   }
+}
+
+/** Uses subscriptions and an outbox of its own, so that the store notices nothing. Always throws. */
+function dryRun(loaded: Loaded, writing: WritePath, path: string, value: string | number): void {
+  const subscriptions = new Subscriptions(() => loaded, () => undefined), outbox = new Outbox('', '');
+  subscriptions.path(path, () => undefined);
+  writing.write('local', {}, (check: Check): Edited => loaded.core.edit((writer) => writing.body(writer).run((t) => t.set(path, value)), (edited) => {
+    check(edited);
+    outbox.add('');
+    outbox.markSent(outbox.next(1)!.id);
+    subscriptions.notify(hitsOf(edited.touched), () => ({ origin: 'local' }));
+    throw invalid('a dry run is always rolled back');
+  }));
 }
