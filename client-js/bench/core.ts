@@ -87,7 +87,7 @@ function rebases(engine: Engine, file: Uint8Array, remote: number, pending: numb
   const core = opened(engine, file);
   for (let i = 0; i < pending; i++) {
     const id: MutationId = ['c', i + 1];
-    core.pend(id, core.edit((writer) => writer.apply(['u', 'item', [`k${i}`], { y: i + 0.5 }])).changes);
+    core.addPending(id, core.edit((writer) => writer.apply(['u', 'item', [`k${i}`], { y: i + 0.5 }])).changes);
   }
   const clock = new Clock();
   const x = new Map<string, number>();

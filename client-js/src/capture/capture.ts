@@ -37,7 +37,7 @@ export class Capture {
   }
 
   /** Turned off while commits of the server are applied, because they are not local changes. */
-  turn(on: boolean): void {
+  enable(on: boolean): void {
     if (this.installed) this.db.run(SET_SWITCH, [on ? 1 : 0]);
   }
 

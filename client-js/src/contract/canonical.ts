@@ -30,6 +30,6 @@ function encodeObject(value: Record<string, unknown>): string {
 }
 
 function encodeString(text: string): string {
-  if (!isWellFormed(text)) throw new TypeError('text with a lone surrogate cannot be stored');
+  if (!isWellFormed(text)) throw new TypeError('text with a lone surrogate cannot be stored; repair the text');
   return JSON.stringify(text);
 }

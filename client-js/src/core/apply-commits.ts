@@ -36,17 +36,17 @@ function insert(db: Db, table: TableInfo, key: Key, now: Row): number {
 
 function update(db: Db, table: TableInfo, key: Key, now: Row, old: Row): number {
   const columns = Object.keys(now);
-  const [where, expected] = holding(table, columns, old);
+  const [where, expected] = oldValuesCondition(table, columns, old);
   return db.run(updateSql(table, columns) + where, [...columns.map((column) => now[column]!), ...key, ...expected]);
 }
 
 function remove(db: Db, table: TableInfo, key: Key, old: Row): number {
-  const [where, expected] = holding(table, properties(table), old);
+  const [where, expected] = oldValuesCondition(table, properties(table), old);
   return db.run(deleteSql(table) + where, [...key, ...expected]);
 }
 
 /** Values missing in `old` were NULL. */
-function holding(table: TableInfo, columns: readonly string[], old: Row): [where: string, expected: Cell[]] {
+function oldValuesCondition(table: TableInfo, columns: readonly string[], old: Row): [where: string, expected: Cell[]] {
   const where = once(table, `h${columns.join('\0')}`, () => columns.map((column) => ` AND ${holdsSql(table, column)}`).join(''));
   const expected = columns.flatMap((column) => {
     const cell = old[column] ?? null;

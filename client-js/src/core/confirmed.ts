@@ -36,14 +36,14 @@ export class Confirmed {
    * prepare every statement again.
    */
   apply(commits: readonly ServerCommit[], { capture, references, deferred }: Edits): void {
-    const off = !deferred || commits.some((commit) => commit.steps !== undefined || references.mayAct(commit.changes));
+    const off = !deferred || commits.some((commit) => commit.steps !== undefined || references.mayCascade(commit.changes));
     if (off) this.db.all('PRAGMA foreign_keys=OFF');
     try {
       this.transaction(commits.at(-1)!.v, () => {
-        capture.turn(false);
+        capture.enable(false);
         for (const commit of commits) this.write(commit);
         writeVersion(this.db, commits.at(-1)!.v);
-        capture.turn(true);
+        capture.enable(true);
       });
     } catch (error) {
       this.tables = readTables(this.db);
@@ -67,12 +67,12 @@ export class Confirmed {
   }
 
   private write(commit: ServerCommit): void {
-    if (commit.steps !== undefined) this.takeSteps(commit, commit.steps);
+    if (commit.steps !== undefined) this.runSteps(commit, commit.steps);
     applyConfirmed(this.db, this.tables, commit.v, commit.changes);
   }
 
   /** The server generates these statements from a closed grammar, and all clients run the same text. */
-  private takeSteps(commit: ServerCommit, steps: readonly string[]): void {
+  private runSteps(commit: ServerCommit, steps: readonly string[]): void {
     try {
       this.db.storedTriggers(true);
       for (const step of steps) this.db.exec(step);

@@ -12,13 +12,13 @@ import { merge, touch } from './touched.js';
 import type { Cell, Change, DraftId, Edited, Key, Operation, Rename, Row, TableInfo, Touched } from './core-types.js';
 
 /** An edit of a draft that does not apply to the current rows. It is tried again whenever they change. */
-export interface Aside extends Failure {
+export interface UnappliedEdit extends Failure {
   /** The values below its properties when they were first written. */
   base: Row;
 }
 
 /** A property that both the draft and another user have changed. Without a column: a row that the draft deletes. */
-export interface Clash {
+export interface CoreConflict {
   table: string;
   key: Key;
   column?: string;
@@ -33,13 +33,13 @@ const ALL = '*';
 export class CoreDraft {
   readonly net = new Net();
   touched: Touched = new Map();
-  aside: Aside[] = [];
+  unapplied: UnappliedEdit[] = [];
   /** Incremented whenever the draft's content or state may have changed. */
-  stamp = 0;
+  revision = 0;
   /** By row, the value below each property when the draft first wrote it, or when the user last resolved a conflict. */
   private readonly bases = new Map<string, Row>();
   /** By row and column (or `ALL`), the other user who has written there since. */
-  private readonly met = new Map<string, Map<string, string | undefined>>();
+  private readonly remote = new Map<string, Map<string, string | undefined>>();
 
   constructor(readonly id: DraftId) {}
 
@@ -53,41 +53,41 @@ export class CoreDraft {
   }
 
   /** The same draft with other content, which is still to be applied. */
-  replaced(asides: readonly Aside[]): CoreDraft {
+  replaced(edits: readonly UnappliedEdit[]): CoreDraft {
     const draft = new CoreDraft(this.id);
-    draft.aside = [...asides];
-    draft.stamp = this.stamp + 1;
-    for (const [id, by] of this.met) draft.met.set(id, by);
+    draft.unapplied = [...edits];
+    draft.revision = this.revision + 1;
+    for (const [id, by] of this.remote) draft.remote.set(id, by);
     return draft;
   }
 
   /** The same draft for renamed tables and columns. */
   renamed(rename: Rename): CoreDraft {
-    const held = this.holdings();
-    const now = held.map(rename);
-    return now.every((change, at) => change === held[at]) ? this : this.replaced(now.map((change) => asideOf(change)));
+    const changes = this.contents();
+    const now = changes.map(rename);
+    return now.every((change, at) => change === changes[at]) ? this : this.replaced(now.map((change) => toUnapplied(change)));
   }
 
   add(edited: Pick<Edited, 'changes' | 'touched'>): void {
     for (const change of edited.changes) {
       this.net.add(change);
-      this.rebase(change);
+      this.addBase(change);
     }
     merge(this.touched, edited.touched);
-    this.stamp++;
+    this.revision++;
   }
 
   /** Records a commit of another client. `by` is the user's name. */
-  meet(changes: readonly Change[], by: string | undefined): void {
-    for (const change of changes) if (this.net.intent(change) !== undefined) this.note(change, change[0] === 'u' ? Object.keys(change[3]) : [ALL], by);
+  receive(changes: readonly Change[], by: string | undefined): void {
+    for (const change of changes) if (this.net.intent(change) !== undefined) this.addRemote(change, change[0] === 'u' ? Object.keys(change[3]) : [ALL], by);
   }
 
   /**
    * After a reload, it is unknown what happened: every difference from the original value counts as another user's
    * change.
    */
-  meetAll(): void {
-    for (const intent of this.net.intents()) this.note(intent, [ALL], undefined);
+  reloaded(): void {
+    for (const intent of this.net.intents()) this.addRemote(intent, [ALL], undefined);
   }
 
   /** Removes changes of tables and columns that no longer exist. */
@@ -96,36 +96,36 @@ export class CoreDraft {
       const [op, table, key, now] = intent;
       const info = tables.get(table);
       if (key.length !== info?.key.length) {
-        this.setAside(intent, new CannotApply('invalid', `there is no table ${table} with this key`, table));
+        this.skip(intent, new CannotApply('invalid', `there is no table ${table} with this key`, table));
         continue;
       }
       const gone = op === 'd' ? [] : Object.keys(now).filter((column) => !info.types.has(column));
       if (gone.length === 0) continue;
       const error = new CannotApply('invalid', `${table} has no ${gone.join(', ')}`, table, key);
-      this.aside.push({ operation: ['u', table, key, pick(now!, gone)], error, base: this.baseOf(intent, gone) });
+      this.unapplied.push({ operation: ['u', table, key, pick(now!, gone)], error, base: this.baseOf(intent, gone) });
       this.net.release(intent, gone);
-      this.stamp++;
+      this.revision++;
     }
   }
 
-  setAside(operation: Operation, error: Error): void {
+  skip(operation: Operation, error: Error): void {
     const columns = operation[0] === 'u' ? Object.keys(operation[3]) : [];
-    this.aside.push({ operation, error, base: this.baseOf(operation, columns) });
+    this.unapplied.push({ operation, error, base: this.baseOf(operation, columns) });
     if (operation[0] === 'u') this.net.release(operation, columns);
-    else this.net.forget(operation);
-    this.forgetBases(operation);
-    this.stamp++;
+    else this.net.delete(operation);
+    this.dropBases(operation);
+    this.revision++;
   }
 
   /** New edits replace those that were set aside at the same place. */
   supersede(changes: readonly Change[]): void {
-    this.aside = this.aside.flatMap((aside) => {
-      const [op, table, key, now] = aside.operation;
-      const mine = changes.filter((change) => idOf(change) === idOf(aside.operation));
+    this.unapplied = this.unapplied.flatMap((unapplied) => {
+      const [op, table, key, now] = unapplied.operation;
+      const mine = changes.filter((change) => idOf(change) === idOf(unapplied.operation));
       if (mine.some((change) => change[0] !== 'u')) return [];
-      if (op !== 'u' || mine.length === 0) return [aside];
+      if (op !== 'u' || mine.length === 0) return [unapplied];
       const left = Object.entries(now).filter(([column]) => !mine.some((change) => column in change[3]!));
-      return left.length === 0 ? [] : [{ ...aside, operation: ['u', table, key, row(left)] }];
+      return left.length === 0 ? [] : [{ ...unapplied, operation: ['u', table, key, row(left)] }];
     });
   }
 
@@ -133,100 +133,100 @@ export class CoreDraft {
    * Restores the edits that apply again. Returns true if failed ones were split into more parts, which should then be
    * tried.
    */
-  takeUp(errors: ReadonlyMap<Operation, Error>, effects: readonly Change[]): boolean {
-    const fitting = this.aside.filter(({ operation }) => !errors.has(operation));
-    this.aside = this.aside.flatMap(({ operation, base }) => {
+  retried(errors: ReadonlyMap<Operation, Error>, effects: readonly Change[]): boolean {
+    const applied = this.unapplied.filter(({ operation }) => !errors.has(operation));
+    this.unapplied = this.unapplied.flatMap(({ operation, base }) => {
       const error = errors.get(operation);
       if (error === undefined) return [];
-      return apart({ operation, error }).map((part) => ({ operation: part, error, base: part[0] === 'u' ? pick(base, Object.keys(part[3])) : base }));
+      return splitFailure({ operation, error }).map((part) => ({ operation: part, error, base: part[0] === 'u' ? pick(base, Object.keys(part[3])) : base }));
     });
-    if (fitting.length > 0) this.add({ changes: net(effects), touched: touch(new Map(), effects) });
-    for (const { operation, base } of fitting) {
+    if (applied.length > 0) this.add({ changes: net(effects), touched: touch(new Map(), effects) });
+    for (const { operation, base } of applied) {
       const known = this.bases.get(idOf(operation));
       if (known === undefined) continue;
       Object.assign(known, pick(base, Object.keys(known)));
       const below = this.net.intent(operation)?.[4] ?? row();
-      if (Object.entries(known).some(([column, cell]) => !sameCell(cell, below[column] ?? null))) this.note(operation, [ALL], undefined);
+      if (Object.entries(known).some(([column, cell]) => !sameCell(cell, below[column] ?? null))) this.addRemote(operation, [ALL], undefined);
     }
-    return this.aside.length > errors.size;
+    return this.unapplied.length > errors.size;
   }
 
   /** Updates the net changes after the draft was applied to other rows. */
   refresh(intents: readonly Change[], effects: readonly Change[]): void {
     const byRow = new Map(net(effects).map((effect) => [idOf(effect), effect]));
     for (const intent of intents) {
-      const before = textOf(this.clashesOf(intent));
+      const before = textOf(this.conflictsOf(intent));
       this.net.refresh(intent, byRow.get(idOf(intent)));
-      this.follow(this.net.intent(intent));
-      if (textOf(this.clashesOf(this.net.intent(intent))) !== before) this.stamp++;
+      this.updateBase(this.net.intent(intent));
+      if (textOf(this.conflictsOf(this.net.intent(intent))) !== before) this.revision++;
     }
     this.touched = touch(new Map(), effects);
   }
 
   /** All changes of the draft. Their old values are those below when the draft first wrote there. */
-  holdings(): Change[] {
-    const held = this.net.intents().map((intent): Change => {
+  contents(): Change[] {
+    const changes = this.net.intents().map((intent): Change => {
       if (intent[0] === 'i') return intent;
       const base = this.bases.get(idOf(intent)) ?? row();
       return intent[0] === 'u' ? ['u', intent[1], intent[2], intent[3], base] : ['d', intent[1], intent[2], null, base];
     });
-    return [...held, ...this.aside.map(({ operation: [op, table, key, now], base }): Change =>
+    return [...changes, ...this.unapplied.map(({ operation: [op, table, key, now], base }): Change =>
       op === 'd' ? ['d', table, key, null, base] : op === 'u' ? ['u', table, key, now, base] : ['i', table, key, now])];
   }
 
-  clashes(): Clash[] {
-    return this.met.size === 0 ? [] : this.net.intents().flatMap((intent) => this.clashesOf(intent));
+  conflicts(): CoreConflict[] {
+    return this.remote.size === 0 ? [] : this.net.intents().flatMap((intent) => this.conflictsOf(intent));
   }
 
   /** Resolves conflicts in favour of the draft: the current values below become its original values. */
-  settle(change: Change): void {
+  keepMine(change: Change): void {
     const intent = this.net.intent(change);
     const base = intent && this.bases.get(idOf(intent));
     if (base === undefined || intent![0] === 'i') return;
     const old = intent![4];
     for (const column of Object.keys(change[3] ?? { ...base, ...old })) base[column] = old[column] ?? null;
-    this.stamp++;
+    this.revision++;
   }
 
   /** This user's own changes below the draft are not conflicts. */
-  private follow(intent: Change | undefined): void {
+  private updateBase(intent: Change | undefined): void {
     const base = intent && this.bases.get(idOf(intent));
     if (base === undefined || intent![0] === 'i') return;
-    for (const column of Object.keys(base)) if (!this.hasMet(intent!, column)) base[column] = intent![4][column] ?? null;
+    for (const column of Object.keys(base)) if (!this.hasRemote(intent!, column)) base[column] = intent![4][column] ?? null;
   }
 
-  private note(operation: Operation, columns: readonly string[], by: string | undefined): void {
-    const known = memo(this.met, idOf(operation), () => new Map<string, string | undefined>());
+  private addRemote(operation: Operation, columns: readonly string[], by: string | undefined): void {
+    const known = memo(this.remote, idOf(operation), () => new Map<string, string | undefined>());
     for (const column of columns) known.set(column, by);
   }
 
-  private hasMet(change: Change, column: string): boolean {
-    const met = this.met.get(idOf(change));
-    return met !== undefined && (met.has(column) || met.has(ALL));
+  private hasRemote(change: Change, column: string): boolean {
+    const remote = this.remote.get(idOf(change));
+    return remote !== undefined && (remote.has(column) || remote.has(ALL));
   }
 
-  private clashesOf(intent: Change | undefined): Clash[] {
-    const met = intent && this.met.get(idOf(intent));
-    if (met === undefined || intent === undefined || intent[0] === 'i') return [];
+  private conflictsOf(intent: Change | undefined): CoreConflict[] {
+    const remote = intent && this.remote.get(idOf(intent));
+    if (remote === undefined || intent === undefined || intent[0] === 'i') return [];
     const [op, table, key, now, old] = intent;
     const base = this.bases.get(idOf(intent)) ?? row();
-    const differs = (column: string): boolean => this.hasMet(intent, column) && !sameCell(base[column] ?? null, old[column] ?? null);
-    const clash = (column: string): Pick<Clash, 'table' | 'key' | 'by'> => {
-      const by = met.get(column) ?? met.get(ALL);
+    const differs = (column: string): boolean => this.hasRemote(intent, column) && !sameCell(base[column] ?? null, old[column] ?? null);
+    const conflict = (column: string): Pick<CoreConflict, 'table' | 'key' | 'by'> => {
+      const by = remote.get(column) ?? remote.get(ALL);
       return { table, key, ...(by === undefined ? {} : { by }) };
     };
-    if (op === 'd') return Object.keys({ ...base, ...old }).filter(differs).slice(0, 1).map((column) => ({ ...clash(column), theirs: null, mine: null }));
+    if (op === 'd') return Object.keys({ ...base, ...old }).filter(differs).slice(0, 1).map((column) => ({ ...conflict(column), theirs: null, mine: null }));
     return Object.keys(now)
       .filter((column) => column in base && differs(column) && !sameCell(now[column]!, old[column] ?? null))
-      .map((column) => ({ ...clash(column), column, theirs: old[column] ?? null, mine: now[column]! }));
+      .map((column) => ({ ...conflict(column), column, theirs: old[column] ?? null, mine: now[column]! }));
   }
 
   /**
    * Records the original value when the draft first writes a property, and removes it when the draft no longer does.
    */
-  private rebase(change: Change): void {
+  private addBase(change: Change): void {
     const intent = this.net.intent(change);
-    if (intent === undefined || intent[0] === 'i') return this.forgetBases(change);
+    if (intent === undefined || intent[0] === 'i') return this.dropBases(change);
     const id = idOf(intent);
     const known = this.bases.get(id) ?? row();
     const old = intent[4];
@@ -234,10 +234,10 @@ export class CoreDraft {
     this.bases.set(id, row(columns.map((column) => [column, (column in known ? known[column] : old[column]) ?? null] as const)));
   }
 
-  private forgetBases(operation: Operation): void {
+  private dropBases(operation: Operation): void {
     if (this.net.intent(operation) !== undefined) return;
     this.bases.delete(idOf(operation));
-    this.met.delete(idOf(operation));
+    this.remote.delete(idOf(operation));
   }
 
   private baseOf(operation: Operation, columns: readonly string[]): Row {
@@ -249,14 +249,14 @@ export class CoreDraft {
  * Converts a change into one that is still to be applied. `saved`: if a row to be inserted exists, it is the same row;
  * otherwise it is another user's.
  */
-export function asideOf(change: Change, saved = false): Aside {
+export function toUnapplied(change: Change, saved = false): UnappliedEdit {
   const [op, table, key, now] = change;
   const operation: Operation = op === 'd' ? ['d', table, key] : [saved && op === 'i' ? 's' : op, table, key, now];
   return { operation, error: new Error('not tried yet'), base: op === 'i' ? row() : change[4] };
 }
 
 /** Splits a failed update or an invalid insert into its properties, which may apply separately, unless the row is gone. */
-export function apart({ operation, error }: Failure): Operation[] {
+export function splitFailure({ operation, error }: Failure): Operation[] {
   const [op, table, key, now] = operation;
   // An error without a key is about the table.
   const { code, key: about } = error as CannotApply;
@@ -265,8 +265,8 @@ export function apart({ operation, error }: Failure): Operation[] {
   return op === 'u' ? updates : [[op, table, key, row()], ...updates];
 }
 
-function textOf(clashes: readonly Clash[]): string {
-  return JSON.stringify(clashes.map(({ column, theirs, mine }) => [column, encodeValue(theirs), encodeValue(mine)]));
+function textOf(conflicts: readonly CoreConflict[]): string {
+  return JSON.stringify(conflicts.map(({ column, theirs, mine }) => [column, encodeValue(theirs), encodeValue(mine)]));
 }
 
 function pick(cells: Row, columns: readonly string[]): Row {

@@ -5,12 +5,12 @@
 import { Capture } from '../capture/capture.js';
 import type { Value } from '../api.js';
 import type { Cell, Db } from '../engine/types.js';
-import { CannotApply, explained } from './core-errors.js';
+import { CannotApply, toCannotApply } from './core-errors.js';
 import { guardStatement } from './guard.js';
 import { idOf, net } from './net-changes.js';
 import { type Failure, Operations } from './operations.js';
 import { References } from './references.js';
-import { difference, readRow, actualChanges } from './core-rows.js';
+import { difference, readRow, areConsistent } from './core-rows.js';
 import { touch } from './touched.js';
 import type { Change, Check, Edited, Operation, Row, TableInfo, Writer } from './core-types.js';
 
@@ -21,7 +21,7 @@ export class Edits {
    * For mutations that are applied again: a row fails alone if its parent is gone. A new edit may insert rows in any
    * order.
    */
-  private readonly repeated: Operations;
+  private readonly replay: Operations;
   readonly references: References;
   /** Whether all references are deferred by the schema, so that no pragma is needed after BEGIN. */
   readonly deferred: boolean;
@@ -39,7 +39,7 @@ export class Edits {
     this.capture = new Capture(db, tables.values());
     this.operations = new Operations(db, tables);
     this.references = new References(db, tables);
-    this.repeated = new Operations(db, tables, this.references);
+    this.replay = new Operations(db, tables, this.references);
     this.deferred = this.references.deferred;
   }
 
@@ -47,23 +47,23 @@ export class Edits {
   run(fn: (writer: Writer) => void, check?: Check): Edited {
     this.ranSql = false;
     fn(this.writer);
-    const happened = this.verified(this.capture.drain());
-    const changes = net(happened);
+    const captured = this.verified(this.capture.drain());
+    const changes = net(captured);
     this.references.check(changes);
-    const edited = { changes, touched: touch(new Map(), happened) };
+    const edited = { changes, touched: touch(new Map(), captured) };
     check?.(edited);
     return edited;
   }
 
   /** Applies operations again to changed rows. Returns the failed operations and the effects of the others. */
-  again(operations: readonly Operation[], missing?: 'reject' | 'skip'): { failures: Failure[]; effects: Change[] } {
-    const failures = this.repeated.applyAll(operations, missing);
+  reapply(operations: readonly Operation[], missing?: 'reject' | 'skip'): { failures: Failure[]; effects: Change[] } {
+    const failures = this.replay.applyAll(operations, missing);
     return { failures, effects: this.capture.drain() };
   }
 
   /** Applies several mutations in order and returns their effects, or undefined as soon as an operation fails. */
-  againEach(mutations: readonly { operations: readonly Operation[]; missing: 'reject' | 'skip' }[]): Change[] | undefined {
-    for (const { operations, missing } of mutations) if (this.repeated.applyAll(operations, missing).length > 0) return undefined;
+  reapplyEach(mutations: readonly { operations: readonly Operation[]; missing: 'reject' | 'skip' }[]): Change[] | undefined {
+    for (const { operations, missing } of mutations) if (this.replay.applyAll(operations, missing).length > 0) return undefined;
     return this.capture.drain();
   }
 
@@ -82,7 +82,7 @@ export class Edits {
     try {
       return this.db.all(sql, params);
     } catch (error) {
-      throw explained(error, sql);
+      throw toCannotApply(error, sql);
     }
   }
 
@@ -90,15 +90,15 @@ export class Edits {
    * SQLite may report changes in a different order than they happened, for example if a cascade changes a key of its
    * own table. In that case, the rows are compared before and after, and exactly that difference is applied instead.
    */
-  private verified(happened: Change[]): Change[] {
-    if (!this.ranSql || actualChanges(this.db, this.tables, happened)) return happened;
-    const restated = this.restated(happened);
-    if (actualChanges(this.db, this.tables, restated)) return restated;
+  private verified(captured: Change[]): Change[] {
+    if (!this.ranSql || areConsistent(this.db, this.tables, captured)) return captured;
+    const recapture = this.recapture(captured);
+    if (areConsistent(this.db, this.tables, recapture)) return recapture;
     throw new CannotApply('failed', 'this SQL changes keys and references in a way that cannot be recorded as row changes');
   }
 
-  private restated(happened: readonly Change[]): Change[] {
-    const places = [...new Map(happened.map((change) => [idOf(change), change])).values()];
+  private recapture(captured: readonly Change[]): Change[] {
+    const places = [...new Map(captured.map((change) => [idOf(change), change])).values()];
     const read = (): (Row | undefined)[] => places.map(([, table, key]) => readRow(this.db, this.tables.get(table)!, key));
     const after = read();
     this.db.run('ROLLBACK TO edit');

@@ -39,7 +39,7 @@ const CODES: readonly (readonly [RegExp, CannotApplyCode])[] = [
 ];
 
 /** Converts SQLite errors to readable rejections. Returns other errors unchanged. */
-export function explained(error: unknown, where: string, table?: string, key?: Key): unknown {
+export function toCannotApply(error: unknown, where: string, table?: string, key?: Key): unknown {
   if (!(error instanceof SqlError)) return error;
   const code = CODES.find(([pattern]) => pattern.test(error.reason))?.[1] ?? 'failed';
   return new CannotApply(code, `${where}: ${error.reason}`, table, key, { cause: error });

@@ -18,34 +18,34 @@ export function readRow(db: Db, table: TableInfo, key: Key): Row | undefined {
 }
 
 /** Whether the changes are consistent with each other, row by row, and lead to the current rows. */
-export function actualChanges(db: Db, tables: ReadonlyMap<string, TableInfo>, changes: readonly Change[]): boolean {
-  return follow(changes) && endIn(db, tables, net(changes));
+export function areConsistent(db: Db, tables: ReadonlyMap<string, TableInfo>, changes: readonly Change[]): boolean {
+  return areSequential(changes) && matchRows(db, tables, net(changes));
 }
 
 /**
  * Checks that inserted rows did not exist, that updated and deleted ones did, and that each change found the values
  * that the previous one left.
  */
-function follow(changes: readonly Change[]): boolean {
+function areSequential(changes: readonly Change[]): boolean {
   const rows = new Map<string, Row | undefined>();
   return changes.every((change) => {
     const id = idOf(change);
-    const follows = !rows.has(id) || followsOn(rows.get(id), change);
+    const follows = !rows.has(id) || isValidAfter(rows.get(id), change);
     rows.set(id, change[0] === 'd' ? undefined : row(Object.entries({ ...rows.get(id), ...change[3] })));
     return follows;
   });
 }
 
-function followsOn(known: Row | undefined, [op, , , , old]: Change): boolean {
+function isValidAfter(known: Row | undefined, [op, , , , old]: Change): boolean {
   if (op === 'i' || known === undefined) return op === 'i' && known === undefined;
   return Object.keys(old).every((column) => !(column in known) || sameCell(known[column]!, old[column]!));
 }
 
-function endIn(db: Db, tables: ReadonlyMap<string, TableInfo>, changes: readonly Change[]): boolean {
+function matchRows(db: Db, tables: ReadonlyMap<string, TableInfo>, changes: readonly Change[]): boolean {
   return changes.every(([op, name, key, now]) => {
     const found = readRow(db, tables.get(name)!, key);
     if (op === 'd' || found === undefined) return op === 'd' && found === undefined;
-    const columns = op === 'i' ? [...new Set([...Object.keys(now), ...Object.keys(found)])] : Object.keys(now);
+    const columns = Object.keys(op === 'i' ? { ...now, ...found } : now);
     return columns.every((column) => sameCell(found[column] ?? null, now[column] ?? null));
   });
 }
@@ -54,7 +54,6 @@ function endIn(db: Db, tables: ReadonlyMap<string, TableInfo>, changes: readonly
 export function difference(table: string, key: Key, before: Row | undefined, after: Row | undefined): Change | undefined {
   if (before === undefined) return after && ['i', table, key, after];
   if (after === undefined) return ['d', table, key, null, before];
-  const columns = [...new Set([...Object.keys(before), ...Object.keys(after)])];
-  const changed = columns.filter((column) => !sameCell(before[column] ?? null, after[column] ?? null));
+  const changed = Object.keys({ ...before, ...after }).filter((column) => !sameCell(before[column] ?? null, after[column] ?? null));
   return changed.length === 0 ? undefined : ['u', table, key, pick(after, changed), pick(before, changed)];
 }

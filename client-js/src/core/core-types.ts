@@ -82,7 +82,7 @@ export interface Rebased {
 
 export type DraftId = number;
 
-export interface PendOptions {
+export interface PendingOptions {
   /** What to do with an update of a missing row. Default `reject`. */
   missing?: 'reject' | 'skip' | undefined;
   /** Its place among the pending mutations. */

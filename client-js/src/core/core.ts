@@ -7,14 +7,14 @@
  */
 import type { Db } from '../engine/types.js';
 import { Confirmed } from './confirmed.js';
-import { type Aside, CoreDraft } from './core-draft.js';
+import { type UnappliedEdit, CoreDraft } from './core-draft.js';
 import { reversed } from './net-changes.js';
 import type { Position } from './position.js';
 import { readRow } from './core-rows.js';
 import type { References } from './references.js';
 import { type Pending, Stack } from './stack.js';
 import { touch } from './touched.js';
-import type { Change, Check, Clients, ServerCommit, DraftId, Edited, Key, MutationId, Operation, PendOptions, Rebased, Rename, Row, TableInfo, Touched, Writer } from './core-types.js';
+import type { Change, Check, Clients, ServerCommit, DraftId, Edited, Key, MutationId, Operation, PendingOptions, Rebased, Rename, Row, TableInfo, Touched, Writer } from './core-types.js';
 
 export class Core {
   private readonly confirmed: Confirmed;
@@ -53,18 +53,18 @@ export class Core {
 
   /**
    * Runs `fn` above pending mutations and below drafts. If `fn` or `check` throws, all its changes are rolled back. If
-   * it changed anything, call `pend` next.
+   * it changed anything, call `addPending` next.
    */
   edit(fn: (writer: Writer) => void, check?: Check): Edited {
     this.prepareCapture();
-    return this.stack.beneath(0, () => this.stack.attempt(fn, check));
+    return this.stack.below(0, () => this.stack.attempt(fn, check));
   }
 
   /**
    * Records the last edit or saved draft as pending, so that it is applied again after each rebase until it is
    * answered.
    */
-  pend(id: MutationId, operations: readonly Operation[], { missing = 'reject', order = 0 }: PendOptions = {}): void {
+  addPending(id: MutationId, operations: readonly Operation[], { missing = 'reject', order = 0 }: PendingOptions = {}): void {
     this.stack.layers.push({ id, operations, missing, order, touched: touch(new Map(), operations), failing: false });
   }
 
@@ -75,7 +75,7 @@ export class Core {
    */
   receive(commits: readonly ServerCommit[], answered: readonly MutationId[] = [], own?: Clients): Rebased {
     const fresh = this.confirmed.fresh(commits);
-    for (const { id, changes, by } of fresh) if (own !== undefined && !(id && own.has(id[0]))) for (const draft of this.stack.drafts) draft.meet(changes, by);
+    for (const { id, changes, by } of fresh) if (own !== undefined && !(id && own.has(id[0]))) for (const draft of this.stack.drafts) draft.receive(changes, by);
     const done = [...answered, ...fresh.flatMap((commit) => (commit.id ? [commit.id] : []))];
     const rebased = this.stack.rebase(() => this.confirm(fresh), done);
     for (const commit of fresh) touch(rebased.touched, commit.changes);
@@ -101,10 +101,10 @@ export class Core {
   /** Edits a draft. Drafts that were opened later are above it. */
   editDraft(id: DraftId, fn: (writer: Writer) => void, check?: Check): Edited {
     const draft = this.stack.draft(id);
-    return this.stack.beneath(this.stack.indexOf(id) + 1, () => {
+    return this.stack.below(this.stack.indexOf(id) + 1, () => {
       const edited = this.stack.attempt(fn, check);
       draft.add(edited);
-      if (draft.aside.length > 0) this.stack.settle(draft, edited);
+      if (draft.unapplied.length > 0) this.stack.afterEdit(draft, edited);
       return edited;
     });
   }
@@ -115,7 +115,7 @@ export class Core {
   }
 
   /** Whether the draft writes to any of the touched rows. */
-  reaches(id: DraftId, touched: Touched): boolean {
+  touches(id: DraftId, touched: Touched): boolean {
     for (const [table, rows] of this.stack.draft(id).touched) for (const key of rows.keys()) if (touched.get(table)?.has(key)) return true;
     return false;
   }
@@ -128,8 +128,8 @@ export class Core {
     const draft = this.stack.draft(id);
     const edited = this.editDraft(id, (writer) => writer.applyAll(changes.toReversed().map(reversed)));
     for (const change of changes) if (change[0] === 'u') draft.net.release(change, Object.keys(change[3]));
-    draft.aside = draft.aside.filter(({ operation }) => !isReverted(operation));
-    draft.stamp++;
+    draft.unapplied = draft.unapplied.filter(({ operation }) => !isReverted(operation));
+    draft.revision++;
     return edited;
   }
 
@@ -137,10 +137,10 @@ export class Core {
    * Creates a draft from these operations, or replaces the content of an open one. Operations that do not apply are set
    * aside.
    */
-  restoreDraft(asides: readonly Aside[], id = this.openDraft()): { id: DraftId; rebased: Rebased } {
+  restoreDraft(edits: readonly UnappliedEdit[], id = this.openDraft()): { id: DraftId; rebased: Rebased } {
     const index = this.stack.indexOf(id);
     const rebased = this.stack.unwind(index);
-    this.stack.drafts[index] = this.stack.drafts[index]!.replaced(asides);
+    this.stack.drafts[index] = this.stack.drafts[index]!.replaced(edits);
     this.stack.restore(index, rebased);
     return { id, rebased };
   }
@@ -152,7 +152,7 @@ export class Core {
     return this.stack.without(draft, () => {
       const edited = this.stack.attempt((writer) => writer.applyAll(draft.net.changes()));
       into.add(edited);
-      into.aside.push(...draft.aside);
+      into.unapplied.push(...draft.unapplied);
       return edited;
     }, this.stack.indexOf(parent) + 1);
   }
@@ -182,7 +182,7 @@ export class Core {
 
   /**
    * Moves the draft's changes into the state above pending mutations and returns them for sending. If there are any,
-   * call `pend` next. If `check` throws, the draft stays open.
+   * call `addPending` next. If `check` throws, the draft stays open.
    */
   saveDraft(id: DraftId, check?: Check, draftsBelow = 0): Edited {
     const draft = this.stack.draft(id);
@@ -194,8 +194,8 @@ export class Core {
     this.stack.layers = previous.stack.layers;
     this.stack.drafts = previous.stack.drafts;
     this.nextDraft = previous.nextDraft;
-    this.stack.follow(this.renames());
-    for (const draft of this.stack.drafts) draft.meetAll();
+    this.stack.rename(this.renames());
+    for (const draft of this.stack.drafts) draft.reloaded();
     return this.stack.rebase(() => {
       if (previous.stack.edits.capture.ready) this.stack.edits.capture.install();
     });
@@ -237,7 +237,7 @@ export class Core {
     try {
       this.confirmed.apply(commits, this.stack.edits);
     } finally {
-      if (schema) this.stack.retable(this.tables, captured, this.renames());
+      if (schema) this.stack.setTables(this.tables, captured, this.renames());
     }
   }
 }

@@ -37,7 +37,7 @@ export class Net {
       this.entries.set(id, entry);
     }
     fold(entry, change);
-    if (isNothing(entry)) this.entries.delete(id);
+    if (isNoOp(entry)) this.entries.delete(id);
   }
 
   /**
@@ -61,7 +61,8 @@ export class Net {
     const id = idOf(intent);
     const entry = this.entries.get(id);
     if (entry === undefined) return;
-    if (intent[0] === 'd') this.refreshDelete(id, entry, effect);
+    if (intent[0] === 'd' && effect?.[0] === 'd') entry.old = row(Object.entries(effect[4]));
+    else if (intent[0] === 'd') this.entries.delete(id);
     if (intent[0] !== 'u') return;
     entry.whole = false;
     entry.now = row(Object.entries(intent[3]));
@@ -74,7 +75,7 @@ export class Net {
     return entry && toIntent(entry);
   }
 
-  forget(operation: Operation): void {
+  delete(operation: Operation): void {
     this.entries.delete(idOf(operation));
   }
 
@@ -87,11 +88,6 @@ export class Net {
       delete entry.old[column];
     }
     if (entry.before && Object.keys({ ...entry.now, ...entry.old }).length === 0) this.entries.delete(idOf(change));
-  }
-
-  private refreshDelete(id: string, entry: Entry, effect: Change | undefined): void {
-    if (effect?.[0] === 'd') entry.old = row(Object.entries(effect[4]));
-    else this.entries.delete(id);
   }
 }
 
@@ -156,19 +152,18 @@ function foldDelete(entry: Entry, old: Row): void {
   entry.now = row();
 }
 
-function isNothing(entry: Entry): boolean {
+function isNoOp(entry: Entry): boolean {
   if (!entry.before && !entry.after) return true;
-  return entry.before && entry.after && differing(entry).length === 0;
+  return entry.before && entry.after && changedColumns(entry).length === 0;
 }
 
-function differing(entry: Entry): string[] {
-  const columns = new Set([...Object.keys(entry.old), ...Object.keys(entry.now)]);
-  return [...columns].filter((column) => !sameCell(entry.old[column] ?? null, entry.now[column] ?? null));
+function changedColumns(entry: Entry): string[] {
+  return Object.keys({ ...entry.old, ...entry.now }).filter((column) => !sameCell(entry.old[column] ?? null, entry.now[column] ?? null));
 }
 
 function toChange(entry: Entry): Change | undefined {
-  if (!entry.before || !entry.after) return isNothing(entry) ? undefined : toIntent(entry);
-  const columns = differing(entry);
+  if (!entry.before || !entry.after) return isNoOp(entry) ? undefined : toIntent(entry);
+  const columns = changedColumns(entry);
   return columns.length === 0 ? undefined : update(entry, columns);
 }
 
@@ -176,7 +171,7 @@ function toIntent(entry: Entry): Change {
   const { table, key, before, after } = entry;
   if (!before) return ['i', table, key, withoutNulls(entry.now)];
   if (!after) return ['d', table, key, null, withoutNulls(entry.old)];
-  return update(entry, [...new Set([...Object.keys(entry.old), ...Object.keys(entry.now)])]);
+  return update(entry, Object.keys({ ...entry.old, ...entry.now }));
 }
 
 function update(entry: Entry, columns: readonly string[]): Change {

@@ -2,7 +2,7 @@
 import { sameCell } from '../capture/capture.js';
 import { keyText } from '../capture/wire.js';
 import type { Db } from '../engine/types.js';
-import { CannotApply, explained } from './core-errors.js';
+import { CannotApply, toCannotApply } from './core-errors.js';
 import type { References } from './references.js';
 import { deleteSql, existsSql, insertSql, properties, updateSql } from './write-statements.js';
 import type { Key, Operation, Row, TableInfo } from './core-types.js';
@@ -32,7 +32,7 @@ export class Operations {
       else if (this.exists(table, key)) this.update(table, key, operation[3], missing);
       else this.insert(table, key, operation[3]);
     } catch (error) {
-      throw explained(error, `${name} ${keyText(key)}`, name, key);
+      throw toCannotApply(error, `${name} ${keyText(key)}`, name, key);
     }
   }
 
@@ -46,7 +46,7 @@ export class Operations {
       before = failures.length;
       failures = this.attemptEach(failures.map((failure) => failure.operation), missing);
     }
-    return failures.some(isCollision) ? this.breakRing(failures, missing) : failures;
+    return failures.some(isCollision) ? this.breakCycle(failures, missing) : failures;
   }
 
   private attemptEach(operations: readonly Operation[], missing: 'reject' | 'skip'): Failure[] {
@@ -60,12 +60,12 @@ export class Operations {
     });
   }
 
-  private breakRing(failures: readonly Failure[], missing: 'reject' | 'skip'): Failure[] {
+  private breakCycle(failures: readonly Failure[], missing: 'reject' | 'skip'): Failure[] {
     const others = failures.filter((failure) => !isCollision(failure));
-    const ring = failures.filter(isCollision).map((failure) => failure.operation);
+    const cycle = failures.filter(isCollision).map((failure) => failure.operation);
     this.db.run('SAVEPOINT ring');
-    this.attemptEach(ring.map(emptied).filter((operation) => operation !== undefined), missing);
-    const left = this.attemptEach(ring, missing);
+    this.attemptEach(cycle.map(withNulls).filter((operation) => operation !== undefined), missing);
+    const left = this.attemptEach(cycle, missing);
     if (left.length > 0) this.db.run('ROLLBACK TO ring');
     this.db.run('RELEASE ring');
     return left.length > 0 ? [...failures] : this.applyAll(others.map((failure) => failure.operation), missing);
@@ -117,7 +117,7 @@ export class Operations {
   }
 }
 
-function emptied(operation: Operation): Operation | undefined {
+function withNulls(operation: Operation): Operation | undefined {
   if (operation[0] !== 'u' && operation[0] !== 's') return undefined;
   const cells = Object.create(null) as Row;
   for (const column of Object.keys(operation[3])) cells[column] = null;

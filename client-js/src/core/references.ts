@@ -26,7 +26,7 @@ export class References {
     private readonly db: Db,
     private readonly tables: ReadonlyMap<string, TableInfo>,
   ) {
-    for (const table of tables.values()) for (const reference of this.read(table)) this.know(reference);
+    for (const table of tables.values()) for (const reference of this.read(table)) this.add(reference);
   }
 
   /** Whether the schema defers all references. Otherwise, each transaction must do it. */
@@ -36,7 +36,7 @@ export class References {
   }
 
   /** Whether these changes could make SQLite change other rows, for example with a cascade. */
-  mayAct(changes: readonly Change[]): boolean {
+  mayCascade(changes: readonly Change[]): boolean {
     return changes.some(([op, name, , now]) => {
       const references = op === 'i' ? [] : (this.incoming.get(name) ?? []);
       return references.some((reference) => now === null || reference.targetColumns.some((column) => column in now));
@@ -67,8 +67,8 @@ export class References {
       if (op === 'u' && !reference.columns.some((column) => column in now)) continue;
       const values = op === 'i' ? this.valuesBefore(name, key, now, reference.columns) : this.valuesNow(name, key, reference.columns);
       if (values.length === 0 || values.includes(null) || this.exists(reference.target, reference.targetColumns, values)) continue;
-      const nowhere = `${reference.columns.join(', ')} names a ${reference.target} that does not exist`;
-      throw new CannotApply('reference', `${name} ${keyText(key)}: ${nowhere}`, name, key);
+      const problem = `${reference.columns.join(', ')} names a ${reference.target} that does not exist`;
+      throw new CannotApply('reference', `${name} ${keyText(key)}: ${problem}`, name, key);
     }
   }
 
@@ -108,7 +108,7 @@ export class References {
     return [...byId.values()].filter((reference) => this.tables.has(reference.target));
   }
 
-  private know(reference: Reference): void {
+  private add(reference: Reference): void {
     memo(this.outgoing, reference.table, (): Reference[] => []).push(reference);
     memo(this.incoming, reference.target, (): Reference[] => []).push(reference);
   }

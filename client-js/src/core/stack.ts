@@ -4,7 +4,7 @@
  */
 import { isSameId } from '../capture/wire.js';
 import type { Db } from '../engine/types.js';
-import { apart, type CoreDraft } from './core-draft.js';
+import { splitFailure, type CoreDraft } from './core-draft.js';
 import { Edits } from './core-edits.js';
 import { merge, touch } from './touched.js';
 import type { Check, DraftId, Edited, MutationId, Operation, Rebased, Rename, TableInfo, Touched, Writer } from './core-types.js';
@@ -26,7 +26,7 @@ export class Stack {
   layers: Pending[] = [];
   drafts: CoreDraft[] = [];
   /** Number of drafts that are currently applied; the others are about to be applied again. */
-  private standing = 0;
+  private applied = 0;
   /** Effects of an operation that threw. The next operation reports them. */
   unreported = emptyRebase();
 
@@ -39,15 +39,15 @@ export class Stack {
   }
 
   /** After a schema change: creates capture triggers and statements again, and translates mutations and drafts. */
-  retable(tables: ReadonlyMap<string, TableInfo>, captured: boolean, rename: Rename): void {
+  setTables(tables: ReadonlyMap<string, TableInfo>, captured: boolean, rename: Rename): void {
     this.tables = tables;
     this.edits = new Edits(this.db, tables);
     if (captured) this.edits.capture.install();
-    this.follow(rename);
+    this.rename(rename);
   }
 
   /** Translates mutations and drafts, and removes changes of tables and columns that no longer exist from drafts. */
-  follow(rename: Rename): void {
+  rename(rename: Rename): void {
     for (const layer of this.layers) layer.operations = layer.operations.map(rename);
     this.drafts = this.drafts.map((draft) => draft.renamed(rename));
     for (const draft of this.drafts) draft.dropMissing(this.tables);
@@ -57,7 +57,7 @@ export class Stack {
   push(draft: CoreDraft): void {
     this.drafts.push(draft);
     this.db.run(draft.begin);
-    this.standing = this.drafts.length;
+    this.applied = this.drafts.length;
   }
 
   private begin(): void {
@@ -86,7 +86,7 @@ export class Stack {
 
   private reapply(rebased: Rebased, drafts = this.drafts.length): void {
     this.begin();
-    this.standing = 0;
+    this.applied = 0;
     for (let at = 0; at < this.layers.length; ) at += this.reapplyRun(at, rebased);
     this.restore(0, rebased, drafts);
   }
@@ -98,14 +98,14 @@ export class Stack {
   private reapplyRun(at: number, rebased: Rebased): number {
     const end = this.layers.findIndex((layer, i) => i >= at && layer.failing);
     const run = this.layers.slice(at, end < 0 ? undefined : end);
-    if (run.length < 2 || !this.together(run, rebased)) for (const layer of run) this.reapplyPending(layer, rebased);
+    if (run.length < 2 || !this.reapplyAll(run, rebased)) for (const layer of run) this.reapplyPending(layer, rebased);
     if (end >= 0) this.reapplyPending(this.layers[end]!, rebased);
     return run.length + (end < 0 ? 0 : 1);
   }
 
-  private together([first, ...others]: readonly Pending[], rebased: Rebased): boolean {
+  private reapplyAll([first, ...others]: readonly Pending[], rebased: Rebased): boolean {
     const done = this.savepoint(() => {
-      const effects = this.edits.againEach([first!, ...others]);
+      const effects = this.edits.reapplyEach([first!, ...others]);
       if (effects) first!.touched = touch(new Map(), effects);
       return effects !== undefined;
     });
@@ -119,7 +119,7 @@ export class Stack {
   private reapplyPending(layer: Pending, rebased: Rebased): void {
     layer.touched = new Map();
     layer.failing = !this.savepoint(() => {
-      const { failures, effects } = this.edits.again(layer.operations, layer.missing);
+      const { failures, effects } = this.edits.reapply(layer.operations, layer.missing);
       if (failures.length === 0) touch(layer.touched, effects);
       return failures.length === 0;
     });
@@ -128,12 +128,12 @@ export class Stack {
 
   private reapplyDraft(draft: CoreDraft, rebased: Rebased): void {
     this.db.run(draft.begin);
-    const whole = this.edits.again(draft.net.intents());
-    const parts = this.edits.again(whole.failures.flatMap(apart));
+    const whole = this.edits.reapply(draft.net.intents());
+    const parts = this.edits.reapply(whole.failures.flatMap(splitFailure));
     const effects = [...whole.effects, ...parts.effects];
-    for (const { operation, error } of parts.failures) draft.setAside(operation, error);
+    for (const { operation, error } of parts.failures) draft.skip(operation, error);
     draft.refresh(draft.net.intents(), effects);
-    this.takeUp(draft);
+    this.retry(draft);
     merge(rebased.touched, draft.touched);
   }
 
@@ -141,22 +141,22 @@ export class Stack {
    * After an edit of the draft itself: replaces the edits that were set aside at the same place, and tries the others
    * again.
    */
-  settle(draft: CoreDraft, edited: Edited): void {
+  afterEdit(draft: CoreDraft, edited: Edited): void {
     draft.supersede(edited.changes);
-    this.takeUp(draft);
+    this.retry(draft);
     merge(edited.touched, draft.touched);
   }
 
   /** Restores edits that were set aside and apply again. */
-  private takeUp(draft: CoreDraft): void {
-    if (draft.aside.length === 0) return;
-    const { failures, effects } = this.edits.again(draft.aside.map((aside) => aside.operation));
-    if (draft.takeUp(new Map(failures.map(({ operation, error }) => [operation, error])), effects)) this.takeUp(draft);
+  private retry(draft: CoreDraft): void {
+    if (draft.unapplied.length === 0) return;
+    const { failures, effects } = this.edits.reapply(draft.unapplied.map(({ operation }) => operation));
+    if (draft.retried(new Map(failures.map(({ operation, error }) => [operation, error])), effects)) this.retry(draft);
   }
 
   /** Runs `action` at `index` without one of the drafts above. If it fails, the draft is restored. */
   without(draft: CoreDraft, action: () => Edited, index: number): Edited {
-    return this.beneath(index, () => {
+    return this.below(index, () => {
       const at = this.drafts.indexOf(draft);
       this.drafts.splice(at, 1);
       try {
@@ -169,7 +169,7 @@ export class Stack {
   }
 
   /** Runs `action` below the drafts from `index` on, and applies these again. */
-  beneath(index: number, action: () => Edited): Edited {
+  below(index: number, action: () => Edited): Edited {
     const rebased = this.unwind(index);
     try {
       const edited = action();
@@ -187,13 +187,13 @@ export class Stack {
     const rebased = this.takeUnreported();
     for (const draft of this.drafts.slice(index)) merge(rebased.touched, draft.touched);
     this.drafts[index]?.end.forEach((sql) => this.db.run(sql));
-    this.standing = Math.min(index, this.drafts.length);
+    this.applied = Math.min(index, this.drafts.length);
     return rebased;
   }
 
   restore(index: number, rebased: Rebased, end = this.drafts.length): void {
     for (const draft of this.drafts.slice(index, end)) this.reapplyDraft(draft, rebased);
-    this.standing = end;
+    this.applied = end;
   }
 
   attempt(fn: (writer: Writer) => void, check?: Check): Edited {
@@ -212,26 +212,26 @@ export class Stack {
     try {
       done = action();
     } finally {
-      if (!done) this.undoSavepoint();
+      if (!done) this.rollBack();
     }
     if (done) this.db.run('RELEASE edit');
     return done;
   }
 
   /** A statement with OR ROLLBACK has rolled back the whole transaction. In that case, everything is applied again. */
-  private undoSavepoint(): void {
+  private rollBack(): void {
     try {
       this.db.run('ROLLBACK TO edit');
       this.db.run('RELEASE edit');
     } catch {
-      this.reapply(emptyRebase(), this.standing);
+      this.reapply(emptyRebase(), this.applied);
     }
   }
 
   private takeUnreported(): Rebased {
-    const takeUnreported = this.unreported;
+    const { unreported } = this;
     this.unreported = emptyRebase();
-    return takeUnreported;
+    return unreported;
   }
 
   draft(id: DraftId): CoreDraft {

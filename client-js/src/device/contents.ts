@@ -5,13 +5,13 @@
  * mutation ids say what belongs together, so a record that was written twice or too late does no harm.
  */
 import type { MutationId, RejectedEdit } from '../api.js';
-import { isNewer } from '../store/shared.js';
+import { isNewer } from '../store/revision.js';
 import type { Who } from '../sync/server-messages.js';
 import type { StoredPush } from '../sync/outbox.js';
 import type { StoredDraft } from './device-drafts.js';
 
 /** A completely stored database file. */
-export interface Image {
+export interface SnapshotFile {
   file: string;
   crc: number;
   project: string;
@@ -27,7 +27,7 @@ export interface DraftRecord { type: 'draft'; project: string; draft: StoredDraf
 /** A record of a log. The server's messages with commits are stored unchanged. */
 export type LogRecord =
   | { type: 'project'; project: string }
-  | { type: 'image'; image: Image }
+  | { type: 'snapshot'; snapshot: SnapshotFile }
   | { type: 'who'; who: Who }
   | { type: 'push'; push: StoredPush }
   | { type: 'answered'; id: MutationId }
@@ -43,7 +43,7 @@ interface Commits { epoch: string; first: number; last: number; text: string }
 export class Contents {
   /** Id or name, as the project was opened. */
   project: string | undefined;
-  image: Image | undefined;
+  snapshot: SnapshotFile | undefined;
   who: Who | undefined;
   readonly pushes = new Map<string, StoredPush>();
   /** Mutations that open windows send themselves. */
@@ -53,7 +53,7 @@ export class Contents {
   private readonly drafts = new Map<string, DraftRecord>();
   /** Mutations that were answered and rejected edits that were dropped. Their records may still follow. */
   private done = new Set<string>();
-  /** The mutations, rejected edits and drafts in the logs that were added since the last `restate`. */
+  /** The mutations, rejected edits and drafts in the logs that were added since the last `compact`. */
   private readonly listed = new Set<string>();
   private commits: Commits[] = [];
 
@@ -62,8 +62,8 @@ export class Contents {
     let epoch = '';
     for (const text of texts) {
       const record = JSON.parse(text) as LogRecord;
-      if (record.type === 'image') epoch = record.image.epoch;
-      if (record.type === 'image' && !files.has(record.image.file)) continue;
+      if (record.type === 'snapshot') epoch = record.snapshot.epoch;
+      if (record.type === 'snapshot' && !files.has(record.snapshot.file)) continue;
       if (record.type === 'push') this.listed.add(String(record.push.id));
       if (record.type === 'rejected') this.listed.add(record.edit.id);
       if (record.type === 'draft') this.listed.add(record.draft.shared.id);
@@ -72,10 +72,10 @@ export class Contents {
     }
   }
 
-  add(record: LogRecord, text: string, epoch = this.image?.epoch ?? ''): void {
+  add(record: LogRecord, text: string, epoch = this.snapshot?.epoch ?? ''): void {
     switch (record.type) {
       case 'project': this.project = record.project; return;
-      case 'image': return this.addImage(record.image);
+      case 'snapshot': return this.addSnapshot(record.snapshot);
       case 'who': this.who = record.who; return;
       case 'push': return this.addPush(this.pushes, record.push);
       case 'draft': return this.addDraft(record);
@@ -93,14 +93,14 @@ export class Contents {
     return [...this.drafts.values()].filter(({ draft }) => draft.state === 'open').sort((one, other) => depth(one) - depth(other));
   }
 
-  /** Messages of the server with the commits that follow the image. */
-  get following(): string[] {
-    return this.useful.map(({ text }) => text);
+  /** Messages of the server with the commits that follow the snapshot. */
+  get commitMessages(): string[] {
+    return this.contiguous.map(({ text }) => text);
   }
 
-  /** The commits that follow the image without a gap. */
-  private get useful(): Commits[] {
-    const { epoch, version = 0 } = this.image ?? {};
+  /** The commits that follow the snapshot without a gap. */
+  private get contiguous(): Commits[] {
+    const { epoch, version = 0 } = this.snapshot ?? {};
     let reached = version;
     return this.commits.sort((a, b) => a.last - b.last).flatMap((one) => {
       if (one.epoch !== epoch || one.last <= reached || one.first > reached + 1) return [];
@@ -110,34 +110,34 @@ export class Contents {
   }
 
   /** The records of a new log with these contents. What they do not include is forgotten. */
-  restate(): string[] {
-    const { project, image, who } = this;
-    this.commits = this.useful;
+  compact(): string[] {
+    const { project, snapshot, who } = this;
+    this.commits = this.contiguous;
     this.done = new Set([...this.done].filter((id) => this.listed.has(id)));
     for (const [id, { draft }] of this.drafts) if (draft.state !== 'open' && !this.listed.has(id)) this.drafts.delete(id);
     this.listed.clear();
     const records: LogRecord[] = [
       ...(project === undefined ? [] : [{ type: 'project' as const, project }]),
-      ...(image === undefined ? [] : [{ type: 'image' as const, image }]),
+      ...(snapshot === undefined ? [] : [{ type: 'snapshot' as const, snapshot }]),
       ...(who === undefined ? [] : [{ type: 'who' as const, who }]),
       ...[...this.pushes.values()].map((push) => ({ type: 'push' as const, push })),
       ...[...this.rejected.values()].map((edit) => ({ type: 'rejected' as const, edit })),
       ...this.drafts.values(),
       ...(this.done.size === 0 ? [] : [{ type: 'finished' as const, ids: [...this.done] }]),
     ];
-    return [...records.map((record) => JSON.stringify(record)), ...this.following];
+    return [...records.map((record) => JSON.stringify(record)), ...this.commitMessages];
   }
 
   /** Forgets the rows and keeps the user's edits. */
   dropRows(): void {
-    this.image = undefined;
+    this.snapshot = undefined;
     this.commits = [];
   }
 
   /** The newest one of the epoch that was stored last. The names of files are ascending. */
-  private addImage(image: Image): void {
-    const { epoch, version, file } = this.image ?? image;
-    if (image.epoch === epoch ? image.version >= version : image.file > file) this.image = image;
+  private addSnapshot(snapshot: SnapshotFile): void {
+    const { epoch, version, file } = this.snapshot ?? snapshot;
+    if (snapshot.epoch === epoch ? snapshot.version >= version : snapshot.file > file) this.snapshot = snapshot;
   }
 
   private addCommits(commits: { v: number; id?: MutationId }[], text: string, epoch: string): void {

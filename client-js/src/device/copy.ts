@@ -11,15 +11,15 @@ import type { FromDeviceWorker, StoredEdits, ToDeviceWorker } from './device-mes
 import type { WindowMessage } from './windows.js';
 
 /** Milliseconds that the worker may take to read or delete all projects. */
-const WITHIN = 60_000;
+const WORKER_TIMEOUT = 60_000;
 
 /**
  * Finds what `openStore` has stored on this device for a user: one project, or without `project` all projects of the
  * server. Pass the same `url`, `token` and `device` as to `openStore`, while the user is still logged in. Rejects if
  * the server must be asked who that is and does not answer.
  */
-export async function deviceCopy(options: Partial<Pick<OpenOptions, 'url' | 'token' | 'device' | 'project'>>, given: Partial<Platform> = {}): Promise<DeviceCopy> {
-  const platform = world(given);
+export async function deviceCopy(options: Partial<Pick<OpenOptions, 'url' | 'token' | 'device' | 'project'>>, overrides: Partial<Platform> = {}): Promise<DeviceCopy> {
+  const platform = world(overrides);
   // Loaded on demand, like in `openStore`.
   const { channelOf, folderOf, ownWorker, userOf } = await import('./device.js');
   const http = new Http(new Servers(options.url), platform.fetch, tokenOf(options.token, platform.timers));
@@ -33,7 +33,7 @@ export async function deviceCopy(options: Partial<Pick<OpenOptions, 'url' | 'tok
       port.broken = () => resolve({ type: 'failed', message: 'its worker did not start' });
     });
     port.send(message);
-    const reply = await within(WITHIN, platform.timers, 'the worker for the device', answer).finally(() => port.send({ type: 'close' }));
+    const reply = await within(WORKER_TIMEOUT, platform.timers, 'the worker for the device', answer).finally(() => port.send({ type: 'close' }));
     if (reply.type === 'failed') throw new StoreError('unavailable', `the copy on the device cannot be read: ${reply.message}`);
     return reply;
   };

@@ -8,9 +8,9 @@ import { guarded } from '../reactive/reactive.js';
 import { LocalDraft, type DraftState } from '../store/draft.js';
 import type { Drafts } from '../store/drafts.js';
 import type { WindowChannel } from '../store/internals.js';
-import { Pace } from '../store/pace.js';
-import { onLeaving } from '../store/page.js';
-import { closing, isNewer, type Shared } from '../store/shared.js';
+import { Throttle } from '../store/throttle.js';
+import { onVisibilityChange } from '../store/page.js';
+import { closing, isNewer, type SharedRevision } from '../store/revision.js';
 import type { LiveStore } from '../store/store.js';
 import type { Timers } from '../sync/platform.js';
 
@@ -25,11 +25,11 @@ const STORE_EVERY = 333;
 
 /** The state of a draft, as other windows and later pages get it. */
 export interface DraftMessage extends DraftState {
-  shared: Shared;
+  shared: SharedRevision;
   state: Draft['state'];
   /** The id of the draft in which this one is nested. */
   parent: string | undefined;
-  unfit: readonly (readonly [path: string, error: ValidationError])[];
+  invalid: readonly (readonly [path: string, error: ValidationError])[];
   rejection: Rejection | undefined;
 }
 
@@ -41,7 +41,7 @@ export function followDrafts(store: LiveStore, channel: WindowChannel, stored: r
   const { localDrafts: drafts, platform: { timers } } = store;
   const own = new WindowDrafts(drafts, timers, channel, store.status.client, record);
   own.restore(stored);
-  const stop = onLeaving(() => own.flush());
+  const stop = onVisibilityChange(() => own.flush());
   drafts.leaving.add(() => {
     own.flush();
     stop();
@@ -56,9 +56,9 @@ class WindowDrafts {
   private readonly unsent = new Set<LocalDraft>();
   private readonly unstored = new Set<LocalDraft>();
   private readonly unshown = new Map<LocalDraft, DraftMessage>();
-  private readonly sending: Pace;
-  private readonly storing: Pace;
-  private readonly showing: Pace;
+  private readonly sending: Throttle;
+  private readonly storing: Throttle;
+  private readonly showing: Throttle;
 
   constructor(
     private readonly drafts: Drafts,
@@ -67,13 +67,13 @@ class WindowDrafts {
     private readonly client: string,
     private readonly record: (draft: StoredDraft) => void,
   ) {
-    this.sending = new Pace(timers, SEND_EVERY, () => takeAll(this.unsent, (draft) => this.broadcast(draft)));
-    this.storing = new Pace(timers, STORE_EVERY, () => takeAll(this.unstored, (draft) => isKept(draft) && record(this.messageOf(draft))));
-    this.showing = new Pace(timers, 0, () => this.showAll());
+    this.sending = new Throttle(timers, SEND_EVERY, () => takeAll(this.unsent, (draft) => this.broadcast(draft)));
+    this.storing = new Throttle(timers, STORE_EVERY, () => takeAll(this.unstored, (draft) => isKept(draft) && record(this.messageOf(draft))));
+    this.showing = new Throttle(timers, 0, () => this.showAll());
     drafts.changed.add(() => this.findNew());
     drafts.edited.add((draft) => {
-      this.count(draft);
-      this.passOn(draft);
+      this.increment(draft);
+      this.changed(draft);
     });
     channel.listen(DRAFTS, (data) => this.receive(data as DraftMessage | typeof ASK));
   }
@@ -94,7 +94,7 @@ class WindowDrafts {
       if (draft.shared !== undefined && this.known.get(draft.shared.id) === draft) continue;
       draft.shared ??= { id: `${this.client} ${draft.core}`, counter: 1, client: this.client };
       this.follow(draft);
-      this.passOn(draft);
+      this.changed(draft);
     }
   }
 
@@ -104,7 +104,7 @@ class WindowDrafts {
     draft.subscribe(() => {
       if (this.sentStates.get(draft) === draft.state) return;
       this.sentStates.set(draft, draft.state);
-      this.count(draft);
+      this.increment(draft);
       // A nested draft that was saved is part of the outer one, which must arrive first.
       for (const due of [this.unsent, this.unstored]) {
         due.delete(draft);
@@ -114,12 +114,12 @@ class WindowDrafts {
     });
   }
 
-  private count(draft: LocalDraft): void {
+  private increment(draft: LocalDraft): void {
     const { id, counter } = draft.open ? draft.shared! : closing(draft.shared!);
     draft.shared = { id, counter: counter + 1, client: this.client };
   }
 
-  private passOn(draft: LocalDraft): void {
+  private changed(draft: LocalDraft): void {
     this.unsent.add(draft);
     // After the rest of the edit.
     queueMicrotask(() => this.unsent.size > 0 && this.sending.nowOrSoon(FRAME));
@@ -136,11 +136,11 @@ class WindowDrafts {
   }
 
   private messageOf(draft: LocalDraft): DraftMessage {
-    const { shared, unfit, rejection, parent } = draft;
+    const { shared, invalid, rejection, parent } = draft;
     // If this window is closed before the server has answered, the others are not told the outcome.
     const state = draft.state === 'sending' ? 'saved' : draft.state;
     const content = draft.open ? this.drafts.state(draft) : draft.lastState;
-    return { ...content, shared: shared!, state, parent: parent?.shared!.id, unfit: [...unfit], rejection };
+    return { ...content, shared: shared!, state, parent: parent?.shared!.id, invalid: [...invalid], rejection };
   }
 
   private receive(message: DraftMessage | typeof ASK): void {
@@ -167,7 +167,7 @@ class WindowDrafts {
   }
 
   private show(message: DraftMessage, known: LocalDraft | undefined): void {
-    if (known !== undefined) this.unite(known, message.shared);
+    if (known !== undefined) this.merge(known, message.shared);
     if (known !== undefined && !isNewer(message.shared, known.shared!)) {
       if (isNewer(known.shared!, message.shared)) this.broadcast(known);
       return;
@@ -175,11 +175,11 @@ class WindowDrafts {
     const draft = known ?? this.added(message);
     if (draft === undefined) return;
     draft.shared = { ...message.shared, id: draft.shared!.id };
-    this.take(draft, message);
+    this.apply(draft, message);
   }
 
   /** Two windows may have opened a draft with the same name, each under an id of its own. Only one of them stays. */
-  private unite(draft: LocalDraft, other: Shared): void {
+  private merge(draft: LocalDraft, other: SharedRevision): void {
     const own = draft.shared!;
     this.known.set(other.id, draft);
     if (own.id === other.id) return;
@@ -198,23 +198,23 @@ class WindowDrafts {
     return draft;
   }
 
-  private take(draft: LocalDraft, { state, changes, scope, unfit, rejection, saved }: DraftMessage): void {
+  private apply(draft: LocalDraft, { state, changes, scope, invalid, rejection, saved }: DraftMessage): void {
     const { open } = draft;
     this.sentStates.set(draft, state);
     draft.state = state;
-    draft.unfit.clear();
-    for (const [path, each] of unfit) draft.unfit.set(path, each);
+    draft.invalid.clear();
+    for (const [path, each] of invalid) draft.invalid.set(path, each);
     Object.assign(draft, { rejection, lastState: { scope, changes: state === 'rejected' ? changes : [], saved } });
     if (state !== 'open') {
       if (open) this.drafts.cancel(draft);
     } else if (open) {
-      this.drafts.refill(changes, draft.core);
+      this.drafts.restore(changes, draft.core);
     } else {
-      draft.core = this.drafts.refill(changes);
+      draft.core = this.drafts.restore(changes);
       this.drafts.open.push(draft);
     }
     this.storeSoon(draft);
-    draft.become(state);
+    draft.setState(state);
     this.drafts.changed.emit();
   }
 }

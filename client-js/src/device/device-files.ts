@@ -91,7 +91,7 @@ export async function databaseFiles(path: readonly string[]): Promise<Files> {
   const [name, ...folders] = path;
   const opening = indexedDB.open(name!, 1);
   opening.onupgradeneeded = () => opening.result.createObjectStore(PARTS);
-  const db = await settled(opening);
+  const db = await resultOf(opening);
   const parts = (): IDBObjectStore => db.transaction(PARTS).objectStore(PARTS);
   // If the user clears the site's data, transactions may never end.
   let fail = (_: Error): void => undefined;
@@ -111,11 +111,11 @@ export async function databaseFiles(path: readonly string[]): Promise<Files> {
   const all = (...key: string[]): IDBKeyRange => IDBKeyRange.bound([...folders, ...key], [...folders, ...key, []]);
   return {
     async names() {
-      const keys = (await settled(parts().getAllKeys(all()))) as string[][];
+      const keys = (await resultOf(parts().getAllKeys(all()))) as string[][];
       return [...new Set(keys.map((key) => key[folders.length]!))];
     },
     async read(file) {
-      const found = (await settled(parts().getAll(all(file)))) as Uint8Array<ArrayBuffer>[];
+      const found = (await resultOf(parts().getAll(all(file)))) as Uint8Array<ArrayBuffer>[];
       if (found.length === 0) throw new Error(`there is no file ${file}`);
       return new Uint8Array(await new Blob(found).arrayBuffer());
     },
@@ -129,7 +129,7 @@ export async function databaseFiles(path: readonly string[]): Promise<Files> {
   };
 }
 
-function settled<T>(request: IDBRequest<T>): Promise<T> {
+function resultOf<T>(request: IDBRequest<T>): Promise<T> {
   return new Promise((resolve, reject) => {
     request.onsuccess = () => resolve(request.result);
     request.onerror = () => reject(request.error);

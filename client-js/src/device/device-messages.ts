@@ -2,7 +2,7 @@
 import type { RejectedEdit, Status } from '../api.js';
 import type { Who } from '../sync/server-messages.js';
 import type { StoredPush } from '../sync/outbox.js';
-import type { DraftRecord, Image, LogRecord } from './contents.js';
+import type { DraftRecord, SnapshotFile, LogRecord } from './contents.js';
 
 /** Part of all names. Versions of the client with another format do not see each other. */
 export const FORMAT = 'sharelite 1';
@@ -13,7 +13,7 @@ export type ToDeviceWorker =
   | { type: 'record'; text: string }
   /** The undo steps, which replace the former ones. */
   | { type: 'steps'; steps: StoredSteps }
-  | { type: 'image'; image: Omit<Image, 'file' | 'crc'>; bytes: Uint8Array<ArrayBuffer> }
+  | { type: 'snapshot'; snapshot: Omit<SnapshotFile, 'file' | 'crc'>; bytes: Uint8Array<ArrayBuffer> }
   /** Deletes the project, but not the user's edits. */
   | { type: 'drop rows' }
   /** The user has deleted the copy: from now on, this window stores nothing. */
@@ -25,7 +25,7 @@ export type ToDeviceWorker =
   | { type: 'close' };
 
 /** The message that adds a record to the log. */
-export function recorded(record: LogRecord): ToDeviceWorker {
+export function recordMessage(record: LogRecord): ToDeviceWorker {
   return { type: 'record', text: JSON.stringify(record) };
 }
 
@@ -54,8 +54,8 @@ export interface StoredSteps { project: string; text: string }
 /** What an opening page gets. */
 export interface Stored {
   kept: Status['kept'];
-  image?: Image & { bytes: Uint8Array<ArrayBuffer> };
-  /** Messages of the server with the commits after the image. */
+  snapshot?: SnapshotFile & { bytes: Uint8Array<ArrayBuffer> };
+  /** Messages of the server with the commits after the snapshot. */
   commits: string[];
   who?: Who;
   pushes: StoredPush[];

@@ -9,15 +9,15 @@ import type { Status } from '../api.js';
 import { sha256 } from '../core/sha256.js';
 import { report } from '../errors.js';
 import type { Timers } from '../sync/platform.js';
-import { Contents, type Image, type LogRecord } from './contents.js';
+import { Contents, type SnapshotFile, type LogRecord } from './contents.js';
 import type { Files, Output } from './device-files.js';
 import { FORMAT, type FromDeviceWorker, type Stored, type StoredEdits, type StoredSteps, type ToDeviceWorker } from './device-messages.js';
 import { crc32, decodeRecords, encodeRecords } from './records.js';
 
 /** What the store needs from its worker. */
-export interface DeviceStoreWorld {
+export interface DeviceStoreHost {
   /** Places for files, the best one first. `kept` tells how long they stay. */
-  places: readonly { kept: Status['kept']; open(path: readonly string[]): Promise<Files> }[];
+  backends: readonly { kept: Status['kept']; open(path: readonly string[]): Promise<Files> }[];
   /** Missing on pages without HTTPS. */
   locks: Pick<LockManager, 'request'> | undefined;
   timers: Timers;
@@ -26,14 +26,14 @@ export interface DeviceStoreWorld {
 
 /** Milliseconds after a write until it is protected against power failures. */
 const FLUSH_AFTER = 500;
-/** Bytes of a log that are never too many. Beyond them, it may have half the size of the image. */
-const SHORT = 1_048_576;
+/** Bytes of a log that are never too many. Beyond them, it may have half the size of the snapshot. */
+const MIN_LOG_LIMIT = 1_048_576;
 /** Milliseconds after which a device that was full is tried again. */
 const RETRY_AFTER = 10_000;
 const DELETE_TRIES = 20;
 const DELETE_AGAIN_AFTER = 100;
 /** A name is the kind, an ascending number and the window. */
-const LOG = 'log', IMAGE = 'image', STEPS = 'steps';
+const LOG = 'log', SNAPSHOT = 'snapshot', STEPS = 'steps';
 
 export class DeviceStore {
   private readonly window: string;
@@ -45,7 +45,7 @@ export class DeviceStore {
   private logSize = 0;
   /** The size of the log when a newer file was last asked for. */
   private longSize = 0;
-  private imageSize = 0;
+  private snapshotSize = 0;
   private term = 0;
   private readonly contents = new Contents();
   private waiting: string[] = [];
@@ -57,15 +57,15 @@ export class DeviceStore {
   private readonly release: (() => void)[] = [];
 
   constructor(
-    private readonly world: DeviceStoreWorld,
+    private readonly host: DeviceStoreHost,
     private readonly send: (message: FromDeviceWorker, transfer?: Transferable[]) => void,
   ) {
-    this.window = world.randomHex(16);
+    this.window = host.randomHex(16);
   }
 
   receive(message: ToDeviceWorker): void {
     if (message.type === 'record') return this.append(message.text);
-    this.queue(() => this.take(message));
+    this.queue(() => this.handle(message));
   }
 
   /** Resolves when everything heard so far is stored. */
@@ -73,13 +73,13 @@ export class DeviceStore {
     return this.work;
   }
 
-  private async take(message: Exclude<ToDeviceWorker, { type: 'record' }>): Promise<void> {
+  private async handle(message: Exclude<ToDeviceWorker, { type: 'record' }>): Promise<void> {
     switch (message.type) {
       case 'open': return this.open(message.folder);
-      case 'image': return this.storeImage(message.image, message.bytes);
+      case 'snapshot': return this.storeSnapshot(message.snapshot, message.bytes);
       case 'steps': return this.storeSteps(message.steps);
       case 'drop rows': return this.makeRoom();
-      case 'forget': return this.forget();
+      case 'forget': return this.deleteOwnFiles();
       case 'find': return this.answer(async () => ({ type: 'found', projects: await this.find(message.folder) }));
       case 'delete': return this.answer(async () => ({ type: 'deleted', complete: await this.delete(message.folder) }));
       case 'close': return this.close();
@@ -92,7 +92,7 @@ export class DeviceStore {
     await this.holdLock();
     const kept = await this.openFiles(path);
     const stored = await this.stored(kept);
-    this.send({ type: 'opened', stored }, stored.image === undefined ? [] : [stored.image.bytes.buffer]);
+    this.send({ type: 'opened', stored }, stored.snapshot === undefined ? [] : [stored.snapshot.bytes.buffer]);
   }
 
   /**
@@ -100,13 +100,13 @@ export class DeviceStore {
    * is not replaced by another one, where later pages would not look.
    */
   private async openFiles(path: readonly string[]): Promise<Status['kept']> {
-    for (const { kept, open } of this.world.places) {
+    for (const { kept, open } of this.host.backends) {
       let isUsed = false;
       try {
         this.files = await open(path);
         this.kept = kept;
         isUsed = (await this.files.names()).length > 0;
-        await this.restate();
+        await this.compact();
         return kept;
       } catch (error) {
         if (isUsed || (error as Error).name === 'QuotaExceededError') {
@@ -131,24 +131,24 @@ export class DeviceStore {
         if (!isOpen.get(windowOf(name))) this.combined.add(name);
       }
     } catch (error) {
-      const left = await files.names();
-      if (names.every((name) => left.includes(name))) throw error;
+      const remaining = await files.names();
+      if (names.every((name) => remaining.includes(name))) throw error;
       // Another window has combined a log and deleted it.
       return this.readAll(files);
     }
   }
 
   private async stored(kept: Status['kept']): Promise<Stored> {
-    const { image, who, pushes, others, rejected, openDrafts, following } = this.contents;
+    const { snapshot, who, pushes, others, rejected, openDrafts, commitMessages } = this.contents;
     const steps = await this.readSteps();
     const edits = {
       kept, pushes: [...pushes.values()], others: [...others.values()], rejected: [...rejected.values()], drafts: openDrafts,
       ...(who === undefined ? {} : { who }), ...(steps === undefined ? {} : { steps }),
     };
-    const bytes = image && (await this.files?.read(image.file).catch(() => undefined));
-    if (image === undefined || bytes === undefined || crc32(bytes) !== image.crc) return { ...edits, commits: [] };
-    this.imageSize = bytes.length;
-    return { ...edits, image: { ...image, bytes }, commits: following };
+    const bytes = snapshot && (await this.files?.read(snapshot.file).catch(() => undefined));
+    if (snapshot === undefined || bytes === undefined || crc32(bytes) !== snapshot.crc) return { ...edits, commits: [] };
+    this.snapshotSize = bytes.length;
+    return { ...edits, snapshot: { ...snapshot, bytes }, commits: commitMessages };
   }
 
   /** Writes each record at once, together with all others that are waiting. */
@@ -163,27 +163,27 @@ export class DeviceStore {
     const records = texts.map((text) => JSON.parse(text) as LogRecord);
     records.forEach((record, at) => this.contents.add(record, texts[at]!));
     if (this.log === undefined) {
-      if (records.some(({ type }) => type === 'push' || type === 'rejected')) await this.restate().catch(() => this.makeRoom());
+      if (records.some(({ type }) => type === 'push' || type === 'rejected')) await this.compact().catch(() => this.makeRoom());
       return;
     }
     try {
       const bytes = encodeRecords(texts);
       await this.log.write(bytes);
-      this.flushing ??= this.world.timers.after(FLUSH_AFTER, () => this.queue(() => this.secure()));
+      this.flushing ??= this.host.timers.after(FLUSH_AFTER, () => this.queue(() => this.flushAndCheck()));
       this.logSize += bytes.length;
-      const most = Math.max(SHORT, this.imageSize / 2);
-      if (this.logSize <= Math.max(most, 2 * this.longSize)) return;
+      const limit = Math.max(MIN_LOG_LIMIT, this.snapshotSize / 2);
+      if (this.logSize <= Math.max(limit, 2 * this.longSize)) return;
       // Most of it may be former states of drafts.
-      await this.restate();
+      await this.compact();
       // If the download of a newer file fails, this asks again when the log has twice the size.
       this.longSize = this.logSize;
-      if (this.logSize > most) this.send({ type: 'long' });
+      if (this.logSize > limit) this.send({ type: 'long' });
     } catch {
       await this.makeRoom();
     }
   }
 
-  private async secure(): Promise<void> {
+  private async flushAndCheck(): Promise<void> {
     this.flush();
     // If the user has cleared the site's data, the open file can still be written, but is deleted when it is closed.
     if (this.log !== undefined && !(await this.files!.names().catch((): string[] => [])).includes(this.logName)) this.stop();
@@ -195,15 +195,15 @@ export class DeviceStore {
     this.log?.flush();
   }
 
-  private async storeImage(given: Omit<Image, 'file' | 'crc'>, bytes: Uint8Array<ArrayBuffer>): Promise<void> {
+  private async storeSnapshot(metadata: Omit<SnapshotFile, 'file' | 'crc'>, bytes: Uint8Array<ArrayBuffer>): Promise<void> {
     if (this.files === undefined) return;
     try {
-      const file = await this.newName(this.files, IMAGE);
+      const file = await this.newName(this.files, SNAPSHOT);
       (await this.create(this.files, file, bytes)).close();
-      const image = { ...given, file, crc: crc32(bytes) };
-      this.contents.add({ type: 'image', image }, '');
-      this.imageSize = bytes.length;
-      await this.restate();
+      const snapshot = { ...metadata, file, crc: crc32(bytes) };
+      this.contents.add({ type: 'snapshot', snapshot }, '');
+      this.snapshotSize = bytes.length;
+      await this.compact();
     } catch {
       await this.makeRoom();
     }
@@ -233,14 +233,14 @@ export class DeviceStore {
   }
 
   /** Begins a new log with the contents of all logs, then deletes the files that it replaces. */
-  private async restate(): Promise<void> {
+  private async compact(): Promise<void> {
     if (this.files === undefined) return;
     const { who } = this.contents;
     await this.readAll(this.files);
     // The other windows may have been frozen when the rights changed.
     this.contents.who = who ?? this.contents.who;
     const name = await this.newName(this.files, LOG);
-    const bytes = encodeRecords(this.contents.restate());
+    const bytes = encodeRecords(this.contents.compact());
     const log = await this.create(this.files, name, bytes);
     this.log?.close();
     [this.log, this.logName, this.logSize, this.longSize] = [log, name, bytes.length, 0];
@@ -265,9 +265,9 @@ export class DeviceStore {
 
   /** Oldest logs first: answers to a mutation are in the same log or a newer one. */
   private async clean(files: Files): Promise<void> {
-    const { image } = this.contents;
+    const { snapshot } = this.contents;
     const isReplaced = (name: string): boolean =>
-      isLog(name) ? this.combined.has(name) || (windowOf(name) === this.window && name !== this.logName) : !isSteps(name) && (image === undefined || name < image.file);
+      isLog(name) ? this.combined.has(name) || (windowOf(name) === this.window && name !== this.logName) : !isSteps(name) && (snapshot === undefined || name < snapshot.file);
     for (const name of (await files.names()).filter(isReplaced).sort()) await files.remove(name);
   }
 
@@ -278,7 +278,7 @@ export class DeviceStore {
     this.contents.dropRows();
     try {
       for (const name of await files.names()) if (!isLog(name)) await files.remove(name);
-      await this.restate();
+      await this.compact();
     } catch {
       this.stop();
     }
@@ -289,9 +289,9 @@ export class DeviceStore {
     const { log } = this;
     this.log = undefined;
     this.send({ type: 'kept', kept: 'memory' });
-    this.retrying ??= this.world.timers.after(RETRY_AFTER, () => {
+    this.retrying ??= this.host.timers.after(RETRY_AFTER, () => {
       this.retrying = undefined;
-      if (this.log === undefined) this.queue(() => this.restate().catch(() => this.stop()));
+      if (this.log === undefined) this.queue(() => this.compact().catch(() => this.stop()));
     });
     // Chromium never returns from this if the user has cleared the site's data.
     log?.close();
@@ -305,7 +305,7 @@ export class DeviceStore {
   }
 
   /** Also removes this window's files, because others cannot remove them while they are open. */
-  private async forget(): Promise<void> {
+  private async deleteOwnFiles(): Promise<void> {
     const { files } = this;
     this.flush();
     this.log?.close();
@@ -324,9 +324,9 @@ export class DeviceStore {
 
   private async find(folder: readonly string[]): Promise<StoredEdits[]> {
     const found: StoredEdits[] = [];
-    for (const { open } of this.world.places) {
+    for (const { open } of this.host.backends) {
       for (const path of await projectsIn(open, folder)) {
-        const reader = new DeviceStore(this.world, () => undefined);
+        const reader = new DeviceStore(this.host, () => undefined);
         await reader.readAll(await open(path));
         const { project, pushes, others, rejected, openDrafts } = reader.contents;
         if (project !== undefined) found.push({ project, pushes: [...pushes.values(), ...others.values()], rejected: [...rejected.values()], drafts: openDrafts });
@@ -339,9 +339,9 @@ export class DeviceStore {
   private async delete(folder: readonly string[]): Promise<boolean> {
     const parent = pathOf(folder), name = parent.pop()!;
     for (let tries = 0; tries < DELETE_TRIES; tries++) {
-      if (tries > 0) await new Promise<void>((resolve) => this.world.timers.after(DELETE_AGAIN_AFTER, resolve));
+      if (tries > 0) await new Promise<void>((resolve) => this.host.timers.after(DELETE_AGAIN_AFTER, resolve));
       let complete = true;
-      for (const { open } of this.world.places) {
+      for (const { open } of this.host.backends) {
         // A folder cannot be removed while one of its files is open.
         for (const path of await projectsIn(open, folder)) {
           const files = await open(path);
@@ -358,7 +358,7 @@ export class DeviceStore {
 
   /** Held until the worker ends, however it ends. */
   private async holdLock(): Promise<void> {
-    const { locks } = this.world;
+    const { locks } = this.host;
     if (locks === undefined) return;
     await new Promise<void>((granted) => {
       void locks.request(this.lockName(this.window), () => {
@@ -369,7 +369,7 @@ export class DeviceStore {
   }
 
   private async isLocked(window: string): Promise<boolean> {
-    return (await this.world.locks?.request(this.lockName(window), { ifAvailable: true }, (lock) => lock === null)) ?? false;
+    return (await this.host.locks?.request(this.lockName(window), { ifAvailable: true }, (lock) => lock === null)) ?? false;
   }
 
   private lockName(window: string): string {
@@ -390,7 +390,7 @@ export class DeviceStore {
 }
 
 /** Paths of the user's projects, or of one of them. None if the browser denies this place. */
-async function projectsIn(open: DeviceStoreWorld['places'][number]['open'], [user, project]: readonly string[]): Promise<string[][]> {
+async function projectsIn(open: DeviceStoreHost['backends'][number]['open'], [user, project]: readonly string[]): Promise<string[][]> {
   const path = pathOf([user!]);
   const names = (await (await open(path).catch(() => undefined))?.names()) ?? [];
   return names.filter((name) => project === undefined || name === nameOf(project)).map((name) => [...path, name]);

@@ -13,11 +13,11 @@ import { within } from '../sync/timeouts.js';
 import type { Platform } from '../sync/platform.js';
 import { subjectOf } from '../sync/token.js';
 import type { LogRecord } from './contents.js';
-import { FORMAT, recorded, type FromDeviceWorker, type DeviceWorkerPort, type Stored } from './device-messages.js';
+import { FORMAT, recordMessage, type FromDeviceWorker, type DeviceWorkerPort, type Stored } from './device-messages.js';
 import { Windows, type Channel } from './windows.js';
 
 /** Milliseconds after which the project is opened without the device. */
-const WITHIN = 10_000;
+const OPEN_TIMEOUT = 10_000;
 
 const MOVED = { code: 'not_found', message: 'this edit belongs to another project that had the same name', errors: [] };
 
@@ -37,7 +37,7 @@ export async function openDevice({ device, project }: OpenOptions, http: Http, c
     const windows = new Windows(channelOf(folder, platform), platform);
     copy = new Device(user, port, windows);
     port.send({ type: 'open', folder });
-    [copy.stored] = await within(WITHIN, platform.timers, 'the worker for the device', Promise.all([copy.opened, windows.locks.hold(client)]));
+    [copy.stored] = await within(OPEN_TIMEOUT, platform.timers, 'the worker for the device', Promise.all([copy.opened, windows.locks.hold(client)]));
     return copy;
   } catch {
     copy?.close();
@@ -86,14 +86,14 @@ export class Device implements Journal {
 
   /** The stored project with all commits; undefined if there is none that can be used. */
   async load(engine: () => Promise<Engine>): Promise<OpenedProject | undefined> {
-    const { image, commits, who = {} } = this.stored;
-    if (image === undefined) return undefined;
+    const { snapshot, commits, who = {} } = this.stored;
+    if (snapshot === undefined) return undefined;
     const started = await engine();
     let loaded: Loaded | undefined;
     try {
-      loaded = Loaded.load(started, image.bytes, image.project);
+      loaded = Loaded.load(started, snapshot.bytes, snapshot.project);
       loaded.catchUp(commits);
-      return { loaded, who, continuation: image.loaded };
+      return { loaded, who, continuation: snapshot.loaded };
     } catch (error) {
       report(error);
       loaded?.core.close();
@@ -111,7 +111,7 @@ export class Device implements Journal {
   follow(store: LiveStore, refresh: () => Promise<void>): void {
     const { kept, pushes, others, rejected } = this.stored;
     const isHere = ({ project }: StoredPush): boolean => project === store.project;
-    store.keep(kept);
+    store.setKept(kept);
     store.restore([...pushes, ...others].filter(isHere));
     rejected.sort((one, other) => one.at - other.at);
     store.rejected.show(rejected);
@@ -121,26 +121,26 @@ export class Device implements Journal {
       this.record({ type: 'answered', id });
     }
     this.receive = (message) => {
-      if (message.type === 'kept') store.keep(message.kept);
+      if (message.type === 'kept') store.setKept(message.kept);
       if (message.type === 'long') refresh().catch(report);
     };
     this.early.splice(0).forEach(this.receive);
-    let asked = false, denied: typeof store.status.error;
+    let isPersistenceRequested = false, denied: typeof store.status.error;
     store.on('status', ({ connection, pending, error }) => {
       if (connection === 'closed') this.close();
       if (connection !== 'offline') return;
       // The user may not read the project any more.
       if (error !== denied && (error?.code === 'forbidden' || error?.code === 'not_found')) this.port.send({ type: 'drop rows' });
       denied = error;
-      if (pending > 0 && !asked) void globalThis.navigator?.storage?.persist?.();
-      asked ||= pending > 0;
+      if (pending > 0 && !isPersistenceRequested) void globalThis.navigator?.storage?.persist?.();
+      isPersistenceRequested ||= pending > 0;
     });
   }
 
   /** Replaces the stored file. The bytes are transferred and cannot be used any more. */
   storeFile({ core, project }: Loaded, bytes: Uint8Array<ArrayBuffer>, loaded: string | undefined): void {
     const { epoch, version } = core.position;
-    this.port.send({ type: 'image', image: { project, epoch, version, ...(loaded === undefined ? {} : { loaded }) }, bytes }, [bytes.buffer]);
+    this.port.send({ type: 'snapshot', snapshot: { project, epoch, version, ...(loaded === undefined ? {} : { loaded }) }, bytes }, [bytes.buffer]);
   }
 
   storeRights(who: Who): void {
@@ -171,7 +171,7 @@ export class Device implements Journal {
   }
 
   private record(record: LogRecord): void {
-    this.port.send(recorded(record));
+    this.port.send(recordMessage(record));
   }
 }
 

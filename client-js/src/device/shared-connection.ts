@@ -11,18 +11,18 @@ import type { LiveStore } from '../store/store.js';
 import { Alarms } from '../sync/alarms.js';
 import type { Platform, Socket } from '../sync/platform.js';
 import { sender } from '../sync/server-messages.js';
-import { isNewer, type Shared } from '../store/shared.js';
+import { isNewer, type SharedRevision } from '../store/revision.js';
 import { SharedPresence } from './shared-presence.js';
 
 /** Milliseconds between two heartbeats. They are counted instead of timed, because this window may have been asleep. */
 const HEARTBEAT = 500;
-const MOST_MISSED = 4;
+const MAX_MISSED = 4;
 
 /**
  * A window's claim to lead with one socket; the newest claim wins. `id` is the client id that other users see. It passes
  * from leader to leader, so the server ends the session of a frozen leader when the next one connects.
  */
-type Claim = Shared;
+type Claim = SharedRevision;
 
 export type ConnectionMessage =
   /** `wantsOffer`: the sender still has a socket of its own. */
@@ -97,7 +97,7 @@ export class SharedConnection {
     if (from === leader?.client) this.missed = 0;
     switch (message.type) {
       case 'heartbeat': return this.announce(message.wantsOffer);
-      case 'leader': return this.consider(message);
+      case 'leader': return this.receiveClaim(message);
       case 'presence': return this.presence.set(from, message.state);
       case 'signal':
         this.forward(JSON.stringify(message));
@@ -192,7 +192,7 @@ export class SharedConnection {
   }
 
   private heartbeat(session: Session): void {
-    if (this.leader === undefined || this.missed++ >= MOST_MISSED) return this.changeLeader(undefined);
+    if (this.leader === undefined || this.missed++ >= MAX_MISSED) return this.changeLeader(undefined);
     this.post({ type: 'heartbeat', wantsOffer: session.role === 'alone' });
     this.alarms.set('heartbeat', HEARTBEAT, () => this.heartbeat(session));
   }
@@ -204,7 +204,7 @@ export class SharedConnection {
     this.post({ type: 'leader', claim, ...(state !== undefined && { offer: { state, peers: this.store.presence.peers } }) });
   }
 
-  private consider({ claim, offer }: Extract<ConnectionMessage, { type: 'leader' }>): void {
+  private receiveClaim({ claim, offer }: Extract<ConnectionMessage, { type: 'leader' }>): void {
     const { leader, store } = this;
     this.counter = Math.max(this.counter, claim.counter);
     store.outbox.know(claim.id);

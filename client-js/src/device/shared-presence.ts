@@ -1,21 +1,21 @@
 /** Combines the presence states of a user's windows into the one that other users see (SPEC S413). */
 import type { Tree } from '../api.js';
 import { isObject } from '../capture/wire.js';
-import { Pace } from '../store/pace.js';
+import { Throttle } from '../store/throttle.js';
 import type { Timers } from '../sync/platform.js';
 import { exceedsBytes } from '../sync/push-sender.js';
 
 /** Minimum milliseconds between two updates, however many windows there are. */
-const PACE = 20;
+const MIN_INTERVAL = 20;
 
 export class SharedPresence {
   /** By window, the one that changed last at the end. */
   private readonly states = new Map<string, Tree>();
-  private readonly pace: Pace;
+  private readonly pace: Throttle;
 
   /** `limit` returns the most bytes that the server accepts. */
   constructor(timers: Timers, limit: () => number, send: (state: Tree) => void) {
-    this.pace = new Pace(timers, PACE, () => {
+    this.pace = new Throttle(timers, MIN_INTERVAL, () => {
       const states = [...this.states.values()], newest = states.at(-1) ?? null;
       const merged = isObject(newest) ? (Object.assign({}, ...states.filter(isObject)) as Tree) : newest;
       send(exceedsBytes(JSON.stringify(merged), limit()) ? newest : merged);

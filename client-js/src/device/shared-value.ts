@@ -1,7 +1,7 @@
 /** State of the application that is the same in all windows of a user, but is not part of the project (SPEC S415). */
 import type { Store, Unsubscribe } from '../api.js';
 import { Callbacks } from '../store/callbacks.js';
-import { isNewer, type Shared } from '../store/shared.js';
+import { isNewer, type SharedRevision } from '../store/revision.js';
 import { randomHex } from '../sync/platform.js';
 import { FORMAT } from './device-messages.js';
 
@@ -26,7 +26,7 @@ export function createSharedValue<T>({ project, status }: Pick<Store, 'project' 
   const client = randomHex(16);
   const callbacks = new Callbacks<[T]>();
   // Until the first `set`, the oldest window has the highest counter.
-  let current: Shared & { value: T } = { id: name, counter: -Date.now(), client, value: initial };
+  let current: SharedRevision & { value: T } = { id: name, counter: -Date.now(), client, value: initial };
   let channel = openChannel(JSON.stringify([FORMAT, project, status.user, name]));
   const show = (next: typeof current): void => {
     current = next;

@@ -9,18 +9,18 @@ import type { StoredPush } from '../sync/outbox.js';
 import type { Platform } from '../sync/platform.js';
 import type { LogRecord } from './contents.js';
 import { ASK, DRAFTS, followDrafts, type DraftMessage } from './device-drafts.js';
-import { recorded, type Stored, type ToDeviceWorker } from './device-messages.js';
+import { recordMessage, type Stored, type ToDeviceWorker } from './device-messages.js';
 import { SharedConnection, type ConnectionMessage } from './shared-connection.js';
 import { WindowLocks } from './window-locks.js';
 
-type Listed = Extract<LogRecord, { type: 'rejected' | 'dropped' }>;
+type RejectedRecord = Extract<LogRecord, { type: 'rejected' | 'dropped' }>;
 
 /** `project`: the id of the sender's project. Without it, the message is for all windows. `client`: the sender's id. */
 export type WindowMessage = { project?: string; client?: string } & (
   | { type: 'pushes'; pushes: StoredPush[] }
   /** The mutation was rejected or changed nothing. */
   | { type: 'answered'; id: MutationId; version: number }
-  | Listed
+  | RejectedRecord
   /** The user has deleted the copy on the device. */
   | { type: 'forget' }
   | { type: 'connection'; message: ConnectionMessage }
@@ -66,7 +66,7 @@ export class Windows {
   /** `keep` sends a message to the worker that stores the project. */
   follow(store: LiveStore, { drafts, steps }: Stored, keep: (message: ToDeviceWorker) => void): void {
     const { project, outbox } = store;
-    const record = (record: LogRecord): void => keep(recorded(record));
+    const record = (record: LogRecord): void => keep(recordMessage(record));
     const isHere = (one: { project: string } | undefined): boolean => one?.project === project;
     this.sender = { project, client: outbox.client };
     const list = this.followRejected(store, record);
@@ -133,13 +133,13 @@ export class Windows {
   }
 
   /** Returns a function that takes over a change of another window. */
-  private followRejected({ rejected }: LiveStore, record: (listed: Listed) => void): (listed: Listed) => void {
+  private followRejected({ rejected }: LiveStore, record: (listed: RejectedRecord) => void): (listed: RejectedRecord) => void {
     let known = new Set(rejected.list.map(({ id }) => id));
     rejected.subscribe(() => {
       const before = known;
       known = new Set(rejected.list.map(({ id }) => id));
-      const added = rejected.list.filter(({ id }) => !before.has(id)).map((edit): Listed => ({ type: 'rejected', edit }));
-      const dropped = [...before].filter((id) => !known.has(id)).map((id): Listed => ({ type: 'dropped', id }));
+      const added = rejected.list.filter(({ id }) => !before.has(id)).map((edit): RejectedRecord => ({ type: 'rejected', edit }));
+      const dropped = [...before].filter((id) => !known.has(id)).map((id): RejectedRecord => ({ type: 'dropped', id }));
       for (const listed of [...added, ...dropped]) {
         record(listed);
         this.broadcast(listed);

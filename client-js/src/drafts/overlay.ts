@@ -1,6 +1,6 @@
 /** Shows changes from elsewhere, such as another user's draft or a past version, on top of the store's rows. */
 import type { Change, DraftId } from '../core/core-types.js';
-import { asideOf } from '../core/core-draft.js';
+import { toUnapplied } from '../core/core-draft.js';
 import type { Drafts } from '../store/drafts.js';
 
 /** The overlay of the past version that a store shows. Shared texts show it too, unlike other overlays. */
@@ -17,7 +17,7 @@ export function overlay({ host }: Drafts, id: DraftId | undefined, changes: read
   if (id === undefined && changes.length === 0) return undefined;
   host.step(() => {
     if (changes.length === 0) return core.cancelDraft(id!);
-    const restored = core.restoreDraft(changes.map((change) => asideOf(change, true)), id);
+    const restored = core.restoreDraft(changes.map((change) => toUnapplied(change, true)), id);
     overlayId = restored.id;
     return restored.rebased;
   }, 'remote');

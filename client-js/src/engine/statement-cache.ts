@@ -13,20 +13,16 @@ export class StatementCache<S> {
     if (found !== undefined) return found;
     const statement = this.prepare(sql);
     this.statements.set(sql, statement);
-    if (this.statements.size > this.limit) this.dropOldest();
+    for (const [oldest, prepared] of this.statements) {
+      if (this.statements.size <= this.limit) break;
+      this.statements.delete(oldest);
+      this.free(prepared);
+    }
     return statement;
   }
 
   clear(): void {
     for (const statement of this.statements.values()) this.free(statement);
     this.statements.clear();
-  }
-
-  private dropOldest(): void {
-    for (const [sql, statement] of this.statements) {
-      this.statements.delete(sql);
-      this.free(statement);
-      return;
-    }
   }
 }

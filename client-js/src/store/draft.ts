@@ -4,13 +4,13 @@ import type { WireChange } from '../capture/wire.js';
 import type { DraftId } from '../core/core-types.js';
 import { StoreError, invalid } from '../errors.js';
 import { Callbacks } from './callbacks.js';
-import type { Shared } from './shared.js';
+import type { SharedRevision } from './revision.js';
 
 /** A draft in the form in which it is stored on the device and sent to other windows. */
 export interface DraftState {
   name?: string;
   /** Only with `device`. */
-  shared?: Shared;
+  shared?: SharedRevision;
   scope: string[];
   /** The old values of updates and deletes are the ones that were below the draft when it first wrote there. */
   changes: WireChange[];
@@ -23,7 +23,7 @@ export interface DraftInternals {
   readonly open: LocalDraft[];
   readonly changed: Callbacks<[]>;
   begin(scope: readonly string[], options: DraftOptions, parent?: LocalDraft): LocalDraft;
-  refill(changes: readonly WireChange[]): DraftId;
+  restore(changes: readonly WireChange[]): DraftId;
   state(draft: LocalDraft): DraftState;
   /** Returns a function for the paths that changed. */
   edit(draft: LocalDraft, fn: (t: Transaction) => void): () => string[];
@@ -35,16 +35,16 @@ export interface DraftInternals {
   lost(draft: LocalDraft): LostEdit[];
   errors(draft: LocalDraft): ValidationError[];
   /** The validation error if the property cannot hold the value at all, such as text for a number, or NaN. */
-  unfit(draft: LocalDraft, path: string, value: Tree): (ValidationError & { path: string }) | undefined;
+  invalid(draft: LocalDraft, path: string, value: Tree): (ValidationError & { path: string }) | undefined;
   /** Normalizes a path, so that it can be compared with those of changes. */
-  normal(path: string): string;
+  normalize(path: string): string;
   revert(draft: LocalDraft, path: string): void;
   /** Resolves conflicts in favour of the draft. */
   keepMine(draft: LocalDraft, path: string): void;
-  stamp(draft: LocalDraft): number;
+  revision(draft: LocalDraft): number;
   /** A rejected draft was reopened. */
   reopened(id: MutationId): void;
-  within(draft: LocalDraft): LocalDraft[];
+  children(draft: LocalDraft): LocalDraft[];
 }
 
 export class LocalDraft implements Draft {
@@ -52,12 +52,12 @@ export class LocalDraft implements Draft {
   rejection: Rejection | undefined;
   readonly name: string | undefined;
   private readonly callbacks = new Callbacks<[]>();
-  private seen = 0;
+  private revision = 0;
   /**
    * Errors by path for values that the property cannot hold. The property itself has its value from below the draft.
    */
-  readonly unfit = new Map<string, ValidationError>();
-  shared: Shared | undefined;
+  readonly invalid = new Map<string, ValidationError>();
+  shared: SharedRevision | undefined;
   /** The draft's content when it was saved, kept until the server has answered. */
   lastState: DraftState = { scope: [], changes: [] };
 
@@ -89,32 +89,32 @@ export class LocalDraft implements Draft {
   }
 
   get errors(): ValidationError[] {
-    return this.open ? [...this.internals.errors(this), ...this.unfit.values()] : (this.rejection?.errors ?? []);
+    return this.open ? [...this.internals.errors(this), ...this.invalid.values()] : (this.rejection?.errors ?? []);
   }
 
   set(path: string, value: Tree): void {
     this.mustBeOpen();
-    const rejected = this.internals.unfit(this, path, value);
+    const rejected = this.internals.invalid(this, path, value);
     if (rejected === undefined) {
       this.transact((t) => t.set(path, value));
-      this.fits(() => [this.internals.normal(path)]);
+      this.setValid(() => [this.internals.normalize(path)]);
     } else {
       // Removes the last valid input: the beginning of a number ("1" of "12") is a different number.
       this.internals.revert(this, path);
-      this.unfit.set(rejected.path, rejected);
+      this.invalid.set(rejected.path, rejected);
       this.callbacks.emit();
     }
   }
 
   transact(fn: (t: Transaction) => void): void {
     this.mustBeOpen();
-    this.fits(this.internals.edit(this, fn));
+    this.setValid(this.internals.edit(this, fn));
   }
 
   revert(path = ''): void {
     this.mustBeOpen();
     this.internals.revert(this, path);
-    this.fits(() => [this.internals.normal(path)]);
+    this.setValid(() => [this.internals.normalize(path)]);
   }
 
   resolve(path: string, which: 'mine' | 'theirs'): void {
@@ -134,66 +134,66 @@ export class LocalDraft implements Draft {
 
   cancel(): void {
     if (!this.open) return;
-    for (const inner of this.internals.within(this)) inner.cancel();
+    for (const inner of this.internals.children(this)) inner.cancel();
     this.internals.cancel(this);
-    this.become('cancelled');
+    this.setState('cancelled');
   }
 
   save(options: WriteOptions = {}): Sent | undefined {
     this.mustBeOpen();
-    if (this.internals.within(this).length > 0) throw invalid('a nested draft is open; save or cancel it first');
-    const [first] = this.unfit.values();
-    if (first !== undefined) throw new StoreError('invalid', first.message, [...this.unfit.values()]);
+    if (this.internals.children(this).length > 0) throw invalid('a nested draft is open; save or cancel it first');
+    const [first] = this.invalid.values();
+    if (first !== undefined) throw new StoreError('invalid', first.message, [...this.invalid.values()]);
     this.rejection = undefined;
     if (this.parent !== undefined) return this.saveIntoParent(this.parent);
     this.lastState = this.internals.state(this);
     const sent = this.internals.save(this, options);
     this.lastState.saved = sent?.id;
-    this.become(sent === undefined ? 'saved' : 'sending');
+    this.setState(sent === undefined ? 'saved' : 'sending');
     void sent?.confirmed.then((outcome) => this.answered(outcome));
     return sent;
   }
 
   reopen(): void {
     if (this.state !== 'rejected') throw invalid('only a draft that was rejected can be opened again');
-    this.core = this.internals.refill(this.lastState.changes);
+    this.core = this.internals.restore(this.lastState.changes);
     this.internals.open.push(this);
     this.internals.reopened(this.lastState.saved!);
-    this.become('open');
+    this.setState('open');
     this.internals.changed.emit();
   }
 
   /** Calls the subscribers if the draft's state may have changed. Returns whether it may have. */
-  look(near = false): boolean {
-    const stamp = this.open ? this.internals.stamp(this) : this.seen;
-    if (stamp === this.seen && !near) return false;
-    this.seen = stamp;
+  update(touched = false): boolean {
+    const revision = this.open ? this.internals.revision(this) : this.revision;
+    if (revision === this.revision && !touched) return false;
+    this.revision = revision;
     this.callbacks.emit();
     return true;
   }
 
   /** Values at and below these places are valid again. */
-  private fits(places: () => readonly string[]): void {
-    if (this.unfit.size === 0) return;
+  private setValid(places: () => readonly string[]): void {
+    if (this.invalid.size === 0) return;
     const paths = places();
-    const gone = [...this.unfit.keys()].filter((known) => paths.some((path) => path === '' || `${known}/`.startsWith(`${path}/`)));
-    for (const known of gone) this.unfit.delete(known);
+    const gone = [...this.invalid.keys()].filter((known) => paths.some((path) => path === '' || `${known}/`.startsWith(`${path}/`)));
+    for (const known of gone) this.invalid.delete(known);
     if (gone.length > 0) this.callbacks.emit();
   }
 
   private saveIntoParent(parent: LocalDraft): undefined {
     this.internals.saveInto(this, parent);
-    this.become('saved');
+    this.setState('saved');
   }
 
   private answered(outcome: Outcome): void {
     if (outcome.kind === 'rejected') this.rejection = outcome.rejection;
     else this.lastState = { scope: [], changes: [] };
     this.internals.changed.emit();
-    this.become(outcome.kind === 'rejected' ? 'rejected' : 'saved');
+    this.setState(outcome.kind === 'rejected' ? 'rejected' : 'saved');
   }
 
-  become(state: Draft['state']): void {
+  setState(state: Draft['state']): void {
     this.state = state;
     this.callbacks.emit();
   }

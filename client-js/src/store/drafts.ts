@@ -6,7 +6,7 @@ import { renamed } from '../contract/renames.js';
 import { showLeaf } from '../contract/rows-to-trees.js';
 import { pointerOf, storeLeaf } from '../contract/trees-to-rows.js';
 import { CannotApply } from '../core/core-errors.js';
-import { asideOf } from '../core/core-draft.js';
+import { toUnapplied } from '../core/core-draft.js';
 import { pick } from '../core/net-changes.js';
 import type { Cell, Change, Check, DraftId, Key, Operation, Rebased, Touched } from '../core/core-types.js';
 import { StoreError, invalid } from '../errors.js';
@@ -16,9 +16,9 @@ import { changedPaths, names, rowPath } from '../paths/build-paths.js';
 import { Callbacks } from './callbacks.js';
 import { LocalDraft, type DraftInternals, type DraftState } from './draft.js';
 import type { Loaded } from './loaded.js';
-import type { Rejected } from './rejected.js';
+import { idOf, type Rejected } from './rejected.js';
 import type { Rights } from './rights.js';
-import { closing } from './shared.js';
+import { closing } from './revision.js';
 import { asStoreError } from './transaction.js';
 import type { WritePath } from './writing.js';
 
@@ -46,7 +46,7 @@ export class Drafts implements DraftInternals {
   constructor(readonly host: DraftHost) {}
 
   begin(scope: readonly string[], options: DraftOptions, parent?: LocalDraft): LocalDraft {
-    this.host.writing.mayWrite();
+    this.host.writing.mustBeWritable();
     const outer = parent?.scope ?? [];
     const paths = (scope.length > 0 ? scope : outer).map((path) => this.host.loaded.place(path).path);
     this.rejectOutside(outer, paths);
@@ -54,12 +54,12 @@ export class Drafts implements DraftInternals {
   }
 
   /** Applies the content of a draft to the current rows. `into`: an open draft, whose content is replaced. */
-  refill(changes: readonly WireChange[], into?: DraftId): DraftId {
-    this.host.writing.mayWrite();
-    const asides = changes.map((change) => asideOf(renamed(this.contract, decodeChange(change))));
+  restore(changes: readonly WireChange[], into?: DraftId): DraftId {
+    this.host.writing.mustBeWritable();
+    const edits = changes.map((change) => toUnapplied(renamed(this.contract, decodeChange(change))));
     let id = 0;
     this.host.step(() => {
-      const restored = this.core.restoreDraft(asides, into);
+      const restored = this.core.restoreDraft(edits, into);
       id = restored.id;
       return restored.rebased;
     });
@@ -67,13 +67,13 @@ export class Drafts implements DraftInternals {
   }
 
   /** Opens a draft with the changes of a rejected edit. */
-  again(changes: readonly WireChange[], options: DraftOptions): LocalDraft {
-    return this.added(new LocalDraft(this, this.refill(changes), [], options, undefined));
+  reopen(changes: readonly WireChange[], options: DraftOptions): LocalDraft {
+    return this.added(new LocalDraft(this, this.restore(changes), [], options, undefined));
   }
 
-  /** A rejected draft was reopened. */
+  /** A rejected draft was reopened, so its edit leaves the list. */
   reopened(id: MutationId): void {
-    this.host.rejected.reopened(id);
+    this.host.rejected.drop(idOf(id));
   }
 
   /** The open draft that has this state in another window, or had it before a reload. */
@@ -83,12 +83,12 @@ export class Drafts implements DraftInternals {
 
   state({ core: id, scope, name, shared }: LocalDraft): DraftState {
     const { core } = this;
-    const changes = core.draft(id).holdings().map((change) => encodeChange(change, core.tables.get(change[1])?.types ?? new Map()));
+    const changes = core.draft(id).contents().map((change) => encodeChange(change, core.tables.get(change[1])?.types ?? new Map()));
     return { ...(name === undefined ? {} : { name }), ...(shared === undefined ? {} : { shared }), scope: [...scope], changes };
   }
 
   edit(draft: LocalDraft, fn: (t: Transaction) => void): () => string[] {
-    this.host.writing.mayWrite();
+    this.host.writing.mustBeWritable();
     const { core: id, scope } = draft;
     const inScope: Check = ({ changes }) => this.rejectOutside(scope, changes.flatMap((change) => this.places(change).map(({ path }) => path)));
     const { changes } = this.host.step(() => this.core.editDraft(id, (writer) => this.host.writing.body(writer).run(fn), scope.length > 0 ? inScope : undefined));
@@ -105,8 +105,8 @@ export class Drafts implements DraftInternals {
   }
 
   save(draft: LocalDraft, options: WriteOptions): Sent | undefined {
-    this.host.writing.mayWrite();
-    const { aside } = this.core.draft(draft.core), lost = this.lost(draft);
+    this.host.writing.mustBeWritable();
+    const { unapplied } = this.core.draft(draft.core), lost = this.lost(draft);
     const errors = lost.map(({ path, code, message }) => ({ path, code, message }));
     const [{ code, message } = { code: '', message: '' }] = lost;
     if (lost.length > 0 && options.missing === 'reject') throw new StoreError(code, message, errors);
@@ -115,13 +115,13 @@ export class Drafts implements DraftInternals {
       this.closed(draft);
       return edited;
     }, draft.shared && closing(draft.shared))?.sent;
-    if (lost.length > 0) this.host.rejected.lost(aside, { code, message, errors });
+    if (lost.length > 0) this.host.rejected.lost(unapplied, { code, message, errors });
     this.changed.emit();
     return sent;
   }
 
   saveInto(draft: LocalDraft, parent: LocalDraft): void {
-    this.host.writing.mayWrite();
+    this.host.writing.mustBeWritable();
     this.host.step(() => {
       const edited = this.core.saveInto(draft.core, parent.core);
       this.closed(draft);
@@ -136,7 +136,7 @@ export class Drafts implements DraftInternals {
   }
 
   conflicts({ core: id }: LocalDraft): Conflict[] {
-    return this.core.draft(id).clashes().map(({ table, key, column, theirs, mine, by }) => {
+    return this.core.draft(id).conflicts().map(({ table, key, column, theirs, mine, by }) => {
       const at = this.contract.tables.get(table)!;
       const path = cellPath(this.contract, table, key, column);
       const both = column === undefined ? { theirs: this.host.loaded.read(path), mine: undefined } : { theirs: shown(at, column, theirs), mine: shown(at, column, mine) };
@@ -145,7 +145,7 @@ export class Drafts implements DraftInternals {
   }
 
   lost({ core: id }: LocalDraft): LostEdit[] {
-    return this.core.draft(id).aside.flatMap(({ operation, error }) => this.places(operation).map(({ path, column }) => ({
+    return this.core.draft(id).unapplied.flatMap(({ operation, error }) => this.places(operation).map(({ path, column }) => ({
       path,
       value: column === undefined ? undefined : shown(this.contract.tables.get(operation[1]), column, operation[3]![column]!),
       code: error instanceof CannotApply ? error.code : 'failed',
@@ -165,7 +165,7 @@ export class Drafts implements DraftInternals {
     return withPaths(this.contract, errors.map((each) => ({ ...each, code: error.code })));
   }
 
-  unfit({ scope }: LocalDraft, path: string, value: Tree): (ValidationError & { path: string }) | undefined {
+  invalid({ scope }: LocalDraft, path: string, value: Tree): (ValidationError & { path: string }) | undefined {
     const place = this.host.loaded.find(path);
     if (place?.kind !== 'leaf') return undefined;
     this.rejectOutside(scope, [place.path]);
@@ -180,9 +180,9 @@ export class Drafts implements DraftInternals {
   }
 
   revert(draft: LocalDraft, path: string): void {
-    this.host.writing.mayWrite();
+    this.host.writing.mustBeWritable();
     const { core: id } = draft;
-    const at = this.normal(path);
+    const at = this.normalize(path);
     const isReverted = (operation: Operation): boolean => this.places(operation).every((place) => isWithin(place.path, at));
     this.host.step(() => this.core.revertDraft(id, this.changesIn(id, at), isReverted));
     this.edited.emit(draft);
@@ -191,24 +191,24 @@ export class Drafts implements DraftInternals {
 
   /** Resolves conflicts in favour of the draft. */
   keepMine(draft: LocalDraft, path: string): void {
-    for (const change of this.changesIn(draft.core, this.normal(path))) this.core.draft(draft.core).settle(change);
+    for (const change of this.changesIn(draft.core, this.normalize(path))) this.core.draft(draft.core).keepMine(change);
     this.edited.emit(draft);
-    draft.look();
+    draft.update();
   }
 
-  stamp({ core: id }: LocalDraft): number {
-    return this.core.draft(id).stamp;
+  revision({ core: id }: LocalDraft): number {
+    return this.core.draft(id).revision;
   }
 
   /** Notifies the drafts that a change to these rows may affect. */
-  look(touched: Touched): void {
+  update(touched: Touched): void {
     let any = false;
-    for (const draft of [...this.open]) any = draft.look(this.core.reaches(draft.core, touched)) || any;
+    for (const draft of [...this.open]) any = draft.update(this.core.touches(draft.core, touched)) || any;
     if (any) this.changed.emit();
   }
 
   /** The drafts that are nested directly in this one. */
-  within(draft: LocalDraft): LocalDraft[] {
+  children(draft: LocalDraft): LocalDraft[] {
     return this.open.filter((one) => one.parent === draft);
   }
 
@@ -236,7 +236,7 @@ export class Drafts implements DraftInternals {
     });
   }
 
-  normal(path: string): string {
+  normalize(path: string): string {
     return path === '' ? '' : this.host.loaded.place(path).path;
   }
 

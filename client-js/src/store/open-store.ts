@@ -28,8 +28,8 @@ export interface OpenedProject {
 }
 
 /** Like `openStore`, with your own WebSocket, `fetch` or timers. Tests and Node use it. */
-export async function openStoreOn(options: OpenOptions, given: Partial<Platform> = {}): Promise<Store> {
-  const platform = world(given);
+export async function openStoreOn(options: OpenOptions, overrides: Partial<Platform> = {}): Promise<Store> {
+  const platform = world(overrides);
   const servers = new Servers(options.url);
   const token = tokenOf(options.token, platform.timers);
   const http = new Http(servers, platform.fetch, token);
@@ -60,7 +60,7 @@ export async function openStoreOn(options: OpenOptions, given: Partial<Platform>
     store.link = new Link({ ...platform, socket }, place, token, http, outbox, hooks(store, reload, device));
     device?.follow(store, async () => (await download(project)).loaded.core.close());
     store.link.start();
-    if (stored) void mustStillBe(project, options, http, store);
+    if (stored) void checkProjectName(project, options, http, store);
     return store;
   } catch (error) {
     device?.close();
@@ -69,7 +69,7 @@ export async function openStoreOn(options: OpenOptions, given: Partial<Platform>
 }
 
 /** The project that is stored on the device may have lost its name to another one. */
-async function mustStillBe(project: string, options: OpenOptions, http: Http, store: LiveStore): Promise<void> {
+async function checkProjectName(project: string, options: OpenOptions, http: Http, store: LiveStore): Promise<void> {
   const found = await http.project(options).catch(() => project);
   if (found === project || store.closed) return;
   store.link.pause();

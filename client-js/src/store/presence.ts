@@ -4,19 +4,19 @@ import type { Clients } from '../core/core-types.js';
 import type { Timers } from '../sync/platform.js';
 import { mustFit } from '../sync/text.js';
 import { Callbacks } from './callbacks.js';
-import { Pace } from './pace.js';
+import { Throttle } from './throttle.js';
 
 type Peers = Presence['peers'];
 
 /** Minimum milliseconds between two updates of our state. */
-const PACE = 40;
+const MIN_INTERVAL = 40;
 const VISITOR: Sender = { role: 'reader', canEdit: false };
 
-export class PresenceBoard implements Presence {
+export class StorePresence implements Presence {
   peers: Peers = new Map();
   private readonly callbacks = new Callbacks<[Peers]>();
   private mine: Tree | undefined;
-  private readonly pace: Pace;
+  private readonly pace: Throttle;
 
   constructor(
     timers: Timers,
@@ -26,7 +26,7 @@ export class PresenceBoard implements Presence {
     sendMessage: (message: Record<string, unknown>) => boolean,
     private readonly limit: () => number,
   ) {
-    this.pace = new Pace(timers, PACE, () => sendMessage({ type: 'presence', state: this.mine }));
+    this.pace = new Throttle(timers, MIN_INTERVAL, () => sendMessage({ type: 'presence', state: this.mine }));
   }
 
   set(state: Tree): void {
@@ -40,7 +40,7 @@ export class PresenceBoard implements Presence {
   }
 
   /** After a reconnect, the server sends all peers again and does not know our state. */
-  greeted(): void {
+  welcome(): void {
     this.replace();
     if (this.mine !== undefined) this.pace.now();
   }

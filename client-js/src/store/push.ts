@@ -6,26 +6,26 @@ import { invalid } from '../errors.js';
 
 type Tables = ReadonlyMap<string, TableInfo>;
 
-const LONGEST_TAG = 256;
+const MAX_TAG_LENGTH = 256;
 
 export function pushBody(contract: string, changes: readonly Change[], tables: Tables, options: WriteOptions): Record<string, unknown> {
   const { tag, missing, expect } = options;
   return {
     contract,
-    changes: changes.map((change) => encodeChange(asked(change), tables.get(change[1])!.types)),
+    changes: changes.map((change) => encodeChange(withoutOldValues(change), tables.get(change[1])!.types)),
     ...(expect === undefined || expect.length === 0 ? {} : { expect: expect.map((item) => encodeExpectation(item, tables)) }),
     ...(missing === undefined ? {} : { missing }),
     ...(tag === undefined ? {} : { tag }),
   };
 }
 
-export function rejectOptions({ tag, missing }: WriteOptions): void {
-  if (tag !== undefined && (typeof tag !== 'string' || tag.length > LONGEST_TAG)) throw invalid(`a tag must be a text of at most ${LONGEST_TAG} characters`);
+export function validateOptions({ tag, missing }: WriteOptions): void {
+  if (tag !== undefined && (typeof tag !== 'string' || tag.length > MAX_TAG_LENGTH)) throw invalid(`a tag must be a text of at most ${MAX_TAG_LENGTH} characters`);
   if (missing !== undefined && missing !== 'reject' && missing !== 'skip') throw invalid('`missing` must be reject or skip');
 }
 
 /** Old values are not sent. */
-function asked(change: Change): Parameters<typeof encodeChange>[0] {
+function withoutOldValues(change: Change): Parameters<typeof encodeChange>[0] {
   const [op, table, key, now] = change;
   return op === 'd' ? ['d', table, key] : [op, table, key, now];
 }

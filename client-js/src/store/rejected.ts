@@ -2,7 +2,7 @@
 import type { Draft, DraftOptions, Expectation, Key, MutationId, Rejection, RejectedEdit, RejectedEdits, Sent, Tree, Unsubscribe, WriteOptions } from '../api.js';
 import { decodeChange, decodeKey, encodeChange, type Json, type WireChange } from '../capture/wire.js';
 import type { Contract } from '../contract/model.js';
-import type { Aside } from '../core/core-draft.js';
+import type { UnappliedEdit } from '../core/core-draft.js';
 import type { Check, Edited, Operation } from '../core/core-types.js';
 import { StoreError, invalid } from '../errors.js';
 import type { Platform } from '../sync/platform.js';
@@ -37,7 +37,7 @@ export class Rejected implements RejectedEdits {
     };
     const { loaded, writing } = this.host;
     const edit = (check: Check): Edited => loaded.core.edit((writer) => writer.applyAll(changes.map(operationOf).map(loaded.present)), check);
-    const sent = call === undefined ? writing.write('local', options, edit)?.sent ?? writing.nothing() : writing.call(call, args);
+    const sent = call === undefined ? writing.write('local', options, edit)?.sent ?? writing.noOp() : writing.call(call, args);
     this.drop(id);
     return sent;
   }
@@ -45,18 +45,13 @@ export class Rejected implements RejectedEdits {
   edit(id: string, options: DraftOptions = {}): Draft {
     const { mutation: { changes } } = this.find(id);
     if (changes === undefined) throw invalid('a call of a server function cannot be edited as a draft');
-    const draft = this.host.localDrafts.again(changes.map(([op, table, key, now = null]) => [op, table, key, now, {}]), options);
+    const draft = this.host.localDrafts.reopen(changes.map(([op, table, key, now = null]) => [op, table, key, now, {}]), options);
     this.drop(id);
     return draft;
   }
 
   drop(id: string): void {
     this.show(this.list.filter((one) => one.id !== id));
-  }
-
-  /** The edit is in a reopened draft again. */
-  reopened(id: MutationId): void {
-    this.drop(idOf(id));
   }
 
   subscribe(callback: () => void): Unsubscribe {
@@ -92,9 +87,9 @@ export class Rejected implements RejectedEdits {
   }
 
   /** Records edits that a draft could not send because they no longer applied. */
-  lost(asides: readonly Aside[], reason: Rejection): void {
+  lost(edits: readonly UnappliedEdit[], reason: Rejection): void {
     const { core, contract } = this.host.loaded;
-    const changes = asides.map(({ operation }) => encodeChange(operation, core.tables.get(operation[1])?.types ?? new Map()).slice(0, 4) as WireChange);
+    const changes = edits.map(({ operation }) => encodeChange(operation, core.tables.get(operation[1])?.types ?? new Map()).slice(0, 4) as WireChange);
     this.add({ contract: contract.hash, changes }, reason);
   }
 

@@ -24,7 +24,7 @@ import { Callbacks } from './callbacks.js';
 import { INTERNALS, type WindowChannel } from './internals.js';
 import { Drafts } from './drafts.js';
 import type { Loaded } from './loaded.js';
-import { PresenceBoard } from './presence.js';
+import { StorePresence } from './presence.js';
 import { query, rejectWriting } from './queries.js';
 import { aboutBatch, hitsOf, isOf } from './change-origin.js';
 import { Rejected, idOf, mutationOf, operationOf } from './rejected.js';
@@ -37,7 +37,7 @@ type RejectedOutcome = Extract<Outcome, { kind: 'rejected' }>;
 type Query = { sql: string; params?: Value[] };
 
 export class LiveStore implements Store {
-  readonly presence: PresenceBoard;
+  readonly presence: StorePresence;
   readonly subscriptions: Subscriptions;
   private readonly onStatus = new Callbacks<[Status]>();
   private readonly onRejected = new Callbacks<[RejectedOutcome]>();
@@ -50,7 +50,7 @@ export class LiveStore implements Store {
   private readonly topics = new Map<string, Callbacks<[data: unknown, from: string, by: Sender]>>();
   readonly rejected: Rejected;
   /** Actions that wait until the changefeed has reached a version. */
-  private early: { version: number; act: () => void }[] = [];
+  private waiting: { version: number; act: () => void }[] = [];
   private reported: Pick<Status, 'connection' | 'error' | 'kept'> & Who;
   /** Set by `open.ts`, which creates both objects. */
   link!: Link;
@@ -70,7 +70,7 @@ export class LiveStore implements Store {
     this.rejected = new Rejected(this);
     this.localDrafts = new Drafts(this);
     const sendMessage = (message: Record<string, unknown>): boolean => this.link.sendMessage(message);
-    this.presence = new PresenceBoard(platform.timers, outbox.own, sendMessage, () => this.link.limits.presence);
+    this.presence = new StorePresence(platform.timers, outbox.own, sendMessage, () => this.link.limits.presence);
     platform.idle(() => void (this.canWrite() && warmUp(this.loaded, this.writing)));
   }
 
@@ -118,7 +118,7 @@ export class LiveStore implements Store {
   }
 
   transact(fn: (t: Transaction) => void, options: WriteOptions = {}): Sent {
-    return this.writing.write('local', options, (check) => this.loaded.core.edit((writer) => this.writing.body(writer).run(fn), check))?.sent ?? this.writing.nothing();
+    return this.writing.write('local', options, (check) => this.loaded.core.edit((writer) => this.writing.body(writer).run(fn), check))?.sent ?? this.writing.noOp();
   }
 
   set(path: string, value: Tree, options: WriteOptions = {}): Sent {
@@ -213,7 +213,7 @@ export class LiveStore implements Store {
 
   // Called by the copy on the device.
 
-  keep(kept: Status['kept']): void {
+  setKept(kept: Status['kept']): void {
     if (kept === this.reported.kept || this.closed) return;
     this.reported = { ...this.reported, kept };
     this.onStatus.emit(this.status);
@@ -265,7 +265,7 @@ export class LiveStore implements Store {
   welcome(who: Who): void {
     this.reported = { ...this.reported, ...who };
     this.onStatus.emit(this.status);
-    this.presence.greeted();
+    this.presence.welcome();
   }
 
   commits(commits: ServerCommit[], digest: string): void {
@@ -278,7 +278,7 @@ export class LiveStore implements Store {
       else if (commit.kind === 'rollback' || commit.kind === 'merge') this.onRestored.emit(commit);
     }
     this.rebased(rebased, aboutBatch(commits, own));
-    this.settleEarly();
+    this.runDue();
     this.onStatus.emit(this.status);
   }
 
@@ -301,7 +301,7 @@ export class LiveStore implements Store {
     if (push === undefined) return;
     this.rebased(this.loaded.core.receive([], [outcome.id]), () => ({ origin: 'rebase' }));
     if (!push.undo && outcome.kind === 'rejected') this.rejected.add(mutationOf(push.body), outcome.rejection, idOf(outcome.id));
-    if (!push.undo && outcome.kind === 'no_op') this.lookForSkipped(push.body, outcome.id);
+    if (!push.undo && outcome.kind === 'no_op') this.checkSkipped(push.body, outcome.id);
     if (outcome.kind === 'rejected') this.onRejected.emit(outcome);
     this.onStatus.emit(this.status);
   }
@@ -332,8 +332,8 @@ export class LiveStore implements Store {
     this.loaded = fresh;
     before.core.close();
     this.subscriptions.renew(() => ({ origin: 'load' }));
-    this.localDrafts.look(new Map());
-    this.settleEarly();
+    this.localDrafts.update(new Map());
+    this.runDue();
     if (fresh.contract.hash !== before.contract.hash) this.onContract.emit(fresh.contract.hash);
     this.onStatus.emit(this.status);
   }
@@ -341,30 +341,30 @@ export class LiveStore implements Store {
   private rebased(rebased: Rebased, about: DescribeChange): void {
     if (!rebased.schema) return this.notify(rebased, about);
     this.subscriptions.renew(about);
-    this.localDrafts.look(new Map());
+    this.localDrafts.update(new Map());
     this.onContract.emit(this.loaded.contract.hash);
   }
 
   /** Calls `act` as soon as the changefeed has reached a version. */
   since(version: number, act: () => void): void {
-    this.early.push({ version, act });
-    this.settleEarly();
+    this.waiting.push({ version, act });
+    this.runDue();
   }
 
-  private settleEarly(): void {
-    const due = this.early.filter(({ version }) => version <= this.loaded.core.version);
-    this.early = this.early.filter((one) => !due.includes(one));
+  private runDue(): void {
+    const due = this.waiting.filter(({ version }) => version <= this.loaded.core.version);
+    this.waiting = this.waiting.filter((one) => !due.includes(one));
     for (const { act } of due) act();
   }
 
   /** A no-op may have been for deleted rows; the answer does not say so. */
-  private lookForSkipped(push: string, id: Sent['id']): void {
+  private checkSkipped(push: string, id: Sent['id']): void {
     if (this.closed || !push.includes('"missing":"skip"')) return;
     this.rejected.skipped(mutationOf(push), id, (table, key) => this.loaded.core.row(table, key) === undefined);
   }
 
   notify({ touched }: Pick<Rebased, 'touched'>, about: DescribeChange): void {
     this.subscriptions.notify(hitsOf(touched), about);
-    this.localDrafts.look(touched);
+    this.localDrafts.update(touched);
   }
 }

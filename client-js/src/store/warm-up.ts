@@ -17,6 +17,7 @@ import type { WritePath } from './writing.js';
 export function warmUp(loaded: Loaded, writing: WritePath): void {
   const { core, db, contract } = loaded;
   core.prepareCapture();
+  db.get('SELECT ?', [0.5]);
   const untried = new Set(['string', 'number']);
   for (const { name, columns, key } of core.tables.values()) {
     const values = db.get(`SELECT ${[...key, ...columns].map(quoted).join()} FROM main.${quoted(name)} LIMIT 1`) ?? [];
@@ -39,6 +40,6 @@ function dryRun(loaded: Loaded, writing: WritePath, path: string, value: string 
     outbox.add('');
     outbox.markSent(outbox.next(1)!.id);
     subscriptions.notify(hitsOf(edited.touched), () => ({ origin: 'local' }));
-    throw invalid('a dry run is always rolled back');
+    throw invalid('rolled back');
   }));
 }

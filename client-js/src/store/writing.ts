@@ -13,9 +13,9 @@ import { textOf } from '../sync/text.js';
 import { Callbacks } from './callbacks.js';
 import type { AddedMutation } from './internals.js';
 import type { Loaded } from './loaded.js';
-import { pushBody, rejectOptions } from './push.js';
+import { pushBody, validateOptions } from './push.js';
 import type { Rights } from './rights.js';
-import type { Shared } from './shared.js';
+import type { SharedRevision } from './revision.js';
 import { TransactionBody, asStoreError } from './transaction.js';
 
 /** What writing needs from its store. */
@@ -44,8 +44,8 @@ export class WritePath {
    * The message is encoded while the edit can still be rolled back, so a mutation that cannot be sent leaves no
    * changes. `draft`: the one that this closes.
    */
-  write(origin: AddedMutation['origin'], options: WriteOptions, edit: (check: Check) => Edited, draft?: Shared): { sent: Sent; changes: Change[] } | undefined {
-    this.mayWrite(options);
+  write(origin: AddedMutation['origin'], options: WriteOptions, edit: (check: Check) => Edited, draft?: SharedRevision): { sent: Sent; changes: Change[] } | undefined {
+    this.mustBeWritable(options);
     const { rights, loaded: { core, contract, rules, db } } = this.host;
     let body: string | undefined;
     const edited = this.guarded(() => edit(({ changes, touched }) => {
@@ -62,14 +62,14 @@ export class WritePath {
   }
 
   call(name: string, args: Record<string, unknown>): Sent {
-    this.mayWrite();
+    this.mustBeWritable();
     const sent = this.outbox.add(textOf({ call: name, args }));
     this.host.added();
     return sent;
   }
 
   /** The result of a mutation that changes nothing. It is not sent and has no counter. */
-  nothing(): Sent {
+  noOp(): Sent {
     const id: Sent['id'] = [this.outbox.client, 0];
     return { id, confirmed: Promise.resolve<Outcome>({ kind: 'no_op', id, version: this.host.loaded.core.version }) };
   }
@@ -84,16 +84,16 @@ export class WritePath {
     try {
       return fn();
     } catch (error) {
-      throw this.placed(asStoreError(error));
+      throw this.withPaths(asStoreError(error));
     } finally {
       this.busy = false;
     }
   }
 
-  mayWrite(options: WriteOptions = {}): void {
+  mustBeWritable(options: WriteOptions = {}): void {
     this.mustNotBeWriting();
     if (!this.host.rights.any) throw new StoreError('forbidden', 'this requires the role editor; you are a reader');
-    rejectOptions(options);
+    validateOptions(options);
   }
 
   mustNotBeWriting(): void {
@@ -105,14 +105,14 @@ export class WritePath {
     if (this.host.closed) throw new StoreError('closed', 'the store is closed');
   }
 
-  private send(body: string, changes: Change[], { missing }: WriteOptions, undo: boolean, draft: Shared | undefined): Sent {
+  private send(body: string, changes: Change[], { missing }: WriteOptions, undo: boolean, draft: SharedRevision | undefined): Sent {
     const sent = this.outbox.add(body, undo, draft);
-    this.host.loaded.core.pend(sent.id, changes, { missing, order: this.outbox.order });
+    this.host.loaded.core.addPending(sent.id, changes, { missing, order: this.outbox.order });
     this.host.added();
     return sent;
   }
 
-  private placed(error: unknown): unknown {
+  private withPaths(error: unknown): unknown {
     if (!(error instanceof StoreError) || error.errors.length === 0) return error;
     return new StoreError(error.code, error.message, withPaths(this.host.loaded.contract, error.errors));
   }

@@ -5,7 +5,7 @@
  */
 import type { MutationId, Outcome, Sent } from '../api.js';
 import { isSameId } from '../capture/wire.js';
-import type { Shared } from '../store/shared.js';
+import type { SharedRevision } from '../store/revision.js';
 import type { Clients } from '../core/core-types.js';
 
 /** What is needed to send a mutation again, also from another page. */
@@ -20,7 +20,7 @@ export interface StoredPush {
   /** Higher than that of every unanswered mutation that the window knew. */
   order: number;
   /** The draft that was saved with it. One record for both, so that a crash neither saves a draft twice nor reopens it. */
-  draft?: Shared | undefined;
+  draft?: SharedRevision | undefined;
 }
 
 /** Stores unanswered mutations outside of the page. */
@@ -100,7 +100,7 @@ export class Outbox {
   }
 
   /** `body`: the encoded message without type and id. */
-  add(body: string, undo = false, draft?: Shared): Sent {
+  add(body: string, undo = false, draft?: SharedRevision): Sent {
     const id: MutationId = [this.client, ++this.counter];
     let answer!: (outcome: Outcome) => void;
     const confirmed = new Promise<Outcome>((resolve) => (answer = resolve));

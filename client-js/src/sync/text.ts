@@ -5,7 +5,7 @@ import { StoreError, invalid } from '../errors.js';
 export function textOf(message: unknown): string {
   const text = JSON.stringify(message);
   // JSON.stringify writes only unpaired surrogates as \ud...; all other escapes are \u00 and two digits.
-  if (/[^\\](\\\\)*\\ud/.test(text)) throw invalid('text with a lone surrogate cannot be sent; repair the text');
+  if (/[^\\](\\\\)*\\ud/.test(text)) throw invalid('text with a lone surrogate cannot be stored; repair the text');
   return text;
 }
 

@@ -10,8 +10,8 @@ import { StoreError } from '../errors.js';
 import { changedPaths } from '../paths/build-paths.js';
 import { Callbacks } from '../store/callbacks.js';
 import { internalsOf, type StoreInternals, type AddedMutation } from '../store/internals.js';
-import { Pace } from '../store/pace.js';
-import { onLeaving } from '../store/page.js';
+import { Throttle } from '../store/throttle.js';
+import { onVisibilityChange } from '../store/page.js';
 import { plan, textUndos, withStoredLists, withoutInvalid, type UndoPlan, type SkippedChange } from './plan.js';
 import { decode, encode } from './storage.js';
 import { confirm, removeWrite, reverse, type Step } from './steps.js';
@@ -54,7 +54,7 @@ class UndoHistory implements UndoManager {
   private readonly retries = new WeakMap<Step, number>();
   private readonly callbacks = new Callbacks<[Left[]]>();
   private readonly cleanup: (() => void)[];
-  private readonly persistThrottle: Pace;
+  private readonly persistThrottle: Throttle;
   private isStored = true;
 
   constructor(
@@ -64,14 +64,14 @@ class UndoHistory implements UndoManager {
   ) {
     const { channel, timers } = internals;
     if (channel?.steps) this.replace(channel.steps);
-    this.persistThrottle = new Pace(timers, PERSIST_INTERVAL_MS, () => this.persist());
+    this.persistThrottle = new Throttle(timers, PERSIST_INTERVAL_MS, () => this.persist());
     this.cleanup = [
       internals.onWritten((written) => this.onLocalWrite(written)),
       internals.onOwn((commit) => this.onCommit(commit)),
       internals.onRestored((commit) => void (this.restored = commit)),
       store.on('rejected', (outcome) => this.onRejected(outcome)),
       store.on('contract', () => this.schedulePersist()),
-      ...(channel ? [channel.listen(TOPIC, (message) => this.receive(message as UndoMessage)), onLeaving(() => this.persistThrottle.now())] : []),
+      ...(channel ? [channel.listen(TOPIC, (message) => this.receive(message as UndoMessage)), onVisibilityChange(() => this.persistThrottle.now())] : []),
     ];
     this.broadcast({ type: 'ask' });
   }

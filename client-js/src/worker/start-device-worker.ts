@@ -16,7 +16,7 @@ const scope = globalThis as unknown as Scope;
 const isPrivate = navigator.storage !== undefined;
 const deviceStore = new DeviceStore(
   {
-    places: [{ kept: 'device', open: privateFiles }, { kept: isPrivate ? 'session' : 'device', open: databaseFiles }],
+    backends: [{ kept: 'device', open: privateFiles }, { kept: isPrivate ? 'session' : 'device', open: databaseFiles }],
     locks: navigator.locks,
     timers,
     randomHex,

@@ -1,6 +1,6 @@
 /** A device whose files survive its windows. Each window has a store of its own, as in a browser's workers. */
 import type { Files, Output } from '../../src/device/device-files.js';
-import { DeviceStore, type DeviceStoreWorld } from '../../src/device/device-store.js';
+import { DeviceStore, type DeviceStoreHost } from '../../src/device/device-store.js';
 import type { DeviceWorkerPort } from '../../src/device/device-messages.js';
 import type { Channel } from '../../src/device/windows.js';
 import type { Platform, Socket, Timers } from '../../src/sync/platform.js';
@@ -65,8 +65,8 @@ export class FakeDevice {
       return outer;
     };
     const timers = { ...this.timers, after };
-    const world: DeviceStoreWorld = {
-      places: [{ kept: 'device', open: async (path) => this.files(path.join('/'), () => alive) }],
+    const world: DeviceStoreHost = {
+      backends: [{ kept: 'device', open: async (path) => this.files(path.join('/'), () => alive) }],
       locks,
       timers,
       randomHex: (digits) => (++this.windows).toString(16).padStart(digits, '0'),

@@ -74,7 +74,7 @@ export class Client {
   private push(changes: Push['operations'], missing: 'reject' | 'skip'): void {
     if (changes.length === 0) return;
     const id: Push['id'] = [this.name, ++this.counter];
-    this.core.pend(id, changes, { missing });
+    this.core.addPending(id, changes, { missing });
     this.queue.push({ id, operations: changes, missing });
   }
 

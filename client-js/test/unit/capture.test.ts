@@ -52,9 +52,9 @@ describe.each(ENGINES)('the capture on $name', (engine) => {
 
   it('records nothing while it is disabled (S14)', () => {
     const { db, capture } = setUp('CREATE TABLE t(id INTEGER PRIMARY KEY)');
-    capture.turn(false);
+    capture.enable(false);
     db.run('INSERT INTO t VALUES(1)');
-    capture.turn(true);
+    capture.enable(true);
     db.run('INSERT INTO t VALUES(2)');
     expect(capture.drain().map((change) => change[2])).toEqual([[2]]);
   });

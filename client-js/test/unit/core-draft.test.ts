@@ -55,7 +55,7 @@ describe.each(ENGINES)('drafts on $name', (engine) => {
 
   it('delete rows last, so that a moved row is not deleted with its former parent (S10)', () => {
     const { db, core, draft, write } = setUp();
-    core.pend(['c', 1], core.edit((writer) => writer.apply(['i', 'link', [1], { target: 'a' }])).changes);
+    core.addPending(['c', 1], core.edit((writer) => writer.apply(['i', 'link', [1], { target: 'a' }])).changes);
     write(draft, ['u', 'link', [1], { target: 'b' }], ['d', 'node', ['a']], ['u', 'link', [1], { weight: 3 }]);
     const { changes } = core.saveDraft(draft);
     expect(changes.map((change) => change.slice(0, 3))).toEqual([['u', 'link', [1]], ['d', 'node.points', ['a', 'p']], ['d', 'node', ['a']]]);
@@ -92,7 +92,7 @@ describe.each(ENGINES)('drafts on $name', (engine) => {
     const { core, draft, write } = setUp();
     write(draft, set('a', { x: 7 }), set('b', { x: 8 }));
     core.receive([commit(2, ['d', 'node', ['b'], null, { x: 2, y: 2, code: 2 }])]);
-    expect(core.draft(draft).aside.map(({ operation, error }) => [operation[2], error.message])).toEqual([[['b'], 'there is no node ["b"]']]);
+    expect(core.draft(draft).unapplied.map(({ operation, error }) => [operation[2], error.message])).toEqual([[['b'], 'there is no node ["b"]']]);
     expect(core.saveDraft(draft).changes).toEqual([['u', 'node', ['a'], { x: 7 }, { x: 1 }]]);
   });
 
@@ -102,7 +102,7 @@ describe.each(ENGINES)('drafts on $name', (engine) => {
     const edited = core.edit((writer) => writer.apply(set('a', { x: 3, y: 3 })));
     expect(edited.changes).toEqual([['u', 'node', ['a'], { x: 3, y: 3 }, { x: 1, y: 1 }]]);
     expect(x()).toBe(7);
-    core.pend(['c', 1], edited.changes);
+    core.addPending(['c', 1], edited.changes);
     core.cancelDraft(draft);
     expect(x()).toBe(3);
   });
@@ -126,7 +126,7 @@ describe.each(ENGINES)('drafts on $name', (engine) => {
     write(second, set('n', { x: 6 }));
     expect(() => core.saveDraft(second)).toThrow('there is no node ["n"]');
     expect(x('n')).toBe(6);
-    core.pend(['c', 1], core.saveDraft(draft).changes);
+    core.addPending(['c', 1], core.saveDraft(draft).changes);
     expect(core.saveDraft(second).changes).toEqual([['u', 'node', ['n'], { x: 6 }, { x: 5 }]]);
   });
 

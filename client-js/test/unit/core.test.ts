@@ -23,7 +23,7 @@ describe.each(ENGINES)('the core on $name', (engine) => {
   }
 
   function addPending(core: Core, counter: number, operations: Operation[]): void {
-    core.pend(id(counter), core.edit((writer) => writer.applyAll(operations)).changes);
+    core.addPending(id(counter), core.edit((writer) => writer.applyAll(operations)).changes);
   }
 
   it('shows an edit at once and returns the actual changes (S3)', () => {

@@ -147,7 +147,7 @@ describe('a project on the device', () => {
   it('stores nothing that was sent to another user (S372)', async () => {
     const env = new DeviceScenario();
     await expect(env.open({ device: { user: 'everyone' } })).rejects.toThrow("`device: { user: 'ben' }`");
-    expect(env.device.names.filter((name) => name.startsWith('image'))).toEqual([]);
+    expect(env.device.names.filter((name) => name.startsWith('snapshot'))).toEqual([]);
   });
 
   it('is downloaded again if it is damaged, and edits are kept (S373)', async () => {
@@ -158,7 +158,7 @@ describe('a project on the device', () => {
     await env.settle();
     await first.kill();
     env.server.reachable = true;
-    for (const files of env.device.folders.values()) for (const [name, bytes] of files) if (name.startsWith('image')) bytes[5000]! ^= 1;
+    for (const files of env.device.folders.values()) for (const [name, bytes] of files) if (name.startsWith('snapshot')) bytes[5000]! ^= 1;
     const { store } = await env.open();
     expect([env.downloads, store.status.pending, env.server.read('SELECT x FROM annotation')]).toEqual([2, 0, [[5]]]);
   });

@@ -1,7 +1,7 @@
 import type { Timers } from '../sync/platform.js';
 
 /** Limits how often something is done: soon after a longer pause, otherwise at most once in each interval. */
-export class Pace {
+export class Throttle {
   private last = -Infinity;
   private stop: (() => void) | undefined;
 
@@ -9,7 +9,7 @@ export class Pace {
   constructor(
     private readonly timers: Timers,
     private readonly interval: number,
-    private readonly act: () => void,
+    private readonly action: () => void,
   ) {}
 
   soon(wait = Math.max(0, this.last + this.interval - this.timers.elapsed())): void {
@@ -28,7 +28,7 @@ export class Pace {
   now(): void {
     this.cancel();
     this.last = this.timers.elapsed();
-    this.act();
+    this.action();
   }
 
   cancel(): void {

@@ -1,5 +1,5 @@
 /** Identifies a draft and its content in all windows of a user. The content with the higher counter is newer. */
-export interface Shared {
+export interface Revision {
   id: string;
   counter: number;
   /** The client that wrote the content. */
@@ -9,10 +9,10 @@ export interface Shared {
 /** Added to the counter when a draft is closed, so that this wins over edits made elsewhere meanwhile. */
 const CLOSING = 1000;
 
-export function closing(shared: Shared): Shared {
+export function closing(shared: Revision): Revision {
   return { ...shared, counter: shared.counter + CLOSING };
 }
 
-export function isNewer(one: Shared, other: Shared): boolean {
+export function isNewer(one: Revision, other: Revision): boolean {
   return one.counter > other.counter || (one.counter === other.counter && one.client > other.client);
 }
