@@ -24,7 +24,7 @@ export interface CoreConflict {
   column?: string;
   theirs: Cell;
   mine: Cell;
-  by?: string;
+  by: string | undefined;
 }
 
 /** Used instead of a column if the row was inserted or deleted, or if it is unknown what changed. */
@@ -211,10 +211,7 @@ export class CoreDraft {
     const [op, table, key, now, old] = intent;
     const base = this.bases.get(idOf(intent)) ?? row();
     const differs = (column: string): boolean => this.hasRemote(intent, column) && !sameCell(base[column] ?? null, old[column] ?? null);
-    const conflict = (column: string): Pick<CoreConflict, 'table' | 'key' | 'by'> => {
-      const by = remote.get(column) ?? remote.get(ALL);
-      return { table, key, ...(by === undefined ? {} : { by }) };
-    };
+    const conflict = (column: string): Pick<CoreConflict, 'table' | 'key' | 'by'> => ({ table, key, by: remote.get(column) ?? remote.get(ALL) });
     if (op === 'd') return Object.keys({ ...base, ...old }).filter(differs).slice(0, 1).map((column) => ({ ...conflict(column), theirs: null, mine: null }));
     return Object.keys(now)
       .filter((column) => column in base && differs(column) && !sameCell(now[column]!, old[column] ?? null))

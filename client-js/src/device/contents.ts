@@ -18,7 +18,7 @@ export interface SnapshotFile {
   epoch: string;
   version: number;
   /** The token that the server sent with the file (`Http.loaded`). */
-  loaded?: string;
+  loaded?: string | undefined;
 }
 
 /** The newest state of a draft with a name. `project`: the id of the project. */

@@ -9,10 +9,9 @@ import { LocalDraft, type DraftState } from '../store/draft.js';
 import type { Drafts } from '../store/drafts.js';
 import type { WindowChannel } from '../store/internals.js';
 import { Throttle } from '../store/throttle.js';
-import { onVisibilityChange } from '../store/page.js';
 import { closing, isNewer, type SharedRevision } from '../store/revision.js';
 import type { LiveStore } from '../store/store.js';
-import type { Timers } from '../sync/platform.js';
+import { on, type Timers } from '../sync/platform.js';
 
 export const DRAFTS = 'drafts';
 /** Asks the other windows for their open drafts. */
@@ -41,7 +40,7 @@ export function followDrafts(store: LiveStore, channel: WindowChannel, stored: r
   const { localDrafts: drafts, platform: { timers } } = store;
   const own = new WindowDrafts(drafts, timers, channel, store.status.client, record);
   own.restore(stored);
-  const stop = onVisibilityChange(() => own.flush());
+  const stop = on('visibilitychange')(() => own.flush());
   drafts.leaving.add(() => {
     own.flush();
     stop();
@@ -192,7 +191,7 @@ class WindowDrafts {
   private added({ shared, scope, name, parent }: DraftMessage): LocalDraft | undefined {
     const outer = parent === undefined ? undefined : this.known.get(parent);
     if ((parent !== undefined && !outer?.open) || !this.drafts.host.rights.any) return undefined;
-    const draft = new LocalDraft(this.drafts, 0, scope, name === undefined ? {} : { name }, outer);
+    const draft = new LocalDraft(this.drafts, 0, scope, { name }, outer);
     draft.shared = shared;
     this.follow(draft);
     return draft;

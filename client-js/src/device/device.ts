@@ -140,7 +140,7 @@ export class Device implements Journal {
   /** Replaces the stored file. The bytes are transferred and cannot be used any more. */
   storeFile({ core, project }: Loaded, bytes: Uint8Array<ArrayBuffer>, loaded: string | undefined): void {
     const { epoch, version } = core.position;
-    this.port.send({ type: 'snapshot', snapshot: { project, epoch, version, ...(loaded === undefined ? {} : { loaded }) }, bytes }, [bytes.buffer]);
+    this.port.send({ type: 'snapshot', snapshot: { project, epoch, version, loaded }, bytes }, [bytes.buffer]);
   }
 
   storeRights(who: Who): void {

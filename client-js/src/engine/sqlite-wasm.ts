@@ -308,7 +308,7 @@ class Memory {
     this.reserve(typeof content === 'string' ? content.length * 3 : content.length);
     const { heap, area } = this;
     if (typeof content !== 'string') heap.set(content, area);
-    else if (content.length > SHORT || /[^\0-\x7f]/.test(content)) return this.encoder.encodeInto(content, heap.subarray(area)).written;
+    else if (content.length > SHORT || /[^ -~]/.test(content)) return this.encoder.encodeInto(content, heap.subarray(area)).written;
     else for (let at = 0; at < content.length; at++) heap[area + at] = content.charCodeAt(at);
     return content.length;
   }

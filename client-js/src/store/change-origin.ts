@@ -5,6 +5,7 @@
 import type { ChangeInfo } from '../api.js';
 import { keyText, parseKeyText } from '../capture/wire.js';
 import type { Clients, ServerCommit, Touched } from '../core/core-types.js';
+import { defined } from '../defined.js';
 import type { DescribeChange } from '../reactive/reactive.js';
 import { memo } from '../memo.js';
 import type { TouchedRow } from '../reactive/watch.js';
@@ -44,5 +45,5 @@ function touches(a: ReadonlySet<string> | undefined, b: ReadonlySet<string> | 'r
 }
 
 function remote({ v, by, tag }: ServerCommit): Omit<ChangeInfo, 'paths'> {
-  return { origin: 'remote', version: v, ...(by === undefined ? {} : { by }), ...(tag === undefined ? {} : { tag }) };
+  return { origin: 'remote', version: v, ...defined({ by, tag }) };
 }

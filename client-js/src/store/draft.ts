@@ -65,7 +65,7 @@ export class LocalDraft implements Draft {
     private readonly internals: DraftInternals,
     public core: DraftId,
     readonly scope: readonly string[],
-    { name }: DraftOptions,
+    { name }: { name?: string | undefined },
     readonly parent: LocalDraft | undefined,
   ) {
     this.name = name;

@@ -9,6 +9,7 @@ import { CannotApply } from '../core/core-errors.js';
 import { toUnapplied } from '../core/core-draft.js';
 import { pick } from '../core/net-changes.js';
 import type { Cell, Change, Check, DraftId, Key, Operation, Rebased, Touched } from '../core/core-types.js';
+import { defined } from '../defined.js';
 import { StoreError, invalid } from '../errors.js';
 import { withPaths } from '../paths/error-paths.js';
 import { keySegment } from '../paths/key.js';
@@ -84,7 +85,7 @@ export class Drafts implements DraftInternals {
   state({ core: id, scope, name, shared }: LocalDraft): DraftState {
     const { core } = this;
     const changes = core.draft(id).contents().map((change) => encodeChange(change, core.tables.get(change[1])?.types ?? new Map()));
-    return { ...(name === undefined ? {} : { name }), ...(shared === undefined ? {} : { shared }), scope: [...scope], changes };
+    return { ...defined({ name, shared }), scope: [...scope], changes };
   }
 
   edit(draft: LocalDraft, fn: (t: Transaction) => void): () => string[] {
@@ -140,7 +141,7 @@ export class Drafts implements DraftInternals {
       const at = this.contract.tables.get(table)!;
       const path = cellPath(this.contract, table, key, column);
       const both = column === undefined ? { theirs: this.host.loaded.read(path), mine: undefined } : { theirs: shown(at, column, theirs), mine: shown(at, column, mine) };
-      return { path, ...both, ...(by === undefined ? {} : { by }) };
+      return { path, ...both, ...defined({ by }) };
     });
   }
 

@@ -4,6 +4,7 @@
  */
 import type { OpenOptions, Status, Store } from '../api.js';
 import type { Device } from '../device/device.js';
+import { defined } from '../defined.js';
 import { sqliteWasm } from '../engine/sqlite-wasm.js';
 import type { Engine } from '../engine/types.js';
 import { StoreError, report } from '../errors.js';
@@ -77,7 +78,7 @@ async function checkProjectName(project: string, options: OpenOptions, http: Htt
 }
 
 async function startEngine({ engine, wasmUrl }: OpenOptions): Promise<Engine> {
-  const options = wasmUrl === undefined ? {} : { wasmUrl };
+  const options = defined({ wasmUrl });
   if (engine === 'sqljs') return (await import('../engine/sqljs.js')).sqljs(options);
   return sqliteWasm(options);
 }

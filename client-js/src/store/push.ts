@@ -13,9 +13,9 @@ export function pushBody(contract: string, changes: readonly Change[], tables: T
   return {
     contract,
     changes: changes.map((change) => encodeChange(withoutOldValues(change), tables.get(change[1])!.types)),
-    ...(expect === undefined || expect.length === 0 ? {} : { expect: expect.map((item) => encodeExpectation(item, tables)) }),
-    ...(missing === undefined ? {} : { missing }),
-    ...(tag === undefined ? {} : { tag }),
+    expect: expect?.length ? expect.map((item) => encodeExpectation(item, tables)) : undefined,
+    missing,
+    tag,
   };
 }
 

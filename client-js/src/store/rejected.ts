@@ -4,6 +4,7 @@ import { decodeChange, decodeKey, encodeChange, type Json, type WireChange } fro
 import type { Contract } from '../contract/model.js';
 import type { UnappliedEdit } from '../core/core-draft.js';
 import type { Check, Edited, Operation } from '../core/core-types.js';
+import { defined } from '../defined.js';
 import { StoreError, invalid } from '../errors.js';
 import type { Platform } from '../sync/platform.js';
 import { Callbacks } from './callbacks.js';
@@ -32,9 +33,7 @@ export class Rejected implements RejectedEdits {
   retry(id: string): Sent {
     const { mutation, tag } = this.find(id);
     const { changes = [], call, args = {}, missing, expect } = mutation;
-    const options: WriteOptions = {
-      ...(tag === undefined ? {} : { tag }), ...(missing === undefined ? {} : { missing }), ...(expect === undefined ? {} : { expect: expect.map(expectationOf) }),
-    };
+    const options: WriteOptions = defined({ tag, missing, expect: expect?.map(expectationOf) });
     const { loaded, writing } = this.host;
     const edit = (check: Check): Edited => loaded.core.edit((writer) => writer.applyAll(changes.map(operationOf).map(loaded.present)), check);
     const sent = call === undefined ? writing.write('local', options, edit)?.sent ?? writing.noOp() : writing.call(call, args);
@@ -73,7 +72,7 @@ export class Rejected implements RejectedEdits {
     const { contract } = this.host.loaded;
     const edit: RejectedEdit = {
       id, at: this.host.platform.timers.now(), reason, mutation, changes: (mutation.changes ?? []).map((change) => changeOf(contract, operationOf(change))),
-      ...(mutation.tag === undefined ? {} : { tag: mutation.tag }),
+      ...defined({ tag: mutation.tag }),
     };
     this.show([...this.list.filter((one) => one.id !== id), plain(edit)]);
   }

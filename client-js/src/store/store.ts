@@ -10,6 +10,7 @@ import type {
 } from '../api.js';
 import { keyText } from '../capture/wire.js';
 import type { ServerCommit, Rebased } from '../core/core-types.js';
+import { defined } from '../defined.js';
 import { withPaths } from '../paths/error-paths.js';
 import { changedPaths } from '../paths/build-paths.js';
 import type { DescribeChange } from '../reactive/reactive.js';
@@ -315,7 +316,7 @@ export class LiveStore implements Store {
     const { error: before, ...rest } = this.reported;
     // While reconnecting, keep showing the last error.
     const known = error ?? (connection === 'connecting' ? before : undefined);
-    this.reported = { ...rest, connection, ...(known === undefined ? {} : { error: known }) };
+    this.reported = { ...rest, connection, ...defined({ error: known }) };
     if (connection !== 'online') this.presence.replace();
     this.onStatus.emit(this.status);
   }

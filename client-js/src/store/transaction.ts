@@ -2,6 +2,7 @@
 import type { Tree, Transaction, Value } from '../api.js';
 import type { Operation, Writer } from '../core/core-types.js';
 import { CannotApply } from '../core/core-errors.js';
+import { defined } from '../defined.js';
 import { SqlError } from '../engine/sql-error.js';
 import { StoreError, invalid } from '../errors.js';
 import { keySegment } from '../paths/key.js';
@@ -86,7 +87,7 @@ export class TransactionBody implements Transaction {
 /** Converts internal errors to StoreError. */
 export function asStoreError(error: unknown): unknown {
   if (error instanceof CannotApply) {
-    const place = { ...(error.table === undefined ? {} : { table: error.table }), ...(error.key === undefined ? {} : { key: keyToJson(error.key) }) };
+    const place = defined({ table: error.table, key: error.key && keyToJson(error.key) });
     return new StoreError(error.code, error.message, [{ message: error.message, ...place }]);
   }
   if (error instanceof SqlError) return new StoreError('failed', error.message);

@@ -17,7 +17,7 @@ import type { WritePath } from './writing.js';
 export function warmUp(loaded: Loaded, writing: WritePath): void {
   const { core, db, contract } = loaded;
   core.prepareCapture();
-  db.get('SELECT ?', [0.5]);
+  db.get('SELECT ?', [0.5]); // the numbers below may all be integers
   const untried = new Set(['string', 'number']);
   for (const { name, columns, key } of core.tables.values()) {
     const values = db.get(`SELECT ${[...key, ...columns].map(quoted).join()} FROM main.${quoted(name)} LIMIT 1`) ?? [];

@@ -4,6 +4,7 @@
  */
 import type { Outcome, Sent, WriteOptions } from '../api.js';
 import type { Change, Check, Edited, Writer } from '../core/core-types.js';
+import { defined } from '../defined.js';
 import { StoreError, invalid } from '../errors.js';
 import { withPaths } from '../paths/error-paths.js';
 import type { DescribeChange } from '../reactive/reactive.js';
@@ -54,7 +55,7 @@ export class WritePath {
       if (changes.length > 0 || options.expect?.length) body = textOf(pushBody(contract.hash, changes, core.tables, options));
     }));
     const { changes } = edited;
-    const source = { origin, ...(options.tag === undefined ? {} : { tag: options.tag }) };
+    const source = { origin, ...defined({ tag: options.tag }) };
     const sent = body === undefined ? undefined : this.send(body, changes, options, origin === 'undo', draft);
     if (sent !== undefined) this.onWritten.emit({ ...source, id: sent.id, changes });
     this.host.notify(edited, () => source);

@@ -150,12 +150,10 @@ export class Link {
   }
 
   private hello(token: string | undefined): void {
-    const { cursor, digest, epoch, contract } = this.hooks.position();
-    const { client } = this.outbox;
-    const { loaded } = this.http;
-    this.incoming = new IncomingFeed(cursor);
+    const position = this.hooks.position();
+    this.incoming = new IncomingFeed(position.cursor);
     this.sender.restart();
-    this.send(JSON.stringify({ type: 'hello', protocol: 1, client, cursor, digest, epoch, contract, loaded, ...(token === undefined ? {} : { token }) }));
+    this.send(JSON.stringify({ type: 'hello', protocol: 1, client: this.outbox.client, ...position, loaded: this.http.loaded, token }));
     this.renewLater(token);
   }
 

@@ -89,8 +89,8 @@ function after(ms: number, fn: () => void): () => void {
   return () => clearTimeout(timer);
 }
 
-/** Only pages have these events. */
-function on(event: 'online' | 'offline'): (fn: () => void) => () => void {
+/** Only pages have these events. Phones may end a hidden page without another event after `visibilitychange`. */
+export function on(event: 'online' | 'offline' | 'visibilitychange'): (fn: () => void) => () => void {
   const target = globalThis as Partial<Pick<Window, 'addEventListener' | 'removeEventListener'>>;
   return (fn) => {
     target.addEventListener?.(event, fn);

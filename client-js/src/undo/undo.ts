@@ -11,7 +11,7 @@ import { changedPaths } from '../paths/build-paths.js';
 import { Callbacks } from '../store/callbacks.js';
 import { internalsOf, type StoreInternals, type AddedMutation } from '../store/internals.js';
 import { Throttle } from '../store/throttle.js';
-import { onVisibilityChange } from '../store/page.js';
+import { on } from '../sync/platform.js';
 import { plan, textUndos, withStoredLists, withoutInvalid, type UndoPlan, type SkippedChange } from './plan.js';
 import { decode, encode } from './storage.js';
 import { confirm, removeWrite, reverse, type Step } from './steps.js';
@@ -71,7 +71,7 @@ class UndoHistory implements UndoManager {
       internals.onRestored((commit) => void (this.restored = commit)),
       store.on('rejected', (outcome) => this.onRejected(outcome)),
       store.on('contract', () => this.schedulePersist()),
-      ...(channel ? [channel.listen(TOPIC, (message) => this.receive(message as UndoMessage)), onVisibilityChange(() => this.persistThrottle.now())] : []),
+      ...(channel ? [channel.listen(TOPIC, (message) => this.receive(message as UndoMessage)), on('visibilitychange')(() => this.persistThrottle.now())] : []),
     ];
     this.broadcast({ type: 'ask' });
   }

@@ -19,6 +19,7 @@ const CELLS: [string, Cell, string][] = [
   ['text with U+0000', 'a\0b', 'text'],
   ['a long text that begins with a byte order mark', `\uFEFF${'x'.repeat(40)}`, 'text'],
   ['text beyond the basic plane', '🌍é', 'text'],
+  ['short text that ends outside ASCII', 'café', 'text'],
   ['empty text', '', 'text'],
   ['bytes', new Uint8Array([0, 255, 1]), 'blob'],
   ['an empty blob', new Uint8Array(), 'blob'],
