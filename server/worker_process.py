@@ -48,12 +48,17 @@ Deliver = Callable[[int, Any], None]
 
 
 class ProcessEnded(Unavailable):
-    """The process ended before it answered. `status`: its exit status, negative for a signal. `cause`: why the server
-    killed it, if it sent something invalid."""
+    """The process ended before it answered. `status`: its exit status. `cause`: why the server killed it, if it sent
+    something invalid."""
 
     def __init__(self, status: int = 0, cause: str = "") -> None:
         super().__init__("the process that worked on this request ended" + (cause and f": {cause}"))
         self.status, self.cause = status, cause
+
+    @property
+    def was_killed(self) -> bool:
+        """Whether the system ended the process, usually at a resource limit."""
+        return system.was_killed(self.status)
 
 
 class Cancelled(ShareliteError):

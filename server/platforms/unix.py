@@ -237,6 +237,11 @@ def kill(process: subprocess.Popen[bytes], *, new_session: bool) -> None:
             process.kill()
 
 
+def was_killed(status: int) -> bool:
+    """Whether an exit status says that the system ended the process: at a limit of `limit_resources`, or in a crash."""
+    return status < 0
+
+
 def inherited_socket() -> socket.socket:
     return socket.socket(fileno=sys.stdin.fileno())
 

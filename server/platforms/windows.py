@@ -36,7 +36,9 @@ GENERIC_READ, GENERIC_WRITE = 0x80000000, 0x40000000
 FILE_SHARE_ALL = 7
 OPEN_EXISTING, OPEN_ALWAYS = 3, 4
 FILE_FLAG_BACKUP_SEMANTICS = 0x02000000
-ERROR_LOCK_VIOLATION, ERROR_HANDLE_EOF = 33, 38
+ERROR_LOCK_VIOLATION, ERROR_HANDLE_EOF, ERROR_NOT_ENOUGH_QUOTA = 33, 38, 1816
+#: The lowest NTSTATUS with the severity "error", such as STATUS_QUOTA_EXCEEDED or STATUS_ACCESS_VIOLATION.
+NTSTATUS_ERROR = 0xC0000000
 #: ERROR_UNEXP_NET_ERR, ERROR_NETNAME_DELETED, ERROR_CONNECTION_ABORTED, WSAECONNABORTED, WSAECONNRESET, WSAENOTCONN.
 CLIENT_GONE = (59, 64, 1236, 10053, 10054, 10057)
 BELOW_NORMAL_PRIORITY_CLASS = 0x4000
@@ -261,6 +263,10 @@ def start_child(
 def kill(process: subprocess.Popen[bytes], *, new_session: bool) -> None:
     """Its own children end with it if it has called `limit_resources`."""
     process.kill()
+
+
+def was_killed(status: int) -> bool:
+    return status == ERROR_NOT_ENOUGH_QUOTA or status >= NTSTATUS_ERROR
 
 
 def inherited_socket() -> socket.socket:

@@ -111,7 +111,7 @@ def _run(task: PastSnapshotTask, cancelled: threading.Event) -> PastSnapshot:
         except (Rejected, Damaged):
             raise
         except Exception as problem:
-            if isinstance(problem, NoProgress) or (isinstance(problem, ProcessEnded) and problem.status < 0):
+            if isinstance(problem, NoProgress) or (isinstance(problem, ProcessEnded) and problem.was_killed):
                 why = f"version {version} is too many changes away from the nearest snapshot to read it in time"
                 raise Rejected("over_budget", why) from None
             why = getattr(problem, "strerror", None) or str(problem)

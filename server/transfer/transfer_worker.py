@@ -86,5 +86,5 @@ def _cpu_seconds(source: Path) -> float:
 
 
 def _ended_early(problem: ProcessEnded) -> FileRejected:
-    why = "it needed too much memory or time" if problem.status < 0 else f"exit status {problem.status}"
+    why = "it needed too much memory or time" if problem.was_killed else f"exit status {problem.status}"
     return FileRejected(f"the process that was reading it ended early: {problem.cause or why}")

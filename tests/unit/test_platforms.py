@@ -100,6 +100,12 @@ def test_a_process_limits_itself() -> None:
     assert subprocess.run([sys.executable, "-c", code], capture_output=True, text=True).stdout == "ok\n"
 
 
+def test_a_process_that_the_system_ended_differs_from_one_that_failed() -> None:
+    crash = "import faulthandler; faulthandler._read_null()"
+    statuses = [subprocess.run([sys.executable, "-c", code]).returncode for code in ("", "exit(1)", crash)]
+    assert [system.was_killed(status) for status in statuses] == [False, False, True]
+
+
 def test_a_killed_child_takes_its_own_children_along() -> None:
     grandchild = "import socket, sys; socket.create_connection(('127.0.0.1', sys.argv[1])).recv(1)"
     code = (
