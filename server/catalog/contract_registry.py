@@ -40,7 +40,7 @@ class ProjectUpgrade(Struct, frozen=True):
 
 
 class ContractRegistry:
-    """All versions of all named contracts. `mutate` writes to the catalog; `leads` says whether this node manages
+    """All versions of all named contracts. `mutate` writes to the catalog; `is_leader` says whether this node manages
     projects. Event loop's thread."""
 
     def __init__(

@@ -17,7 +17,7 @@ PROJECTS = "SELECT * FROM project ORDER BY created, id"
 
 
 def read_projects(catalog: apsw.Connection) -> list[ProjectRecord]:
-    """Read all projects from the catalog's database, which an earlier release may have written."""
+    """Read all projects from the catalog's database. Columns are matched by name."""
     found, cursor = [], catalog.execute(PROJECTS)
     for row in cursor:
         names = [name for name, _ in cursor.get_description()]

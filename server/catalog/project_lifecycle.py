@@ -89,8 +89,8 @@ class _Lifecycle:
 class ProjectLifecycles:
     """The lifecycles of all projects of a node.
 
-    `most`: the limit of open projects; `idle_seconds`: an unused project is closed after this time; `working`: whether
-    a project has background work and must stay open.
+    `max_open`: the limit of open projects; `idle_seconds`: an unused project is closed after this time; `is_busy`:
+    whether a project has background work and must stay open.
     """
 
     def __init__(self, max_open: int, idle_seconds: float, is_busy: Callable[[str], bool]) -> None:

@@ -39,7 +39,7 @@ class Delivered(Struct):
 class ReplicaApplier:
     """Applies the records in the inbox, if there is one.
 
-    `parse` parses a contract document. `forget` clears cached mutation ids, which new entries may have
+    `parse` parses a contract document. `clear_id_cache` clears cached mutation ids, which new entries may have
     changed.
     """
 

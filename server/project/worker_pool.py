@@ -90,10 +90,10 @@ class _Job(Struct, eq=False):
 
 
 class WorkerPool:
-    """Runs jobs on at most `most` threads of an executor, for one event loop.
+    """Runs jobs on at most `max_threads` threads of an executor, for one event loop.
 
-    `prompt`: the number of threads that start as soon as there is work, because Python threads share one interpreter
-    lock and each switch costs time. Threads that are stuck in long jobs do not count, so others replace them.
+    `core_threads`: the number of threads that start as soon as there is work. Keep it small: Python threads share one
+    interpreter lock, and each switch costs time. Threads that are stuck in long jobs do not count; others replace them.
     """
 
     def __init__(self, pool: Executor, max_threads: int, core_threads: int | None = None) -> None:

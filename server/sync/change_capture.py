@@ -24,8 +24,8 @@ SKIP_NULLS = "AND (op NOT IN ('i', 'd') OR new IS NOT NULL OR old IS NOT NULL)"
 class ChangeCapture:
     """Change capture on one connection.
 
-    `widest`: the largest number of key columns of any table. `numeric`: the columns of each table in which SQL stores
-    texts such as '9.50' as numbers, as SQLite does in columns with NUMERIC affinity.
+    `max_key_columns`: the largest number of key columns of any table. `numeric`: the columns of each table in which SQL
+    stores texts such as '9.50' as numbers, as SQLite does in columns with NUMERIC affinity.
     """
 
     def __init__(

@@ -27,7 +27,7 @@ def store_named_version(connection: apsw.Connection, named_version: NamedVersion
 
 
 def list_named_versions(reader: apsw.Connection) -> list[NamedVersion]:
-    """Return all named versions, ordered by version; none if an older release wrote the log and has no such table."""
+    """Return all named versions, ordered by version (none if the table does not exist yet)."""
     if reader.execute(HAS_TABLE).fetchone() is None:
         return []
     return [NamedVersion(*row) for row in reader.execute(SELECT_ALL)]

@@ -48,17 +48,17 @@ class QueryThreads:
         source: Source,
         session: str,
         seconds: float,
-        more: Put | None,
+        on_rows: Put | None,
         function: Function,
         *arguments: Any,
     ) -> Any:
         def send(_call: int, _kind: int, part: bytes) -> None:
-            assert more is not None
-            more(part)
+            assert on_rows is not None
+            on_rows(part)
             request.control(CONTINUE)
 
         request = Request(0, send)
-        work = partial(self._queries.run, request, source, session, seconds, more is not None, function, *arguments)
+        work = partial(self._queries.run, request, source, session, seconds, on_rows is not None, function, *arguments)
         try:
             return await asyncio.get_running_loop().run_in_executor(self._pool, work)
         except asyncio.CancelledError:

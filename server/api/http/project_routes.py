@@ -222,7 +222,7 @@ async def update_project(call: ProjectCall, body: ProjectUpdate) -> ProjectInfo:
     if body.name is not UNSET:
         server.authorizer.require_role(call.identity, "owner", body.name, record.id)
         record = await server.catalog.rename(record.id, body.name, call.user)
-        server.sockets.update_rights(record)  # now, because `publish` can fail
+        server.sockets.update_rights(record)  # now, because `set_public` can fail
     if body.public is not UNSET:
         record = await server.catalog.set_public(record.id, body.public, call.user)
         server.sockets.update_rights(record)
