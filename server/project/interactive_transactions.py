@@ -20,12 +20,12 @@ import apsw
 from ..errors import BadRequest, DiskFull, RateLimited, Rejected, ShareliteError
 from ..model import Mutation, MutationId, Outcome, PreparedChanges, Result, Sql, Statement
 from ..sql import sql_responses, statement_kind
-from ..sql.reads import VersionGone, read_in_transaction
+from ..sql.reads import OnRows, VersionGone, read_in_transaction
 from ..sql.sql_requests import Mode, SqlRequest
 from ..sql.transaction_lease import READING, WRITING, Lease, LeaseExpired
 from ..sync.open_transaction import OpenTransaction, WriteConflict, savepoint_number
 from .project import Project
-from .project_sql import SEARCH_NEEDS_READ_ONLY, OnRows, StatementRejected, encode_results, uses_search_index
+from .project_sql import SEARCH_NEEDS_READ_ONLY, StatementRejected, encode_results, uses_search_index
 from .worker_pool import uncancelled
 
 #: Limits for HTTP: open transactions in total and per client, and ended ones that are remembered to report why.

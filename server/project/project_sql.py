@@ -15,7 +15,7 @@ from msgspec import structs
 from ..errors import BadRequest, NotProcessed, PartlyCommitted, Rejected, ShareliteError, Unavailable
 from ..model import Mutation, Outcome, Rejection, Result, Sql, Statement
 from ..sql import reads, sql_responses
-from ..sql.reads import VersionGone, timeout_for
+from ..sql.reads import OnRows, VersionGone, timeout_for
 from ..sql.row_spool import Spool
 from ..sql.sql_requests import SqlRequest
 from ..sql.statement_kind import kind, names
@@ -31,8 +31,6 @@ VERSION_WAIT_SECONDS = 5.0
 SETS_PER_MUTATION = 1000
 #: Matches the start of a pointer in a mutation with one statement.
 _PIECE_POINTER = re.compile(r"^/statements/0(?:/many/(\d+))?")
-#: Receives part of the rows of a long read.
-OnRows = Callable[[bytes], None]
 #: Responses with more rows are encoded on a thread, not on the event loop.
 LARGE_ROWS = 200
 SEARCH_NEEDS_READ_ONLY = (

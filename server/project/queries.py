@@ -8,7 +8,7 @@ from contextlib import suppress
 from typing import Any, Protocol
 
 from ..errors import Rejected
-from ..sql.reads import Put
+from ..sql.reads import OnRows
 from ..worker_process import ProcessEnded, WorkerProcess
 from .query_process import Function, Source
 
@@ -32,7 +32,7 @@ class QueryRunner(Protocol):
         source: Source,
         session: str,
         seconds: float,
-        on_rows: Put | None,
+        on_rows: OnRows | None,
         function: Function,
         *arguments: Any,
     ) -> Any:
@@ -80,7 +80,7 @@ class QueryProcesses:
         source: Source,
         session: str,
         seconds: float,
-        on_rows: Put | None,
+        on_rows: OnRows | None,
         function: Function,
         *arguments: Any,
     ) -> Any:

@@ -20,7 +20,7 @@ from ..schema.initial_values import initial_value
 from ..schema.stored_triggers import trigger_definition
 from ..schema.table_ddl import create_steps, create_table
 from ..sql import statement_kind
-from ..sql_syntax import first_word, is_blank
+from ..sql_syntax import first_word, is_blank, unquoted
 from ..storage.files import LIMITS
 from ..storage.foreign.file_survey import survey
 from ..storage.foreign.foreign_database import Clock
@@ -234,7 +234,7 @@ class _ContractEditor:
         """Keep the index name of `CONSTRAINT name UNIQUE (...)`, unless it is taken."""
         taken = {item.name.lower() for item in _items(self._scratch).values()}
         for found in _UNIQUE.finditer(self._sql):
-            name, columns = _unquoted(found["name"]), [_unquoted(each) for each in _NAME.findall(found["columns"])]
+            name, columns = unquoted(found["name"]), [unquoted(each) for each in _NAME.findall(found["columns"])]
             fits = not name.startswith("_") and not name.lower().startswith("sqlite_") and name.lower() not in taken
             for number, group in enumerate(sql.get("unique", [])):
                 if fits and isinstance(group, list) and [each.lower() for each in columns] == [*map(str.lower, group)]:
@@ -341,11 +341,6 @@ def _check_keywords(sql: str) -> None:
     for keyword, feature in UNSUPPORTED.items():
         if keyword in words:
             raise Rejected("invalid", f"contracts do not support {feature}")
-
-
-def _unquoted(name: str) -> str:
-    quote = name[0]
-    return name if quote not in '"`[' else name[1:-1] if quote == "[" else name[1:-1].replace(quote * 2, quote)
 
 
 def _advise_edits(old: Document, new: Document) -> str:

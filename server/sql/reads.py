@@ -19,7 +19,7 @@ from . import sql_responses
 from .statement_runner import BULK_SECONDS, Description, Rows, StatementRunner
 
 #: Receives part of the rows of a long read.
-Put = Callable[[bytes], None]
+OnRows = Callable[[bytes], None]
 POSITION = 'SELECT version FROM main."_sharelite" WHERE id=1'
 
 #: Time limit for all statements of one request.
@@ -79,7 +79,7 @@ def run_one(runner: StatementRunner, statement: Statement, index: int, **options
         raise rejected.at(f"/statements/{index}") from None
 
 
-def as_json(runner: StatementRunner, statement: Statement, index: int, put: Put | None = None) -> bytes:
+def as_json(runner: StatementRunner, statement: Statement, index: int, put: OnRows | None = None) -> bytes:
     """Like `run_one`, but returns JSON. With many rows, parts of them go to `put` first."""
     if put is None:
         return sql_responses.result(run_one(runner, statement, index))
@@ -93,7 +93,7 @@ def timeout_for(statements: Sequence[Statement]) -> float:
     return TIMEOUT_SECONDS + BULK_SECONDS * sum(len(each.many or ()) for each in statements)
 
 
-def read(runner: StatementRunner, put: Put | None, statements: Sequence[Statement], at: int | None = None) -> bytes:
+def read(runner: StatementRunner, put: OnRows | None, statements: Sequence[Statement], at: int | None = None) -> bytes:
     """Run a request and return the response body."""
     with consistent_read(runner, at) as version:
         return sql_responses.response_body(
@@ -101,7 +101,7 @@ def read(runner: StatementRunner, put: Put | None, statements: Sequence[Statemen
         )
 
 
-def read_lines(runner: StatementRunner, put: Put, statements: Sequence[Statement], at: int | None = None) -> bytes:
+def read_lines(runner: StatementRunner, put: OnRows, statements: Sequence[Statement], at: int | None = None) -> bytes:
     """Run a request and write all rows to `put`, one line each."""
     with consistent_read(runner, at) as version:
         for index, statement in enumerate(statements):
@@ -130,7 +130,7 @@ def describe(runner: StatementRunner, put: None, sql: str) -> Description:
 
 
 def read_in_transaction(
-    runner: StatementRunner, put: Put | None, base: int | None, statement: Statement, index: int
+    runner: StatementRunner, put: OnRows | None, base: int | None, statement: Statement, index: int
 ) -> tuple[int, bytes]:
     """Run one statement in an open transaction and return the version and the result. Raises VersionGone if the version
     is no longer `base`, the one that the transaction has read before."""

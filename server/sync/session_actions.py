@@ -12,7 +12,7 @@ from .changefeed import Changefeed
 from .presence import PresenceFeed
 
 #: Websocket close codes (RFC 6455 section 7.4.1, IANA).
-NORMAL, UNSUPPORTED, POLICY, TOO_BIG, INTERNAL, RESTART, TRY_LATER = 1000, 1003, 1008, 1009, 1011, 1012, 1013
+UNSUPPORTED, POLICY, TOO_BIG, INTERNAL, RESTART, TRY_LATER = 1003, 1008, 1009, 1011, 1012, 1013
 CLOSE_CODES = {
     "too_large": TOO_BIG,
     "not_text": UNSUPPORTED,

@@ -10,7 +10,7 @@ from typing import Any
 
 from sharelite.project.query_process import Function, Queries, Source
 from sharelite.project.worker_pool import BATCH_THREADS, Workers
-from sharelite.sql.reads import Put
+from sharelite.sql.reads import OnRows
 from sharelite.storage.snapshots.chunk_store import ChunkStore
 from sharelite.storage.snapshots.chunk_worker import Unfinished
 from sharelite.storage.snapshots.chunking import ChunkResult, ChunkTask, make_chunks
@@ -48,7 +48,7 @@ class QueryThreads:
         source: Source,
         session: str,
         seconds: float,
-        on_rows: Put | None,
+        on_rows: OnRows | None,
         function: Function,
         *arguments: Any,
     ) -> Any:
