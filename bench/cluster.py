@@ -14,7 +14,7 @@ from contextlib import contextmanager
 import uvloop
 
 from tests.support.cluster_processes import ClusterProcesses, NodeProcess, cluster_processes, node_address
-from tests.support.cluster_workload import wait_until_settled
+from tests.support.cluster_workload import wait_until_converged
 from tests.support.server_process import TIMEOUT, RunningServer
 from tests.support.server_thread import NOTES
 
@@ -87,12 +87,12 @@ def throughput_figures(bench: Bench, cluster: ClusterProcesses, baseline: Runnin
 
 
 def recovery_figures(cluster: ClusterProcesses) -> list[Figure]:
-    wait_until_settled(cluster)
+    wait_until_converged(cluster)
     time.sleep(SNAPSHOT_SECONDS)
     idle = idle_share(cluster)
     project = common.project(cluster.leader(), "recovery")
     failovers = [failover_seconds(cluster, project) for _ in range(FAILOVERS)]
-    wait_until_settled(cluster)
+    wait_until_converged(cluster)
     catch_up = catch_up_seconds(cluster, project)
     return [
         Figure("idle CPU usage, busiest node", "% of a core", (idle,), at_most=3),
@@ -107,13 +107,13 @@ def join_figures(cluster: ClusterProcesses, megabytes: int) -> list[Figure]:
     project = common.project(leader, "joining")
     for number in range(megabytes // PROJECT_MB):
         fill(leader, f"full {number}", PROJECT_MB)
-    wait_until_settled(cluster)
+    wait_until_converged(cluster)
     with SteadyWriter(leader, project).writing() as baseline:
         time.sleep(BASELINE_SECONDS)
     with SteadyWriter(leader, project).writing() as steady:
         started = time.perf_counter()
         cluster.addresses["d"] = node_address()
-        cluster.nodes["d"] = cluster.made("d", joins=True)
+        cluster.nodes["d"] = cluster.new_node("d", joins=True)
         cluster["d"].begin()
         cluster["d"].wait(JOINING_SECONDS)
         wait_for_catch_up(leader, cluster["d"], project)
@@ -174,7 +174,7 @@ def failover_seconds(cluster: ClusterProcesses, project: str) -> float:
         time.sleep(PAUSE)
     took = time.perf_counter() - start
     leader.start()
-    wait_until_settled(cluster)
+    wait_until_converged(cluster)
     return took
 
 

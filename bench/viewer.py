@@ -12,7 +12,7 @@ from playwright.sync_api import Browser, Page, sync_playwright
 from scripts.browser import FLAGS, find
 from tests.support import large_project
 from tests.support.server_process import ROOT
-from tests.support.static_file_host import FileHost, files
+from tests.support.static_file_host import FileHost, serve_files
 
 from .figure import Bench, Figure
 
@@ -42,7 +42,7 @@ def measure(bench: Bench) -> list[Figure]:
     large_project.publish(folder, nodes=900_000, links=225_000, docs=60_000, pictures=1_500)
     path = find()
     assert path, "no browser found; run `python scripts/install.py --for-tests`"
-    with files(client=ROOT / "server/static/client", published=folder) as host, sync_playwright() as playwright:
+    with serve_files(client=ROOT / "server/static/client", published=folder) as host, sync_playwright() as playwright:
         browser = playwright.chromium.launch(executable_path=path, args=list(FLAGS))
         runs = [run(browser, host) for _ in range(bench.runs)]
         browser.close()
@@ -62,7 +62,7 @@ def measure(bench: Bench) -> list[Figure]:
 def run(browser: Browser, host: FileHost) -> dict[str, Any]:
     page: Page = browser.new_context().new_page()
     page.goto(host.url)
-    host.forget()
+    host.reset_counters()
     found: dict[str, Any] = page.evaluate(SCRIPT, [list(QUERIES)])
     assert found["all"] == {"bytes": host.sent, "requests": host.requests}
     page.close()

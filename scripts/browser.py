@@ -15,7 +15,7 @@ from pathlib import Path
 
 #: Chromium 156 loads its own page behind the address bar of each window: 414 scripts, 0.7 s of processor time. Only the
 #: last list of disabled features counts, so this one repeats those of Playwright.
-NOT_WANTED = (
+DISABLED_FEATURES = (
     *("WebUIOmniboxAimPopup", "WebUIOmniboxPopup", "AimEnabled", "AvoidUnnecessaryBeforeUnloadCheckSync"),
     *("DestroyProfileOnBrowserClose", "HttpsUpgrades", "HttpsFirstBalancedModeAutoEnable", "LensOverlay"),
     *("MediaRouter", "PaintHolding", "ThirdPartyStoragePartitioning", "AvoidCorsURLLoaderRestartOnRedirect"),
@@ -32,7 +32,7 @@ FLAGS = (
     "--disable-background-networking",
     "--disable-component-update",
     "--disable-sync",
-    f"--disable-features={','.join(NOT_WANTED)}",
+    f"--disable-features={','.join(DISABLED_FEATURES)}",
 )
 NAMES = ("chromium", "chromium-browser", "google-chrome", "google-chrome-stable")
 MACOS = ("Chromium.app/Contents/MacOS/Chromium", "Google Chrome.app/Contents/MacOS/Google Chrome")
@@ -47,20 +47,20 @@ def candidates() -> Iterator[str]:
     yield os.environ.get("SHARELITE_BROWSER", "")
     yield from (shutil.which(name) or "" for name in NAMES)
     yield from (str(base / "Applications" / app) for base in (Path("/"), Path.home()) for app in MACOS)
-    yield playwrights_own()
+    yield playwright_chromium()
 
 
 def works(path: str) -> bool:
     if not path or not os.access(path, os.X_OK):
         return False
-    question = [path, "--version"]
+    command = [path, "--version"]
     try:
-        return subprocess.run(question, capture_output=True, stdin=subprocess.DEVNULL, timeout=60).returncode == 0
+        return subprocess.run(command, capture_output=True, stdin=subprocess.DEVNULL, timeout=60).returncode == 0
     except (OSError, subprocess.TimeoutExpired):
         return False
 
 
-def playwrights_own() -> str:
+def playwright_chromium() -> str:
     from playwright.sync_api import sync_playwright
 
     with sync_playwright() as playwright:
@@ -74,7 +74,7 @@ def install() -> None:
     try:
         subprocess.run(command, stdin=subprocess.DEVNULL, timeout=900)
     except subprocess.TimeoutExpired:
-        print("Playwright's Chromium did not come in 15 minutes", file=sys.stderr)
+        print("Downloading Playwright's Chromium timed out after 15 minutes.", file=sys.stderr)
     if root and not find():
         environment = {**os.environ, "DEBIAN_FRONTEND": "noninteractive"}
         for action in (["update"], ["install", "-y", "--no-install-recommends", "chromium"]):

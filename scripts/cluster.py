@@ -30,7 +30,7 @@ TIMEOUT = 60.0
 
 def main(folder: Path) -> None:
     if not (folder / "cluster.key").exists():
-        hosts = [word for name in NODES for word in ("--node", f"{name}=127.0.0.1")]
+        hosts = [argument for name in NODES for argument in ("--node", f"{name}=127.0.0.1")]
         sharelite("cluster", "init", str(folder), *hosts, "--http-port", str(NODES["a"])).check_returncode()
     signal.signal(signal.SIGTERM, signal.default_int_handler)
     running: dict[str, subprocess.Popen[bytes]] = {}
@@ -38,13 +38,13 @@ def main(folder: Path) -> None:
         for name in NODES:
             running[name] = start(folder, name)
         for name in NODES:
-            until_there("/readyz", name, running[name], folder)
-        until_there(f"/v1/contracts/{CONTRACT}", "a", running["a"], folder)  # The leader creates it.
-        fill(NODES["a"])
+            wait_for_path("/readyz", name, running[name], folder)
+        wait_for_path(f"/v1/contracts/{CONTRACT}", "a", running["a"], folder)  # The leader creates it.
+        load_demo(NODES["a"])
         for name, port in NODES.items():
             print(f"node {name}  http://127.0.0.1:{port}/demo/   process {running[name].pid}, log {folder / name}.log")
-        print("Kill one (kill -9), edit at another; start it again with the command that its log begins with.")
-        print(f"sharelite cluster --url http://127.0.0.1:{NODES['a']} status     Ctrl-C ends all of them")
+        print("Try kill -9 on one node and keep editing at another. Restart it with the command at the top of its log.")
+        print(f"sharelite cluster --url http://127.0.0.1:{NODES['a']} status     Ctrl-C stops all nodes")
         signal.pause()
     except KeyboardInterrupt:
         pass
@@ -57,8 +57,8 @@ def main(folder: Path) -> None:
             process.wait()
 
 
-def sharelite(*words: str) -> subprocess.CompletedProcess[str]:
-    return subprocess.run([sys.executable, "-m", "sharelite", *words], text=True, stdout=subprocess.DEVNULL)
+def sharelite(*arguments: str) -> subprocess.CompletedProcess[str]:
+    return subprocess.run([sys.executable, "-m", "sharelite", *arguments], text=True, stdout=subprocess.DEVNULL)
 
 
 def start(folder: Path, name: str) -> subprocess.Popen[bytes]:
@@ -73,7 +73,7 @@ def start(folder: Path, name: str) -> subprocess.Popen[bytes]:
         return subprocess.Popen(command, stdout=log, stderr=log, process_group=0)
 
 
-def until_there(path: str, name: str, process: subprocess.Popen[bytes], folder: Path) -> None:
+def wait_for_path(path: str, name: str, process: subprocess.Popen[bytes], folder: Path) -> None:
     deadline = time.monotonic() + TIMEOUT
     while time.monotonic() < deadline and process.poll() is None:
         try:
@@ -84,7 +84,7 @@ def until_there(path: str, name: str, process: subprocess.Popen[bytes], folder: 
     sys.exit(f"node {name} did not come up; see {folder / name}.log")
 
 
-def fill(port: int) -> None:
+def load_demo(port: int) -> None:
     """Load the demo's project; an earlier run may have been interrupted.
 
     Each batch has an id, so a batch whose response is lost, for example during a leader change, can be sent again
@@ -92,16 +92,16 @@ def fill(port: int) -> None:
     """
     with RemoteServer(f"http://127.0.0.1:{port}", None) as server:
         projects = server.request("GET", "/v1/projects")["projects"]
-        there = next((each for each in projects if each["name"] == PROJECT), None)
-        project = there or server.request("POST", "/v1/projects", {"name": PROJECT, "contract": CONTRACT})
+        existing = next((each for each in projects if each["name"] == PROJECT), None)
+        project = existing or server.request("POST", "/v1/projects", {"name": PROJECT, "contract": CONTRACT})
         title = SCENE["title"]
         _, found = server.sql(project["id"], f"SELECT 1 FROM scene WHERE title = '{title}'")
         if found["results"][0]["rows"]:
             return
-        client, every = secrets.token_hex(16), list(operations(Cities()))
+        client, all_operations = secrets.token_hex(16), list(operations(Cities()))
         with progress_bar(MofNCompleteColumn()) as bar:
-            task = bar.add_task("Loading places", total=len(every))
-            for number, part in enumerate(batches(every, BATCH), 1):
+            task = bar.add_task("Loading places", total=len(all_operations))
+            for number, part in enumerate(batches(all_operations, BATCH), 1):
                 rows = [[each.op, each.table, list(each.key), dict(each.values)] for each in part]
                 body = {"id": [client, number], "changes": rows, "tag": "load"}
                 status, answer = server.push(project["id"], body)

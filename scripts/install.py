@@ -31,24 +31,29 @@ DOCS_SOURCES = (
     *("*.md", "*/*.md", "server/*/*.md", "docs/**/*", "demo/pictures/*"),
     *("contracts/*", "examples/*", "server/**/*.py", "scripts/docs_site/**/*"),
 )
-NODE_OLDEST = (20, 19)
+MIN_NODE = (20, 19)
 
 
 def main() -> None:
     options = argparse.ArgumentParser(description=__doc__.splitlines()[0])
-    options.add_argument("--for-tests", action="store_true", help="also a browser and an nginx for the browser tests")
-    options.add_argument("--newest", action="store_true", help="the newest Python packages, noted in constraints.txt")
+    options.add_argument("--for-tests", action="store_true", help="also install a browser, nginx and other test tools")
+    options.add_argument("--newest", action="store_true", help="upgrade the Python packages and update constraints.txt")
     options.add_argument("--without-docs", action="store_true", help="do not build the site at /docs")
     arguments = options.parse_args()
     os.chdir(ROOT)
     STAMPS.mkdir(exist_ok=True)
     node, purpose = node_version(), "test" if arguments.for_tests or arguments.newest else "demo"
     with ThreadPoolExecutor(2) as pool:
-        python = pool.submit(python_environment, purpose, arguments.newest)
-        node_package(ROOT / "client-js", node, with_dev=True)
+        python = pool.submit(install_environment, purpose, arguments.newest)
+        install_node_package(ROOT / "client-js", node, with_dev=True)
         python.result()
-        others = [pool.submit(node_package, ROOT / name, node, purpose == "test") for name in ("demo", "console")]
-        others += [pool.submit(work) for work in ([places] if arguments.without_docs else [documentation, places])]
+        others = [
+            pool.submit(install_node_package, ROOT / name, node, purpose == "test") for name in ("demo", "console")
+        ]
+        others += [
+            pool.submit(work)
+            for work in ([pack_places] if arguments.without_docs else [build_documentation, pack_places])
+        ]
         for each in others:
             each.result()
     if arguments.for_tests and sys.platform == "linux":  # other systems run fewer tests: scripts/test.py
@@ -56,10 +61,10 @@ def main() -> None:
             subprocess.run([VENV_PYTHON, f"scripts/{found}.py"], check=True)
 
 
-def python_environment(purpose: str, newest: bool) -> None:
+def install_environment(purpose: str, newest: bool) -> None:
     """The virtual environment with the dependencies that pyproject.toml lists for a purpose. It depends on its path and
     Python version."""
-    if newest or not venv_is_ours():
+    if newest or not venv_is_current():
         make_venv()
     packages = ["-e", f".[{purpose}]"]
     if newest:
@@ -80,7 +85,7 @@ def install_python(packages: Sequence[str], what: str) -> None:
     pip = [str(VENV_PYTHON), "-m", "pip"]
     run([*pip, "install", "--quiet", "--disable-pip-version-check", "uv"], "installing uv")
     uv = [str(BIN / f"uv{EXE}"), "pip", "install", "--quiet", "--python", str(VENV_PYTHON), *uv_index(), *packages]
-    if failed(uv, what):
+    if try_run(uv, what):
         run([*pip, "install", "--quiet", "--disable-pip-version-check", *packages], f"{what} with pip instead")
 
 
@@ -91,20 +96,20 @@ def uv_index() -> list[str]:
     return ["--default-index", index] if index else []
 
 
-def venv_is_ours() -> bool:
+def venv_is_current() -> bool:
     """Whether it was created at this path (which its scripts contain) with the current version of Python."""
     config = ROOT / ".venv/pyvenv.cfg"
     if not (config.is_file() and str(ROOT / ".venv") in config.read_text("utf-8")):
         return False
-    question = f"import sys; sys.exit(sys.version != {sys.version!r})"
-    return subprocess.run([VENV_PYTHON, "-c", question]).returncode == 0
+    check = f"import sys; sys.exit(sys.version != {sys.version!r})"
+    return subprocess.run([VENV_PYTHON, "-c", check]).returncode == 0
 
 
 def make_venv() -> None:
     if subprocess.run([sys.executable, "-c", "import ensurepip"], stderr=subprocess.DEVNULL).returncode:
         major, minor = sys.version_info[:2]
-        debian_package(f"python{major}.{minor}-venv", "This Python cannot make environments.")
-    run([sys.executable, "-m", "venv", "--clear", ".venv"], "making the Python environment .venv")
+        debian_package(f"python{major}.{minor}-venv", "This Python cannot create virtual environments.")
+    run([sys.executable, "-m", "venv", "--clear", ".venv"], "creating the Python environment .venv")
 
 
 def node_version() -> str:
@@ -113,8 +118,8 @@ def node_version() -> str:
     if shutil.which("node"):
         found = subprocess.run(["node", "--version"], capture_output=True, text=True).stdout.strip()
     version = tuple(int(part) for part in (found or "v0.0").lstrip("v").split(".")[:2])
-    if version < NODE_OLDEST or not shutil.which("npm"):
-        oldest = ".".join(map(str, NODE_OLDEST))
+    if version < MIN_NODE or not shutil.which("npm"):
+        oldest = ".".join(map(str, MIN_NODE))
         sys.exit(
             f"Sharelite needs Node {oldest} or newer, with npm; node is {found or 'missing'}.\n"
             "See https://nodejs.org (Debian 13: apt install nodejs npm, macOS: brew install node)"
@@ -122,7 +127,7 @@ def node_version() -> str:
     return found
 
 
-def node_package(folder: Path, node: str, with_dev: bool) -> None:
+def install_node_package(folder: Path, node: str, with_dev: bool) -> None:
     """Install and build a package, and copy the result to where the server finds it. `with_dev`: also its
     devDependencies, which the demo and the console need only for checks."""
     name, locks = folder.name, [folder / "package.json", folder / "package-lock.json"]
@@ -153,14 +158,14 @@ def build(folder: Path, target: Path) -> None:
         shutil.copytree(built, target)
 
 
-def places() -> None:
+def pack_places() -> None:
     """Pack the demo's cities next to its page, so that the wheel contains them."""
     source, target = ROOT / "server/cli/demo_data.py", STATIC / "places.json.gz"
     pack: list[str | Path] = [VENV_PYTHON, "-c", "from sharelite.cli.demo_data import pack; pack()"]
     step("places", digest([source, ROOT / "pyproject.toml"]), [target], lambda: run(pack, "packing the demo's cities"))
 
 
-def documentation() -> None:
+def build_documentation() -> None:
     """Build the site at /docs. Missing comments in the client fail `make test`, not the installation."""
     client = ROOT / "client-js"
     typedoc = ["npm", "run", "--silent", "docs", "--", "--treatValidationWarningsAsErrors", "false"]
@@ -184,28 +189,28 @@ def digest(files: Iterable[Path], extra: str = "") -> str:
     return summary.hexdigest()
 
 
-def step(name: str, wanted: str, results: Sequence[Path], work: Callable[[], None]) -> None:
+def step(name: str, inputs: str, results: Sequence[Path], work: Callable[[], None]) -> None:
     """Do the work, unless it was done with the same inputs and the results still exist."""
     stamp = STAMPS / name
-    if stamp.is_file() and stamp.read_text() == wanted and all(path.exists() for path in results):
+    if stamp.is_file() and stamp.read_text() == inputs and all(path.exists() for path in results):
         return
     stamp.unlink(missing_ok=True)
     work()
     for missing in (path for path in results if not path.exists()):  # npm 10 can exit with 0 after network errors
         sys.exit(f"The step {name} did not create {missing}. Check the network connection, and run this again.")
-    stamp.write_text(wanted)
+    stamp.write_text(inputs)
 
 
 def run(command: Sequence[str | Path], what: str, folder: Path = ROOT) -> None:
     """Run a command, and show its output only if it fails."""
-    if done := failed(command, what, folder):
+    if done := try_run(command, what, folder):
         sys.exit(f"{done.stdout}{what}: failed ({' '.join(map(str, command))} in {folder}, exit {done.returncode})")
 
 
-def failed(command: Sequence[str | Path], what: str, folder: Path = ROOT) -> subprocess.CompletedProcess[str] | None:
+def try_run(command: Sequence[str | Path], what: str, folder: Path = ROOT) -> subprocess.CompletedProcess[str] | None:
     """Run a command and print how long it took. Returns the result if it failed."""
     print(f"{what} ...\n", end="", flush=True)  # one write, because several threads print
-    begun = time.monotonic()
+    started = time.monotonic()
     done = subprocess.run(
         [shutil.which(str(command[0])) or command[0], *command[1:]],  # on Windows, npm is npm.cmd
         cwd=folder,
@@ -216,7 +221,7 @@ def failed(command: Sequence[str | Path], what: str, folder: Path = ROOT) -> sub
         errors="replace",
     )
     outcome = "failed" if done.returncode else "done"
-    print(f"{what}: {outcome} in {time.monotonic() - begun:.0f} s\n", end="", flush=True)
+    print(f"{what}: {outcome} in {time.monotonic() - started:.0f} s\n", end="", flush=True)
     return done if done.returncode else None
 
 

@@ -99,14 +99,14 @@ def past(stage: Stage) -> Page:
     city(ada, "Istanbul")
     ada.slide("icon.size", 44)
     ada.find("color:icon.color").fill("#2f6fdf")
-    ada.settled()
+    ada.wait_until_saved()
     ada.page.keyboard.press("Control+h")
     ada.find("version-name").fill("Before the review")
     ada.page.keyboard.press("Enter")
     named = ada.find("versions").get_by_role("button", name="Before the review")
     named.wait_for()
     ada.slide("icon.size", 12)
-    ada.settled()
+    ada.wait_until_saved()
     named.click()
     ada.find("changes").locator("li").first.wait_for()
     ada.page.mouse.move(640, 700)
@@ -179,7 +179,7 @@ def windows(stage: Stage) -> Page:
     return sheet
 
 
-MADE: dict[str, Callable[[Stage], Page]] = {
+SCREENSHOTS: dict[str, Callable[[Stage], Page]] = {
     "globe": globe,
     "session": session,
     "several": several,
@@ -192,7 +192,7 @@ MADE: dict[str, Callable[[Stage], Page]] = {
 }
 
 
-def photograph(page: Page, path: Path) -> None:
+def save_screenshot(page: Page, path: Path) -> None:
     page.evaluate("() => new Promise((drawn) => requestAnimationFrame(() => requestAnimationFrame(drawn)))")
     page.screenshot(path=path)
     subprocess.run(
@@ -217,10 +217,10 @@ def animate(stage: Stage, folder: Path) -> None:
     frames: list[str] = []
     for number, (editor, field, value) in enumerate(edits):
         editor.find(field).fill(value)
-        editor.settled()
+        editor.wait_until_saved()
         html = '<body style="margin: 0; display: flex; gap: 10px; background: #888">'
         for scene in (ada, mira):
-            scene.up_to(editor.version)
+            scene.wait_for_version(editor.version)
             image = base64.b64encode(scene.page.screenshot(clip={"x": 280, "y": 60, "width": 820, "height": 560}))
             html += f'<img width="600" height="410" src="data:image/png;base64,{image.decode()}">'
         both.set_content(html)
@@ -231,7 +231,7 @@ def animate(stage: Stage, folder: Path) -> None:
 
 
 def main() -> None:
-    known = [*MADE, ANIMATION]
+    known = [*SCREENSHOTS, ANIMATION]
     names = sys.argv[1:] or known
     unknown = [name for name in names if name not in known]
     if unknown:
@@ -247,7 +247,7 @@ def main() -> None:
                     animate(stage, Path(folder))
                 else:
                     pictures = ROOT / "docs/pictures" if name.startswith("console") else PICTURES
-                    photograph(MADE[name](stage), pictures / f"{name}.png")
+                    save_screenshot(SCREENSHOTS[name](stage), pictures / f"{name}.png")
                 stage.leave()
 
 

@@ -57,7 +57,7 @@ MYPY = (
     Check("mypy for Windows", ROOT, (str(BIN / "mypy"), *FOR_WINDOWS)),
 )
 #: Each uses at most one core most of the time. In the order of the report.
-BESIDE_EACH_OTHER = (
+PARALLEL_CHECKS = (
     Check("ruff", ROOT, (str(BIN / "ruff"), "check")),
     *(() if sys.platform == "win32" else MYPY),
     Check("tsc", CLIENT, ("npm", "run", "--silent", "typecheck")),
@@ -74,22 +74,22 @@ def main() -> int:
     if "--long" in sys.argv[1:]:
         lines = long_run()
     else:
-        lines = [*two_at_a_time(), run_live(PYTEST, test_environment(long=False))]
+        lines = [*run_in_pairs(), run_live(PYTEST, test_environment(long=False))]
     print("", *lines, sep="\n")
     return 1 if any(line.startswith("FAILED") for line in lines) else 0
 
 
-def two_at_a_time() -> Iterator[str]:
+def run_in_pairs() -> Iterator[str]:
     """Run the checks in pairs, the longest first. Yields the output of each as a whole."""
     environment = test_environment(long=False)
     with ThreadPoolExecutor(2) as pool:
-        running = [(check, pool.submit(run, check, environment, True)) for check in reversed(BESIDE_EACH_OTHER)]
+        running = [(check, pool.submit(run, check, environment, True)) for check in reversed(PARALLEL_CHECKS)]
         for check, future in reversed(running):
             yield print_output(check, *future.result())
 
 
 def long_run() -> list[str]:
-    """The long run of vitest uses at most one core, so it runs beside the rest."""
+    """The long run of vitest uses at most one core, so it runs in parallel with pytest."""
     environment = test_environment(long=True)
     with ThreadPoolExecutor(1) as pool:
         editors = pool.submit(run, VITEST, environment, True)

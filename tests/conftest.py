@@ -18,11 +18,11 @@ from sharelite.platforms import system
 LONG = bool(os.environ.get("SHARELITE_LONG"))
 MEMORY = Path("/dev/shm")
 #: Bytes. More than a whole run uses at any time.
-ROOM = 4 << 30
+MIN_FREE_BYTES = 4 << 30
 
 # Tests mostly wait for disk syncs, from which they learn nothing: lost syncs are tested with simulated disks
 # (tests/support/faulty_disk.py). Hence test files are in memory. TMPDIR passes the folder to child processes.
-if "TMPDIR" not in os.environ and MEMORY.is_dir() and shutil.disk_usage(MEMORY).free > ROOM:
+if "TMPDIR" not in os.environ and MEMORY.is_dir() and shutil.disk_usage(MEMORY).free > MIN_FREE_BYTES:
     tempfile.tempdir = os.environ["TMPDIR"] = str(MEMORY)
 
 system.allow_open_files(10_000)  # macOS allows 256 by default, and servers also run in the process of the tests
@@ -38,11 +38,11 @@ def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
     for item in items:
         if LONG and is_hypothesis_test(getattr(item, "obj", None)):
             item.add_marker(pytest.mark.long)
-        if item.get_closest_marker("xdist_group") is None and shares_with_its_module(item):
+        if item.get_closest_marker("xdist_group") is None and uses_module_fixture(item):
             item.add_marker(pytest.mark.xdist_group(item.path.stem))
 
 
-def shares_with_its_module(item: pytest.Item) -> bool:
+def uses_module_fixture(item: pytest.Item) -> bool:
     """Whether it uses a module-scoped fixture such as a server: two workers would start it twice."""
     info: Any = getattr(item, "_fixtureinfo", None)
     return info is not None and any(found[-1].scope == "module" for found in info.name2fixturedefs.values() if found)

@@ -18,7 +18,7 @@ from tests.support.scene_editor import Scene
 from tests.support.server_process import RunningServer
 
 ENGINES = ("sqlite-wasm", "sqljs")
-#: Two or more windows take minutes with software rendering, so only the long run tries them with the light engine.
+#: Two or more windows take minutes with software rendering, so only the long run tries them with sql.js.
 #: Normal runs cover that engine in test_hello_example, test_dropped_files and test_console_import.
 ENGINES_OF_MAPS = ("sqlite-wasm", pytest.param("sqljs", marks=pytest.mark.long))
 #: Default timeout in milliseconds, for a busy machine without a GPU.
@@ -35,20 +35,20 @@ def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
     """Distribute the modules of browser tests over BROWSERS groups, each of which stays on one worker.
 
     Runs first, because xdist reads the groups in the same hook."""
-    modules = sorted({item.path for item in items if here(item)})
+    modules = sorted({item.path for item in items if is_browser_test(item)})
     for item in items:
-        if here(item):
+        if is_browser_test(item):
             item.add_marker(pytest.mark.xdist_group(f"browser{modules.index(item.path) % BROWSERS}"))
 
 
 def pytest_collection_finish(session: pytest.Session) -> None:
     """Fail if the groups are missing, as with a pytest version that xdist does not support."""
     if session.config.getoption("loadgroup", False):
-        lost = [item.nodeid for item in session.items if here(item) and "@browser" not in item.nodeid]
+        lost = [item.nodeid for item in session.items if is_browser_test(item) and "@browser" not in item.nodeid]
         assert not lost, f"pytest-xdist did not keep the browser tests together: {lost[:3]}"
 
 
-def here(item: pytest.Item) -> bool:
+def is_browser_test(item: pytest.Item) -> bool:
     return item.path.is_relative_to(Path(__file__).parent)
 
 
@@ -63,7 +63,7 @@ def chromium() -> Iterator[Browser]:
 
 
 @contextmanager
-def opening(chromium: Browser) -> Iterator[Open]:
+def window_opener(chromium: Browser) -> Iterator[Open]:
     """Opens URLs in separate browser contexts, as different users. An exception in a page fails the test.
 
     Reduced motion is on: without a GPU, each frame of a camera flight takes all processors."""
@@ -88,14 +88,14 @@ def opening(chromium: Browser) -> Iterator[Open]:
 
 @pytest.fixture
 def open_window(chromium: Browser) -> Iterator[Open]:
-    with opening(chromium) as open_one:
+    with window_opener(chromium) as open_one:
         yield open_one
 
 
 @pytest.fixture(scope="module", params=ENGINES_OF_MAPS)
 def windows(request: pytest.FixtureRequest, chromium: Browser, demo: RunningServer) -> Iterator[tuple[Scene, Scene]]:
     """Ada's and Bob's windows on the demo, with each engine. The tests of a module share them."""
-    with opening(chromium) as open_one:
+    with window_opener(chromium) as open_one:
         names = ("Ada", "Bob")
         ada, bob = (Scene(open_one(f"{demo.url}/demo/?engine={request.param}&user={name}")) for name in names)
         assert ada.find("status").get_attribute("data-engine") == request.param

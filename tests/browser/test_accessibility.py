@@ -11,7 +11,7 @@ from tests.support.server_process import ROOT, RunningServer
 
 AXE = (ROOT / "demo/node_modules/axe-core/axe.min.js").read_text()
 #: Maximum number of Tab presses from anywhere to anywhere: twice the number of focusable elements.
-MOST = 600
+MAX_TABS = 600
 
 
 #: axe must wait for fade-ins, which change the colours.
@@ -19,7 +19,7 @@ STILL = """() => Promise.allSettled(document.getAnimations()
     .filter((each) => Number.isFinite(each.effect.getComputedTiming().endTime)).map((each) => each.finished))"""
 
 
-def serious(page: Page, where: str) -> list[tuple[str, str, list[str]]]:
+def serious_violations(page: Page, where: str) -> list[tuple[str, str, list[str]]]:
     page.evaluate(STILL)
     if not page.evaluate("() => 'axe' in window"):
         page.evaluate(AXE)
@@ -40,50 +40,50 @@ def test_no_panel_has_serious_accessibility_violations(
     page = scene.page
     if scene.find("theme").get_attribute("data-theme") != theme:
         scene.find("theme").click()
-    found = serious(page, "nothing selected")
+    found = serious_violations(page, "nothing selected")
     for thing in ("scene", f"layer:{scene.find('layers').locator('li').first.get_attribute('data-layer')}"):
         scene.find(thing).click()
-        found += serious(page, thing)
+        found += serious_violations(page, thing)
     for thing in ("route:silk", f"city:{scene.city(0)}"):
         scene.select(thing)
-        found += serious(page, thing)
+        found += serious_violations(page, thing)
     while (closed := page.locator(".section-head[aria-expanded=false]")).count():
         closed.first.click()
-    found += serious(page, "all 110 properties")
+    found += serious_violations(page, "all 110 properties")
     scene.find("edit").click()
     scene.slide("icon.size", 18 if scene.drawn(scene.city(0))["size"] == 17 else 17)
-    found += serious(page, "an edit session")
+    found += serious_violations(page, "an edit session")
     with page.expect_popup() as opened:
         scene.find("own-window").click()
     expect(opened.value.get_by_test_id("form")).to_be_visible()
-    found += serious(opened.value, "a panel in its own window")
+    found += serious_violations(opened.value, "a panel in its own window")
     opened.value.close()
     scene.find("share").click()
     expect(scene.find("copy")).to_be_enabled()
-    found += serious(page, "the link to share")
+    found += serious_violations(page, "the link to share")
     page.keyboard.press("Escape")
     scene.find("save").click()  # Without changes, the demo has no past version.
-    scene.settled()
+    scene.wait_until_saved()
     scene.find("show-versions").click()
     scene.find("versions").locator(".timeline button").last.click()
     expect(scene.find("past")).to_be_visible()
     expect(scene.find("changes").locator("li").first).to_be_visible()
-    found += serious(page, "a past version")
+    found += serious_violations(page, "a past version")
     scene.find("present").click()
     scene.find("close-versions").click()
     for thing, keys in (("find", "Control+k"), ("keys", "?")):
         page.keyboard.press(keys)
         expect(scene.find(thing)).to_be_visible()
-        found += serious(page, thing)
+        found += serious_violations(page, thing)
         page.keyboard.press("Escape")
     scene.find("search").fill("no such place")
     expect(scene.find("cities").locator(".empty")).to_be_visible()
-    found += serious(page, "nothing found")
+    found += serious_violations(page, "nothing found")
     assert found == []
 
 
 def tab_to(page: Page, test_id: str) -> None:
-    for _ in range(MOST):
+    for _ in range(MAX_TABS):
         page.keyboard.press("Tab")
         if page.evaluate("() => document.activeElement?.dataset?.testid") == test_id:
             return
@@ -110,8 +110,8 @@ def test_search_edit_save_and_undo_work_with_the_keyboard(demo: RunningServer, o
     assert scene.version == version
     tab_to(page, "save")
     page.keyboard.press("Enter")
-    scene.up_to(version + 1)
-    scene.settled()
+    scene.wait_for_version(version + 1)
+    scene.wait_until_saved()
     page.keyboard.press("Control+z")
     scene.shows(city, "size", size)
-    scene.settled()
+    scene.wait_until_saved()

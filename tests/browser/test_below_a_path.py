@@ -9,7 +9,7 @@ import pytest
 from playwright.sync_api import Page
 
 from tests.browser.conftest import Open
-from tests.support.nginx_proxy import documented
+from tests.support.nginx_proxy import documented_proxy
 from tests.support.server_process import RunningServer
 
 BELOW = """location /tools/share/ {
@@ -34,15 +34,15 @@ OPEN = """async (project) => {
 def below(tmp_path_factory: pytest.TempPathFactory) -> Iterator[str]:
     """The address of a server behind the proxy."""
     folder = tmp_path_factory.mktemp("proxy")
-    with RunningServer(folder / "data") as server, documented(BELOW, server.url, folder / "nginx") as url:
+    with RunningServer(folder / "data") as server, documented_proxy(BELOW, server.url, folder / "nginx") as url:
         yield f"{url}/tools/share/"
 
 
-def addresses(page: Page) -> list[str]:
+def record_requests(page: Page) -> list[str]:
     """The URLs that a page requests from now on."""
-    asked: list[str] = []
-    page.on("request", lambda request: asked.append(request.url))
-    return asked
+    requests: list[str] = []
+    page.on("request", lambda request: requests.append(request.url))
+    return requests
 
 
 def test_store_and_viewer_default_to_the_server_of_the_page(below: str, open_window: Open) -> None:  # V230
@@ -63,8 +63,8 @@ def test_redirects_and_locations_work_behind_a_proxy(below: str) -> None:  # W23
 def test_console_and_demo_load_nothing_from_other_hosts(below: str, open_window: Open) -> None:  # V230
     for address, asks in (("", "v1/projects"), ("demo/", "v1/projects?name=World")):
         page = open_window(f"{below}healthz")
-        asked = addresses(page)
+        requests = record_requests(page)
         with page.expect_response(f"{below}{asks}") as answer:
             page.goto(below + address)
         assert answer.value.status == 200
-        assert [url for url in asked if not url.startswith((below, "data:", "blob:"))] == []
+        assert [url for url in requests if not url.startswith((below, "data:", "blob:"))] == []

@@ -15,7 +15,7 @@ from playwright.sync_api import Locator, Page, expect
 from sharelite.app import create_app
 from sharelite.auth import Identity
 from tests.browser.conftest import TIMEOUT, Open
-from tests.browser.test_accessibility import serious
+from tests.browser.test_accessibility import serious_violations
 from tests.support.server_thread import TEXT, Serving
 from tests.support.web_console import add_filter, button, cell, column, edit, follow, row, run_sql, submit
 
@@ -331,7 +331,7 @@ def test_a_key_is_changed_with_its_lists_and_references(library: Project) -> Non
 
 def test_a_reference_is_validated_against_rows_that_are_not_shown(library: Project) -> None:  # N2, N5
     page = library.open()
-    edit(page, "book/a/author", "nobody")
+    edit(page, "book/a/author", "missing")
     expect(page.get_by_role("alert")).to_contain_text("does not exist")
     page.keyboard.press("Escape")
     button(row(page, "book/a"), "Open row").click()
@@ -372,10 +372,10 @@ def test_binary_values_are_uploaded_and_downloaded(server: Serving, open_window:
 
 def test_history_from_before_a_rename_is_browsed_and_restored(server: Serving, open_window: Open) -> None:  # N6, N9
     def push(**tables: Any) -> None:
-        assert server.http.put("/v1/contracts/shelf", json={"type": "object", "properties": tables}).status_code == 201
+        assert server.http.put("/v1/contracts/novel", json={"type": "object", "properties": tables}).status_code == 201
 
     push(novel=table("id", id=TEXT, name=TEXT, parts=table(heading=TEXT)))
-    created = server.http.post("/v1/projects", json={"name": "Renamed", "contract": "shelf"})
+    created = server.http.post("/v1/projects", json={"name": "Renamed", "contract": "novel"})
     project = Project(server, open_window, created.json()["id"])
     project.sql(
         "INSERT INTO novel VALUES ('a', 'Emma')", """INSERT INTO "novel.parts" VALUES ('a', 'x', 'a0', 'One')"""
@@ -428,13 +428,13 @@ def test_pages_are_accessible_and_fit(
     page.locator("tbody .control button").first.click()
     page.get_by_label("stock").fill("-1")
     expect(page.locator("dialog .error")).to_have_text(error)
-    violations = serious(page, "form")
+    violations = serious_violations(page, "form")
     page.keyboard.press("Escape")
     routes = {f"projects/{library.id}/{name}": content for name, content in PAGES.items()}
     for route, content in {**routes, "": ".projects", "server": ".badge"}.items():
         page.goto(f"{library.server.url}/#/{route}")
         page.locator(content).first.wait_for()
-        violations += serious(page, route)
+        violations += serious_violations(page, route)
         assert not page.evaluate(OVERFLOWS), route
     assert violations == []
 

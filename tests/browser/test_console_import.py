@@ -13,7 +13,7 @@ import pytest
 from playwright.sync_api import Page, expect
 
 from tests.browser.conftest import TIMEOUT, Open
-from tests.support.foreign_databases import SAMPLE, small
+from tests.support.foreign_databases import SAMPLE, database_bytes
 from tests.support.import_export import content
 from tests.support.server_process import RunningServer
 from tests.support.web_console import button, follow
@@ -88,7 +88,7 @@ def test_a_dropped_database_is_imported_and_other_files_are_rejected(
 ) -> None:  # J19
     expect.set_options(timeout=TIMEOUT)
     page = open_window(server.url)
-    drop(page, "sample.sqlite", small(tmp_path / "sample.db", SAMPLE))
+    drop(page, "sample.sqlite", database_bytes(tmp_path / "sample.db", SAMPLE))
     expect(page.locator(".projects a", has_text="sample")).to_be_visible()
     expect(page.locator(".import li", has_text="trigger loud")).to_have_count(1)
     page.locator(".import button").click()
@@ -100,7 +100,9 @@ def test_each_form_of_an_export_is_downloaded(server: RunningServer, open_window
     expect.set_options(timeout=TIMEOUT)
     page = open_window(server.url)
     drop(
-        page, "forms.db", small(tmp_path / "forms.db", "CREATE TABLE t(a INTEGER PRIMARY KEY); INSERT INTO t VALUES(7)")
+        page,
+        "forms.db",
+        database_bytes(tmp_path / "forms.db", "CREATE TABLE t(a INTEGER PRIMARY KEY); INSERT INTO t VALUES(7)"),
     )
     follow(page, "forms", "Settings")
     found: dict[str, Any] = {}

@@ -14,7 +14,7 @@ from playwright.sync_api import Page, Playwright, sync_playwright
 from scripts.browser import FLAGS, find
 from tests.browser.conftest import TIMEOUT
 from tests.support.server_process import ROOT, RunningServer
-from tests.support.static_file_host import files
+from tests.support.static_file_host import serve_files
 
 PAGE = """<!doctype html><meta charset="utf-8"><script type="module">
   import { createUndoManager, openStore } from './sharelite.js';
@@ -57,10 +57,10 @@ class Device:
 
 
 @contextmanager
-def started(folder: Path, kind: str = "files") -> Iterator[tuple[Device, RunningServer]]:
+def device_and_server(folder: Path, kind: str = "files") -> Iterator[tuple[Device, RunningServer]]:
     """A device and a server with an empty list."""
     app = shutil.copytree(ROOT / "client-js/dist/browser", folder / "app")
-    with files(app=app) as host, sync_playwright() as playwright:
+    with serve_files(app=app) as host, sync_playwright() as playwright:
         origin = host.url.replace("127.0.0.1", HOSTS[kind])
         with RunningServer(folder / "data", "--origin", origin) as server:
             (app / "index.html").write_text(PAGE % server.url)
@@ -72,14 +72,14 @@ def add(page: Page, title: str) -> None:
     page.evaluate("title => void store.transact((t) => t.insert('todo', { id: title, title }))", title)
 
 
-def shown(page: Page) -> list[str]:
+def shown_titles(page: Page) -> list[str]:
     titles: list[str] = page.evaluate("() => store.get('todo').map(({ title }) => title).sort()")
     return titles
 
 
 @pytest.mark.parametrize("kind", HOSTS)
 def test_a_project_is_edited_across_restarts_of_the_browser_without_a_server(kind: str, tmp_path: Path) -> None:  # S371
-    with started(tmp_path, kind) as (device, server):
+    with device_and_server(tmp_path, kind) as (device, server):
         with device.browser() as page:
             add(page, "online")
             page.wait_for_function("() => store.status.pending === 0")
@@ -87,27 +87,27 @@ def test_a_project_is_edited_across_restarts_of_the_browser_without_a_server(kin
         server.kill()
 
         with device.browser() as page:
-            assert shown(page) == ["online"]
+            assert shown_titles(page) == ["online"]
             add(page, "offline")
         with device.browser() as page:
-            assert shown(page) == ["offline", "online"]
+            assert shown_titles(page) == ["offline", "online"]
             add(page, "offline again")
             page.reload()
             page.wait_for_function("() => window.store && store.status.pending === 2")
-            assert shown(page) == ["offline", "offline again", "online"]
+            assert shown_titles(page) == ["offline", "offline again", "online"]
 
         server.start()
         with device.browser() as page:
             page.wait_for_function("() => store.status.connection === 'online' && store.status.pending === 0")
             assert page.evaluate("() => store.status.version") == FIRST_VERSION + 3, "each edit arrives once"
-            assert shown(page) == ["offline", "offline again", "online"]
+            assert shown_titles(page) == ["offline", "offline again", "online"]
 
 
 @pytest.mark.parametrize("kind", HOSTS)
 def test_a_draft_and_undo_steps_are_kept_when_the_page_is_reloaded_or_closed(
     kind: str, tmp_path: Path
 ) -> None:  # S98, U7
-    with started(tmp_path, kind) as (device, _):
+    with device_and_server(tmp_path, kind) as (device, _):
         with device.browser() as page:
             add(page, "a")
             page.evaluate("() => store.draft([], { name: 'panel' }).set('todo/a/title', 'typed')")
@@ -117,7 +117,7 @@ def test_a_draft_and_undo_steps_are_kept_when_the_page_is_reloaded_or_closed(
             assert page.evaluate("() => store.get('todo/a/title')") == "typed last"
             page.evaluate("() => store.drafts[0].cancel()")
             assert page.evaluate("() => undo.undo().done")
-            assert shown(page) == []
+            assert shown_titles(page) == []
             page.wait_for_timeout(2 * UNDO_STORED_MS)
         with device.browser() as page:
             assert page.evaluate("() => store.drafts.length") == 0
@@ -135,7 +135,7 @@ DRAG = """async () => {
 
 
 def test_a_draft_is_shared_by_all_windows_of_a_user(tmp_path: Path) -> None:  # S400, S401, S402
-    with started(tmp_path) as (device, _), device.browser() as page:
+    with device_and_server(tmp_path) as (device, _), device.browser() as page:
         add(page, "a")
         page.wait_for_function("() => store.status.pending === 0")
         panel = device.another_window(page)
@@ -155,17 +155,17 @@ def test_a_draft_is_shared_by_all_windows_of_a_user(tmp_path: Path) -> None:  # 
         for window in (page, later):
             window.wait_for_function("() => store.drafts.length === 0 && store.status.pending === 0")
             window.wait_for_function("version => store.status.version === version", arg=FIRST_VERSION + 2)
-            assert shown(window) == ["step 30"]
+            assert shown_titles(window) == ["step 30"]
 
 
 def test_a_project_opens_on_a_full_device_and_keeps_edits_when_there_is_room(tmp_path: Path) -> None:  # S374
-    with started(tmp_path) as (device, _), device.browser() as page:
+    with device_and_server(tmp_path) as (device, _), device.browser() as page:
         storage = page.context.new_cdp_session(page)
         add(page, "stored")
         page.wait_for_function("() => store.status.pending === 0")
         storage.send("Storage.overrideQuotaForOrigin", {"origin": device.origin, "quotaSize": 100})
         full = device.another_window(page)
-        assert (shown(full), full.evaluate("() => store.status.kept")) == (["stored"], "memory")
+        assert (shown_titles(full), full.evaluate("() => store.status.kept")) == (["stored"], "memory")
         storage.send("Storage.overrideQuotaForOrigin", {"origin": device.origin})
         add(full, "room again")
         full.wait_for_function("() => store.status.kept === 'device'")
@@ -173,11 +173,11 @@ def test_a_project_opens_on_a_full_device_and_keeps_edits_when_there_is_room(tmp
 
 @pytest.mark.parametrize("kind", HOSTS)
 def test_status_says_that_edits_are_in_memory_if_the_files_were_deleted(kind: str, tmp_path: Path) -> None:  # S374
-    with started(tmp_path, kind) as (device, _), device.browser() as page:
+    with device_and_server(tmp_path, kind) as (device, _), device.browser() as page:
         add(page, "stored")
         page.wait_for_function("() => store.status.pending === 0")
         storage = page.context.new_cdp_session(page)
         storage.send("Storage.clearDataForOrigin", {"origin": device.origin, "storageTypes": "all"})
         add(page, "cleared")
         page.wait_for_function("() => store.status.kept === 'memory' && store.status.pending === 0")
-        assert shown(page) == ["cleared", "stored"]
+        assert shown_titles(page) == ["cleared", "stored"]

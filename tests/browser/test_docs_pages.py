@@ -7,7 +7,7 @@ from collections.abc import Iterator
 import pytest
 
 from tests.browser.conftest import Open
-from tests.support.nginx_proxy import documented
+from tests.support.nginx_proxy import documented_proxy
 from tests.support.server_process import RunningServer
 
 PREFIX = "location /team/ { proxy_pass http://127.0.0.1:8080/; proxy_set_header Host $http_host; }"
@@ -16,7 +16,7 @@ PREFIX = "location /team/ { proxy_pass http://127.0.0.1:8080/; proxy_set_header 
 @pytest.fixture(scope="module")
 def docs(tmp_path_factory: pytest.TempPathFactory) -> Iterator[str]:
     folder = tmp_path_factory.mktemp("docs")
-    with RunningServer(folder / "data") as server, documented(PREFIX, server.url, folder / "nginx") as proxy:
+    with RunningServer(folder / "data") as server, documented_proxy(PREFIX, server.url, folder / "nginx") as proxy:
         yield f"{proxy}/team/docs"
 
 

@@ -10,7 +10,7 @@ from playwright.sync_api import Page, expect
 
 from tests.browser.conftest import TIMEOUT, Open
 from tests.browser.test_console_import import DROP
-from tests.support.foreign_databases import SAMPLE, rows, small
+from tests.support.foreign_databases import SAMPLE, database_bytes, rows
 from tests.support.server_process import RunningServer
 
 
@@ -34,7 +34,7 @@ def drop(page: Page, name: str, content: bytes) -> None:
     page.evaluate(DROP, [name, list(content)])
 
 
-def newest(server: RunningServer, version: int) -> Any:
+def commits_after(server: RunningServer, version: int) -> Any:
     project = server.ask("GET", "/v1/projects?name=World")[1]["projects"][0]
     return server.ask("GET", f"/v1/projects/{project['id']}/commits?after={version}")[1]["commits"]
 
@@ -48,7 +48,7 @@ def test_dropped_geojson_is_imported_as_one_commit(demo: RunningServer, open_win
     drop(page, "places.geojson", json.dumps(GEOJSON).encode())
     expect(page.get_by_test_id("toast")).to_contain_text("3 places, 1 route, 1 area; 1 without a location on the globe")
     expect(status).to_have_attribute("data-version", str(version + 1))
-    (commit,) = newest(demo, version)
+    (commit,) = commits_after(demo, version)
     tables = [change[1] for change in commit["changes"]]
     assert {name: tables.count(name) for name in set(tables)} == {
         "annotation": 3, "route": 1, "route.points": 2, "area": 1, "area.corners": 3,
@@ -72,7 +72,7 @@ def test_dropped_files_are_imported_by_their_type(
     expect.set_options(timeout=TIMEOUT)
     page = open_window(f"{demo.url}/demo/?engine=sqljs&user=Bob")
     expect(page.get_by_test_id("status")).to_have_attribute("data-connection", "online")
-    drop(page, "harbour.db", small(tmp_path / "harbour.db", SAMPLE))
+    drop(page, "harbour.db", database_bytes(tmp_path / "harbour.db", SAMPLE))
     expect(page.get_by_test_id("toast").last).to_contain_text("Imported harbour as a new project: 6 tables, 15 rows")
     drop(page, "notes.txt", b"hello")
     expect(page.get_by_test_id("toast").last).to_contain_text("notes.txt is neither GeoJSON nor a SQLite file")

@@ -10,28 +10,28 @@ from typing import Any
 import pytest
 from playwright.sync_api import Browser
 
-from tests.browser.conftest import opening
+from tests.browser.conftest import window_opener
 from tests.support.scene_editor import Scene
 from tests.support.server_process import RunningServer
 
 
 @pytest.fixture(scope="module")
 def ada(chromium: Browser, demo: RunningServer) -> Iterator[Scene]:
-    with opening(chromium) as open_one:
+    with window_opener(chromium) as open_one:
         yield Scene(open_one(f"{demo.url}/demo/?user=Ada"))
 
 
-def ask(demo: RunningServer, path: str, body: Any = None) -> Any:
+def request_json(demo: RunningServer, path: str, body: Any = None) -> Any:
     data = None if body is None else json.dumps(body).encode()
     request = urllib.request.Request(f"{demo.url}/v1{path}", data, {"Content-Type": "application/json"})
     with urllib.request.urlopen(request) as answer:
         return json.load(answer)
 
 
-def somebody_else(demo: RunningServer, *changes: list[Any]) -> int:
+def remote_edit(demo: RunningServer, *changes: list[Any]) -> int:
     """Commit a mutation over HTTP. Returns its version."""
-    (project,) = (found["id"] for found in ask(demo, "/projects")["projects"] if found["name"] == "World")
-    version: int = ask(demo, f"/projects/{project}/mutations", {"changes": list(changes)})["version"]
+    (project,) = (found["id"] for found in request_json(demo, "/projects")["projects"] if found["name"] == "World")
+    version: int = request_json(demo, f"/projects/{project}/mutations", {"changes": list(changes)})["version"]
     return version
 
 
@@ -69,12 +69,12 @@ def test_removing_a_point_selects_its_route_and_offers_undo(ada: Scene) -> None:
 
 
 def test_a_draft_that_cannot_be_saved_is_kept(ada: Scene, demo: RunningServer) -> None:  # S12
-    ada.up_to(somebody_else(demo, ["i", "layer", ["brief"], {"title": "Brief"}]))
+    ada.wait_for_version(remote_edit(demo, ["i", "layer", ["brief"], {"title": "Brief"}]))
     ada.select("route:silk")
     before, chosen = ada.find("select:layer").input_value(), ada.find("select:layer")
     ada.find("edit").click()
     chosen.select_option("brief")
-    ada.up_to(somebody_else(demo, ["d", "layer", ["brief"]]))
+    ada.wait_for_version(remote_edit(demo, ["d", "layer", ["brief"]]))
     ada.find("save").click()
     ada.find("toast").filter(has_text="names a layer that does not exist").wait_for()
     ada.find("session").wait_for()
@@ -83,26 +83,26 @@ def test_a_draft_that_cannot_be_saved_is_kept(ada: Scene, demo: RunningServer) -
     assert chosen.input_value() == before
 
 
-def reloaded(scene: Scene, answer: str) -> None:
+def reload_page(scene: Scene, answer: str) -> None:
     """Reload a page with unsaved changes, and `accept` or `dismiss` its question."""
-    with scene.page.expect_event("dialog") as asked:
+    with scene.page.expect_event("dialog") as prompt:
         scene.page.evaluate("() => void setTimeout(() => location.reload())")
-    assert asked.value.type == "beforeunload"
-    getattr(asked.value, answer)()
+    assert prompt.value.type == "beforeunload"
+    getattr(prompt.value, answer)()
 
 
-def test_a_window_asks_before_it_is_closed_on_unsaved_changes(ada: Scene) -> None:
+def test_a_window_warns_before_closing_with_unsaved_changes(ada: Scene) -> None:
     ada.select(f"city:{ada.city(7)}")
     ada.find("edit").click()
     ada.slide("icon.size", 33)
     ada.find("session-count").filter(has_text="1 change").wait_for()
-    reloaded(ada, "dismiss")
+    reload_page(ada, "dismiss")
     ada.find("cancel").click()
-    asked: list[str] = []
-    ada.page.once("dialog", lambda dialog: asked.append(dialog.type))
+    dialogs: list[str] = []
+    ada.page.once("dialog", lambda dialog: dialogs.append(dialog.type))
     ada.page.reload()
     ada.find("ready").wait_for()
-    assert asked == []
+    assert dialogs == []
 
 
 def test_a_draft_survives_a_reload(ada: Scene) -> None:  # S36
@@ -112,7 +112,7 @@ def test_a_draft_survives_a_reload(ada: Scene) -> None:  # S36
     ada.find("edit").click()
     ada.slide("icon.size", 34 if size != 34 else 35)
     changed = ada.drawn(city)["size"]
-    reloaded(ada, "accept")
+    reload_page(ada, "accept")
     ada.find("ready").wait_for()
     ada.shows(city, "size", changed)
     ada.select(f"city:{city}")

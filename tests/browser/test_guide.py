@@ -127,7 +127,7 @@ def moved(tmp_path: Path) -> Iterator[RunningServer]:
         yield running
 
 
-def old(server: RunningServer, method: str, path: str, body: Any = None) -> Any:
+def old_endpoint(server: RunningServer, method: str, path: str, body: Any = None) -> Any:
     """The response of the old endpoint: the status of an error, or the body."""
     data = None if body is None else json.dumps(body).encode()
     try:
@@ -141,9 +141,9 @@ def test_the_guide_migrates_a_rest_editor_panel_by_panel(moved: RunningServer, o
     expect.set_options(timeout=TIMEOUT)
     ada, bob = (open_window(f"{moved.url}/plan/") for _ in range(2))
     expect(ada.locator("li")).to_have_text(["North gate", "South gate"])
-    assert old(moved, "PATCH", "/api/labels/north", {"text": "Main gate"}) == {"version": 3}
+    assert old_endpoint(moved, "PATCH", "/api/labels/north", {"text": "Main gate"}) == {"version": 3}
     expect(ada.locator("li")).to_have_text(["Main gate", "South gate"])
-    assert old(moved, "PATCH", "/api/labels/north", {"size": 2}) == 422
+    assert old_endpoint(moved, "PATCH", "/api/labels/north", {"size": 2}) == 422
     ada.locator("li").first.click()
     ada.get_by_label("Size").fill("2")
     ada.get_by_role("button", name="OK").click()
@@ -157,4 +157,4 @@ def test_the_guide_migrates_a_rest_editor_panel_by_panel(moved: RunningServer, o
         bob.get_by_role("button", name="Shout").click()
         expect(ada.locator("li")).to_have_text(["MAIN GATE", "SOUTH GATE"])
     expect(bob.locator("#problem")).to_contain_text("everything is loud already")
-    assert old(moved, "GET", "/api/labels")[0] == {"id": "north", "text": "MAIN GATE", "size": 30}
+    assert old_endpoint(moved, "GET", "/api/labels")[0] == {"id": "north", "text": "MAIN GATE", "size": 30}

@@ -13,7 +13,7 @@ from tests.support.server_process import ROOT, ExampleServer
 
 
 class Light(ExampleServer):
-    """The same examples, but hello.html uses the light engine."""
+    """The same examples, but hello.html uses sql.js."""
 
     def module(self, command: str) -> tuple[str, ...]:
         called = super().module(command)

@@ -1,4 +1,4 @@
-"""The leader of a cluster is killed while a user works at another node: the editor goes on, and no edit is lost."""
+"""The leader of a cluster is killed while a user works at another node: the editor continues, and no edit is lost."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from sharelite.cli.demo import BATCH, CONTRACT, PROJECT
 from sharelite.cli.demo_data import Cities, batches, operations
 from tests.browser.conftest import Open
 from tests.support.cluster_processes import ClusterProcesses, cluster_processes
-from tests.support.cluster_workload import wait_until_settled
+from tests.support.cluster_workload import wait_until_converged
 from tests.support.scene_editor import Scene
 from tests.support.server_process import ROOT
 
@@ -42,9 +42,9 @@ def test_a_window_keeps_editing_while_the_leader_is_killed_and_no_edit_is_lost(
         ada.slide("icon.size", size)
         if step == 8:
             leader.kill()
-    ada.settled()
+    ada.wait_until_saved()
     bob.shows(city, "size", sizes[-1])
-    ada.up_to(version + len(sizes))
-    assert ada.version == version + len(sizes), "each slider let go is one commit, even across leaders"
+    ada.wait_for_version(version + len(sizes))
+    assert ada.version == version + len(sizes), "each slider release is one commit, even across leaders"
     leader.start()
-    wait_until_settled(cluster)
+    wait_until_converged(cluster)

@@ -36,7 +36,7 @@ def log_in(page: Page, user: str, password: str) -> None:
     page.get_by_role("button").click()
 
 
-def opened(page: Page, sample: str) -> Any:
+def run_sample(page: Page, sample: str) -> Any:
     """Run a sample in the page. Returns the user and the role of its store."""
     code = f"const {{ openStore }} = await import('/client/sharelite.js'); {sample}; return store.status"
     return page.evaluate(f"async () => {{ {code} }}")
@@ -68,7 +68,7 @@ def test_users_log_in_and_have_their_roles(tmp_path: Path, open_window: Open) ->
         ada.get_by_role("button", name="Add").click()
         log_in(ben, "ben", "franklin")
         expect(ben.get_by_label("Buy bread")).to_be_visible()
-        status = opened(ben, WITH_COOKIE)
+        status = run_sample(ben, WITH_COOKIE)
         assert (status["user"], status["role"]) == ("ben", "reader")
 
 
@@ -102,7 +102,7 @@ def test_a_page_gets_its_tokens_from_a_login_service(tmp_path: Path, open_window
         contract = json.loads((ROOT / "contracts/todo.schema.json").read_text())
         headers = {"authorization": f"Bearer {owner}"}
         assert server.ask("POST", "/v1/projects", {"name": "Hello", "contract": contract}, headers)[0] == 201
-        status = opened(page, WITH_TOKEN)
+        status = run_sample(page, WITH_TOKEN)
         assert (status["user"], status["role"]) == ("ada", "editor")
 
 

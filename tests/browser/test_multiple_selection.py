@@ -8,7 +8,7 @@ from collections.abc import Iterator
 import pytest
 from playwright.sync_api import Browser, Page, expect
 
-from tests.browser.conftest import TIMEOUT, opening
+from tests.browser.conftest import TIMEOUT, window_opener
 from tests.support.scene_editor import Scene
 from tests.support.server_process import RunningServer
 
@@ -16,7 +16,7 @@ from tests.support.server_process import RunningServer
 @pytest.fixture(scope="module")
 def window(chromium: Browser, demo: RunningServer) -> Iterator[Scene]:
     expect.set_options(timeout=TIMEOUT)
-    with opening(chromium) as open_one:
+    with window_opener(chromium) as open_one:
         yield Scene(open_one(f"{demo.url}/demo/?user=Ada"))
 
 
@@ -51,19 +51,19 @@ def test_hundreds_of_selected_places_are_dragged_and_undone_as_one_step(window: 
     window.page.mouse.down()
     window.page.mouse.move(box["x"] + x + 40, box["y"] + y + 10, steps=6)
     window.page.mouse.up()
-    window.settled()
-    window.up_to(version + 1)
+    window.wait_until_saved()
+    window.wait_for_version(version + 1)
     moved = places(window)
     assert window.version == version + 1
     assert all(moved[path] != place for path, place in before.items())
     window.page.keyboard.press("Control+z")
-    window.settled()
+    window.wait_until_saved()
     assert places(window) == before
     window.page.keyboard.press("Control+Shift+z")
-    window.settled()
+    window.wait_until_saved()
     assert places(window) == moved
     window.find("undo").click()
-    window.settled()
+    window.wait_until_saved()
 
 
 def test_a_property_is_set_for_all_selected_places(window: Scene) -> None:
@@ -71,12 +71,12 @@ def test_a_property_is_set_for_all_selected_places(window: Scene) -> None:
     many = frame(window, 500, 240, 640, 360)
     version = window.version
     window.slide("icon.size", 31)
-    window.up_to(version + 1)
-    window.settled()
+    window.wait_for_version(version + 1)
+    window.wait_until_saved()
     ids = [path.removeprefix("annotation/") for path in places(window)]
     assert len(ids) == many and all(window.drawn(one)["size"] == 31 for one in ids[:20])
     window.find("undo").click()
-    window.settled()
+    window.wait_until_saved()
     assert all(window.drawn(one)["size"] != 31 for one in ids[:20])
 
 
@@ -95,7 +95,7 @@ def test_arrow_keys_move_the_selection_and_delete_removes_it(window: Scene) -> N
     for _ in range(2):
         window.find("undo").click()
     window.wait("([id]) => window.__scene.drawn(id) !== undefined", city)
-    window.settled()
+    window.wait_until_saved()
 
 
 def test_layers_can_be_reordered_with_the_keyboard(window: Scene) -> None:
@@ -132,7 +132,7 @@ def test_a_panel_in_its_own_window_follows_the_selection_and_edits_the_scene(win
     expect(window.find("panel")).to_have_attribute("data-row", f"annotation/{other}")
 
 
-def test_the_page_speaks_chinese(window: Scene) -> None:
+def test_the_page_is_translated_into_chinese(window: Scene) -> None:
     window.find("language").click()
     expect(window.find("undo")).to_have_attribute("aria-label", "撤销")
     expect(window.find("sidebar")).to_contain_text("图层")

@@ -22,7 +22,7 @@ def test_the_demo_starts_without_a_server(chromium: Browser, tmp_path: Path) -> 
 
     with RunningServer(tmp_path / "data", command="demo") as server:
         first = opened()
-        first.settled()
+        first.wait_until_saved()
         first.page.evaluate("async () => { await navigator.serviceWorker.ready }")
         first.wait("() => document.querySelector('[data-testid=status]').dataset.kept === 'device'")
         first.page.close()
@@ -38,7 +38,7 @@ def test_the_demo_starts_without_a_server(chromium: Browser, tmp_path: Path) -> 
         again = opened()
         again.shows(city, "size", 33)
         server.start()
-        again.settled()
+        again.wait_until_saved()
         (world,) = server.ask("GET", "/v1/projects")[1]["projects"]
         statement = {"sql": 'SELECT "icon.size" FROM annotation WHERE id = ?', "params": [city]}
         status, found = server.ask("POST", f"/v1/projects/{world['id']}/sql", {"statements": [statement]})

@@ -82,7 +82,7 @@ def test_opening_errors_are_shown_in_the_language_of_the_page(
     expect(page.get_by_test_id("failed")).to_contain_text(said)
 
 
-def test_a_server_with_keys_is_asked_with_a_token(tmp_path: Path, open_window: Open) -> None:  # S254
+def test_the_demo_sends_a_token_to_a_server_with_keys(tmp_path: Path, open_window: Open) -> None:  # S254
     keys = tmp_path / "keys.json"
 
     def token(role: str, expires: str = "1h") -> str:
@@ -121,7 +121,7 @@ def test_fields_accept_typing_and_input_methods(server: RunningServer, open_wind
     stored = 'SELECT name, CAST("icon.size" AS INTEGER) FROM annotation'
 
     def row() -> list[object]:
-        scene.settled()
+        scene.wait_until_saved()
         _, answer = server.ask("POST", f"/v1/projects/{project}/sql", {"statements": [{"sql": stored}]})
         return list(answer["results"][0]["rows"][0])
 

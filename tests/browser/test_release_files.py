@@ -15,11 +15,11 @@ import pytest
 from playwright.sync_api import Browser, Page, expect
 
 from scripts import release
-from tests.browser.conftest import Open, opening
+from tests.browser.conftest import Open, window_opener
 from tests.support.free_ports import free_port
-from tests.support.fresh_projects import documented, run, serving, wait_for, write_samples
+from tests.support.fresh_projects import documented_commands, run, serving, wait_for, write_samples
 from tests.support.server_process import ROOT, RunningServer
-from tests.support.static_file_host import files
+from tests.support.static_file_host import serve_files
 
 pytestmark = pytest.mark.long
 USE_EVERY_FILE = ROOT / "tests/support/use_every_file.js"
@@ -46,7 +46,7 @@ def downloads(release_files: list[Path]) -> Iterator[Path]:
 def project(downloads: Path) -> Path:
     """An npm project with nothing but the client."""
     (downloads / "package.json").write_text('{"private": true, "type": "module"}')
-    run(documented("npm install"), downloads)
+    run(documented_commands("npm install"), downloads)
     shutil.copy(USE_EVERY_FILE, downloads)
     return downloads
 
@@ -69,12 +69,12 @@ class InstalledServer(RunningServer):
 
 
 def test_the_checksums_cover_all_packages(downloads: Path) -> None:
-    assert run(documented("sha256sum"), downloads).count(": OK") == 4
+    assert run(documented_commands("sha256sum"), downloads).count(": OK") == 4
 
 
 @pytest.mark.parametrize("ending", ["-py3-none-any.whl", ".tar.gz"])
 def test_the_installed_server_serves_its_pages(ending: str, downloads: Path) -> None:
-    commands = documented("python3").replace("python3", sys.executable).replace("-py3-none-any.whl", ending)
+    commands = documented_commands("python3").replace("python3", sys.executable).replace("-py3-none-any.whl", ending)
     assert f"version {release.version()}" in run(commands, downloads)
     with InstalledServer(downloads / "data", command="demo") as server:
         for path in ("/", "/demo/", "/docs/", "/client/sharelite.js", "/client/sqlite3.wasm"):
@@ -101,7 +101,7 @@ def test_a_script_tag_loads_the_client(project: Path, tmp_path: Path, open_windo
     names = json.dumps({"imports": {"sharelite/devtools": "./lib/sharelite.js", "sharelite/viewer": "./lib/viewer.js"}})
     scripts = f'<script type="importmap">{names}</script><script type="module" src="use_every_file.js"></script>'
     (project / "index.html").write_text(scripts)
-    with files(site=project) as host, server_for(host.url, tmp_path) as server:
+    with serve_files(site=project) as host, server_for(host.url, tmp_path) as server:
         assert_every_file_loads(open_window(f"{host.url}/site/index.html"), server, "script")
 
 
@@ -110,7 +110,7 @@ def test_webpack_needs_no_configuration(mode: str, project: Path, tmp_path: Path
     run("npm install webpack@5 webpack-cli@7", project)
     run(f"npx webpack --mode {mode} --no-performance --fail-on-warnings ./use_every_file.js", project)
     (project / "dist/index.html").write_text('<meta charset="utf-8"><script src="main.js"></script>')
-    with files(site=project / "dist") as host, server_for(host.url, tmp_path) as server:
+    with serve_files(site=project / "dist") as host, server_for(host.url, tmp_path) as server:
         assert_every_file_loads(open_window(f"{host.url}/site/index.html"), server, mode)
 
 
@@ -122,7 +122,7 @@ def test_vite_needs_no_configuration(project: Path, tmp_path: Path, chromium: Br
         with (
             serving(f"npx vite {mode} --port {free_port()}", project) as url,
             server_for(url, tmp_path) as server,
-            opening(chromium) as open_window,
+            window_opener(chromium) as open_window,
         ):
             assert_every_file_loads(open_window(url), server, mode)
 
@@ -130,7 +130,11 @@ def test_vite_needs_no_configuration(project: Path, tmp_path: Path, chromium: Br
 def test_the_inspector_takes_all_windows_offline(project: Path, tmp_path: Path, chromium: Browser) -> None:  # S504
     (project / "index.html").write_text('<script type="module" src="/use_every_file.js"></script>')
     run("npm install vite@8", project)
-    with serving("npx vite", project) as url, server_for(url, tmp_path) as server, opening(chromium) as open_window:
+    with (
+        serving("npx vite", project) as url,
+        server_for(url, tmp_path) as server,
+        window_opener(chromium) as open_window,
+    ):
         first = open_window(url)
         second = first.context.new_page()
         second.goto(url)
@@ -163,7 +167,7 @@ def test_next_renders_on_the_server_and_edits_in_the_browser(
             "'use client'; import '../use_every_file.js';"
             "export default function Layout({ children }) { return <html><body>{children}</body></html>; }"
         )
-        with serving(f"{command} -H 127.0.0.1 -p {port}", project) as url, opening(chromium) as open_window:
+        with serving(f"{command} -H 127.0.0.1 -p {port}", project) as url, window_opener(chromium) as open_window:
             ada = open_window("about:blank")
             ada.goto(url, timeout=600_000)  # the development server compiles the page now
             bob = open_window(url)
@@ -201,24 +205,30 @@ def edit_together(open_window: Open, url: str) -> None:
 
 @pytest.mark.parametrize("template", ["react", "vue", "svelte", "plain"])
 def test_one_command_starts_an_editor(template: str, downloads: Path, chromium: Browser) -> None:  # S501
-    command = f"{WITH_UV} {documented('npx').replace('react', template)}"
-    with serving(command, downloads) as url, opening(chromium) as open_window:
+    command = f"{WITH_UV} {documented_commands('npx').replace('react', template)}"
+    with serving(command, downloads) as url, window_opener(chromium) as open_window:
         edit_together(open_window, url)
-    with serving("npm run build && npm run preview", downloads / "my-editor") as url, opening(chromium) as open_window:
+    with (
+        serving("npm run build && npm run preview", downloads / "my-editor") as url,
+        window_opener(chromium) as open_window,
+    ):
         edit_together(open_window, url)
 
 
 def test_creating_an_editor_overwrites_nothing(downloads: Path) -> None:  # S501
-    assert "Choose one of" in run(documented("npx").replace("react", "angular"), downloads, status=1)
-    run(f"{documented('npx')} --no-start", downloads)
-    assert "my-editor is not empty" in run(documented("npx"), downloads, status=1)
+    assert "Choose one of" in run(documented_commands("npx").replace("react", "angular"), downloads, status=1)
+    run(f"{documented_commands('npx')} --no-start", downloads)
+    assert "my-editor is not empty" in run(documented_commands("npx"), downloads, status=1)
 
 
 def test_the_development_server_follows_the_contract(downloads: Path, chromium: Browser) -> None:  # S502
     editor, log = downloads / "my-editor", downloads / "serving.log"
     contract = editor / "contracts/board.schema.json"
     evaluate = "import('/src/store.ts').then(({{ store }}) => {})".format
-    with serving(documented("npx").replace("react", "plain"), downloads) as url, opening(chromium) as open_window:
+    with (
+        serving(documented_commands("npx").replace("react", "plain"), downloads) as url,
+        window_opener(chromium) as open_window,
+    ):
         (editor / "vite.config.ts").touch()
         wait_for(lambda: "server restarted" in log.read_text())
         page, original = open_window(url), contract.read_text()

@@ -28,14 +28,14 @@ ENTRIES = "() => performance.getEntriesByType('resource').map((entry) => [entry.
 def test_resources_are_preloaded_and_requested_once(chromium: Browser, demo: RunningServer) -> None:  # S106
     page = chromium.new_context().new_page()
     page.set_default_timeout(TIMEOUT)
-    asked: Counter[str] = Counter()
-    page.on("request", lambda request: asked.update([request.url]))
+    requests: Counter[str] = Counter()
+    page.on("request", lambda request: requests.update([request.url]))
     page.goto(f"{demo.url}/demo/")
     Scene(page)
     kinds = {name.rsplit("/", 1)[-1]: kind for name, kind in page.evaluate(ENTRIES)}
     assert {kind for name, kind in kinds.items() if name.endswith(EARLY)} == {"link"}
     assert {kind for name, kind in kinds.items() if name.startswith("sqlite-wasm")} == {"other"}, "a link, not a script"
-    assert [url for url, times in asked.items() if times > 1] == []
+    assert [url for url, times in requests.items() if times > 1] == []
     sizes = {name.rsplit("/", 1)[-1]: size for name, size in page.evaluate(SIZES) if "/demo/" in name}
     assert len(sizes) > 5 and min(sizes.values()) > 0
     assert sum(sizes.values()) <= FIRST_LOAD, sizes
@@ -67,7 +67,7 @@ def test_remote_changes_during_startup_are_kept(chromium: Browser, demo: Running
     page.context.close()
 
 
-def test_a_telephone_shows_the_whole_globe(chromium: Browser, demo: RunningServer) -> None:
+def test_a_phone_shows_the_whole_globe(chromium: Browser, demo: RunningServer) -> None:
     page = chromium.new_context(viewport={"width": 390, "height": 800}, reduced_motion="reduce").new_page()
     page.set_default_timeout(TIMEOUT)
     page.goto(f"{demo.url}/demo/")
@@ -81,6 +81,6 @@ def test_a_browser_without_webgl_gets_an_explanation(chromium: Browser, demo: Ru
     page.set_default_timeout(TIMEOUT)
     page.add_init_script("HTMLCanvasElement.prototype.getContext = () => null")
     page.goto(f"{demo.url}/demo/")
-    told = page.get_by_test_id("failed").inner_text()
-    assert "Turn on hardware acceleration" in told and "THREE" not in told, told
+    message = page.get_by_test_id("failed").inner_text()
+    assert "Turn on hardware acceleration" in message and "THREE" not in message, message
     page.context.close()

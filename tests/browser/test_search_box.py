@@ -8,12 +8,12 @@ from tests.browser.conftest import Open
 from tests.support.scene_editor import Scene
 from tests.support.server_process import RunningServer
 
-TELEPHONE = ViewportSize(width=390, height=800)
+PHONE = ViewportSize(width=390, height=800)
 
 
 def test_search_shows_the_place_beside_the_panel_on_a_phone(demo: RunningServer, open_window: Open) -> None:
     scene = Scene(open_window(f"{demo.url}/demo/?user=Ada&lang=en"))
-    scene.page.set_viewport_size(TELEPHONE)
+    scene.page.set_viewport_size(PHONE)
     scene.find("find-button").click()
     scene.find("find-text").fill("cairo")
     expect(scene.find("found").first).to_contain_text("Cairo")

@@ -9,7 +9,7 @@ from dataclasses import dataclass
 import pytest
 from playwright.sync_api import Browser, Page, expect
 
-from tests.browser.conftest import TIMEOUT, opening
+from tests.browser.conftest import TIMEOUT, window_opener
 from tests.support.scene_editor import Scene
 from tests.support.server_process import RunningServer
 
@@ -49,7 +49,7 @@ class UserWindows:
 @pytest.fixture(scope="module")
 def windows(chromium: Browser, demo: RunningServer) -> Iterator[UserWindows]:
     expect.set_options(timeout=TIMEOUT)
-    with opening(chromium) as open_one:
+    with window_opener(chromium) as open_one:
         page = open_one(f"{demo.url}/demo/?user=Ada&lang=en")
         other = page.context.new_page()
         other.set_default_timeout(TIMEOUT)

@@ -1,4 +1,4 @@
-"""kill -9 of the server while a user works: the editor goes on, and no edit is lost or duplicated."""
+"""kill -9 of the server while a user works: the editor continues, and no edit is lost or duplicated."""
 
 from __future__ import annotations
 
@@ -19,9 +19,9 @@ def test_a_window_keeps_editing_while_the_server_is_killed_and_restarted(
         if step == 8:
             demo.kill()
         if step == 20:
-            assert ada.drawn(city)["size"] == size, "the window goes on without the server"
+            assert ada.drawn(city)["size"] == size, "the window continues without the server"
             demo.start()
-    ada.settled()
+    ada.wait_until_saved()
     bob.shows(city, "size", sizes[-1])
-    ada.up_to(version + len(sizes))
-    assert ada.version == version + len(sizes), "each slider let go is one commit, even if the server was down"
+    ada.wait_for_version(version + len(sizes))
+    assert ada.version == version + len(sizes), "each slider release is one commit, even if the server was down"

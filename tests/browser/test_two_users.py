@@ -10,7 +10,7 @@ from typing import Any
 import pytest
 from playwright.sync_api import Browser, Page, expect
 
-from tests.browser.conftest import ENGINES_OF_MAPS, TIMEOUT, opening
+from tests.browser.conftest import ENGINES_OF_MAPS, TIMEOUT, window_opener
 from tests.support.scene_editor import Scene
 from tests.support.server_process import RunningServer
 
@@ -48,7 +48,7 @@ def server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[RunningServer]:
 @pytest.fixture(scope="module", params=ENGINES_OF_MAPS)
 def pair(request: pytest.FixtureRequest, chromium: Browser, server: RunningServer) -> Iterator[Pair]:
     expect.set_options(timeout=TIMEOUT)
-    with opening(chromium) as open_one:
+    with window_opener(chromium) as open_one:
 
         def arrive(name: str) -> Person:
             address = f"{server.url}/demo/?engine={request.param}&user={name}"
@@ -89,7 +89,7 @@ def drag(scene: Scene, track: tuple[float, float, float], share: float) -> float
     return float(scene.find("slider:icon.size").input_value())
 
 
-def whole(size: float) -> float:
+def int_if_whole(size: float) -> float:
     return int(size) if size == int(size) else size
 
 
@@ -100,11 +100,11 @@ def test_a_drag_is_shown_live_in_five_other_windows(pair: Pair) -> None:
         person.select(city)
     ada.world.find("live").check()
     track = grab(ada.world)
-    size = whole(drag(ada.world, track, 0.6))
+    size = int_if_whole(drag(ada.world, track, 0.6))
     all_show(pair, city, size)
     ada.world.page.mouse.up()
     ada.world.find("live").uncheck()
-    ada.world.settled()
+    ada.world.wait_until_saved()
 
 
 def test_killing_the_server_during_a_drag_loses_no_edit(pair: Pair, server: RunningServer) -> None:
@@ -114,16 +114,16 @@ def test_killing_the_server_during_a_drag_loses_no_edit(pair: Pair, server: Runn
         person.select(city)
     ada.world.find("live").check()
     track = grab(ada.world)
-    all_show(pair, city, whole(drag(ada.world, track, 0.4)))
+    all_show(pair, city, int_if_whole(drag(ada.world, track, 0.4)))
     server.kill()
-    size = whole(drag(ada.world, track, 0.7))
+    size = int_if_whole(drag(ada.world, track, 0.7))
     ada.world.shows(city, "size", size)
     server.start()
-    size = whole(drag(ada.world, track, 0.8))
+    size = int_if_whole(drag(ada.world, track, 0.8))
     ada.world.page.mouse.up()
     ada.world.find("live").uncheck()
     all_show(pair, city, size)
-    ada.world.settled()
+    ada.world.wait_until_saved()
 
 
 def test_all_windows_of_a_user_have_one_draft(pair: Pair) -> None:  # S400, S401
@@ -197,10 +197,10 @@ def test_windows_reloaded_during_edits_converge(pair: Pair) -> None:
     bob.world.slide("icon.size", 29)
     ada.world.find("live").check()
     track = grab(ada.world)
-    ada.second.shows(city, "size", whole(drag(ada.world, track, 0.5)))
+    ada.second.shows(city, "size", int_if_whole(drag(ada.world, track, 0.5)))
     load_again(ada.second.page)
     load_again(ada.panel)
-    size = whole(drag(ada.world, track, 0.65))
+    size = int_if_whole(drag(ada.world, track, 0.65))
     ada.world.page.mouse.up()
     ada.world.find("live").uncheck()
     ada.shows(city, size)
@@ -247,7 +247,7 @@ def test_a_contract_changes_under_open_forms_and_drafts(pair: Pair, server: Runn
     assert ada.world.find("slider:icon.glint").count() == 0
     ada.world.find("save").click()
     all_show(pair, city, 28)
-    ada.world.settled()
+    ada.world.wait_until_saved()
 
 
 def test_all_users_end_with_the_same_scene(pair: Pair) -> None:
@@ -255,7 +255,7 @@ def test_all_users_end_with_the_same_scene(pair: Pair) -> None:
     version = max(scene.version for person in pair for scene in (person.world, person.second))
     drawn = []
     for scene in (ada.world, ada.second, bob.world, bob.second):
-        scene.up_to(version)
-        scene.settled()
+        scene.wait_for_version(version)
+        scene.wait_until_saved()
         drawn.append([scene.drawn(ada.world.city(place)) for place in range(8)])
     assert all(one == drawn[0] for one in drawn)

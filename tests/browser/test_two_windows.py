@@ -71,11 +71,11 @@ def test_two_people_move_two_points_of_one_route(windows: tuple[Scene, Scene]) -
     for window, _ in hands:
         window.page.mouse.up()
     for window, path in hands:
-        window.settled()
+        window.wait_until_saved()
         there = window.point(path)
         assert abs(there["lat"] - before[path]["lat"]) > 0.01
         for other in windows:
-            other.point_shows(path, there["lon"], there["lat"])
+            other.wait_for_point(path, there["lon"], there["lat"])
 
 
 def test_cancelling_a_draft_undoes_it_and_saving_it_makes_one_commit(windows: tuple[Scene, Scene]) -> None:
@@ -91,7 +91,7 @@ def test_cancelling_a_draft_undoes_it_and_saving_it_makes_one_commit(windows: tu
         ada.shows(city, "size", 23)
         assert bob.drawn(city) == before and ada.version == version
         ada.find(end).click()
-        ada.settled()
+        ada.wait_until_saved()
         if end == "cancel":
             ada.shows(city, "size", before["size"])
             assert ada.drawn(city) == before
@@ -107,12 +107,12 @@ def test_cancelling_a_draft_undoes_it_and_saving_it_makes_one_commit(windows: tu
 #: Records every size at which a window draws an icon, without repetitions.
 SIZES = """([id]) => {
   window.sizes = [];
-  const look = () => {
+  const sample = () => {
     const { size } = window.__scene.drawn(id);
     if (window.sizes.at(-1) !== size) window.sizes.push(size);
-    requestAnimationFrame(look);
+    requestAnimationFrame(sample);
   };
-  look();
+  sample();
 }"""
 
 
@@ -137,8 +137,8 @@ def test_a_shared_draft_is_shown_to_the_other_user_before_it_is_saved(windows: t
         ada.find("live").uncheck()
         if end == "cancel":
             bob.shows(city, "size", before)
-    bob.up_to(version + 1)
-    bob.settled()
+    bob.wait_for_version(version + 1)
+    bob.wait_until_saved()
     bob.ask("() => new Promise((drawn) => requestAnimationFrame(() => requestAnimationFrame(drawn)))")
     assert bob.ask("() => window.sizes") == [before + 8], "a preview becomes the commit without a jump"
     assert bob.version == version + 1
@@ -160,7 +160,7 @@ def test_a_shared_draft_disappears_when_its_window_closes(
     bob.shows(city, "size", before)
 
 
-def here(page: Page, field: str, *names: str) -> None:
+def users_at(page: Page, field: str, *names: str) -> None:
     """The other users at a field, as the page shows them."""
     marks = page.get_by_test_id(f"field:{field}").get_by_test_id("here")
     expect(marks).to_have_count(len(names))
@@ -181,17 +181,17 @@ def test_a_field_shows_which_user_edits_it_in_a_separate_panel_window(
     panel = opened.value
     panel.set_default_timeout(TIMEOUT)
     panel.get_by_test_id("slider:icon.size").focus()
-    here(bob.page, "icon.size", "Ada")
-    here(ada.page, "icon.size")
+    users_at(bob.page, "icon.size", "Ada")
+    users_at(ada.page, "icon.size")
     bob.find("slider:icon.rotation").focus()
     for page in (panel, ada.page):
-        here(page, "icon.rotation", "Bob")
+        users_at(page, "icon.rotation", "Bob")
     expect(bob.page.locator(".face")).to_have_count(2)
     panel.get_by_test_id("slider:icon.rotation").focus()
-    here(bob.page, "icon.size")
-    here(bob.page, "icon.rotation", "Ada")
+    users_at(bob.page, "icon.size")
+    users_at(bob.page, "icon.rotation", "Ada")
     panel.close()
-    here(bob.page, "icon.rotation")
+    users_at(bob.page, "icon.rotation")
     expect(bob.page.locator(".face")).to_have_count(2)
 
 
@@ -209,21 +209,21 @@ def test_each_window_shows_the_other_users_and_their_cursors(
 
 
 #: Records the camera position of each frame.
-WAY = """() => {
+RECORD_CAMERA = """() => {
   window.way = [];
-  const look = () => {
+  const sample = () => {
     const { lon } = window.__scene.camera();
     if (window.way.at(-1) !== lon) window.way.push(lon);
-    requestAnimationFrame(look);
+    requestAnimationFrame(sample);
   };
-  look();
+  sample();
 }"""
 
 
 def test_reduced_motion_disables_camera_animation(windows: tuple[Scene, Scene]) -> None:
     ada, _ = windows
     ada.select(f"city:{ada.city(7)}")
-    ada.ask(WAY)
+    ada.ask(RECORD_CAMERA)
     ada.select(f"city:{ada.city(8)}")
     ada.ask("() => new Promise((drawn) => requestAnimationFrame(() => requestAnimationFrame(drawn)))")
     assert len(ada.ask("() => window.way")) == 2, "no flight over the map"

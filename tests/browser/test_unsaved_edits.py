@@ -54,8 +54,8 @@ def test_without_browser_storage_the_page_opens_with_a_warning(
     expect(ada.find("in-memory")).to_be_visible()
     ada.select(f"city:{ada.city(4)}")
     ada.slide("icon.size", 33)
-    ada.settled()
+    ada.wait_until_saved()
     page.evaluate("window.dispatchEvent(new Event('offline'))")
     assert ada.find("status").get_attribute("data-connection") != "online"
-    ada.settled()
+    ada.wait_until_saved()
     context.close()

@@ -17,7 +17,7 @@ def test_previewing_a_version_is_local_and_restoring_it_is_shared(
     city = ada.city(11)
     ada.select(f"city:{city}")
     ada.slide("icon.size", 41)
-    ada.settled()
+    ada.wait_until_saved()
     ada.page.keyboard.press("Control+h")
     ada.find("version-name").fill("Before the review")
     ada.page.keyboard.press("Enter")

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 from playwright.sync_api import Browser, expect
 
-from tests.browser.conftest import TIMEOUT, Open, opening
+from tests.browser.conftest import TIMEOUT, Open, window_opener
 from tests.support.scene_editor import Scene
 from tests.support.server_process import RunningServer
 
@@ -47,11 +47,11 @@ def test_the_view_only_page_offers_a_newer_version(chromium: Browser, demo: Runn
     city = view.city(4)
     view.select(f"city:{city}")
     size = 33 if view.drawn(city)["size"] != 33 else 34
-    with opening(chromium) as open_one:
+    with window_opener(chromium) as open_one:
         ada = Scene(open_one(f"{demo.url}/demo/?user=Ada"))
         ada.select(f"city:{city}")
         ada.slide("icon.size", size)
-        ada.settled()
+        ada.wait_until_saved()
         Scene(open_one(f"{demo.url}/demo/?view"))
         version = ada.version
     before = data(view, "bytes")
@@ -71,5 +71,5 @@ def test_a_viewer_can_switch_to_editing(view: Scene) -> None:  # V10
     live.select(f"city:{city}")
     size = 31 if live.drawn(city)["size"] != 31 else 32
     live.slide("icon.size", size)
-    live.settled()
+    live.wait_until_saved()
     live.shows(city, "size", size)

@@ -13,9 +13,9 @@ import pytest
 from playwright.sync_api import Browser, Page
 
 from sharelite.config import SnapshotPolicy
-from tests.browser.conftest import opening
-from tests.browser.test_viewer import ask
-from tests.support.nginx_proxy import caching
+from tests.browser.conftest import window_opener
+from tests.browser.test_viewer import evaluate
+from tests.support.nginx_proxy import caching_proxy
 from tests.support.server_process import RunningServer
 from tests.support.server_thread import Serving
 
@@ -66,7 +66,7 @@ def large(server: RunningServer, request: pytest.FixtureRequest) -> str:
 
 @pytest.fixture
 def page(chromium: Browser, server: RunningServer) -> Iterator[Page]:
-    with opening(chromium) as open_one:
+    with window_opener(chromium) as open_one:
         yield open_one(f"{server.url}/healthz")
 
 
@@ -85,22 +85,22 @@ def change(server: RunningServer, project: str, part: str, **values: object) -> 
 def test_a_viewer_behind_nginx_downloads_less_than_one_percent(
     chromium: Browser, server: RunningServer, large: str, tmp_path: Path
 ) -> None:  # V13
-    with caching(server.url, tmp_path / "nginx") as proxy, opening(chromium) as open_one:
+    with caching_proxy(server.url, tmp_path / "nginx") as proxy, window_opener(chromium) as open_one:
         pages = [open_one(f"{proxy}/healthz") for _ in range(2)]
         for page in pages:
             size = open_viewer(page, large)["size"]
-            assert ask(page, "viewer.fetch('part/p00621/assembly')")["value"] == "a31"
+            assert evaluate(page, "viewer.fetch('part/p00621/assembly')")["value"] == "a31"
             count = "viewer.query('SELECT count(*) AS n FROM part WHERE assembly = ?', ['a30'])"
-            assert ask(page, count)["value"] == [{"n": 20}]
-            spent = ask(page, "viewer.traffic")["value"]
+            assert evaluate(page, count)["value"] == [{"n": 20}]
+            spent = evaluate(page, "viewer.traffic")["value"]
             assert spent["bytes"] <= 65_536 and spent["bytes"] < size / 100 and spent["requests"] <= 6
         log = [line for line in (tmp_path / "nginx/access.log").read_text().splitlines() if ".db" in line]
         assert log and all(" 206 " in line for line in log if "GET" in line and "/v1/snapshots/" in line)
-        assert ask(pages[0], "viewer.fetch('part/p00622/mesh').then((mesh) => mesh.length)")["value"] == MESH
+        assert evaluate(pages[0], "viewer.fetch('part/p00622/mesh').then((mesh) => mesh.length)")["value"] == MESH
         server.kill()
         try:
-            assert ask(pages[1], "viewer.fetch('part/p00622/mesh').then((mesh) => mesh.length)")["value"] == MESH
-            assert ask(pages[1], "viewer.refresh()")["code"] in {"unavailable", "unreachable"}
+            assert evaluate(pages[1], "viewer.fetch('part/p00622/mesh').then((mesh) => mesh.length)")["value"] == MESH
+            assert evaluate(pages[1], "viewer.refresh()")["code"] in {"unavailable", "unreachable"}
         finally:
             server.start()
 
@@ -109,30 +109,30 @@ def test_refreshing_a_viewer_downloads_only_changed_pages(page: Page, server: Ru
     before = open_viewer(page, large)["version"]
     page.evaluate(
         """() => {
-          window.told = [];
-          viewer.subscribe('part/p00777', (part, info) => told.push([part.mass, info.version, info.paths]));
+          window.updates = [];
+          viewer.subscribe('part/p00777', (part, info) => updates.push([part.mass, info.version, info.paths]));
         }"""
     )
     count = "viewer.query('SELECT count(*) AS n FROM part WHERE assembly >= ?', ['a3'])"
-    total = ask(page, count)
-    page.wait_for_function("() => told.length === 1")
+    total = evaluate(page, count)
+    page.wait_for_function("() => updates.length === 1")
     version = change(server, large, "p00777", mass=12.5)
-    assert ask(page, "viewer.refresh()")["value"] is True
-    assert ask(page, "[viewer.snapshot.version, told.at(-1)]")["value"] == [
+    assert evaluate(page, "viewer.refresh()")["value"] is True
+    assert evaluate(page, "[viewer.snapshot.version, updates.at(-1)]")["value"] == [
         version,
         [12.5, version, ["part/p00777/mass"]],
     ]
-    spent = ask(page, "viewer.traffic.bytes")["value"]
-    assert ask(page, count) == total
-    assert ask(page, "viewer.traffic.bytes")["value"] - spent <= 65_536
-    assert ask(page, "viewer.refresh()")["value"] is False
+    spent = evaluate(page, "viewer.traffic.bytes")["value"]
+    assert evaluate(page, count) == total
+    assert evaluate(page, "viewer.traffic.bytes")["value"] - spent <= 65_536
+    assert evaluate(page, "viewer.refresh()")["value"] is False
     assert before < version
 
 
 def test_viewers_of_retired_versions_continue_with_a_newer_one(chromium: Browser, tmp_path: Path) -> None:  # V9, I8
     opened = "async ([project]) => (window.viewers ??= []).push(await (await import('/client/viewer.js')).openViewer({"
-    asked = "viewer.fetch('note/n399/text').catch(({ code, message }) => [code, message.includes('refresh()')])"
-    with Serving(tmp_path / "data") as server, opening(chromium) as open_one:
+    fetch = "viewer.fetch('note/n399/text').catch(({ code, message }) => [code, message.includes('refresh()')])"
+    with Serving(tmp_path / "data") as server, window_opener(chromium) as open_one:
         project = server.project()
         page = open_one(f"{server.url}/healthz")
         for turn in range(6):
@@ -143,9 +143,9 @@ def test_viewers_of_retired_versions_continue_with_a_newer_one(chromium: Browser
                 page.evaluate(opened + " project, lookEvery: 0 }))", [project])
         snapshots = server.app.state.backend.snapshot_stores.of(project)
         assert len(snapshots.retire_old(SnapshotPolicy(unread=0, read=0), 1e12)) == 5
-        assert page.evaluate(f"Promise.all(viewers.map((viewer) => {asked}))") == [["retired", True]] * 5
+        assert page.evaluate(f"Promise.all(viewers.map((viewer) => {fetch}))") == [["retired", True]] * 5
         assert page.evaluate("Promise.all(viewers.map((viewer) => viewer.refresh()))") == [True] * 5
-        assert page.evaluate(f"Promise.all(viewers.map((viewer) => {asked}))") == ["5" * 2000] * 5
+        assert page.evaluate(f"Promise.all(viewers.map((viewer) => {fetch}))") == ["5" * 2000] * 5
 
 
 def test_a_viewer_becomes_a_store_at_its_version_and_receives_later_commits(
@@ -161,10 +161,10 @@ def test_a_viewer_becomes_a_store_at_its_version_and_receives_later_commits(
     page.evaluate("""async () => { window.store = await viewer.join(); }""")
     page.wait_for_function("([version]) => store.status.version >= version", arg=[version])
     assert page.evaluate("() => [store.get('part/p7/mass'), store.get('part').length]") == [3.5, 500]
-    assert parts == ["bytes=0-0"] and seen < version, "the file is here already; the server says what one may do"
+    assert parts == ["bytes=0-0"] and seen < version, "the file is already loaded; the server only reports the rights"
     sent = "store.set('part/p7/mass', 4.5).confirmed.then(({ kind }) => kind)"
     assert page.evaluate(f"() => {sent}") == "committed"
-    assert ask(page, "viewer.fetch('part/p7/mass')")["value"] == 1, "the viewer still shows its own version"
+    assert evaluate(page, "viewer.fetch('part/p7/mass')")["value"] == 1, "the viewer still shows its own version"
 
 
 def test_a_private_project_requires_a_signed_url_or_a_token(chromium: Browser, tmp_path: Path) -> None:  # V12
@@ -175,7 +175,7 @@ def test_a_private_project_requires_a_signed_url_or_a_token(chromium: Browser, t
         return subprocess.run(command, capture_output=True, text=True, check=True).stdout.strip()
 
     owner = {"authorization": f"Bearer {token('--project', '*', '--role', 'owner')}"}
-    with RunningServer(tmp_path / "data", "--keys", str(keys)) as server, opening(chromium) as open_one:
+    with RunningServer(tmp_path / "data", "--keys", str(keys)) as server, window_opener(chromium) as open_one:
         made = server.ask("POST", "/v1/projects", {"name": "Größe, 'x' & y", "contract": CONTRACT}, owner)[1]["id"]
         rows = {"changes": [["i", "part", ["p1"], {"assembly": "a"}]]}
         assert server.ask("POST", f"/v1/projects/{made}/mutations", rows, owner)[0] == 200
@@ -187,5 +187,5 @@ def test_a_private_project_requires_a_signed_url_or_a_token(chromium: Browser, t
             "request", lambda sent: authorized.append("authorization" in sent.headers) if ".db" in sent.url else None
         )
         open_viewer(page, "name:Größe, 'x' & y", token=token("--project", made, "--role", "reader"))
-        assert ask(page, "viewer.fetch('part/p1/assembly')")["value"] == "a"
+        assert evaluate(page, "viewer.fetch('part/p1/assembly')")["value"] == "a"
         assert authorized and not any(authorized)

@@ -15,7 +15,7 @@ from msgspec import structs
 from sharelite.catalog.project_folders import ProjectFolders
 from sharelite.storage.project_summaries import ProjectSummary
 from tests.support.in_process_cluster import InProcessCluster, in_process_cluster
-from tests.support.replicas import gone, texts, write
+from tests.support.replicas import texts, wait_until_deleted, write
 from tests.support.server_thread import NOTES, TIMEOUT
 
 
@@ -55,7 +55,7 @@ def test_a_slow_request_body_times_out_at_any_node(
 
 
 @pytest.mark.parametrize("node", "bc")
-def test_a_project_is_known_at_every_node_at_once(cluster: InProcessCluster, node: str) -> None:  # K86
+def test_a_project_is_visible_at_every_node_immediately(cluster: InProcessCluster, node: str) -> None:  # K86
     for _ in range(10):
         project = cluster["a"].project()
         assert cluster[node].http.get(f"/v1/projects/{project}").status_code == 200
@@ -102,7 +102,7 @@ def test_deleting_a_project_disconnects_clients_on_every_node(cluster: InProcess
         assert cluster["b"].http.delete(f"/v1/projects/{project}").status_code == 204
         assert cleo.receive()["type"] == "goodbye"
     for node in "abc":
-        gone(cluster, node, project)
+        wait_until_deleted(cluster, node, project)
 
 
 def test_a_contract_stored_through_a_follower_applies_on_every_node(cluster: InProcessCluster) -> None:  # K55
@@ -122,7 +122,7 @@ def test_followers_pass_on_errors_of_the_leader_unchanged(cluster: InProcessClus
         assert (answer.status_code, answer.json()["error"]["code"]) == (409, "already_exists")
 
 
-def test_a_read_waits_for_the_version_it_was_asked_for(cluster: InProcessCluster) -> None:  # K59
+def test_a_read_waits_for_the_requested_version(cluster: InProcessCluster) -> None:  # K59
     project = cluster.project()
     version = write(cluster, "a", project, "new")
     assert texts(cluster, "c", project, f"?at_least={version}") == ["new"]

@@ -34,13 +34,22 @@ from sharelite.storage.files import Files
 from sharelite.storage.snapshots.manifest import CHUNK
 from sharelite.storage.snapshots.snapshot_store import SnapshotStores
 from sharelite.sync.apply_changes import Mismatch
-from tests.support.foreign_databases import SAMPLE, small
-from tests.support.import_export import imported
+from tests.support.foreign_databases import SAMPLE, database_bytes
+from tests.support.import_export import import_file
 from tests.support.in_process_cluster import InProcessCluster, in_process_cluster
 from tests.support.in_process_workers import InProcessChunkMaker, workers_on
 from tests.support.memory_cluster import MemoryCluster
 from tests.support.pipeline_internals import PipelineInternals
-from tests.support.replicas import away, corrupt, eventually, gone, texts, trim, wait_until_settled, write
+from tests.support.replicas import (
+    corrupt,
+    eventually,
+    take_offline,
+    texts,
+    trim,
+    wait_until_deleted,
+    wait_until_repaired,
+    write,
+)
 from tests.support.write_pipelines import row_digest
 
 
@@ -50,7 +59,7 @@ def cluster(tmp_path: Path) -> Iterator[InProcessCluster]:
         yield created
 
 
-async def opened(cluster: InProcessCluster, node: str, project: str) -> Project:
+async def current_project(cluster: InProcessCluster, node: str, project: str) -> Project:
     """The project as currently open at a node."""
     async with cluster.node(node).catalog.hold(project) as found:
         return found
@@ -91,7 +100,7 @@ def test_a_lagging_project_prevents_trimming(cluster: InProcessCluster) -> None:
     project = cluster.project()
     apply_queue = cluster.node("b").cluster.apply_queue(project)
     assert cluster["b"].http.get(f"/v1/projects/{project}?level=strict").status_code == 200
-    cluster.run("b", opened(cluster, "b", project))
+    cluster.run("b", current_project(cluster, "b", project))
     trim(cluster, "b")
     apply_queue.peek, first = lambda: None, apply_queue.peek  # type: ignore[method-assign]
     version = write(cluster, "a", project, "one")
@@ -119,7 +128,7 @@ def test_entries_wait_while_the_disk_is_full(
 ) -> None:  # K61
     project = cluster.project()
     write(cluster, "a", project, "one")
-    away(cluster, "c")
+    take_offline(cluster, "c")
     write(cluster, "a", project, "two", counter=2)
     tries: list[str] = []
     take = LocalReplicas.apply_delivered
@@ -141,7 +150,7 @@ def test_entries_wait_while_the_disk_is_full(
 def test_a_node_fetches_entries_that_were_trimmed_during_its_absence(cluster: InProcessCluster) -> None:  # K62
     project, dropped = cluster["a"].project("stays"), cluster["a"].project("goes")
     write(cluster, "a", project, "one")
-    away(cluster, "c")
+    take_offline(cluster, "c")
     for number in range(20):
         write(cluster, "b", project, str(number), counter=number + 2)
     later = cluster["b"].project("made meanwhile")
@@ -151,7 +160,7 @@ def test_a_node_fetches_entries_that_were_trimmed_during_its_absence(cluster: In
     assert texts(cluster, "c", project, "?level=strict") == ["one", *map(str, range(20))]
     assert int((cluster.folder / "c" / "synced-index").read_text()) >= upto, "the node must not fetch the entries again"
     assert cluster["c"].http.get(f"/v1/projects/{later}?level=strict").status_code == 200
-    gone(cluster, "c", dropped)
+    wait_until_deleted(cluster, "c", dropped)
 
 
 def test_a_joining_node_receives_each_entry_once(cluster: InProcessCluster) -> None:  # K61, K67
@@ -168,16 +177,16 @@ def test_an_interrupted_deletion_is_completed_at_the_next_start(cluster: InProce
     folder = cluster.folder / "c" / "projects" / project
     assert folder.exists()
     cluster["b"].http.delete(f"/v1/projects/{project}")
-    gone(cluster, "c", project)
-    away(cluster, "c")
+    wait_until_deleted(cluster, "c", project)
+    take_offline(cluster, "c")
     shutil.copytree(cluster.folder / "c" / "catalog", folder)  # as if killed before it was removed
     cluster.start("c")
-    gone(cluster, "c", project)
+    wait_until_deleted(cluster, "c", project)
 
 
 def test_a_deletion_delivered_during_startup_is_applied(cluster: InProcessCluster) -> None:  # K55, K62
     stays, dropped = cluster.project(), cluster.project()
-    away(cluster, "c")
+    take_offline(cluster, "c")
     cluster["b"].http.delete(f"/v1/projects/{dropped}")
     write(cluster, "a", stays, "one")
     found = LocalReplicas.open_catalog
@@ -192,7 +201,7 @@ def test_a_deletion_delivered_during_startup_is_applied(cluster: InProcessCluste
         cluster.start("c")
     finally:
         LocalReplicas.open_catalog = found  # type: ignore[method-assign]
-    gone(cluster, "c", dropped)
+    wait_until_deleted(cluster, "c", dropped)
     assert texts(cluster, "c", stays, "?level=strict") == ["one"]
 
 
@@ -200,7 +209,7 @@ def test_entries_delivered_during_startup_are_applied(
     cluster: InProcessCluster, monkeypatch: pytest.MonkeyPatch
 ) -> None:  # K55, K62
     stays = cluster.project()
-    away(cluster, "c")
+    take_offline(cluster, "c")
     write(cluster, "a", stays, "one")
     load, open_project, requests = Catalog.load, ReplicatedCatalog.open_project, dict[str, ReplicatedCatalog]()
 
@@ -226,13 +235,13 @@ def test_a_wiped_node_recovers_all_data(cluster: InProcessCluster) -> None:  # K
     project = cluster.project()
     for number in range(30):
         write(cluster, "a", project, str(number), counter=number + 1)
-    away(cluster, "b")
+    take_offline(cluster, "b")
     shutil.rmtree(cluster.folder / "b")
     trim(cluster, "a", "c")
     cluster.start("b")
     assert texts(cluster, "b", project, "?level=strict") == list(map(str, range(30)))
     assert write(cluster, "b", project, "29", counter=30) == 31
-    nodes = [cluster.run(node, opened(cluster, node, project)) for node in "abc"]
+    nodes = [cluster.run(node, current_project(cluster, node, project)) for node in "abc"]
     assert len({node.position for node in nodes}) == 1
     assert len({(node.epoch, PipelineInternals(node).row_digest) for node in nodes}) == 1
 
@@ -269,7 +278,7 @@ def copied(monkeypatch: pytest.MonkeyPatch) -> list[str]:
     return created
 
 
-def long(cluster: InProcessCluster, project: str, entries: int = 30, size: int = 1) -> list[str]:
+def write_rows(cluster: InProcessCluster, project: str, entries: int = 30, size: int = 1) -> list[str]:
     """Write this many rows. Returns their texts."""
     created = [f"{number}" * size for number in range(entries)]
     for number, text in enumerate(created):
@@ -277,18 +286,18 @@ def long(cluster: InProcessCluster, project: str, entries: int = 30, size: int =
     return created
 
 
-def wiped(cluster: InProcessCluster, node: str) -> None:
+def restart_wiped(cluster: InProcessCluster, node: str) -> None:
     """Restart a node without data, after the journals have dropped the old entries."""
-    away(cluster, node)
+    take_offline(cluster, node)
     shutil.rmtree(cluster.folder / node)
     trim(cluster, *(other for other in "abc" if other != node))
     cluster.start(node)
 
 
-def same_everywhere(cluster: InProcessCluster, project: str) -> None:
+def assert_same_everywhere(cluster: InProcessCluster, project: str) -> None:
     for node in "abc":
         assert cluster[node].http.get(f"/v1/projects/{project}?level=strict").status_code == 200
-    found = [cluster.run(node, opened(cluster, node, project)) for node in "abc"]
+    found = [cluster.run(node, current_project(cluster, node, project)) for node in "abc"]
     eventually(lambda: len({each.position for each in found}) == 1)  # a snapshot that is published adds an entry
     assert len({(each.epoch, PipelineInternals(each).row_digest) for each in found}) == 1
     digests = {row_digest(cluster.folder / node / "projects" / project) for node in "abc"}
@@ -297,25 +306,25 @@ def same_everywhere(cluster: InProcessCluster, project: str) -> None:
 
 def test_a_wiped_node_copies_a_long_project(cluster: InProcessCluster, copied: list[str]) -> None:  # K62
     project, short = cluster.project(), cluster["a"].project("short")
-    created = long(cluster, project)
+    created = write_rows(cluster, project)
     write(cluster, "a", short, "one")
-    wiped(cluster, "b")
+    restart_wiped(cluster, "b")
     assert texts(cluster, "b", project, "?level=strict") == created and copied == [project]
     assert texts(cluster, "b", short, "?level=strict") == ["one"]
     assert write(cluster, "b", project, "29", row="n29", counter=30) == 31  # a resend
     assert write(cluster, "b", project, "more", row="m", counter=31) == 32
-    same_everywhere(cluster, project)
+    assert_same_everywhere(cluster, project)
     assert not list((cluster.folder / "b" / "projects" / project).glob("*.part*"))
 
 
 def test_a_node_far_behind_copies_files(cluster: InProcessCluster, copied: list[str]) -> None:  # K62
     """It keeps its log, and fetches only the chunks of the rows that differ."""
     project, near = cluster.project(), cluster["a"].project("near")
-    created = long(cluster, project, 12, 9_000)
+    created = write_rows(cluster, project, 12, 9_000)
     write(cluster, "a", near, "one")
     texts(cluster, "b", near, "?level=strict")
     before = texts(cluster, "b", project, "?level=strict")
-    away(cluster, "b")
+    take_offline(cluster, "b")
     for number in range(12):
         write(cluster, "a", project, str(number), row=f"m{number}", counter=number + 13)
     write(cluster, "a", near, "two", row="m", counter=2)
@@ -325,7 +334,7 @@ def test_a_node_far_behind_copies_files(cluster: InProcessCluster, copied: list[
     assert texts(cluster, "b", project, "?level=strict") == [*created, *map(str, range(12))] and copied == [project]
     assert texts(cluster, "b", near, "?level=strict") == ["one", "two"]
     assert write(cluster, "b", project, "more", row="more", counter=25) == 26
-    same_everywhere(cluster, project)
+    assert_same_everywhere(cluster, project)
     assert not list((cluster.folder / "b" / "projects" / project).glob("*.part*"))
 
 
@@ -335,15 +344,15 @@ def test_a_node_far_behind_replays_the_log_if_no_files_can_be_copied(
     monkeypatch.setattr(PeerSnapshots, "_read", lambda *_: None)
     monkeypatch.setattr(file_copies, "ATTEMPTS", 1)
     project = cluster.project()
-    created = long(cluster, project, 12)
+    created = write_rows(cluster, project, 12)
     texts(cluster, "b", project, "?level=strict")
-    away(cluster, "b")
+    take_offline(cluster, "b")
     for number in range(12):
         write(cluster, "a", project, str(number), row=f"m{number}", counter=number + 13)
     trim(cluster, "a", "c")
     cluster.start("b")
     assert texts(cluster, "b", project, "?level=strict") == [*created, *map(str, range(12))] and copied == []
-    same_everywhere(cluster, project)
+    assert_same_everywhere(cluster, project)
 
 
 def test_file_copies_start_at_a_minimum_lag() -> None:  # K62
@@ -355,20 +364,20 @@ def test_file_copies_start_at_a_minimum_lag() -> None:  # K62
 
 def test_entries_after_the_copied_rows_are_applied(cluster: InProcessCluster, copied: list[str]) -> None:  # K62
     project = cluster.project()
-    created = long(cluster, project)
+    created = write_rows(cluster, project)
     for node in "ac":
         assert cluster[node].http.get(f"/v1/projects/{project}/snapshot").status_code == 200
     write(cluster, "a", project, "after", row="m", counter=31)
-    wiped(cluster, "b")
+    restart_wiped(cluster, "b")
     assert texts(cluster, "b", project, "?level=strict") == [*created, "after"] and copied == [project]
-    same_everywhere(cluster, project)
+    assert_same_everywhere(cluster, project)
 
 
 def test_an_interrupted_copy_resumes(
     cluster: InProcessCluster, copied: list[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:  # K62
     project = cluster.project()
-    long(cluster, project, 40, 10_000)
+    write_rows(cluster, project, 40, 10_000)
     texts(cluster, "c", project, "?level=strict")
     snapshot = cluster["c"].http.get(f"/v1/projects/{project}/snapshot").json()
     content = bytearray(cluster["c"].http.get(snapshot["url"]).content)
@@ -381,14 +390,14 @@ def test_an_interrupted_copy_resumes(
         return read(self, hash)
 
     monkeypatch.setattr(PeerSnapshots, "_read", spy)
-    away(cluster, "b")
+    take_offline(cluster, "b")
     shutil.rmtree(cluster.folder / "b")
     trim(cluster, "a", "c")
     folder = cluster.folder / "b" / "projects" / project
     folder.mkdir(parents=True)
     (folder / "data.db.part").write_bytes(content)
     cluster.start("b")
-    same_everywhere(cluster, project)
+    assert_same_everywhere(cluster, project)
     assert copied == [project] and len(content) > 10 * CHUNK
     assert (
         1 <= len(requests) <= 2
@@ -397,11 +406,11 @@ def test_an_interrupted_copy_resumes(
 
 def test_copied_rows_with_a_wrong_digest_are_rejected(cluster: InProcessCluster, copied: list[str]) -> None:  # K62
     project = cluster.project()
-    created = ["one", *long(cluster, project)]
+    created = ["one", *write_rows(cluster, project)]
     write(cluster, "a", project, "one", row="first", counter=31)
     texts(cluster, "c", project, "?level=strict")
     corrupt(cluster, "c", project, log=False)
-    wiped(cluster, "b")
+    restart_wiped(cluster, "b")
     assert sorted(texts(cluster, "b", project, "?level=strict")) == sorted(created)
     assert row_digest(cluster.folder / "a/projects" / project) == row_digest(cluster.folder / "b/projects" / project)
 
@@ -412,36 +421,36 @@ def test_the_log_is_replayed_if_no_snapshot_is_intact(
     monkeypatch.setattr(PeerSnapshots, "_read", lambda *_: None)
     monkeypatch.setattr(file_copies, "ATTEMPTS", 1)
     project = cluster.project()
-    created = long(cluster, project)
-    wiped(cluster, "b")
+    created = write_rows(cluster, project)
+    restart_wiped(cluster, "b")
     assert texts(cluster, "b", project, "?level=strict") == created and copied == []
-    same_everywhere(cluster, project)
+    assert_same_everywhere(cluster, project)
     assert not list((cluster.folder / "b" / "projects" / project).glob("*.part*"))
 
 
 def test_a_long_diverged_project_is_copied_again(cluster: InProcessCluster, copied: list[str]) -> None:  # K62, K71
     project = cluster.project()
-    created = long(cluster, project)
+    created = write_rows(cluster, project)
     write(cluster, "a", project, "one", row="first", counter=31)
     texts(cluster, "c", project, "?level=strict")
     corrupt(cluster, "c", project, log=True)
     write(cluster, "a", project, "two", row="m", counter=32)
     eventually(lambda: copied == [project])
-    wait_until_settled(cluster, "c", project)
+    wait_until_repaired(cluster, "c", project)
     assert texts(cluster, "c", project) == [*created, "one", "two"]
-    same_everywhere(cluster, project)
+    assert_same_everywhere(cluster, project)
 
 
 def test_a_long_project_of_an_imported_file_is_copied_with_it(
     cluster: InProcessCluster, copied: list[str]
 ) -> None:  # K62, K68
-    sample = small(cluster.folder / "sample.db", SAMPLE)
-    project = imported(cluster["a"].http, sample, "by file")["project"]
+    sample = database_bytes(cluster.folder / "sample.db", SAMPLE)
+    project = import_file(cluster["a"].http, sample, "by file")["project"]
     for number in range(15):
         changes = {"changes": [["u", "shape-v2", [1], {"Total": number + 0.5}]]}
         assert cluster["a"].http.post(f"/v1/projects/{project}/mutations", json=changes).status_code == 200
-    wiped(cluster, "c")
-    same_everywhere(cluster, project)
+    restart_wiped(cluster, "c")
+    assert_same_everywhere(cluster, project)
     assert copied == [project] and list((cluster.folder / "c" / "projects" / project).glob("base-*.db"))
 
 
@@ -449,7 +458,7 @@ def test_a_node_applies_no_entry_twice_after_a_clean_stop(cluster: InProcessClus
     project = cluster.project()
     write(cluster, "a", project, "one")
     texts(cluster, "c", project, "?level=strict")
-    away(cluster, "c")
+    take_offline(cluster, "c")
     level = int((cluster.folder / "c" / "synced-index").read_text())
     cluster.start("c")
     assert cluster.node("c").cluster.synced_index == level
@@ -457,8 +466,8 @@ def test_a_node_applies_no_entry_twice_after_a_clean_stop(cluster: InProcessClus
 
 
 def test_an_import_at_any_node_reaches_every_node(cluster: InProcessCluster) -> None:  # K68
-    sample = small(cluster.folder / "sample.db", SAMPLE)
-    project = imported(cluster["b"].http, sample, "by file")["project"]
+    sample = database_bytes(cluster.folder / "sample.db", SAMPLE)
+    project = import_file(cluster["b"].http, sample, "by file")["project"]
     changes = {"changes": [["u", "shape-v2", [1], {"Total": 9.5}]]}
     assert cluster["c"].http.post(f"/v1/projects/{project}/mutations", json=changes).json() == {"version": 2}
     for node in "abc":
@@ -468,8 +477,8 @@ def test_an_import_at_any_node_reaches_every_node(cluster: InProcessCluster) -> 
 
 
 def test_a_wiped_node_fetches_the_base_files_of_logs(cluster: InProcessCluster) -> None:  # K68
-    project = imported(cluster["a"].http, small(cluster.folder / "sample.db", SAMPLE), "by file")["project"]
-    away(cluster, "c")
+    project = import_file(cluster["a"].http, database_bytes(cluster.folder / "sample.db", SAMPLE), "by file")["project"]
+    take_offline(cluster, "c")
     shutil.rmtree(cluster.folder / "c")
     trim(cluster, "a", "b")
     cluster.start("c")
@@ -484,7 +493,7 @@ def test_a_wiped_node_fetches_the_base_chunks_of_forks(cluster: InProcessCluster
     assert created.status_code == 201, created.text
     project = created.json()["id"]
     assert cluster["a"].http.delete(f"/v1/projects/{origin}").status_code == 204
-    away(cluster, "c")
+    take_offline(cluster, "c")
     shutil.rmtree(cluster.folder / "c")
     trim(cluster, "a", "b")
     cluster.start("c")
@@ -506,7 +515,7 @@ def test_a_broken_replica_is_fetched_again_while_its_node_keeps_running(cluster:
     assert texts(cluster, "c", other, f"?at_least={version}") == ["three"]
     assert texts(cluster, "b", project, "?level=strict") == ["one", "two"]
     eventually(lambda: opened.failure is not None)
-    wait_until_settled(cluster, "c", project)
+    wait_until_repaired(cluster, "c", project)
     assert texts(cluster, "c", project) == ["one", "two"]
 
 

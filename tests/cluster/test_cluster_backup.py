@@ -10,7 +10,7 @@ import pytest
 from sharelite.backup.backup_check import verify_restore
 from sharelite.config import BackupPolicy, SnapshotPolicy
 from sharelite.storage.folder_store import open_backup
-from tests.support.backup_stores import reached, wait_for
+from tests.support.backup_stores import wait_for, wait_for_backup
 from tests.support.in_process_cluster import InProcessCluster, in_process_cluster
 from tests.support.replicas import push, texts, write
 
@@ -32,12 +32,12 @@ def test_a_new_leader_continues_the_backup(cluster: InProcessCluster, tmp_path: 
     leaders = set()
     for counter, name in enumerate(("b", "c"), 1):
         write(cluster, "a", project, f"text {counter}", counter=counter)
-        there = reached(backup, project, counter + 1)
+        there = wait_for_backup(backup, project, counter + 1)
         leaders.add(wait_for(lambda: cluster["a"].http.get("/v1/cluster").json()["leads"]))
         assert cluster["a"].http.post("/v1/cluster", json={"transfer": name}).status_code == 200
         wait_for(lambda name=name: cluster["a"].http.get("/v1/cluster").json()["leads"] == name)  # type: ignore[misc]
     write(cluster, "a", project, "text 3", counter=3)
-    there = reached(backup, project, 4, snapshot=4)
+    there = wait_for_backup(backup, project, 4, snapshot=4)
     assert len(leaders) == 2 and there.former == () and verify_restore(backup, there, tmp_path) == []
 
 
@@ -45,7 +45,7 @@ def test_a_restored_project_exists_on_every_node(cluster: InProcessCluster) -> N
     backup, project = open_backup(str(cluster.folder / "kept")), cluster.project()
     for counter in (1, 2, 3):
         write(cluster, "b", project, f"text {counter}", counter=counter)
-    reached(backup, project, 4, snapshot=4)
+    wait_for_backup(backup, project, 4, snapshot=4)
     rejected = cluster["a"].http.post("/v1/backup/restore", json={"project": project, "replace": True})
     assert rejected.status_code == 422 and "under a new name" in rejected.text
     body = {"project": project, "version": 3, "name": "as it was"}

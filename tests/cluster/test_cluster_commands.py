@@ -18,9 +18,9 @@ import pytest
 from sharelite.catalog.project_folders import WITHDRAWN_MARKER
 from sharelite.cluster.cluster_config import read_cluster_config
 from tests.support.cluster_workload import position
-from tests.support.foreign_databases import SAMPLE, small
+from tests.support.foreign_databases import SAMPLE, database_bytes
 from tests.support.free_ports import free_port
-from tests.support.import_export import imported
+from tests.support.import_export import import_file
 from tests.support.network_namespaces import network
 from tests.support.replicas import eventually
 from tests.support.server_process import ROOT, RunningServer
@@ -103,7 +103,7 @@ def test_a_single_server_becomes_a_cluster_and_keeps_its_data(growing: GrowingCl
     project = alone.create("notes", NOTES)
     answers = [edit(alone, project, counter) for counter in range(1, 21)]
     with httpx.Client(base_url=alone.url) as http:
-        imported(http, small(growing.folder / "sample.db", SAMPLE), "sample.db")
+        import_file(http, database_bytes(growing.folder / "sample.db", SAMPLE), "sample.db")
     before = content(alone)
     alone.stop()
     place = position(alone.data, project)
@@ -129,7 +129,7 @@ def test_a_single_server_becomes_a_cluster_and_keeps_its_data(growing: GrowingCl
     assert position(growing.nodes["b"].data, project)[0] == place[0], "the epoch is the same"
 
 
-def rejected(*args: object) -> str:
+def run_failing(*args: object) -> str:
     command = [sys.executable, "-m", "sharelite", *map(str, args)]
     done = subprocess.run(command, capture_output=True, text=True, timeout=120)
     assert done.returncode == 1 and "Traceback" not in done.stderr, done.stderr
@@ -151,7 +151,7 @@ def test_the_last_node_of_a_cluster_becomes_a_single_server(growing: GrowingClus
     answers = [edit(a, project, counter) for counter in range(1, 21)]
     a.kill()
     for words in (("serve", a.data), ("cluster", "leave", a.data)):
-        assert "with --cluster" in rejected(*words)
+        assert "with --cluster" in run_failing(*words)
     a.start()
     a.stop()
     run("cluster", "leave", a.data)
@@ -166,7 +166,7 @@ def test_a_node_with_a_project_out_of_service_cannot_leave(growing: GrowingClust
     a.stop()
     marker = a.data / "projects" / project / WITHDRAWN_MARKER
     marker.write_text("no majority of the nodes has the same data")
-    assert f"project {project} is out of service" in rejected("cluster", "leave", a.data)
+    assert f"project {project} is out of service" in run_failing("cluster", "leave", a.data)
     a.start()  # the only member is a majority
     eventually(lambda: not marker.exists())
     a.stop()
@@ -182,10 +182,10 @@ def test_a_node_can_continue_alone_after_losing_its_cluster(growing: GrowingClus
     for node in growing.nodes.values():
         node.kill()
     assert (
-        "a, c may have newer data" in (message := rejected("cluster", "leave", b.data))
+        "a, c may have newer data" in (message := run_failing("cluster", "leave", b.data))
         and "--without-others" in message
     )
-    assert "start it with --cluster" in rejected("cluster", "leave", b.data, "--without-others", "--yes")
+    assert "start it with --cluster" in run_failing("cluster", "leave", b.data, "--without-others", "--yes")
     b.start()
     assert [edit(b, project, counter) for counter in range(1, 21)] == answers
     b.stop()
@@ -213,12 +213,12 @@ def test_a_node_killed_while_leaving_continues_alone(growing: GrowingCluster, in
 def test_a_data_directory_joins_a_cluster_only_once(growing: GrowingCluster) -> None:  # K89
     alone = growing.nodes["a"]
     alone.start()
-    assert "in use" in rejected("cluster", "init", growing.configs, "--data", alone.data, "--node", "a=127.0.0.1")
+    assert "in use" in run_failing("cluster", "init", growing.configs, "--data", alone.data, "--node", "a=127.0.0.1")
     alone.stop()
     growing.configs.mkdir()
     (growing.configs / "cluster.key").touch()
     before = (alone.data / "node.json").read_bytes()
-    assert "already exists" in rejected(
+    assert "already exists" in run_failing(
         "cluster", "init", growing.configs, "--data", alone.data, "--node", "b=127.0.0.1"
     )
     assert (alone.data / "node.json").read_bytes() == before
@@ -226,14 +226,14 @@ def test_a_data_directory_joins_a_cluster_only_once(growing: GrowingCluster) -> 
     growing.init()
     alone.stop()
     other = growing.folder / "other"
-    assert "node a of a cluster" in rejected("cluster", "init", other, "--data", alone.data, "--node", "b=127.0.0.1")
+    assert "node a of a cluster" in run_failing("cluster", "init", other, "--data", alone.data, "--node", "b=127.0.0.1")
     assert not other.exists()
 
 
 @pytest.mark.parametrize("hosts", ["ab", "abcd", "abcdef", "aab"])
 def test_a_cluster_starts_with_one_three_or_five_nodes(tmp_path: Path, hosts: str) -> None:  # K89
     nodes = [arg for name in hosts for arg in ("--node", f"{name}=10.0.0.1")]
-    message = rejected("cluster", "init", tmp_path / "configs", *nodes)
+    message = run_failing("cluster", "init", tmp_path / "configs", *nodes)
     assert "same name" in message if hosts == "aab" else "3 or 5" in message
     assert not (tmp_path / "configs").exists()
 
@@ -246,7 +246,7 @@ def test_a_used_cluster_port_is_reported(tmp_path: Path, which: str) -> None:  #
         named = [arg for name, number in ports.items() for arg in (f"--{name}-port", str(number))]
         run("cluster", "init", tmp_path / "configs", "--node", "a=127.0.0.1", *named)
         config = tmp_path / "configs" / "a.toml"
-        message = rejected("serve", tmp_path / "data", "--port", ports["http"], "--cluster", config)
+        message = run_failing("serve", tmp_path / "data", "--port", ports["http"], "--cluster", config)
     assert f"127.0.0.1:{port}" in message and "in use" in message, message
 
 
@@ -271,9 +271,9 @@ def test_unauthenticated_connections_use_no_memory(growing: GrowingCluster, port
     owned = growing.folder / "owned"
     payloads = [*HOSTILE_PAYLOADS, f"cos\nsystem\n(S'touch {owned}'\ntR.".encode()]
     send_payloads(host, int(target_port), payloads, 5)
-    before, before_files = [resident(pid) for pid in pids], files(pids)
+    before, before_files = [resident_bytes(pid) for pid in pids], files(pids)
     send_payloads(host, int(target_port), payloads, 60)
-    growth = [resident(pid) - was for pid, was in zip(pids, before, strict=True)]
+    growth = [resident_bytes(pid) - was for pid, was in zip(pids, before, strict=True)]
     assert max(growth) < 2 << 20, growth
     with ExitStack() as silent:  # New connections replace silent ones.
         for number in range(300):
@@ -294,7 +294,7 @@ def send_payloads(host: str, port: int, payloads: list[bytes], times: int) -> No
                     connection.sendall(what)
 
 
-def resident(pid: int) -> int:
+def resident_bytes(pid: int) -> int:
     """Resident memory of a process in bytes."""
     return int(Path(f"/proc/{pid}/statm").read_text().split()[1]) * 4096
 

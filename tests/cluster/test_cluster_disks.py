@@ -1,4 +1,4 @@
-"""Full or damaged disks in a cluster (SPEC K83, K84): one node is affected, the others go on."""
+"""Full or damaged disks in a cluster (SPEC K83, K84): one node is affected, the others continue."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from pathlib import Path
 import pytest
 
 from tests.support.cluster_processes import ClusterProcesses, NodeProcess, cluster_processes
-from tests.support.cluster_workload import Workload, wait_until_settled
+from tests.support.cluster_workload import Workload, wait_until_converged
 from tests.support.server_process import TIMEOUT
 
 RECOVERY_SECONDS = 20.0
@@ -54,7 +54,7 @@ def fill(node: NodeProcess) -> Path:
     return ballast
 
 
-def rejects(node: NodeProcess) -> None:
+def wait_until_unready(node: NodeProcess) -> None:
     """Wait until a node has exited or is no longer ready."""
     deadline, pause = time.monotonic() + TIMEOUT, threading.Event()
     while node.alive and node.ask("GET", "/readyz")[0] == 200:
@@ -64,19 +64,19 @@ def rejects(node: NodeProcess) -> None:
 
 @pytest.mark.parametrize("who", ["leader", "follower"])
 def test_a_node_with_a_full_disk_stops_no_other_and_recovers(small: ClusterProcesses, who: str) -> None:  # K83
-    workload = Workload(small, patience=1.0)
+    workload = Workload(small, timeout=1.0)
     with workload.running():
-        workload.until_acked(20)
+        workload.wait_for_acks(20)
         leader = small.leader()
         full = leader if who == "leader" else next(node for node in small.nodes.values() if node is not leader)
         ballast = fill(full)
-        assert workload.until_acked(20) < RECOVERY_SECONDS
-        rejects(full)
+        assert workload.wait_for_acks(20) < RECOVERY_SECONDS
+        wait_until_unready(full)
         ballast.unlink()
         if not full.alive:
             full.start()
-        wait_until_settled(small)
-        workload.until_acked(20)
+        wait_until_converged(small)
+        workload.wait_for_acks(20)
     workload.check()
     small.stop()
     workload.check_files()
@@ -110,18 +110,18 @@ def restart_damaged(cluster: ClusterProcesses, workload: Workload, what: str) ->
     for path in files(victim, workload.project, what):
         flip(path)
     victim.begin()
-    assert workload.until_acked(20) < RECOVERY_SECONDS
+    assert workload.wait_for_acks(20) < RECOVERY_SECONDS
     return victim
 
 
 @pytest.mark.parametrize("what", ["log", "data"])
 def test_a_project_with_flipped_bits_is_rebuilt(cluster: ClusterProcesses, what: str) -> None:  # K84
-    workload = Workload(cluster, patience=2.0)
+    workload = Workload(cluster, timeout=2.0)
     with workload.running():
-        workload.until_acked(100)
+        workload.wait_for_acks(100)
         restart_damaged(cluster, workload, what).wait()
-        wait_until_settled(cluster)
-        workload.until_acked(20)
+        wait_until_converged(cluster)
+        workload.wait_for_acks(20)
     workload.check()
     cluster.stop()
     workload.check_files()
@@ -133,43 +133,43 @@ def damage_while_running(cluster: ClusterProcesses, workload: Workload, what: st
     victim = next(node for node in cluster.nodes.values() if node is not leader)
     for path in files(victim, workload.project, what):
         flip(path)
-    assert workload.until_acked(50) < RECOVERY_SECONDS
+    assert workload.wait_for_acks(50) < RECOVERY_SECONDS
     return victim
 
 
 def test_flipped_bits_in_a_follower_log_are_detected_on_read(cluster: ClusterProcesses) -> None:  # K84
-    workload = Workload(cluster, patience=2.0)
+    workload = Workload(cluster, timeout=2.0)
     with workload.running():
-        workload.until_acked(100)
+        workload.wait_for_acks(100)
         victim = damage_while_running(cluster, workload, "log")
         victim.wait_for_path(f"/v1/projects/{workload.project}/commits?after=0&limit=1000")
-        wait_until_settled(cluster)
+        wait_until_converged(cluster)
     workload.check()
     cluster.stop()
     workload.check_files()
 
 
 def test_flipped_bits_in_a_follower_database_are_repaired_at_its_next_start(cluster: ClusterProcesses) -> None:  # K84
-    workload = Workload(cluster, patience=2.0)
+    workload = Workload(cluster, timeout=2.0)
     with workload.running():
-        workload.until_acked(100)
+        workload.wait_for_acks(100)
         victim = damage_while_running(cluster, workload, "data")
         victim.stop()
         victim.start()
-        wait_until_settled(cluster)
-        workload.until_acked(20)
+        wait_until_converged(cluster)
+        workload.wait_for_acks(20)
     workload.check()
     cluster.stop()
     workload.check_files()
 
 
 def test_a_node_with_flipped_bits_in_its_journal_does_not_start(cluster: ClusterProcesses) -> None:  # K84
-    workload = Workload(cluster, patience=2.0)
+    workload = Workload(cluster, timeout=2.0)
     with workload.running():
-        workload.until_acked(100)
+        workload.wait_for_acks(100)
         victim = restart_damaged(cluster, workload, "journal")
         assert victim.process is not None and victim.process.wait(TIMEOUT) != 0
         assert re.search(r"raft/\S+\.journal: the record at \d+ (was synced and )?is damaged", victim.log.read_text())
         del cluster.nodes[victim.name]
-        workload.until_acked(20)
+        workload.wait_for_acks(20)
     workload.check()

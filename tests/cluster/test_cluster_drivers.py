@@ -18,8 +18,8 @@ from typing import Any
 import pytest
 
 from sharelite.dbapi import LEGACY_TRANSACTION_CONTROL, OperationalError, OutcomeUnknown, connect
-from tests.support.cluster_processes import ClusterProcesses, cluster_processes, look
-from tests.support.cluster_workload import position, wait_until_settled
+from tests.support.cluster_processes import ClusterProcesses, cluster_processes, cluster_status
+from tests.support.cluster_workload import position, wait_until_converged
 from tests.support.server_process import TIMEOUT
 
 TABLES = (
@@ -136,7 +136,7 @@ def run_transfers(cluster: ClusterProcesses, rounds: int, seed: int) -> None:
         cluster[name].kill()
         pause.wait(rng.uniform(0.0, 1.0))
         cluster[name].start()
-        wait_until_settled(cluster)
+        wait_until_converged(cluster)
     pause.wait(1)
     stop.set()
     for client in clients:
@@ -199,7 +199,7 @@ def test_a_transaction_with_random_values_is_one_version_and_identical_on_every_
     for name in cluster.nodes:
         cluster[name].kill()
     cluster.start()
-    wait_until_settled(cluster)
+    wait_until_converged(cluster)
     assert {name: commits(cluster, name, project, before) for name in cluster.nodes} == feeds
     kept = [json.dumps(rows(cluster, name, project, "SELECT * FROM mark ORDER BY id")) for name in cluster.nodes]
     assert len(set(kept)) == 1
@@ -254,9 +254,9 @@ def test_a_replaced_leader_does_not_decide_the_outcome_of_a_lost_response(cluste
         connection.execute("INSERT INTO item VALUES ('counter', 1)")
         os.kill(frozen, signal.SIGSTOP)
         try:
-            while (status := look(node)) is None or status["leads"] in (None, old.name):
+            while (status := cluster_status(node)) is None or status["leads"] in (None, old.name):
                 proxy.cut.wait(0.05)
-            connection.execute("UPDATE item SET n = 0 WHERE id = 'nobody'")  # The former leader never receives it.
+            connection.execute("UPDATE item SET n = 0 WHERE id = 'missing'")  # The former leader never receives it.
             proxy.lose()
             threading.Timer(1.5, os.kill, (frozen, signal.SIGCONT)).start()
             connection.execute("UPDATE item SET n = n + 1 WHERE id = 'counter'")

@@ -16,7 +16,7 @@ import pytest
 
 from sharelite.storage.snapshots.manifest import parse_name
 from tests.support.cluster_processes import ClusterProcesses, cluster_processes
-from tests.support.cluster_workload import Workload, wait_until_settled
+from tests.support.cluster_workload import Workload, wait_until_converged
 from tests.support.linearizability import INFINITE, Operation, linearizable
 
 ROUNDS = 10
@@ -42,35 +42,35 @@ def victims(cluster: ClusterProcesses, kind: str, rng: random.Random) -> list[st
     return {"leader": [leader], "follower": others[:1], "two": [leader, others[0]], "all": [leader, *others]}[kind]
 
 
-def rounds(cluster: ClusterProcesses, count: int, seed: int, background: Background = nullcontext) -> None:
+def run_rounds(cluster: ClusterProcesses, count: int, seed: int, background: Background = nullcontext) -> None:
     rng, workload = random.Random(seed), Workload(cluster)
     with workload.running(), background(workload):
         for number in range(count):
-            workload.until_acked(20)
+            workload.wait_for_acks(20)
             kind = ("leader", "follower", "two", "all")[number % 4]
             down = victims(cluster, kind, rng)
             for name in down:
                 cluster[name].kill()
             if len(down) == 1:
-                workload.until_acked(5)
+                workload.wait_for_acks(5)
             rng.shuffle(down)
             for name in down:
                 cluster[name].begin()
             for name in down:
                 cluster[name].wait()
-            wait_until_settled(cluster)
-            workload.until_acked(1, RECOVERY_SECONDS)
+            wait_until_converged(cluster)
+            workload.wait_for_acks(1, RECOVERY_SECONDS)
     workload.check()
     cluster.stop()
     workload.check_files()
 
 
 def test_killed_nodes_lose_no_acknowledged_write(cluster: ClusterProcesses) -> None:  # K64
-    rounds(cluster, ROUNDS, 1)
+    run_rounds(cluster, ROUNDS, 1)
 
 
 @contextmanager
-def snapshots_wanted(workload: Workload) -> Iterator[None]:
+def requesting_snapshots(workload: Workload) -> Iterator[None]:
     """Request the current database from one node after the other."""
     stop, rng = threading.Event(), random.Random(6)
 
@@ -89,7 +89,7 @@ def snapshots_wanted(workload: Workload) -> Iterator[None]:
 
 
 def test_snapshots_are_identical_after_nodes_were_killed(cluster: ClusterProcesses) -> None:  # K76, I14
-    rounds(cluster, 4, 5, snapshots_wanted)
+    run_rounds(cluster, 4, 5, requesting_snapshots)
     folder = cluster["a"].data.parent
     names = [parse_name(path.name) for path in folder.glob("*/projects/*/snapshots/*")]
     found = {(name.seq, name.hash) for name in names if name is not None}
@@ -99,17 +99,17 @@ def test_snapshots_are_identical_after_nodes_were_killed(cluster: ClusterProcess
 
 @pytest.mark.long
 def test_killed_nodes_lose_no_acknowledged_write_in_a_hundred_rounds(cluster: ClusterProcesses) -> None:  # K64
-    rounds(cluster, LONG_ROUNDS, 2)
+    run_rounds(cluster, LONG_ROUNDS, 2)
 
 
 @pytest.mark.long
 def test_wrong_clocks_lose_no_acknowledged_write(tmp_path: Path) -> None:  # K25, K64
     cluster = ClusterProcesses(tmp_path)
-    cluster["b"].tell_time("+40d x1.1")
-    cluster["c"].tell_time("-40d x0.95")
+    cluster["b"].fake_clock("+40d x1.1")
+    cluster["c"].fake_clock("-40d x0.95")
     try:
         cluster.start()
-        rounds(cluster, 8, 7)
+        run_rounds(cluster, 8, 7)
     finally:
         cluster.stop()
 
@@ -141,7 +141,7 @@ def test_jumping_clocks_lose_no_acknowledged_write(tmp_path: Path) -> None:  # K
         cluster[node].set_time("+0s")
     try:
         cluster.start()
-        rounds(cluster, 4, 8, clocks_set)
+        run_rounds(cluster, 4, 8, clocks_set)
     finally:
         cluster.stop()
     days = {line[8:18] for line in (tmp_path / "b.log").read_text().splitlines() if line.startswith('{"at": "')}
@@ -149,35 +149,35 @@ def test_jumping_clocks_lose_no_acknowledged_write(tmp_path: Path) -> None:  # K
 
 
 def test_a_paused_leader_is_replaced_and_serves_no_stale_read(cluster: ClusterProcesses) -> None:  # K65
-    workload = Workload(cluster, patience=2.0)
+    workload = Workload(cluster, timeout=2.0)
     with workload.running():
-        workload.until_acked(20)
+        workload.wait_for_acks(20)
         leader = cluster.leader()
         leader.send(signal.SIGSTOP)
         try:
-            workload.until_acked(10)
+            workload.wait_for_acks(10)
             threading.Event().wait(3.0)
         finally:
             leader.send(signal.SIGCONT)
-        workload.until_acked(20)
-        wait_until_settled(cluster)
+        workload.wait_for_acks(20)
+        wait_until_converged(cluster)
     workload.check()
 
 
 def pause_nodes(cluster: ClusterProcesses, rounds: int, most: float, seed: int) -> None:
     """Pause leaders and followers alternately (SIGSTOP), then let them continue."""
-    rng, workload = random.Random(seed), Workload(cluster, patience=2.0)
+    rng, workload = random.Random(seed), Workload(cluster, timeout=2.0)
     with workload.running():
         for turn in range(rounds):
             (name,) = victims(cluster, ("follower", "leader")[turn % 2], rng)
             cluster[name].send(signal.SIGSTOP)
             try:
-                assert workload.until_acked(5) < 25
+                assert workload.wait_for_acks(5) < 25
                 threading.Event().wait(rng.uniform(1.0, most))
             finally:
                 cluster[name].send(signal.SIGCONT)
-            workload.until_acked(10)
-            wait_until_settled(cluster)
+            workload.wait_for_acks(10)
+            wait_until_converged(cluster)
     workload.check()
     cluster.stop()
     workload.check_files()
@@ -194,23 +194,23 @@ def test_long_paused_nodes_lose_no_acknowledged_write(cluster: ClusterProcesses)
 
 def test_a_client_ahead_of_a_restarted_node_is_not_reset(cluster: ClusterProcesses) -> None:  # K69
     """One node misses the last commits, and is alone for a while when the cluster restarts."""
-    workload = Workload(cluster, patience=2.0)
+    workload = Workload(cluster, timeout=2.0)
     with workload.running():
-        workload.until_acked(10)
+        workload.wait_for_acks(10)
         leader = cluster.leader()
         behind, *others = [node for node in cluster.nodes.values() if node is not leader] + [leader]
         behind.kill()
-        workload.until_acked(10)
+        workload.wait_for_acks(10)
         for node in others:
             node.kill()
         for listener in workload.listeners:
-            listener.place = behind.name
+            listener.node_name = behind.name
         behind.begin()
         threading.Event().wait(ALONE_SECONDS)
         for node in others:
             node.begin()
-        wait_until_settled(cluster)
-        workload.until_acked(5)
+        wait_until_converged(cluster)
+        workload.wait_for_acks(5)
     workload.check()
 
 
@@ -218,13 +218,13 @@ def test_five_nodes_work_without_two(tmp_path: Path) -> None:  # K64
     with cluster_processes(tmp_path, names="abcde") as five:
         workload = Workload(five)
         with workload.running():
-            workload.until_acked(20)
+            workload.wait_for_acks(20)
             down = victims(five, "two", random.Random(5))
             for name in down:
                 five[name].kill()
-            assert workload.until_acked(10) < 25
+            assert workload.wait_for_acks(10) < 25
             five.start(*down)
-            wait_until_settled(five)
+            wait_until_converged(five)
         workload.check()
         five.stop()
         workload.check_files()
@@ -234,11 +234,11 @@ def test_a_rolling_restart_fails_no_client_that_retries(cluster: ClusterProcesse
     workload = Workload(cluster)
     with workload.running():
         for name in "abc":
-            workload.until_acked(10)
-            assert cluster[name].ended_well()
-            workload.until_acked(5)
+            workload.wait_for_acks(10)
+            assert cluster[name].stop_cleanly()
+            workload.wait_for_acks(5)
             cluster.start(name)
-            wait_until_settled(cluster)
+            wait_until_converged(cluster)
     workload.check()
 
 

@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 
-from tests.http.test_filtered_copies import until
+from tests.http.test_filtered_copies import wait_for_value
 from tests.support.http_project import Plan, error
 from tests.support.in_process_cluster import InProcessCluster, in_process_cluster
 
@@ -21,7 +21,7 @@ def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[InProcessClust
         yield created
 
 
-def test_tags_restores_and_forks_work_at_any_node(cluster: InProcessCluster) -> None:  # H1, H4, H16
+def test_named_versions_restores_and_forks_work_at_any_node(cluster: InProcessCluster) -> None:  # H1, H4, H16
     project = cluster.project()
     a, b, c = (Plan.there(cluster[node], project) for node in "abc")
     first = b.do(["i", "note", ["a"], {"text": "one"}])
@@ -79,6 +79,6 @@ def test_filtered_copies_work_at_any_node(cluster: InProcessCluster) -> None:  #
     assert parts[2].rows(NOTES) == [["a", "one"]], "visible at once on every node"
     b.do(["i", "note", ["b"], {"text": "hidden"}], ["i", "note", ["c"], {"text": "two"}])
     for part in parts:
-        until(partial(part.rows, NOTES), [["a", "one"], ["c", "two"]])
+        wait_for_value(partial(part.rows, NOTES), [["a", "one"], ["c", "two"]])
         assert error(part.http.post(f"{part.at}/mutations", json={"changes": [["d", "note", ["a"]]]}))[0] == 403
     assert a.http.delete(a.at).status_code == 204

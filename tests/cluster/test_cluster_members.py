@@ -13,8 +13,14 @@ from pathlib import Path
 
 import pytest
 
-from tests.support.cluster_processes import ClusterProcesses, NodeProcess, cluster_processes, look, node_address
-from tests.support.cluster_workload import Workload, wait_until_settled
+from tests.support.cluster_processes import (
+    ClusterProcesses,
+    NodeProcess,
+    cluster_processes,
+    cluster_status,
+    node_address,
+)
+from tests.support.cluster_workload import Workload, wait_until_converged
 from tests.support.server_process import TIMEOUT
 
 
@@ -28,46 +34,46 @@ def cluster(tmp_path: Path) -> Iterator[ClusterProcesses]:
 def test_a_wiped_node_rejoins_as_a_new_member(cluster: ClusterProcesses, acked: int) -> None:  # K62, K67
     workload = Workload(cluster)
     with workload.running():
-        workload.until_acked(acked)
+        workload.wait_for_acks(acked)
         leader = cluster.leader().name
         victim = next(name for name in "abc" if name != leader)
         cluster[victim].kill()
         shutil.rmtree(cluster[victim].data)
-        workload.until_acked(10)
+        workload.wait_for_acks(10)
         cluster.start(victim)
-        wait_until_settled(cluster)
+        wait_until_converged(cluster)
         cluster[victim].stop()
         cluster.start(victim)  # It is a member by now.
-        wait_until_settled(cluster)
-        workload.until_acked(10)
+        wait_until_converged(cluster)
+        workload.wait_for_acks(10)
     workload.check()
     assert json.loads((cluster[victim].data / "node.json").read_text())["incarnation"] == 2
     cluster.stop()
     workload.check_files()
 
 
-def ready(node: NodeProcess) -> bool:
+def is_ready(node: NodeProcess) -> bool:
     try:
         return node.ask("GET", "/readyz")[0] == 200
     except (OSError, HTTPException):
         return False
 
 
-def restored(cluster: ClusterProcesses, workload: Workload, victim: NodeProcess) -> bool:
+def start_from_old_files(cluster: ClusterProcesses, workload: Workload, victim: NodeProcess) -> bool:
     """Start a node with files from before later acknowledged writes. Returns whether it exited because of that; a
     leader elected in the meantime may not know what the node had acknowledged."""
     victim.kill()
     older = shutil.copytree(victim.data, victim.data.with_name("older"), dirs_exist_ok=True)
     cluster.start(victim.name)
-    wait_until_settled(cluster)
-    workload.until_acked(20)
-    wait_until_settled(cluster)
+    wait_until_converged(cluster)
+    workload.wait_for_acks(20)
+    wait_until_converged(cluster)
     victim.kill()
     shutil.rmtree(victim.data)
     older.rename(victim.data)
     victim.begin()
     pause = threading.Event()
-    while victim.alive and not ready(victim):
+    while victim.alive and not is_ready(victim):
         pause.wait(0.05)
     return not victim.alive
 
@@ -75,16 +81,16 @@ def restored(cluster: ClusterProcesses, workload: Workload, victim: NodeProcess)
 def test_a_node_restored_from_an_older_copy_loses_no_data(cluster: ClusterProcesses) -> None:  # K23, K67
     workload = Workload(cluster)
     with workload.running():
-        workload.until_acked(20)
+        workload.wait_for_acks(20)
         victim = cluster[next(name for name in "abc" if name != cluster.leader().name)]
-        while not restored(cluster, workload, victim):
-            wait_until_settled(cluster)
+        while not start_from_old_files(cluster, workload, victim):
+            wait_until_converged(cluster)
         assert "this node acknowledged entry" in victim.log.read_text()
-        workload.until_acked(10)
+        workload.wait_for_acks(10)
         shutil.rmtree(victim.data / "raft")
         cluster.start(victim.name)
-        wait_until_settled(cluster)
-        workload.until_acked(10)
+        wait_until_converged(cluster)
+        workload.wait_for_acks(10)
     workload.check()
     cluster.stop()
     workload.check_files()
@@ -93,27 +99,27 @@ def test_a_node_restored_from_an_older_copy_loses_no_data(cluster: ClusterProces
 def test_a_node_joins_and_another_leaves_during_writes(cluster: ClusterProcesses) -> None:  # K67
     workload = Workload(cluster)
     with workload.running():
-        workload.until_acked(30)
+        workload.wait_for_acks(30)
         cluster.addresses["d"] = node_address()
-        cluster.nodes["d"] = cluster.made("d", joins=True)
+        cluster.nodes["d"] = cluster.new_node("d", joins=True)
         cluster.start("d")
-        wait_until_settled(cluster)
+        wait_until_converged(cluster)
         assert {each["node"] for each in members(cluster)} == set("abcd")
         leader = cluster.leader().name
         leaves = next(name for name in "abc" if name != leader)
         assert cluster["d"].ask("POST", "/v1/cluster", {"remove": leaves})[0] == 200
         cluster[leaves].stop()
         del cluster.nodes[leaves]
-        wait_until_settled(cluster)
+        wait_until_converged(cluster)
         assert {each["node"] for each in members(cluster)} == set("abcd") - {leaves}
-        workload.until_acked(10)
-        removed(cluster, "d")
+        workload.wait_for_acks(10)
+        assert_removed(cluster, "d")
     workload.check()
     cluster.stop()
     workload.check_files()
 
 
-def removed(cluster: ClusterProcesses, name: str) -> None:
+def assert_removed(cluster: ClusterProcesses, name: str) -> None:
     """A node that was removed reports it, and does not rejoin by itself after a restart."""
     if cluster.leader().name == name:
         assert cluster[name].ask("POST", "/v1/cluster", {"transfer": None})[0] == 200
@@ -137,7 +143,7 @@ def reports_removal(gone: NodeProcess) -> None:
 
 
 def members(cluster: ClusterProcesses) -> list[dict[str, object]]:
-    status = look(cluster.leader())
+    status = cluster_status(cluster.leader())
     assert status is not None
     found: list[dict[str, object]] = status["nodes"]
     return found
@@ -145,7 +151,7 @@ def members(cluster: ClusterProcesses) -> list[dict[str, object]]:
 
 def test_leadership_can_be_transferred_to_a_given_node_from_any_node(cluster: ClusterProcesses) -> None:  # K66
     for via in ("leader", "heir", "third"):
-        wait_until_settled(cluster)
+        wait_until_converged(cluster)
         leader = cluster.leader().name
         successor, third = sorted(set("abc") - {leader})
         place = {"leader": leader, "heir": successor, "third": third}[via]
@@ -156,7 +162,7 @@ def test_leadership_can_be_transferred_to_a_given_node_from_any_node(cluster: Cl
 
 def test_invalid_membership_changes_are_rejected_with_a_reason(cluster: ClusterProcesses) -> None:  # K17, K66
     leader = cluster.leader().name
-    wait_until_settled(cluster)
+    wait_until_converged(cluster)
     for place in "abc":
         for body, why in (
             ({"transfer": "z"}, "no member z; the cluster has a, b, c"),

@@ -14,8 +14,8 @@ from pathlib import Path
 
 import pytest
 
-from tests.support.cluster_processes import ClusterProcesses, cluster_processes, look
-from tests.support.cluster_workload import Workload, wait_until_settled
+from tests.support.cluster_processes import ClusterProcesses, cluster_processes, cluster_status
+from tests.support.cluster_workload import Workload, wait_until_converged
 from tests.support.network_namespaces import Network, network
 from tests.support.server_process import TIMEOUT
 from tests.support.server_thread import NOTES
@@ -74,16 +74,16 @@ def cluster(tmp_path: Path, wires: Network) -> Iterator[ClusterProcesses]:
 def isolate_leader(wires: Network, cluster: ClusterProcesses, workload: Workload, seconds: float) -> None:
     """The leader is isolated; the others soon elect a new one."""
     leader = cluster.leader().name
-    wires.part(leader, others(cluster, leader))
-    replaced(cluster, leader)
-    assert workload.until_acked(10) < RECOVERY_SECONDS
+    wires.partition(leader, others(cluster, leader))
+    wait_for_new_leader(cluster, leader)
+    assert workload.wait_for_acks(10) < RECOVERY_SECONDS
     pause.wait(seconds)
 
 
 def isolate_all(wires: Network, cluster: ClusterProcesses, workload: Workload, seconds: float) -> None:
     leader = cluster.leader().name
-    wires.part(*cluster.nodes)
-    replaced(cluster, leader, leaderless=True)
+    wires.partition(*cluster.nodes)
+    wait_for_new_leader(cluster, leader, leaderless=True)
     assert [node.ask("GET", "/readyz")[0] for node in cluster.nodes.values()] == [503] * len(cluster.nodes)
     pause.wait(seconds)
 
@@ -91,8 +91,8 @@ def isolate_all(wires: Network, cluster: ClusterProcesses, workload: Workload, s
 def leader_cannot_send(wires: Network, cluster: ClusterProcesses, workload: Workload, seconds: float) -> None:
     leader = cluster.leader().name
     wires.cut(leader, *others(cluster, leader))
-    replaced(cluster, leader)
-    assert workload.until_acked(10) < RECOVERY_SECONDS
+    wait_for_new_leader(cluster, leader)
+    assert workload.wait_for_acks(10) < RECOVERY_SECONDS
     pause.wait(seconds)
 
 
@@ -101,15 +101,15 @@ def leader_cannot_receive(wires: Network, cluster: ClusterProcesses, workload: W
     leader = cluster.leader().name
     for other in others(cluster, leader):
         wires.cut(other, leader)
-    replaced(cluster, leader)
-    assert workload.until_acked(10) < RECOVERY_SECONDS
+    wait_for_new_leader(cluster, leader)
+    assert workload.wait_for_acks(10) < RECOVERY_SECONDS
     pause.wait(seconds)
 
 
 def one_way_between_two(wires: Network, cluster: ClusterProcesses, workload: Workload, seconds: float) -> None:
     leader = cluster.leader().name
     wires.cut(leader, others(cluster, leader)[0])
-    assert workload.until_acked(10) < RECOVERY_SECONDS
+    assert workload.wait_for_acks(10) < RECOVERY_SECONDS
     pause.wait(seconds)
 
 
@@ -117,7 +117,7 @@ def flapping(wires: Network, cluster: ClusterProcesses, workload: Workload, seco
     rng = random.Random(7)
     for _ in range(int(seconds / FLAP / 2)):
         name = rng.choice(list(cluster.nodes))
-        wires.part(name, others(cluster, name))
+        wires.partition(name, others(cluster, name))
         pause.wait(FLAP)
         wires.heal()
         pause.wait(FLAP)
@@ -129,11 +129,13 @@ CUTS: tuple[Cut, ...] = (
 )  # fmt: skip
 
 
-def replaced(cluster: ClusterProcesses, leader: str, at: Sequence[str] = (), leaderless: bool = False) -> None:
+def wait_for_new_leader(
+    cluster: ClusterProcesses, leader: str, at: Sequence[str] = (), leaderless: bool = False
+) -> None:
     """Wait until the nodes `at` (default: all others) have a new leader; with `leaderless`, until they have none."""
     deadline = time.monotonic() + TIMEOUT
     while True:
-        statuses = [look(cluster[other]) for other in at or others(cluster, leader)]
+        statuses = [cluster_status(cluster[other]) for other in at or others(cluster, leader)]
         leads = {None if each is None else each["leads"] for each in statuses}
         if leads == {None} if leaderless else not leads & {None, leader}:
             return
@@ -146,13 +148,13 @@ def others(cluster: ClusterProcesses, name: str) -> str:
 
 
 def cut_and_heal(wires: Network, cluster: ClusterProcesses, cuts: Sequence[Cut], seconds: float) -> None:
-    workload = Workload(cluster, patience=1.5)
+    workload = Workload(cluster, timeout=1.5)
     with workload.running():
         for cut in cuts:
             cut(wires, cluster, workload, seconds)
             wires.heal()
-            assert workload.until_acked(5) < RECOVERY_SECONDS
-            wait_until_settled(cluster)
+            assert workload.wait_for_acks(5) < RECOVERY_SECONDS
+            wait_until_converged(cluster)
     workload.check()
     cluster.stop()
     workload.check_files()
@@ -162,9 +164,9 @@ def two_and_three(wires: Network, cluster: ClusterProcesses, workload: Workload,
     """The leader is on the minority side, where no write is acknowledged any more."""
     leader = cluster.leader().name
     rest = others(cluster, leader)
-    wires.part(leader + rest[0], rest[1:])
-    replaced(cluster, leader, [*rest[1:]])
-    assert workload.until_acked(10) < RECOVERY_SECONDS
+    wires.partition(leader + rest[0], rest[1:])
+    wait_for_new_leader(cluster, leader, [*rest[1:]])
+    assert workload.wait_for_acks(10) < RECOVERY_SECONDS
     pause.wait(seconds)
 
 
@@ -172,8 +174,8 @@ def three_and_two(wires: Network, cluster: ClusterProcesses, workload: Workload,
     """The leader is on the majority side and keeps leading."""
     leader = cluster.leader().name
     rest = others(cluster, leader)
-    wires.part(leader + rest[:2], rest[2:])
-    assert workload.until_acked(10) < RECOVERY_SECONDS
+    wires.partition(leader + rest[:2], rest[2:])
+    assert workload.wait_for_acks(10) < RECOVERY_SECONDS
     assert cluster.leader().name == leader
     pause.wait(seconds)
 
@@ -182,8 +184,8 @@ def two_one_two(wires: Network, cluster: ClusterProcesses, workload: Workload, s
     """Two cuts at once: no side has a majority."""
     leader = cluster.leader().name
     rest = others(cluster, leader)
-    wires.part(leader + rest[0], rest[1], rest[2:])
-    replaced(cluster, leader, [*rest], leaderless=True)
+    wires.partition(leader + rest[0], rest[1], rest[2:])
+    wait_for_new_leader(cluster, leader, [*rest], leaderless=True)
     pause.wait(seconds)
 
 
@@ -193,7 +195,7 @@ def ring(wires: Network, cluster: ClusterProcesses, workload: Workload, seconds:
     for place, name in enumerate(names):
         near = {name, names[place - 1], names[(place + 1) % len(names)]}
         wires.cut(name, *(other for other in names if other not in near))
-    assert workload.until_acked(10) < RECOVERY_SECONDS
+    assert workload.wait_for_acks(10) < RECOVERY_SECONDS
     pause.wait(seconds)
 
 
@@ -202,18 +204,18 @@ FIVE_CUTS: tuple[Cut, ...] = (
 )  # fmt: skip
 
 
-def five_cut_and_healed(folder: Path, cuts: Sequence[Cut], seconds: float) -> None:
+def cut_and_heal_five(folder: Path, cuts: Sequence[Cut], seconds: float) -> None:
     with network("abcde") as wires, cluster_processes(folder, names="abcde", network=wires) as cluster:
         cut_and_heal(wires, cluster, cuts, seconds)
 
 
 def test_five_nodes_lose_nothing_in_a_partition(tmp_path: Path) -> None:  # K80, K82
-    five_cut_and_healed(tmp_path, (two_and_three, two_one_two), SHORT)
+    cut_and_heal_five(tmp_path, (two_and_three, two_one_two), SHORT)
 
 
 @pytest.mark.long
 def test_five_nodes_lose_nothing_in_any_partition(tmp_path: Path) -> None:  # K80
-    five_cut_and_healed(tmp_path, 2 * FIVE_CUTS, SHORT)
+    cut_and_heal_five(tmp_path, 2 * FIVE_CUTS, SHORT)
 
 
 def test_no_acknowledged_write_is_lost_in_partitions(wires: Network, cluster: ClusterProcesses) -> None:  # K80, K82
@@ -241,7 +243,7 @@ def test_the_driver_continues_at_another_host_if_its_own_loses_the_network(wires
         with subprocess.Popen(program, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as driver:
             assert driver.stdin is not None and driver.stdout is not None
             assert driver.stdout.readline() == f"{wires.address(lost)}:8080\n"
-            wires.part(lost, others(cluster, lost))
+            wires.partition(lost, others(cluster, lost))
             driver.stdin.close()
             assert float(driver.stdout.readline()) < RECOVERY_SECONDS
         assert driver.returncode == 0
@@ -249,26 +251,26 @@ def test_the_driver_continues_at_another_host_if_its_own_loses_the_network(wires
 
 def backlog(wires: Network, cluster: ClusterProcesses, megabytes: int) -> None:
     """An isolated leader has entries that it could not commit, and lacks a large backlog from the others."""
-    workload = Workload(cluster, patience=1.5)
+    workload = Workload(cluster, timeout=1.5)
     leader = cluster.leader().name
     with workload.running():
-        workload.until_acked(10)
-        wires.part(leader, others(cluster, leader))
-        assert workload.until_acked(10) < RECOVERY_SECONDS
+        workload.wait_for_acks(10)
+        wires.partition(leader, others(cluster, leader))
+        assert workload.wait_for_acks(10) < RECOVERY_SECONDS
         other = cluster[others(cluster, leader)[0]]
         for number in range(2 * megabytes):
             changes = [["i", "note", [f"large-{number}"], {"text": f"{number:08}" * 64_000}]]
             status, answer = other.ask("POST", f"/v1/projects/{workload.project}/mutations", {"changes": changes})
             assert status == 200, answer
         wires.heal()
-        assert workload.until_acked(5) < RECOVERY_SECONDS
-        level(cluster, workload, leader)
+        assert workload.wait_for_acks(5) < RECOVERY_SECONDS
+        wait_for_catch_up(cluster, workload, leader)
     workload.check()
     cluster.stop()
     workload.check_files()
 
 
-def level(cluster: ClusterProcesses, workload: Workload, name: str) -> None:
+def wait_for_catch_up(cluster: ClusterProcesses, workload: Workload, name: str) -> None:
     """Wait until a node is up to date, which a strict read proves."""
     cluster[name].wait_for_path(f"/v1/projects/{workload.project}?level=strict")
 

@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 
 from tests.support.cluster_processes import ClusterProcesses, NodeProcess, cluster_processes
-from tests.support.cluster_workload import Workload, wait_until_settled
+from tests.support.cluster_workload import Workload, wait_until_converged
 
 #: Bytes. SQLite checkpoints, and hence syncs, only larger write-ahead logs, so a smaller one may be entirely unsynced.
 UNSYNCED = 900 * 4120
@@ -22,7 +22,7 @@ def cluster(tmp_path: Path) -> Iterator[ClusterProcesses]:
         yield created
 
 
-def cut(node: NodeProcess, rng: random.Random) -> None:
+def drop_unsynced_writes(node: NodeProcess, rng: random.Random) -> None:
     """Truncate the writes since the last sync at a random position, independently in each file."""
     for path in sorted(node.data.rglob("*.db-wal")):
         size = path.stat().st_size
@@ -34,17 +34,17 @@ def cut(node: NodeProcess, rng: random.Random) -> None:
 
 @pytest.mark.parametrize("seed", range(2))
 def test_acknowledged_writes_survive_a_power_loss_of_all_nodes(cluster: ClusterProcesses, seed: int) -> None:  # K85
-    rng, workload = random.Random(seed), Workload(cluster, patience=2.0)
+    rng, workload = random.Random(seed), Workload(cluster, timeout=2.0)
     with workload.running():
         for _ in range(2):
-            workload.until_acked(15)
+            workload.wait_for_acks(15)
             for node in cluster.nodes.values():
                 node.kill()
             for node in cluster.nodes.values():
-                cut(node, rng)
+                drop_unsynced_writes(node, rng)
             cluster.start()
-            wait_until_settled(cluster)
-        workload.until_acked(5)
+            wait_until_converged(cluster)
+        workload.wait_for_acks(5)
     workload.check()
     cluster.stop()
     workload.check_files()

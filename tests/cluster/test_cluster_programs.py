@@ -14,7 +14,7 @@ import pytest
 import sharelite
 from sharelite.dbapi import Connection, OperationalError, connect
 from tests.support.cluster_processes import ClusterProcesses, NodeProcess, cluster_processes
-from tests.support.cluster_workload import wait_until_settled
+from tests.support.cluster_workload import wait_until_converged
 from tests.support.server_process import TIMEOUT
 
 INSERT = "INSERT INTO item(id, part) VALUES (?, ?)"
@@ -40,7 +40,7 @@ def project(cluster: ClusterProcesses) -> str:
         node.wait_for_path(f"/v1/projects/{created}")
     with connect(url(cluster, created), timeout=TIMEOUT) as ann:
         ann.execute("CREATE TABLE item(id INTEGER PRIMARY KEY, part TEXT)")
-    wait_until_settled(cluster)
+    wait_until_converged(cluster)
     return created
 
 
@@ -54,7 +54,7 @@ def followers(cluster: ClusterProcesses) -> list[str]:
     return sorted(set(cluster.nodes) - {cluster.leader().name})
 
 
-def used(cluster: ClusterProcesses, connection: Connection) -> NodeProcess:
+def connected_node(cluster: ClusterProcesses, connection: Connection) -> NodeProcess:
     """The node that a connection uses."""
     wire = connection._failover.ensure_connected()
     return next(node for node in cluster.nodes.values() if wire.host.endswith(f":{node.port}"))
@@ -120,7 +120,7 @@ def test_a_connection_keeps_its_statements_and_writes_at_another_node(
     ann.execute("HA CREATE DB ?", (other,))
     ann.execute("HA USE ?; CREATE TABLE item(id INTEGER PRIMARY KEY, part TEXT)", (other,))
     for number in range(3):
-        was = used(cluster, ann)
+        was = connected_node(cluster, ann)
         ann.execute(INSERT, (number, "home"))
         ann.execute(f"HA USE ?; {INSERT}", (other, number, "other"))
         was.kill()
@@ -129,10 +129,12 @@ def test_a_connection_keeps_its_statements_and_writes_at_another_node(
         ann.begin()
         ann.execute(INSERT, (100 + number, "home"))
         ann.commit()
-        assert used(cluster, ann) is not was and ann.execute("SELECT max(id) FROM item").fetchone() == (100 + number,)
+        assert connected_node(cluster, ann) is not was and ann.execute("SELECT max(id) FROM item").fetchone() == (
+            100 + number,
+        )
         ann.execute("DELETE FROM item WHERE id >= 100")
         was.start()
-        wait_until_settled(cluster)
+        wait_until_converged(cluster)
     ann.execute(f"CREATE TABLE made_by_{cluster.leader().name}(id INTEGER PRIMARY KEY)")
     ann.close()
 
@@ -150,7 +152,7 @@ def test_a_feed_delivers_each_commit_once_while_nodes_are_killed(
                 cluster[mine].kill()
             if number == 100:
                 cluster[mine].start()
-                wait_until_settled(cluster)
+                wait_until_converged(cluster)
                 cluster[leader].kill()
             ann.execute(INSERT, (number, "x"))
 

@@ -46,7 +46,7 @@ def until(condition: Callable[[], bool]) -> None:
     raise AssertionError("the condition was not met in time")
 
 
-def at(cluster: InProcessCluster, node: str, project: str, **options: Any) -> Connection:
+def connect_to(cluster: InProcessCluster, node: str, project: str, **options: Any) -> Connection:
     return connect(f"sharelite://127.0.0.1:{cluster[node].port}/{project}", timeout=TIMEOUT, **options)
 
 
@@ -61,7 +61,7 @@ def sql_project(cluster: InProcessCluster) -> str:
 @pytest.mark.parametrize("mode", ["deferred", "immediate"])
 def test_transactions_work_at_any_node(cluster: InProcessCluster, node: str, mode: str) -> None:  # Q21
     project = cluster.project()
-    with at(cluster, node, project) as ann:
+    with connect_to(cluster, node, project) as ann:
         ann.begin(mode)
         ann.execute("SAVEPOINT s")
         ann.execute(INSERT, ("x", "lost"))
@@ -71,7 +71,7 @@ def test_transactions_work_at_any_node(cluster: InProcessCluster, node: str, mod
         ann.commit()
         assert ann.execute(ALL).fetchall() == [("a", "one"), ("b", None)]
     for other in "abc":
-        ben = at(cluster, other, project)
+        ben = connect_to(cluster, other, project)
         assert ben._failover.ensure_connected().request("sql", statements=[ALL], level="linearizable")["results"][0][
             "rows"
         ] == [
@@ -85,7 +85,7 @@ def test_transactions_at_different_nodes_do_not_see_each_other_and_conflict(
     cluster: InProcessCluster,
 ) -> None:  # Q10, Q21
     project = cluster.project()
-    ann, ben = at(cluster, "b", project), at(cluster, "c", project)
+    ann, ben = connect_to(cluster, "b", project), connect_to(cluster, "c", project)
     ann.begin()
     ben.begin()
     assert ann.execute(ALL).fetchall() == ben.execute(ALL).fetchall() == []
@@ -105,7 +105,7 @@ def test_transactions_at_different_nodes_do_not_see_each_other_and_conflict(
 def test_a_rejection_at_a_follower_names_the_statement_and_leaves_the_transaction_open(
     cluster: InProcessCluster,
 ) -> None:  # Q11, Q21
-    with at(cluster, "b", cluster.project()) as ann:
+    with connect_to(cluster, "b", cluster.project()) as ann:
         ann.begin()
         ann.execute(INSERT, ("a", "one"))
         with pytest.raises(Exception, match="no such table") as caught:
@@ -116,7 +116,7 @@ def test_a_rejection_at_a_follower_names_the_statement_and_leaves_the_transactio
 
 
 def test_prepared_statements_of_a_follower_run_in_its_transactions(cluster: InProcessCluster) -> None:  # Q16, Q21
-    with at(cluster, "c", cluster.project(), autocommit=False) as ann:
+    with connect_to(cluster, "c", cluster.project(), autocommit=False) as ann:
         for number in range(5):
             ann.execute(INSERT, (str(number), "ä\0"))
             big, blob = 2**63 - 1, bytes(range(256))
@@ -128,7 +128,7 @@ def test_prepared_statements_of_a_follower_run_in_its_transactions(cluster: InPr
 @pytest.mark.parametrize("node", "abc")
 def test_tables_can_be_changed_at_any_node(cluster: InProcessCluster, node: str) -> None:  # K56, Q17
     project = sql_project(cluster)
-    with at(cluster, node, project) as ann:
+    with connect_to(cluster, node, project) as ann:
         ann.execute("CREATE TABLE city(id INTEGER PRIMARY KEY AUTOINCREMENT, name TEXT NOT NULL)")
         ann.execute("INSERT INTO city(name) VALUES ('Ulm')")
         ann.commit()
@@ -154,7 +154,7 @@ def test_http_statements_run_at_the_node_that_receives_them(cluster: InProcessCl
 
 def test_a_lost_leader_ends_a_transaction_but_not_the_connection(cluster: InProcessCluster) -> None:  # Q13, Q21
     project = cluster.project()
-    ann, ben = at(cluster, "b", project), at(cluster, "c", project, autocommit=True)
+    ann, ben = connect_to(cluster, "b", project), connect_to(cluster, "c", project, autocommit=True)
     ann.begin("immediate")
     ann.execute(INSERT, ("a", "lost"))
     cluster.memory.elect("c")
@@ -171,20 +171,20 @@ def test_a_lost_leader_ends_a_transaction_but_not_the_connection(cluster: InProc
 
 def test_a_commit_interrupted_by_a_leader_change_can_be_retried(cluster: InProcessCluster) -> None:  # Q12, Q21
     project = cluster.project()
-    ann = at(cluster, "b", project)
+    ann = connect_to(cluster, "b", project)
     ann.begin()
     ann.execute(INSERT, ("a", "one"))
     cluster.memory.hold()
     outcomes: list[str | None] = []
     committing = threading.Thread(target=caught_commit, args=(ann, outcomes))
     committing.start()
-    until(lambda: bool(cluster.memory._held))
+    until(lambda: bool(cluster.memory.held))
     cluster.memory.elect("c")
     cluster.memory.release()
     committing.join(TIMEOUT)
     assert not committing.is_alive()
     code = outcomes[0]
-    rows = at(cluster, "c", project).execute(ALL).fetchall()
+    rows = connect_to(cluster, "c", project).execute(ALL).fetchall()
     assert (code, rows) in ((None, [("a", "one")]), ("lease_expired", []))
 
 
@@ -198,10 +198,10 @@ def caught_commit(connection: Connection, outcomes: list[str | None]) -> None:
 
 def test_a_disconnected_client_of_a_follower_releases_its_lock(cluster: InProcessCluster) -> None:  # Q13, Q21
     project = cluster.project()
-    ann = at(cluster, "b", project)
+    ann = connect_to(cluster, "b", project)
     ann.begin("immediate")
     ann.close()
-    with at(cluster, "a", project, autocommit=True) as ben:
+    with connect_to(cluster, "a", project, autocommit=True) as ben:
         ben.execute(INSERT, ("b", "ben"))
         assert ben.execute(ALL).fetchall() == [("b", "ben")]
 
@@ -211,7 +211,7 @@ def test_a_client_that_leaves_a_follower_during_begin_holds_no_lock(
 ) -> None:  # Q13, Q21
     monkeypatch.setattr("sharelite.project.interactive_transactions.WRITING", LeaseTerms(600.0, 600.0))
     project = cluster.project()
-    with at(cluster, "a", project, autocommit=True) as ben:
+    with connect_to(cluster, "a", project, autocommit=True) as ben:
         for number in range(5):
             with sql_socket(cluster["b"], project) as ann:
                 ann.send("begin", mode="immediate")
@@ -219,7 +219,7 @@ def test_a_client_that_leaves_a_follower_during_begin_holds_no_lock(
 
 
 def test_an_oversized_response_is_rejected_and_the_transaction_continues(cluster: InProcessCluster) -> None:  # Q21
-    with at(cluster, "b", cluster.project()) as ann:
+    with connect_to(cluster, "b", cluster.project()) as ann:
         ann.begin()
         with pytest.raises(Exception, match="exceed 16 MiB"):
             ann.execute("SELECT hex(zeroblob(9000000)) UNION ALL SELECT hex(zeroblob(9000001))")
@@ -230,7 +230,7 @@ def test_an_oversized_response_is_rejected_and_the_transaction_continues(cluster
         ann.rollback()
 
 
-def moved(connection: Connection, host: str) -> None:
+def switch_host(connection: Connection, host: str) -> None:
     """Close the connection to its node, and make it use `host` next."""
     wire = connection._failover.socket
     assert wire is not None
@@ -241,12 +241,12 @@ def moved(connection: Connection, host: str) -> None:
 def test_a_client_that_switches_nodes_reads_its_earlier_writes(cluster: InProcessCluster) -> None:  # Q22
     project = sql_project(cluster)
     for mode, table in (("read_only", "one"), ("deferred", "two")):
-        with at(cluster, "a", project, autocommit=True) as ann:
+        with connect_to(cluster, "a", project, autocommit=True) as ann:
             cluster.memory.cut("c")
             ann.execute(f"CREATE TABLE {table}(id INTEGER PRIMARY KEY)")
             ann.execute(f"INSERT INTO {table} VALUES (7)")
             threading.Timer(0.3, cluster.memory.heal).start()
-            moved(ann, f"127.0.0.1:{cluster['c'].port}")
+            switch_host(ann, f"127.0.0.1:{cluster['c'].port}")
             ann.begin(mode)
             assert ann.execute(f"SELECT id FROM {table}").fetchall() == [(7,)]
         ann.close()
@@ -254,7 +254,7 @@ def test_a_client_that_switches_nodes_reads_its_earlier_writes(cluster: InProces
 
 def test_a_feed_that_switches_nodes_waits_for_a_lagging_node(cluster: InProcessCluster) -> None:  # W13
     project = cluster.project()
-    with at(cluster, "a", project, autocommit=True) as ann:
+    with connect_to(cluster, "a", project, autocommit=True) as ann:
         cluster.memory.cut("c")
         ann.execute(INSERT, ("a", "one"))
         threading.Timer(0.3, cluster.memory.heal).start()
@@ -274,7 +274,7 @@ def test_a_feed_that_switches_nodes_waits_for_a_lagging_node(cluster: InProcessC
 
 def test_each_socket_can_have_a_transaction(cluster: InProcessCluster) -> None:  # Q15, Q21
     project = cluster.project()
-    several = [at(cluster, "b", project) for _ in range(70)]
+    several = [connect_to(cluster, "b", project) for _ in range(70)]
     for each in several:
         each.begin()
         each.execute(ALL).fetchall()
@@ -285,7 +285,7 @@ def test_each_socket_can_have_a_transaction(cluster: InProcessCluster) -> None: 
 
 def test_unprocessed_statements_are_retried_after_an_election(cluster: InProcessCluster) -> None:  # D6
     project = sql_project(cluster)
-    ann = at(cluster, "b", project)
+    ann = connect_to(cluster, "b", project)
     cluster.memory.cut("a", "b")
     threading.Timer(0.5, cluster.memory.heal).start()
     ann.execute("CREATE TABLE later(id INTEGER PRIMARY KEY)")
@@ -295,7 +295,7 @@ def test_unprocessed_statements_are_retried_after_an_election(cluster: InProcess
     threading.Timer(0.5, cluster.memory.heal).start()
     ann.execute("HA CREATE DB ?", (name,))
     ann.execute("HA USE ?; CREATE TABLE there(id INTEGER PRIMARY KEY)", (name,))
-    with at(cluster, "c", name) as ben:
+    with connect_to(cluster, "c", name) as ben:
         ben.execute("INSERT INTO there VALUES (1)")
     assert ann.execute("HA USE ?; SELECT * FROM there", (name,)).fetchall() == [(1,)]
     ann.close()

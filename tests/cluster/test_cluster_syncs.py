@@ -14,7 +14,7 @@ import pytest
 
 from scripts.strace import find
 from tests.support.cluster_processes import ClusterProcesses, NodeProcess, cluster_processes
-from tests.support.cluster_workload import Workload, wait_until_settled
+from tests.support.cluster_workload import Workload, wait_until_converged
 from tests.support.server_process import TIMEOUT
 from tests.support.server_thread import NOTES
 
@@ -49,12 +49,12 @@ def cannot_sync(pid: int, when: str) -> Iterator[None]:
         tracer.communicate(timeout=TIMEOUT)
 
 
-def chosen(cluster: ClusterProcesses, who: str) -> NodeProcess:
+def choose_node(cluster: ClusterProcesses, who: str) -> NodeProcess:
     leader = cluster.leader()
     return leader if who == "leader" else next(node for node in cluster.nodes.values() if node is not leader)
 
 
-def ended(node: NodeProcess) -> None:
+def wait_for_exit(node: NodeProcess) -> None:
     """Wait until the node has exited, and check that it logged the reason."""
     assert node.process is not None and node.process.wait(TIMEOUT) == 1
     output = node.log.read_text()
@@ -67,16 +67,16 @@ def test_a_node_whose_journal_cannot_be_synced_exits_without_data_loss(
     cluster: ClusterProcesses, who: str, when: str
 ) -> None:
     # K11, K88
-    workload = Workload(cluster, patience=1.0)
+    workload = Workload(cluster, timeout=1.0)
     with workload.running():
-        workload.until_acked(20)
-        node = chosen(cluster, who)
+        workload.wait_for_acks(20)
+        node = choose_node(cluster, who)
         with cannot_sync(node.raft_pid(), when):
-            ended(node)
-        assert workload.until_acked(10) < RECOVERY_SECONDS
+            wait_for_exit(node)
+        assert workload.wait_for_acks(10) < RECOVERY_SECONDS
         node.start()
-        wait_until_settled(cluster)
-        workload.until_acked(10)
+        wait_until_converged(cluster)
+        workload.wait_for_acks(10)
     workload.check()
     cluster.stop()
     workload.check_files()
@@ -86,19 +86,19 @@ def test_a_node_whose_journal_cannot_be_synced_exits_without_data_loss(
 def test_a_node_whose_projects_cannot_be_synced_exits_without_data_loss(
     cluster: ClusterProcesses, when: str
 ) -> None:  # K88
-    workload = Workload(cluster, patience=1.0)
+    workload = Workload(cluster, timeout=1.0)
     with workload.running():
-        workload.until_acked(20)
-        node = chosen(cluster, "follower")
+        workload.wait_for_acks(20)
+        node = choose_node(cluster, "follower")
         leader = cluster.leader()
         with cannot_sync(node.pid, when):
             created = leader.create("made while a disk fails", NOTES)
-            ended(node)
-        assert workload.until_acked(10) < RECOVERY_SECONDS
+            wait_for_exit(node)
+        assert workload.wait_for_acks(10) < RECOVERY_SECONDS
         node.start()
-        wait_until_settled(cluster)
+        wait_until_converged(cluster)
         node.wait_for_path(f"/v1/projects/{created}?level=strict")
-        workload.until_acked(10)
+        workload.wait_for_acks(10)
     workload.check()
     cluster.stop()
     workload.check_files()

@@ -12,51 +12,59 @@ from click.testing import CliRunner
 
 from sharelite.__main__ import sharelite
 from sharelite.cluster.replica_vote import ReplicaVote, vote
-from tests.support.foreign_databases import SAMPLE, small
-from tests.support.import_export import imported
+from tests.support.foreign_databases import SAMPLE, database_bytes
+from tests.support.import_export import import_file
 from tests.support.in_process_cluster import InProcessCluster, in_process_cluster
 from tests.support.memory_cluster import MemoryCluster
 from tests.support.pipeline_internals import PipelineInternals
-from tests.support.replicas import corrupt, eventually, opened, pending_comparisons, texts, wait_until_settled, write
+from tests.support.replicas import (
+    corrupt,
+    eventually,
+    open_project,
+    pending_comparisons,
+    texts,
+    wait_until_repaired,
+    write,
+)
 from tests.support.server_thread import NOTES
 from tests.support.write_pipelines import row_digest
 
 X, Y, Z = b"x", b"y", b"z"
 
 
-def word(*digests: dict[int, bytes] | None, members: int = 3, seq: int | None = None) -> str:
+def verdict(*digests: dict[int, bytes] | None, members: int = 3, seq: int | None = None) -> str:
     """The verdict of node a, given the digests of a, b, c ..."""
     return vote("a", dict(zip("abcde", digests, strict=False)), members, seq).result
 
 
 def test_the_majority_digest_wins() -> None:  # K70
-    assert word({7: X}, {7: X}, {7: Y}) == "agrees"
+    assert verdict({7: X}, {7: X}, {7: Y}) == "agrees"
     assert vote("a", {"a": {7: Y}, "b": {7: X}, "c": {7: X}}, 3) == ReplicaVote("differs", frozenset("bc"))
-    assert word({7: X}, {7: X}) == "agrees"
-    assert word({7: X}, {7: Y}, {7: Y}, {7: X}, {7: X}, members=5) == "agrees"
+    assert verdict({7: X}, {7: X}) == "agrees"
+    assert verdict({7: X}, {7: Y}, {7: Y}, {7: X}, {7: X}, members=5) == "agrees"
 
 
 def test_a_missing_response_can_leave_the_vote_undecided() -> None:  # K70
-    assert word({7: X}, {7: Y}) == "undecided"
-    assert word({7: X}) == "undecided"
-    assert word(None, {7: X}) == "undecided"
+    assert verdict({7: X}, {7: Y}) == "undecided"
+    assert verdict({7: X}) == "undecided"
+    assert verdict(None, {7: X}) == "undecided"
 
 
 def test_there_is_no_winner_if_no_majority_agrees(  # K72
 ) -> None:
-    assert word({7: X}, {7: Y}, {7: Z}) == "no_majority"
-    assert word({7: X}, {7: X}, {7: Y}, {7: Y}, {7: Z}, members=5) == "no_majority"
+    assert verdict({7: X}, {7: Y}, {7: Z}) == "no_majority"
+    assert verdict({7: X}, {7: X}, {7: Y}, {7: Y}, {7: Z}, members=5) == "no_majority"
 
 
 def test_a_node_without_a_digest_differs_from_two_that_agree() -> None:  # K70
-    assert word(None, {7: X}, {7: X}) == "differs"
-    assert word({6: X}, {6: X, 7: X}, {6: X, 7: X}, seq=7) == "differs"
-    assert word({8: X}, {7: X}, {7: X}, seq=7) == "undecided"
+    assert verdict(None, {7: X}, {7: X}) == "differs"
+    assert verdict({6: X}, {6: X, 7: X}, {6: X, 7: X}, seq=7) == "differs"
+    assert verdict({8: X}, {7: X}, {7: X}, seq=7) == "undecided"
 
 
 def test_the_newest_entry_known_to_a_majority_is_compared() -> None:  # K70
-    assert word({6: X, 7: Y}, {6: X, 7: Y}, {6: X}) == "agrees"
-    assert word({1: X}, {2: X}, {3: X}) == "undecided"
+    assert verdict({6: X, 7: Y}, {6: X, 7: Y}, {6: X}) == "agrees"
+    assert verdict({1: X}, {2: X}, {3: X}) == "undecided"
 
 
 @pytest.fixture
@@ -71,7 +79,7 @@ def test_a_follower_with_wrong_rows_rebuilds_them_from_its_log(cluster: InProces
     texts(cluster, "c", project, "?level=strict")
     corrupt(cluster, "c", project, log=False)
     write(cluster, "a", project, "two", row="m", counter=2)
-    wait_until_settled(cluster, "c", project)
+    wait_until_repaired(cluster, "c", project)
 
 
 @pytest.mark.parametrize("node", "bc")
@@ -82,7 +90,7 @@ def test_a_follower_with_a_wrong_log_fetches_it_again(cluster: InProcessCluster,
     corrupt(cluster, node, project, log=True)
     write(cluster, "a", project, "two", row="m", counter=2)
     eventually(lambda: (cluster.folder / node / "projects" / project / "log.db.diverged").exists())
-    wait_until_settled(cluster, node, project)
+    wait_until_repaired(cluster, node, project)
     assert texts(cluster, node, project) == ["one", "two"]
     assert row_digest(cluster.folder / node / "projects" / project) == row_digest(
         cluster.folder / "a/projects" / project
@@ -105,7 +113,7 @@ def test_a_repaired_node_searches_the_correct_rows(cluster: InProcessCluster) ->
     assert found("bad") == 1
     write(cluster, "a", project, "two", row="m", counter=2)
     eventually(lambda: (cluster.folder / "c" / "projects" / project / "log.db.diverged").exists())
-    wait_until_settled(cluster, "c", project)
+    wait_until_repaired(cluster, "c", project)
     assert (found("bad"), found("one"), found("two")) == (0, 1, 1)
 
 
@@ -119,7 +127,7 @@ def test_a_diverged_leader_steps_down_and_fetches_the_project(cluster: InProcess
     write(cluster, leader, project, "two", row="m", counter=2)
     eventually(lambda: (cluster.folder / leader / "projects" / project / "log.db.diverged").exists())
     eventually(lambda: not cluster.node(leader).cluster.leading)
-    wait_until_settled(cluster, leader, project)
+    wait_until_repaired(cluster, leader, project)
     assert texts(cluster, leader, project) == ["one", "two"]
     assert write(cluster, leader, project, "three", row="k", counter=3) == 4
 
@@ -128,10 +136,10 @@ def test_a_log_without_a_synced_entry_is_detected_and_fetched(cluster: InProcess
     project = cluster.project()
     write(cluster, "a", project, "one")
     texts(cluster, "c", project, "?level=strict")
-    PipelineInternals(cluster.run("c", opened(cluster, "c", project))).forget_version(2)
+    PipelineInternals(cluster.run("c", open_project(cluster, "c", project))).delete_version(2)
     write(cluster, "a", project, "two", row="m", counter=2)
     eventually(lambda: (cluster.folder / "c" / "projects" / project / "log.db.diverged").exists())
-    wait_until_settled(cluster, "c", project)
+    wait_until_repaired(cluster, "c", project)
     assert texts(cluster, "c", project) == ["one", "two"]
 
 
@@ -141,7 +149,7 @@ def test_a_project_without_a_majority_is_unavailable_on_every_node(cluster: InPr
     for node in "bc":
         texts(cluster, node, project, "?level=strict")
         corrupt(cluster, node, project, log=True)
-    PipelineInternals(cluster.run("c", opened(cluster, "c", project))).damage_log((b"bad", b"odd"))
+    PipelineInternals(cluster.run("c", open_project(cluster, "c", project))).damage_log((b"bad", b"odd"))
     write(cluster, "a", project, "two", row="m", counter=2)
     for node in "abc":
         eventually(lambda node=node: cluster[node].http.get("/readyz").status_code == 503)  # type: ignore[misc]
@@ -153,7 +161,7 @@ def test_a_project_without_a_majority_is_unavailable_on_every_node(cluster: InPr
     answer = choose(cluster, "c", project, "a")
     assert answer.status_code == 200, answer.text
     for node in "bc":
-        wait_until_settled(cluster, node, project)
+        wait_until_repaired(cluster, node, project)
     for node in "abc":
         eventually(lambda node=node: cluster[node].http.get("/readyz").status_code == 200)  # type: ignore[misc]
         assert texts(cluster, node, project, "?level=strict") == ["one", "two"]
@@ -218,8 +226,8 @@ def test_nodes_that_have_left_do_not_count(tmp_path: Path) -> None:  # K70
             eventually(lambda: cluster.run(wrong, pending_comparisons(cluster.node(wrong).divergence)) == 0)
             assert texts(cluster, wrong, project, "?level=strict") == ["one", "two"]
             cluster.serving.pop(next(node for node in cluster.serving if node not in (first, wrong))).stop()
-            sample = small(tmp_path / "sample.db", SAMPLE)
-            assert imported(cluster[first].http, sample, "by file")["project"]
+            sample = database_bytes(tmp_path / "sample.db", SAMPLE)
+            assert import_file(cluster[first].http, sample, "by file")["project"]
         finally:
             cluster.stop()
 

@@ -14,16 +14,15 @@ import pytest
 from sharelite.cluster.apply_queue import ApplyQueue
 from sharelite.cluster.replica_vote import ReplicaVote, vote
 from sharelite.config import SnapshotPolicy
-from sharelite.project.project import Project
 from sharelite.project.snapshot_publisher import NotPublished, PinnedVersion, SnapshotAgreement
 from sharelite.storage.checksums import PAGE_SIZE, PAYLOAD_BYTES, write_checksum
 from sharelite.storage.snapshots.manifest import CHUNK, Snapshot
 from sharelite.sync.log_entry import LogEntry, Published
-from tests.cluster.test_divergence import word
+from tests.cluster.test_divergence import verdict
 from tests.support.in_process_cluster import InProcessCluster, in_process_cluster
 from tests.support.memory_cluster import MemoryCluster
 from tests.support.pipeline_internals import PipelineInternals
-from tests.support.replicas import eventually, opened, texts, wait_until_settled, write
+from tests.support.replicas import eventually, open_project, texts, wait_until_repaired, write
 from tests.support.write_pipelines import databases, new_pipeline, publisher
 
 #: The row fills a page except for its last bytes, which are unused.
@@ -47,7 +46,7 @@ def followers(cluster: InProcessCluster) -> list[str]:
     return [node for node in "abc" if node != leader(cluster)]
 
 
-def long(cluster: InProcessCluster) -> str:
+def long_row_project(cluster: InProcessCluster) -> str:
     """A project with the long row, on every node."""
     project = cluster.project()
     write(cluster, "a", project, LONG, row="long")
@@ -59,12 +58,12 @@ def long(cluster: InProcessCluster) -> str:
 def flip(cluster: InProcessCluster, node: str, project: str) -> None:
     """Flip an unused bit in the database of a running node, as another build of SQLite might have written it."""
 
-    async def settle() -> None:
-        found = await opened_there(cluster, node, project)
+    async def prepare() -> None:
+        found = await open_project(cluster, node, project)
         async with found.exclusive():
             await found.run_exclusive(PipelineInternals(found).pipeline.checkpoint)
 
-    cluster.run(node, settle())
+    cluster.run(node, prepare())
     path = cluster.folder / node / "projects" / project / "data.db"
     content = bytearray(path.read_bytes())
     (place,) = [end for end in range(PAGE_SIZE, len(content) + 1, PAGE_SIZE) if _tail(content, end)]
@@ -89,11 +88,6 @@ def _tail(content: bytearray, end: int) -> bool:
     """Whether a page has the end of the long text, and unused bytes at its own end."""
     page = content[end - PAGE_SIZE : end]
     return page[4:1004] == b"x" * 1000 and page[PAYLOAD_BYTES - 100 : PAYLOAD_BYTES] == bytes(100)
-
-
-async def opened_there(cluster: InProcessCluster, node: str, project: str) -> Project:
-    async with cluster.node(node).catalog.hold(project) as found:
-        return found
 
 
 def snapshot(cluster: InProcessCluster, node: str, project: str) -> dict[str, Any]:
@@ -123,7 +117,7 @@ def assert_same_snapshot(cluster: InProcessCluster, project: str, text: str) -> 
 def test_a_published_snapshot_has_the_same_url_on_every_node(
     cluster: InProcessCluster,
 ) -> None:  # K76, I2
-    project = long(cluster)
+    project = long_row_project(cluster)
     for number, text in enumerate(("one", "two")):
         write(cluster, "b", project, text, row="n", counter=number + 2)
         assert publish(cluster, project) == 200
@@ -133,19 +127,19 @@ def test_a_published_snapshot_has_the_same_url_on_every_node(
 
 
 def test_a_follower_with_a_different_byte_fetches_the_project_again(cluster: InProcessCluster) -> None:  # K76, K71
-    project, node = long(cluster), followers(cluster)[0]
+    project, node = long_row_project(cluster), followers(cluster)[0]
     flip(cluster, node, project)
     write(cluster, "a", project, "one", row="n", counter=2)
     assert publish(cluster, project) == 200
     eventually(lambda: (cluster.folder / node / "projects" / project / "log.db.diverged").exists())
-    wait_until_settled(cluster, node, project)
+    wait_until_repaired(cluster, node, project)
     write(cluster, "a", project, "two", row="n", counter=3)
     assert publish(cluster, project) == 200
     assert_same_snapshot(cluster, project, "two")
 
 
 def test_a_snapshot_reveals_a_damaged_page_of_a_follower(cluster: InProcessCluster) -> None:  # K84, L213
-    project, node = long(cluster), followers(cluster)[0]
+    project, node = long_row_project(cluster), followers(cluster)[0]
     flip(cluster, node, project)
     path = cluster.folder / node / "projects" / project / "data.db"
     with path.open("r+b") as file:  # without updating the checksum
@@ -154,25 +148,25 @@ def test_a_snapshot_reveals_a_damaged_page_of_a_follower(cluster: InProcessClust
     write(cluster, "a", project, "one", row="n", counter=2)
     assert publish(cluster, project) == 200
     eventually(lambda: (cluster.folder / node / "projects" / project / "log.db.diverged").exists())
-    wait_until_settled(cluster, node, project)
+    wait_until_repaired(cluster, node, project)
     write(cluster, "a", project, "two", row="n", counter=3)
     assert publish(cluster, project) == 200
     assert_same_snapshot(cluster, project, "two")
 
 
 def test_a_leader_with_a_different_byte_publishes_no_snapshot(cluster: InProcessCluster) -> None:  # K76, K71
-    project, node = long(cluster), leader(cluster)
+    project, node = long_row_project(cluster), leader(cluster)
     flip(cluster, node, project)
     write(cluster, "a", project, "one", row="n", counter=2)
     assert publish(cluster, project) == 503
     eventually(lambda: (cluster.folder / node / "projects" / project / "log.db.diverged").exists())
-    wait_until_settled(cluster, node, project)
+    wait_until_repaired(cluster, node, project)
     eventually(lambda: publish(cluster, project) == 200)
     assert_same_snapshot(cluster, project, "one")
 
 
 def test_nodes_rebuild_their_files_if_no_two_are_identical(cluster: InProcessCluster) -> None:  # K77
-    project = long(cluster)
+    project = long_row_project(cluster)
     one, other = followers(cluster)
     flip(cluster, one, project)
     flip(cluster, other, project)
@@ -186,9 +180,9 @@ def test_nodes_rebuild_their_files_if_no_two_are_identical(cluster: InProcessClu
 
 
 def test_snapshots_of_another_sqlite_build_are_not_compared(cluster: InProcessCluster) -> None:  # K77
-    project, node = long(cluster), followers(cluster)[0]
+    project, node = long_row_project(cluster), followers(cluster)[0]
     flip(cluster, node, project)
-    found = cluster.run(node, opened(cluster, node, project))
+    found = cluster.run(node, open_project(cluster, node, project))
     found.snapshots._publisher.sqlite_build = bytes(8)
     write(cluster, "a", project, "one", row="n", counter=2)
     assert publish(cluster, project) == 200
@@ -202,8 +196,8 @@ def test_snapshots_of_another_sqlite_build_are_not_compared(cluster: InProcessCl
 def test_snapshots_are_compared_only_between_equal_builds() -> None:  # K77
     one, two, other = b"build--1" + b"x", b"build--1" + b"y", b"build--2" + b"y"
     rows = {7: b"rows"}
-    assert word(rows | {-5: one}, rows | {-5: two}, rows | {-5: two}, seq=-5) == "differs"
-    assert word(rows | {-5: one}, rows | {-5: other}, rows | {-5: two}, seq=-5) == "agrees"
+    assert verdict(rows | {-5: one}, rows | {-5: two}, rows | {-5: two}, seq=-5) == "differs"
+    assert verdict(rows | {-5: one}, rows | {-5: other}, rows | {-5: two}, seq=-5) == "agrees"
     assert vote("a", dict(zip("abc", [rows | {-5: one}, rows | {-5: two}, rows], strict=True)), 3, -5).result == (
         "undecided"
     )
@@ -213,11 +207,11 @@ def test_the_newest_snapshot_is_compared() -> None:  # K76
     x, y = b"build--1x", b"build--1y"
     digests = [{9: b"r", -5: y, -7: y}, {9: b"r", -5: x, -7: x}, {9: b"r", -7: x}]
     assert vote("a", dict(zip("abc", digests, strict=True)), 3, -5) == ReplicaVote("differs", frozenset("bc"))
-    assert word({9: b"r"}, {9: b"r", -7: x}, {9: b"r", -7: x}, seq=-7) == "agrees"
+    assert verdict({9: b"r"}, {9: b"r", -7: x}, {9: b"r", -7: x}, seq=-7) == "agrees"
 
 
 def test_followers_retain_as_many_snapshots_as_the_leader(cluster: InProcessCluster) -> None:  # I11, K76
-    project = long(cluster)
+    project = long_row_project(cluster)
     for number in range(3):
         write(cluster, "b", project, str(number), row="n", counter=number + 2)
         assert publish(cluster, project) == 200
@@ -230,9 +224,9 @@ def test_followers_retain_as_many_snapshots_as_the_leader(cluster: InProcessClus
 
 
 def test_a_node_that_cannot_create_snapshots_does_not_delay_others(cluster: InProcessCluster) -> None:  # K77
-    project = long(cluster)
+    project = long_row_project(cluster)
     for node in followers(cluster):
-        found = cluster.run(node, opened(cluster, node, project))
+        found = cluster.run(node, open_project(cluster, node, project))
         found.snapshots._publisher.build_snapshot = full_disk
     write(cluster, "a", project, "one", row="n", counter=2)
     assert publish(cluster, project) == 200

@@ -8,7 +8,7 @@ import pytest
 
 from sharelite.catalog.project_folders import ProjectFolders
 from tests.support.in_process_cluster import in_process_cluster
-from tests.support.replicas import away, eventually, write
+from tests.support.replicas import eventually, take_offline, write
 
 
 def test_the_next_leader_deletes_a_project_with_changes_that_it_has_not_applied(
@@ -25,7 +25,7 @@ def test_the_next_leader_deletes_a_project_with_changes_that_it_has_not_applied(
         for node in others:  # a change that arrived just before the deletion, and was not applied
             queue = cluster.node(node).cluster.apply_queue(project)
             monkeypatch.setattr(queue, "peek", lambda: b"change")
-        away(cluster, leader)
+        take_offline(cluster, leader)
         for node in others:
             eventually(lambda node=node: cluster.node(node).catalog.projects.get_any(project) is None)  # type: ignore[misc]
         eventually(lambda: all(not (tmp_path / node / "projects" / project).exists() for node in others))

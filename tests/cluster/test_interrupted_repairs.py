@@ -13,7 +13,17 @@ import pytest
 from sharelite.cluster.replication.catch_up import PAGE_BYTES
 from tests.support.in_process_cluster import InProcessCluster, in_process_cluster
 from tests.support.pipeline_internals import PipelineInternals
-from tests.support.replicas import away, corrupt, eventually, hold_back, opened, texts, trim, wait_until_settled, write
+from tests.support.replicas import (
+    corrupt,
+    eventually,
+    hold_back,
+    open_project,
+    take_offline,
+    texts,
+    trim,
+    wait_until_repaired,
+    write,
+)
 
 
 @pytest.fixture
@@ -54,7 +64,7 @@ def test_a_node_killed_during_a_repair_never_serves_a_partial_project(
         assert waits.wait(60)
         eventually(lambda: (folder / node / "projects" / project / "log.db").exists() == (pages > 0))
         shutil.copytree(folder / node, killed)
-        away(cluster, node)
+        take_offline(cluster, node)
         shutil.rmtree(folder / node)
         shutil.move(killed, folder / node)
         cluster.start(node)
@@ -62,7 +72,7 @@ def test_a_node_killed_during_a_repair_never_serves_a_partial_project(
         assert "is being copied from other nodes" in cluster[node].http.get("/readyz").text
     eventually(lambda: status(cluster, node, project) == 200)
     assert rows(cluster, node, project) == ["o", "x", "y", "l"]
-    wait_until_settled(cluster, node, project)
+    wait_until_repaired(cluster, node, project)
 
 
 def test_a_project_whose_files_are_missing_is_fetched_at_its_next_use(cluster: InProcessCluster) -> None:  # K289
@@ -85,7 +95,7 @@ def without_majority(cluster: InProcessCluster) -> tuple[str, str]:
     for node in "abc":
         texts(cluster, node, project, "?level=strict")
     (leader,) = set("abc") - set(followers(cluster))
-    pipeline = PipelineInternals(cluster.run(leader, opened(cluster, leader, project)))
+    pipeline = PipelineInternals(cluster.run(leader, open_project(cluster, leader, project)))
     pipeline.rows.execute("UPDATE note SET text='bad'")
     write(cluster, leader, project, "two", counter=2)  # the followers have no row with the old value
     for node in "abc":

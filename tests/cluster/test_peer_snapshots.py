@@ -12,7 +12,7 @@ import pytest
 from sharelite.cluster.replication import peer_snapshots
 from tests.cluster.test_identical_snapshots import NO_AUTOMATIC_SNAPSHOTS
 from tests.support.in_process_cluster import InProcessCluster, in_process_cluster
-from tests.support.replicas import away, eventually, texts, write
+from tests.support.replicas import eventually, take_offline, texts, write
 
 
 @pytest.fixture
@@ -21,7 +21,7 @@ def cluster(tmp_path: Path) -> Iterator[InProcessCluster]:
         yield created
 
 
-def published(cluster: InProcessCluster, node: str) -> tuple[str, dict[str, Any], bytes]:
+def publish_on_one_node(cluster: InProcessCluster, node: str) -> tuple[str, dict[str, Any], bytes]:
     """A project whose snapshot only one node has, with that node's description and the bytes."""
     project = cluster.project()
     write(cluster, "a", project, "one")
@@ -31,7 +31,7 @@ def published(cluster: InProcessCluster, node: str) -> tuple[str, dict[str, Any]
 
 
 def test_a_snapshot_url_works_at_every_node(cluster: InProcessCluster) -> None:  # K74
-    project, snapshot, content = published(cluster, "c")
+    project, snapshot, content = publish_on_one_node(cluster, "c")
     for node in "ab":
         assert not (cluster.folder / node / "projects" / project / "snapshots").exists()
         eventually(lambda node=node: cluster[node].http.head(snapshot["url"]).status_code == 200)  # type: ignore[misc]
@@ -44,7 +44,7 @@ def test_a_snapshot_url_works_at_every_node(cluster: InProcessCluster) -> None: 
 
 
 def test_a_snapshot_that_no_node_serves_is_missing_or_unavailable(cluster: InProcessCluster) -> None:  # K74
-    project, snapshot, _ = published(cluster, "c")
+    project, snapshot, _ = publish_on_one_node(cluster, "c")
     other = snapshot["url"].replace(snapshot["hash"], hashlib.sha256(b"").hexdigest())
     assert cluster["a"].http.get(other).status_code in (404, 410)
     for chunk in (cluster.folder / "c" / "chunks").iterdir():
@@ -60,10 +60,10 @@ def test_a_request_waits_briefly_for_the_only_node_with_a_snapshot(
 ) -> None:
     # K74
     """Its URL was published, so a reader must not get a 404."""
-    project, snapshot, content = published(cluster, "c")
+    project, snapshot, content = publish_on_one_node(cluster, "c")
     eventually(lambda: "c" in cluster.node("b").catalog.nodes)
     assert cluster["a"].http.get(snapshot["url"]).content == content
-    away(cluster, "c")
+    take_offline(cluster, "c")
     eventually(lambda: cluster.node("b").peer_snapshots.has_unreachable_nodes())
     answer = cluster["b"].http.get(snapshot["url"])
     assert (answer.status_code, answer.headers["retry-after"]) == (503, "2")

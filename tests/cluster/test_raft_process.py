@@ -41,10 +41,10 @@ def test_all_nodes_receive_the_same_records(cluster: RealCluster) -> None:  # K1
     sent = [b"%d" % number for number in range(500)]
     done = [cluster.handles[leader].propose(payload) for payload in sent]
     assert [future.result(TIMEOUT) for future in done] == ["committed"] * 500
-    assert cluster.told[leader].payloads == sent
+    assert cluster.owners[leader].payloads == sent
     assert cluster.handles[other(cluster, leader)].propose(b"no").result(TIMEOUT) == "not_leader"
-    cluster.level(sent[-1])
-    assert {tuple(owner.payloads) for owner in cluster.told.values()} == {tuple(sent)}
+    cluster.wait_for_record(sent[-1])
+    assert {tuple(owner.payloads) for owner in cluster.owners.values()} == {tuple(sent)}
 
 
 def test_a_new_leader_first_receives_all_earlier_records(cluster: RealCluster) -> None:  # K3
@@ -55,7 +55,7 @@ def test_a_new_leader_first_receives_all_earlier_records(cluster: RealCluster) -
     cluster.kill(first)
     del cluster.handles[first]
     second = cluster.leader()
-    assert b"last" in cluster.told[second].payloads
+    assert b"last" in cluster.owners[second].payloads
     cluster.write(b"goes on")
 
 
@@ -65,7 +65,7 @@ def test_a_killed_node_receives_all_records_again(cluster: RealCluster) -> None:
     cluster.kill(victim)
     cluster.write(b"b")
     again = cluster.start(victim)
-    cluster.level(b"b", victim)
+    cluster.wait_for_record(b"b", victim)
     assert again.payloads == [b"a", b"b"]
 
 
@@ -73,7 +73,7 @@ def test_a_restarted_node_receives_the_trim_first(cluster: RealCluster) -> None:
     leader = cluster.leader()
     for payload in (b"a", b"b", b"c"):
         cluster.write(payload)
-    upto = cluster.told[leader].records[1][0]
+    upto = cluster.owners[leader].records[1][0]
     cluster.handles[leader].trim(upto, b"manifest of b")
     assert cluster.handles[leader].status().result(TIMEOUT).trimmed == upto
     cluster.handles[leader].stop()
@@ -87,15 +87,15 @@ def test_a_late_node_gets_the_manifest_and_later_records(cluster: RealCluster) -
     for _ in range(7):  # Several segments, so that old ones are deleted.
         done = [cluster.handles[leader].propose(os.urandom(1000)) for _ in range(100)]
         assert {future.result(TIMEOUT) for future in done} == {"committed"}
-    upto = cluster.told[leader].records[-1][0]
+    upto = cluster.owners[leader].records[-1][0]
     cluster.handles[leader].trim(upto, b"so far")
     assert cluster.handles[leader].status().result(TIMEOUT).first > 2
     late = cluster.join()
     cluster.handles[leader].add(cluster.members[late]).result(TIMEOUT)
     cluster.write(b"after")
-    cluster.level(b"after", late)
-    assert cluster.told[late].manifests == [(upto, b"so far")]
-    assert cluster.told[late].payloads == [b"after"]
+    cluster.wait_for_record(b"after", late)
+    assert cluster.owners[late].manifests == [(upto, b"so far")]
+    assert cluster.owners[late].payloads == [b"after"]
 
 
 def test_members_are_changed_one_at_a_time(cluster: RealCluster) -> None:  # K17
@@ -126,14 +126,14 @@ def test_a_wiped_raft_node_rejoins_as_a_new_member(cluster: RealCluster) -> None
     handle.remove(cluster.members[wiped].node).result(TIMEOUT)
     handle.add(cluster.members[back]).result(TIMEOUT)
     cluster.write(b"after")
-    cluster.level(b"after", back)
-    assert cluster.told[back].payloads == [b"before", b"after"]
+    cluster.wait_for_record(b"after", back)
+    assert cluster.owners[back].payloads == [b"before", b"after"]
 
 
 def test_a_node_with_rolled_back_files_does_not_participate(cluster: RealCluster) -> None:  # K23
     node, failure = other(cluster, cluster.leader()), None
     for attempt in count():  # A new leader may not know what the node had acknowledged.
-        owner, lost = rolled_back(cluster, node, b"%d" % attempt)
+        owner, lost = start_from_old_files(cluster, node, b"%d" % attempt)
         owner.wait(lambda owner=owner, lost=lost: owner.failure is not None or lost in owner.payloads[-1:])  # type: ignore[misc]
         if (failure := owner.failure) is not None:
             break
@@ -142,19 +142,19 @@ def test_a_node_with_rolled_back_files_does_not_participate(cluster: RealCluster
     cluster.write(b"the others go on")
 
 
-def rolled_back(cluster: RealCluster, node: int, attempt: bytes) -> tuple[RecordingOwner, bytes]:
+def start_from_old_files(cluster: RealCluster, node: int, attempt: bytes) -> tuple[RecordingOwner, bytes]:
     """Start a node with files from before a write that it has acknowledged. Returns the owner and that write.
 
     Each attempt needs a unique payload, because a restarted node receives all records again."""
     folder, older = cluster.folder / cluster.members[node].id, cluster.folder / f"older-{attempt.decode()}"
     before, after = b"before " + attempt, b"after " + attempt
     cluster.write(before)
-    cluster.level(before, node)
+    cluster.wait_for_record(before, node)
     cluster.handles.pop(node).stop()
     shutil.copytree(folder, older)
     cluster.start(node)
     cluster.write(after)
-    cluster.level(after, node)
+    cluster.wait_for_record(after, node)
     cluster.handles.pop(node).stop()
     shutil.rmtree(folder)
     shutil.copytree(older, folder)
@@ -181,15 +181,15 @@ def test_a_leadership_transfer_loses_no_write(cluster: RealCluster) -> None:  # 
     cluster.write(b"before")
     cluster.handles[leader].transfer(cluster.members[successor].node).result(TIMEOUT)
     assert cluster.handles[leader].propose(b"no").result(TIMEOUT) == "not_leader"
-    cluster.told[successor].wait(lambda: cluster.handles[successor].role.leader)
+    cluster.owners[successor].wait(lambda: cluster.handles[successor].role.leader)
     cluster.write(b"after")
     with pytest.raises(MembershipRejected):
-        cluster.handles[successor].transfer("nobody").result(TIMEOUT)
+        cluster.handles[successor].transfer("missing").result(TIMEOUT)
 
 
 def test_status_requests_do_not_disturb_proposals(cluster: RealCluster) -> None:  # K1
     leader = cluster.leader()
-    handle, owner = cluster.handles[leader], cluster.told[leader]
+    handle, owner = cluster.handles[leader], cluster.owners[leader]
     found: list[list[Future[Proposal]]] = []
 
     def ask(name: int) -> None:
@@ -213,7 +213,7 @@ def test_status_requests_do_not_disturb_proposals(cluster: RealCluster) -> None:
 def test_only_the_leader_answers_read_barriers(cluster: RealCluster) -> None:  # K6
     leader = cluster.leader()
     cluster.write(b"x")
-    newest = cluster.told[leader].records[-1][0]
+    newest = cluster.owners[leader].records[-1][0]
     for strict in (False, True):
         assert cluster.handles[leader].read_barrier(strict).result(TIMEOUT) >= newest
         with pytest.raises(RaftNotLeader):
@@ -327,7 +327,7 @@ def test_a_raft_process_that_hangs_does_not_prevent_the_stop(
         assert handle.pid is not None
         os.kill(handle.pid, signal.SIGSTOP)
         handle.stop()
-        assert cluster.told[0].failure is None
+        assert cluster.owners[0].failure is None
         with pytest.raises(Unavailable, match="stopped"):
             handle.status().result(TIMEOUT)
 
@@ -340,9 +340,9 @@ def test_a_leader_with_a_paused_server_process_steps_down(tmp_path: Path) -> Non
         def block(index: int, term: int, payload: bytes) -> None:
             blocked.wait(TIMEOUT)
 
-        cluster.told[first].on_record = block  # type: ignore[method-assign]
+        cluster.owners[first].on_record = block  # type: ignore[method-assign]
         stuck = cluster.handles.pop(first)
-        stuck.propose(b"nobody takes this")
+        stuck.propose(b"never processed")
         second = cluster.leader()
         assert second != first
         cluster.write(b"goes on")
@@ -358,12 +358,12 @@ def test_a_leader_with_a_full_disk_stops_and_the_others_continue(tmp_path: Path)
         assert full.pid is not None
         resource.prlimit(full.pid, resource.RLIMIT_FSIZE, (100, 100))
         lost = full.propose(b"no room")
-        cluster.told[first].wait(lambda: cluster.told[first].failure is not None)
-        assert "cannot write" in (cluster.told[first].failure or "")
+        cluster.owners[first].wait(lambda: cluster.owners[first].failure is not None)
+        assert "cannot write" in (cluster.owners[first].failure or "")
         assert lost.result(TIMEOUT) in ("unknown", "committed")
         cluster.write(b"after")
         again = cluster.start(first)
-        cluster.level(b"after", first)
+        cluster.wait_for_record(b"after", first)
         assert again.payloads[0] == b"before"
 
 
@@ -381,7 +381,7 @@ def test_a_paused_leader_is_replaced_and_notified(tmp_path: Path) -> None:  # K6
         with pytest.raises(RaftNotLeader):
             stale.result(TIMEOUT)
         assert lost.result(TIMEOUT) in ("not_leader", "unknown")
-        cluster.level(b"meanwhile", first)
+        cluster.wait_for_record(b"meanwhile", first)
         cluster.handles[first] = paused
 
 
@@ -429,7 +429,7 @@ def kill_rounds(cluster: RealCluster, rounds: int, rng: random.Random) -> None:
             assert pid is not None
             os.kill(pid, signal.SIGKILL)
         for victim in rng.sample(victims, len(victims)):
-            cluster.told[victim].wait(lambda victim=victim: cluster.told[victim].failure)  # type: ignore[misc]
+            cluster.owners[victim].wait(lambda victim=victim: cluster.owners[victim].failure)  # type: ignore[misc]
             cluster.start(victim)
         cluster.write(b"round")
         assert sum(len(writer.acked) for writer in writers) >= before
@@ -438,8 +438,8 @@ def kill_rounds(cluster: RealCluster, rounds: int, rng: random.Random) -> None:
     for writer in writers:
         writer.join(TIMEOUT)
     cluster.write(b"the end")
-    cluster.level(b"the end")
-    owner = [one.payloads for one in cluster.told.values()]
+    cluster.wait_for_record(b"the end")
+    owner = [one.payloads for one in cluster.owners.values()]
     assert owner[0] == owner[1] == owner[2]
     missing = [payload for writer in writers for payload in writer.acked if payload not in set(owner[0])]
     assert missing == []

@@ -13,10 +13,10 @@ from sharelite.__main__ import sharelite
 from sharelite.cli.cluster import describe_losses
 from sharelite.cli.command_failed import CommandFailed
 from sharelite.cluster.replication import divergence
-from tests.cluster.test_catch_up import same_everywhere, wiped
+from tests.cluster.test_catch_up import assert_same_everywhere, restart_wiped
 from tests.support.in_process_cluster import InProcessCluster, in_process_cluster
 from tests.support.pipeline_internals import PipelineInternals
-from tests.support.replicas import eventually, opened, texts, wait_until_settled, write
+from tests.support.replicas import eventually, open_project, texts, wait_until_repaired, write
 
 
 @pytest.fixture
@@ -26,19 +26,19 @@ def cluster(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[InProce
         yield created
 
 
-def chosen(cluster: InProcessCluster, project: str, node: str, answer: str) -> Result:
+def choose(cluster: InProcessCluster, project: str, node: str, answer: str) -> Result:
     """The result of `sharelite cluster choose`, sent to node b."""
     arguments = ("cluster", "--url", cluster["b"].url, "choose", project, node)
     return CliRunner().invoke(sharelite, arguments, input=answer)
 
 
-def served(cluster: InProcessCluster, project: str) -> None:
+def wait_until_equal(cluster: InProcessCluster, project: str) -> None:
     """Wait until all nodes are up to date and have the same state."""
     path = f"/v1/projects/{project}/commits?level=strict"
     for node in "abc":
         eventually(lambda node=node: cluster[node].http.get(path).status_code == 200)  # type: ignore[misc]
     for node in "abc":
-        wait_until_settled(cluster, node, project)
+        wait_until_repaired(cluster, node, project)
 
 
 def test_a_replica_with_unlogged_changes_can_be_chosen(cluster: InProcessCluster) -> None:  # K72
@@ -48,22 +48,22 @@ def test_a_replica_with_unlogged_changes_can_be_chosen(cluster: InProcessCluster
     (leader,) = [node for node in "abc" if cluster.node(node).cluster.leading]
     for node in "abc":
         texts(cluster, node, project, "?level=strict")
-    PipelineInternals(cluster.run(leader, opened(cluster, leader, project))).rows.execute(
+    PipelineInternals(cluster.run(leader, open_project(cluster, leader, project))).rows.execute(
         "UPDATE note SET text='bad' WHERE text='one'"
     )
     changes = {"changes": [["u", "note", ["n"], {"text": "two"}]]}
     assert cluster[leader].http.post(f"/v1/projects/{project}/mutations", json=changes).json() == {"version": 3}
     for node in "abc":
         eventually(lambda node=node: cluster.node(node).divergence.withdrawn_count == 1)  # type: ignore[misc]
-    result = chosen(cluster, project, leader, "n\n")
+    result = choose(cluster, project, leader, "n\n")
     assert result.exit_code == 1 and "update of note" in result.output and "Lost: other differences" in result.output
     assert cluster["c"].http.get(f"/v1/projects/{project}/commits").status_code == 503
-    assert chosen(cluster, project, leader, "y\n").exit_code == 0
-    served(cluster, project)
+    assert choose(cluster, project, leader, "y\n").exit_code == 0
+    wait_until_equal(cluster, project)
     assert write(cluster, "c", project, "three", row="k", counter=2) == 4
-    wiped(cluster, "c")
-    served(cluster, project)
-    same_everywhere(cluster, project)
+    restart_wiped(cluster, "c")
+    wait_until_equal(cluster, project)
+    assert_same_everywhere(cluster, project)
     assert b"two" in cluster["c"].http.get(f"/v1/projects/{project}/db").content
 
 

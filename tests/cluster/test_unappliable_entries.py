@@ -17,7 +17,7 @@ from sharelite.sync.dry_run import DryRun
 from sharelite.sync.log_entry import LogEntry, encode
 from tests.support.in_process_cluster import InProcessCluster, in_process_cluster
 from tests.support.pipeline_internals import PipelineInternals
-from tests.support.replicas import away, eventually, opened, push, texts, trim, write
+from tests.support.replicas import eventually, open_project, push, take_offline, texts, trim, write
 
 
 @pytest.fixture
@@ -56,7 +56,7 @@ def poison(cluster: InProcessCluster, project: str, body: Callable[[int, int], b
 
     async def propose() -> None:
         node = cluster.node(leader)
-        held = node.catalog.own if project == CATALOG_ID else await opened(cluster, leader, project)
+        held = node.catalog.own if project == CATALOG_ID else await open_project(cluster, leader, project)
         assert held is not None
         await held.apply_delivered(lambda: False)
         position, rows = held.position, PipelineInternals(held).row_digest.to_bytes(16, "big")
@@ -90,7 +90,7 @@ def assert_quarantined(cluster: InProcessCluster, project: str) -> None:
 @pytest.mark.parametrize("what", POISON)
 def test_an_unappliable_entry_quarantines_only_its_project(cluster: InProcessCluster, what: str) -> None:  # K87
     project, other = cluster.project(), cluster.project()
-    ended = ends(cluster)
+    ended = record_exits(cluster)
     write(cluster, "a", project, "one")
     poison(cluster, project, entry(POISON[what]))
     assert_quarantined(cluster, project)
@@ -102,7 +102,7 @@ def test_an_unappliable_entry_quarantines_only_its_project(cluster: InProcessClu
 @pytest.mark.parametrize("body", [b"", b"\x93\x01", b"\x80\x04K\x01.", msgpack.packb([2, "commits", 3, 2, 1, [], []])])
 def test_an_unreadable_entry_quarantines_only_its_project(cluster: InProcessCluster, body: bytes) -> None:  # K87
     project, other = cluster.project(), cluster.project()
-    ended = ends(cluster)
+    ended = record_exits(cluster)
     write(cluster, "a", project, "one")
     poison(cluster, project, lambda seq, version: body)
     assert_quarantined(cluster, project)
@@ -117,9 +117,9 @@ def test_a_cluster_restarts_despite_an_unappliable_entry(cluster: InProcessClust
     poison(cluster, project, entry(POISON["missing row"]))
     assert_quarantined(cluster, project)
     for node in "abc":
-        away(cluster, node)
+        take_offline(cluster, node)
     cluster.start()
-    ended = ends(cluster)
+    ended = record_exits(cluster)
     for node in "abc":  # This opens it, in its old state until the entry is delivered again.
         address = f"/v1/projects/{project}/commits"
         eventually(lambda node=node, address=address: cluster[node].http.get(address).status_code == 503)  # type: ignore[misc]
@@ -134,7 +134,7 @@ def test_a_node_keeps_running_if_a_fetched_project_cannot_be_opened(cluster: InP
     write(cluster, "a", other, "one")
     poison(cluster, project, entry(POISON["missing row"]))
     assert_quarantined(cluster, project)
-    away(cluster, "c")
+    take_offline(cluster, "c")
     write(cluster, "a", other, "two", row="m", counter=2)
     assert min(trim(cluster, "a", "b")) > 0
     cluster.start("c")
@@ -144,7 +144,7 @@ def test_a_node_keeps_running_if_a_fetched_project_cannot_be_opened(cluster: InP
 
 def test_an_unappliable_catalog_entry_leaves_projects_available(cluster: InProcessCluster) -> None:  # K87
     project = cluster.project()
-    ended = ends(cluster)
+    ended = record_exits(cluster)
     poison(cluster, CATALOG_ID, entry(POISON["missing row"]))
     for node in "abc":
         eventually(lambda node=node: CATALOG_ID in cluster[node].http.get("/readyz").text)  # type: ignore[misc]
@@ -164,7 +164,7 @@ def test_a_mutation_that_crashes_its_dry_run_stops_no_node(
         return run(self, mutations, **how)
 
     project, other = cluster.project(), cluster.project()
-    ended = ends(cluster)
+    ended = record_exits(cluster)
     monkeypatch.setattr(DryRun, "run", breaks)
     assert cluster["b"].http.post(f"/v1/projects/{project}/mutations", json=push("poison")).status_code == 503
     assert write(cluster, "b", other, "goes on") == 2
@@ -172,7 +172,7 @@ def test_a_mutation_that_crashes_its_dry_run_stops_no_node(
     assert ended == []
 
 
-def ends(cluster: InProcessCluster) -> list[str]:
+def record_exits(cluster: InProcessCluster) -> list[str]:
     """Records the reasons with which nodes exit from now on."""
     reasons: list[str] = []
     for node in "abc":

@@ -87,7 +87,7 @@ def server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Serving]:
         yield serving
 
 
-def created(server: Serving, **body: Any) -> str:
+def create_project(server: Serving, **body: Any) -> str:
     answer = server.http.post("/v1/projects", json={"name": secrets.token_hex(8), **body})
     return str(answer.json()["id"])
 
@@ -118,7 +118,7 @@ def kinds(server: Serving, project: str) -> list[str]:
 
 
 def test_upgrade_and_downgrade_appear_in_the_feed(server: Serving, tmp_path: Path) -> None:  # D17
-    project = created(server)
+    project = create_project(server)
     config = environment(tmp_path, server, project)
     engine = create_engine(address(server, project))
     command.upgrade(config, "r2")
@@ -137,7 +137,7 @@ def test_upgrade_and_downgrade_appear_in_the_feed(server: Serving, tmp_path: Pat
 
 
 def test_batch_operations_rebuild_and_rename_tables(server: Serving, tmp_path: Path) -> None:  # D17
-    project = created(server)
+    project = create_project(server)
     config = environment(tmp_path, server, project)
     engine = create_engine(address(server, project))
     command.upgrade(config, "head")
@@ -157,10 +157,10 @@ def test_batch_operations_rebuild_and_rename_tables(server: Serving, tmp_path: P
 
 
 def test_migrating_an_explicit_contract_explains_the_required_change(server: Serving, tmp_path: Path) -> None:  # D17
-    project = created(server, contract=NOTES)
+    project = create_project(server, contract=NOTES)
     with pytest.raises(exc.ProgrammingError, match="edit and push it: /properties/alembic_version"):
         command.upgrade(environment(tmp_path, server, project), "head")
-    assert kinds(server, project) == ["schema"], "the one that it was made with"
+    assert kinds(server, project) == ["schema"], "only the commit that created the project"
 
 
 def test_offline_migrations_print_sql(server: Serving, tmp_path: Path) -> None:  # D17
@@ -178,7 +178,7 @@ def test_a_model_that_was_migrated_has_nothing_left_to_migrate(server: Serving, 
 
     from tests.compat.test_sqlalchemy_dialect import Base
 
-    engine = create_engine(address(server, created(server)))
+    engine = create_engine(address(server, create_project(server)))
     Base.metadata.create_all(engine)
     with engine.connect() as connection:
         assert compare_metadata(MigrationContext.configure(connection), Base.metadata) == []

@@ -22,9 +22,9 @@ from websockets.exceptions import ConnectionClosed
 
 import sharelite
 from sharelite.storage.folder_store import open_backup
-from tests.support.backup_stores import backed_up, make_bucket, s3_server, wait_for
+from tests.support.backup_stores import backup_index, make_bucket, s3_server, wait_for
 from tests.support.cluster_processes import cluster_processes
-from tests.support.raw_client import Window
+from tests.support.raw_client import RawClient
 from tests.support.server_process import TIMEOUT, RunningServer
 from tests.support.server_thread import NOTES, Serving
 
@@ -73,14 +73,14 @@ def test_two_editors_lose_nothing_when_the_server_is_killed(server: RunningServe
     project = server.create("项目", NOTES)
     acknowledged: list[str] = []
 
-    def write(editor: Window) -> None:
+    def write(editor: RawClient) -> None:
         with suppress(ConnectionClosed):
             while True:
                 id = f"{editor.client[:8]}{editor.counter}"
                 assert editor.push([["s", "note", [id], {"text": "牛奶"}]])["type"] == "commits"
                 acknowledged.append(id)
 
-    with ThreadPoolExecutor() as pool, Window(server, project) as ann, Window(server, project) as bob:
+    with ThreadPoolExecutor() as pool, RawClient(server, project) as ann, RawClient(server, project) as bob:
         writers = pool.map(write, (ann, bob))
         wait_for(lambda: len(acknowledged) > 50, TIMEOUT)
         server.kill()
@@ -159,7 +159,7 @@ def test_a_server_is_restored_from_its_backup(backup: str, folder: Path, tmp_pat
         project = lost.create("项目", NOTES)
         sql(lost, project, "INSERT INTO note(id, text) VALUES ('a', '牛奶')")
         store = open_backup(backup)
-        wait_for(lambda: (index := backed_up(store, project)) and index.version == 2, TIMEOUT)
+        wait_for(lambda: (index := backup_index(store, project)) and index.version == 2, TIMEOUT)
     command("restore", folder / project, "--backup", backup)
     with Server(folder / project) as restored:
         assert sql(restored, project, "SELECT text FROM note") == [["牛奶"]]

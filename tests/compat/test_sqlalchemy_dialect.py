@@ -50,7 +50,7 @@ def server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Serving]:
         yield serving
 
 
-def made(server: Serving, **body: Any) -> str:
+def create_project(server: Serving, **body: Any) -> str:
     answer = server.http.post("/v1/projects", json={"name": secrets.token_hex(8), **body})
     return f"sharelite://127.0.0.1:{server.port}/{answer.json()['id']}?timeout={TIMEOUT}"
 
@@ -58,14 +58,14 @@ def made(server: Serving, **body: Any) -> str:
 @pytest.fixture
 def empty(server: Serving) -> Iterator[Engine]:
     """An engine for a project without tables, in which SQL can create them."""
-    engine = create_engine(made(server))
+    engine = create_engine(create_project(server))
     yield engine
     engine.dispose()
 
 
 @pytest.fixture
 def notes(server: Serving) -> Iterator[Engine]:
-    engine = create_engine(made(server, contract=NOTES))
+    engine = create_engine(create_project(server, contract=NOTES))
     yield engine
     engine.dispose()
 

@@ -39,7 +39,7 @@ NEWEST = {
         autocommit""",
 }  # fmt: skip
 #: Undocumented names of `sqlite3`, and those that newer versions have removed.
-UNSAID = set(
+UNDOCUMENTED = set(
     "collections datetime time dbapi2 version version_info enable_shared_cache sqlite_version_info annotations "
     "OptimizedUnicode".split()
 )
@@ -65,7 +65,7 @@ def left_out() -> set[str]:
     return {name for row in rows for name in re.findall(r"`([\w.]+)`", row[1])}
 
 
-def offered(place: str, connection: Connection) -> set[str]:
+def public_names(place: str, connection: Connection) -> set[str]:
     if place == "connect":
         return set(inspect.signature(sharelite.connect).parameters)
     found: dict[str, Any] = {
@@ -78,7 +78,7 @@ def offered(place: str, connection: Connection) -> set[str]:
 def test_every_name_of_sqlite3_exists_or_is_listed_as_missing(url: str, place: str) -> None:  # D9
     connection = connect(url, timeout=TIMEOUT)
     said = {name.removeprefix(f"{place}.") for name in left_out() if (f"{place}." in name) == bool(place)}
-    ours, newest = offered(place, connection), set(NEWEST[place].split())
+    ours, newest = public_names(place, connection), set(NEWEST[place].split())
     assert newest - ours == said & newest and not said - newest
     connection.close()
 
@@ -88,7 +88,7 @@ def test_the_installed_sqlite3_has_no_unlisted_name() -> None:  # D9
         "": sqlite3, "Connection": sqlite3.Connection, "Cursor": sqlite3.Cursor, "Row": sqlite3.Row,
     }.items():  # fmt: skip
         names = {name for name in dir(theirs) if not name.startswith(("_", "SQLITE_"))}
-        assert names - UNSAID <= set(NEWEST[place].split()), place
+        assert names - UNDOCUMENTED <= set(NEWEST[place].split()), place
 
 
 def note(connection: Any) -> Any:
@@ -121,12 +121,12 @@ def rows(module: Any, connection: Any) -> Any:
 
 
 def traced(module: Any, connection: Any) -> Any:
-    heard: list[str] = []
-    connection.set_trace_callback(heard.append)
+    statements: list[str] = []
+    connection.set_trace_callback(statements.append)
     connection.execute("SELECT 1").fetchall()
     connection.set_trace_callback(None)
     connection.execute("SELECT 2").fetchall()
-    return heard
+    return statements
 
 
 def closed(module: Any, connection: Any) -> Any:
@@ -224,7 +224,7 @@ PLAYS: dict[str, Callable[[Any, Any], Any]] = {
     "complete": lambda module, c: [module.complete_statement(text) for text in ("SELECT 1;", "SELECT ';", "")],
 }  # fmt: skip
 #: Errors that differ from those of `sqlite3`, because the server is more specific.
-OTHERWISE = {("OperationalError", "ProgrammingError"), ("InterfaceError", "ProgrammingError")}
+DIFFERENT_ERRORS = {("OperationalError", "ProgrammingError"), ("InterfaceError", "ProgrammingError")}
 
 
 @pytest.mark.parametrize("play", PLAYS)
@@ -237,7 +237,7 @@ def test_the_driver_behaves_like_sqlite3(url: str, play: str) -> None:  # D9
         with pytest.raises(Exception) as raised:
             PLAYS[play](sharelite, ours)
         kinds = {kind.__name__ for kind in raised.type.__mro__}
-        assert type(problem).__name__ in kinds or {(type(problem).__name__, kind) for kind in kinds} & OTHERWISE
+        assert type(problem).__name__ in kinds or {(type(problem).__name__, kind) for kind in kinds} & DIFFERENT_ERRORS
     else:
         assert PLAYS[play](sharelite, ours) == expected
     theirs.close()

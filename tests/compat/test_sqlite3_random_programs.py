@@ -21,13 +21,13 @@ TABLES = [
     "CREATE TABLE c(id INTEGER PRIMARY KEY, a INTEGER REFERENCES a(id) ON DELETE CASCADE, n TEXT NOT NULL,"
     " UNIQUE(a, n)) STRICT",
     'CREATE TABLE "ö d"(k TEXT, "the value" ANY, PRIMARY KEY(k, "the value")) STRICT',
-    "CREATE TABLE heard(id INTEGER PRIMARY KEY AUTOINCREMENT, what TEXT) STRICT",
+    "CREATE TABLE audit(id INTEGER PRIMARY KEY AUTOINCREMENT, what TEXT) STRICT",
     "CREATE INDEX by_i ON a(i, r)",
     "CREATE TRIGGER hears AFTER UPDATE OF i ON a WHEN new.i > 0 "
-    "BEGIN INSERT INTO heard(what) VALUES (new.i || '!'); END",
+    "BEGIN INSERT INTO audit(what) VALUES (new.i || '!'); END",
 ]
 #: Pairs of PEP 249 errors that may differ, because the server is more specific (server/dbapi/README.md).
-OTHERWISE = {
+DIFFERENT_ERRORS = {
     ("OperationalError", "ProgrammingError"), ("InterfaceError", "ProgrammingError"), ("IntegrityError", "DataError"),
 }  # fmt: skip
 INTEGERS = (0, 1, -1, 7, 2**31, 2**53 - 1, 2**53 + 1, 2**63 - 1, -(2**63))
@@ -37,11 +37,11 @@ TEXTS = ("", "a", "A", "ä", "it's", 'q"q', "a\0b", "\U0001f600", "1", "1.0", "\
 BLOBS = (b"", b"\0", b"a", bytes(range(256)))
 
 
-def listed(text: str) -> list[str]:
+def split_items(text: str) -> list[str]:
     return text.strip().replace("\n    ", " ").split("; ")
 
 
-EXPRESSIONS = listed("""
+EXPRESSIONS = split_items("""
     i; r; t; b; x; id; i + r; t || x; length(t); length(b); typeof(x); hex(b); quote(x); i / 2; i % 3;
     CAST(x AS TEXT); CAST(t AS INTEGER); CAST(r AS INTEGER); upper(t); substr(t, 2); instr(t, 'a');
     coalesce(t, x, 'none'); nullif(i, 1); CASE WHEN i > 0 THEN t ELSE b END; abs(i); unicode(t); min(i, 3);
@@ -49,11 +49,11 @@ EXPRESSIONS = listed("""
     json_array(i, t); ~i; i << 3; i = x; t < x; iif(i, t, x); zeroblob(3); replace(t, 'a', 'bb'); trim(t);
     'lit' COLLATE NOCASE = t; x'00ff'; 9223372036854775807; -9223372036854775808; 1e999; NULL; ?1
 """)
-AGGREGATES = listed("""
+AGGREGATES = split_items("""
     count(*); count(x); sum(i / 1000); max(r); min(t); max(x); group_concat(t, '|'); min(i); count(DISTINCT t);
     json_group_array(id)
 """)
-CONDITIONS = listed("""
+CONDITIONS = split_items("""
     1; i > 0; t IS NOT NULL; id % 2; x = ?1; t = ?1; id IN (SELECT a FROM c); r < 1; length(b)
 """)
 
@@ -62,7 +62,7 @@ CONDITIONS = listed("""
 Step = tuple[str, Callable[[Any], Any]]
 
 
-class Play:
+class ProgramGenerator:
     """Generates a program. Each step is a function of the connection, with the same values for both."""
 
     def __init__(self, seed: int) -> None:
@@ -94,7 +94,7 @@ class Play:
         return step
 
     def _run(self, sql: str, values: Sequence[Any] = ()) -> Step:
-        return f"{sql} {values!r}", lambda connection: seen(connection.execute(sql, values))
+        return f"{sql} {values!r}", lambda connection: result_of(connection.execute(sql, values))
 
     def insert(self) -> Step:
         verb = self.one(("INSERT", "INSERT", "INSERT OR IGNORE", "INSERT OR REPLACE", "REPLACE"))
@@ -116,7 +116,7 @@ class Play:
             self._run('INSERT INTO "ö d" VALUES (?, ?)', [key, value]),
             self._run('SELECT "the value", typeof("the value") FROM "ö d" WHERE k = ? ORDER BY 2, 1', [key]),
             self._run('DELETE FROM "ö d" WHERE "the value" = ? RETURNING k', [value]),
-            self._run("SELECT what FROM heard ORDER BY id"),
+            self._run("SELECT what FROM audit ORDER BY id"),
         ))  # fmt: skip
         return found
 
@@ -163,10 +163,10 @@ class Play:
         return f"many {sql} {rows!r}", lambda connection: connection.executemany(sql, rows).rowcount
 
     def control(self) -> Step:
-        word = self.one(("commit", "commit", "rollback", "SAVEPOINT s", "ROLLBACK TO s", "RELEASE s"))
-        if word in ("commit", "rollback"):
-            return word, lambda connection: getattr(connection, word)()
-        return word, lambda connection: connection.in_transaction and seen(connection.execute(word))
+        command = self.one(("commit", "commit", "rollback", "SAVEPOINT s", "ROLLBACK TO s", "RELEASE s"))
+        if command in ("commit", "rollback"):
+            return command, lambda connection: getattr(connection, command)()
+        return command, lambda connection: connection.in_transaction and result_of(connection.execute(command))
 
     def catalog(self) -> Step:
         sql = self.one((
@@ -178,7 +178,7 @@ class Play:
         return self._run(sql)
 
 
-def seen(cursor: Any) -> Any:
+def result_of(cursor: Any) -> Any:
     """Rows with their types and column names, or the number of affected rows."""
     if cursor.description is None:
         return cursor.rowcount
@@ -186,7 +186,7 @@ def seen(cursor: Any) -> Any:
     return names, [[(type(cluster).__name__, cluster) for cluster in row] for row in cursor.fetchall()]
 
 
-def done(step: Callable[[Any], Any], connection: Any) -> Any:
+def run_step(step: Callable[[Any], Any], connection: Any) -> Any:
     try:
         return step(connection)
     except (sqlite3.Error, sqlite3.Warning, sharelite.Error, sharelite.Warning) as problem:
@@ -197,7 +197,7 @@ def same(theirs: Any, ours: Any) -> bool:
     if not isinstance(theirs, Exception) or not isinstance(ours, Exception):
         return bool(theirs == ours)
     kinds = {kind.__name__ for kind in type(ours).__mro__}
-    return type(theirs).__name__ in kinds or bool({(type(theirs).__name__, kind) for kind in kinds} & OTHERWISE)
+    return type(theirs).__name__ in kinds or bool({(type(theirs).__name__, kind) for kind in kinds} & DIFFERENT_ERRORS)
 
 
 @pytest.fixture(scope="module")
@@ -219,32 +219,32 @@ def both(server: Serving) -> tuple[sqlite3.Connection, Connection]:
     return theirs, ours
 
 
-def play(server: Serving, seed: int, steps: int = STEPS) -> None:
+def run_program(server: Serving, seed: int, steps: int = STEPS) -> None:
     theirs, ours = both(server)
-    program = Play(seed)
+    program = ProgramGenerator(seed)
     for number in range(steps):
         sql, step = program.step()
-        found = done(step, theirs), done(step, ours)
+        found = run_step(step, theirs), run_step(step, ours)
         assert same(*found), f"seed {seed}, step {number}: {sql[:300]}\nsqlite3: {found[0]!r}\nhere:    {found[1]!r}"
         if sql == "commit" and isinstance(found[0], Exception):
             theirs.rollback()
         assert theirs.in_transaction == ours.in_transaction, (seed, number, sql[:300], found)
     for connection in (theirs, ours):
-        if isinstance(done(lambda each: each.commit(), connection), Exception):
+        if isinstance(run_step(lambda each: each.commit(), connection), Exception):
             connection.rollback()
-    for table in ("a", "c", '"ö d"', "heard"):
+    for table in ("a", "c", '"ö d"', "audit"):
         wanted = f"SELECT * FROM {table} ORDER BY 1, 2"
-        assert seen(theirs.execute(wanted)) == seen(ours.execute(wanted)), f"seed {seed}: {table}"
+        assert result_of(theirs.execute(wanted)) == result_of(ours.execute(wanted)), f"seed {seed}: {table}"
     theirs.close()
     ours.close()
 
 
 @pytest.mark.parametrize("seed", range(12))
 def test_a_random_program_behaves_as_with_sqlite3(server: Serving, seed: int) -> None:  # D9
-    play(server, seed)
+    run_program(server, seed)
 
 
 @pytest.mark.long
 def test_many_random_programs_behave_as_with_sqlite3(server: Serving) -> None:  # D9
     for seed in range(1_000, 1_400):
-        play(server, seed)
+        run_program(server, seed)

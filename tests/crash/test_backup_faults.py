@@ -96,7 +96,7 @@ def two_versions(tmp_path_factory: pytest.TempPathFactory) -> TwoVersions:
     return TwoVersions(tmp_path_factory.mktemp("ground"))
 
 
-def whole(backup: ObjectStore, project: str, folder: Path) -> int:
+def check_backup(backup: ObjectStore, project: str, folder: Path) -> int:
     """Check that all objects exist and can be restored. Returns the version in the backup."""
     there = find_project(backup, project)
     assert verify_restore(backup, there, folder) == []
@@ -114,9 +114,9 @@ def test_an_upload_killed_at_any_step_keeps_the_old_backup_and_resumes(
         try:
             two_versions.upload(failing, 3)
         except Killed:
-            found.add(whole(backup, two_versions.project, tmp_path))
+            found.add(check_backup(backup, two_versions.project, tmp_path))
             assert two_versions.upload(backup, 3).version == 3
-        assert whole(backup, two_versions.project, tmp_path) == 3
+        assert check_backup(backup, two_versions.project, tmp_path) == 3
         if failing.left > 0:
             break
     assert found == {2, 3} and number > 5
@@ -138,8 +138,8 @@ def test_a_garbage_collection_killed_at_any_step_removes_nothing_in_use(
             sweep(FailingStore(backup, number), policy)
             break
         except Killed:
-            assert whole(backup, two_versions.project, tmp_path) == 3
-    assert number > 2 and whole(backup, two_versions.project, tmp_path) == 3
+            assert check_backup(backup, two_versions.project, tmp_path) == 3
+    assert number > 2 and check_backup(backup, two_versions.project, tmp_path) == 3
 
 
 class InterleavingStore(FolderStore):
@@ -160,7 +160,7 @@ def test_a_former_leader_does_not_overwrite_a_newer_backup(two_versions: TwoVers
     slow = InterleavingStore(tmp_path / "kept", lambda: two_versions.upload(backup, 3))
     with pytest.raises(BackupIndexChanged, match="another server has backed up"):
         two_versions.upload(slow, 2)
-    assert whole(backup, two_versions.project, tmp_path) == 3
+    assert check_backup(backup, two_versions.project, tmp_path) == 3
 
 
 def test_an_upload_keeps_the_mark_of_a_project_that_was_deleted_meanwhile(
@@ -210,7 +210,7 @@ def test_stale_reads_of_the_backup_store_lose_no_data(two_versions: TwoVersions,
     two_versions.upload(backup, 3, uploader)
     backup.put(index_key(two_versions.project), old)
     assert two_versions.upload(backup, 3, uploader).version == 3
-    assert whole(backup, two_versions.project, tmp_path) == 3
+    assert check_backup(backup, two_versions.project, tmp_path) == 3
 
 
 def test_a_different_log_does_not_overwrite_the_backup(two_versions: TwoVersions, tmp_path: Path) -> None:  # A5

@@ -17,7 +17,7 @@ from sharelite.storage.checksums import PAGE_SIZE
 from tests.support.http_project import Sql
 from tests.support.server_process import TIMEOUT
 from tests.support.server_thread import Serving
-from tests.support.write_pipelines import Client, databases, insert, new_pipeline, reopened, rows
+from tests.support.write_pipelines import Client, databases, insert, new_pipeline, reopen_pipeline, rows
 from tests.unit.project.test_search import TEXT as STRING
 from tests.unit.project.test_search import table
 
@@ -35,43 +35,43 @@ def project(data: Path) -> tuple[str, Path]:
         return sql.project, data / "projects" / sql.project
 
 
-def place(content: bytes | bytearray) -> int:
+def text_offset(content: bytes | bytearray) -> int:
     """The offset of one of the texts."""
     return content.index(TEXT.encode(), len(content) // 2)
 
 
-def flipped(content: bytearray) -> None:
-    content[place(content)] ^= 1
+def flip_bit(content: bytearray) -> None:
+    content[text_offset(content)] ^= 1
 
 
-def zeroed(content: bytearray) -> None:
-    start = place(content) // PAGE_SIZE * PAGE_SIZE
+def zero_page(content: bytearray) -> None:
+    start = text_offset(content) // PAGE_SIZE * PAGE_SIZE
     content[start : start + PAGE_SIZE] = bytes(PAGE_SIZE)
 
 
-def truncated(content: bytearray) -> None:
+def truncate(content: bytearray) -> None:
     del content[-3 * PAGE_SIZE :]
 
 
-def speckled(content: bytearray) -> None:
+def flip_every_page(content: bytearray) -> None:
     """Flip a bit in every page except the first."""
     for place in range(PAGE_SIZE + 1000, len(content), PAGE_SIZE):
         content[place] ^= 1
 
 
-def harm(path: Path, how: Callable[[bytearray], None]) -> None:
+def damage(path: Path, how: Callable[[bytearray], None]) -> None:
     content = bytearray(path.read_bytes())
     how(content)
     path.write_bytes(content)
 
 
-def of(server: Serving, id: str) -> Sql:
+def sql_for(server: Serving, id: str) -> Sql:
     sql = object.__new__(Sql)
     sql.server, sql.project, sql.address = server, id, f"/v1/projects/{id}/sql"
     return sql
 
 
-def answered(sql: Sql, *statements: str) -> list[list[object]]:
+def rows_when_available(sql: Sql, *statements: str) -> list[list[object]]:
     """The rows of the last statement. Retries while the project is `unavailable`."""
     until = time.monotonic() + TIMEOUT
     while (answer := sql.post(*statements)).status_code != 200:
@@ -82,28 +82,28 @@ def answered(sql: Sql, *statements: str) -> list[list[object]]:
     return rows
 
 
-@pytest.mark.parametrize("how", [flipped, zeroed, truncated])
+@pytest.mark.parametrize("how", [flip_bit, zero_page, truncate])
 def test_a_damaged_page_is_never_read_as_a_value_and_is_rebuilt(
     tmp_path: Path, how: Callable[[bytearray], None]
 ) -> None:  # L210, L211
     id, folder = project(tmp_path / "data")
-    harm(folder / "data.db", how)
+    damage(folder / "data.db", how)
     with Serving(tmp_path / "data") as server:
-        assert answered(of(server, id), "SELECT id, text FROM note ORDER BY id") == ALL
+        assert rows_when_available(sql_for(server, id), "SELECT id, text FROM note ORDER BY id") == ALL
 
 
 def test_a_write_that_reads_a_damaged_page_triggers_a_rebuild(tmp_path: Path) -> None:  # L211
     id, folder = project(tmp_path / "data")
-    harm(folder / "data.db", flipped)
+    damage(folder / "data.db", flip_bit)
     with Serving(tmp_path / "data") as server:
-        sql = of(server, id)
-        answered(sql, "INSERT INTO note(id, text) SELECT 'copy ' || id, text FROM note")
-        assert answered(sql, "SELECT text, count(*) FROM note GROUP BY text") == [[TEXT, 2 * ROWS]]
+        sql = sql_for(server, id)
+        rows_when_available(sql, "INSERT INTO note(id, text) SELECT 'copy ' || id, text FROM note")
+        assert rows_when_available(sql, "SELECT text, count(*) FROM note GROUP BY text") == [[TEXT, 2 * ROWS]]
 
 
 def test_a_damaged_page_is_not_copied_into_a_snapshot(tmp_path: Path) -> None:  # L211
     id, folder = project(tmp_path / "data")
-    harm(folder / "data.db", flipped)
+    damage(folder / "data.db", flip_bit)
     with Serving(tmp_path / "data") as server:
         until = time.monotonic() + TIMEOUT
         while (answer := server.http.get(f"/v1/projects/{id}/db")).status_code != 200:
@@ -115,12 +115,12 @@ def test_a_damaged_page_is_not_copied_into_a_snapshot(tmp_path: Path) -> None:  
 def test_a_page_damaged_while_the_server_runs_is_detected(tmp_path: Path) -> None:  # L210, L211
     id, folder = project(tmp_path / "data")
     with Serving(tmp_path / "data") as server:
-        sql = of(server, id)
-        assert answered(sql, "SELECT count(*) FROM note") == [[ROWS]]
+        sql = sql_for(server, id)
+        assert rows_when_available(sql, "SELECT count(*) FROM note") == [[ROWS]]
         with (folder / "data.db").open("r+b") as file:
-            file.seek(place((folder / "data.db").read_bytes()))
+            file.seek(text_offset((folder / "data.db").read_bytes()))
             file.write(b"@")
-        assert answered(sql, "SELECT text, count(*) FROM note GROUP BY text") == [[TEXT, ROWS]]
+        assert rows_when_available(sql, "SELECT text, count(*) FROM note GROUP BY text") == [[TEXT, ROWS]]
 
 
 def test_a_damaged_search_index_is_rebuilt(tmp_path: Path) -> None:  # L210, T1
@@ -129,32 +129,34 @@ def test_a_damaged_search_index_is_rebuilt(tmp_path: Path) -> None:  # L210, T1
     with Serving(tmp_path / "data") as server:
         sql = Sql(server, {"type": "object", "properties": {"tree": table({"fulltext": True}, word=STRING)}})
         sql.run({"sql": "INSERT INTO tree(id, word) VALUES (?, ?)", "many": words})
-        assert answered(sql, find) == [[len(words)]]
+        assert rows_when_available(sql, find) == [[len(words)]]
     path = tmp_path / "data" / "projects" / sql.project / "search-1.db"
-    harm(path, speckled)
+    damage(path, flip_every_page)
     with Serving(tmp_path / "data") as server:
-        assert answered(of(server, sql.project), find) == [[len(words)]]
+        assert rows_when_available(sql_for(server, sql.project), find) == [[len(words)]]
 
 
 def test_a_damaged_log_is_reported_and_keeps_the_rows(tmp_path: Path) -> None:  # L212
     id, folder = project(tmp_path / "data")
-    harm(folder / "log.db", flipped)
+    damage(folder / "log.db", flip_bit)
     with Serving(tmp_path / "data") as server:
-        sql = of(server, id)
-        assert answered(sql, "SELECT id, text FROM note ORDER BY id") == ALL
+        sql = sql_for(server, id)
+        assert rows_when_available(sql, "SELECT id, text FROM note ORDER BY id") == ALL
         answer = server.http.get(f"/v1/projects/{id}/commits", params={"after": 0})
         assert answer.status_code == 500 and answer.json()["error"]["code"] == "damaged", answer.text
-        assert answered(sql, "SELECT count(*) FROM note") == [[ROWS]]
+        assert rows_when_available(sql, "SELECT count(*) FROM note") == [[ROWS]]
 
 
 def test_a_damaged_catalog_is_rebuilt_at_the_start(tmp_path: Path) -> None:  # L211
     id, _ = project(tmp_path / "data")
-    harm(tmp_path / "data" / "catalog" / "data.db", lambda content: content.__setitem__(content.index(id.encode()), 64))
+    damage(
+        tmp_path / "data" / "catalog" / "data.db", lambda content: content.__setitem__(content.index(id.encode()), 64)
+    )
     with Serving(tmp_path / "data") as server:
         assert server.http.get(f"/v1/projects/{id}").status_code == 200
 
 
-def wal_flipped(folder: Path, name: str = "data") -> None:
+def damage_wal(folder: Path, name: str = "data") -> None:
     """Damage a text in a page that is only in the write-ahead log."""
     path = folder / f"{name}.db-wal"
     at = path.read_bytes().index(TEXT.encode())
@@ -166,7 +168,7 @@ def wal_flipped(folder: Path, name: str = "data") -> None:
 def test_a_damaged_write_ahead_log_is_not_moved_into_the_database(tmp_path: Path) -> None:  # L213
     pipeline = new_pipeline(tmp_path)
     Client(pipeline).do(insert("note", "a", any=TEXT))
-    wal_flipped(tmp_path)
+    damage_wal(tmp_path)
     with pytest.raises(Damaged, match=r"data.db-wal: frame \d+ of \d+ is damaged"):
         pipeline.checkpoint()
     pipeline.rebuild("its write-ahead log is damaged")
@@ -180,8 +182,8 @@ def test_rows_lost_in_a_damaged_write_ahead_log_are_replayed_from_the_log(tmp_pa
     pipeline = new_pipeline(tmp_path / "killed")
     Client(pipeline).do(insert("note", "a", any=TEXT))
     copytree(tmp_path / "killed", tmp_path / "left")
-    wal_flipped(tmp_path / "left")
-    again = reopened(tmp_path / "left")
+    damage_wal(tmp_path / "left")
+    again = reopen_pipeline(tmp_path / "left")
     assert rows(tmp_path / "left", "SELECT any FROM note") == [(TEXT,)]
     again.close()
     pipeline.close()
@@ -195,12 +197,12 @@ def test_synced_commits_after_a_damaged_frame_are_kept(tmp_path: Path) -> None: 
         ann.do(insert("note", name, any=TEXT))
     copytree(tmp_path / "killed", tmp_path / "left")
     pipeline.close()
-    wal_flipped(tmp_path / "left", "log")
+    damage_wal(tmp_path / "left", "log")
     with pytest.raises(Damaged, match=r"log.db-wal: frame \d+ is damaged, so \d+ commits cannot be read"):
         databases(tmp_path / "left").resync()
 
 
-def harm_root(folder: Path, name: str) -> None:
+def damage_root(folder: Path, name: str) -> None:
     """Damage the root page of a table or index in log.db."""
     log = databases(folder).log_reader()
     page: Any = log.execute("SELECT rootpage FROM sqlite_schema WHERE name=?", (name,)).get
@@ -218,9 +220,9 @@ def test_a_damaged_log_with_intact_entries_is_rebuilt(tmp_path: Path, name: str)
     answer = pipeline.run([mutation]).answers
     position = pipeline.position
     pipeline.close()
-    harm_root(tmp_path, name)
+    damage_root(tmp_path, name)
     assert rebuild_log(databases(tmp_path))
-    again = reopened(tmp_path)
+    again = reopen_pipeline(tmp_path)
     assert again.position == position and again.run([mutation]).answers == answer
     again.close()
 
@@ -228,17 +230,17 @@ def test_a_damaged_log_with_intact_entries_is_rebuilt(tmp_path: Path, name: str)
 @pytest.mark.parametrize("name", ["outcomes", "clients", "entries_version"])
 def test_a_project_with_a_damaged_log_opens_if_the_entries_are_readable(tmp_path: Path, name: str) -> None:  # L215
     id, folder = project(tmp_path / "data")
-    harm_root(folder, name)
+    damage_root(folder, name)
     with Serving(tmp_path / "data") as server:
-        assert answered(of(server, id), "SELECT count(*) FROM note") == [[ROWS]]
+        assert rows_when_available(sql_for(server, id), "SELECT count(*) FROM note") == [[ROWS]]
         assert server.http.get(f"/v1/projects/{id}/commits", params={"after": 0}).status_code == 200
 
 
 def test_a_log_in_which_a_reader_finds_damage_is_rebuilt_on_close(tmp_path: Path) -> None:  # L215
     id, folder = project(tmp_path / "data")
     with Serving(tmp_path / "data") as server:
-        assert answered(of(server, id), "SELECT count(*) FROM note") == [[ROWS]]
-        harm_root(folder, "entries_version")
+        assert rows_when_available(sql_for(server, id), "SELECT count(*) FROM note") == [[ROWS]]
+        damage_root(folder, "entries_version")
         answer = server.http.get(f"/v1/projects/{id}/commits", params={"after": 0})
         assert answer.json()["error"]["code"] == "damaged"
     log = databases(folder).log_reader()

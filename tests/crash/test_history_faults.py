@@ -60,7 +60,7 @@ async def rows(catalog: Catalog, id: str) -> tuple[int, State]:
         return project.version, await project.read(state)
 
 
-async def after(catalog: Catalog, snapshot_stores: SnapshotStores) -> list[Any]:
+async def check_after_restart(catalog: Catalog, snapshot_stores: SnapshotStores) -> list[Any]:
     """The completed steps. Checks that each is applied completely or not at all, in order, and can be repeated."""
     rome = catalog.projects.by_name("Rome")
     assert rome is not None
@@ -99,7 +99,7 @@ def test_forks_and_restores_are_atomic_if_the_process_is_killed(
             finally:
                 os._exit(0)
         killed = os.WIFSIGNALED(os.waitpid(child, 0)[1])
-        found.append(run(data, after))
+        found.append(run(data, check_after_restart))
         assert folders(data) == 2, f"after step {step}"
         shutil.rmtree(data)
     assert found == sorted(found) and found[-1] == [True, True, True], found
@@ -122,7 +122,7 @@ def test_forks_and_restores_are_atomic_on_a_full_disk(before: Path, tmp_path: Pa
             steps.recover()  # noqa: B023
 
         run(data, scenario, FaultyFiles(steps))
-        run(data, after)
+        run(data, check_after_restart)
         hit = steps.hit
         assert folders(data) == 2, f"after step {step}"
         shutil.rmtree(data)

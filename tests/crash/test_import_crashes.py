@@ -11,15 +11,15 @@ from typing import Any
 import pytest
 
 from tests.conftest import LONG
-from tests.support.foreign_databases import SAMPLE, made, small
-from tests.support.import_export import imported, send, wait_for_import
+from tests.support.foreign_databases import SAMPLE, create_database, database_bytes
+from tests.support.import_export import import_file, send, wait_for_import
 from tests.support.server_process import ROOT, RunningServer
 from tests.support.server_thread import Serving
-from tests.unit.transfer.test_database_import import built
+from tests.unit.transfer.test_database_import import import_path
 
 
 def crash_outcomes(folder: Path, how: str, which: str, verb: str = "create") -> dict[str, int]:
-    found, base = built(made(folder / "sample.db", SAMPLE))
+    found, base = import_path(create_database(folder / "sample.db", SAMPLE))
     (folder / "contract.json").write_text(json.dumps(found.contract))
     (folder / "data").mkdir()
     run = [sys.executable, "-m", "tests.support.project_crashes", str(folder / "data"), str(base)]
@@ -58,7 +58,7 @@ def test_an_import_resumes_after_the_server_was_killed(tmp_path: Path) -> None: 
     sql = """CREATE TABLE t(id INTEGER PRIMARY KEY, a TEXT);
         WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i+1 FROM n WHERE i<200000)
         INSERT INTO t SELECT i, 'row '||i FROM n"""
-    content = small(tmp_path / "large.db", sql)
+    content = database_bytes(tmp_path / "large.db", sql)
     with RunningServer(tmp_path / "data") as server:
         created: Any = server.ask("POST", "/v1/imports", {"name": "large", "size": len(content)})[1]
         octets = {"content-type": "application/octet-stream"}
@@ -91,7 +91,7 @@ def test_files_of_ended_imports_are_deleted_later(tmp_path: Path) -> None:  # J8
 
 
 def test_concurrent_imports_of_one_name_create_one_project(tmp_path: Path) -> None:  # J9
-    content = small(tmp_path / "sample.db", SAMPLE)
+    content = database_bytes(tmp_path / "sample.db", SAMPLE)
     with Serving(tmp_path / "data") as server:
         names = [
             server.http.post("/v1/imports", json={"name": "Rome", "size": len(content)}).json()["id"] for _ in "ab"
@@ -108,7 +108,7 @@ def test_concurrent_imports_of_one_name_create_one_project(tmp_path: Path) -> No
 
 def test_deleting_an_imported_project_deletes_its_base_file(tmp_path: Path) -> None:  # J9
     with Serving(tmp_path / "data") as server:
-        project = imported(server.http, small(tmp_path / "sample.db", SAMPLE), "gone")["project"]
+        project = import_file(server.http, database_bytes(tmp_path / "sample.db", SAMPLE), "gone")["project"]
         server.http.get(f"/v1/projects/{project}/db").raise_for_status()
         assert server.http.delete(f"/v1/projects/{project}").status_code == 204
         assert not (tmp_path / "data" / "projects" / project).exists()

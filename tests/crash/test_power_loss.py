@@ -15,14 +15,14 @@ from sharelite.model import Mutation, Outcome
 from sharelite.storage.project_databases import ProjectDatabases
 from sharelite.sync import project_log as logs
 from tests.support.pipeline_internals import PipelineInternals
-from tests.support.recording_disk import DiskFiles, DiskState, put, snapshot
+from tests.support.recording_disk import DiskFiles, DiskState, files_after_power_loss, write_files
 from tests.support.write_pipelines import (
     PROJECT,
     Client,
     databases,
     new_pipeline,
     reading,
-    reopened,
+    reopen_pipeline,
     row_digest,
     update,
 )
@@ -78,8 +78,8 @@ def workload(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFa
 
 def check(files: dict[str, bytes], source: Path, target: Path, acks: list[Ack]) -> None:
     """Check that the files after a power loss are intact and have every acknowledged outcome."""
-    put(files, source, target)
-    pipeline = reopened(target)
+    write_files(files, source, target)
+    pipeline = reopen_pipeline(target)
     try:
         _assert_intact(target, pipeline)
         for ack in acks:
@@ -124,7 +124,7 @@ def test_the_check_detects_a_disk_that_ignores_syncs(workload: Workload, tmp_pat
         ]
         known = [ack for ack in workload.acks if ack.step <= moment]
         try:
-            check(snapshot(without_log_syncs, rng), workload.folder, tmp_path / str(number), known)
+            check(files_after_power_loss(without_log_syncs, rng), workload.folder, tmp_path / str(number), known)
         except (AssertionError, Damaged, NotFound, apsw.Error):
             return
     pytest.fail("50 power losses on a disk that ignores syncs went undetected")

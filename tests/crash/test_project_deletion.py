@@ -33,7 +33,7 @@ class StepwiseRemoval(FaultyFiles):
 
     def remove_folder(self, path: Path) -> None:
         for found in sorted(path.rglob("*"), reverse=True):
-            self.steps.pass_one(lambda: OSError("no file is removed any more"))
+            self.steps.advance(lambda: OSError("no file is removed any more"))
             found.rmdir() if found.is_dir() else found.unlink()
         super().remove_folder(path)
 
@@ -53,14 +53,14 @@ def run(folder: Path, scenario: Scenario, custom_files: Files | None = None) -> 
     return asyncio.run(main())
 
 
-async def made(catalog: Catalog, name: str) -> None:
+async def create_project(catalog: Catalog, name: str) -> None:
     record = await catalog.create(name, SCENE, "ann")
     async with catalog.hold(record.id) as project:
         await project.mutate(Mutation("ann", Edit((insert("note", "a"),))))
         await project.snapshot()
 
 
-async def whole(catalog: Catalog, snapshot_stores: SnapshotStores, name: str) -> None:
+async def assert_intact(catalog: Catalog, snapshot_stores: SnapshotStores, name: str) -> None:
     """Check that a project has its row and its snapshot, and accepts another row."""
     record = catalog.projects.by_name(name)
     assert record is not None and record.state == "ready"
@@ -73,14 +73,14 @@ async def whole(catalog: Catalog, snapshot_stores: SnapshotStores, name: str) ->
         await project.mutate(Mutation("ann", Edit((insert("note", "b"),))))
 
 
-async def after(catalog: Catalog, snapshot_stores: SnapshotStores) -> bool:
+async def check_after_restart(catalog: Catalog, snapshot_stores: SnapshotStores) -> bool:
     """Whether Rome still exists. Checks that it is intact, or gone with its name free; Bern must be intact."""
-    await whole(catalog, snapshot_stores, "Bern")
+    await assert_intact(catalog, snapshot_stores, "Bern")
     there = any(record.name == "Rome" for record in catalog.projects.ready())
     if there:
-        await whole(catalog, snapshot_stores, "Rome")
+        await assert_intact(catalog, snapshot_stores, "Rome")
         return True
-    await made(catalog, "Rome")
+    await create_project(catalog, "Rome")
     assert len(list(catalog.projects.ready())) == 2
     return False
 
@@ -96,7 +96,7 @@ def before(tmp_path_factory: pytest.TempPathFactory) -> Path:
 
     async def scenario(catalog: Catalog, snapshot_stores: SnapshotStores) -> None:
         for name in ("Rome", "Bern"):
-            await made(catalog, name)
+            await create_project(catalog, name)
 
     run(data, scenario)
     return data
@@ -133,7 +133,7 @@ def test_a_deletion_killed_at_any_step_is_atomic(before: Path, tmp_path: Path, s
             finally:
                 os._exit(0)
         killed = os.WIFSIGNALED(os.waitpid(child, 0)[1])
-        found.append(run(data, after))
+        found.append(run(data, check_after_restart))
         assert folders(data) == 2, f"after step {step}"
         shutil.rmtree(data)
     assert found == sorted(found, reverse=True) and found[0] and not found[-1]
@@ -155,7 +155,7 @@ def test_a_deletion_on_a_full_disk_is_atomic(before: Path, tmp_path: Path, once:
             except (ShareliteError, OSError):
                 pass
             steps.recover()  # noqa: B023
-            await after(catalog, snapshot_stores)
+            await check_after_restart(catalog, snapshot_stores)
 
         run(data, scenario, StepwiseRemoval(steps))
         hit = steps.hit
@@ -179,7 +179,7 @@ def test_a_creation_on_a_full_disk_does_not_block_the_name(before: Path, tmp_pat
             except (ShareliteError, OSError):
                 steps.recover()  # noqa: B023
                 with suppress(AlreadyExists):  # the creation was complete
-                    await made(catalog, "Oslo")
+                    await create_project(catalog, "Oslo")
             assert catalog.projects.by_name("Oslo") is not None
 
         run(data, scenario, FaultyFiles(steps))

@@ -17,11 +17,9 @@ from sharelite.storage.snapshots.manifest import CHUNK, Snapshot, SnapshotName
 from sharelite.storage.snapshots.snapshot_retention import IN_USE_SECONDS, SnapshotAge, retired
 from sharelite.storage.snapshots.snapshot_store import ManifestCache, Snapshots
 from tests.support.faulty_disk import FaultyFiles, Steps
-from tests.support.recording_disk import DiskFiles
-from tests.support.recording_disk import put as lay
-from tests.support.recording_disk import snapshot as power_cut
+from tests.support.recording_disk import DiskFiles, files_after_power_loss, write_files
 from tests.support.write_pipelines import Client, put
-from tests.unit.storage.test_snapshots import PublishingProject, finish, hash_of, opened, publishing_project
+from tests.unit.storage.test_snapshots import PublishingProject, finish, hash_of, open_snapshot, publishing_project
 
 
 @pytest.fixture
@@ -37,7 +35,7 @@ def edited_project(tmp_path: Path) -> Path:
     return folder
 
 
-def again(folder: Path, files: FaultyFiles | None = None) -> PublishingProject:
+def reopen(folder: Path, files: FaultyFiles | None = None) -> PublishingProject:
     here = PublishingProject(folder, make=False, files=files)
     here.ann = Client(here.pipeline, name="c" * 32)
     return here
@@ -48,7 +46,7 @@ def in_a_child(folder: Path, step: int) -> bool:
     child = os.fork()
     if not child:
         try:
-            here = again(folder, FaultyFiles(Steps(step)))
+            here = reopen(folder, FaultyFiles(Steps(step)))
             here.publish()
             here.write(70, 2)
             here.pipeline.checkpoint()
@@ -58,11 +56,11 @@ def in_a_child(folder: Path, step: int) -> bool:
     return os.WIFSIGNALED(os.waitpid(child, 0)[1])
 
 
-def right(here: PublishingProject, folder: Path) -> None:
+def assert_intact(here: PublishingProject, folder: Path) -> None:
     """The newest snapshot is intact, and so are the next two, which hash only the changed pages."""
     newest = here.publisher.snapshots.newest()
     assert newest is not None
-    with opened(folder / "snapshot.db", here.content(newest)) as plain:
+    with open_snapshot(folder / "snapshot.db", here.content(newest)) as plain:
         assert plain.execute("PRAGMA integrity_check").fetchall() == [("ok",)]
     for first in (20, 60):
         here.write(first, 2)
@@ -86,9 +84,9 @@ def test_publishing_a_snapshot_is_atomic_if_killed_at_any_step(
         folder = tmp_path / str(step)
         shutil.copytree(edited_project, folder)
         killed = in_a_child(folder, step)
-        here = again(folder)
+        here = reopen(folder)
         try:
-            right(here, folder)
+            assert_intact(here, folder)
         finally:
             here.pipeline.close()
         shutil.rmtree(folder)
@@ -106,7 +104,7 @@ def test_publishing_a_snapshot_recovers_from_a_full_disk(
         folder = tmp_path / f"{step}-{once}"
         shutil.copytree(edited_project, folder)
         steps = Steps(fault="full", once=once)
-        here = again(folder, FaultyFiles(steps))
+        here = reopen(folder, FaultyFiles(steps))
         steps.count, steps.at = 0, step
         pinned = None
         try:
@@ -120,7 +118,7 @@ def test_publishing_a_snapshot_recovers_from_a_full_disk(
                 pinned.close()
         hit = steps.hit
         steps.recover()
-        right(here, folder)
+        assert_intact(here, folder)
         here.pipeline.close()
         shutil.rmtree(folder)
     assert step > 20, f"only {step} steps"
@@ -145,14 +143,14 @@ def test_a_power_loss_at_any_moment_leaves_only_intact_snapshots(tmp_path: Path,
     for number in range(25):
         moment = rng.randint(started, len(files.disk.steps))
         target = tmp_path / str(number)
-        lay(power_cut(files.disk.steps[:moment], rng), tmp_path / "lived", target)
-        after = again(target)
+        write_files(files_after_power_loss(files.disk.steps[:moment], rng), tmp_path / "lived", target)
+        after = reopen(target)
         for step, snapshot in snapshots:
             if step <= moment:
                 kept = after.publisher.snapshots.find(snapshot.manifest.version, snapshot.hash)
                 assert kept is not None and len(after.content(kept)) == kept.manifest.size
         after.publish()
-        right(after, target)
+        assert_intact(after, target)
         after.pipeline.close()
         shutil.rmtree(target)
 
@@ -169,8 +167,8 @@ def test_a_snapshot_without_a_log_entry_survives_a_power_loss(tmp_path: Path) ->
             here.publisher.reset_dirty_pages(pinned)
         steps = list(files.disk.steps)
     for number in range(10):
-        lay(power_cut(steps, random.Random(number)), tmp_path / "lived", tmp_path / str(number))
-        after = again(tmp_path / str(number))
+        write_files(files_after_power_loss(steps, random.Random(number)), tmp_path / "lived", tmp_path / str(number))
+        after = reopen(tmp_path / str(number))
         assert [name.hash for name in after.publisher.snapshots.names()] == [snapshot.hash]
         after.pipeline.close()
 
@@ -208,7 +206,7 @@ def test_a_damaged_manifest_causes_a_full_rehash(tmp_path: Path) -> None:  # I17
         (path,) = [file for file in (tmp_path / "snapshots").iterdir() if file.name != "changed"]
         whole = path.read_bytes()
         path.write_bytes(bytes((whole[0] ^ 1,)) + whole[1:])
-    here = again(tmp_path)
+    here = reopen(tmp_path)
     assert here.publisher.newest() is None
     here.write(0, 1)
     right_hash = here.publish()
@@ -260,24 +258,24 @@ def ages(*snapshots: tuple[float, float | None]) -> list[SnapshotAge]:
     ]
 
 
-def gone(snapshots: list[SnapshotAge], started: float = 0.0) -> list[int]:
+def retired_seqs(snapshots: list[SnapshotAge], started: float = 0.0) -> list[int]:
     return [name.seq for name in retired(snapshots, POLICY, NOW, started)]
 
 
 def test_the_newest_snapshot_is_never_deleted() -> None:  # I11
-    assert gone(ages((9e5, None))) == []
+    assert retired_seqs(ages((9e5, None))) == []
 
 
 def test_a_snapshot_is_deleted_some_time_after_its_successor_or_last_reader() -> None:  # I11
-    assert gone(ages((500, None), (101, None), (99, None))) == [0]
-    assert gone(ages((5000, 4000), (3000, None), (2000, 900), (1500, None))) == [0, 1]
-    assert gone(ages((5000, float("-inf")), (3000, None))) == []
-    assert gone(ages((500, None), (101, None)), started=NOW - 50) == []
+    assert retired_seqs(ages((500, None), (101, None), (99, None))) == [0]
+    assert retired_seqs(ages((5000, 4000), (3000, None), (2000, 900), (1500, None))) == [0, 1]
+    assert retired_seqs(ages((5000, float("-inf")), (3000, None))) == []
+    assert retired_seqs(ages((500, None), (101, None)), started=NOW - 50) == []
 
 
 def test_the_oldest_unread_snapshots_above_the_limit_are_deleted() -> None:  # I11
     snapshots = ages((60, IN_USE_SECONDS / 2), (50, None), (40, None), (30, None), (20, None), (10, None))
-    assert gone(snapshots) == [1, 2]
+    assert retired_seqs(snapshots) == [1, 2]
 
 
 def test_reading_a_snapshot_delays_its_deletion(tmp_path: Path) -> None:  # I11

@@ -29,7 +29,7 @@ from sharelite.sync.stored_tables import read_tables
 from tests.support.server_process import RunningServer
 from tests.support.server_thread import TIMEOUT
 from tests.support.sql_websocket import Rejection, SqlSocket, sql_socket
-from tests.support.write_pipelines import SCENE, new_pipeline, one, rows
+from tests.support.write_pipelines import SCENE, new_pipeline, only_outcome, rows
 
 #: Statements with non-deterministic results, or with side effects inside SQLite.
 NONDETERMINISTIC = [
@@ -47,10 +47,10 @@ NONDETERMINISTIC = [
 
 
 TRIGGER = (
-    'CREATE TRIGGER "told" AFTER DELETE ON note WHEN OLD.size > 50 BEGIN '
+    'CREATE TRIGGER "audit" AFTER DELETE ON note WHEN OLD.size > 50 BEGIN '
     "INSERT INTO note(id, text) VALUES ('t' || hex(randomblob(4)), time('now')); END"
 )
-TRIGGERED = {**SCENE, "x-sql": {"triggers": {"told": TRIGGER}}}
+TRIGGERED = {**SCENE, "x-sql": {"triggers": {"audit": TRIGGER}}}
 
 
 class Follower:
@@ -132,14 +132,14 @@ def test_a_transaction_is_atomic_if_the_server_or_the_connection_ends(tmp_path: 
         for phase in range(2, 7):
             for delay in (0.0, 0.002) if phase == 5 else (0.001,):
                 counter += 1
-                outcome = interrupted(server, project, [client, counter], phase, delay, end)
+                outcome = interrupt(server, project, [client, counter], phase, delay, end)
                 with sql_socket(server, project) as again:
                     found = [row[0] for row in again.run("SELECT id FROM note WHERE id LIKE ? || ' %'", str(counter))]
                 assert found == ([f"{counter} 1", f"{counter} 2"] if outcome == "committed" else [])
                 assert phase < 6 or outcome == "committed"
 
 
-def interrupted(server: RunningServer, project: str, id: list[Any], phase: int, delay: float, end: str) -> str:
+def interrupt(server: RunningServer, project: str, id: list[Any], phase: int, delay: float, end: str) -> str:
     """Run up to this phase, interrupt the transaction there, and return its outcome."""
     with sql_socket(server, project) as ann:
         transaction_id = ""
@@ -201,7 +201,7 @@ def test_a_commit_on_a_full_disk_has_no_effect_and_can_be_retried(tmp_path: Path
     with pytest.raises(Unavailable, match="disk is full"):
         pipeline.run([mutation])
     assert rows(tmp_path, "SELECT id FROM note") == []
-    assert one(pipeline.run([mutation])) == Outcome("committed", 2)
+    assert only_outcome(pipeline.run([mutation])) == Outcome("committed", 2)
     assert rows(tmp_path, "SELECT id FROM note") == [("a",)]
     pipeline.close()
 

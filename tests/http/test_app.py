@@ -143,8 +143,8 @@ def test_name_variants_do_not_bypass_ownership(secured: ServerWithKeys) -> None:
 def test_a_token_sees_the_contracts_of_projects_that_it_may_read(secured: ServerWithKeys) -> None:  # P231
     for version in (NOTES, {**NOTES, "title": "newer"}):
         assert secured.http.put("/v1/contracts/secret", json=version).status_code == 201
-    assert secured.http.post("/v1/projects", json={"name": "told", "contract": "secret"}).status_code == 201
-    eve, ada = secured.make("eve", {"eve-*": "owner"}), secured.make("ada", {"told": "reader"})
+    assert secured.http.post("/v1/projects", json={"name": "shared", "contract": "secret"}).status_code == 201
+    eve, ada = secured.make("eve", {"eve-*": "owner"}), secured.make("ada", {"shared": "reader"})
 
     def seen(token: str) -> list[str]:
         answer = httpx.get(f"{secured.url}/v1/contracts", headers={"authorization": f"Bearer {token}"})

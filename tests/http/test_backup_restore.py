@@ -23,11 +23,11 @@ from sharelite.backup.project_restorer import Unrestorable, find_project
 from sharelite.catalog.project_lifecycle import GRACE_SECONDS
 from sharelite.config import BackupPolicy, SnapshotPolicy
 from sharelite.storage.folder_store import open_backup
-from tests.http.test_merge import asked, fork, merge
-from tests.support.backup_stores import backed_up, reached, wait_for
-from tests.support.foreign_databases import small
+from tests.http.test_merge import fork, merge, request_merge
+from tests.support.backup_stores import backup_index, wait_for, wait_for_backup
+from tests.support.foreign_databases import database_bytes
 from tests.support.http_project import Plan, error
-from tests.support.import_export import imported
+from tests.support.import_export import import_file
 from tests.support.server_thread import TIMEOUT, LiveSocket, Serving
 
 FAST_BACKUP = BackupPolicy(quiet=0.05, every=1.0)
@@ -54,7 +54,7 @@ def server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Serving]:
         yield serving
 
 
-def written(server: Serving, project: str) -> LiveSocket:
+def write_three_versions(server: Serving, project: str) -> LiveSocket:
     """Write the rows one, two and three, each as a version. Returns the client."""
     with server.open(project) as ws:
         for text in ("one", "two", "three"):
@@ -75,13 +75,13 @@ def test_a_restored_project_cannot_be_merged_with_its_fork(server: Serving) -> N
     merge(plan, other)
     wait_for(lambda: restore(server, project=other.id, version=2, replace=True).status_code == 200)
     for pair in ((plan, other), (other, plan)):
-        rejected = asked(*pair)
+        rejected = request_merge(*pair)
         assert error(rejected) == (409, "unrelated") and "restored" in rejected.text
 
 
 def test_a_project_is_restored_in_place_and_its_clients_continue(server: Serving) -> None:  # A6, A7, A8
     project = server.project("Plan")
-    before = written(server, project)
+    before = write_three_versions(server, project)
     epoch = before.welcome["epoch"]
     with server.open(project) as ws:
         answer = restore(server, project="Plan", version=3, replace=True)
@@ -92,7 +92,7 @@ def test_a_project_is_restored_in_place_and_its_clients_continue(server: Serving
         assert again.welcome["epoch"] != epoch
         assert again.receive()["type"] == "reset"
     backup = open_backup(str(server.app.settings.backup))
-    there = wait_for(lambda: (found := backed_up(backup, project)) and found.epoch != epoch and found)
+    there = wait_for(lambda: (found := backup_index(backup, project)) and found.epoch != epoch and found)
     assert (there.epoch, [former.epoch for former in there.former]) == (again.welcome["epoch"], [epoch])
     replaced = int((server.app.settings.data / "projects" / project / "whole").read_text())
     assert [former.at for former in there.former] == [replaced]  # regardless of when the backup learned of it
@@ -102,7 +102,7 @@ def test_a_project_is_restored_in_place_and_its_clients_continue(server: Serving
 
 def test_a_feed_ends_when_its_project_is_restored(server: Serving) -> None:  # W13
     project = server.project()
-    written(server, project)
+    write_three_versions(server, project)
     address, live = f"/v1/projects/{project}/commits", {"accept": "text/event-stream"}
     url = f"sharelite://127.0.0.1:{server.port}/{project}"
 
@@ -136,7 +136,7 @@ def test_a_feed_ends_when_its_project_is_restored(server: Serving) -> None:  # W
 
 def test_a_driver_connection_starts_over_after_a_restore(server: Serving) -> None:  # D10
     project = server.project()
-    written(server, project)
+    write_three_versions(server, project)
     with dbapi.connect(f"sharelite://127.0.0.1:{server.port}/{project}", timeout=TIMEOUT) as connection:
         connection.execute("SELECT 1")
         assert restore(server, project=project, version=2, replace=True).status_code == 200
@@ -146,7 +146,7 @@ def test_a_driver_connection_starts_over_after_a_restore(server: Serving) -> Non
 
 def test_one_of_two_concurrent_restores_is_rejected(server: Serving) -> None:  # A8
     project = server.project()
-    written(server, project)
+    write_three_versions(server, project)
     with ThreadPoolExecutor() as pool:
         both = [pool.submit(restore, server, project=project, version=version, replace=True) for version in (2, 3)]
         answers = {answer.status_code: answer.json() for answer in (each.result() for each in both)}
@@ -176,8 +176,8 @@ def test_an_invalid_restore_point_is_a_bad_request(server: Serving, point: dict[
 
 def test_a_project_can_be_restored_as_a_new_one(server: Serving) -> None:  # A6
     project = server.project("Taken")
-    written(server, project)
-    reached(open_backup(str(server.app.settings.backup)), project, 4)
+    write_three_versions(server, project)
+    wait_for_backup(open_backup(str(server.app.settings.backup)), project, 4)
     taken = restore(server, project="Taken")
     assert (taken.status_code, taken.json()["error"]["code"]) == (409, "already_exists")
     created = restore(server, project="Taken", name="Taken as it was").json()
@@ -190,9 +190,9 @@ def test_restoring_as_a_new_project_does_not_change_the_backup(tmp_path: Path) -
     kept, aside = tmp_path / "kept", tmp_path / "aside"
     with Serving(tmp_path / "data", backup=str(kept), backup_policy=FAST_BACKUP) as server:
         project = server.project("Plan")
-        written(server, project)
+        write_three_versions(server, project)
         backup = open_backup(str(kept))
-        reached(backup, project, 4)
+        wait_for_backup(backup, project, 4)
         assert run("restore", aside, "--backup", kept, "--project", "Plan", "--version", 2).exit_code == 0
         with Serving(
             aside, backup=str(kept), backup_policy=FAST_BACKUP
@@ -201,7 +201,7 @@ def test_restoring_as_a_new_project_does_not_change_the_backup(tmp_path: Path) -
             projects = wait_for(lambda: other.http.get("/v1/backup").json()["projects"])
             wait_for(lambda: other.http.get("/readyz").json()["backup"]["failing"])
             assert copy["version"] == 2 and projects
-        assert backed_up(backup, copy["id"]) is None
+        assert backup_index(backup, copy["id"]) is None
         assert restore(server, project="Plan", name="Again").json()["version"] == 4
 
 
@@ -217,7 +217,7 @@ def test_an_ambiguous_name_in_the_backup_is_rejected(tmp_path: Path) -> None:  #
 
 def test_an_unacknowledged_mutation_is_applied_once_after_a_restore(server: Serving) -> None:  # A8
     project = server.project()
-    client = written(server, project).client
+    client = write_three_versions(server, project).client
     assert restore(server, project=project, version=3, replace=True).status_code == 200
     with server.open(project, client=client) as again:
         again.counter = 1
@@ -248,15 +248,15 @@ def test_a_whole_data_directory_is_restored_to_a_point_in_time(tmp_path: Path) -
     kept = tmp_path / "kept"
     with Serving(tmp_path / "data", backup=str(kept), backup_policy=FAST_BACKUP, snapshots=SNAPSHOTS) as server:
         one = server.project("One")
-        then = written(server, one).at
+        then = write_three_versions(server, one).at
         wait_for(lambda: time.time() * 1000 > then + 1)
         table = "CREATE TABLE note(id TEXT PRIMARY KEY, text TEXT);"
-        content = small(tmp_path / "file.db", f"{table} INSERT INTO note VALUES('a', 'one')")
-        file = imported(server.http, content, "From a file")["project"]
+        content = database_bytes(tmp_path / "file.db", f"{table} INSERT INTO note VALUES('a', 'one')")
+        file = import_file(server.http, content, "From a file")["project"]
         fork = server.http.post("/v1/projects", json={"name": "Fork", "from": {"project": file}}).json()["id"]
         # The last upload at shutdown has a time limit, which may be too short to start the backup process too.
-        wait_for(lambda: backed_up(open_backup(str(kept)), fork), 120)
-        written(server, fork)
+        wait_for(lambda: backup_index(open_backup(str(kept)), fork), 120)
+        write_three_versions(server, fork)
     again = run("restore", tmp_path / "newest", "--backup", kept)
     assert again.exit_code == 0, again.output
     with Serving(tmp_path / "newest", backup=str(kept), backup_policy=FAST_BACKUP) as server:

@@ -23,7 +23,7 @@ from sharelite.backup.backup_worker import BackupWorker
 from sharelite.config import BackupPolicy, Limits, SnapshotPolicy
 from sharelite.storage.folder_store import open_backup
 from sharelite.storage.object_store import ObjectStore
-from tests.support.backup_stores import backed_up, make_bucket, reached, s3_server, wait_for
+from tests.support.backup_stores import backup_index, make_bucket, s3_server, wait_for, wait_for_backup
 from tests.support.server_thread import Serving
 
 FAST_BACKUP = BackupPolicy(quiet=0.05, every=1.0)
@@ -53,7 +53,7 @@ def note(server: Serving, project: str, text: str) -> None:
 def test_commits_and_snapshots_are_backed_up_automatically(server: Serving) -> None:  # A2
     project = server.project("Plan A")
     note(server, project, "one")
-    there = reached(backup_of(server), project, 2, snapshot=2)
+    there = wait_for_backup(backup_of(server), project, 2, snapshot=2)
     assert (there.name, there.log[0].first, there.log[-1].last) == ("Plan A", 1, there.seq)
     wait_for(lambda: server.http.get("/readyz").json()["backup"]["waiting"] == 0)
     status = server.http.get("/v1/backup").json()["projects"]
@@ -63,7 +63,7 @@ def test_commits_and_snapshots_are_backed_up_automatically(server: Serving) -> N
 def test_a_database_can_be_assembled_from_backup_files_alone(server: Serving, tmp_path: Path) -> None:  # A3
     project = server.project("Plan B")
     note(server, project, "one")
-    reached(backup_of(server), project, 2, snapshot=2)
+    wait_for_backup(backup_of(server), project, 2, snapshot=2)
     backup = backup_of(server)
     for each in [*backup.names(f"projects/{project}/"), *backup.names("chunks/")]:  # as `aws s3 sync` does
         (tmp_path / each.name).parent.mkdir(parents=True, exist_ok=True)
@@ -80,21 +80,21 @@ def test_a_database_can_be_assembled_from_backup_files_alone(server: Serving, tm
 
 def test_a_deleted_project_stays_in_the_backup_and_is_marked(server: Serving) -> None:  # A2
     project = server.project()
-    reached(backup_of(server), project, 1)
+    wait_for_backup(backup_of(server), project, 1)
     assert server.http.delete(f"/v1/projects/{project}").status_code == 204
-    wait_for(lambda: (there := backed_up(backup_of(server), project)) and there.deleted)
+    wait_for(lambda: (there := backup_index(backup_of(server), project)) and there.deleted)
 
 
 def test_a_short_lived_project_leaves_no_pending_backup(server: Serving, monkeypatch: pytest.MonkeyPatch) -> None:  # A2
     monkeypatch.setattr(backup_scheduler, "LIST_SECONDS", 3600.0)
     sent, unsent = server.project(), server.project()
     note(server, sent, "one")
-    reached(backup_of(server), sent, 2)
+    wait_for_backup(backup_of(server), sent, 2)
     note(server, unsent, "one")
     for project in (sent, unsent):
         assert server.http.delete(f"/v1/projects/{project}").status_code == 204
     monkeypatch.undo()
-    wait_for(lambda: (there := backed_up(backup_of(server), sent)) and there.deleted)
+    wait_for(lambda: (there := backup_index(backup_of(server), sent)) and there.deleted)
     wait_for(lambda: server.http.get("/readyz").json()["backup"]["waiting"] == 0)
 
 
@@ -119,22 +119,22 @@ def test_a_missed_deletion_is_found_after_a_restart(tmp_path: Path, monkeypatch:
     backup = open_backup(str(tmp_path / "kept"))
     with Serving(tmp_path / "data", backup=str(tmp_path / "kept"), backup_policy=FAST_BACKUP) as server:
         deleted, stays = server.project(), server.project()
-        reached(backup, deleted, 1)
-        reached(backup, stays, 1)
+        wait_for_backup(backup, deleted, 1)
+        wait_for_backup(backup, stays, 1)
     backup.put(index_key("f" * 32), encode(BackupIndex(1, "f" * 32, "of another server", "e")))
     with Serving(tmp_path / "data") as server:  # The backup does not learn of it, as after kill -9.
         assert server.http.delete(f"/v1/projects/{deleted}").status_code == 204
     with Serving(tmp_path / "data", backup=str(tmp_path / "kept"), backup_policy=FAST_BACKUP):
-        wait_for(lambda: (there := backed_up(backup, deleted)) and there.deleted)
-    assert [(there := backed_up(backup, each)) and there.deleted for each in (stays, "f" * 32)] == [None, None]
+        wait_for(lambda: (there := backup_index(backup, deleted)) and there.deleted)
+    assert [(there := backup_index(backup, each)) and there.deleted for each in (stays, "f" * 32)] == [None, None]
 
 
 def test_a_killed_backup_process_is_restarted(server: Serving) -> None:  # A4
     project = server.project()
-    reached(backup_of(server), project, 1)
+    wait_for_backup(backup_of(server), project, 1)
     os.kill(server.app.state.backend.backup.scheduler.pid, signal.SIGKILL)
     note(server, project, "one")
-    reached(backup_of(server), project, 2)
+    wait_for_backup(backup_of(server), project, 2)
 
 
 def test_an_unusable_backup_is_reported_and_delays_no_write(tmp_path: Path) -> None:  # A4
@@ -148,7 +148,7 @@ def test_an_unusable_backup_is_reported_and_delays_no_write(tmp_path: Path) -> N
         assert "sharelite_backup_failing 1.0" in server.http.get("/metrics").text
         note(server, project, "one")
         place.unlink()
-        reached(open_backup(str(place)), project, 2)
+        wait_for_backup(open_backup(str(place)), project, 2)
         wait_for(lambda: not server.http.get("/readyz").json()["backup"]["failing"])
 
 

@@ -376,7 +376,7 @@ def test_the_driver_finds_a_reachable_host(server: Serving) -> None:  # D3
         connect(f"sharelite://127.0.0.1:{server.port}/nowhere")
 
 
-def made(server: RunningServer) -> str:
+def create_project(server: RunningServer) -> str:
     body = json.dumps({"name": "plan", "contract": SCENE}).encode()
     request = urllib.request.Request(f"{server.url}/v1/projects", body, {"content-type": "application/json"})
     with urllib.request.urlopen(request):
@@ -385,7 +385,7 @@ def made(server: RunningServer) -> str:
 
 def test_a_killed_server_ends_the_transaction_but_not_the_connection(tmp_path: Path) -> None:  # D6
     with RunningServer(tmp_path / "data") as server:
-        ann = connect(made(server), timeout=TIMEOUT)
+        ann = connect(create_project(server), timeout=TIMEOUT)
         ann.execute(INSERT, ("a", "x"))
         ann.commit()
         ann.execute(INSERT, ("b", "x"))
@@ -408,7 +408,7 @@ def test_a_killed_server_ends_the_transaction_but_not_the_connection(tmp_path: P
 
 def test_reads_and_autocommit_writes_survive_a_restart(tmp_path: Path) -> None:  # D6
     with RunningServer(tmp_path / "data") as server:
-        ann = connect(made(server), timeout=TIMEOUT, autocommit=True)
+        ann = connect(create_project(server), timeout=TIMEOUT, autocommit=True)
         ann.execute(INSERT, ("a", "x"))
         for name in "bc":
             server.kill()

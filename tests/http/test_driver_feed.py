@@ -14,7 +14,7 @@ import sharelite
 from sharelite.json_values import commit_from_json
 from sharelite.model import Base, Change, Commit, MergeSource, MutationId
 from sharelite.sync.wire_format import encode_commit
-from tests.http.test_driver import made
+from tests.http.test_driver import create_project
 from tests.support.server_process import RunningServer
 from tests.support.server_thread import TIMEOUT
 
@@ -23,29 +23,29 @@ def summarize(commit: Commit) -> tuple[int, list[tuple[object, ...]]]:
     return commit.version, [change.key for change in commit.changes]
 
 
-async def some(commits: AsyncGenerator[Commit], count: int) -> list[tuple[int, list[tuple[object, ...]]]]:
+async def next_commits(commits: AsyncGenerator[Commit], count: int) -> list[tuple[int, list[tuple[object, ...]]]]:
     return [summarize(await asyncio.wait_for(anext(commits), TIMEOUT)) for _ in range(count)]
 
 
 def test_a_feed_survives_a_restart(tmp_path: Path) -> None:  # D10
     with RunningServer(tmp_path / "data") as server:
-        url = made(server)
+        url = create_project(server)
         ann = sharelite.connect(url, timeout=TIMEOUT, autocommit=True)
 
         async def scenario() -> None:
             ann.execute("INSERT INTO note(id, size) VALUES ('a', 1)")
             feed = sharelite.feed(url, after=1)
-            assert await some(feed, 1) == [(2, [("a",)])]
+            assert await next_commits(feed, 1) == [(2, [("a",)])]
             ann.execute("INSERT INTO note(id) SELECT id || 'b' FROM note")
-            assert await some(feed, 1) == [(3, [("ab",)])]
+            assert await next_commits(feed, 1) == [(3, [("ab",)])]
             server.kill()
             server.start()
             ann.execute("DELETE FROM note WHERE id = 'a'")
             ann.execute("INSERT INTO note(id) VALUES ('c')")
-            assert await some(feed, 2) == [(4, [("a",)]), (5, [("c",)])]
+            assert await next_commits(feed, 2) == [(4, [("a",)]), (5, [("c",)])]
             await feed.aclose()
             async with aclosing(sharelite.feed(url, after=3)) as again:
-                assert await some(again, 2) == [(4, [("a",)]), (5, [("c",)])]
+                assert await next_commits(again, 2) == [(4, [("a",)]), (5, [("c",)])]
 
         asyncio.run(scenario())
         ann.close()
@@ -67,22 +67,22 @@ def test_feed_commits_equal_the_log() -> None:  # D10
 
 def test_a_feed_starts_at_the_current_version_by_default(tmp_path: Path) -> None:  # D10
     with RunningServer(tmp_path / "data") as server:
-        url = made(server)
+        url = create_project(server)
         ann = sharelite.connect(url, timeout=TIMEOUT, autocommit=True)
         ann.execute("INSERT INTO note(id) VALUES ('a')")
 
         async def scenario() -> None:
             feed = sharelite.feed(url)
-            waiting = asyncio.create_task(some(feed, 1))
+            waiting = asyncio.create_task(next_commits(feed, 1))
             while not waiting.done():
                 await asyncio.to_thread(ann.execute, "INSERT INTO note(id) VALUES (hex(randomblob(8)))")
             assert waiting.result()[0][0] > 2
             await feed.aclose()
             with pytest.raises(sharelite.OperationalError) as ahead:
-                await some(sharelite.feed(url, after=10_000_000), 1)
+                await next_commits(sharelite.feed(url, after=10_000_000), 1)
             assert ahead.value.code == "reset"
             with pytest.raises(sharelite.ProgrammingError):
-                await some(sharelite.feed(url.replace("/plan", "/nowhere")), 1)
+                await next_commits(sharelite.feed(url.replace("/plan", "/nowhere")), 1)
 
         asyncio.run(scenario())
         ann.close()

@@ -39,18 +39,18 @@ def server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Serving]:
 def plan(server: Serving) -> str:
     body = {"name": f"plan {server.new_name()}", "contract": PLAN}
     created = server.http.post("/v1/projects", json=body).raise_for_status().json()
-    assert pushed(server, created["id"], "boss", *ROWS).status_code == 200
+    assert post_changes(server, created["id"], "boss", *ROWS).status_code == 200
     return str(created["id"])
 
 
-def pushed(server: Serving, project: str, who: str, *changes: Any) -> httpx.Response:
+def post_changes(server: Serving, project: str, who: str, *changes: Any) -> httpx.Response:
     bearer = {"authorization": f"Bearer {who}"}
     return server.http.post(f"/v1/projects/{project}/mutations", json={"changes": changes}, headers=bearer)
 
 
 @pytest.mark.parametrize("case", KNOWN["cases"], ids=lambda case: f"{case['user']} {case['changes']}")
 def test_edit_rights_allow_only_the_granted_edits(server: Serving, plan: str, case: dict[str, Any]) -> None:  # P15, P16
-    answer = pushed(server, plan, case["user"], *case["changes"])
+    answer = post_changes(server, plan, case["user"], *case["changes"])
     if case["outside"] is None:
         assert answer.json() == {"version": 3}
         return
@@ -73,15 +73,15 @@ def test_edits_by_sql_are_checked_by_their_effect(server: Serving) -> None:  # P
     )
     statements = ["CREATE TABLE comment(id TEXT PRIMARY KEY, text TEXT)", trigger]
     server.http.post(f"/v1/projects/{created}/sql", json={"statements": statements}).raise_for_status()
-    assert pushed(server, created, "boss", ["i", "comment", ["k"], {"text": "a"}]).status_code == 200
-    assert pushed(server, created, "tom", ["u", "comment", ["k"], {"text": "new"}]).status_code == 200
-    assert pushed(server, created, "tom", ["d", "comment", ["k"]]).status_code == 403
+    assert post_changes(server, created, "boss", ["i", "comment", ["k"], {"text": "a"}]).status_code == 200
+    assert post_changes(server, created, "tom", ["u", "comment", ["k"], {"text": "new"}]).status_code == 200
+    assert post_changes(server, created, "tom", ["d", "comment", ["k"]]).status_code == 403
 
 
 def test_a_user_without_edit_rights_can_only_read(server: Serving, plan: str) -> None:  # P4, P15
-    assert pushed(server, plan, "rita", ROWS[0]).status_code == 404
+    assert post_changes(server, plan, "rita", ROWS[0]).status_code == 404
     other = server.http.post("/v1/projects", json={"name": server.new_name(), "contract": PLAN}).json()["id"]
-    assert pushed(server, other, "eva", ROWS[0]).status_code == 404
+    assert post_changes(server, other, "eva", ROWS[0]).status_code == 404
 
 
 def test_other_write_requests_require_an_editor(server: Serving, plan: str) -> None:  # P15
@@ -104,7 +104,7 @@ def test_other_write_requests_require_an_editor(server: Serving, plan: str) -> N
 def test_edit_rights_do_not_apply_to_filtered_copies(server: Serving, plan: str) -> None:  # E6, P15
     body = {"name": f"plan {server.new_name()}", "from": {"project": plan, "only": {"comment": {}}}}
     part = server.http.post("/v1/projects", json=body).raise_for_status().json()["id"]
-    assert pushed(server, part, "eva", ["u", "comment", ["e"], {"text": "x"}]).status_code == 403
+    assert post_changes(server, part, "eva", ["u", "comment", ["e"], {"text": "x"}]).status_code == 403
 
 
 def test_a_websocket_reports_and_enforces_edit_rights(server: Serving, plan: str) -> None:  # P15, P17

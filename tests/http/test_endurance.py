@@ -11,7 +11,7 @@ from typing import Any
 
 import pytest
 
-from tests.support.raw_client import Window
+from tests.support.raw_client import RawClient
 from tests.support.server_process import TIMEOUT, RunningServer
 from tests.support.sql_websocket import Rejection, SqlSocket, sql_socket
 
@@ -72,7 +72,7 @@ def abandoned_transaction(user: User, n: int) -> None:
 
 
 def visit(user: User, n: int) -> None:
-    with Window(user.server, user.project) as window:
+    with RawClient(user.server, user.project) as window:
         assert window.push([["u", "item", ["a"], {"text": str(n)}]])["type"] == "commits"
 
 

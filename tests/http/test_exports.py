@@ -22,8 +22,8 @@ from sharelite.schema.contract import Contract
 from sharelite.schema.plain_tables import create_plain
 from sharelite.transfer.export_service import MAX_WORKING
 from sharelite.transfer.transfer_worker import MAX_ANSWER_BYTES
-from tests.support.foreign_databases import SAMPLE, made, rows
-from tests.support.import_export import content, exported, imported
+from tests.support.foreign_databases import SAMPLE, create_database, rows
+from tests.support.import_export import content, export_bytes, import_file
 from tests.support.server_thread import NOTES, Serving
 from tests.support.write_pipelines import SCENE
 
@@ -39,8 +39,8 @@ def server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Serving]:
 @pytest.fixture(scope="module")
 def sample(server: Serving, tmp_path_factory: pytest.TempPathFactory) -> tuple[Path, str]:
     """A foreign file without virtual tables, and the project imported from it."""
-    path = made(tmp_path_factory.mktemp("sample") / "sample.db", SAMPLE.split("CREATE VIRTUAL")[0])
-    return path, imported(server.http, path.read_bytes(), "sample")["project"]
+    path = create_database(tmp_path_factory.mktemp("sample") / "sample.db", SAMPLE.split("CREATE VIRTUAL")[0])
+    return path, import_file(server.http, path.read_bytes(), "sample")["project"]
 
 
 @pytest.fixture(scope="module")
@@ -63,7 +63,7 @@ def scene(server: Serving) -> str:
 
 def file(server: Serving, project: str, form: str, folder: Path) -> Path:
     path = folder / f"export.{form}"
-    path.write_bytes(exported(server.http, project, form))
+    path.write_bytes(export_bytes(server.http, project, form))
     return path
 
 
@@ -99,11 +99,11 @@ def test_an_exported_database_enforces_references() -> None:  # J12
 
 
 def test_values_keep_their_type_despite_the_declared_type(server: Serving, tmp_path: Path) -> None:  # J12
-    path = made(
+    path = create_database(
         tmp_path / "f.db",
         "CREATE TABLE t(id INTEGER PRIMARY KEY, a INTEGER, b VARCHAR(5)); INSERT INTO t VALUES(1,'x','y'),(2,7,'z')",
     )
-    project = imported(server.http, path.read_bytes(), "affinity")["project"]
+    project = import_file(server.http, path.read_bytes(), "affinity")["project"]
     change = {"changes": [["u", "t", [1], {"a": "123"}]]}
     server.http.post(f"/v1/projects/{project}/mutations", json=change).raise_for_status()
     out = file(server, project, "db", tmp_path)
@@ -113,7 +113,7 @@ def test_values_keep_their_type_despite_the_declared_type(server: Serving, tmp_p
 
 def test_exported_sql_recreates_the_same_rows(server: Serving, sample: tuple[Path, str], tmp_path: Path) -> None:  # J13
     path, project = sample
-    text = exported(server.http, project, "sql").decode()
+    text = export_bytes(server.http, project, "sql").decode()
     back = sqlite3.connect(tmp_path / "back.db")
     back.executescript(text)
     back.close()
@@ -123,10 +123,10 @@ def test_exported_sql_recreates_the_same_rows(server: Serving, sample: tuple[Pat
 def test_exported_sql_keeps_values_without_a_literal(server: Serving, tmp_path: Path) -> None:  # J13
     sql = """CREATE TABLE t(id INTEGER PRIMARY KEY, a); INSERT INTO t(a) VALUES('a' || char(0) || 'b'),(1e300),(0.1),
         (-9223372036854775808),(x''),(''),('it''s; "quoted"' || char(10) || 'ü'),(NULL),(1.0)"""
-    path = made(tmp_path / "f.db", sql)
-    project = imported(server.http, path.read_bytes(), "literals")["project"]
+    path = create_database(tmp_path / "f.db", sql)
+    project = import_file(server.http, path.read_bytes(), "literals")["project"]
     back = sqlite3.connect(tmp_path / "back.db")
-    back.executescript(exported(server.http, project, "sql").decode())
+    back.executescript(export_bytes(server.http, project, "sql").decode())
     back.close()
     assert content(tmp_path / "back.db") == content(path)
 
@@ -138,12 +138,14 @@ def test_an_exported_database_assigns_keys_like_the_project(
     """Ids of deleted rows are not reused, defaults are stored, and NULL is rejected where the project rejects it."""
     sql = """CREATE TABLE "it's"(id INTEGER PRIMARY KEY AUTOINCREMENT, price REAL NOT NULL DEFAULT 5, at DATE DEFAULT
         CURRENT_DATE); INSERT INTO "it's"(price) VALUES(1),(2),(3); DELETE FROM "it's" WHERE id>1"""
-    project = imported(server.http, made(tmp_path / "f.db", sql).read_bytes(), f"new rows {form}")["project"]
+    project = import_file(server.http, create_database(tmp_path / "f.db", sql).read_bytes(), f"new rows {form}")[
+        "project"
+    ]
     back = sqlite3.connect(":memory:")
     if form == "db":
-        back.deserialize(exported(server.http, project, "db"))
+        back.deserialize(export_bytes(server.http, project, "db"))
     else:
-        back.executescript(exported(server.http, project, "sql").decode())
+        back.executescript(export_bytes(server.http, project, "sql").decode())
     with closing(back):
         back.execute('INSERT INTO "it\'s" DEFAULT VALUES')
         query = 'SELECT id, price, at = CURRENT_DATE FROM "it\'s" WHERE id>1'
@@ -154,13 +156,13 @@ def test_an_exported_database_assigns_keys_like_the_project(
 
 def test_a_default_of_the_contract_is_one_of_the_exported_table(server: Serving, scene: str) -> None:  # J12
     with closing(sqlite3.connect(":memory:")) as back:
-        back.executescript(exported(server.http, scene, "sql").decode())
+        back.executescript(export_bytes(server.http, scene, "sql").decode())
         back.execute("INSERT INTO note(id) VALUES('new')")
         assert back.execute("SELECT text, size, done FROM note WHERE id='new'").fetchall() == [("", 12.0, 0)]
 
 
 def test_a_json_export_is_the_tree_of_the_contract(server: Serving, scene: str) -> None:  # J14
-    tree = json.loads(exported(server.http, scene, "json"))
+    tree = json.loads(export_bytes(server.http, scene, "json"))
     assert tree["scene"] == {"title": "Rome"} and tree["layer"][1] == {"id": "l2", "parent": "l1"}
     assert tree["note"] == [
         {"id": "a", "layer": "l1", "text": "first", "size": 12, "done": True, "any": 3,
@@ -170,7 +172,7 @@ def test_a_json_export_is_the_tree_of_the_contract(server: Serving, scene: str) 
 
 
 def test_csv_of_several_tables_is_a_zip_with_a_file_for_each(server: Serving, sample: tuple[Path, str]) -> None:  # J15
-    backup = zipfile.ZipFile(io.BytesIO(exported(server.http, sample[1], "csv")))
+    backup = zipfile.ZipFile(io.BytesIO(export_bytes(server.http, sample[1], "csv")))
     assert sorted(backup.namelist()) == [
         "bare.csv",
         "broken.csv",
@@ -185,16 +187,16 @@ def test_csv_of_several_tables_is_a_zip_with_a_file_for_each(server: Serving, sa
 
 def test_csv_of_one_table_is_one_file(server: Serving, tmp_path: Path) -> None:  # J15
     table = 'CREATE TABLE "../up"(a TEXT, b BLOB);'
-    path = made(tmp_path / "f.db", table + """INSERT INTO "../up" VALUES('x,"y"', x'00ff')""")
-    project = imported(server.http, path.read_bytes(), "one table")["project"]
+    path = create_database(tmp_path / "f.db", table + """INSERT INTO "../up" VALUES('x,"y"', x'00ff')""")
+    project = import_file(server.http, path.read_bytes(), "one table")["project"]
     text = b'a,b\r\n"x,""y""",AP8=\r\n'
-    assert exported(server.http, project, "csv") == text
-    backup = zipfile.ZipFile(io.BytesIO(exported(server.http, project, "zip")))
+    assert export_bytes(server.http, project, "csv") == text
+    backup = zipfile.ZipFile(io.BytesIO(export_bytes(server.http, project, "zip")))
     assert {name: backup.read(name) for name in backup.namelist()} == {"_up.csv": text}
 
 
 def test_ndjson_has_one_commit_per_line(server: Serving, scene: str) -> None:  # J16
-    lines = [json.loads(line) for line in exported(server.http, scene, "ndjson").splitlines()]
+    lines = [json.loads(line) for line in export_bytes(server.http, scene, "ndjson").splitlines()]
     assert [(line["v"], line["kind"]) for line in lines] == [(1, "schema"), (2, "edit")]
 
 
@@ -209,7 +211,7 @@ def test_an_aborted_export_leaves_no_files(server: Serving, scene: str) -> None:
     folder: Path = server.app.settings.data / "exports"
     with server.http.stream("GET", f"/v1/projects/{scene}/export"):
         pass
-    exported(server.http, scene, "db")
+    export_bytes(server.http, scene, "db")
     deadline = time.monotonic() + 30
     while list(folder.iterdir()) and time.monotonic() < deadline:
         threading.Event().wait(0.02)
@@ -224,7 +226,7 @@ def test_stalled_downloads_do_not_delay_other_exports(server: Serving, scene: st
     with ExitStack() as held:
         for _ in range(2 * MAX_WORKING):
             held.enter_context(server.http.stream("GET", f"/v1/projects/{large}/export"))
-        assert exported(server.http, scene, "csv")
+        assert export_bytes(server.http, scene, "csv")
 
 
 def test_values_that_exceed_the_limit_of_a_message_are_exported(server: Serving) -> None:  # Q303
@@ -233,7 +235,7 @@ def test_values_that_exceed_the_limit_of_a_message_are_exported(server: Serving)
     change = {"changes": [["i", "note", ["a"], {"text": text}]]}
     server.http.post(f"/v1/projects/{project}/mutations", json=change).raise_for_status()
     for form in ("sql", "json", "csv"):
-        assert text.encode() in exported(server.http, project, form)
+        assert text.encode() in export_bytes(server.http, project, form)
 
 
 def test_the_sqlite3_command_reads_exported_sql(
@@ -242,7 +244,7 @@ def test_the_sqlite3_command_reads_exported_sql(
     """With the `sqlite3` command, or with Python's module where it is not installed."""
     path, project = sample
     script = "import sqlite3, sys; sqlite3.connect(sys.argv[1]).executescript(sys.stdin.read())"
-    text = exported(server.http, project, "sql")
+    text = export_bytes(server.http, project, "sql")
     done: Any = subprocess.run(
         [sys.executable, "-c", script, str(tmp_path / "back.db")], input=text, capture_output=True
     )

@@ -73,13 +73,13 @@ def request_copy(server: Serving, origin: Plan, only: Any, **more: Any) -> Any:
     return server.http.post("/v1/projects", json=body)
 
 
-def filtered(server: Serving, origin: Plan, only: Any = ONLY, **more: Any) -> Plan:
+def create_copy(server: Serving, origin: Plan, only: Any = ONLY, **more: Any) -> Plan:
     created = request_copy(server, origin, only, **more)
     assert created.status_code == 201, created.text
     return Plan.there(server, created.json()["id"])
 
 
-def until(found: Callable[[], Any], expected: Any) -> None:
+def wait_for_value(found: Callable[[], Any], expected: Any) -> None:
     deadline = time.monotonic() + TIMEOUT
     while (last := found()) != expected:
         assert time.monotonic() < deadline, last
@@ -101,22 +101,22 @@ def test_a_filtered_copy_has_the_selected_data_and_follows_its_origin(server: Se
         ["i", "item.points", ["b", "1"], {"_order": "a0", "x": 2, "secret": "s"}],
         ["u", "scene", [1], {"title": "T", "budget": 5}],
     )
-    part = filtered(server, origin)
+    part = create_copy(server, origin)
     assert (part.rows(ITEMS), part.rows(POINTS)) == ([["a", "A", "f", 1]], [["a", "1", "a0", 1]])
     assert part.rows("SELECT * FROM scene") == [[1, "T"]]
     epoch = origin.http.get(f"{origin.at}/snapshot").json()["epoch"]
     assert part.get("history")["commits"][0]["tag"] == f"{version}@{epoch}"
 
     origin.do(["u", "item", ["b"], {"public": True}])
-    until(lambda: part.rows(POINTS), [["a", "1", "a0", 1], ["b", "1", "a0", 2]])
+    wait_for_value(lambda: part.rows(POINTS), [["a", "1", "a0", 1], ["b", "1", "a0", 2]])
     origin.do(["u", "item", ["a"], {"public": False}], ["u", "item", ["b"], {"any": 1.0}])
-    until(lambda: part.rows(ITEMS), [["b", "B", None, 1.0]])
+    wait_for_value(lambda: part.rows(ITEMS), [["b", "B", None, 1.0]])
     assert part.rows(POINTS) == [["b", "1", "a0", 2]]
 
 
 def test_a_filtered_copy_matches_its_origin_after_random_edits(server: Serving) -> None:  # E2, E5
     rng, origin = random.Random(5), Plan(server, PLAN)
-    part = filtered(server, origin)
+    part = create_copy(server, origin)
     source = "FROM item_full WHERE public"
     query = f'SELECT id, title, "text.font", any FROM item WHERE id IN (SELECT id {source}) ORDER BY id'
     inside = f'WHERE "_parent.id" IN (SELECT id {source}) ORDER BY 1, 2'
@@ -127,7 +127,7 @@ def test_a_filtered_copy_matches_its_origin_after_random_edits(server: Serving) 
             values = {"title": rng.choice("xyz"), "public": rng.choice([True, False, None]), "price": rng.random()}
             inner = [["s", "item.points", [id, rng.choice("12")], {"_order": "a0", "x": rng.randrange(9)}]]
             origin.do(*([["d", "item", [id]]] if rng.random() < 0.3 else [["s", "item", [id], values], *inner]))
-        until(lambda: (part.rows(ITEMS), part.rows(POINTS)), (origin.rows(query), origin.rows(points)))
+        wait_for_value(lambda: (part.rows(ITEMS), part.rows(POINTS)), (origin.rows(query), origin.rows(points)))
 
 
 @pytest.mark.parametrize(
@@ -141,7 +141,7 @@ def test_a_large_filtered_copy_is_created_by_several_mutations(server: Serving) 
     origin = Plan(server, PLAN)
     for start in range(0, 12_000, 4000):
         origin.do(*[["i", "item", [f"{n:05}"], {"title": "x"}] for n in range(start, start + 4000)])
-    part = filtered(server, origin, {"item": {}})
+    part = create_copy(server, origin, {"item": {}})
     assert part.rows("SELECT count(*), min(id), max(id) FROM item") == [[12_000, "00000", "11999"]]
 
 
@@ -179,9 +179,9 @@ def test_no_file_of_a_filtered_copy_contains_excluded_data(server: Serving) -> N
     rows += [["i", "item", [f"{n}"], {"title": "seen", "text.note": HIDDEN, "price": 1}] for n in range(50)]
     points = [["i", "item.points", [f"{n}", "1"], {"_order": "a0", "x": n, "secret": HIDDEN}] for n in range(50)]
     origin.do(*rows, *points, ["i", "staff", [HIDDEN], {}])
-    part = filtered(server, origin)
+    part = create_copy(server, origin)
     origin.do(["u", "item", ["1"], {"text.note": HIDDEN + "!", "title": "moved"}])
-    until(lambda: part.rows("SELECT title FROM item WHERE id='1'"), [["moved"]])
+    wait_for_value(lambda: part.rows("SELECT title FROM item WHERE id='1'"), [["moved"]])
     assert part.get("search", text="moved")["rows"] and not part.get("search", text="hush")["rows"]
     assert part.http.get(f"{part.at}/db").status_code == 200
     backend = server.app.state.backend
@@ -196,7 +196,7 @@ def test_no_file_of_a_filtered_copy_contains_excluded_data(server: Serving) -> N
 
 
 def test_a_filtered_copy_is_read_only_but_can_be_renamed_and_deleted(server: Serving) -> None:  # E6
-    part = filtered(server, Plan(server, PLAN))
+    part = create_copy(server, Plan(server, PLAN))
     for answer in (
         part.http.post(f"{part.at}/mutations", json={"changes": [["u", "scene", [1], {"title": "mine"}]]}),
         part.http.post(f"{part.at}/sql", json={"statements": ["DELETE FROM item"]}),
@@ -215,63 +215,63 @@ def test_a_filtered_copy_is_read_only_but_can_be_renamed_and_deleted(server: Ser
 def test_a_filtered_copy_follows_another_contract(server: Serving) -> None:  # E7
     origin = Plan(server, PLAN)
     origin.do(["i", "item", ["a"], {"title": "A"}])
-    part, full_copy = filtered(server, origin), filtered(server, origin, {"item": {}})
+    part, full_copy = create_copy(server, origin), create_copy(server, origin, {"item": {}})
     more: Any = Contract.parse(PLAN).document | {}
     item = more["properties"]["item"]["items"]
     item = {**item, "properties": {**item["properties"], "size": {"type": "integer"}}}
     more["properties"] = {**more["properties"], "item": {**more["properties"]["item"], "items": item}}
     origin.follow(more)
     origin.do(["u", "item", ["a"], {"size": 4}])
-    until(lambda: "size" in full_copy.http.get(f"{full_copy.at}/contract").text, True)
-    until(lambda: full_copy.rows("SELECT size FROM item"), [[4]])
+    wait_for_value(lambda: "size" in full_copy.http.get(f"{full_copy.at}/contract").text, True)
+    wait_for_value(lambda: full_copy.rows("SELECT size FROM item"), [[4]])
 
     tight = {**item, "required": ["id", "title", "size"]}
     more["properties"] = {**more["properties"], "item": {**more["properties"]["item"], "items": tight}}
     origin.follow(more)
-    until(lambda: '"size"]' in full_copy.http.get(f"{full_copy.at}/contract").text.replace(" ", ""), True)
-    until(lambda: full_copy.rows("SELECT id, size FROM item"), [["a", 4]])
+    wait_for_value(lambda: '"size"]' in full_copy.http.get(f"{full_copy.at}/contract").text.replace(" ", ""), True)
+    wait_for_value(lambda: full_copy.rows("SELECT id, size FROM item"), [["a", 4]])
 
     del item["properties"]["text"]
     item["x-sql"] = {"fulltext": ["title"]}
     more["properties"]["item"] = {"type": "array", "items": item}
     origin.follow(more)
-    until(lambda: "text.font" in str(part.http.get(part.at).json()["problem"]), True)
+    wait_for_value(lambda: "text.font" in str(part.http.get(part.at).json()["problem"]), True)
     assert part.rows("SELECT id, title FROM item") == [["a", "A"]], "the copy is unchanged"
 
 
 def test_a_filtered_copy_follows_renamed_tables_and_properties(server: Serving) -> None:  # E7, C300
     origin = Plan(server, PLAN)
     origin.do(["i", "item", ["a"], {"title": "A", "text.font": "serif"}])
-    part = filtered(server, origin, {"item": {"properties": ["title", "text.font"]}})
+    part = create_copy(server, origin, {"item": {"properties": ["title", "text.font"]}})
     thing = json.loads(json.dumps(PLAN["properties"]["item"]).replace('"title"', '"name"').replace('"font"', '"face"'))
     thing["x-sql"]["renamedFrom"] = "item"
     thing["items"]["properties"]["name"] = {**TEXT, "x-sql": {"renamedFrom": "title"}}
     thing["items"]["properties"]["text"]["properties"]["face"] = {**TEXT, "x-sql": {"renamedFrom": "font"}}
     others = {name: table for name, table in PLAN["properties"].items() if name != "item"}
     origin.follow({**PLAN, "properties": {**others, "thing": thing}})
-    until(lambda: '"thing"' in part.http.get(f"{part.at}/contract").text, True)
-    until(lambda: part.rows('SELECT id, name, "text.face" FROM thing'), [["a", "A", "serif"]])
+    wait_for_value(lambda: '"thing"' in part.http.get(f"{part.at}/contract").text, True)
+    wait_for_value(lambda: part.rows('SELECT id, name, "text.face" FROM thing'), [["a", "A", "serif"]])
     assert part.http.get(part.at).json()["problem"] is None
 
 
 def test_a_failing_filter_condition_leaves_the_copy_unchanged(server: Serving) -> None:  # E3, E7
     origin = Plan(server, PLAN)
     only = {"item": {"properties": ["title"], "where": "json_extract(title, '$.seen')"}}
-    part = filtered(server, origin, only)
+    part = create_copy(server, origin, only)
     origin.do(["i", "item", ["a"], {"title": '{"seen": 1}'}])
-    until(lambda: part.rows("SELECT id FROM item"), [["a"]])
+    wait_for_value(lambda: part.rows("SELECT id FROM item"), [["a"]])
     origin.do(["i", "item", ["b"], {"title": "not JSON"}])
-    until(lambda: "malformed JSON" in str(part.http.get(part.at).json()["problem"]), True)
+    wait_for_value(lambda: "malformed JSON" in str(part.http.get(part.at).json()["problem"]), True)
     assert part.rows("SELECT id FROM item") == [["a"]]
     assert "malformed JSON" in request_copy(server, origin, only).text
     assert origin.do(["d", "item", ["b"]]), "the origin is unaffected"
-    until(lambda: part.http.get(part.at).json()["problem"], None)
+    wait_for_value(lambda: part.http.get(part.at).json()["problem"], None)
 
 
 def test_a_damaged_filtered_copy_does_not_affect_its_origin(server: Serving) -> None:  # E7
     origin = Plan(server, PLAN)
     origin.do(*[["i", "item", [f"{n}"], {"title": "x" * 500}] for n in range(500)])
-    part = filtered(server, origin, {"item": {}})
+    part = create_copy(server, origin, {"item": {}})
     path = server.app.settings.data / "projects" / part.id / "data.db-wal"
     frames = range(32 + 24, path.stat().st_size, 24 + PAGE_SIZE)
     with path.open("r+b") as file:
@@ -282,7 +282,7 @@ def test_a_damaged_filtered_copy_does_not_affect_its_origin(server: Serving) -> 
     origin.do(["u", "item", ["1"], {"title": "after it"}])
     title = "SELECT title FROM item WHERE id='1'"
     assert origin.rows(title) == [["after it"]]
-    until(lambda: part.http.post(f"{part.at}/sql", json={"statements": [title]}).text.count("after it"), 1)
+    wait_for_value(lambda: part.http.post(f"{part.at}/sql", json={"statements": [title]}).text.count("after it"), 1)
 
 
 #: Takes several seconds for a thousand rows.
@@ -295,7 +295,7 @@ def test_a_slow_comparison_does_not_delay_the_deletion_of_its_origin(server: Ser
     with ThreadPoolExecutor() as pool:
         pending = pool.submit(request_copy, server, origin, {"item": {"where": SLOW}})
         of = {"of": origin.id, "only": {"item": {"where": SLOW}}}
-        until(
+        wait_for_value(
             lambda: of in [each["filtered_copy"] for each in server.http.get("/v1/projects").json()["projects"]], True
         )
         time.sleep(0.5)  # the comparison begins at once
@@ -308,7 +308,7 @@ def test_a_slow_comparison_does_not_delay_the_deletion_of_its_origin(server: Ser
 def test_a_slow_comparison_does_not_delay_the_end_of_the_server(tmp_path: Path) -> None:  # E350
     with Serving(tmp_path / "data") as server:
         origin = Plan(server, PLAN)
-        filtered(server, origin, {"item": {"where": SLOW}})
+        create_copy(server, origin, {"item": {"where": SLOW}})
         origin.do(*[["i", "item", [str(n)], {"title": "x", "price": n}] for n in range(3000)])
         time.sleep(0.5)  # the comparison begins within 0.1 s
         started = time.monotonic()
@@ -318,7 +318,7 @@ def test_a_slow_comparison_does_not_delay_the_end_of_the_server(tmp_path: Path) 
 def test_a_filtered_copy_survives_the_deletion_of_its_origin(server: Serving) -> None:  # E7
     origin = Plan(server, PLAN)
     origin.do(["i", "item", ["a"], {"title": "A"}])
-    part = filtered(server, origin)
+    part = create_copy(server, origin)
     assert origin.http.delete(origin.at).status_code == 204
     assert part.rows("SELECT id FROM item") == [["a"]]
     assert part.http.get(part.at).json()["filtered_copy"] is None
@@ -339,17 +339,17 @@ def test_a_filtered_copy_resumes_after_a_kill(tmp_path: Path) -> None:  # E8
             assert server.ask("POST", f"/v1/projects/{origin}/mutations", {"changes": [change]})[0] == 200
             server.kill()
             server.start()
-            until(titles, [[str(each)] for each in range(number + 1)])
+            wait_for_value(titles, [[str(each)] for each in range(number + 1)])
 
 
 def lost_row(server: Serving) -> tuple[Plan, int]:
     """A filtered copy from which a row was removed, and the last version that had it."""
     origin = Plan(server, PLAN)
     origin.do(["i", "item", ["a"], {"title": HIDDEN}], ["i", "item", ["b"], {"title": "B"}])
-    part = filtered(server, origin)
+    part = create_copy(server, origin)
     before = int(part.get("snapshot")["version"])
     origin.do(["u", "item", ["a"], {"public": False}])
-    until(lambda: len(part.rows(ITEMS)), 1)
+    wait_for_value(lambda: len(part.rows(ITEMS)), 1)
     return part, before
 
 
@@ -391,12 +391,12 @@ def test_queries_forks_and_row_history_hide_removed_rows(server: Serving) -> Non
 def test_snapshots_with_a_removed_row_are_deleted_at_once(server: Serving) -> None:  # E230
     origin = Plan(server, PLAN)
     origin.do(["i", "item", ["a"], {"title": HIDDEN}])
-    part = filtered(server, origin, public=True)
+    part = create_copy(server, origin, public=True)
     snapshot = part.get("snapshot")
     headers = {"range": "bytes=0-4095"}
     assert server.http.get(snapshot["url"], headers=headers).status_code == 206
     origin.do(["u", "item", ["a"], {"public": False}])
-    until(lambda: part.rows(ITEMS), [])
+    wait_for_value(lambda: part.rows(ITEMS), [])
     gone = server.http.get(snapshot["url"], headers=headers)
     assert gone.status_code == 410
     newest = gone.json()["snapshot"]
@@ -407,11 +407,11 @@ def test_snapshots_with_a_removed_row_are_deleted_at_once(server: Serving) -> No
 def test_loaded_clients_keep_their_feed_of_a_filtered_copy(server: Serving) -> None:  # E231
     origin = Plan(server, PLAN)
     origin.do(["i", "item", ["a"], {"title": HIDDEN}])
-    part = filtered(server, origin)
+    part = create_copy(server, origin)
     loaded = json.loads(server.http.get(f"{part.at}/db").headers["sharelite-rights"])["loaded"]
     before = int(part.get("snapshot")["version"])
     origin.do(["u", "item", ["a"], {"public": False}])
-    until(lambda: part.rows(ITEMS), [])
+    wait_for_value(lambda: part.rows(ITEMS), [])
     with server.open(part.id, cursor=before, loaded=loaded) as ws:
         assert ws.receive()["commits"][0]["changes"][0][:3] == ["d", "item", ["a"]]
     forged = f"{before}.{loaded.partition('.')[2][::-1]}"

@@ -25,7 +25,7 @@ def plan(server: Serving) -> Plan:
     return Plan(server)
 
 
-def test_a_tag_is_created_listed_renamed_and_deleted(plan: Plan) -> None:  # H1
+def test_a_named_version_is_created_listed_renamed_and_deleted(plan: Plan) -> None:  # H1
     first = plan.do(["i", "note", ["a"], {"text": "one"}])
     plan.do(["u", "note", ["a"], {"text": "two"}])
     created = plan.http.post(f"{plan.at}/versions", json={"name": "first", "version": first})
@@ -39,7 +39,7 @@ def test_a_tag_is_created_listed_renamed_and_deleted(plan: Plan) -> None:  # H1
     assert error(plan.http.delete(address)) == (404, "not_found")
 
 
-def test_tag_names_follow_the_rules_for_names(plan: Plan) -> None:  # H2
+def test_version_names_follow_the_rules_for_names(plan: Plan) -> None:  # H2
     def named(name: str, **more: Any) -> Any:
         return plan.http.post(f"{plan.at}/versions", json={"name": name, **more})
 
@@ -227,7 +227,7 @@ def test_row_history_names_the_last_editor_of_each_property(plan: Plan) -> None:
     assert error(plan.http.get(f"{plan.at}/history?table=note&key=a")) == (400, "bad_request")
 
 
-def test_the_command_line_covers_tags_diffs_forks_and_restores(server: Serving, plan: Plan) -> None:  # H17
+def test_the_command_line_covers_named_versions_diffs_forks_and_restores(server: Serving, plan: Plan) -> None:  # H17
     def cli(*args: str) -> str:
         done = CliRunner().invoke(sharelite, [*args], env={"SHARELITE_URL": server.url, "COLUMNS": "200"})
         assert done.exit_code == 0, (args, done.output, done.exception)

@@ -15,7 +15,7 @@ from sharelite.__main__ import sharelite
 from sharelite.schema.contract import Contract
 from sharelite.schema.contract_files import load
 from sharelite.sync import wire_format
-from tests.support.foreign_databases import SAMPLE, made, rows
+from tests.support.foreign_databases import SAMPLE, create_database, rows
 from tests.support.import_export import content, send
 from tests.support.server_thread import NOTES, Serving
 from tests.support.terminal import at_terminal
@@ -29,14 +29,14 @@ def server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Serving]:
 
 @pytest.fixture
 def sample(tmp_path: Path) -> Path:
-    return made(tmp_path / "sample.db", SAMPLE.split("CREATE VIRTUAL")[0])
+    return create_database(tmp_path / "sample.db", SAMPLE.split("CREATE VIRTUAL")[0])
 
 
 def run(server: Serving, *arguments: str) -> Result:
     return CliRunner().invoke(sharelite, arguments, env={"SHARELITE_URL": server.url})
 
 
-def done(server: Serving, *arguments: str) -> str:
+def run_ok(server: Serving, *arguments: str) -> str:
     result = run(server, *arguments)
     assert result.exit_code == 0, result.exception
     return result.stdout
@@ -47,15 +47,15 @@ def test_import_and_export_keep_the_content(server: Serving, sample: Path, tmp_p
     assert result.exit_code == 0, result.exception
     assert result.stderr.startswith("round: 6 tables, 15 rows") and "view names" in result.stderr
     out = tmp_path / "out.db"
-    assert done(server, "export", "round", "-o", str(out)) == f"{out}\n"
+    assert run_ok(server, "export", "round", "-o", str(out)) == f"{out}\n"
     assert content(out) == content(sample) and not list(tmp_path.glob("*.part"))
 
 
 def test_sql_import_and_export_keep_line_breaks(server: Serving, tmp_path: Path) -> None:  # J18, J261
     text, again = tmp_path / "breaks.sql", tmp_path / "again.db"
     text.write_bytes(b"CREATE TABLE t(a TEXT);\r\nINSERT INTO t VALUES ('x\r\ny\rz');\r\n")
-    done(server, "import", str(text), "--name", "breaks")
-    done(server, "export", "breaks", "-o", str(again))
+    run_ok(server, "import", str(text), "--name", "breaks")
+    run_ok(server, "export", "breaks", "-o", str(again))
     assert sqlite3.connect(again).execute("SELECT a FROM t").fetchall() == [("x\r\ny\rz",)]
 
 
@@ -64,8 +64,8 @@ def test_csv_can_have_another_encoding(server: Serving, tmp_path: Path) -> None:
     file, fill = tmp_path / "rows.csv", ("import", str(tmp_path / "rows.csv"), "--into", "words", "--table", "note")
     for number, encoding in enumerate(("utf-8", "utf-8-sig", "utf-16", "cp1252")):
         file.write_bytes(f"id,text\r\nn{number},Zürich\r\n".encode(encoding))
-        done(server, *fill, *(("--encoding", "cp1252") if encoding == "cp1252" else ()))
-    assert done(server, "sql", "words", "-c", "SELECT count(*) FROM note WHERE text='Zürich'").split() == [
+        run_ok(server, *fill, *(("--encoding", "cp1252") if encoding == "cp1252" else ()))
+    assert run_ok(server, "sql", "words", "-c", "SELECT count(*) FROM note WHERE text='Zürich'").split() == [
         "count(*)",
         "4",
     ]
@@ -95,15 +95,17 @@ def test_a_terminal_shows_a_progress_bar(server: Serving, sample: Path, tmp_path
 
 def test_omitted_parts_are_listed_by_reason(server: Serving, tmp_path: Path) -> None:  # J18
     views = "".join(f"CREATE VIEW v{n} AS SELECT 1;" for n in range(7))
-    result = run(server, "import", str(made(tmp_path / "views.db", f"CREATE TABLE t(a INTEGER PRIMARY KEY);{views}")))
+    result = run(
+        server, "import", str(create_database(tmp_path / "views.db", f"CREATE TABLE t(a INTEGER PRIMARY KEY);{views}"))
+    )
     assert "Not imported exactly: 7 views\n" in result.stderr
     assert "  view v0, v1, v2, v3, v4 and 2 more: views are not" in result.stderr
 
 
 def test_the_export_format_follows_the_file_name(server: Serving, sample: Path, tmp_path: Path) -> None:  # J18
-    done(server, "import", str(sample), "--name", "forms")
+    run_ok(server, "import", str(sample), "--name", "forms")
     for name, start in (("a.sql", b"PRAGMA"), ("a.json", b"{"), ("a.zip", b"PK"), ("a.ndjson", b'{"v":1')):
-        done(server, "export", "forms", "-o", str(tmp_path / name))
+        run_ok(server, "export", "forms", "-o", str(tmp_path / name))
         assert (tmp_path / name).read_bytes().startswith(start)
     rejected = run(server, "export", "forms", "-o", str(tmp_path / "a.csv"))
     assert f"a project with several tables is exported as a ZIP archive: use -o {tmp_path / 'a.zip'}" in rejected.stderr
@@ -113,7 +115,7 @@ def test_the_export_format_follows_the_file_name(server: Serving, sample: Path, 
 def test_an_interrupted_upload_resumes(server: Serving, sample: Path) -> None:  # J18
     upload = server.http.post("/v1/imports", json={"name": "again", "size": sample.stat().st_size}).json()
     send(server.http, upload["id"], sample.read_bytes()[:8000])
-    done(server, "import", str(sample), "--name", "again")
+    run_ok(server, "import", str(sample), "--name", "again")
     assert server.http.get(f"/v1/imports/{upload['id']}").json()["state"] == "ready"
 
 
@@ -123,9 +125,9 @@ def test_an_import_includes_the_write_ahead_log(server: Serving, tmp_path: Path)
     writer.execute("PRAGMA journal_mode=WAL").fetchall()
     writer.execute("CREATE TABLE t(id INTEGER PRIMARY KEY, a)")
     writer.execute("INSERT INTO t(a) VALUES('in the log')")
-    done(server, "import", str(path), "--name", "live")
+    run_ok(server, "import", str(path), "--name", "live")
     writer.close()
-    done(server, "export", "live", "-o", str(tmp_path / "out.db"))
+    run_ok(server, "export", "live", "-o", str(tmp_path / "out.db"))
     assert rows(tmp_path / "out.db", "SELECT a FROM t") == [("in the log",)]
 
 
@@ -134,12 +136,12 @@ def test_a_table_can_be_imported_again_with_replace(server: Serving, tmp_path: P
     file = tmp_path / "notes.csv"
     file.write_text("id,text\n" + "".join(f"n{number},text {number}\n" for number in range(2500)))
     fill = ("import", str(file), "--into", "filled", "--table", "note")
-    assert done(server, *fill) == "2,500 rows, version 4\n"
+    assert run_ok(server, *fill) == "2,500 rows, version 4\n"
     again = run(server, *fill)
     assert "nothing was written" in str(again.exception) and "line 2: a row with this key already exists" in str(
         again.exception
     )
-    assert done(server, *fill, "--replace").startswith("2,500 rows")
+    assert run_ok(server, *fill, "--replace").startswith("2,500 rows")
     assert server.http.get(f"/v1/projects/{project}").json()["version"] == 4
 
 
@@ -223,8 +225,8 @@ def test_replace_sets_only_the_properties_in_the_document(
     server.http.post("/v1/projects", json={"name": name, "contract": PLAN}).raise_for_status()
     for tasks in ([TASK, other], [{"id": "a", **named}], [{"id": "a", **named}]):
         (tmp_path / "rows.json").write_text(json.dumps(tasks))
-        done(server, "import", str(tmp_path / "rows.json"), "--into", name, "--table", "task", "--replace")
-    done(server, "export", name, "-o", str(tmp_path / "out.json"))
+        run_ok(server, "import", str(tmp_path / "rows.json"), "--into", name, "--table", "task", "--replace")
+    run_ok(server, "export", name, "-o", str(tmp_path / "out.json"))
     found = without_ids(json.loads((tmp_path / "out.json").read_text()))["task"]
     expected = {name: value for name, value in {**TASK, **changed}.items() if value is not None}
     assert found == [expected, other]
@@ -235,8 +237,8 @@ def test_replace_updates_singletons(server: Serving, tmp_path: Path) -> None:  #
     recent = [{"path": "a"}]
     for view in ({"dark": True, "zoom": 3, "recent": recent}, {"dark": False, "recent": recent}):
         (tmp_path / "view.json").write_text(json.dumps({"view": view}))
-        done(server, "import", str(tmp_path / "view.json"), "--into", "view")
-    done(server, "export", "view", "-o", str(tmp_path / "out.json"))
+        run_ok(server, "import", str(tmp_path / "view.json"), "--into", "view")
+    run_ok(server, "export", "view", "-o", str(tmp_path / "out.json"))
     found = without_ids(json.loads((tmp_path / "out.json").read_text()))
     assert found["view"] == {"dark": False, "zoom": 3, "recent": recent}
 
@@ -249,7 +251,7 @@ def test_replace_shortens_many_lists_in_several_mutations(
     for tags in ([{"name": "x"}] * 9, []):
         tasks = [{"id": str(number), "title": "t", "tags": tags} for number in range(8)]
         (tmp_path / "rows.json").write_text(json.dumps(tasks))
-        assert done(server, *fill) == f"8 rows, version {4 if not tags else 2}\n"
+        assert run_ok(server, *fill) == f"8 rows, version {4 if not tags else 2}\n"
         monkeypatch.setattr(wire_format, "MAX_OPERATIONS", 40)
 
 
@@ -257,8 +259,8 @@ def test_empty_csv_fields_become_null_after_replace(server: Serving, tmp_path: P
     server.http.post("/v1/projects", json={"name": "cells", "contract": PLAN}).raise_for_status()
     for text in ("id,title,note,done\na,A,n,yes\n", "id,title,note\na,B,\n"):
         (tmp_path / "rows.csv").write_text(text)
-        done(server, "import", str(tmp_path / "rows.csv"), "--into", "cells", "--table", "task", "--replace")
-    done(server, "export", "cells", "-o", str(tmp_path / "out.json"))
+        run_ok(server, "import", str(tmp_path / "rows.csv"), "--into", "cells", "--table", "task", "--replace")
+    run_ok(server, "export", "cells", "-o", str(tmp_path / "out.json"))
     (task,) = json.loads((tmp_path / "out.json").read_text())["task"]
     assert (task["title"], task["done"], "note" in task) == ("B", True, False)
     (tmp_path / "rows.csv").write_text("id,title\nb,B\na,\n")
@@ -279,10 +281,10 @@ def test_a_json_export_fills_another_project_of_the_contract(server: Serving, tm
     for name in ("from", "to"):
         server.http.post("/v1/projects", json={"name": name, "contract": NOTES}).raise_for_status()
     (tmp_path / "rows.json").write_text(json.dumps([{"id": "a", "text": "ü"}, {"id": "b"}]))
-    done(server, "import", str(tmp_path / "rows.json"), "--into", "from", "--table", "note")
-    done(server, "export", "from", "-o", str(tmp_path / "from.json"))
-    done(server, "import", str(tmp_path / "from.json"), "--into", "to")
-    done(server, "export", "to", "-o", str(tmp_path / "to.json"))
+    run_ok(server, "import", str(tmp_path / "rows.json"), "--into", "from", "--table", "note")
+    run_ok(server, "export", "from", "-o", str(tmp_path / "from.json"))
+    run_ok(server, "import", str(tmp_path / "from.json"), "--into", "to")
+    run_ok(server, "export", "to", "-o", str(tmp_path / "to.json"))
     assert (tmp_path / "to.json").read_bytes() == (tmp_path / "from.json").read_bytes()
 
 
@@ -302,6 +304,6 @@ def test_unsupported_files_are_reported(server: Serving, sample: Path, tmp_path:
         (("import", str(tmp_path / "x.txt"), "--into", "p"), "unsupported file extension"),
         (("import", str(sample), "--into", "p"), "omit --into"),
         (("import", str(broken), "--name", "broken"), "damaged"),
-        (("export", "nobody"), "there is no project 'nobody'"),
+        (("export", "missing"), "there is no project 'missing'"),
     ):
         assert message in str(run(server, *arguments).exception), arguments

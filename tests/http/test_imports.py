@@ -16,8 +16,8 @@ from sharelite.config import Limits
 from sharelite.sync.digests import database_digest
 from sharelite.sync.stored_tables import read_tables
 from sharelite.transfer.import_database import PARALLEL_BYTES
-from tests.support.foreign_databases import SAMPLE, small
-from tests.support.import_export import imported, rejected, send, upload, wait_for_import
+from tests.support.foreign_databases import SAMPLE, database_bytes
+from tests.support.import_export import import_error, import_file, send, upload, wait_for_import
 from tests.support.server_thread import Serving, location
 
 OCTETS = {"content-type": "application/octet-stream"}
@@ -31,7 +31,7 @@ def server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Serving]:
 
 @pytest.fixture
 def sample(tmp_path: Path) -> bytes:
-    return small(tmp_path / "sample.db", SAMPLE)
+    return database_bytes(tmp_path / "sample.db", SAMPLE)
 
 
 def begin_import(server: Serving, name: str, size: int) -> str:
@@ -41,7 +41,7 @@ def begin_import(server: Serving, name: str, size: int) -> str:
 
 
 def test_an_imported_project_can_be_edited(server: Serving, sample: bytes) -> None:  # J8
-    found = imported(server.http, sample, "edited")
+    found = import_file(server.http, sample, "edited")
     assert found["report"]["rows"]["layer"] == 3 and found["received"] == len(sample)
     with server.open(found["project"]) as ws:
         ws.counter = 1
@@ -51,7 +51,7 @@ def test_an_imported_project_can_be_edited(server: Serving, sample: bytes) -> No
 
 
 def test_imported_tables_without_a_key_get_a_hidden_one(server: Serving, sample: bytes) -> None:  # J2, J6
-    project = imported(server.http, sample, "kept")["project"]
+    project = import_file(server.http, sample, "kept")["project"]
     push = f"/v1/projects/{project}/mutations"
     assert server.http.post(push, json={"changes": [["i", "bare", [77], {"x": "new"}]]}).status_code == 200
     wrong = server.http.post(push, json={"changes": [["u", "shape-v2", [1], {"layer": 12345}]]})
@@ -59,7 +59,7 @@ def test_imported_tables_without_a_key_get_a_hidden_one(server: Serving, sample:
 
 
 def test_the_first_commit_names_the_base_by_its_hash(server: Serving, sample: bytes) -> None:  # J10
-    project = imported(server.http, sample, "based")["project"]
+    project = import_file(server.http, sample, "based")["project"]
     (commit,) = server.http.get(f"/v1/projects/{project}/commits").json()["commits"]
     data: Path = server.app.settings.data / "projects" / project
     assert commit["kind"] == "import" and commit["changes"] == []
@@ -107,12 +107,12 @@ def test_used_names_and_oversized_files_are_rejected_before_the_upload(server: S
 
 
 def test_a_rejected_file_creates_no_project(server: Serving, sample: bytes) -> None:  # J7, J9
-    assert "not a SQLite database" in rejected(server.http, b"not a database", "again")
-    assert imported(server.http, sample, "again")["state"] == "ready"
+    assert "not a SQLite database" in import_error(server.http, b"not a database", "again")
+    assert import_file(server.http, sample, "again")["state"] == "ready"
 
 
 def test_an_empty_file_is_rejected(server: Serving) -> None:  # J7
-    assert "it is not a SQLite database" in rejected(server.http, b"", "empty")
+    assert "it is not a SQLite database" in import_error(server.http, b"", "empty")
 
 
 def test_finishing_an_import_twice_creates_one_project(server: Serving, sample: bytes) -> None:  # J9
@@ -146,8 +146,8 @@ def test_unfinished_imports_per_user_are_limited(tmp_path: Path) -> None:  # J8
 def test_rejected_files_do_not_count_toward_the_limit(tmp_path: Path, sample: bytes) -> None:  # J8
     with Serving(tmp_path / "data", limits=Limits(imports=1)) as server:
         for number in range(3):
-            assert "not a SQLite database" in rejected(server.http, b"no database", f"no {number}")
-        assert imported(server.http, sample, "yes")["state"] == "ready"
+            assert "not a SQLite database" in import_error(server.http, b"no database", f"no {number}")
+        assert import_file(server.http, sample, "yes")["state"] == "ready"
     assert {path.name for path in (tmp_path / "data/imports").glob("*/*")} == {"import.json"}
 
 
@@ -163,7 +163,7 @@ def test_an_import_can_be_finished_after_its_name_becomes_free(server: Serving, 
 
 def test_a_lost_database_is_rebuilt_from_the_imported_file(tmp_path: Path, sample: bytes) -> None:  # J10
     with Serving(tmp_path / "data") as first:
-        project = imported(first.http, sample, "lost")["project"]
+        project = import_file(first.http, sample, "lost")["project"]
         change = {"changes": [["u", "layer", [1], {"name": "floor"}]]}
         first.http.post(f"/v1/projects/{project}/mutations", json=change).raise_for_status()
         before = first.http.get(f"/v1/projects/{project}/db").content
@@ -174,7 +174,7 @@ def test_a_lost_database_is_rebuilt_from_the_imported_file(tmp_path: Path, sampl
 
 def test_a_damaged_base_file_is_not_used(tmp_path: Path, sample: bytes) -> None:  # J10
     with Serving(tmp_path / "data") as first:
-        project = imported(first.http, sample, "flipped")["project"]
+        project = import_file(first.http, sample, "flipped")["project"]
     folder = tmp_path / "data" / "projects" / project
     (base,) = folder.glob("base-*.db")
     content = bytearray(base.read_bytes())
@@ -188,9 +188,9 @@ def test_a_damaged_base_file_is_not_used(tmp_path: Path, sample: bytes) -> None:
 
 def test_a_file_that_is_hashed_by_several_processes_has_the_right_digest(server: Serving, tmp_path: Path) -> None:  # J8
     table = "CREATE TABLE {0}(id INTEGER PRIMARY KEY, content BLOB); INSERT INTO {0} VALUES (1, randomblob({1}));"
-    content = small(tmp_path / "large.db", table.format("a", PARALLEL_BYTES) + table.format("b", 10))
+    content = database_bytes(tmp_path / "large.db", table.format("a", PARALLEL_BYTES) + table.format("b", 10))
 
-    project = imported(server.http, content, "hashed")["project"]
+    project = import_file(server.http, content, "hashed")["project"]
 
     (tmp_path / "hashed.db").write_bytes(server.http.get(f"/v1/projects/{project}/db").content)
     with closing(apsw.Connection(str(tmp_path / "hashed.db"))) as connection:
@@ -201,7 +201,7 @@ def test_a_file_that_is_hashed_by_several_processes_has_the_right_digest(server:
 def test_clients_load_the_project_and_not_the_imported_file(
     server: Serving, sample: bytes, tmp_path: Path
 ) -> None:  # J10
-    project = imported(server.http, sample, "loaded")["project"]
+    project = import_file(server.http, sample, "loaded")["project"]
     (tmp_path / "loaded.db").write_bytes(server.http.get(f"/v1/projects/{project}/db").content)
     connection = sqlite3.connect(tmp_path / "loaded.db")
     id, contract = connection.execute(
@@ -223,7 +223,7 @@ def test_imports_are_private_to_their_user(server: Serving) -> None:  # J8
 
 
 def test_extending_the_contract_of_an_import_keeps_its_rows(server: Serving, sample: bytes) -> None:  # J2, J3
-    project = imported(server.http, sample, "growing")["project"]
+    project = import_file(server.http, sample, "growing")["project"]
     document: dict[str, Any] = server.http.get(f"/v1/projects/{project}/contract").json()["document"]
     assert server.http.get(f"/v1/projects/{project}").json()["contract"] is None
     assert document["properties"]["bare"]["x-sql"]["key"] == "_rowid_"

@@ -47,12 +47,12 @@ def fork(server: Serving, plan: Plan, version: int | None = None) -> Plan:
     return Plan.there(server, answer.json()["id"])
 
 
-def asked(here: Plan, there: Plan, **more: Any) -> Any:
+def request_merge(here: Plan, there: Plan, **more: Any) -> Any:
     return here.http.post(f"{here.at}/merge", json={"from": there.id, **more})
 
 
 def merge(here: Plan, there: Plan, **more: Any) -> Any:
-    answer = asked(here, there, **more)
+    answer = request_merge(here, there, **more)
     assert answer.status_code == 200, answer.text
     return answer.json()
 
@@ -77,7 +77,7 @@ def test_a_conflict_changes_nothing(server: Serving, plan: Plan) -> None:  # H22
     )
     plan.do(*HERE)
     before = plan.get("history", limit=1)["commits"][0]["v"]
-    rejected = asked(plan, other)
+    rejected = request_merge(plan, other)
     assert error(rejected) == (409, "conflict")
     assert [(each["key"], each["message"]) for each in rejected.json()["error"]["errors"]] == [
         (["a"], "text is 'here' here and 'there' there"),
@@ -152,7 +152,7 @@ def test_different_rows_with_the_same_generated_key_conflict(server: Serving) ->
     other = fork(server, plan)
     for each, text in ((plan, "mine"), (other, "yours")):
         each.rows(f"INSERT INTO item(text) VALUES ('{text}')")
-    rejected = asked(plan, other)
+    rejected = request_merge(plan, other)
     assert error(rejected) == (409, "conflict")
     assert rejected.json()["error"]["errors"][0]["message"] == "inserted in both projects with different values"
 
@@ -166,8 +166,8 @@ def test_two_forks_of_one_version_can_be_merged(server: Serving, plan: Plan) -> 
 
 
 def test_unrelated_projects_cannot_be_merged(server: Serving, plan: Plan) -> None:  # H21
-    assert error(asked(plan, Plan(server))) in ((409, "unrelated"), (409, "contract_changed"))
-    assert error(asked(plan, plan)) == (400, "bad_request")
+    assert error(request_merge(plan, Plan(server))) in ((409, "unrelated"), (409, "contract_changed"))
+    assert error(request_merge(plan, plan)) == (400, "bad_request")
     assert plan.http.post(f"{plan.at}/merge", json={"from": "0" * 32}).status_code == 404
 
 
@@ -186,7 +186,7 @@ def test_a_merge_that_a_reference_forbids_is_rejected(server: Serving, plan: Pla
     other = fork(server, plan)
     other.do(["i", "note", ["d"], {"layer": "l"}], ["u", "note", ["b"], {"size": 8}])
     plan.do(["d", "layer", ["l"]])
-    rejected = asked(plan, other)
+    rejected = request_merge(plan, other)
     assert error(rejected) == (422, "reference") and rejected.json()["error"]["errors"][0]["key"] == ["d"]
     other.do(["u", "note", ["d"], {"layer": None}])
     merge(plan, other)
@@ -202,7 +202,7 @@ def test_the_same_merge_sent_again_has_one_effect(server: Serving, plan: Plan) -
     again = merge(plan, other, id=id)
     assert (again["version"], again["source"], again["rows"]) == (first["version"], first["source"], first["rows"])
     assert plan.rows(ROWS)[0] == ["a", "later", 1]
-    assert error(asked(plan, other, id=id, prefer="here")) == (409, "id_reused")
+    assert error(request_merge(plan, other, id=id, prefer="here")) == (409, "id_reused")
 
 
 def test_the_command_line_merges_projects(server: Serving, plan: Plan) -> None:  # H17, H21
@@ -228,7 +228,7 @@ def row_reader(state: dict[str, Row]) -> ReadRow:
     return lambda table, key: state.get(str(key[0]))
 
 
-def between(before: dict[str, Row], after: dict[str, Row]) -> list[Change]:
+def changes_between(before: dict[str, Row], after: dict[str, Row]) -> list[Change]:
     """The changes as the log has them."""
     found = []
     for key in sorted(before | after):
@@ -247,7 +247,7 @@ def typed_text(row: Row | None) -> str:
     return repr(None if row is None else sorted(without_nulls(row).items()))
 
 
-def decided(base: Row | None, here: Row | None, there: Row | None, prefer: str) -> Row | None:
+def expected_merge(base: Row | None, here: Row | None, there: Row | None, prefer: str) -> Row | None:
     """The result of a three-way merge, computed from the states instead of the changes."""
     preferred = here if prefer == "here" else there
     if here is None or there is None or base is None:
@@ -270,7 +270,7 @@ def test_each_property_has_its_latest_value(
     base: dict[str, Row], here: dict[str, Row], there: dict[str, Row], prefer: Any
 ) -> None:  # H21, H22
     rows = {key: dict(row) for key, row in here.items()}
-    for change in merge_changes(between(base, there), row_reader(here), row_reader(there), prefer).changes:
+    for change in merge_changes(changes_between(base, there), row_reader(here), row_reader(there), prefer).changes:
         key = str(change.key[0])
         if change.op == "u":
             assert all(same_value(rows[key][column], value) for column, value in (change.old or {}).items())
@@ -281,7 +281,9 @@ def test_each_property_has_its_latest_value(
         else:
             assert typed_text(rows.pop(key)) == typed_text(change.old)
     for key in base | here | there:
-        assert typed_text(rows.get(key)) == typed_text(decided(base.get(key), here.get(key), there.get(key), prefer))
+        assert typed_text(rows.get(key)) == typed_text(
+            expected_merge(base.get(key), here.get(key), there.get(key), prefer)
+        )
 
 
 def step(rng: random.Random, plan: Plan) -> None:

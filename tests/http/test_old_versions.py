@@ -75,7 +75,7 @@ def test_an_old_version_without_a_snapshot_can_be_read_and_exported(server: Serv
     assert error(plan.http.get(f"{plan.at}/snapshot?version=99")) == (410, "version_gone")
 
 
-def test_snapshots_of_tagged_versions_are_kept(server: Serving) -> None:  # H12
+def test_snapshots_of_named_versions_are_kept(server: Serving) -> None:  # H12
     plan = Plan(server)
     first = plan.do(["i", "note", ["a"], {}])
     plan.http.head(f"{plan.at}/db")

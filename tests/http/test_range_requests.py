@@ -10,7 +10,7 @@ from typing import NamedTuple
 
 import pytest
 
-from tests.support.nginx_proxy import plain
+from tests.support.nginx_proxy import plain_proxy
 from tests.support.server_thread import TIMEOUT, Serving
 
 
@@ -65,7 +65,7 @@ def server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Serving]:
         yield serving
 
 
-def ask(port: int, url: str, case: RangeCase) -> tuple[int, bytes]:
+def send_request(port: int, url: str, case: RangeCase) -> tuple[int, bytes]:
     """Status and complete body; (0, nothing) if the connection was closed while the request was still being sent."""
     answer = b""
     with socket.create_connection(("127.0.0.1", port), TIMEOUT) as wire, suppress(ConnectionError):
@@ -82,7 +82,7 @@ def target_port(server: Serving, folder: Path, through: str) -> Iterator[int]:
     if through == "server":
         yield int(server.url.rpartition(":")[2])
     else:
-        with plain(server.url, folder / "nginx") as proxy:
+        with plain_proxy(server.url, folder / "nginx") as proxy:
             yield int(proxy.rpartition(":")[2])
 
 
@@ -100,10 +100,12 @@ def test_each_of_sixty_range_requests_gets_the_right_bytes_or_none(
     assert len(cases) == 60
     with target_port(server, tmp_path, through) as port:
         for each in cases:
-            status, body = ask(port, snapshot["url"], each)
+            status, body = send_request(port, snapshot["url"], each)
             right = b"" if each.method == b"HEAD" else whole[each.start : each.end]
             assert status == each.status, (each.headers[:80], status)
             assert body == right if status in (200, 206, 304) else len(body) < 1000, each.headers[:80]
         for size in (200_000, 8 << 20):
-            status, body = ask(port, snapshot["url"], RangeCase(b"range: bytes=" + b"0-," * (size // 3) + b"\r\n", 416))
+            status, body = send_request(
+                port, snapshot["url"], RangeCase(b"range: bytes=" + b"0-," * (size // 3) + b"\r\n", 416)
+            )
             assert status in (0, 400, 416, 431) and len(body) < 1000

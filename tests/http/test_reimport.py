@@ -14,9 +14,9 @@ from typing import Any
 
 import pytest
 
-from tests.http.test_import_export_commands import done, run
-from tests.support.foreign_databases import SAMPLE, made
-from tests.support.import_export import content, imported
+from tests.http.test_import_export_commands import run, run_ok
+from tests.support.foreign_databases import SAMPLE, create_database
+from tests.support.import_export import content, import_file
 from tests.support.server_thread import Serving
 
 ROUTES: dict[str, Any] = {
@@ -73,24 +73,24 @@ def project(server: Serving, name: str, contract: dict[str, Any] = ROUTES) -> st
     return created
 
 
-def exported(server: Serving, name: str, file: Path) -> Path:
-    done(server, "export", name, "-o", str(file))
+def export_file(server: Serving, name: str, file: Path) -> Path:
+    run_ok(server, "export", name, "-o", str(file))
     return file
 
 
-def filled(server: Serving, name: str, folder: Path) -> str:
+def create_filled_project(server: Serving, name: str, folder: Path) -> str:
     created = project(server, name)
     (folder / "tree.json").write_text(json.dumps(TREE))
-    done(server, "import", str(folder / "tree.json"), "--into", name)
+    run_ok(server, "import", str(folder / "tree.json"), "--into", name)
     return created
 
 
 def test_a_zip_of_csv_files_fills_a_project_including_nested_lists(server: Serving, tmp_path: Path) -> None:  # J21
-    filled(server, "zip from", tmp_path)
+    create_filled_project(server, "zip from", tmp_path)
     project(server, "zip to")
-    backup = exported(server, "zip from", tmp_path / "all.zip")
-    done(server, "import", str(backup), "--into", "zip to")
-    trees = [exported(server, f"zip {end}", tmp_path / f"{end}.json").read_bytes() for end in ("from", "to")]
+    backup = export_file(server, "zip from", tmp_path / "all.zip")
+    run_ok(server, "import", str(backup), "--into", "zip to")
+    trees = [export_file(server, f"zip {end}", tmp_path / f"{end}.json").read_bytes() for end in ("from", "to")]
     assert trees[0] == trees[1] and "Ä" in trees[0].decode()
 
 
@@ -101,9 +101,9 @@ def test_lists_under_a_boolean_key_round_trip_through_csv(server: Serving, tmp_p
     for end in ("from", "to"):
         project(server, f"switch {end}", {"type": "object", "properties": {"switch": rows}})
     (tmp_path / "tree.json").write_text('{"switch":[{"on":true,"names":[{"name":"a"}]},{"on":false}]}')
-    done(server, "import", str(tmp_path / "tree.json"), "--into", "switch from")
-    done(server, "import", str(exported(server, "switch from", tmp_path / "all.zip")), "--into", "switch to")
-    trees = [exported(server, f"switch {end}", tmp_path / f"{end}.json").read_bytes() for end in ("from", "to")]
+    run_ok(server, "import", str(tmp_path / "tree.json"), "--into", "switch from")
+    run_ok(server, "import", str(export_file(server, "switch from", tmp_path / "all.zip")), "--into", "switch to")
+    trees = [export_file(server, f"switch {end}", tmp_path / f"{end}.json").read_bytes() for end in ("from", "to")]
     assert trees[0] == trees[1] and b'"name":"a"' in trees[0]
 
 
@@ -120,10 +120,10 @@ def test_a_zip_archive_with_an_unexpected_file_is_rejected(server: Serving, tmp_
 
 
 def test_sql_text_becomes_a_project_with_the_same_rows(server: Serving, tmp_path: Path) -> None:  # J21
-    sample = made(tmp_path / "sample.db", SAMPLE.split("CREATE VIRTUAL")[0])
-    done(server, "import", str(sample), "--name", "sql from")
-    done(server, "import", str(exported(server, "sql from", tmp_path / "a.sql")), "--name", "sql to")
-    assert content(exported(server, "sql to", tmp_path / "b.db")) == content(sample)
+    sample = create_database(tmp_path / "sample.db", SAMPLE.split("CREATE VIRTUAL")[0])
+    run_ok(server, "import", str(sample), "--name", "sql from")
+    run_ok(server, "import", str(export_file(server, "sql from", tmp_path / "a.sql")), "--name", "sql to")
+    assert content(export_file(server, "sql to", tmp_path / "b.db")) == content(sample)
 
 
 def test_invalid_sql_creates_no_project(server: Serving, tmp_path: Path) -> None:  # J21
@@ -142,17 +142,17 @@ def test_invalid_sql_creates_no_project(server: Serving, tmp_path: Path) -> None
 
 
 def test_a_history_is_imported_version_by_version(server: Serving, tmp_path: Path) -> None:  # J21
-    first = filled(server, "story", tmp_path)
+    first = create_filled_project(server, "story", tmp_path)
     for number in range(5):
         changes = [["s", "place", ["a"], {"name": f"name {number}"}]]
         server.http.post(f"/v1/projects/{first}/mutations", json={"changes": changes}).raise_for_status()
-    file = exported(server, "story", tmp_path / "story.ndjson")
-    again = done(server, "import", str(file), "--name", "story again").strip()
+    file = export_file(server, "story", tmp_path / "story.ndjson")
+    again = run_ok(server, "import", str(file), "--name", "story again").strip()
     found = [server.http.get(f"/v1/projects/{id}/commits").json() for id in (first, again)]
     assert [[each["changes"] for each in one["commits"]] for one in found][0] == [
         each["changes"] for each in found[1]["commits"]
     ]
-    trees = [exported(server, name, tmp_path / f"{name}.json").read_bytes() for name in ("story", "story again")]
+    trees = [export_file(server, name, tmp_path / f"{name}.json").read_bytes() for name in ("story", "story again")]
     assert trees[0] == trees[1]
 
 
@@ -168,18 +168,18 @@ def test_importing_a_history_runs_no_triggers(server: Serving, tmp_path: Path) -
     for key in ("a", "b"):
         changes = [["i", "task", [key], {}]]
         server.http.post(f"/v1/projects/{first}/mutations", json={"changes": changes}).raise_for_status()
-    file = exported(server, "logged", tmp_path / "logged.ndjson")
-    again = done(server, "import", str(file), "--name", "logged again").strip()
+    file = export_file(server, "logged", tmp_path / "logged.ndjson")
+    again = run_ok(server, "import", str(file), "--name", "logged again").strip()
     commits = [server.http.get(f"/v1/projects/{id}/commits").json()["commits"] for id in (first, again)]
     assert [each["changes"] for each in commits[0]] == [each["changes"] for each in commits[1]]
     assert [len(each["changes"]) for each in commits[1]] == [0, 3, 3]
-    done(server, "sql", "logged again", "-c", "INSERT INTO task(id) VALUES('c')")
+    run_ok(server, "sql", "logged again", "-c", "INSERT INTO task(id) VALUES('c')")
     assert server.http.get(f"/v1/projects/{again}/commits").json()["commits"][-1]["changes"][-1][1] == "seen"
 
 
 def test_an_invalid_history_creates_no_project(server: Serving, tmp_path: Path) -> None:  # J21
-    filled(server, "short", tmp_path)
-    lines = exported(server, "short", tmp_path / "short.ndjson").read_text().splitlines()
+    create_filled_project(server, "short", tmp_path)
+    lines = export_file(server, "short", tmp_path / "short.ndjson").read_text().splitlines()
     broken = {
         "version 1 is missing": lines[1:],
         "not a commit": ['{"id":"a"}'],
@@ -194,8 +194,8 @@ def test_an_invalid_history_creates_no_project(server: Serving, tmp_path: Path) 
 
 
 def test_an_interrupted_history_import_resumes(server: Serving, tmp_path: Path) -> None:  # J21
-    filled(server, "long", tmp_path)
-    lines = exported(server, "long", tmp_path / "long.ndjson").read_text().splitlines()
+    create_filled_project(server, "long", tmp_path)
+    lines = export_file(server, "long", tmp_path / "long.ndjson").read_text().splitlines()
     last = json.loads(lines[-1])
     edits = [
         json.dumps({**last, "v": number, "changes": [["s", "place", ["a"], {"name": f"name {number}"}]]})
@@ -211,7 +211,7 @@ def test_an_interrupted_history_import_resumes(server: Serving, tmp_path: Path) 
     process.wait()
     left = version_of(server, "long again (")
     assert 20 <= left < 1999
-    again = done(server, "import", str(file), "--name", "long again").strip()
+    again = run_ok(server, "import", str(file), "--name", "long again").strip()
     assert version_of(server, "long again (") == -1
     assert server.http.get(f"/v1/projects/{again}").json()["version"] == 1999
 
@@ -236,7 +236,7 @@ CREATE VIEW names AS SELECT name FROM part;
 
 
 def test_triggers_are_imported_on_request(server: Serving, tmp_path: Path) -> None:  # J22
-    file = made(tmp_path / "parts.db", TRIGGERS)
+    file = create_database(tmp_path / "parts.db", TRIGGERS)
     result = run(server, "import", str(file), "--name", "parts", "--triggers")
     assert result.exit_code == 0, result.exception
     assert "trigger evil: rejected by the server" in result.stderr and "counted" not in result.stderr
@@ -246,14 +246,16 @@ def test_triggers_are_imported_on_request(server: Serving, tmp_path: Path) -> No
 
 
 def test_exports_have_triggers_after_the_rows(server: Serving, tmp_path: Path) -> None:  # J23
-    made_of = done(server, "import", str(made(tmp_path / "parts.db", TRIGGERS)), "--name", "kept", "--triggers").strip()
+    made_of = run_ok(
+        server, "import", str(create_database(tmp_path / "parts.db", TRIGGERS)), "--name", "kept", "--triggers"
+    ).strip()
     internal_trigger = "AFTER INSERT ON gone BEGIN DELETE FROM gone WHERE 0 IN (SELECT 1 FROM gone_full); END"
     more = {"statements": [f"CREATE TRIGGER housed {internal_trigger}"]}
     server.http.post(f"/v1/projects/{made_of}/sql", json=more).raise_for_status()
     (tmp_path / "text.db").touch()
     with closing(sqlite3.connect(tmp_path / "text.db")) as text:
-        text.executescript(exported(server, "kept", tmp_path / "kept.sql").read_text())
-    for file in (exported(server, "kept", tmp_path / "kept.db"), tmp_path / "text.db"):
+        text.executescript(export_file(server, "kept", tmp_path / "kept.sql").read_text())
+    for file in (export_file(server, "kept", tmp_path / "kept.db"), tmp_path / "text.db"):
         with closing(sqlite3.connect(file)) as plain:
             assert plain.execute("SELECT name FROM sqlite_schema WHERE type='trigger'").fetchall() == [("counted",)]
             assert plain.execute("SELECT name, changed FROM part").fetchall() == [("one", 0)]
@@ -263,13 +265,13 @@ def test_exports_have_triggers_after_the_rows(server: Serving, tmp_path: Path) -
     assert "-- left out: trigger housed: no such table: main.gone_full" in (tmp_path / "kept.sql").read_text()
     result = run(server, "export", "kept", "-o", str(tmp_path / "kept.db"))
     assert result.stderr.splitlines()[-1] == "not exported: trigger housed: no such table: main.gone_full"
-    again = done(server, "import", str(tmp_path / "kept.db"), "--name", "kept again", "--triggers").strip()
+    again = run_ok(server, "import", str(tmp_path / "kept.db"), "--name", "kept again", "--triggers").strip()
     contract = server.http.get(f"/v1/projects/{again}/contract").json()
     assert "counted" in str(contract)
 
 
 def test_omitted_triggers_are_listed(server: Serving, tmp_path: Path) -> None:  # J22
-    result = run(server, "import", str(made(tmp_path / "parts.db", TRIGGERS)), "--name", "no triggers")
+    result = run(server, "import", str(create_database(tmp_path / "parts.db", TRIGGERS)), "--name", "no triggers")
     assert "triggers are imported only with" in result.stderr and "view names" in result.stderr
     body = {"statements": ["UPDATE part SET name = 'two' WHERE id = 1", "SELECT name, changed FROM part"]}
     answer = server.http.post(f"/v1/projects/{result.stdout.strip()}/sql", json=body).json()
@@ -278,14 +280,14 @@ def test_omitted_triggers_are_listed(server: Serving, tmp_path: Path) -> None:  
 
 def test_an_import_keeps_implicit_sql_values(server: Serving, tmp_path: Path) -> None:  # J5, J12, Q18
     """Counters start at 0, times at the current time. The import lists what a contract cannot express."""
-    path = made(
+    path = create_database(
         tmp_path / "posts.db",
         "CREATE TABLE post(id INTEGER PRIMARY KEY AUTOINCREMENT, title TEXT COLLATE NOCASE DEFAULT 'new', "
         "comments INTEGER NOT NULL DEFAULT 0, "
         "at DATETIME DEFAULT CURRENT_TIMESTAMP, price DECIMAL(10,2) DEFAULT 10, key TEXT DEFAULT (hex(randomblob(4))), "
         "note TEXT DEFAULT NULL); INSERT INTO post VALUES(1, 'a', 2, '2026-01-01 00:00:00', 10, 'k', NULL)",
     )
-    project = imported(server.http, path.read_bytes(), "posts")
+    project = import_file(server.http, path.read_bytes(), "posts")
     assert [left["name"] for left in project["report"]["left"] if left["kind"] == "default"] == ["post.key"]
     assert [left["kind"] for left in project["report"]["left"]] == ["collate", "default"]
     document = server.http.get(f"/v1/projects/{project['project']}/contract").json()["document"]
@@ -307,7 +309,7 @@ def test_imported_documents_are_not_changed_by_triggers(server: Serving, tmp_pat
     def placed(first: int, *more: str) -> list[list[int]]:
         rows = [{"id": first, "pos": first}, {"id": first + 1, "pos": first + 1}]
         (tmp_path / "s.json").write_text(json.dumps({"s": rows}))
-        done(server, "import", str(tmp_path / "s.json"), "--into", "again", *more)
+        run_ok(server, "import", str(tmp_path / "s.json"), "--into", "again", *more)
         request = {"statements": ["SELECT id, pos FROM s ORDER BY id"]}
         found: list[list[int]] = server.http.post(f"/v1/projects/{project}/sql", json=request).json()["results"][0][
             "rows"

@@ -107,7 +107,7 @@ def test_a_project_has_the_time_of_its_last_change(server: Serving, project: str
     assert updated() == newest()
     write(server, project, ["a"])
     assert updated() == newest()
-    body = {"changes": [["u", "note", ["nobody"], {"text": "x"}]]}
+    body = {"changes": [["u", "note", ["missing"], {"text": "x"}]]}
     assert server.http.post(f"/v1/projects/{project}/mutations", json=body).status_code == 404
     server.http.head(f"/v1/projects/{project}/db")
     assert updated() == newest(), "rejections and snapshots change nothing"
@@ -148,7 +148,7 @@ def test_a_repeated_mutation_returns_the_same_version(server: Serving, project: 
 
 
 def test_a_rejected_mutation_is_a_4xx_with_the_rejection(server: Serving, project: str) -> None:  # W11
-    body = {"changes": [["u", "note", ["nobody"], {"text": "x"}]]}
+    body = {"changes": [["u", "note", ["missing"], {"text": "x"}]]}
     answer = server.http.post(f"/v1/projects/{project}/mutations", json=body)
     assert error(answer) == (404, "not_found")
     assert answer.json()["version"] == 1
@@ -258,8 +258,8 @@ def test_a_destructive_contract_requires_an_explicit_migration(server: Serving) 
     contract = "/v1/contracts/shrinks"
     planned = server.http.put(contract, params={"dry_run": True}, json=smaller).json()
     assert (planned["version"], server.http.get(contract).json()["version"]) == (2, 1)
-    (told,) = planned["projects"]
-    assert (told["id"], told["problem"], told["losses"]) == (project, None, ["note.text: 1 value cannot be kept"])
+    (report,) = planned["projects"]
+    assert (report["id"], report["problem"], report["losses"]) == (project, None, ["note.text: 1 value cannot be kept"])
     (left,) = server.http.put(contract, json=smaller).json()["projects"]
     assert "1 value cannot be kept" in left["problem"]
     assert server.http.get(at).json()["outdated"]

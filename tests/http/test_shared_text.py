@@ -18,7 +18,7 @@ from sharelite.app import create_app
 from sharelite.auth import Identity
 from sharelite.names import BEING_IMPORTED
 from tests.support.http_project import Plan, error
-from tests.support.import_export import exported
+from tests.support.import_export import export_bytes
 from tests.support.in_process_cluster import in_process_cluster
 from tests.support.server_thread import TIMEOUT, Serving
 
@@ -130,7 +130,7 @@ def test_a_filtered_copy_gets_the_text_without_its_updates(server: Serving, plan
 
 def test_a_csv_export_has_the_updates(plan: Plan) -> None:  # Y1
     plan.do(*typed("one"))
-    with ZipFile(BytesIO(exported(plan.http, plan.id, "csv"))) as archive:
+    with ZipFile(BytesIO(export_bytes(plan.http, plan.id, "csv"))) as archive:
         assert len(archive.read(f"{UPDATES}.csv").splitlines()) == 2
 
 

@@ -34,7 +34,7 @@ def sql(server: Serving) -> Sql:
     return Sql(server, empty_contract())
 
 
-def after(*statements: str, contract: Contract | None = None) -> Contract:
+def contract_after(*statements: str, contract: Contract | None = None) -> Contract:
     found = contract or Contract.parse(empty_contract())
     for statement in statements:
         found = apply_ddl(found, statement)
@@ -105,7 +105,7 @@ def test_an_explicit_contract_is_not_changed(server: Serving) -> None:  # Q17
 
 
 @pytest.mark.parametrize(
-    ("statement", "word"),
+    ("statement", "fragment"),
     [("CREATE TABLE t(id INTEGER PRIMARY KEY, a INT CHECK(a > 1))", "CHECK"),
      ("CREATE TABLE t(id INTEGER PRIMARY KEY, a INT GENERATED ALWAYS AS (id + 1))", "generated"),
      ("ALTER TABLE person ADD COLUMN a INT CHECK(a > 1)", "CHECK"), ("ALTER TABLE person ADD CHECK(id > 1)", "CHECK"),
@@ -133,17 +133,17 @@ def test_an_explicit_contract_is_not_changed(server: Serving) -> None:  # Q17
      ("CREATE TABLE sqlite_x(a)", "reserved"), ('DROP TABLE "_sharelite"', "no such table"),
      ('CREATE TABLE "t; DROP TABLE person"(id INTEGER PRIMARY KEY, "a"" TEXT); --" TEXT UNIQUE)', "")],
 )  # fmt: skip
-def test_unsupported_table_definitions_are_rejected(statement: str, word: str) -> None:  # Q17
-    person = after(PERSON)
-    if not word:
-        run_steps(apsw.Connection(":memory:"), create_steps(after(statement, contract=person)))
+def test_unsupported_table_definitions_are_rejected(statement: str, fragment: str) -> None:  # Q17
+    person = contract_after(PERSON)
+    if not fragment:
+        run_steps(apsw.Connection(":memory:"), create_steps(contract_after(statement, contract=person)))
         return
-    with pytest.raises(Rejected, match=word):
-        after(statement, contract=person)
+    with pytest.raises(Rejected, match=fragment):
+        contract_after(statement, contract=person)
 
 
 def test_a_column_may_be_called_generated_or_always() -> None:  # Q17
-    created = after(
+    created = contract_after(
         "CREATE TABLE meter(id INTEGER PRIMARY KEY, generated REAL)", "ALTER TABLE meter ADD COLUMN always TEXT"
     )
     assert list(created.tables["meter"].types) == ["id", "generated", "always"]
@@ -239,7 +239,7 @@ def test_concurrent_table_changes_both_succeed(sql: Sql) -> None:  # Q17
 AUDIT = [
     "CREATE TABLE item(id INTEGER PRIMARY KEY, name TEXT)",
     "CREATE TABLE audit(id INTEGER PRIMARY KEY, what TEXT, at TEXT)",
-    "CREATE TRIGGER told AFTER INSERT ON item BEGIN "
+    "CREATE TRIGGER audited AFTER INSERT ON item BEGIN "
     "INSERT INTO audit(what, at) VALUES (CASE WHEN NEW.name IS NULL THEN 'none' ELSE NEW.name END, "
     "hex(randomblob(4))); END",
 ]
@@ -255,7 +255,7 @@ def test_a_stored_trigger_runs_once_for_every_kind_of_write(sql: Sql) -> None:  
     assert [change[1] for change in by_sql] == [change[1] for change in by_push] == ["item", "audit"]
     found = sql.rows("SELECT what, at FROM audit ORDER BY id")
     assert found == [[change[3]["what"], change[3]["at"]] for change in (by_sql[1], by_push[1])]
-    sql.run("DROP TRIGGER told")
+    sql.run("DROP TRIGGER audited")
     sql.run("INSERT INTO item(name) VALUES ('untold')")
     assert sql.rows("SELECT count(*) FROM audit") == [[2]]
 
@@ -319,7 +319,7 @@ def kinds(contract: Contract) -> dict[str, Any]:
 
 
 def test_declared_types_are_mapped_to_contract_types() -> None:  # Q18
-    contract = after(
+    contract = contract_after(
         "CREATE TABLE t(id BIGINT PRIMARY KEY, a NVARCHAR(5), b DOUBLE, c BLOB, d DATETIME, e INT, f BOOLEAN)"
     )
     assert kinds(contract) == {

@@ -32,10 +32,10 @@ def server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Serving]:
 
 @pytest.fixture
 def project(server: Serving) -> str:
-    return made(server)
+    return create_project(server)
 
 
-def made(server: Serving) -> str:
+def create_project(server: Serving) -> str:
     answer = server.http.post("/v1/projects", json={"name": secrets.token_hex(8), "contract": SCENE})
     return str(answer.json()["id"])
 
@@ -438,7 +438,7 @@ def test_a_transaction_over_http_is_rolled_back_and_forgotten(server: Serving, p
     assert server.http.delete(address).status_code == 204 == server.http.delete(address).status_code
     assert error(server.http.post(f"{address}/commit", json={})) == (410, "lease_expired")
     assert error(server.http.delete(f"/v1/projects/{project}/transactions/{'0' * 32}")) == (410, "lease_expired")
-    assert error(server.http.delete(address.replace(project, made(server)))) == (410, "lease_expired")
+    assert error(server.http.delete(address.replace(project, create_project(server)))) == (410, "lease_expired")
 
 
 def test_a_rollback_over_http_interrupts_the_running_statement(server: Serving, project: str) -> None:  # Q13, Q15
@@ -469,7 +469,7 @@ def test_transactions_over_http_are_limited_in_number(
 
 
 def test_a_project_that_is_deleted_ends_its_transactions(server: Serving) -> None:  # Q13
-    project = made(server)
+    project = create_project(server)
     with sql_socket(server, project) as ann:
         ann.begin("immediate")
         ann.run(INSERT, "a")
@@ -479,7 +479,7 @@ def test_a_project_that_is_deleted_ends_its_transactions(server: Serving) -> Non
 
 def test_a_server_shutdown_ends_its_transactions(tmp_path: Path) -> None:  # Q13
     with Serving(tmp_path / "data") as server:
-        project = made(server)
+        project = create_project(server)
         with sql_socket(server, project) as ann:
             ann.begin("immediate")
             ann.run(INSERT, "a")

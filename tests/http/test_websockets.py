@@ -66,7 +66,7 @@ def small_window(server: Serving) -> socket.socket:
     return wire
 
 
-def opened(server: Serving, project: str) -> socket.socket:
+def open_socket(server: Serving, project: str) -> socket.socket:
     """A socket that has sent its hello together with the handshake."""
     wire = raw(server)
     wire.sendall(upgrade(server.port, project) + hello(secrets.token_hex(16)))
@@ -102,7 +102,7 @@ def test_each_of_many_concurrent_pushes_gets_one_response(server: Serving, proje
         for number in range(600):
             if number % 3 == 2:
                 ws.counter += 1
-                ws.send("push", id=[ws.client, ws.counter], changes=[["u", "note", ["nobody"], {"text": "x"}]])
+                ws.send("push", id=[ws.client, ws.counter], changes=[["u", "note", ["missing"], {"text": "x"}]])
             else:
                 ws.push(f"n{number % 3}", text=str(number))
         answers: list[int] = []
@@ -249,7 +249,7 @@ FLOODS: dict[str, tuple[bytes, int]] = {
 @pytest.mark.parametrize("flood", FLOODS)
 def test_a_flood_of_messages_ends_only_its_own_connection(server: Serving, project: str, flood: str) -> None:  # W24
     bytes_, code = FLOODS[flood]
-    with closing(opened(server, project)) as wire, server.open(project) as ws:
+    with closing(open_socket(server, project)) as wire, server.open(project) as ws:
         try:
             wire.sendall(bytes_)
         except ConnectionError:

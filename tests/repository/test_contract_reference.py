@@ -12,7 +12,7 @@ import pytest
 
 from scripts.contract_reference import PAGE, SECTIONS, updated
 from sharelite.schema.contract import Contract
-from tests.support.console_pages import FENCE, shown_and_printed
+from tests.support.console_pages import FENCE, run_page
 
 SAMPLE = json.loads(FENCE.findall(PAGE.read_text())[0][1])
 EXAMPLES = [
@@ -45,5 +45,5 @@ def test_each_type_has_the_column_that_the_page_names() -> None:  # C7
 
 
 def test_the_commands_print_what_the_page_shows(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:  # C10, C27
-    shown, printed = shown_and_printed("docs/contract.md", "map.schema.json", tmp_path, monkeypatch)
+    shown, printed = run_page("docs/contract.md", "map.schema.json", tmp_path, monkeypatch)
     assert printed == shown

@@ -38,7 +38,7 @@ def test_a_panel_of_110_properties_takes_at_most_30_lines_between_store_and_widg
 
 
 @pytest.mark.parametrize("name", ["Form.tsx", "controls.tsx"])
-def test_the_widgets_know_nothing_of_the_store(name: str) -> None:
+def test_the_widgets_do_not_use_the_store(name: str) -> None:
     imports = re.findall(r"^import (type )?[^;]*? from '(sharelite[^']*)'", code(SOURCES / "panel" / name), re.M)
     assert all(types for types, _ in imports), imports
 

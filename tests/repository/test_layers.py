@@ -57,26 +57,26 @@ def package_of(module: str) -> str:
     return inner if inner in LAYER else module.split("/")[0]
 
 
-def imports(module: str, path: Path, when_run: bool = False) -> Iterator[str]:
+def imports(module: str, path: Path, at_runtime: bool = False) -> Iterator[str]:
     """The modules of the server that this one imports, as `sync/log`; also those under `if TYPE_CHECKING`."""
     package = path.parent.relative_to(SERVER).parts
     tree = ast.parse(path.read_text())
-    for node in ast.walk(ImportsOnceRun().visit(tree) if when_run else tree):
+    for node in ast.walk(RuntimeImports().visit(tree) if at_runtime else tree):
         if isinstance(node, ast.ImportFrom) and node.level:
             base = [*package[: len(package) - node.level + 1], *(node.module or "").split(".")]
             target = "/".join(filter(None, base))
             inner = [f"{target}/{alias.name}".lstrip("/") for alias in node.names]
-            yield from (name if name in KNOWN else target for name in inner)
+            yield from (name if name in MODULES else target for name in inner)
 
 
-class ImportsOnceRun(ast.NodeTransformer):
+class RuntimeImports(ast.NodeTransformer):
     """Removes the imports under `if TYPE_CHECKING`."""
 
     def visit_If(self, node: ast.If) -> ast.AST | None:
         return None if isinstance(node.test, ast.Name) and node.test.id == "TYPE_CHECKING" else node
 
 
-KNOWN = {name for name, _ in modules()}
+MODULES = {name for name, _ in modules()}
 IMPORTS = {name: {target for target in imports(name, path) if target} for name, path in modules()}
 
 
@@ -101,7 +101,7 @@ def texts() -> list[tuple[Path, str]]:
     return found
 
 
-def found(pattern: str, *suffixes: str) -> list[str]:
+def grep(pattern: str, *suffixes: str) -> list[str]:
     expression = re.compile(pattern)
     return [
         f"{path}:{number}: {line.strip()[:80]}"
@@ -119,10 +119,10 @@ def test_every_package_is_installed() -> None:
 
 
 def test_every_package_has_a_layer() -> None:
-    assert {package_of(module) for module in KNOWN} - set(LAYER) - {"__init__", "."} == set()
+    assert {package_of(module) for module in MODULES} - set(LAYER) - {"__init__", "."} == set()
 
 
-@pytest.mark.parametrize("module", sorted(KNOWN - {"__init__", "."}))
+@pytest.mark.parametrize("module", sorted(MODULES - {"__init__", "."}))
 def test_a_module_imports_only_from_its_layer_and_below(module: str) -> None:
     mine = LAYER[package_of(module)]
     above = {target for target in IMPORTS[module] if package_of(target) in LAYER and LAYER[package_of(target)] < mine}
@@ -139,8 +139,8 @@ def test_peer_packages_do_not_import_each_other() -> None:
     assert between_peers == set()
 
 
-def test_no_import_goes_round_in_a_circle() -> None:
-    run = {name: {target for target in imports(name, path, when_run=True) if target} for name, path in modules()}
+def test_there_are_no_circular_imports() -> None:
+    run = {name: {target for target in imports(name, path, at_runtime=True) if target} for name, path in modules()}
     assert list(TopologicalSorter(run).static_order())
 
 
@@ -153,17 +153,15 @@ def test_the_server_imports_itself_relatively() -> None:
     assert [module for module, path in modules() if {"sharelite", "server"} & libraries(path)] == []
 
 
-def test_only_one_package_asks_for_the_system() -> None:
+def test_only_one_package_checks_the_platform() -> None:
     """The types of `platforms/` are checked for both systems: scripts/test.py."""
-    asking = found(r"sys\.platform|os\.name|platform\.system", ".py")
-    assert [line for line in asking if re.match(r"server/(?!platforms/)", line)] == []
+    checks = grep(r"sys\.platform|os\.name|platform\.system", ".py")
+    assert [line for line in checks if re.match(r"server/(?!platforms/)", line)] == []
 
 
 def test_text_files_are_read_as_utf_8() -> None:
     """Without an encoding, Windows uses another one."""
-    assert [
-        line for line in found(r"\bread_text\(\)|\bwrite_text\([^,]*\)$", ".py") if line.startswith("server/")
-    ] == []
+    assert [line for line in grep(r"\bread_text\(\)|\bwrite_text\([^,]*\)$", ".py") if line.startswith("server/")] == []
 
 
 def test_each_class_name_of_the_server_is_used_once() -> None:
@@ -182,13 +180,13 @@ def test_each_exported_type_of_the_client_has_its_own_name() -> None:
     assert [name for name, count in Counter(names).items() if count > 1] == []
 
 
-def test_texts_name_who_or_what_they_mean() -> None:
+def test_texts_have_no_vague_pronouns() -> None:
     """Users, clients and processes have names; see `Style` in CONTRIBUTING.md."""
-    vague = found(r"(?i)\b(whoever|whatever|somebody|nobody|everybody|anew)\b")
+    vague = grep(r"(?i)\b(whoever|whatever|somebody|nobody|everybody|anew)\b")
     assert [line for line in vague if not re.match(r"(client-js/)?tests?/", line)] == []
 
 
-def test_log_messages_begin_with_a_small_letter() -> None:
+def test_log_messages_begin_in_lower_case() -> None:
     calls = [
         node for _, path in modules() for node in ast.walk(ast.parse(path.read_text())) if isinstance(node, ast.Call)
     ]
@@ -199,21 +197,21 @@ def test_log_messages_begin_with_a_small_letter() -> None:
 
 
 def test_comments_refer_to_no_document_outside_the_repository() -> None:
-    assert found(r"\((see the )?design\b|\battack [A-Z]\d") == []
+    assert grep(r"\((see the )?design\b|\battack [A-Z]\d") == []
 
 
 def test_nothing_installs_sharelite_by_name() -> None:
     """The name is not ours on PyPI or npm."""
-    assert found(r"\b(pipx?|npm|uv|tool) (install|add) ['\"]?sharelite(?![\w/-])") == []
+    assert grep(r"\b(pipx?|npm|uv|tool) (install|add) ['\"]?sharelite(?![\w/-])") == []
 
 
-def test_nothing_is_left_to_do() -> None:
-    assert found(r"\b(TODO|FIXME|XXX|HACK)\b") == []
+def test_there_are_no_todo_comments() -> None:
+    assert grep(r"\b(TODO|FIXME|XXX|HACK)\b") == []
 
 
-def test_no_test_is_skipped_or_alone() -> None:
-    assert found(r"pytest\.(mark\.)?(skip|skipif|xfail|importorskip)\b|unittest\.skip", ".py") == []
-    assert found(r"\b(it|test|describe)\.(skip|todo|only|fails|skipIf|runIf)\b|\bx(it|describe)\(", ".ts", ".tsx") == []
+def test_no_test_is_skipped_or_focused() -> None:
+    assert grep(r"pytest\.(mark\.)?(skip|skipif|xfail|importorskip)\b|unittest\.skip", ".py") == []
+    assert grep(r"\b(it|test|describe)\.(skip|todo|only|fails|skipIf|runIf)\b|\bx(it|describe)\(", ".ts", ".tsx") == []
 
 
 def test_test_files_are_in_the_folders_of_the_layout() -> None:
@@ -221,8 +219,8 @@ def test_test_files_are_in_the_folders_of_the_layout() -> None:
     assert folders - {"typings"} == TEST_FOLDERS | {"conftest.py"}
 
 
-def test_no_path_of_one_machine_is_written_down() -> None:
-    assert found(r"(?<![\w.])/(home|root|Users|work)/\w") == []
+def test_there_are_no_machine_specific_paths() -> None:
+    assert grep(r"(?<![\w.])/(home|root|Users|work)/\w") == []
 
 
 def test_lock_files_name_no_registry() -> None:
@@ -241,7 +239,7 @@ def for_type_checkers(node: ast.AST) -> bool:
     return isinstance(node, ast.If) and isinstance(node.test, ast.Name) and node.test.id == "TYPE_CHECKING"
 
 
-def test_what_only_type_checkers_import_is_not_used_when_the_code_runs() -> None:
+def test_type_checking_imports_are_not_used_at_runtime() -> None:
     """Type checkers do not report this: the name is missing only when the line runs."""
     used = []
     for module, path in modules():

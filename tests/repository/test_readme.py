@@ -19,22 +19,22 @@ from websockets.sync.client import connect
 from sharelite.__main__ import sharelite
 from sharelite.cli.remote_server import RemoteServer
 from sharelite.cli.shell import Shell, is_command
-from tests.support.foreign_databases import made
-from tests.support.nginx_proxy import documented
+from tests.support.foreign_databases import create_database
+from tests.support.nginx_proxy import documented_proxy
 from tests.support.server_process import ExampleServer, RunningServer
 
 ROOT = Path(__file__).resolve().parents[2]
 #: Joined, because later pages build on the examples of earlier ones.
 README = "\n".join((ROOT / f"docs/{page}.md").read_text() for page in ("first-steps", "projects", "operating"))
 #: Generated or installed files.
-MADE = re.compile(r"(^|/)(\.[^/]*|node_modules|dist|build|reference|static)/")
-PAGES = sorted(path for path in ROOT.rglob("*.md") if not MADE.search(path.relative_to(ROOT).as_posix()))
+GENERATED = re.compile(r"(^|/)(\.[^/]*|node_modules|dist|build|reference|static)/")
+PAGES = sorted(path for path in ROOT.rglob("*.md") if not GENERATED.search(path.relative_to(ROOT).as_posix()))
 FENCE = re.compile(r"^```(\w*)\n(.*?)^```$", re.MULTILINE | re.DOTALL)
 LINK = re.compile(r"(?<!`)\[[^\]\n]+\]\(([^)\s#]+)")
 
 
 #: Lines that the test does not run: installation, servers, and commands for example hosts.
-ELSEWHERE = re.compile(r"make |\. |sharelite (?:serve|demo|backup|restore)|sharelite cluster --url|#")
+NOT_RUN = re.compile(r"make |\. |sharelite (?:serve|demo|backup|restore)|sharelite cluster --url|#")
 
 
 def fences(kind: str, text: str = README) -> list[str]:
@@ -51,7 +51,7 @@ def test_the_page_without_a_bundler_has_at_most_15_lines() -> None:
 
 
 @pytest.mark.parametrize("page", PAGES, ids=lambda page: str(page.relative_to(ROOT)))
-def test_every_make_target_that_a_page_names_is_there(page: Path) -> None:
+def test_every_make_target_that_a_page_names_exists(page: Path) -> None:
     targets = set(re.findall(r"^([\w-]+):", (ROOT / "Makefile").read_text(), re.MULTILINE))
     named = re.findall(r"(?:`|^|&& )make ([a-z][\w-]*)(?=[`\s]*(?:$|[`#:(,]))", page.read_text(), re.MULTILINE)
     assert set(named) <= targets
@@ -127,17 +127,17 @@ def ready_for_the_readme(server: RunningServer) -> str:
 
 def test_the_commands_of_the_readme_work(server: RunningServer) -> None:
     harbour = ready_for_the_readme(server)
-    said: dict[str, str] = {}
+    replies: dict[str, str] = {}
     for line in lines(README):
-        if ELSEWHERE.match(line):
+        if NOT_RUN.match(line):
             continue
         done = shell(server, line.replace("/ID/", f"/{harbour}/").removesuffix("&"))
         rejected = "# rejected" in line
         assert done.returncode == rejected and "Traceback" not in done.stderr, (line, done.stdout, done.stderr)
-        said[line] = done.stdout + done.stderr
-    (first, rejection) = [out for line, out in said.items() if "sql Hello" in line]
+        replies[line] = done.stdout + done.stderr
+    (first, rejection) = [out for line, out in replies.items() if "sql Hello" in line]
     assert "Milk" in first and "title" in rejection
-    (address,) = [json.loads(out) for line, out in said.items() if line.startswith("curl") and "/snapshot" in line]
+    (address,) = [json.loads(out) for line, out in replies.items() if line.startswith("curl") and "/snapshot" in line]
     assert address["url"].startswith(f"/v1/snapshots/{harbour}/")
     folder = server.data.parent
     with sqlite3.connect(folder / "hello.db") as file:
@@ -148,17 +148,17 @@ def test_the_commands_of_the_readme_work(server: RunningServer) -> None:
     }
 
 
-def test_the_nginx_of_the_page_lets_files_and_websockets_through(server: RunningServer, tmp_path: Path) -> None:  # J18
+def test_the_documented_nginx_proxies_files_and_websockets(server: RunningServer, tmp_path: Path) -> None:  # J18
     (location,) = fences("nginx")
-    large = made(tmp_path / "large.db", "CREATE TABLE t(a); INSERT INTO t VALUES (zeroblob(2000000))")
+    large = create_database(tmp_path / "large.db", "CREATE TABLE t(a); INSERT INTO t VALUES (zeroblob(2000000))")
     load = [sys.executable, "-m", "sharelite", "import", str(large), "--url"]
-    with documented(location, server.url, tmp_path / "nginx") as proxy:
+    with documented_proxy(location, server.url, tmp_path / "nginx") as proxy:
         subprocess.run([*load, proxy], check=True, timeout=60)
         address = f"{proxy.replace('http', 'ws')}/v1/projects/{server.create('live', 'todo')}/live"
         with connect(address) as socket:
             socket.send(json.dumps({"type": "hello", "protocol": 1, "client": "a" * 32, "cursor": None}))
             assert json.loads(socket.recv(60))["type"] == "welcome"
-    with documented(location.replace("client_max_body_size 32m;", ""), server.url, tmp_path / "usual") as proxy:
+    with documented_proxy(location.replace("client_max_body_size 32m;", ""), server.url, tmp_path / "usual") as proxy:
         began = time.monotonic()
         rejected = subprocess.run([*load, proxy, "--name", "b"], capture_output=True, text=True, timeout=60)
         assert rejected.returncode == 1 and "nginx: client_max_body_size" in rejected.stderr
@@ -187,23 +187,24 @@ def test_the_search_example_of_the_readme_works(server: RunningServer) -> None: 
     assert server.ask("GET", address.split()[1].replace("{id}", project)) == (200, json.loads(answer))
 
 
-def test_the_talk_with_the_prompt_is_as_the_readme_shows_it(server: RunningServer) -> None:
+def test_the_shell_session_matches_the_readme(server: RunningServer) -> None:
     """Each prompt and each response is what the shell prints."""
     (talk,) = fences("console")
     with RemoteServer(server.url, None) as http:
-        said: list[str] = []
-        prompt = Shell(http, server.url, None, lambda text: said.extend(text.splitlines()), "table")
-        shown, begun = "", ""
+        replies: list[str] = []
+        prompt = Shell(http, server.url, None, lambda text: replies.extend(text.splitlines()), "table")
+        shown, pending = "", ""
         for line in talk.splitlines():
-            if (asked := re.match(r"([\w ]+\*?|   \.\.\.)> (.*)", line)) is None:
+            if (typed := re.match(r"([\w ]+\*?|   \.\.\.)> (.*)", line)) is None:
                 assert (
-                    re.sub(r"[0-9a-f]{32}", "ID", said.pop(0)).rstrip() == re.sub(r"[0-9a-f]{32}", "ID", line).rstrip()
+                    re.sub(r"[0-9a-f]{32}", "ID", replies.pop(0)).rstrip()
+                    == re.sub(r"[0-9a-f]{32}", "ID", line).rstrip()
                 )
                 continue
-            assert said == [] and (begun != "" if asked[1].strip() == "..." else f"{asked[1]}> " == prompt.prompt)
-            begun += asked[2] + "\n"
-            if is_command(begun) or sqlite3.complete_statement(begun):
-                prompt.run(begun.rstrip("\n"))
-                shown, begun = shown + begun, ""
+            assert replies == [] and (pending != "" if typed[1].strip() == "..." else f"{typed[1]}> " == prompt.prompt)
+            pending += typed[2] + "\n"
+            if is_command(pending) or sqlite3.complete_statement(pending):
+                prompt.run(pending.rstrip("\n"))
+                shown, pending = shown + pending, ""
         assert prompt.finished and "CREATE TABLE" in shown
         prompt.close()

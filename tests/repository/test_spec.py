@@ -23,25 +23,25 @@ def rules() -> list[str]:
     return RULE.findall((ROOT / "server/SPEC.md").read_text())
 
 
-def named() -> set[str]:
+def covered_rules() -> set[str]:
     python = [hit for path in (ROOT / "tests").rglob("test_*.py") for hit in PYTHON.findall(path.read_text())]
     client = (ROOT / "client-js/test").rglob("*.ts")
     typescript = [hit for path in client for hit in TYPESCRIPT.findall(path.read_text())]
     return {rule for hit in [*python, *typescript] for rule in re.findall(r"[A-Z]\d+", hit)}
 
 
-def test_there_are_rules_and_each_number_is_given_once() -> None:
+def test_rule_numbers_are_unique() -> None:
     counted = Counter(rules())
     assert counted
     assert [rule for rule, times in counted.items() if times > 1] == []
 
 
 def test_every_rule_is_named_by_a_test() -> None:
-    assert set(rules()) - named() == set()
+    assert set(rules()) - covered_rules() == set()
 
 
 def test_every_rule_that_a_test_names_exists() -> None:
-    assert named() - set(rules()) == set()
+    assert covered_rules() - set(rules()) == set()
 
 
 def test_comments_of_tests_contain_only_rules() -> None:
@@ -57,12 +57,12 @@ def test_every_reference_to_the_rules_exists() -> None:
         for path in (ROOT / folder).rglob("*")
         if path.suffix in {".py", ".ts", ".tsx"} and path != Path(__file__)
         for reference in REFERENCE.finditer(path.read_text())
-        if not (named := re.findall(r"[A-Z]\d*", reference[1])) or set(named) - existing
+        if not (covered_rules := re.findall(r"[A-Z]\d*", reference[1])) or set(covered_rules) - existing
     ]
     assert missing == []
 
 
-def test_rules_stand_in_the_section_of_their_letter() -> None:
+def test_rules_are_in_the_section_of_their_letter() -> None:
     sections = re.split(r"^## ", (ROOT / "server/SPEC.md").read_text(), flags=re.MULTILINE)[1:]
     strangers = [rule for section in sections for rule in RULE.findall(section) if rule[0] != section[0]]
     assert strangers == []

@@ -50,12 +50,12 @@ def test_the_wheel_has_every_module_of_the_server(wheel: Path) -> None:
     assert modules - inside == set()
 
 
-def test_an_installed_wheel_runs_away_from_the_checkout(wheel: Path, tmp_path: Path) -> None:
+def test_an_installed_wheel_runs_outside_the_checkout(wheel: Path, tmp_path: Path) -> None:
     install = [sys.executable, "-m", "pip", "install", "--quiet", "--no-deps", "--no-index"]
     subprocess.run([*install, "--target", str(tmp_path / "site"), str(wheel)], check=True)
     environment = {**os.environ, "PYTHONPATH": str(tmp_path / "site")}
     where = "import sharelite, sys; print(sharelite.__file__)"
     options = {"cwd": tmp_path, "env": environment, "capture_output": True, "text": True, "check": True}
     assert subprocess.run([sys.executable, "-c", where], **options).stdout.startswith(str(tmp_path))  # type: ignore[call-overload]
-    asked = subprocess.run([sys.executable, "-m", "sharelite", "--help"], **options)  # type: ignore[call-overload]
-    assert "serve" in asked.stdout and "demo" in asked.stdout
+    help_run = subprocess.run([sys.executable, "-m", "sharelite", "--help"], **options)  # type: ignore[call-overload]
+    assert "serve" in help_run.stdout and "demo" in help_run.stdout

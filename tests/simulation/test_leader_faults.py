@@ -16,7 +16,7 @@ from sharelite.sync import log_entry as entries
 from tests.support.memory_cluster import MemoryCluster
 from tests.support.pipeline_internals import PipelineInternals
 from tests.support.write_pipelines import PROJECT, Client, insert, put, row_digest, update
-from tests.unit.cluster.test_replicators import Body, wait_for
+from tests.unit.cluster.test_replicators import Nodes, wait_for
 
 STEPS = 120
 
@@ -24,7 +24,7 @@ STEPS = 120
 class Chaos:
     """Three nodes and three clients. Each client resends its mutation until it is answered."""
 
-    def __init__(self, body: Body, memory: MemoryCluster, seed: int) -> None:
+    def __init__(self, body: Nodes, memory: MemoryCluster, seed: int) -> None:
         self.body, self.memory, self.rng = body, memory, random.Random(seed)
         self.leader = "a"
         self.clients = {name: Client(body.pipeline("a"), name * 32) for name in "def"}
@@ -74,7 +74,7 @@ class Chaos:
         with self.memory.lock:
             if arrives:
                 self.memory.release()
-            self.memory._holding = False
+            self.memory.holding = False
             self.memory.lead(successor)
 
     def mutation(self, name: str) -> Mutation:
@@ -105,7 +105,7 @@ def test_acknowledged_mutations_survive_any_leader_failure(
     monkeypatch.setattr(entries, "PART_BYTES", 1500)
     monkeypatch.setattr(proposal_batch, "TARGET_BYTES", 1500)
     with MemoryCluster("a", "b", "c").running() as memory:
-        body = Body(tmp_path, memory)
+        body = Nodes(tmp_path, memory)
         wait_for(lambda: body.nodes["a"].leading)
         chaos = Chaos(body, memory, seed)
         for _ in range(STEPS):

@@ -359,7 +359,7 @@ def test_t8_a_callback_that_raises_does_not_apply_twice(time: Time, tmp_path: Pa
         future.add_done_callback(raises)
         assert future.result(TIMEOUT) == "committed"
         cluster.write(b"last")
-        assert cluster.told[0].payloads.count(b"once") == 1
+        assert cluster.owners[0].payloads.count(b"once") == 1
 
 
 def test_t9_a_follower_rejects_proposals_at_once(time: Time) -> None:  # K2

@@ -123,14 +123,14 @@ MUTANTS: list[tuple[type[MessageGuard], dict[str, Any]]] = [
 ]
 
 
-def noticed(
+def first_violation(
     node_class: type[RaftNode],
     journal_class: type[WatchedJournal] = WatchedJournal,
     honest: bool = True,
     drift: float = DRIFT,
     **plan: Any,
 ) -> str:
-    """The first violation in 100 rough worlds; empty if there is none."""
+    """The first violation in 100 worlds with faults; empty if there is none."""
     for seed in range(100):
         try:
             World(
@@ -146,16 +146,16 @@ def test_the_simulation_detects_each_missing_guard_rule(mutant: type[MessageGuar
     class Unguarded(RaftNode):
         guard_class = mutant
 
-    assert noticed(Unguarded, **plan)
+    assert first_violation(Unguarded, **plan)
 
 
 def test_the_simulation_detects_excessive_clock_drift() -> None:  # K25
     """In all other worlds, a clock runs at most 1.22 times as fast as another."""
-    assert "while the lease" in noticed(RaftNode, drift=0.7, **{**CALM, "cut": 1.0, "load": 1.0})
+    assert "while the lease" in first_violation(RaftNode, drift=0.7, **{**CALM, "cut": 1.0, "load": 1.0})
 
 
 def test_the_simulation_detects_a_journal_that_loses_its_vote() -> None:
-    assert noticed(RaftNode, ForgetsVotes)
+    assert first_violation(RaftNode, ForgetsVotes)
 
 
 class NoGuard(MessageGuard):
@@ -190,7 +190,9 @@ class StockNode(RaftNode):
 @pytest.mark.parametrize("honest", [True, False], ids=["synced", "never synced"])
 def test_the_simulation_detects_defects_of_plain_pysyncobj(honest: bool) -> None:
     """With syncs, killed processes suffice. Without syncs, as in the library itself, the power fails, too."""
-    assert noticed(StockNode, honest=honest, crash=0.5, power=0.0 if honest else 1.0, cut=0.5, delay=0.02, trim=0.0)
+    assert first_violation(
+        StockNode, honest=honest, crash=0.5, power=0.0 if honest else 1.0, cut=0.5, delay=0.02, trim=0.0
+    )
 
 
 def test_the_lowest_retry_index_wins() -> None:  # K13

@@ -54,7 +54,7 @@ def make_bucket(endpoint: str, name: str) -> str:
     return f"s3://{name}/backups/one?endpoint={endpoint}"
 
 
-def backed_up(backup: ObjectStore, project: str) -> BackupIndex | None:
+def backup_index(backup: ObjectStore, project: str) -> BackupIndex | None:
     """The backup's index of a project."""
     try:
         return decode(backup.get(index_key(project)), BackupIndex, project)
@@ -62,11 +62,11 @@ def backed_up(backup: ObjectStore, project: str) -> BackupIndex | None:
         return None
 
 
-def reached(backup: ObjectStore, project: str, version: int, snapshot: int = 0) -> BackupIndex:
+def wait_for_backup(backup: ObjectStore, project: str, version: int, snapshot: int = 0) -> BackupIndex:
     """The backup's index of a project, once it has this version and a snapshot of at least version `snapshot`."""
 
     def found() -> BackupIndex | None:
-        index = backed_up(backup, project)
+        index = backup_index(backup, project)
         snapshot_version = index.snapshots[-1].version if index is not None and index.snapshots else 0
         return index if index is not None and index.version >= version and snapshot_version >= snapshot else None
 

@@ -43,7 +43,7 @@ class NodeProcess(RunningServer):
         return self._network.dial(self.name, self.port, timeout)
 
     def connection(self, timeout: float = TIMEOUT) -> http.client.HTTPConnection:
-        return Dialled(self, timeout)
+        return NodeConnection(self, timeout)
 
     def begin(self) -> None:
         """Start without waiting until the node is ready."""
@@ -60,7 +60,7 @@ class NodeProcess(RunningServer):
     def alive(self) -> bool:
         return self.process is not None and self.process.poll() is None
 
-    def ended_well(self) -> bool:
+    def stop_cleanly(self) -> bool:
         """Stop the node gracefully. Returns whether it exited with status 0."""
         self.stop()
         assert self.process is not None
@@ -74,7 +74,7 @@ class NodeProcess(RunningServer):
             assert time.monotonic() < deadline, f"{path}: still {status}"
             pause.wait(0.05)
 
-    def tell_time(self, how: str) -> None:
+    def fake_clock(self, how: str) -> None:
         """From the next start, the clocks of the node's processes are wrong. `how`: libfaketime syntax, `+40d x1.1`."""
         self._environment |= {"LD_PRELOAD": _faketime(), "FAKETIME": how, "FAKETIME_DONT_RESET": "1"}
 
@@ -105,7 +105,7 @@ def _faketime() -> str:
     return library
 
 
-class Dialled(http.client.HTTPConnection):
+class NodeConnection(http.client.HTTPConnection):
     """An HTTP connection to a node on any network."""
 
     def __init__(self, node: NodeProcess, timeout: float) -> None:
@@ -123,11 +123,11 @@ class ClusterProcesses:
     def __init__(self, folder: Path, names: str = "abc", *options: str, network: Network | None = None) -> None:
         self.folder, self.options, self.network = folder, options, network
         (folder / "cluster.key").write_text(new_key())
-        self.addresses = {name: node_address() if network is None else machine(network, name) for name in names}
+        self.addresses = {name: node_address() if network is None else machine_address(network, name) for name in names}
         self.cluster = "c" * 32
-        self.nodes = {name: self.made(name) for name in names}
+        self.nodes = {name: self.new_node(name) for name in names}
 
-    def made(self, name: str, joins: bool = False) -> NodeProcess:
+    def new_node(self, name: str, joins: bool = False) -> NodeProcess:
         config = ClusterConfig(self.cluster, name, b"", self.addresses, joins)
         return NodeProcess(self.folder, config, *self.options, network=self.network)
 
@@ -157,14 +157,14 @@ class ClusterProcesses:
         pause = threading.Event()
         while time.monotonic() < deadline:
             for node in self.running():
-                status = look(node)
+                status = cluster_status(node)
                 if status is not None and status["leads"] == node.name:
                     return node
             pause.wait(0.05)
         raise AssertionError("no leader was elected")
 
 
-def look(node: NodeProcess) -> dict[str, Any] | None:
+def cluster_status(node: NodeProcess) -> dict[str, Any] | None:
     """The cluster status that a node reports; None if it does not respond."""
     try:
         with closing(node.connection(3)) as connection:
@@ -181,7 +181,7 @@ def node_address() -> NodeAddress:
     return NodeAddress(f"127.0.0.1:{raft}", f"127.0.0.1:{peer}", f"http://127.0.0.1:{http}")
 
 
-def machine(network: Network, name: str) -> NodeAddress:
+def machine_address(network: Network, name: str) -> NodeAddress:
     """The address of a node on its machine. Clients connect from the same machine; nodes never redirect them."""
     host = network.address(name)
     return NodeAddress(f"{host}:7400", f"{host}:7500", f"http://{host}:8080")

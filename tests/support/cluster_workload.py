@@ -19,7 +19,7 @@ import apsw
 from websockets.exceptions import WebSocketException
 from websockets.sync.client import connect
 
-from tests.support.cluster_processes import ClusterProcesses, NodeProcess, look
+from tests.support.cluster_processes import ClusterProcesses, NodeProcess, cluster_status
 from tests.support.linearizability import INFINITE, Operation, linearizable
 from tests.support.server_process import TIMEOUT
 from tests.support.server_thread import NOTES
@@ -42,34 +42,34 @@ class Writer(threading.Thread):
 
     def __init__(self, workload: Workload, seed: int) -> None:
         super().__init__(name=f"writer-{seed}")
-        self.scenario, self.chance = workload, random.Random(seed)
+        self.workload, self.rng = workload, random.Random(seed)
         self.client, self.counter = secrets.token_hex(16), 0
         self.acked: dict[int, int] = {}
         self.history: list[tuple[str, Operation]] = []
         self.slowest = 0.0
 
     def run(self) -> None:
-        while not self.scenario.over.is_set():
-            if self.chance.random() < 0.3:
-                self.read(f"shared-{self.chance.randrange(ROWS)}")
+        while not self.workload.stopping.is_set():
+            if self.rng.random() < 0.3:
+                self.read(f"shared-{self.rng.randrange(ROWS)}")
             else:
                 self.write()
-            self.scenario.over.wait(PAUSE)
+            self.workload.stopping.wait(PAUSE)
 
     def write(self) -> None:
         self.counter += 1
-        value, shared = f"{self.name}-{self.counter}", f"shared-{self.chance.randrange(ROWS)}"
+        value, shared = f"{self.name}-{self.counter}", f"shared-{self.rng.randrange(ROWS)}"
         changes = [["i", "note", [value], {"text": "x"}], ["s", "note", [shared], {"text": value}]]
         called, version = time.monotonic(), None
-        while version is None and not self.scenario.given_up.is_set():
-            status, answer = self.scenario.ask(
-                self.chance, "mutations", {"id": [self.client, self.counter], "changes": changes}
+        while version is None and not self.workload.aborted.is_set():
+            status, answer = self.workload.ask(
+                self.rng, "mutations", {"id": [self.client, self.counter], "changes": changes}
             )
             if status == 200:
                 version = int(answer["version"])
             else:
                 assert status == 0 or answer["error"]["code"] in RETRY_CODES, answer
-                self.scenario.given_up.wait(0.01)
+                self.workload.aborted.wait(0.01)
         returned = time.monotonic() if version is not None else INFINITE
         if version is not None:
             self.acked[self.counter] = version
@@ -82,40 +82,40 @@ class Writer(threading.Thread):
             "level": "linearizable",
         }
         called = time.monotonic()
-        status, answer = self.scenario.ask(self.chance, "sql", request)
+        status, answer = self.workload.ask(self.rng, "sql", request)
         if status == 200:
             found = answer["results"][0]["rows"]
             operation = Operation(called, time.monotonic(), "read", found[0][0] if found else None)
             self.history.append((row, operation))
         else:
-            self.scenario.over.wait(0.01)
+            self.workload.stopping.wait(0.01)
 
 
 class Listener(threading.Thread):
     """Follows the feed at one node. After a lost connection it resumes from its cursor."""
 
-    def __init__(self, workload: Workload, place: str) -> None:
-        super().__init__(name=f"listener at {place}", daemon=True)
-        self.scenario, self.place, self.version = workload, place, 1
-        self.faults: list[str] = []
+    def __init__(self, workload: Workload, node_name: str) -> None:
+        super().__init__(name=f"listener at {node_name}", daemon=True)
+        self.workload, self.node_name, self.version = workload, node_name, 1
+        self.errors: list[str] = []
 
     def run(self) -> None:
-        while not self.over():
+        while not self.is_done():
             try:
-                self.listen(self.scenario.cluster.nodes[self.place])
+                self.listen(self.workload.cluster.nodes[self.node_name])
             except (OSError, WebSocketException, TimeoutError):
-                self.scenario.given_up.wait(0.1)
+                self.workload.aborted.wait(0.1)
             except KeyError:
                 return  # The node has left the cluster.
 
-    def over(self) -> bool:
-        return self.scenario.given_up.is_set() or self.version == self.scenario.last or bool(self.faults)
+    def is_done(self) -> bool:
+        return self.workload.aborted.is_set() or self.version == self.workload.last or bool(self.errors)
 
     def listen(self, node: NodeProcess) -> None:
-        address = f"ws://127.0.0.1:{node.port}/v1/projects/{self.scenario.project}/live"
+        address = f"ws://127.0.0.1:{node.port}/v1/projects/{self.workload.project}/live"
         with connect(address, sock=node.dial(3.0), compression=None, max_size=None, open_timeout=10) as socket:
             socket.send(json.dumps({"type": "hello", "protocol": 1, "client": CLIENT, "cursor": self.version}))
-            while not self.over():
+            while not self.is_done():
                 with suppress(TimeoutError):
                     self.receive(json.loads(socket.recv(0.5)))
 
@@ -123,23 +123,23 @@ class Listener(threading.Thread):
         if message["type"] == "goodbye":
             raise OSError("the node closes")
         if message["type"] == "reset" or message.get("reset"):
-            self.faults.append(f"reset at {self.version}: {message}")
+            self.errors.append(f"reset at {self.version}: {message}")
         for commit in message.get("commits", []):
             if commit["v"] != self.version + 1:
-                self.faults.append(f"version {commit['v']} after {self.version}")
+                self.errors.append(f"version {commit['v']} after {self.version}")
             self.version = commit["v"]
 
 
 class Workload:
     """A project in a cluster, with its writers and listeners."""
 
-    def __init__(self, cluster: ClusterProcesses, writers: int = 4, patience: float = 20.0) -> None:
-        """`patience`: seconds until a writer gives up on a request and tries a random node again."""
-        self.cluster, self.patience = cluster, patience
+    def __init__(self, cluster: ClusterProcesses, writers: int = 4, timeout: float = 20.0) -> None:
+        """`timeout`: seconds until a writer gives up on a request and tries a random node again."""
+        self.cluster, self.timeout = cluster, timeout
         self.project = cluster.leader().create(f"story {secrets.token_hex(4)}", NOTES)
         for node in cluster.running():
             node.wait_for_path(f"/v1/projects/{self.project}")
-        self.over, self.given_up = threading.Event(), threading.Event()
+        self.stopping, self.aborted = threading.Event(), threading.Event()
         #: The version at which listeners are complete; set once it is known.
         self.last: int | None = None
         self.writers = [Writer(self, seed) for seed in range(writers)]
@@ -148,7 +148,7 @@ class Workload:
     def ask(self, rng: random.Random, what: str, body: Any) -> tuple[int, Any]:
         """Send a request to a random node. Returns (0, None) if there was no response."""
         node = rng.choice(list(self.cluster.nodes.values()))
-        connection = node.connection(self.patience)
+        connection = node.connection(self.timeout)
         try:
             headers = {"content-type": "application/json"}
             connection.request("POST", f"/v1/projects/{self.project}/{what}", json.dumps(body), headers)
@@ -167,17 +167,17 @@ class Workload:
         try:
             yield
         except BaseException:
-            self.given_up.set()
+            self.aborted.set()
             raise
         finally:
-            self.over.set()
+            self.stopping.set()
             for writer in self.writers:
                 writer.join(TIMEOUT)
 
     def acked(self) -> int:
         return sum(len(writer.acked) for writer in self.writers)
 
-    def until_acked(self, more: int, seconds: float = TIMEOUT) -> float:
+    def wait_for_acks(self, more: int, seconds: float = TIMEOUT) -> float:
         """Wait for this many more acknowledged writes. Returns the seconds that it took."""
         started, target = time.monotonic(), self.acked() + more
         pause = threading.Event()
@@ -194,7 +194,7 @@ class Workload:
         try:
             self._check()
         finally:
-            self.given_up.set()
+            self.aborted.set()
 
     def _check(self) -> None:
         assert not [writer.name for writer in self.writers if writer.is_alive()], "a write has no answer"
@@ -221,12 +221,12 @@ class Workload:
         """Every listener received every version once, in order."""
         self.last = last
         for listener in self.listeners:
-            if listener.place in self.cluster.nodes:
+            if listener.node_name in self.cluster.nodes:
                 listener.join(TIMEOUT)
-                assert listener.version == last and not listener.faults, (
-                    listener.name, listener.version, last, listener.faults,
+                assert listener.version == last and not listener.errors, (
+                    listener.name, listener.version, last, listener.errors,
                 )  # fmt: skip
-        self.given_up.set()
+        self.aborted.set()
 
     def commits(self, node: NodeProcess) -> list[dict[str, Any]]:
         found: list[dict[str, Any]] = []
@@ -258,11 +258,11 @@ def position(data: Path, project: str) -> tuple[Any, ...]:
     return tuple(row)
 
 
-def wait_until_settled(cluster: ClusterProcesses, seconds: float = TIMEOUT) -> None:
+def wait_until_converged(cluster: ClusterProcesses, seconds: float = TIMEOUT) -> None:
     """Wait until every node runs and follows the same leader."""
     deadline, pause = time.monotonic() + seconds, threading.Event()
     while time.monotonic() < deadline:
-        statuses = [look(node) for node in cluster.nodes.values()]
+        statuses = [cluster_status(node) for node in cluster.nodes.values()]
         if all(each is not None and each["leads"] is not None and not each["problems"] for each in statuses):
             return
         pause.wait(0.05)

@@ -16,9 +16,7 @@ ROOT = Path(__file__).resolve().parents[2]
 FENCE = re.compile(r"^```(json|diff|console)\n(.*?)^```$", re.MULTILINE | re.DOTALL)
 
 
-def shown_and_printed(
-    page: str, file: str, folder: Path, monkeypatch: pytest.MonkeyPatch
-) -> tuple[list[str], list[str]]:
+def run_page(page: str, file: str, folder: Path, monkeypatch: pytest.MonkeyPatch) -> tuple[list[str], list[str]]:
     """Run the commands of a page in order, on a server of their own, with the page's JSON and diffs in a file.
 
     Returns the lines that the page shows, and those that the commands print.
@@ -32,7 +30,7 @@ def shown_and_printed(
             if kind == "json":
                 path.write_text(body)
             elif kind == "diff":
-                path.write_text(_edited(path.read_text(), body))
+                path.write_text(_apply_diff(path.read_text(), body))
             else:
                 for command in re.findall(r"^\$ sharelite (.*)$", body, re.MULTILINE):
                     done = CliRunner().invoke(sharelite, shlex.split(command))
@@ -41,7 +39,7 @@ def shown_and_printed(
     return _without_ids(shown), _without_ids(printed)
 
 
-def _edited(text: str, change: str) -> str:
+def _apply_diff(text: str, change: str) -> str:
     """Apply the lines of a diff, which must match exactly once."""
     lines = [(line[0], line[1:]) for line in change.splitlines()]
     before, after = ("".join(f"{line}\n" for mark, line in lines if mark in marks) for marks in (" -", " +"))

@@ -43,12 +43,12 @@ def one_table(properties: dict[str, Any], sql: dict[str, Any] | None = None, **i
     return {"type": "object", "properties": {"t": table}}
 
 
-def database(created: Contract) -> apsw.Connection:
+def database(parsed: Contract) -> apsw.Connection:
     """An empty project database with this contract. Foreign keys are off, as during upgrade steps."""
     connection = apsw.Connection(":memory:")
-    for step in create_steps(created):
+    for step in create_steps(parsed):
         connection.execute(step).fetchall()
-    for change in singletons(created):
+    for change in singletons(parsed):
         connection.execute(f'INSERT INTO "{change.table}"("_id") VALUES(1)').fetchall()
     return connection
 

@@ -55,9 +55,9 @@ VALUE: st.SearchStrategy[dict[str, Any]] = st.sampled_from(
 @st.composite
 def leaves(draw: st.DrawFn) -> dict[str, Any]:
     schema = dict(draw(st.one_of(SCALAR, SCALAR, SCALAR, VALUE)))
-    fitting = defaults(schema)
-    if fitting:
-        schema |= draw(st.fixed_dictionaries({}, optional={"default": st.sampled_from(fitting)}))
+    candidates = defaults(schema)
+    if candidates:
+        schema |= draw(st.fixed_dictionaries({}, optional={"default": st.sampled_from(candidates)}))
     return schema
 
 
@@ -125,12 +125,12 @@ def conditions(names: list[str]) -> st.SearchStrategy[dict[str, Any]]:
 def documents() -> st.SearchStrategy[dict[str, Any]]:
     """Contracts with one table `t` whose key is `id`."""
 
-    def created(items: dict[str, Any]) -> dict[str, Any]:
+    def document(items: dict[str, Any]) -> dict[str, Any]:
         properties = {"id": {"type": "string"}, **items["properties"]}
         rows = {**items, "required": ["id", *items.get("required", [])], "properties": properties}
         return {"type": "object", "properties": {"t": {"type": "array", "items": rows}}}
 
-    return st.builds(created, objects())
+    return st.builds(document, objects())
 
 
 def cells(column: Column) -> st.SearchStrategy[Any]:

@@ -18,7 +18,7 @@ from sharelite.transfer.transfer_process import limit_resources
 from tests.support.foreign_databases import mutants
 
 SECONDS = 10.0
-MADE, REJECTED, LEAKED = 0, 1, 3
+IMPORTED, REJECTED, LEAKED = 0, 1, 3
 
 
 def main(file: Path, folder: Path, count: int, seed: int) -> None:
@@ -30,7 +30,7 @@ def main(file: Path, folder: Path, count: int, seed: int) -> None:
         if child == 0:
             os._exit(_read(path, folder / "base.db"))
         _, status = os.waitpid(child, 0)
-        name = _named(status)
+        name = _status_name(status)
         ends[name] += 1
         if name in ("made", "rejected"):
             path.unlink()
@@ -45,7 +45,7 @@ def _read(path: Path, target: Path) -> int:
     limit_resources(path, SECONDS)
     try:
         import_database.build(path, target, SECONDS, lambda phase, done, of: None)
-        return MADE
+        return IMPORTED
     except FileRejected:
         return REJECTED
     except BaseException as problem:
@@ -53,10 +53,10 @@ def _read(path: Path, target: Path) -> int:
         return 2
 
 
-def _named(status: int) -> str:
+def _status_name(status: int) -> str:
     if os.WIFSIGNALED(status):
         return signal.Signals(os.WTERMSIG(status)).name
-    return {MADE: "made", REJECTED: "rejected"}.get(os.WEXITSTATUS(status), "failed")
+    return {IMPORTED: "made", REJECTED: "rejected"}.get(os.WEXITSTATUS(status), "failed")
 
 
 if __name__ == "__main__":

@@ -24,7 +24,7 @@ class Steps:
         self.count, self.at, self._fault, self._once = 0, at, fault, once
         self.hit = False
 
-    def pass_one(self, full: Callable[[], Exception]) -> None:
+    def advance(self, full: Callable[[], Exception]) -> None:
         self.count += 1
         if not self.at or self.count < self.at or (self._once and self.count > self.at):
             return
@@ -54,19 +54,19 @@ class FaultyFiles(Files):
         self.steps, self._keep = steps, _Disk(name, steps)
 
     def create(self, path: Path, content: bytes) -> None:
-        self.steps.pass_one(_no_space)
+        self.steps.advance(_no_space)
         super().create(path, content)
 
     def append(self, path: Path, content: bytes) -> None:
-        self.steps.pass_one(_no_space)
+        self.steps.advance(_no_space)
         super().append(path, content)
 
     def extend(self, path: Path, size: int) -> None:
-        self.steps.pass_one(_no_space)
+        self.steps.advance(_no_space)
         super().extend(path, size)
 
     def sync(self, path: Path) -> None:
-        self.steps.pass_one(_no_space)
+        self.steps.advance(_no_space)
         super().sync(path)
 
     def sync_all(self, paths: Collection[Path]) -> None:
@@ -75,11 +75,11 @@ class FaultyFiles(Files):
             self.sync(path)
 
     def rename(self, old: Path, new: Path) -> None:
-        self.steps.pass_one(_no_space)
+        self.steps.advance(_no_space)
         super().rename(old, new)
 
     def sync_folder(self, path: Path) -> None:
-        self.steps.pass_one(_no_space)
+        self.steps.advance(_no_space)
         super().sync_folder(path)
 
 
@@ -89,11 +89,11 @@ class _File(apsw.VFSFile):
         self._steps = steps
 
     def xWrite(self, data: Any, offset: int) -> None:
-        self._steps.pass_one(apsw.FullError)
+        self._steps.advance(apsw.FullError)
         super().xWrite(data, offset)
 
     def xTruncate(self, size: int) -> None:
-        self._steps.pass_one(apsw.FullError)
+        self._steps.advance(apsw.FullError)
         super().xTruncate(size)
 
 

@@ -34,13 +34,13 @@ INSERT INTO search VALUES('words');
 """
 
 #: Appended to the sample: rows that span several pages, and free pages.
-CHAINS = """
+OVERFLOW_AND_FREE_PAGES = """
 CREATE TABLE long(id INTEGER PRIMARY KEY, body, code TEXT UNIQUE);
 INSERT INTO long VALUES(1,zeroblob(9000),'a'),(2,hex(randomblob(8000)),'b'),(3,'short',hex(randomblob(1500)));
 CREATE TABLE gone(body); INSERT INTO gone VALUES(zeroblob(40000)); DROP TABLE gone;
 """
 #: Formats in which a file with the same rows may arrive.
-SHAPES: Sequence[dict[str, Any]] = (
+FILE_FORMATS: Sequence[dict[str, Any]] = (
     {},
     {"page_size": 512},
     {"page_size": 65536},
@@ -49,7 +49,9 @@ SHAPES: Sequence[dict[str, Any]] = (
 )
 
 
-def made(path: Path, sql: str = SAMPLE, *, page_size: int = 4096, encoding: str = "UTF-8", reserved: int = 0) -> Path:
+def create_database(
+    path: Path, sql: str = SAMPLE, *, page_size: int = 4096, encoding: str = "UTF-8", reserved: int = 0
+) -> Path:
     """Create a database with these statements."""
     connection = apsw.Connection(str(path))
     for pragma in (f"page_size={page_size}", f"encoding='{encoding}'", "foreign_keys=OFF"):
@@ -61,50 +63,50 @@ def made(path: Path, sql: str = SAMPLE, *, page_size: int = 4096, encoding: str 
     return path
 
 
-def small(path: Path, sql: str) -> bytes:
-    return made(path, sql).read_bytes()
+def database_bytes(path: Path, sql: str) -> bytes:
+    return create_database(path, sql).read_bytes()
 
 
 Change = Callable[[random.Random, bytearray], None]
 
 
-def place(rng: random.Random, content: bytearray) -> int:
+def random_offset(rng: random.Random, content: bytearray) -> int:
     """A random offset, more often in used parts of pages than in empty ones."""
     places = [rng.randrange(len(content)) for _ in range(20)]
     return next((at for at in places if content[at]), places[0])
 
 
-def one_byte(rng: random.Random, content: bytearray) -> None:
-    content[place(rng, content)] = rng.randrange(256)
+def change_byte(rng: random.Random, content: bytearray) -> None:
+    content[random_offset(rng, content)] = rng.randrange(256)
 
 
-def few_bits(rng: random.Random, content: bytearray) -> None:
+def flip_bits(rng: random.Random, content: bytearray) -> None:
     for _ in range(rng.randrange(1, 9)):
-        content[place(rng, content)] ^= 1 << rng.randrange(8)
+        content[random_offset(rng, content)] ^= 1 << rng.randrange(8)
 
 
-def header(rng: random.Random, content: bytearray) -> None:
+def change_header(rng: random.Random, content: bytearray) -> None:
     content[rng.randrange(16, 100)] = rng.randrange(256)
 
 
-def pointer(rng: random.Random, content: bytearray) -> None:
+def write_page_number(rng: random.Random, content: bytearray) -> None:
     """Write a page number at a random offset, so that pointers may form cycles or dead ends."""
     at = rng.randrange(100, len(content) - 4)
     content[at : at + 4] = rng.randrange(len(content) // 512 + 2).to_bytes(4, "big")
 
 
-def cut(rng: random.Random, content: bytearray) -> None:
+def truncate(rng: random.Random, content: bytearray) -> None:
     del content[rng.randrange(1, len(content)) :]
 
 
-def pages_swapped(rng: random.Random, content: bytearray) -> None:
+def swap_pages(rng: random.Random, content: bytearray) -> None:
     size = int.from_bytes(content[16:18], "big") or 1024
     size = 65536 if size == 1 else size
     one, other = (rng.randrange(max(1, len(content) // size)) * size for _ in "ab")
     content[one : one + size], content[other : other + size] = content[other : other + size], content[one : one + size]
 
 
-CHANGES: Sequence[Change] = (one_byte, few_bits, header, pointer, cut, pages_swapped)
+CHANGES: Sequence[Change] = (change_byte, flip_bits, change_header, write_page_number, truncate, swap_pages)
 
 
 def mutants(content: bytes, count: int, seed: int = 1) -> Iterator[bytes]:
@@ -112,7 +114,7 @@ def mutants(content: bytes, count: int, seed: int = 1) -> Iterator[bytes]:
     rng = random.Random(seed)
     for number in range(count):
         changed = bytearray(content)
-        change = one_byte if number % 2 else rng.choice(CHANGES)
+        change = change_byte if number % 2 else rng.choice(CHANGES)
         change(rng, changed)
         yield bytes(changed)
 

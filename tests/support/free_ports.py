@@ -10,11 +10,11 @@ from collections import deque
 
 #: Below the ephemeral ranges of Linux, macOS and Windows, so that no outgoing connection takes a port between two
 #: starts. Each worker of a test run has its own range.
-FIRST, STRETCH = 10_000, 1_000
+FIRST, RANGE_SIZE = 10_000, 1_000
 WORKER = int(os.environ.get("PYTEST_XDIST_WORKER", "gw0").removeprefix("gw"))
 #: Browsers block this port (Fetch Standard, section 2.9).
 BLOCKED = 10_080
-_next = itertools.count(random.randrange(STRETCH))
+_next = itertools.count(random.randrange(RANGE_SIZE))
 #: A UDP socket on the same number reserves a port, also against other test runs on this machine and while its server
 #: restarts. Nothing else uses these UDP ports.
 _claims: deque[socket.socket] = deque()
@@ -23,8 +23,8 @@ CLAIMS = 200
 
 def free_port() -> int:
     """A port on which nothing listens and that no test process was given recently."""
-    for _ in range(STRETCH):
-        port = FIRST + WORKER % 20 * STRETCH + next(_next) % STRETCH
+    for _ in range(RANGE_SIZE):
+        port = FIRST + WORKER % 20 * RANGE_SIZE + next(_next) % RANGE_SIZE
         if port == BLOCKED:
             continue
         claim = socket.socket(type=socket.SOCK_DGRAM)
@@ -40,7 +40,7 @@ def free_port() -> int:
         if len(_claims) > CLAIMS:
             _claims.popleft().close()
         return port
-    raise AssertionError(f"all ports from {FIRST + WORKER % 20 * STRETCH} on are taken")
+    raise AssertionError(f"all ports from {FIRST + WORKER % 20 * RANGE_SIZE} on are taken")
 
 
 def free_ports(count: int) -> list[int]:

@@ -26,7 +26,7 @@ ENVIRONMENT = {
 T = TypeVar("T")
 
 
-def documented(start: str) -> str:
+def documented_commands(start: str) -> str:
     """The block of commands in docs/install.md that begins with `start`."""
     (block,) = re.findall(rf"```sh\n({start}.*?)\n```", (ROOT / "docs/install.md").read_text("utf-8"), re.DOTALL)
     return str(block)

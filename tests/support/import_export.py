@@ -42,20 +42,20 @@ def wait_for_import(http: httpx.Client, name: str) -> dict[str, Any]:
     raise AssertionError(f"still {found['state']}: {found['progress']}")
 
 
-def imported(http: httpx.Client, content: bytes, name: str) -> dict[str, Any]:
+def import_file(http: httpx.Client, content: bytes, name: str) -> dict[str, Any]:
     """Import a file as a project. Returns the finished import."""
     found = wait_for_import(http, upload(http, content, name)["id"])
     assert found["state"] == "ready", found["problem"]
     return found
 
 
-def rejected(http: httpx.Client, content: bytes, name: str) -> str:
+def import_error(http: httpx.Client, content: bytes, name: str) -> str:
     found = wait_for_import(http, upload(http, content, name)["id"])
     assert found["state"] == "failed", found
     return str(found["problem"])
 
 
-def exported(http: httpx.Client, project: str, form: str) -> bytes:
+def export_bytes(http: httpx.Client, project: str, form: str) -> bytes:
     answer = http.get(f"/v1/projects/{project}/export", params={"format": form}, timeout=TIMEOUT)
     return answer.raise_for_status().content
 

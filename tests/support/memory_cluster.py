@@ -68,7 +68,7 @@ class MemoryPort:
         self.member = member
         self._cluster = cluster
         self._owner: RaftListener | None = None
-        self._todo: queue.SimpleQueue[Callable[[], None] | None] = queue.SimpleQueue()
+        self._callbacks: queue.SimpleQueue[Callable[[], None] | None] = queue.SimpleQueue()
         self._failed = False
         self.sent = 0
         self.delivered = 0
@@ -77,7 +77,7 @@ class MemoryPort:
     def start(self, owner: RaftListener) -> None:
         self._owner = owner
         with self._cluster.lock:
-            self._cluster.arrive(self)
+            self._cluster.node_started(self)
 
     def propose(self, payload: bytes) -> Future[Proposal]:
         if len(payload) > RECORD_LIMIT:
@@ -88,7 +88,7 @@ class MemoryPort:
     def read_barrier(self, strict: bool) -> Future[int]:
         future: Future[int] = Future()
         with self._cluster.lock:
-            if self._cluster.proved(self):
+            if self._cluster.is_confirmed_leader(self):
                 index = self._cluster.log.last
                 self.post(lambda: _set(future, index))
             else:
@@ -127,18 +127,18 @@ class MemoryPort:
 
     def stop(self) -> None:
         with self._cluster.lock:
-            self._cluster.gone(self)
+            self._cluster.node_stopped(self)
         self._owner = None
 
     def post(self, call: Callable[[], None]) -> None:
-        self._todo.put(call)
+        self._callbacks.put(call)
 
     def drain(self) -> bool:
         """Run the pending callbacks. Returns False if there were none."""
         ran = False
         while True:
             try:
-                call = self._todo.get_nowait()
+                call = self._callbacks.get_nowait()
             except queue.Empty:
                 return ran
             if call is not None:
@@ -147,11 +147,11 @@ class MemoryPort:
 
     def serve(self) -> None:
         """Deliver on the port's own thread until `end`."""
-        while (call := self._todo.get()) is not None:
+        while (call := self._callbacks.get()) is not None:
             self._run(call)
 
     def end(self) -> None:
-        self._todo.put(None)
+        self._callbacks.put(None)
 
     def deliver(self, record: _Record, future: Future[Proposal] | None = None) -> None:
         self.sent = record.index
@@ -177,7 +177,7 @@ class MemoryPort:
 
         self.post(call)
 
-    def take_role(self, role: RaftRole) -> None:
+    def set_role(self, role: RaftRole) -> None:
         owner = self._owner
 
         def call() -> None:
@@ -190,7 +190,7 @@ class MemoryPort:
     def fail(self, why: str) -> None:
         """Fail as if the Raft process had been killed."""
         with self._cluster.lock:
-            self._cluster.gone(self)
+            self._cluster.node_stopped(self)
         self._end(why)
 
     def _end(self, why: str) -> None:
@@ -217,8 +217,8 @@ class MemoryCluster:
         self._members = set(nodes)
         self._up: set[str] = set()
         self._cut: set[str] = set()
-        self._holding = False
-        self._held: list[_Held] = []
+        self.holding = False
+        self.held: list[_Held] = []
         self._threads: dict[str, threading.Thread] = {}
         self._threaded = False
 
@@ -254,12 +254,12 @@ class MemoryCluster:
         """Isolate these nodes. A leader without a majority steps down; the others elect the first of them."""
         with self.lock:
             self._cut |= set(nodes)
-            self._settle()
+            self._update_leader()
 
     def heal(self) -> None:
         with self.lock:
             self._cut.clear()
-            self._settle()
+            self._update_leader()
 
     def elect(self, node: str) -> None:
         """Make this node the leader. Held entries are lost; their futures end as `unknown`."""
@@ -269,13 +269,13 @@ class MemoryCluster:
     def hold(self) -> None:
         """From now on the leader appends entries without replicating them."""
         with self.lock:
-            self._holding = True
+            self.holding = True
 
     def release(self) -> None:
         """Commit the held entries."""
         with self.lock:
-            self._holding = False
-            held, self._held = self._held, []
+            self.holding = False
+            held, self.held = self.held, []
             for one in held:
                 self._commit(one.record, one.node, one.future)
 
@@ -283,7 +283,7 @@ class MemoryCluster:
         """A new port for a node that stopped or failed. It receives the whole log again."""
         old = self._ports[node]
         with self.lock:
-            self.gone(old)
+            self.node_stopped(old)
             port = self._ports[node] = MemoryPort(self, old.member)
         old.end()
         if self._threaded:
@@ -292,15 +292,15 @@ class MemoryCluster:
 
     # Called by the ports, with the lock held.
 
-    def arrive(self, port: MemoryPort) -> None:
+    def node_started(self, port: MemoryPort) -> None:
         self._up.add(port.member.node)
-        self._settle()
+        self._update_leader()
 
-    def gone(self, port: MemoryPort) -> None:
+    def node_stopped(self, port: MemoryPort) -> None:
         self._up.discard(port.member.node)
         if self.leader == port.member.node:
             self._step_down()
-        self._settle()
+        self._update_leader()
 
     def propose(self, port: MemoryPort, payload: bytes) -> Future[Proposal]:
         future: Future[Proposal] = Future()
@@ -309,14 +309,14 @@ class MemoryCluster:
             return future
         self.log.last += 1
         record = _Record(self.log.last, self.term, payload)
-        if self._holding:
-            self._held.append(_Held(port.member.node, record, future))
+        if self.holding:
+            self.held.append(_Held(port.member.node, record, future))
         else:
             self._commit(record, port.member.node, future)
         return future
 
-    def proved(self, port: MemoryPort) -> bool:
-        return self.leader == port.member.node and not self._holding
+    def is_confirmed_leader(self, port: MemoryPort) -> bool:
+        return self.leader == port.member.node and not self.holding
 
     def trim(self, upto: int, manifest: bytes) -> None:
         if self.log.trimmed is not None and upto <= self.log.trimmed[0]:
@@ -354,7 +354,7 @@ class MemoryCluster:
 
     def leave(self, node: str) -> None:
         self._members.discard(node)
-        self._settle()
+        self._update_leader()
 
     def lead(self, node: str) -> None:
         self._step_down()
@@ -362,25 +362,25 @@ class MemoryCluster:
         self.log.last += 1
         self.leader = node
         self._catch_up()
-        self._tell_roles()
+        self._notify_roles()
 
     def reachable(self) -> list[str]:
         return [node for node in self._ports if node in (self._up & self._members) - self._cut]
 
-    def _settle(self) -> None:
-        there = self.reachable()
-        enough = len(there) > len(self._members) // 2
-        if self.leader is not None and (self.leader not in there or not enough):
+    def _update_leader(self) -> None:
+        reachable = self.reachable()
+        has_majority = len(reachable) > len(self._members) // 2
+        if self.leader is not None and (self.leader not in reachable or not has_majority):
             self._step_down()
-        if self.leader is None and enough:
-            self.lead(there[0])
+        if self.leader is None and has_majority:
+            self.lead(reachable[0])
         self._catch_up()
-        self._tell_roles()
+        self._notify_roles()
 
     def _step_down(self) -> None:
-        held, self._held = self._held, []
+        held, self.held = self.held, []
         for one in held:
-            self._ports[one.node].post(_setter(one.future, "unknown"))
+            self._ports[one.node].post(_set_later(one.future, "unknown"))
         self.leader = None
 
     def _commit(self, record: _Record, node: str, future: Future[Proposal]) -> None:
@@ -402,11 +402,11 @@ class MemoryCluster:
                 if record.index > port.sent:
                     port.deliver(record)
 
-    def _tell_roles(self) -> None:
-        there = self.reachable()
+    def _notify_roles(self) -> None:
+        reachable = self.reachable()
         for node in self._up:
-            known = self.leader if node in there else None
-            self._ports[node].take_role(RaftRole(known == node, self.term, known))
+            known = self.leader if node in reachable else None
+            self._ports[node].set_role(RaftRole(known == node, self.term, known))
 
     def _serve(self, port: MemoryPort) -> None:
         thread = threading.Thread(target=port.serve, name=f"cluster-{port.member.node}", daemon=True)
@@ -419,7 +419,7 @@ def _set(future: Future[T], value: T) -> None:
         future.set_result(value)
 
 
-def _setter(future: Future[Proposal], value: Proposal) -> Callable[[], None]:
+def _set_later(future: Future[Proposal], value: Proposal) -> Callable[[], None]:
     return lambda: _set(future, value)
 
 

@@ -12,11 +12,11 @@ SECTOR = 512
 
 @dataclass(slots=True)
 class Content:
-    """`now` is what the process sees, `kept` what certainly survives, `loose` the writes in between."""
+    """`now` is what the process sees, `durable` what certainly survives, `unsynced` the writes in between."""
 
     now: bytearray = field(default_factory=bytearray)
-    kept: bytearray = field(default_factory=bytearray)
-    loose: list[tuple[int, bytes]] = field(default_factory=list)
+    durable: bytearray = field(default_factory=bytearray)
+    unsynced: list[tuple[int, bytes]] = field(default_factory=list)
 
 
 class MemoryFile:
@@ -32,15 +32,15 @@ class MemoryFile:
     def write(self, offset: int, data: bytes) -> None:
         self._disk.step("write")
         put(self._content.now, offset, data)
-        self._content.loose.append((offset, bytes(data)))
+        self._content.unsynced.append((offset, bytes(data)))
 
     def sync(self) -> None:
         self._disk.step("sync")
         if not self._disk.honest:
             return
-        for offset, data in self._content.loose:
-            put(self._content.kept, offset, data)
-        self._content.loose.clear()
+        for offset, data in self._content.unsynced:
+            put(self._content.durable, offset, data)
+        self._content.unsynced.clear()
 
     def close(self) -> None:
         return None
@@ -53,7 +53,7 @@ class MemoryDisk:
     def __init__(self, honest: bool = True) -> None:
         self.honest = honest
         self.files: dict[str, Content] = {}
-        self._kept_names: dict[str, Content] = {}
+        self._durable_names: dict[str, Content] = {}
         self.steps = 0
         self.fail_at: int | None = None
         self.syncs = 0
@@ -81,7 +81,7 @@ class MemoryDisk:
 
     def sync_folder(self, folder: Path) -> None:
         self.step("sync")
-        self._kept_names = dict(self.files)
+        self._durable_names = dict(self.files)
 
     def step(self, kind: str) -> None:
         self.steps += 1
@@ -91,14 +91,14 @@ class MemoryDisk:
 
     def lose_power(self, rng: random.Random) -> None:
         """Names and bytes changed since their last sync survive, disappear, or tear at a sector boundary."""
-        names = dict(self.files) if rng.random() < 0.5 else dict(self._kept_names)
-        for content in {id(one): one for one in [*names.values(), *self._kept_names.values()]}.values():
+        names = dict(self.files) if rng.random() < 0.5 else dict(self._durable_names)
+        for content in {id(one): one for one in [*names.values(), *self._durable_names.values()]}.values():
             everything = rng.random() < 0.2
-            for offset, data in content.loose:
-                _survive(content.kept, offset, data, rng, everything)
-            content.loose.clear()
-            content.now = bytearray(content.kept)
-        self.files, self._kept_names = names, dict(names)
+            for offset, data in content.unsynced:
+                _survive(content.durable, offset, data, rng, everything)
+            content.unsynced.clear()
+            content.now = bytearray(content.durable)
+        self.files, self._durable_names = names, dict(names)
 
 
 def put(target: bytearray, offset: int, data: bytes) -> None:
@@ -107,13 +107,13 @@ def put(target: bytearray, offset: int, data: bytes) -> None:
     target[offset : offset + len(data)] = data
 
 
-def _survive(kept: bytearray, offset: int, data: bytes, rng: random.Random, everything: bool) -> None:
+def _survive(durable: bytearray, offset: int, data: bytes, rng: random.Random, everything: bool) -> None:
     roll = 0.0 if everything else rng.random()
     if roll < 0.4:
-        put(kept, offset, data)
+        put(durable, offset, data)
     elif roll < 0.7:
         end = 0
         while end < len(data):
             start, end = end, min(len(data), (offset + end) // SECTOR * SECTOR + SECTOR - offset)
             if rng.random() < 0.5:
-                put(kept, offset + start, data[start:end])
+                put(durable, offset + start, data[start:end])

@@ -21,44 +21,46 @@ class Network:
     """Machines by name, each with `eth0` on a shared switch.
 
     Neighbour entries are static. A cut gives the sender a wrong hardware address, so that its packets are lost without
-    an error, as on a broken wire.
+    an error, as with a broken cable.
     """
 
     def __init__(self, names: str) -> None:
-        self._mark = f"sl{os.getpid()}"
-        self._places = {name: place for place, name in enumerate(names, 1)}
+        self._prefix = f"sl{os.getpid()}"
+        self._numbers = {name: number for number, name in enumerate(names, 1)}
 
     def address(self, name: str) -> str:
-        return f"10.203.0.{self._places[name]}"
+        return f"10.203.0.{self._numbers[name]}"
 
     def inside(self, name: str) -> list[str]:
         """The command prefix that runs a process on a machine. The process id stays the same."""
-        return [_ip(), "netns", "exec", self._space(name)]
+        return [_ip(), "netns", "exec", self._namespace(name)]
 
     def build(self) -> None:
-        _run("netns", "add", self._space("switch"))
+        _run("netns", "add", self._namespace("switch"))
         self._in("switch", "link", "add", "switch", "type", "bridge")
         self._in("switch", "link", "set", "switch", "up")
-        for name, place in self._places.items():
-            _run("netns", "add", self._space(name))
-            wire, hardware = f"wire{place}", _hardware(place)
-            self._in("switch", "link", "add", wire, "type", "veth", "peer", "name", "eth0", "netns", self._space(name))
+        for name, number in self._numbers.items():
+            _run("netns", "add", self._namespace(name))
+            wire, mac_address = f"wire{number}", _mac_address(number)
+            self._in(
+                "switch", "link", "add", wire, "type", "veth", "peer", "name", "eth0", "netns", self._namespace(name)
+            )
             self._in("switch", "link", "set", wire, "master", "switch", "up")
             self._in(name, "link", "set", "lo", "up")
-            self._in(name, "link", "set", "eth0", "address", hardware, "up")
+            self._in(name, "link", "set", "eth0", "address", mac_address, "up")
             self._in(name, "address", "add", f"{self.address(name)}/24", "dev", "eth0")
         self.heal()
 
     def remove(self) -> None:
-        for name in ("switch", *self._places):
-            subprocess.run([_ip(), "netns", "delete", self._space(name)], check=True)
+        for name in ("switch", *self._numbers):
+            subprocess.run([_ip(), "netns", "delete", self._namespace(name)], check=True)
 
     def cut(self, sender: str, *receivers: str) -> None:
         """Drop everything that `sender` sends to these machines, until `heal`."""
         for receiver in receivers:
-            self._point(sender, receiver, NOWHERE)
+            self._set_neighbour(sender, receiver, NOWHERE)
 
-    def part(self, *sides: str) -> None:
+    def partition(self, *sides: str) -> None:
         """Cut all connections between the sides."""
         for side in sides:
             others = "".join(other for other in sides if other != side)
@@ -66,14 +68,17 @@ class Network:
                 self.cut(sender, *others)
 
     def heal(self) -> None:
-        for sender in self._places:
-            for receiver, place in self._places.items():
+        for sender in self._numbers:
+            for receiver, number in self._numbers.items():
                 if receiver != sender:
-                    self._point(sender, receiver, _hardware(place))
+                    self._set_neighbour(sender, receiver, _mac_address(number))
 
     def dial(self, name: str, port: int, timeout: float) -> socket.socket:
         """Connect to a port of a machine from that machine itself, so that cuts do not matter. Raises OSError."""
-        with Path(f"/run/netns/{self._space(name)}").open() as there, Path("/proc/thread-self/ns/net").open() as here:
+        with (
+            Path(f"/run/netns/{self._namespace(name)}").open() as there,
+            Path("/proc/thread-self/ns/net").open() as here,
+        ):
             _enter(there.fileno())
             try:
                 sock = socket.socket()
@@ -87,19 +92,29 @@ class Network:
             raise
         return sock
 
-    def _space(self, name: str) -> str:
-        return f"{self._mark}-{name}"
+    def _namespace(self, name: str) -> str:
+        return f"{self._prefix}-{name}"
 
-    def _point(self, sender: str, receiver: str, hardware: str) -> None:
-        what = ("neighbour", "replace", self.address(receiver), "lladdr", hardware, "dev", "eth0", "nud", "permanent")
+    def _set_neighbour(self, sender: str, receiver: str, mac_address: str) -> None:
+        what = (
+            "neighbour",
+            "replace",
+            self.address(receiver),
+            "lladdr",
+            mac_address,
+            "dev",
+            "eth0",
+            "nud",
+            "permanent",
+        )
         self._in(sender, *what)
 
     def _in(self, name: str, *args: str) -> None:
-        _run("-n", self._space(name), *args)
+        _run("-n", self._namespace(name), *args)
 
 
-def _hardware(place: int) -> str:
-    return f"02:53:4c:00:00:{place:02x}"
+def _mac_address(number: int) -> str:
+    return f"02:53:4c:00:00:{number:02x}"
 
 
 def _ip() -> str:

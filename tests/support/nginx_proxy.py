@@ -56,17 +56,17 @@ LOCATION = "location / {{ proxy_pass {upstream}; proxy_http_version 1.1; proxy_s
 USER = "user root;" if os.geteuid() == 0 else ""
 
 
-def caching(upstream: str, folder: Path) -> AbstractContextManager[str]:
+def caching_proxy(upstream: str, folder: Path) -> AbstractContextManager[str]:
     """A caching proxy for the duration of the `with`. Yields its address."""
     return _running(CONFIGURATION, upstream, folder)
 
 
-def plain(upstream: str, folder: Path) -> AbstractContextManager[str]:
+def plain_proxy(upstream: str, folder: Path) -> AbstractContextManager[str]:
     """A proxy without a cache for the duration of the `with`. Yields its address."""
     return _running(PLAIN, upstream, folder)
 
 
-def documented(location: str, upstream: str, folder: Path) -> AbstractContextManager[str]:
+def documented_proxy(location: str, upstream: str, folder: Path) -> AbstractContextManager[str]:
     """A proxy with a `location` block from the documentation, which names a server at port 8080."""
     braced = location.replace("{", "{{").replace("}", "}}").replace("http://127.0.0.1:8080", "{upstream}")
     assert LOCATION in PLAIN and "{upstream}" in braced
@@ -83,14 +83,14 @@ def _running(text: str, upstream: str, folder: Path) -> Iterator[str]:
     configuration.write_text(text.format(user=USER, folder=folder, port=port, upstream=upstream))
     process = subprocess.Popen([path, "-p", str(folder), "-c", str(configuration)], stdin=subprocess.DEVNULL)
     try:
-        answers(port, process)
+        wait_for_port(port, process)
         yield f"http://127.0.0.1:{port}"
     finally:
         process.terminate()
         process.wait(TIMEOUT)
 
 
-def answers(port: int, process: subprocess.Popen[bytes]) -> None:
+def wait_for_port(port: int, process: subprocess.Popen[bytes]) -> None:
     deadline = time.monotonic() + TIMEOUT
     while time.monotonic() < deadline and process.poll() is None:
         try:

@@ -52,7 +52,7 @@ class PipelineInternals:
                 body = body.replace(old, new)
             self.entries.execute("UPDATE entries SET body=? WHERE seq=?", (body, seq))
 
-    def forget_version(self, version: int) -> None:
+    def delete_version(self, version: int) -> None:
         """Remove the entry of a version from the log, as if it had never been synced."""
         self.entries.execute("DELETE FROM entries WHERE version=?", (version,))
         self.log.position = last_position(self.entries)

@@ -42,20 +42,20 @@ from tests.support.pipeline_internals import PipelineInternals
 PROJECT = "a" * 32
 DIED, DONE, GAVE_UP = 9, 0, 4
 STRIDE = 3
-ENDS = {DIED: "died", DONE: "done", GAVE_UP: "gave up"}
-LEFT = {0: "there", 1: "gone"}
-VERBS = ("make_folder", "write", "copy", "move", "remove_folder", "sync_folder")
+OUTCOMES = {DIED: "died", DONE: "done", GAVE_UP: "gave up"}
+STATES = {0: "there", 1: "gone"}
+FILE_OPERATIONS = ("make_folder", "write", "copy", "move", "remove_folder", "sync_folder")
 
 
-class Step:
+class StepCounter:
     """Counts steps. At step n the process exits, or the disk is full until `recovered`."""
 
     def __init__(self, last: int, how: str) -> None:
-        self._left, self._how, self.recovered = last, how, False
+        self.remaining, self._how, self.recovered = last, how, False
 
     def take(self) -> None:
-        self._left -= 1
-        if self._left > 0 or self.recovered:
+        self.remaining -= 1
+        if self.remaining > 0 or self.recovered:
             return
         if self._how == "die":
             os._exit(DIED)
@@ -81,7 +81,7 @@ class _File(apsw.VFSFile):
 
 
 class Disk(apsw.VFS):
-    def __init__(self, step: Step, writes: bool) -> None:
+    def __init__(self, step: StepCounter, writes: bool) -> None:
         super().__init__("dying", VFS)
         self._step, self.writes = step, writes
 
@@ -97,7 +97,7 @@ class Disk(apsw.VFS):
         return _File(self, name, flags)
 
 
-def dying(step: Step) -> Files:
+def failing_files(step: StepCounter) -> Files:
     files = Files("dying")
 
     def counted(verb: Callable[..., Any]) -> Callable[..., Any]:
@@ -107,7 +107,7 @@ def dying(step: Step) -> Files:
 
         return act
 
-    for name in VERBS:
+    for name in FILE_OPERATIONS:
         setattr(files, name, counted(getattr(files, name)))
     return files
 
@@ -147,27 +147,27 @@ class Inputs(NamedTuple):
 
 def attempt(inputs: Inputs, verb: str, last: int, how: str, writes: bool) -> int:
     """Run until the last step. Counting starts once the catalog exists, with the project that is to be deleted."""
-    step = Step(1 << 60, how)
+    step = StepCounter(1 << 60, how)
     disk = Disk(step, writes)
 
     async def scenario(catalog: Catalog) -> int:
         if verb == "delete":
             await inputs.create_with_snapshot(catalog)
-        step._left = last
+        step.remaining = last
         try:
             await getattr(inputs, verb)(catalog)
         except (ShareliteError, OSError, apsw.Error):
             return GAVE_UP
         finally:
             step.recovered = how == "full"
-        return DONE if step._left > 0 else GAVE_UP
+        return DONE if step.remaining > 0 else GAVE_UP
 
-    end: int = asyncio.run(with_catalog(inputs.data, dying(step), scenario))
+    end: int = asyncio.run(with_catalog(inputs.data, failing_files(step), scenario))
     disk.unregister()
     return end
 
 
-def after(inputs: Inputs) -> int:
+def check_after_restart(inputs: Inputs) -> int:
     """The state after a restart: the complete project (0), or no trace of it and its name free (1)."""
 
     async def scenario(catalog: Catalog) -> int:
@@ -199,17 +199,17 @@ def main(folder: Path, source: Path, contract: Contract, base: Base, verb: str, 
         shutil.copy(source, data / "one.db")
         shutil.copy(source, data / "two.db")
         one, two = (Inputs(data, base, contract, data / name) for name in ("one.db", "two.db"))
-        end = forked(lambda: attempt(one, verb, number, how, writes))  # noqa: B023
-        left = forked(lambda: after(two))  # noqa: B023
+        end = run_in_fork(lambda: attempt(one, verb, number, how, writes))  # noqa: B023
+        left = run_in_fork(lambda: check_after_restart(two))  # noqa: B023
         shutil.rmtree(data)
-        ends[ENDS.get(end, f"status {end}")] += 1
-        ends[LEFT.get(left, f"broken after step {number}")] += 1
-        if end == DONE or end not in ENDS or left not in LEFT:
+        ends[OUTCOMES.get(end, f"status {end}")] += 1
+        ends[STATES.get(left, f"broken after step {number}")] += 1
+        if end == DONE or end not in OUTCOMES or left not in STATES:
             break
     print(json.dumps(ends))
 
 
-def forked(work: Callable[[], int]) -> int:
+def run_in_fork(work: Callable[[], int]) -> int:
     child = os.fork()
     if child == 0:
         try:

@@ -57,9 +57,9 @@ class RecordingOwner:
 
     def wait(self, until: Callable[[], Any], seconds: float = TIMEOUT) -> None:
         with self.changed:
-            assert self.changed.wait_for(until, seconds), self.described()
+            assert self.changed.wait_for(until, seconds), self.describe()
 
-    def described(self) -> str:
+    def describe(self) -> str:
         newest = self.records[-1] if self.records else None
         return f"{len(self.records)} records, the newest {newest}, roles {self.roles[-3:]}, failure {self.failure}"
 
@@ -75,67 +75,72 @@ class RealCluster:
     def __init__(self, folder: Path, nodes: int = 3, sizes: JournalSizes = SMALL, timing: RaftTiming = STEADY) -> None:
         self.folder, self._sizes, self._timing = folder, sizes, timing
         ports = free_ports(nodes)
-        self.founders = tuple(Member(f"n{place}", 1, f"127.0.0.1:{port}") for place, port in enumerate(ports))
+        self.founders = tuple(Member(f"n{index}", 1, f"127.0.0.1:{port}") for index, port in enumerate(ports))
         self.members = dict(enumerate(self.founders))
         self.handles: dict[int, RaftClient] = {}
-        self.told: dict[int, RecordingOwner] = {}
+        self.owners: dict[int, RecordingOwner] = {}
 
     def __enter__(self) -> RealCluster:
-        for place in self.members:
-            self.start(place)
+        for index in self.members:
+            self.start(index)
         return self
 
     def __exit__(self, *_: object) -> None:
         for handle in self.handles.values():
             handle.stop()
 
-    def setup(self, place: int, **more: Any) -> Setup:
-        member = self.members[place]
+    def setup(self, index: int, **more: Any) -> Setup:
+        member = self.members[index]
         founders = self.founders if member in self.founders else ()
-        given: dict[str, Any] = {"key": KEY, "timing": self._timing, "sizes": self._sizes, "founders": founders} | more
-        return Setup(self.folder / f"{member.id}", "cluster", member, **given)
+        options: dict[str, Any] = {
+            "key": KEY,
+            "timing": self._timing,
+            "sizes": self._sizes,
+            "founders": founders,
+        } | more
+        return Setup(self.folder / f"{member.id}", "cluster", member, **options)
 
-    def start(self, place: int, **more: Any) -> RecordingOwner:
-        self.handles[place] = RaftClient(self.setup(place, **more))
-        owner = self.told[place] = RecordingOwner()
-        self.handles[place].start(owner)
+    def start(self, index: int, **more: Any) -> RecordingOwner:
+        self.handles[index] = RaftClient(self.setup(index, **more))
+        owner = self.owners[index] = RecordingOwner()
+        self.handles[index].start(owner)
         return owner
 
-    def kill(self, place: int) -> None:
+    def kill(self, index: int) -> None:
         """kill -9. Returns after the node's owner has noticed."""
-        pid = self.handles[place].pid
+        pid = self.handles[index].pid
         assert pid is not None
         os.kill(pid, signal.SIGKILL)
-        self.told[place].wait(lambda: self.told[place].failure is not None)
+        self.owners[index].wait(lambda: self.owners[index].failure is not None)
 
     def join(self, incarnation: int = 1, node: str = "") -> int:
         """Start a node that is not a member yet, on its own port."""
-        place = max(self.members) + 1
-        self.members[place] = Member(node or f"n{place}", incarnation, f"127.0.0.1:{free_port()}")
-        self.start(place)
-        return place
+        index = max(self.members) + 1
+        self.members[index] = Member(node or f"n{index}", incarnation, f"127.0.0.1:{free_port()}")
+        self.start(index)
+        return index
 
     def leader(self, seconds: float = TIMEOUT) -> int:
         """The node that leads. Waits until there is one."""
         deadline = time.monotonic() + seconds
         while time.monotonic() < deadline:
-            for place, handle in self.handles.items():
-                if handle.role.leader and self.told[place].failure is None:
-                    return place
+            for index, handle in self.handles.items():
+                if handle.role.leader and self.owners[index].failure is None:
+                    return index
             threading.Event().wait(0.01)
-        raise AssertionError(f"no leader was elected: {[owner.described() for owner in self.told.values()]}")
+        raise AssertionError(f"no leader was elected: {[owner.describe() for owner in self.owners.values()]}")
 
     def write(self, payload: bytes, seconds: float = TIMEOUT) -> None:
         """Propose to the current leader until the record is acknowledged. It may end up in the log several times."""
         deadline = time.monotonic() + seconds
         while time.monotonic() < deadline:
-            place = self.leader()
-            if self.handles[place].propose(payload).result(seconds) == "committed":
+            index = self.leader()
+            if self.handles[index].propose(payload).result(seconds) == "committed":
                 return
         raise AssertionError("nothing was acknowledged")
 
-    def level(self, payload: bytes, *places: int) -> None:
+    def wait_for_record(self, payload: bytes, *indexes: int) -> None:
         """Wait until these nodes have received this record."""
-        for place in places or self.members:
-            owner = self.told[place]
+        for index in indexes or self.members:
+            owner = self.owners[index]
             owner.wait(lambda owner=owner: any(one == payload for _, one in owner.records[-2000:]))  # type: ignore[misc]

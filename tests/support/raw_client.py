@@ -16,7 +16,7 @@ from tests.support.server_process import TIMEOUT, RunningServer
 ANSWERS = {"no_op", "rejected", "goodbye"}
 
 
-class Window:
+class RawClient:
     """A connected client. `push` takes changes as Python values or as raw JSON text."""
 
     def __init__(self, server: RunningServer, project: str, token: str = "", client: str = "") -> None:
@@ -28,7 +28,7 @@ class Window:
         self.send({**hello, "token": token} if token else hello)
         self.welcome = self.receive()
 
-    def __enter__(self) -> Window:
+    def __enter__(self) -> RawClient:
         return self
 
     def __exit__(

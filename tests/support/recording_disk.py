@@ -128,13 +128,13 @@ class _Names:
         self.now: dict[str, str] = {}
         self.durable: dict[str, str] = {}
         self._pending: list[tuple[str, str | None]] = []
-        self._made = 0
+        self._count = 0
 
     def file(self, path: str, *, durable: bool) -> str:
         """The file behind a name, created if missing. SQLite's files keep their names."""
         if path not in self.now:
-            self._made += 1
-            self.now[path] = f"{self._made}"
+            self._count += 1
+            self.now[path] = f"{self._count}"
             if durable:
                 self.durable[path] = self.now[path]
             else:
@@ -149,10 +149,10 @@ class _Names:
         self.now.pop(path, None)
         self._pending.append((path, None))
         if durable:
-            self._settle([(path, None)])
+            self._persist([(path, None)])
 
     def sync(self, folder: str) -> None:
-        self._settle([change for change in self._pending if os.path.dirname(change[0]) == folder])
+        self._persist([change for change in self._pending if os.path.dirname(change[0]) == folder])
         self._pending = [change for change in self._pending if os.path.dirname(change[0]) != folder]
 
     def crash(self, rng: random.Random) -> dict[str, str]:
@@ -160,7 +160,7 @@ class _Names:
         _rename(left, self._pending[: rng.randint(0, len(self._pending))])
         return left
 
-    def _settle(self, changes: list[tuple[str, str | None]]) -> None:
+    def _persist(self, changes: list[tuple[str, str | None]]) -> None:
         _rename(self.durable, changes)
 
 
@@ -177,7 +177,7 @@ class DiskState:
 
     def __init__(self) -> None:
         self._files: dict[str, bytearray] = {}
-        self._loose: dict[str, list[Step]] = {}
+        self._unsynced: dict[str, list[Step]] = {}
         self._names = _Names()
 
     def take(self, steps: Iterable[Step]) -> None:
@@ -193,33 +193,33 @@ class DiskState:
 
     def _change(self, file: str, step: Step) -> None:
         if step.kind == "sync":
-            for earlier in self._loose.pop(file, []):
-                _do(self._files, earlier)
+            for earlier in self._unsynced.pop(file, []):
+                _apply(self._files, earlier)
         elif step.kind == "make":
-            self._loose.setdefault(file, []).extend([Step("truncate", file), Step("write", file, 0, step.data)])
+            self._unsynced.setdefault(file, []).extend([Step("truncate", file), Step("write", file, 0, step.data)])
         else:
             kind = "write" if step.kind == "append" else step.kind
-            self._loose.setdefault(file, []).append(Step(kind, file, step.offset, step.data))
+            self._unsynced.setdefault(file, []).append(Step(kind, file, step.offset, step.data))
 
     def after_power_loss(self, rng: random.Random) -> dict[str, bytes]:
         """The files as the disk may hold them if power is lost now. More steps may follow."""
-        files = self._files | {file: bytearray(self._files.get(file, b"")) for file in self._loose}
+        files = self._files | {file: bytearray(self._files.get(file, b"")) for file in self._unsynced}
         lossy = rng.random() < 0.8
-        for waiting in self._loose.values():
+        for waiting in self._unsynced.values():
             for step in waiting:
                 _survive(files, step, rng if lossy else None)
         left = self._names.crash(rng) if lossy else self._names.now
         return {path: bytes(files.get(file, b"")) for path, file in left.items()}
 
 
-def snapshot(steps: Iterable[Step], rng: random.Random) -> dict[str, bytes]:
+def files_after_power_loss(steps: Iterable[Step], rng: random.Random) -> dict[str, bytes]:
     """The files as the disk may hold them if power is lost right after these steps."""
-    remains = DiskState()
-    remains.take(steps)
-    return remains.after_power_loss(rng)
+    state = DiskState()
+    state.take(steps)
+    return state.after_power_loss(rng)
 
 
-def put(files: dict[str, bytes], source: Path, target: Path) -> None:
+def write_files(files: dict[str, bytes], source: Path, target: Path) -> None:
     """Write such files into another folder."""
     for path, content in files.items():
         place = target / os.path.relpath(path, source)
@@ -229,20 +229,20 @@ def put(files: dict[str, bytes], source: Path, target: Path) -> None:
 
 def _survive(files: dict[str, bytearray], step: Step, rng: random.Random | None) -> None:
     if rng is None:
-        return _do(files, step)
+        return _apply(files, step)
     if step.kind == "truncate":
-        return _do(files, step) if rng.random() < 0.5 else None
+        return _apply(files, step) if rng.random() < 0.5 else None
     roll = rng.random()
     if roll < 0.4:
-        _do(files, step)
+        _apply(files, step)
     elif roll < 0.7:
         for start in range(0, len(step.data), SECTOR):
             if rng.random() < 0.5:
-                _do(files, Step("write", step.path, step.offset + start, step.data[start : start + SECTOR]))
+                _apply(files, Step("write", step.path, step.offset + start, step.data[start : start + SECTOR]))
     return None
 
 
-def _do(files: dict[str, bytearray], step: Step) -> None:
+def _apply(files: dict[str, bytearray], step: Step) -> None:
     content = files.setdefault(step.path, bytearray())
     if step.kind == "truncate":
         del content[step.offset :]

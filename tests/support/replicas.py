@@ -31,7 +31,7 @@ def texts(cluster: InProcessCluster, node: str, project: str, query: str = "") -
     return [commit["changes"][0][3]["text"] for commit in answer.json()["commits"][1:]]
 
 
-def gone(cluster: InProcessCluster, node: str, project: str) -> None:
+def wait_until_deleted(cluster: InProcessCluster, node: str, project: str) -> None:
     pause = threading.Event()
     for _ in range(1000):
         there = (cluster.folder / node / "projects" / project).exists()
@@ -52,7 +52,7 @@ async def pending_comparisons(divergence: Divergence) -> int:
     return len(divergence._comparisons) + divergence.withdrawn_count
 
 
-def wait_until_settled(cluster: InProcessCluster, node: str, project: str) -> None:
+def wait_until_repaired(cluster: InProcessCluster, node: str, project: str) -> None:
     """Wait until a node has nothing to repair and its project equals that of another node."""
     other = "b" if node != "b" else "a"
     divergence = cluster.node(node).divergence
@@ -64,22 +64,22 @@ def wait_until_settled(cluster: InProcessCluster, node: str, project: str) -> No
 
 
 def digests(cluster: InProcessCluster, node: str, project: str) -> tuple[Any, int]:
-    async def look() -> tuple[Any, int]:
+    async def read() -> tuple[Any, int]:
         async with cluster.node(node).catalog.hold(project) as opened:
             return opened.position, PipelineInternals(opened).row_digest
 
-    found: tuple[Any, int] = cluster.run(node, look())
+    found: tuple[Any, int] = cluster.run(node, read())
     return found
 
 
-async def opened(cluster: InProcessCluster, node: str, project: str) -> Project:
+async def open_project(cluster: InProcessCluster, node: str, project: str) -> Project:
     async with cluster.node(node).catalog.hold(project) as found:
         return found
 
 
 def corrupt(cluster: InProcessCluster, node: str, project: str, *, log: bool) -> None:
     """Change a value in the database of a running replica; with `log`, also in the log that could restore it."""
-    pipeline = PipelineInternals(cluster.run(node, opened(cluster, node, project)))
+    pipeline = PipelineInternals(cluster.run(node, open_project(cluster, node, project)))
     pipeline.damage_rows("UPDATE note SET text='bad' WHERE text='one'")
     if log:
         pipeline.damage_log((b"one", b"bad"))
@@ -89,7 +89,7 @@ def trim(cluster: InProcessCluster, *nodes: str) -> list[int]:
     return [cluster.run(node, cluster.node(node).catchup.trim()) for node in nodes]
 
 
-def away(cluster: InProcessCluster, node: str) -> None:
+def take_offline(cluster: InProcessCluster, node: str) -> None:
     """Stop a node and discard its copy of the log."""
     cluster[node].stop()
     del cluster.serving[node]

@@ -46,7 +46,7 @@ class Writer:
     async def session(self, url: str, more: Callable[[], bool]) -> None:
         """One connection: resend, then write while `more()`. Returns when everything is acknowledged."""
         async with connect(url, max_size=None, compression=None) as socket:
-            await self._greet(socket)
+            await self._handshake(socket)
             for counter in self.unanswered:
                 await socket.send(self.bytes[counter])
             while await self._fill(socket, more):
@@ -55,7 +55,7 @@ class Writer:
     async def repeat(self, url: str, counters: list[int]) -> None:
         """Resend acknowledged pushes; `_answer` checks that the responses are the same."""
         async with connect(url, max_size=None, compression=None) as socket:
-            await self._greet(socket)
+            await self._handshake(socket)
             for counter in counters:
                 outcome = self.answers.pop(counter)
                 await socket.send(self.bytes[counter])
@@ -63,7 +63,7 @@ class Writer:
                     self._read(json.loads(await socket.recv()))
                 assert self.answers[counter] == outcome, (counter, outcome, self.answers[counter])
 
-    async def _greet(self, socket: ClientConnection) -> None:
+    async def _handshake(self, socket: ClientConnection) -> None:
         hello = {"type": "hello", "protocol": 1, "client": self.client, "cursor": self._cursor, "epoch": self._epoch}
         await socket.send(json.dumps(hello))
         welcome = json.loads(await socket.recv())
@@ -75,12 +75,12 @@ class Writer:
     async def _fill(self, socket: ClientConnection, more: Callable[[], bool]) -> bool:
         while more() and len(self.bytes) - len(self.answers) < WINDOW:
             counter = len(self.bytes) + 1
-            push = {"type": "push", "id": [self.client, counter], "changes": self._idea(counter)}
+            push = {"type": "push", "id": [self.client, counter], "changes": self._random_changes(counter)}
             self.bytes[counter] = json.dumps(push)
             await socket.send(self.bytes[counter])
         return len(self.answers) < len(self.bytes)
 
-    def _idea(self, counter: int) -> list[Any]:
+    def _random_changes(self, counter: int) -> list[Any]:
         """Usually a new row; sometimes a no-op or an invalid mutation."""
         row = f"{self.client}-{counter}"
         match self._random.randrange(8):

@@ -22,15 +22,15 @@ from sharelite.catalog.catalog import Catalog
 from sharelite.catalog.project_folders import RESTORE_FOLDER
 from sharelite.storage.files import Files
 from sharelite.storage.folder_store import open_backup
-from tests.support.project_crashes import DONE, ENDS, Disk, Step, dying, forked, with_catalog
+from tests.support.project_crashes import DONE, OUTCOMES, Disk, StepCounter, failing_files, run_in_fork, with_catalog
 
 EPOCH = "e" * 32
 
 
-def replaced(data: Path, backup: str, project: str, last: int) -> int:
-    step = Step(1 << 60, "die")
+def replace_project(data: Path, backup: str, project: str, last: int) -> int:
+    step = StepCounter(1 << 60, "die")
     disk = Disk(step, writes=False)
-    files = dying(step)
+    files = failing_files(step)
 
     async def closed() -> None: ...
 
@@ -38,17 +38,17 @@ def replaced(data: Path, backup: str, project: str, last: int) -> int:
         there, folder = open_backup(backup), data / RESTORE_FOLDER / project
         async with catalog.hold(project):
             pass
-        step._left = last
+        step.remaining = last
         Restorer(there, files, find_project(there, project)).restore(RestorePoint(), folder, project, EPOCH)
         await catalog.replace(project, folder, closed)
         return DONE
 
     end: int = asyncio.run(with_catalog(data, files, scenario))
     disk.unregister()
-    return end if step._left > 0 else 5
+    return end if step.remaining > 0 else 5
 
 
-def after(data: Path, project: str) -> int:
+def version_after_restart(data: Path, project: str) -> int:
     """The project's version after a restart. Checks that nothing of the restore is left over."""
 
     async def scenario(catalog: Catalog) -> int:
@@ -69,12 +69,12 @@ def main(folder: Path, source: Path, backup: str, project: str) -> None:
     for number in range(1, 1_000):
         data = folder / f"data{number}"
         shutil.copytree(source, data)
-        end = forked(lambda: replaced(data, backup, project, number))  # noqa: B023
-        version = forked(lambda: after(data, project))  # noqa: B023
+        end = run_in_fork(lambda: replace_project(data, backup, project, number))  # noqa: B023
+        version = run_in_fork(lambda: version_after_restart(data, project))  # noqa: B023
         shutil.rmtree(data)
-        ends[ENDS.get(end, f"status {end}")] += 1
+        ends[OUTCOMES.get(end, f"status {end}")] += 1
         ends[f"version {version}"] += 1
-        if end not in ENDS or end == DONE:
+        if end not in OUTCOMES or end == DONE:
             break
     print(json.dumps(ends))
 

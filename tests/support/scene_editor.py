@@ -25,12 +25,12 @@ class Scene:
         """Wait until a condition holds in the page, checked once per frame."""
         self.page.wait_for_function(condition, arg=list(arguments))
 
-    def ask(self, question: str, *arguments: Any) -> Any:
-        return self.page.evaluate(question, list(arguments))
+    def ask(self, script: str, *arguments: Any) -> Any:
+        return self.page.evaluate(script, list(arguments))
 
-    def city(self, place: int) -> str:
+    def city(self, rank: int) -> str:
         """The id of the n-th largest city."""
-        name = self.find("cities").locator("button").nth(place).get_attribute("data-testid")
+        name = self.find("cities").locator("button").nth(rank).get_attribute("data-testid")
         assert name
         return name.removeprefix("city:")
 
@@ -57,11 +57,11 @@ class Scene:
     def version(self) -> int:
         return int(self.find("status").get_attribute("data-version") or 0)
 
-    def settled(self) -> None:
+    def wait_until_saved(self) -> None:
         """Wait until all edits are acknowledged."""
         self.page.locator('[data-testid=status][data-connection=online][data-pending="0"]').wait_for()
 
-    def up_to(self, version: int) -> None:
+    def wait_for_version(self, version: int) -> None:
         self.wait("([v]) => Number(document.querySelector('[data-testid=status]').dataset.version) >= v", version)
 
     def point(self, path: str) -> dict[str, float]:
@@ -69,13 +69,15 @@ class Scene:
         found: dict[str, float] = self.ask("([path]) => window.__scene.routePoint(path)", path)
         return found
 
-    def point_shows(self, path: str, lon: float, lat: float) -> None:
+    def wait_for_point(self, path: str, lon: float, lat: float) -> None:
         near = "(p) => p && Math.hypot(p.lon - lon, p.lat - lat) < near"
         condition = f"([path, lon, lat, near]) => ({near})(window.__scene.routePoint(path))"
         self.wait(condition, path, lon, lat, NEAR)
 
     def pixel(self, city: str) -> list[int]:
         """The colour of the canvas in the middle of an annotation."""
-        look = "([id]) => { const p = window.__scene.project(id); return window.__scene.pixel(p.x, p.y).slice(0, 3); }"
-        color: list[int] = self.ask(look, city)
+        script = (
+            "([id]) => { const p = window.__scene.project(id); return window.__scene.pixel(p.x, p.y).slice(0, 3); }"
+        )
+        color: list[int] = self.ask(script, city)
         return color

@@ -22,7 +22,7 @@ class FileHost:
 
     folders: dict[str, Path]
     #: Whether CORS allows pages of other origins to read.
-    open_to_others: bool = False
+    allows_cors: bool = False
     ignores_range: bool = False
     #: Cut the connection after this many bytes of a response.
     cut_after: int | None = None
@@ -41,7 +41,7 @@ class FileHost:
         with self._lock:
             self.sent += bytes
 
-    def forget(self) -> None:
+    def reset_counters(self) -> None:
         self.sent = self.requests = 0
 
     def find(self, path: str) -> Path | None:
@@ -51,13 +51,13 @@ class FileHost:
 
 
 @contextmanager
-def files(**folders: Path) -> Iterator[FileHost]:
+def serve_files(**folders: Path) -> Iterator[FileHost]:
     host = FileHost(folders)
 
-    class Answer(Answering):
+    class Handler(FileRequestHandler):
         serving = host
 
-    server = ThreadingHTTPServer(("127.0.0.1", 0), Answer)
+    server = ThreadingHTTPServer(("127.0.0.1", 0), Handler)
     server.daemon_threads = True
     thread = threading.Thread(target=server.serve_forever, args=(0.05,))
     thread.start()
@@ -70,7 +70,7 @@ def files(**folders: Path) -> Iterator[FileHost]:
         server.server_close()
 
 
-class Answering(BaseHTTPRequestHandler):
+class FileRequestHandler(BaseHTTPRequestHandler):
     protocol_version = "HTTP/1.1"
     serving: FileHost
 
@@ -87,7 +87,7 @@ class Answering(BaseHTTPRequestHandler):
             self.wfile.write(path.read_bytes())
 
     def do_OPTIONS(self) -> None:
-        self.head(204 if self.serving.open_to_others else 403, 0)
+        self.head(204 if self.serving.allows_cors else 403, 0)
 
     def database(self, path: Path) -> None:
         host = self.serving
@@ -112,7 +112,7 @@ class Answering(BaseHTTPRequestHandler):
         self.send_response(status)
         self.send_header("content-length", str(length))
         self.send_header("content-type", TYPES.get(suffix, "application/octet-stream"))
-        if self.serving.open_to_others:
+        if self.serving.allows_cors:
             self.send_header("access-control-allow-origin", "*")
             self.send_header("access-control-expose-headers", "content-range, etag")
         for name, value in headers.items():

@@ -24,13 +24,13 @@ class Terminal:
     """The program's output, and its keyboard. `until` searches after the previous match."""
 
     def __init__(self, file: int) -> None:
-        self._file, self._shown = file, ""
+        self._file, self._output = file, ""
 
     def keys(self, text: str) -> None:
         """Send keys once the program reads them itself; before that, the terminal would process them."""
         end = time.monotonic() + TIMEOUT
         while termios.tcgetattr(self._file)[3] & termios.ICANON:
-            assert time.monotonic() < end, f"the program is not reading keys; its output: {self._shown!r}"
+            assert time.monotonic() < end, f"the program is not reading keys; its output: {self._output!r}"
             time.sleep(0.01)
         os.write(self._file, text.encode())
 
@@ -41,17 +41,17 @@ class Terminal:
     def until(self, pattern: str) -> str:
         """Wait for the pattern. Returns the output up to the end of its first match."""
         end = time.monotonic() + TIMEOUT
-        while (found := re.search(pattern, self._shown)) is None:
-            assert time.monotonic() < end, f"no {pattern!r} in {self._shown!r}"
+        while (found := re.search(pattern, self._output)) is None:
+            assert time.monotonic() < end, f"no {pattern!r} in {self._output!r}"
             if not select.select([self._file], [], [], 1.0)[0]:
                 continue
             try:
                 piece = os.read(self._file, 65536)
             except OSError:
                 piece = b""
-            assert piece, f"the program exited without {pattern!r} in {self._shown!r}"
-            self._shown = ESCAPES.sub("", self._shown + piece.decode(errors="replace"))
-        before, self._shown = self._shown[: found.end()], self._shown[found.end() :]
+            assert piece, f"the program exited without {pattern!r} in {self._output!r}"
+            self._output = ESCAPES.sub("", self._output + piece.decode(errors="replace"))
+        before, self._output = self._output[: found.end()], self._output[found.end() :]
         return before
 
 
@@ -68,10 +68,10 @@ def at_terminal(*args: str, columns: int = 100, environment: Mapping[str, str] |
         yield Terminal(file)
     finally:
         os.close(file)
-        _reaped(process)
+        _reap(process)
 
 
-def _reaped(process: int) -> None:
+def _reap(process: int) -> None:
     """Wait for the program, which ends when its terminal closes; kill it if it does not."""
     end = time.monotonic() + 5
     while os.waitpid(process, os.WNOHANG)[0] == 0:

@@ -25,7 +25,7 @@ from websockets.sync.server import ServerConnection, serve
 from scripts.browser import FLAGS, find
 from scripts.other_browsers import firefox, webkit
 from tests.support.server_process import ROOT, TIMEOUT
-from tests.support.static_file_host import files
+from tests.support.static_file_host import serve_files
 
 FIREFOX_PREFERENCES = {
     "dom.disable_open_during_load": False,
@@ -216,7 +216,7 @@ def running_browser(name: str, folder: Path) -> Iterator[BrowserProcess]:
         ended.wait()
 
     with ExitStack() as stack:
-        host = stack.enter_context(files(app=app, next=other))
+        host = stack.enter_context(serve_files(app=app, next=other))
         control = stack.enter_context(serve(accept, "127.0.0.1", 0, ping_interval=None, max_size=None))
         threading.Thread(target=control.serve_forever).start()
         stack.callback(ended.set)

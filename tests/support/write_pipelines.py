@@ -102,17 +102,17 @@ class Client:
         return Mutation(self.user, body, name, body_hash=repr(operations).encode()[-16:])
 
     def do(self, *operations: Operation, **more: Any) -> Outcome:
-        return one(self.pipeline.run([self.mutation(*operations, **more)]))
+        return only_outcome(self.pipeline.run([self.mutation(*operations, **more)]))
 
     def sql(self, text: str, *params: Any) -> Outcome:
-        return one(self.pipeline.run([Mutation(self.user, Sql((Statement(text, params),)))]))
+        return only_outcome(self.pipeline.run([Mutation(self.user, Sql((Statement(text, params),)))]))
 
     def call(self, name: str, **args: Any) -> Outcome:
-        return one(self.pipeline.run([Mutation(self.user, FunctionCall(name, args))]))
+        return only_outcome(self.pipeline.run([Mutation(self.user, FunctionCall(name, args))]))
 
 
-def one(arrival: BatchResult) -> Outcome:
-    (answer,) = arrival.answers
+def only_outcome(result: BatchResult) -> Outcome:
+    (answer,) = result.answers
     assert isinstance(answer, Outcome), answer
     return answer
 
@@ -176,7 +176,7 @@ def new_pipeline(
     return pipeline
 
 
-def reopened(folder: Path, contract: Mapping[str, Any] = SCENE) -> WritePipeline:
+def reopen_pipeline(folder: Path, contract: Mapping[str, Any] = SCENE) -> WritePipeline:
     """A pipeline on existing files, as after a restart."""
     pipeline = WritePipeline(databases(folder), SingleNode(), {}, "", create_translation)
     pipeline.set_contract(Contract.parse(dict(contract)))
@@ -198,8 +198,8 @@ def rows(folder: Path, sql: str, *params: Any) -> list[Any]:
         return found
 
 
-def changes(arrival: BatchResult) -> list[Change]:
-    return [change for commit in arrival.commits for change in wire_format.decode_commit(commit.json).changes]
+def changes(result: BatchResult) -> list[Change]:
+    return [change for commit in result.commits for change in wire_format.decode_commit(commit.json).changes]
 
 
 def row_digest(folder: Path) -> int:
@@ -208,7 +208,7 @@ def row_digest(folder: Path) -> int:
         return digests.database_digest(connection, stored_tables.read_tables(connection).values())
 
 
-def traced(pipeline: WritePipeline, ran: list[str]) -> None:
+def trace_statements(pipeline: WritePipeline, ran: list[str]) -> None:
     """Record every statement that the dry run executes from now on."""
 
     def note(cursor: Any, sql: str, bindings: Any) -> bool:

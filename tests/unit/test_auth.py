@@ -154,7 +154,7 @@ def test_a_withdrawn_key_is_trusted_for_minutes_and_without_the_key_set_for_an_h
         ("no exp", {"exp": None}),
         ("expired five minutes ago", {"exp": int(time.time()) - 300}),
         ("valid tomorrow", {"nbf": int(time.time()) + 86_400}),
-        ("for another audience", {"aud": "somebody else"}),
+        ("for another audience", {"aud": "another service"}),
         ("no user", {"sub": None}),
         ("a user that is a number", {"sub": 7}),
         ("a user with a line break", {"sub": "ada\nbob"}),

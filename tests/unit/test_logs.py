@@ -26,7 +26,7 @@ def untouched() -> Iterator[None]:
         logging.getLogger(name).setLevel(before)
 
 
-def written(form: logs.LogFormat, **more: Any) -> str:
+def log_output(form: logs.LogFormat, **more: Any) -> str:
     stream = io.StringIO()
     logs.set_up(form, "INFO", stream)
     token = logs.request_id.set("r-1")
@@ -36,7 +36,7 @@ def written(form: logs.LogFormat, **more: Any) -> str:
 
 
 def test_a_line_is_json_with_the_request_and_the_mutation() -> None:  # W17
-    line = json.loads(written("json", mutation="c/1", version=7))
+    line = json.loads(log_output("json", mutation="c/1", version=7))
     assert line.pop("at").endswith("Z")
     assert line == {
         "level": "info", "logger": "sharelite.test", "message": "mutation committed",
@@ -45,12 +45,12 @@ def test_a_line_is_json_with_the_request_and_the_mutation() -> None:  # W17
 
 
 def test_user_input_cannot_add_a_log_line() -> None:  # W17
-    assert written("json", name_="a\nb\u2028c", strange=object()).count("\n") == 1
-    assert r"\n" in (output := written("rich", path="\n\x1b[2J")) and "\x1b[2J" not in output
+    assert log_output("json", name_="a\nb\u2028c", strange=object()).count("\n") == 1
+    assert r"\n" in (output := log_output("rich", path="\n\x1b[2J")) and "\x1b[2J" not in output
 
 
 def test_fields_follow_the_message_at_a_terminal() -> None:  # W17
-    assert "mutation committed  mutation=c/1" in written("rich", mutation="c/1")
+    assert "mutation committed  mutation=c/1" in log_output("rich", mutation="c/1")
 
 
 def test_an_exception_is_part_of_its_log_line() -> None:  # W17

@@ -106,7 +106,7 @@ def test_a_process_that_the_system_ended_differs_from_one_that_failed() -> None:
     assert [system.was_killed(status) for status in statuses] == [False, False, True]
 
 
-def test_a_killed_child_takes_its_own_children_along() -> None:
+def test_killing_a_child_kills_its_children() -> None:
     grandchild = "import socket, sys; socket.create_connection(('127.0.0.1', sys.argv[1])).recv(1)"
     code = (
         "import subprocess, sys; from sharelite.platforms import system; system.limit_resources(60);"
@@ -131,10 +131,10 @@ def test_the_clock_advances() -> None:
 
 def test_ctrl_c_reaches_the_event_loop() -> None:
     async def interrupted() -> int:
-        told: asyncio.Future[int] = asyncio.get_running_loop().create_future()
-        with system.stop_signals(told.set_result):
+        received: asyncio.Future[int] = asyncio.get_running_loop().create_future()
+        with system.stop_signals(received.set_result):
             signal.raise_signal(signal.SIGINT)
-            return await asyncio.wait_for(told, 10)
+            return await asyncio.wait_for(received, 10)
 
     with asyncio.Runner(loop_factory=system.new_event_loop) as runner:
         assert runner.run(interrupted()) == signal.SIGINT

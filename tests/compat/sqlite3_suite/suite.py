@@ -51,7 +51,7 @@ class Results(unittest.TestResult):
 
     def __init__(self, databases: Databases) -> None:
         super().__init__()
-        self.told: dict[str, str] = {}
+        self.problems: dict[str, str] = {}
         self._databases = databases
 
     def startTest(self, test: unittest.TestCase) -> None:
@@ -59,17 +59,17 @@ class Results(unittest.TestResult):
         self._databases.forget()
 
     def addError(self, test: unittest.TestCase, err: Any) -> None:
-        self._tell(test, err)
+        self._record(test, err)
 
     def addFailure(self, test: unittest.TestCase, err: Any) -> None:
-        self._tell(test, err)
+        self._record(test, err)
 
     def addSubTest(self, test: unittest.TestCase, subtest: unittest.TestCase, err: Any) -> None:
         if err is not None:
-            self._tell(test, err)
+            self._record(test, err)
 
-    def _tell(self, test: unittest.TestCase, err: Any) -> None:
-        self.told.setdefault(name_of(test), f"{err[0].__name__}: {err[1]}"[:300])
+    def _record(self, test: unittest.TestCase, err: Any) -> None:
+        self.problems.setdefault(name_of(test), f"{err[0].__name__}: {err[1]}"[:300])
 
 
 def name_of(test: unittest.TestCase) -> str:
@@ -105,8 +105,8 @@ def main(url: str, pattern: str = "") -> None:
         tests = importlib.import_module(f"test.test_sqlite3.{name}")
         found = tests_of(unittest.defaultTestLoader.loadTestsFromModule(tests))
         unittest.TestSuite(test for test in found if pattern in test.id() and not is_left_out(test)).run(results)
-    for told in results.told.items():
-        print(json.dumps(told))
+    for problem in results.problems.items():
+        print(json.dumps(problem))
     print(json.dumps({"run": results.testsRun}))
 
 

@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 
-from tests.support.raw_client import Window
+from tests.support.raw_client import RawClient
 from tests.support.server_process import RunningServer
 
 TEXT, NUMBER = {"type": "string"}, {"type": "integer"}
@@ -56,8 +56,8 @@ class Target:
         self.project = server.create("abused", CONTRACT)
         self.neighbour = server.create("neighbour", CONTRACT)
 
-    def window(self, project: str | None = None) -> Window:
-        return Window(self.server, project or self.project)
+    def window(self, project: str | None = None) -> RawClient:
+        return RawClient(self.server, project or self.project)
 
     def neighbour_is_undisturbed(self) -> bool:
         """Whether the neighbour can still commit."""

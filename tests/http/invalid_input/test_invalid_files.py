@@ -14,8 +14,8 @@ import pytest
 from sharelite.errors import FileRejected
 from sharelite.transfer.transfer_worker import infer
 from tests.http.invalid_input.conftest import Target
-from tests.support.foreign_databases import made, rows
-from tests.support.import_export import TIMEOUT, exported, upload, wait_for_import
+from tests.support.foreign_databases import create_database, rows
+from tests.support.import_export import TIMEOUT, export_bytes, upload, wait_for_import
 
 PAGE = 4096
 PLAIN = "CREATE TABLE t(id INTEGER PRIMARY KEY, a TEXT); INSERT INTO t VALUES(1, 'one'), (2, 'two');"
@@ -84,14 +84,14 @@ def test_a_malicious_file_is_reduced_to_plain_rows_or_rejected(
     target: Target, http: httpx.Client, tmp_path: Path, case: str
 ) -> None:  # J1, J7
     sql, change, why = CASES[case]
-    content = bytearray(made(tmp_path / "bad.db", sql).read_bytes())
+    content = bytearray(create_database(tmp_path / "bad.db", sql).read_bytes())
     change(content)
     found = wait_for_import(http, upload(http, bytes(content), case)["id"])
     if why:
         assert found["state"] == "failed" and why in found["problem"], found
     else:
         assert found["state"] == "ready", found["problem"]
-        (tmp_path / "out.db").write_bytes(exported(http, found["project"], "db"))
+        (tmp_path / "out.db").write_bytes(export_bytes(http, found["project"], "db"))
         assert rows(tmp_path / "out.db", "SELECT a FROM t ORDER BY id") == [("one",), ("two",)]
         assert rows(tmp_path / "out.db", "SELECT name FROM sqlite_schema WHERE type IN ('trigger', 'view')") == []
     assert target.neighbour_is_undisturbed()
@@ -106,7 +106,7 @@ def test_rejected_files_leave_no_project_and_no_sqlite_file(target: Target) -> N
 
 
 def test_a_sparse_file_of_two_gigabytes_is_rejected_quickly(tmp_path: Path) -> None:  # J7
-    path = made(tmp_path / "sparse.db", PLAIN)
+    path = create_database(tmp_path / "sparse.db", PLAIN)
     with path.open("r+b") as file:
         file.truncate(2 << 30)
         file.seek(28)

@@ -17,7 +17,7 @@ TAKEN = [
 ]
 #: changes, error code, table and pointer of the first validation error.
 REJECTED = {
-    "unknown table": ([["i", "nobody", ["a"], {}]], "invalid", "nobody", None),
+    "unknown table": ([["i", "missing", ["a"], {}]], "invalid", "missing", None),
     "a prototype as table": ([["i", "__proto__", ["a"], {}]], "invalid", "__proto__", None),
     "internal table": ([["u", "_sharelite", [1], {"epoch": "x"}]], "invalid", "_sharelite", None),
     "SQLite table": ([["d", "sqlite_schema", [1]]], "invalid", "sqlite_schema", None),
@@ -88,7 +88,7 @@ def test_an_invalid_mutation_is_rejected_with_reason_and_location(target: Target
         assert (answer["type"], answer["code"]) == ("rejected", code), answer
         first = answer["errors"][0]
         assert (first.get("table"), pointer and first.get("pointer")) == (table, pointer), answer
-        assert answer["message"] and window.push([["d", "node", ["nobody"]]])["type"] == "no_op"
+        assert answer["message"] and window.push([["d", "node", ["missing"]]])["type"] == "no_op"
     assert target.rows() == rows and target.neighbour_is_undisturbed()
 
 
@@ -135,7 +135,7 @@ def test_a_gap_in_the_counters_is_rejected_and_nothing_is_recorded(target: Targe
     with target.window() as window:
         early = window.push([["s", "node", ["early"], {"name": "early"}]], counter=2)
         assert (early["type"], early["code"]) == ("rejected", "out_of_order")
-        assert window.push([["d", "node", ["nobody"]]], counter=1)["type"] == "no_op"
+        assert window.push([["d", "node", ["missing"]]], counter=1)["type"] == "no_op"
         assert window.push([["s", "node", ["early"], {"name": "early"}]], counter=2)["type"] == "commits"
 
 
@@ -148,7 +148,7 @@ def test_an_invalid_id_ends_the_connection_with_a_reason(target: Target, id: obj
 
 
 def test_a_mutation_with_too_many_operations_is_rejected(target: Target) -> None:
-    body = {"id": [secrets.token_hex(16), 1], "changes": [["d", "node", ["nobody"]]] * 200_001}
+    body = {"id": [secrets.token_hex(16), 1], "changes": [["d", "node", ["missing"]]] * 200_001}
     status, answer = target.server.ask("POST", f"/v1/projects/{target.project}/mutations", body)
     assert (status, answer["error"]["code"]) == (413, "too_large") and "200,000" in answer["error"]["message"]
 

@@ -12,7 +12,7 @@ from websockets.sync.client import connect
 
 from bench.raw import Frames, text_frame, upgrade
 from tests.http.invalid_input.conftest import Target
-from tests.support.raw_client import Window
+from tests.support.raw_client import RawClient
 from tests.support.server_process import TIMEOUT
 
 CLIENT = "c" * 32
@@ -56,7 +56,7 @@ def url(target: Target) -> str:
     return f"ws://127.0.0.1:{target.server.port}/v1/projects/{target.project}/live"
 
 
-def upgraded(target: Target) -> socket.socket:
+def upgraded_socket(target: Target) -> socket.socket:
     """A socket after the websocket handshake, before the first message."""
     raw = socket.create_connection(("127.0.0.1", target.server.port), timeout=TIMEOUT)
     raw.sendall(upgrade(target.server.port, target.project))
@@ -99,14 +99,14 @@ def test_an_invalid_message_ends_the_connection(target: Target, case: str) -> No
 
 @pytest.mark.parametrize("case", RAW)
 def test_invalid_websocket_frames_end_the_connection(target: Target, case: str) -> None:
-    with upgraded(target) as raw:
+    with upgraded_socket(target) as raw:
         raw.sendall(RAW[case])
         assert is_closed_by_server(raw)
     assert target.neighbour_is_undisturbed()
 
 
 def test_fragmented_messages_are_limited_to_a_mebibyte(target: Target) -> None:
-    with upgraded(target) as raw:
+    with upgraded_socket(target) as raw:
         fragment = b"\xfe" + (60_000).to_bytes(2, "big") + b"\0\0\0\0" + b" " * 60_000
         sent = 0
         with pytest.raises(ConnectionError):
@@ -123,7 +123,7 @@ def test_a_connection_without_hello_is_closed(target: Target) -> None:
 
 
 def test_a_flood_of_messages_ends_the_connection(target: Target) -> None:
-    with upgraded(target) as raw:
+    with upgraded_socket(target) as raw:
         raw.sendall(text_frame(HELLO.encode()))
         ping = text_frame(b'{"type":"ping"}') * 1000
         frames, received = Frames(), b""
@@ -175,7 +175,7 @@ def test_pages_of_the_same_origin_can_connect(target: Target) -> None:
 @pytest.mark.parametrize("project", ["0" * 32, "..", "%2e%2e%2fetc", "a%00b", "x" * 300])
 def test_an_unknown_project_gets_404(target: Target, project: str) -> None:
     with pytest.raises((InvalidStatus, AssertionError)) as rejected:
-        with Window(target.server, project) as window:
+        with RawClient(target.server, project) as window:
             assert window.welcome["type"] == "welcome", window.welcome
     assert any(word in str(rejected.value) for word in ("404", "403", "not_found"))
 

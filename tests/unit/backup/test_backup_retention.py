@@ -32,7 +32,7 @@ from sharelite.storage.folder_store import FolderStore, open_backup
 from sharelite.storage.object_store import StoredObject
 from sharelite.sync import digests
 from sharelite.sync.log_entry import PART_BYTES, LogEntry, Published, RecordedOutcome, decode, encode, join
-from tests.support.backup_stores import reached
+from tests.support.backup_stores import wait_for_backup
 from tests.support.server_thread import Serving
 
 FAST_BACKUP = BackupPolicy(quiet=0.05, every=1.0)
@@ -125,7 +125,7 @@ def kept(tmp_path_factory: pytest.TempPathFactory) -> Iterator[tuple[Path, str, 
             with server.open(project) as ws:
                 ws.push("a", text=f"of version {version}")
                 ws.receive()
-            there = reached(open_backup(str(folder / "kept")), project, version, snapshot=version)
+            there = wait_for_backup(open_backup(str(folder / "kept")), project, version, snapshot=version)
     yield folder / "kept", project, there
 
 
@@ -180,7 +180,7 @@ def test_a_deleted_project_is_kept_for_days_by_the_clock_of_the_storage(tmp_path
     assert [sweep(backup, policy) for _ in range(2)] == [0, 1]
 
 
-class WrittenMeanwhile(FolderStore):
+class ConcurrentlyWrittenStore(FolderStore):
     """Writes each chunk again as soon as it has been listed, like a concurrent backup."""
 
     def names(self, prefix: str) -> Iterator[StoredObject]:
@@ -191,7 +191,7 @@ class WrittenMeanwhile(FolderStore):
 
 
 def test_a_chunk_reused_during_garbage_collection_is_kept(tmp_path: Path) -> None:  # A10
-    backup, name = WrittenMeanwhile(tmp_path), chunk_key("ab" * 32)
+    backup, name = ConcurrentlyWrittenStore(tmp_path), chunk_key("ab" * 32)
     backup.put(name, b"of a snapshot that went long ago, and of the one that goes up now")
     for _ in range(2):
         os.utime(tmp_path / name, (0, 0))

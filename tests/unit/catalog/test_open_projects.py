@@ -26,8 +26,7 @@ from sharelite.storage.files import Files
 from sharelite.storage.snapshots.snapshot_store import SnapshotStores
 from tests.support.faulty_disk import FaultyFiles, Steps
 from tests.support.in_process_workers import InProcessChunkMaker, workers_on
-from tests.support.recording_disk import Disk, Step, snapshot
-from tests.support.recording_disk import put as put_files
+from tests.support.recording_disk import Disk, Step, files_after_power_loss, write_files
 from tests.support.write_pipelines import SCENE
 from tests.support.write_pipelines import put as upsert
 
@@ -59,11 +58,11 @@ def run(folder: Path, scenario: Callable[[Catalog], Awaitable[Any]], limits: Lim
                 assert [task for task in asyncio.all_tasks() if task is not asyncio.current_task()] == []
 
     result = asyncio.run(main())
-    assert held(folder) == []
+    assert open_files(folder) == []
     return result
 
 
-def held(folder: Path) -> list[str]:
+def open_files(folder: Path) -> list[str]:
     """The files of this folder that the process has open, including database connections."""
     gc.collect()
     under = [one.filename for one in apsw.connections()]
@@ -82,7 +81,7 @@ def write(key: str, counter: int | None = None) -> Mutation:
     return Mutation("ann", Edit((upsert("note", key, text=key),)), name, body_hash=key.encode())
 
 
-async def made(catalog: Catalog, number: int) -> list[str]:
+async def create_projects(catalog: Catalog, number: int) -> list[str]:
     return [(await catalog.create(f"p{n}", SCENE, "ann")).id for n in range(number)]
 
 
@@ -91,21 +90,21 @@ async def until(condition: Callable[[], bool]) -> None:
         await asyncio.sleep(0.005)
 
 
-async def all_closed(catalog: Catalog) -> None:
+async def wait_until_closed(catalog: Catalog) -> None:
     await until(lambda: not any(catalog.counts().values()))
 
 
 def test_idle_projects_close_and_reopen_with_all_data(tmp_path: Path) -> None:  # L19
     async def scenario(catalog: Catalog) -> None:
-        projects = await made(catalog, 3)
-        await all_closed(catalog)
-        empty = held(tmp_path)
+        projects = await create_projects(catalog, 3)
+        await wait_until_closed(catalog)
+        empty = open_files(tmp_path)
         for round in range(3):
             for project in projects:
                 async with catalog.hold(project) as opened:
                     assert (await opened.mutate(write(f"n{round}"))).version == round + 2
-            await all_closed(catalog)
-            assert held(tmp_path) == empty
+            await wait_until_closed(catalog)
+            assert open_files(tmp_path) == empty
 
     run(tmp_path, scenario, SHORT_IDLE)
 
@@ -124,7 +123,7 @@ def test_requests_for_more_projects_than_can_be_open_all_succeed(tmp_path: Path)
                     await asyncio.sleep(0.001)
 
     async def scenario(catalog: Catalog) -> None:
-        projects = await made(catalog, 8)
+        projects = await create_projects(catalog, 8)
         done: dict[str, list[Outcome]] = {project: [] for project in projects}
         await asyncio.gather(*(one(catalog, project, who, done[project]) for project in projects for who in "ab"))
         for outcomes in done.values():
@@ -139,14 +138,14 @@ def test_a_request_cancelled_while_a_project_opens_releases_it(tmp_path: Path) -
             await asyncio.Event().wait()
 
     async def scenario(catalog: Catalog) -> None:
-        (project,) = await made(catalog, 1)
+        (project,) = await create_projects(catalog, 1)
         for iterations in range(30):
             user = asyncio.create_task(use(catalog, project))
             for _ in range(iterations):
                 await asyncio.sleep(0.0005)
             user.cancel()
             await asyncio.wait([user])
-        await all_closed(catalog)
+        await wait_until_closed(catalog)
 
     run(tmp_path, scenario, SHORT_IDLE)
 
@@ -158,29 +157,29 @@ def test_an_abandoned_read_ends_before_the_files_close(tmp_path: Path) -> None: 
         ).fetchall()
 
     async def scenario(catalog: Catalog) -> None:
-        (project,) = await made(catalog, 1)
+        (project,) = await create_projects(catalog, 1)
         async with catalog.hold(project) as opened:
             reading = asyncio.create_task(opened.read(slow))
             await asyncio.sleep(0)
             reading.cancel()
             await asyncio.wait([reading])
             assert opened.is_busy
-        await all_closed(catalog)
+        await wait_until_closed(catalog)
 
     run(tmp_path, scenario, SHORT_IDLE)
 
 
 def test_a_failed_open_leaks_no_file_and_can_be_repaired(tmp_path: Path) -> None:  # L21
     async def scenario(catalog: Catalog) -> None:
-        (project,) = await made(catalog, 1)
+        (project,) = await create_projects(catalog, 1)
         log = tmp_path / "projects" / project / "log.db"
-        whole, empty = log.read_bytes(), held(tmp_path)
+        whole, empty = log.read_bytes(), open_files(tmp_path)
         for broken in (b"", b"x" * 8192, whole[:4096]):
             log.write_bytes(broken)
             with pytest.raises((ShareliteError, apsw.Error)):
                 async with catalog.hold(project):
                     pass
-            assert held(tmp_path) == empty and catalog.counts()["failed"] == 1
+            assert open_files(tmp_path) == empty and catalog.counts()["failed"] == 1
             log.write_bytes(whole)
             while catalog.counts()["failed"]:
                 try:
@@ -188,7 +187,7 @@ def test_a_failed_open_leaks_no_file_and_can_be_repaired(tmp_path: Path) -> None
                         assert opened.version == 1
                 except (ShareliteError, apsw.Error):
                     await asyncio.sleep(0.05)
-            await all_closed(catalog)
+            await wait_until_closed(catalog)
 
     run(tmp_path, scenario, SHORT_IDLE)
 
@@ -197,8 +196,8 @@ def test_a_project_is_unavailable_while_the_disk_is_full(tmp_path: Path) -> None
     steps = Steps(fault="full")
 
     async def scenario(catalog: Catalog) -> None:
-        (project,) = await made(catalog, 1)
-        await all_closed(catalog)
+        (project,) = await create_projects(catalog, 1)
+        await wait_until_closed(catalog)
         steps.fail()
         with pytest.raises(DiskFull):
             async with catalog.hold(project):
@@ -226,7 +225,7 @@ def test_a_first_start_on_a_full_disk_reports_it(tmp_path: Path) -> None:  # L8,
 
 def test_a_deletion_waits_for_current_users(tmp_path: Path) -> None:  # L23
     async def scenario(catalog: Catalog) -> None:
-        (project,) = await made(catalog, 1)
+        (project,) = await create_projects(catalog, 1)
         async with catalog.hold(project) as opened:
             deleting = asyncio.create_task(catalog.delete(project, "ann"))
             while catalog.projects.ready():
@@ -245,7 +244,7 @@ def test_a_deletion_waits_only_for_a_limited_time(tmp_path: Path, monkeypatch: p
     monkeypatch.setattr("sharelite.catalog.project_lifecycle.GRACE_SECONDS", 0.05)
 
     async def scenario(catalog: Catalog) -> None:
-        (project,) = await made(catalog, 1)
+        (project,) = await create_projects(catalog, 1)
         async with catalog.hold(project) as opened:
             await catalog.delete(project, "ann")
             with pytest.raises(Unavailable):
@@ -271,7 +270,7 @@ class _RecordingFiles(Files):
 
 def test_startup_and_listing_open_no_project(tmp_path: Path) -> None:  # L24
     async def first(catalog: Catalog) -> list[str]:
-        projects = await made(catalog, 5)
+        projects = await create_projects(catalog, 5)
         for project in projects[:3]:
             async with catalog.hold(project) as opened:
                 await opened.mutate(write("n"))
@@ -290,7 +289,7 @@ def test_startup_and_listing_open_no_project(tmp_path: Path) -> None:  # L24
 
 def test_projects_that_were_open_at_a_crash_are_checked_again(tmp_path: Path) -> None:  # L24
     async def dies(catalog: Catalog) -> str:
-        written, silent = await made(catalog, 2)
+        written, silent = await create_projects(catalog, 2)
         async with catalog.hold(written) as opened:
             await opened.mutate(write("a"))
         async with catalog.hold(written) as opened:
@@ -309,7 +308,7 @@ def test_projects_that_were_open_at_a_crash_are_checked_again(tmp_path: Path) ->
 
 def test_the_time_of_the_last_change_survives_a_restart(tmp_path: Path) -> None:  # W10, L24
     async def first(catalog: Catalog) -> list[int]:
-        projects, found = await made(catalog, 3), []
+        projects, found = await create_projects(catalog, 3), []
         for project, length in zip(projects, (0, 10, 2_000_000), strict=True):  # The last one takes several records.
             async with catalog.hold(project) as opened:
                 if length:
@@ -334,7 +333,7 @@ def test_the_time_of_the_last_change_survives_a_restart(tmp_path: Path) -> None:
 @pytest.mark.parametrize("content", [b"", b"no database at all" * 500])
 def test_lost_summaries_of_closed_projects_are_rebuilt(tmp_path: Path, content: bytes) -> None:  # L24
     async def first(catalog: Catalog) -> None:
-        await made(catalog, 2)
+        await create_projects(catalog, 2)
 
     async def second(catalog: Catalog) -> None:
         assert [(await catalog.summary(record.id)).version for record in catalog.projects.ready()] == [1, 1]
@@ -378,7 +377,7 @@ def test_a_failed_sync_neither_loses_nor_repeats_a_mutation(tmp_path: Path) -> N
     disk = _FailingSyncDisk("forgetful")
 
     async def scenario(catalog: Catalog) -> str:
-        (project,) = await made(catalog, 1)
+        (project,) = await create_projects(catalog, 1)
         stopped: list[tuple[str, str]] = []
         catalog.on_stop.append(lambda who, problem: stopped.append((who, problem.code)))
         async with catalog.hold(project) as opened:
@@ -400,7 +399,7 @@ def test_a_failed_sync_neither_loses_nor_repeats_a_mutation(tmp_path: Path) -> N
     for seed in range(8):
         there = tmp_path / str(seed)
         shutil.copytree(tmp_path / "node", there, ignore=shutil.ignore_patterns("projects"))
-        put_files(snapshot(acknowledged, random.Random(seed)), tmp_path / "node", there)
+        write_files(files_after_power_loss(acknowledged, random.Random(seed)), tmp_path / "node", there)
 
         async def after(catalog: Catalog) -> None:
             async with catalog.hold(project) as opened:
@@ -417,7 +416,7 @@ def test_a_stopped_catalog_reopens_for_the_next_change(tmp_path: Path) -> None: 
     disk = _FailingSyncDisk("forgetful-catalog")
 
     async def scenario(catalog: Catalog) -> None:
-        await made(catalog, 1)
+        await create_projects(catalog, 1)
         disk.fails = 2
         with pytest.raises(MutationOutcomeUnknown):
             await catalog.create("half", SCENE, "ann")

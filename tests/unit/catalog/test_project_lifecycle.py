@@ -223,7 +223,7 @@ def lifecycles(most: int = MAX_OPEN, busy: str = "") -> ProjectLifecycles:
     return ProjectLifecycles(most, IDLE, busy.__contains__)
 
 
-def opened(machine: ProjectLifecycles, *names: str, now: float = 0.0) -> None:
+def open_projects(machine: ProjectLifecycles, *names: str, now: float = 0.0) -> None:
     """Open these projects without a holder."""
     for name in names:
         assert not machine.use(name, now)
@@ -234,7 +234,7 @@ def opened(machine: ProjectLifecycles, *names: str, now: float = 0.0) -> None:
 
 def test_the_least_recently_used_project_is_closed_first() -> None:  # L20
     machine = lifecycles()
-    opened(machine, "a", "b")
+    open_projects(machine, "a", "b")
     assert machine.use("a", 1.0)
     machine.leave("a", machine.generation("a"), 1.0)
     machine.use("c", 2.0)
@@ -243,7 +243,7 @@ def test_the_least_recently_used_project_is_closed_first() -> None:  # L20
 
 def test_projects_in_use_are_not_closed() -> None:  # L20
     machine = lifecycles(busy="a")
-    opened(machine, "a", "b")
+    open_projects(machine, "a", "b")
     machine.use("b", 1.0)
     with pytest.raises(TooManyOpen, match="2 projects are open"):
         machine.use("c", 1.0)
@@ -252,7 +252,7 @@ def test_projects_in_use_are_not_closed() -> None:  # L20
 
 def test_a_project_used_while_closing_reopens() -> None:  # L19
     machine = lifecycles()
-    opened(machine, "a")
+    open_projects(machine, "a")
     machine.tick(IDLE - 1)
     assert machine.take() == []
     machine.tick(IDLE)
@@ -277,7 +277,7 @@ def test_a_failed_open_is_retried_after_a_delay() -> None:  # L21
 
 def test_a_stopped_project_reopens_automatically() -> None:  # L22
     machine = lifecycles()
-    opened(machine, "a")
+    open_projects(machine, "a")
     machine.use("a", 1.0)
     machine.stopped("a", STOPPED, 1.0)
     assert machine.take() == [] and machine.failed_projects() == {"a": STOPPED}
@@ -293,7 +293,7 @@ def test_a_stopped_project_reopens_automatically() -> None:  # L22
 
 def test_a_stuck_user_delays_the_reopening_only_for_seconds() -> None:  # L22
     machine = lifecycles()
-    opened(machine, "a")
+    open_projects(machine, "a")
     machine.use("a", 0.0)
     old = machine.generation("a")
     machine.stopped("a", STOPPED, 0.0)
@@ -310,7 +310,7 @@ def test_a_stuck_user_delays_the_reopening_only_for_seconds() -> None:  # L22
 
 def test_idle_projects_are_closed_a_few_at_a_time() -> None:  # L19
     machine = lifecycles(most=10)
-    opened(machine, *"abcde")
+    open_projects(machine, *"abcde")
     machine.tick(IDLE)
     assert machine.take() == [CloseProject(name) for name in "abcde"[:MAX_CLOSING]]
     machine.closed("a", IDLE)
@@ -319,7 +319,7 @@ def test_idle_projects_are_closed_a_few_at_a_time() -> None:  # L19
 
 def test_a_deleted_project_disappears_after_its_last_use() -> None:  # L23
     machine = lifecycles()
-    opened(machine, "a")
+    open_projects(machine, "a")
     machine.use("a", 0.0)
     machine.retire("a", NotFound("project", "a"), 0.0)
     with pytest.raises(NotFound):

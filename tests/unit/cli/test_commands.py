@@ -21,7 +21,7 @@ from sharelite.__main__ import COMMANDS, sharelite
 from sharelite.cli.command_failed import CommandFailed
 from sharelite.cli.serve import bind_socket, raise_file_limit, start_listening
 from sharelite.errors import ShareliteError
-from tests.support.foreign_databases import made
+from tests.support.foreign_databases import create_database
 from tests.support.free_ports import free_port
 from tests.support.server_process import TIMEOUT, RunningServer
 from tests.support.server_thread import NOTES, Serving
@@ -39,7 +39,7 @@ def error_of(*arguments: str) -> str:
 
 
 @pytest.mark.parametrize("command", COMMANDS)
-def test_every_command_explains_itself_with_examples(command: str) -> None:  # W25
+def test_the_help_of_every_command_has_examples(command: str) -> None:  # W25
     result = run(command, "--help")
     assert result.exit_code == 0 and "Examples:" in result.output and f"sharelite {command}" in result.output
 
@@ -223,7 +223,7 @@ def test_a_project_without_a_contract_accepts_create_table(tmp_path: Path) -> No
 
 def test_an_unwritable_output_file_is_reported(tmp_path: Path) -> None:  # W25
     target = str(tmp_path / "nowhere/found.json")
-    message = error_of("contract", "infer", str(made(tmp_path / "a.db", "CREATE TABLE t(a)")), "-o", target)
+    message = error_of("contract", "infer", str(create_database(tmp_path / "a.db", "CREATE TABLE t(a)")), "-o", target)
     assert f"{target}: No such file or directory" in message
 
 

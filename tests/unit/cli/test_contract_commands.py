@@ -28,7 +28,7 @@ def run(server: Serving | None, *arguments: str | Path) -> Result:
     return CliRunner().invoke(contract, [*url, *map(str, arguments)])
 
 
-def good(done: Result) -> str:
+def output_of(done: Result) -> str:
     assert done.exit_code == 0, (done.output, done.exception)
     return done.output
 
@@ -40,12 +40,12 @@ def write(folder: Path, name: str, document: Any) -> Path:
 
 
 def test_contract_check_lists_the_tables() -> None:  # C27
-    told = good(run(None, "check", *sorted(CONTRACTS.glob("*.schema.json"))))
-    assert "route.points: 8 columns, key _parent.id, id" in told
-    assert "scene: 21 columns, single row" in told
+    output = output_of(run(None, "check", *sorted(CONTRACTS.glob("*.schema.json"))))
+    assert "route.points: 8 columns, key _parent.id, id" in output
+    assert "scene: 21 columns, single row" in output
 
 
-def test_check_ends_with_1_and_the_places_of_every_file(tmp_path: Path) -> None:  # C1, C27
+def test_check_exits_with_1_and_locates_the_errors_of_every_file(tmp_path: Path) -> None:  # C1, C27
     wrong = [write(tmp_path, name, bad(name)["contract"]) for name in ("dot-in-a-name", "look-ahead")]
     done = run(None, "check", *wrong, CONTRACTS / "todo.schema.json")
     assert done.exit_code == 1
@@ -56,9 +56,9 @@ def test_check_ends_with_1_and_the_places_of_every_file(tmp_path: Path) -> None:
 
 def test_contract_push_and_pull_return_the_same_document(server: Serving, tmp_path: Path) -> None:  # C27
     path = CONTRACTS / "whiteboard.schema.json"
-    assert "whiteboard: version 1\n" in good(run(server, "push", path))
-    assert "whiteboard: version 1\n" in good(run(server, "push", path))
-    good(run(server, "pull", "whiteboard", "-o", tmp_path / "pulled.schema.json"))
+    assert "whiteboard: version 1\n" in output_of(run(server, "push", path))
+    assert "whiteboard: version 1\n" in output_of(run(server, "push", path))
+    output_of(run(server, "pull", "whiteboard", "-o", tmp_path / "pulled.schema.json"))
     assert json.loads((tmp_path / "pulled.schema.json").read_text()) == json.loads(path.read_text())
 
 
@@ -71,17 +71,17 @@ def project(server: Serving, name: str, *changes: Any) -> str:
 
 
 def test_push_upgrades_projects_that_lose_nothing(server: Serving, tmp_path: Path) -> None:  # C53, C270
-    good(run(server, "push", write(tmp_path, "grows", one_table({"height": TEXT, "unused": TEXT}))))
+    output_of(run(server, "push", write(tmp_path, "grows", one_table({"height": TEXT, "unused": TEXT}))))
     made = project(server, "grows", ["i", "t", ["a"], {"height": "3.2"}])
     file = write(tmp_path, "grows", one_table({"size": {"type": "number", "x-sql": {"renamedFrom": "height"}}}))
-    assert "1 project can be upgraded:\n  grows" in good(run(server, "push", file, "--dry-run"))
-    assert "1 project upgraded:\n  grows" in good(run(server, "push", file))
+    assert "1 project can be upgraded:\n  grows" in output_of(run(server, "push", file, "--dry-run"))
+    assert "1 project upgraded:\n  grows" in output_of(run(server, "push", file))
     answer = server.http.post(f"/v1/projects/{made}/sql", json={"statements": ["SELECT * FROM t"]})
     assert answer.json()["results"][0]["rows"] == [["a", 3.2]]
 
 
 def test_push_stops_before_values_are_lost(server: Serving, tmp_path: Path) -> None:  # C51, C270
-    good(run(server, "push", write(tmp_path, "plan", one_table({"height": TEXT}))))
+    output_of(run(server, "push", write(tmp_path, "plan", one_table({"height": TEXT}))))
     made = project(server, "plan", ["i", "t", ["a"], {"height": "3.2"}], ["i", "t", ["b"], {"height": "high"}])
     file = write(tmp_path, "plan", one_table({"height": {"type": "number"}}))
     stopped = run(server, "push", file)
@@ -96,7 +96,7 @@ def test_push_stops_before_values_are_lost(server: Serving, tmp_path: Path) -> N
         f"  sharelite contract --url {server.url} push {file} --yes",
     ])  # fmt: skip
     assert server.http.get("/v1/contracts/plan").json()["version"] == 1
-    assert """sharelite sql plan --at 2 'SELECT * FROM "t"'""" in good(run(server, "push", file, "--yes"))
+    assert """sharelite sql plan --at 2 'SELECT * FROM "t"'""" in output_of(run(server, "push", file, "--yes"))
     statements = ["SELECT id, height FROM t ORDER BY id"]
     found = [server.http.post(f"/v1/projects/{made}/sql", json={"statements": statements, "at": at}) for at in (2, 3)]
     assert [each.json()["results"][0]["rows"] for each in found] == [
@@ -105,21 +105,21 @@ def test_push_stops_before_values_are_lost(server: Serving, tmp_path: Path) -> N
 
 
 def test_push_names_the_rows_that_violate_the_contract(server: Serving, tmp_path: Path) -> None:  # C52
-    good(run(server, "push", write(tmp_path, "strict", one_table({"a": TEXT}))))
+    output_of(run(server, "push", write(tmp_path, "strict", one_table({"a": TEXT}))))
     project(server, "strict", ["i", "t", ["k"], {}])
     file = write(tmp_path, "strict", one_table({"a": TEXT}, required=["id", "a"]))
     for options in ((), ("--yes",), ("--dry-run",)):
         stopped = run(server, "push", file, *options)
         assert stopped.exit_code == 1
         assert "      t k/a: " in stopped.output and "project upgraded" not in stopped.output
-    told = json.loads(run(server, "push", file, "--json").output)
-    assert (told["pushed"], told["projects"][0]["errors"][0]["key"]) == (False, ["k"])
+    report = json.loads(run(server, "push", file, "--json").output)
+    assert (report["pushed"], report["projects"][0]["errors"][0]["key"]) == (False, ["k"])
 
 
 def test_push_lists_what_changes_and_the_rows_of_a_removed_table(server: Serving, tmp_path: Path) -> None:  # C51, W14
     before = one_table({"a": TEXT, "b": TEXT})
     before["properties"]["old"] = one_table({})["properties"]["t"]
-    good(run(server, "push", write(tmp_path, "less", before)))
+    output_of(run(server, "push", write(tmp_path, "less", before)))
     project(server, "less", ["i", "old", ["k"], {}])
     after = one_table({"c": {**TEXT, "x-sql": {"renamedFrom": "a"}}, "d": TEXT})
     assert run(server, "push", write(tmp_path, "less", after)).output.splitlines()[1:9] == [

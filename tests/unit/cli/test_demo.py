@@ -24,7 +24,7 @@ COUNTS = """
 """
 
 
-def served(data: Path, work: Callable[[Catalog], Awaitable[T]]) -> T:
+def with_catalog(data: Path, work: Callable[[Catalog], Awaitable[T]]) -> T:
     async def inside() -> T:
         app = create_app(data)
         async with app.running():
@@ -43,9 +43,9 @@ def test_the_demo_data_is_loaded_once_and_keeps_later_edits(tmp_path: Path) -> N
         async with catalog.hold(await demo.create_demo_project(catalog, cities=60)) as project:
             return project.version, await counts(project)
 
-    first = served(tmp_path, read_state)
+    first = with_catalog(tmp_path, read_state)
     assert first[1] == [60, 5, 35]
-    assert served(tmp_path, read_state) == first
+    assert with_catalog(tmp_path, read_state) == first
 
 
 def test_a_load_that_was_interrupted_is_completed(tmp_path: Path) -> None:
@@ -58,7 +58,7 @@ def test_a_load_that_was_interrupted_is_completed(tmp_path: Path) -> None:
             await demo.create_demo_project(catalog, cities=60)
             return await counts(project)
 
-    assert served(tmp_path, interrupted) == [60, 5, 35]
+    assert with_catalog(tmp_path, interrupted) == [60, 5, 35]
 
 
 def test_the_demo_names_the_missing_package(monkeypatch: pytest.MonkeyPatch) -> None:

@@ -207,7 +207,7 @@ def test_a_project_is_published_from_a_data_directory(data: Path, tmp_path: Path
         assert answer.exit_code == 0, answer.output
     latest = json.loads((tmp_path / "out/latest.json").read_text())
     assert (latest["version"], (tmp_path / "out" / latest["url"]).stat().st_size) == (3, latest["size"])
-    assert isinstance(run("publish", "nobody", tmp_path / "out", "--data", data).exception, ShareliteError)
+    assert isinstance(run("publish", "missing", tmp_path / "out", "--data", data).exception, ShareliteError)
 
 
 @pytest.mark.parametrize("served", [True, False])

@@ -31,7 +31,7 @@ class FollowerProject:
             raise Quarantined("p", "it is being copied from other nodes")
 
 
-def forwarded(mutation: Mutation, leader: Leader) -> Outcome:
+def forward(mutation: Mutation, leader: Leader) -> Outcome:
     """Send a mutation through node a. `leader` answers as node b, given the number of the attempt; the first answer is
     lost."""
 
@@ -70,12 +70,12 @@ async def repaired_later(attempt: int) -> Outcome:
 
 
 def test_a_mutation_that_may_be_committed_is_not_reported_as_unprocessed() -> None:  # K56
-    assert forwarded(Mutation("ann", EDIT, MutationId("1" * 32, 1)), repaired_later) == Outcome("committed", 7)
+    assert forward(Mutation("ann", EDIT, MutationId("1" * 32, 1)), repaired_later) == Outcome("committed", 7)
 
 
 def test_a_lost_answer_to_a_mutation_without_an_id_is_unknown() -> None:  # K56
     with pytest.raises(MutationOutcomeUnknown):
-        forwarded(Mutation("ann", EDIT), repaired_later)
+        forward(Mutation("ann", EDIT), repaired_later)
 
 
 def test_a_commit_that_this_node_cannot_show_is_not_reported_as_unprocessed() -> None:  # K56
@@ -83,7 +83,7 @@ def test_a_commit_that_this_node_cannot_show_is_not_reported_as_unprocessed() ->
         return Outcome("committed", 8)
 
     with pytest.raises(MutationOutcomeUnknown):
-        forwarded(Mutation("ann", EDIT, MutationId("1" * 32, 1)), committed)
+        forward(Mutation("ann", EDIT, MutationId("1" * 32, 1)), committed)
 
 
 def test_a_mutation_that_cannot_be_forwarded_is_reported_as_unprocessed() -> None:  # K56
@@ -92,4 +92,4 @@ def test_a_mutation_that_cannot_be_forwarded_is_reported_as_unprocessed() -> Non
         deep = [deep]
     edit = Edit((Operation("s", "note", ("n",), {"text": deep}),))
     with pytest.raises(BadRequest, match="cannot be forwarded"):
-        forwarded(Mutation("ann", edit, MutationId("1" * 32, 1)), repaired_later)
+        forward(Mutation("ann", edit, MutationId("1" * 32, 1)), repaired_later)

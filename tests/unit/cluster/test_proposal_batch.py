@@ -34,17 +34,17 @@ class Port(MemoryPort):
         return self.proposed[-1][1]
 
 
-def ticket(body: bytes, project: str = "p", kind: str = "commits") -> PendingProposal:
+def proposal(body: bytes, project: str = "p", kind: str = "commits") -> PendingProposal:
     return PendingProposal(ProposedEntry(project, "e", b"t", 1, b"d", b"r", 2, kind, 2, body), lambda: None)
 
 
 def parts(project: str, count: int) -> list[PendingProposal]:
-    return [ticket(bytes([number]) * PART_BYTES, project, "part") for number in range(count)]
+    return [proposal(bytes([number]) * PART_BYTES, project, "part") for number in range(count)]
 
 
 def test_waiting_entries_share_a_record() -> None:  # K50
     port = Port()
-    outbox, tickets = ProposalBatcher(port), [ticket(b"x", str(number)) for number in range(20)]
+    outbox, tickets = ProposalBatcher(port), [proposal(b"x", str(number)) for number in range(20)]
     for each in tickets:
         outbox.add([each])
     assert len(port.proposed) == 1
@@ -56,9 +56,9 @@ def test_waiting_entries_share_a_record() -> None:  # K50
 def test_imminent_entries_join_the_record() -> None:  # K50
     port, upcoming = Port(), ["q", "r"]
     outbox = ProposalBatcher(port, lambda: bool(upcoming))
-    outbox.add([ticket(b"x")])
+    outbox.add([proposal(b"x")])
     while upcoming:
-        outbox.add([ticket(b"x", upcoming.pop())])
+        outbox.add([proposal(b"x", upcoming.pop())])
     ((payload, _),) = port.proposed
     assert [item.project for item in unpack(payload)] == ["p", "r", "q"]
 
@@ -67,7 +67,7 @@ def test_full_records_do_not_wait_for_each_other() -> None:  # K50
     port = Port()
     outbox = ProposalBatcher(port)
     for _ in range(MAX_IN_FLIGHT + 2):
-        outbox.add([ticket(bytes(TARGET_BYTES))])
+        outbox.add([proposal(bytes(TARGET_BYTES))])
     assert len(port.proposed) == MAX_IN_FLIGHT
 
 
@@ -76,7 +76,7 @@ def test_a_large_entry_does_not_delay_other_projects() -> None:  # K340
     outbox = ProposalBatcher(port)
     outbox.add(parts("large", 20))
     assert len(port.proposed) == MAX_PARTS_IN_FLIGHT
-    outbox.add([ticket(b"small", "small")])
+    outbox.add([proposal(b"small", "small")])
     assert unpack(port.proposed[-1][0])[0].project == "small"
 
 
@@ -97,20 +97,20 @@ def test_a_record_of_many_entries_stays_small() -> None:  # K50
     port = Port()
     outbox = ProposalBatcher(port)
     for _ in range(8):
-        outbox.add([ticket(bytes(100_000))])
+        outbox.add([proposal(bytes(100_000))])
     port.proposed[0][1].set_result("committed")
     assert len(unpack(port.proposed[-1][0])) == 2 and len(port.proposed[-1][0]) <= TARGET_BYTES
 
 
 def test_the_largest_part_fits_into_a_record() -> None:  # K52
-    assert len(pack([ticket(bytes(PART_BYTES + 64), "p" * 32).item])) <= RECORD_LIMIT
+    assert len(pack([proposal(bytes(PART_BYTES + 64), "p" * 32).item])) <= RECORD_LIMIT
 
 
 @pytest.mark.parametrize(("full", "outcome"), [(True, "not_leader"), (False, "unknown")])
-def test_a_ticket_reports_the_outcome(full: bool, outcome: str) -> None:  # K53
+def test_a_proposal_reports_the_outcome(full: bool, outcome: str) -> None:  # K53
     port, reported = Port(), list[int]()
     port.full = full
-    mine = PendingProposal(ticket(b"x").item, lambda: reported.append(1))
+    mine = PendingProposal(proposal(b"x").item, lambda: reported.append(1))
     ProposalBatcher(port).add([mine])
     for _, future in port.proposed:
         future.set_exception(OSError("gone"))

@@ -30,12 +30,12 @@ SMALL = JournalSizes(segment=2000, grow=512, cache=300, keep=0)
 CONFIG = b"\x02"
 
 
-def opened(disk: MemoryDisk, sizes: JournalSizes = SMALL, identity: JournalIdentity = ME) -> Journal:
+def open_journal(disk: MemoryDisk, sizes: JournalSizes = SMALL, identity: JournalIdentity = ME) -> Journal:
     return Journal(disk, FOLDER, identity, sizes, CONFIG, b"abc")
 
 
-def filled(disk: MemoryDisk, count: int, sizes: JournalSizes = SMALL) -> Journal:
-    journal = opened(disk, sizes)
+def filled_journal(disk: MemoryDisk, count: int, sizes: JournalSizes = SMALL) -> Journal:
+    journal = open_journal(disk, sizes)
     for _ in range(count):
         add(journal, 1)
         journal.sync()
@@ -53,29 +53,29 @@ def entries(journal: Journal) -> list[Entry]:
 
 def test_synced_records_survive_in_every_segment() -> None:  # K8
     disk = MemoryDisk()
-    journal = filled(disk, 100)
+    journal = filled_journal(disk, 100)
     journal.set_vote(7, "b.1")
     assert len(disk.files) > 3
-    again = opened(disk)
+    again = open_journal(disk)
     assert entries(again) == entries(journal)
     assert (again.term, again.vote, again.last) == (7, "b.1", 101)
 
 
 def test_unsynced_records_are_lost_after_a_kill() -> None:
     disk = MemoryDisk()
-    journal = filled(disk, 3)
+    journal = filled_journal(disk, 3)
     add(journal, 1)
-    assert opened(disk).last == 4
+    assert open_journal(disk).last == 4
 
 
 def test_preallocated_space_is_not_a_record() -> None:  # K8
     disk = MemoryDisk()
-    journal, sizes = opened(disk), set()
+    journal, sizes = open_journal(disk), set()
     for _ in range(20):
         add(journal, 1)
         journal.sync()
         sizes.add(sum(len(content.now) for content in disk.files.values()))
-        again = opened(disk)
+        again = open_journal(disk)
         assert (entries(again), again.torn_bytes) == (entries(journal), 0)
     assert len(sizes) < 6
 
@@ -84,7 +84,7 @@ def test_a_torn_tail_is_truncated() -> None:  # K8
     for seed in range(300):
         rng = random.Random(seed)
         disk = MemoryDisk()
-        journal = filled(disk, rng.randint(0, 30))
+        journal = filled_journal(disk, rng.randint(0, 30))
         journal.set_vote(3, "c.1")
         kept = entries(journal)
         for _ in range(rng.randint(1, 20)):
@@ -96,17 +96,17 @@ def test_a_torn_tail_is_truncated() -> None:  # K8
                 journal.sync()
         disk.fail_at = None
         disk.lose_power(rng)
-        again = opened(disk)
+        again = open_journal(disk)
         assert entries(again)[: len(kept)] == kept
         assert (again.term, again.vote) == (3, "c.1")
         add(again, 4)
         again.sync()
-        assert entries(opened(disk)) == entries(again)
+        assert entries(open_journal(disk)) == entries(again)
 
 
 def test_a_flipped_bit_in_synced_data_is_an_error() -> None:  # K9
     disk = MemoryDisk()
-    journal = filled(disk, 60)
+    journal = filled_journal(disk, 60)
     journal.sync()
     last = sorted(disk.files)[-1]
     lengths = {name: len(bytes(content.now).rstrip(b"\0")) for name, content in disk.files.items()}
@@ -117,36 +117,36 @@ def test_a_flipped_bit_in_synced_data_is_an_error() -> None:  # K9
             content = disk.files[name]
             content.now[at] ^= 0x10
             with pytest.raises((Damaged, ForeignJournal)):
-                opened(disk)
+                open_journal(disk)
             content.now[at] ^= 0x10
             rejected += 1
     assert rejected > 500
-    assert opened(disk).last == 61
+    assert open_journal(disk).last == 61
 
 
 def test_a_missing_segment_is_rejected() -> None:  # K9
     disk = MemoryDisk()
-    filled(disk, 100)
+    filled_journal(disk, 100)
     del disk.files[sorted(disk.files)[1]]
     with pytest.raises(Damaged):
-        opened(disk)
+        open_journal(disk)
 
 
 def test_a_journal_of_another_incarnation_is_rejected() -> None:  # K10
     disk = MemoryDisk()
-    filled(disk, 3)
+    filled_journal(disk, 3)
     for other in (
         JournalIdentity("cluster", "a", 2),
         JournalIdentity("cluster", "b", 1),
         JournalIdentity("other", "a", 1),
     ):
         with pytest.raises(ForeignJournal):
-            opened(disk, identity=other)
+            open_journal(disk, identity=other)
 
 
 def test_a_failed_sync_is_not_retried() -> None:  # K11
     disk = MemoryDisk()
-    journal = filled(disk, 3)
+    journal = filled_journal(disk, 3)
     disk.fail_at = disk.steps + 1
     add(journal, 1)
     with pytest.raises(JournalFailed):
@@ -154,12 +154,12 @@ def test_a_failed_sync_is_not_retried() -> None:  # K11
     disk.fail_at = None
     with pytest.raises(JournalFailed):
         journal.sync()
-    assert opened(disk).last == 4
+    assert open_journal(disk).last == 4
 
 
 def test_memory_holds_the_newest_payloads_only() -> None:
     disk = MemoryDisk()
-    journal = filled(disk, 200)
+    journal = filled_journal(disk, 200)
     assert sum(len(payload) for payload in journal._recent) <= SMALL.cache
     assert journal.entry(5)[0] == b"p5" * 10
     assert [index for _, index, _ in journal.batch(10, 200)] == [10, 11, 12]
@@ -167,7 +167,7 @@ def test_memory_holds_the_newest_payloads_only() -> None:
 
 def test_a_damaged_payload_is_not_returned() -> None:  # K9
     disk = MemoryDisk()
-    journal = filled(disk, 200)
+    journal = filled_journal(disk, 200)
     content = disk.files[sorted(disk.files)[0]]
     content.now[content.now.index(b"p5p5")] ^= 1
     with pytest.raises(Damaged):
@@ -176,7 +176,7 @@ def test_a_damaged_payload_is_not_returned() -> None:  # K9
 
 def test_a_trim_deletes_segments_and_keeps_the_members() -> None:
     disk = MemoryDisk()
-    journal = filled(disk, 20)
+    journal = filled_journal(disk, 20)
     add(journal, 1, CONFIG + b"abcd")
     for _ in range(80):
         add(journal, 1)
@@ -185,7 +185,7 @@ def test_a_trim_deletes_segments_and_keeps_the_members() -> None:
     before = len(disk.files)
     journal.trim(80, b"manifest")
     assert len(disk.files) < before
-    again = opened(disk)
+    again = open_journal(disk)
     assert (again.snapshot, again.members) == (JournalSnapshot(80, 1, b"manifest", b"abcd"), b"abcd")
     assert entries(again) == entries(journal)
     assert again.base <= 80 < again.last == 102
@@ -193,14 +193,14 @@ def test_a_trim_deletes_segments_and_keeps_the_members() -> None:
 
 def test_a_segment_started_after_a_truncation_continues_from_it() -> None:
     disk = MemoryDisk()
-    journal = filled(disk, 100)
+    journal = filled_journal(disk, 100)
     journal.deleteEntriesFrom(50 - journal.base)
     for _ in range(60):
         add(journal, 2)
         journal.sync()
     journal.commit = journal.last
     journal.trim(journal.last, b"")
-    again = opened(disk)
+    again = open_journal(disk)
     assert (journal.base, journal.base_term) == (again.base, again.base_term)
     assert entries(again) == entries(journal)
 
@@ -209,7 +209,7 @@ def test_an_installed_snapshot_replaces_everything_or_nothing() -> None:
     count = 1
     while True:
         disk = MemoryDisk()
-        journal = filled(disk, 50)
+        journal = filled_journal(disk, 50)
         before = entries(journal)
         disk.fail_at = disk.steps + count
         try:
@@ -217,11 +217,11 @@ def test_an_installed_snapshot_replaces_everything_or_nothing() -> None:
         except JournalFailed:
             disk.fail_at = None
             disk.lose_power(random.Random(count))
-            again = opened(disk)
+            again = open_journal(disk)
             assert entries(again) == before or (again.base, again.last, again.members) == (500, 500, b"abx")
             count += 1
             continue
-        again = opened(disk)
+        again = open_journal(disk)
         assert (again.base, again.base_term, again.commit, again.members) == (500, 9, 500, b"abx")
         assert count > 3
         return
@@ -230,7 +230,7 @@ def test_an_installed_snapshot_replaces_everything_or_nothing() -> None:
 @given(st.lists(st.sampled_from(["add", "sync", "cut", "trim", "kill", "vote", "config"]), max_size=60), st.integers())
 def test_random_operations_match_the_model(steps: list[str], seed: int) -> None:  # K8
     rng, disk = random.Random(seed), MemoryDisk()
-    journal = opened(disk)
+    journal = open_journal(disk)
     for step in steps:
         if step in ("add", "config"):
             payload = CONFIG + b"%d" % rng.randint(0, 99) if step == "config" else b"x" * rng.randint(1, 400)
@@ -247,7 +247,7 @@ def test_random_operations_match_the_model(steps: list[str], seed: int) -> None:
             journal.sync()
         elif step == "kill":
             journal.sync()
-            before, journal = journal, opened(disk)
+            before, journal = journal, open_journal(disk)
             assert (entries(journal), journal.members) == (entries(before), before.members)
             assert (journal.base, journal.snapshot) == (before.base, before.snapshot)
             assert (journal.term, journal.vote) == (before.term, before.vote)

@@ -144,7 +144,7 @@ def endpoints() -> Iterator[Callable[..., Endpoint]]:
         one.transport.close()
 
 
-def turn(endpoints: list[Endpoint], until: Callable[[], Any], seconds: float = TIMEOUT) -> None:
+def poll_until(endpoints: list[Endpoint], until: Callable[[], Any], seconds: float = TIMEOUT) -> None:
     deadline = time.monotonic() + seconds
     while not until():
         assert time.monotonic() < deadline, "the condition was not met in time"
@@ -156,11 +156,11 @@ def turn(endpoints: list[Endpoint], until: Callable[[], Any], seconds: float = T
 def test_messages_arrive_whole_and_in_order(endpoints: Callable[..., Endpoint]) -> None:  # K14
     ann, bob = endpoints("ann"), endpoints("bob")
     ann.transport.set_members((bob.member,))
-    turn([ann, bob], lambda: ann.up)
+    poll_until([ann, bob], lambda: ann.up)
     sent = [{"type": "x", "n": number, "body": bytes(number * 37 % 90_000)} for number in range(300)]
     for message in sent:
         ann.transport.send(bob.member.id, message)
-    turn([ann, bob], lambda: len(bob.received) == len(sent))
+    poll_until([ann, bob], lambda: len(bob.received) == len(sent))
     assert bob.received == [(ann.member.id, message) for message in sent]
 
 
@@ -172,7 +172,7 @@ def test_a_transport_without_free_descriptors_tries_again(
         exhausted.setattr(socket, "socket", exhausted_socket)
         ann.transport.set_members((bob.member,))
         ann.transport.tick()
-    turn([ann, bob], lambda: ann.up)
+    poll_until([ann, bob], lambda: ann.up)
 
 
 def exhausted_socket(*_: Any, **__: Any) -> socket.socket:
@@ -185,9 +185,9 @@ def test_an_unknown_node_gets_responses_while_connected(
     monkeypatch.setattr(transports, "NON_MEMBER_SECONDS", 0.2)
     ann, bob = endpoints("ann"), endpoints("bob")
     ann.transport.set_members((bob.member,))
-    turn([ann, bob], lambda: ann.up and bob.up)
+    poll_until([ann, bob], lambda: ann.up and bob.up)
     ann.transport.set_members(())
-    turn([ann, bob], lambda: not ann.up and not bob.up)
+    poll_until([ann, bob], lambda: not ann.up and not bob.up)
 
 
 def test_a_removed_member_gets_responses_while_connected(endpoints: Callable[..., Endpoint]) -> None:
@@ -195,11 +195,11 @@ def test_a_removed_member_gets_responses_while_connected(endpoints: Callable[...
     ann, bob = endpoints("ann"), endpoints("bob")
     ann.transport.set_members((bob.member,))
     bob.transport.set_members((ann.member,))
-    turn([ann, bob], lambda: ann.up and bob.up)
+    poll_until([ann, bob], lambda: ann.up and bob.up)
     bob.transport.set_members(())
-    turn([ann, bob], lambda: bob.up)
+    poll_until([ann, bob], lambda: bob.up)
     bob.transport.send(ann.member.id, {"n": 1})
-    turn([ann, bob], lambda: ann.received)
+    poll_until([ann, bob], lambda: ann.received)
 
 
 def test_the_buffer_of_a_slow_peer_is_bounded(
@@ -208,26 +208,26 @@ def test_the_buffer_of_a_slow_peer_is_bounded(
     monkeypatch.setattr(transports, "MAX_QUEUED_BYTES", 2 << 20)
     ann, bob = endpoints("ann"), endpoints("bob")
     ann.transport.set_members((bob.member,))
-    turn([ann, bob], lambda: ann.up)
+    poll_until([ann, bob], lambda: ann.up)
     for _ in range(100):
         ann.transport.send(bob.member.id, {"body": bytes(1 << 20)})
         out = ann.transport._out.get(bob.member.id)
         assert out is None or out.connection.queued_bytes <= 4 << 20
     assert not ann.up
-    turn([ann, bob], lambda: ann.up)
+    poll_until([ann, bob], lambda: ann.up)
 
 
 def test_a_member_that_sends_garbage_is_disconnected_and_can_reconnect(endpoints: Callable[..., Endpoint]) -> None:
     ann, bob = endpoints("ann"), endpoints("bob")
     ann.transport.set_members((bob.member,))
-    turn([ann, bob], lambda: ann.up)
+    poll_until([ann, bob], lambda: ann.up)
     out = ann.transport._out[bob.member.id]
     assert out.initiator.session is not None
     out.connection.send(out.initiator.session.seal(b"\xc1 is no msgpack"))
-    turn([ann, bob], lambda: bob.member.id not in ann.up)
-    turn([ann, bob], lambda: ann.up)
+    poll_until([ann, bob], lambda: bob.member.id not in ann.up)
+    poll_until([ann, bob], lambda: ann.up)
     ann.transport.send(bob.member.id, {"n": 1})
-    turn([ann, bob], lambda: bob.received)
+    poll_until([ann, bob], lambda: bob.received)
 
 
 class Bomb:
@@ -284,7 +284,7 @@ def memory(pid: int) -> int:
 def test_an_unauthenticated_connection_is_closed_soon(single_node: RealCluster, name: str) -> None:  # K16
     pid = single_node.handles[0].pid
     assert pid is not None
-    before, record_count = memory(pid), len(single_node.told[0].records)
+    before, record_count = memory(pid), len(single_node.owners[0].records)
     for _ in range(1 if name in ("nothing", "truncated handshake") else 10):
         assert send_raw(single_node, ATTACKS[name]) in (0, HELLO_BYTES), (
             "an unauthenticated peer receives at most 32 random bytes"
@@ -292,7 +292,7 @@ def test_an_unauthenticated_connection_is_closed_soon(single_node: RealCluster, 
     assert memory(pid) - before < 1 << 20
     assert not Path("executed").exists()
     single_node.write(b"still there")
-    assert set(single_node.told[0].payloads[record_count:]) == {b"still there"}
+    assert set(single_node.owners[0].payloads[record_count:]) == {b"still there"}
 
 
 def test_many_unauthenticated_connections_replace_each_other(single_node: RealCluster) -> None:  # K16

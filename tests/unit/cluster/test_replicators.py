@@ -17,7 +17,7 @@ from sharelite.cluster.cluster_replicator import ClusterReplicator
 from sharelite.cluster.single_node import SingleNode
 from sharelite.errors import DiskFull, MutationOutcomeUnknown, NotLeading, OutOfOrder
 from sharelite.model import Outcome
-from sharelite.pipeline import replica_applier as taking
+from sharelite.pipeline import replica_applier
 from sharelite.pipeline.write_pipeline import WritePipeline
 from sharelite.project.open_pipeline import commit_first_version, open_pipeline
 from sharelite.schema.contract import Contract
@@ -34,7 +34,7 @@ from tests.support.write_pipelines import (
     code,
     delete,
     insert,
-    one,
+    only_outcome,
     put,
     row_digest,
     rows,
@@ -42,7 +42,7 @@ from tests.support.write_pipelines import (
 )
 
 
-class Body:
+class Nodes:
     """The nodes on which pipelines run. `pipeline` opens a node's pipeline on its project."""
 
     def __init__(self, folder: Path, cluster: MemoryCluster | None) -> None:
@@ -100,67 +100,73 @@ def wait_for(condition: Any) -> None:
 
 
 @pytest.fixture(params=["alone", "cluster"])
-def body(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[Body]:
+def body(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[Nodes]:
     if request.param == "alone":
-        created = Body(tmp_path, None)
+        created = Nodes(tmp_path, None)
         yield created
         created.close()
         return
     with MemoryCluster("a", "b", "c").running() as cluster:
-        created = Body(tmp_path, cluster)
+        created = Nodes(tmp_path, cluster)
         wait_for(lambda: created.nodes["a"].leading)
         yield created
         created.close()
 
 
 @pytest.fixture
-def cluster(tmp_path: Path) -> Iterator[Body]:
+def cluster(tmp_path: Path) -> Iterator[Nodes]:
     with MemoryCluster("a", "b", "c").running() as memory:
-        created = Body(tmp_path, memory)
+        created = Nodes(tmp_path, memory)
         wait_for(lambda: created.nodes["a"].leading)
         yield created
         created.close()
 
 
-def test_a_mutation_is_committed_with_the_next_version(body: Body) -> None:  # K51
+def test_a_mutation_is_committed_with_the_next_version(body: Nodes) -> None:  # K51
     ann = Client(body.pipeline())
     assert ann.do(insert("note", "n", text="hello")) == Outcome("committed", 2)
     assert ann.do(update("note", "n", text="bye")) == Outcome("committed", 3)
     assert rows(body.folder / "a", "SELECT text FROM note") == [("bye",)]
 
 
-def test_an_id_has_one_effect_and_one_answer(body: Body) -> None:  # K51
+def test_an_id_has_one_effect_and_one_answer(body: Nodes) -> None:  # K51
     ann = Client(body.pipeline())
     mutation = ann.mutation(insert("note", "n"))
-    assert one(ann.pipeline.run([mutation])) == one(ann.pipeline.run([mutation])) == Outcome("committed", 2)
+    assert (
+        only_outcome(ann.pipeline.run([mutation]))
+        == only_outcome(ann.pipeline.run([mutation]))
+        == Outcome("committed", 2)
+    )
     rejected = ann.mutation(insert("note", "n"))
-    assert code(one(ann.pipeline.run([rejected]))) == code(one(ann.pipeline.run([rejected]))) == "exists"
+    assert (
+        code(only_outcome(ann.pipeline.run([rejected]))) == code(only_outcome(ann.pipeline.run([rejected]))) == "exists"
+    )
 
 
-def test_counters_are_accepted_in_order(body: Body) -> None:  # K51
+def test_counters_are_accepted_in_order(body: Nodes) -> None:  # K51
     late = Client(body.pipeline(), start=3)
     (answer,) = late.pipeline.run([late.mutation(insert("note", "n"))]).answers
     assert isinstance(answer, OutOfOrder)
 
 
-def test_a_batch_is_one_entry(body: Body) -> None:  # K51
+def test_a_batch_is_one_entry(body: Nodes) -> None:  # K51
     ann = Client(body.pipeline())
     before = ann.pipeline.position.seq
     ann.pipeline.run([ann.mutation(insert("note", str(number))) for number in range(5)])
     assert ann.pipeline.position.seq == before + 1 and ann.pipeline.position.version == 6
 
 
-def test_acknowledged_mutations_survive_a_restart(body: Body) -> None:  # K51
+def test_acknowledged_mutations_survive_a_restart(body: Nodes) -> None:  # K51
     ann = Client(body.pipeline())
     mutation = ann.mutation(insert("note", "n"))
     ann.pipeline.run([mutation])
     body.pipelines.pop("a").close()
     again = body.pipeline()
     assert again.position.version == 2
-    assert one(again.run([mutation])) == Outcome("committed", 2)
+    assert only_outcome(again.run([mutation])) == Outcome("committed", 2)
 
 
-def test_a_large_mutation_is_replicated_in_parts(body: Body, monkeypatch: pytest.MonkeyPatch) -> None:  # K52
+def test_a_large_mutation_is_replicated_in_parts(body: Nodes, monkeypatch: pytest.MonkeyPatch) -> None:  # K52
     monkeypatch.setattr(entries, "PART_BYTES", 2000)
     ann = Client(body.pipeline())
     before = ann.pipeline.position.seq
@@ -169,7 +175,7 @@ def test_a_large_mutation_is_replicated_in_parts(body: Body, monkeypatch: pytest
     assert rows(body.folder / "a", "SELECT count(*) FROM note") == [(100,)]
 
 
-def test_followers_have_the_same_rows(cluster: Body, monkeypatch: pytest.MonkeyPatch) -> None:  # K51
+def test_followers_have_the_same_rows(cluster: Nodes, monkeypatch: pytest.MonkeyPatch) -> None:  # K51
     monkeypatch.setattr(entries, "PART_BYTES", 2000)
     ann = Client(cluster.pipeline("a"))
     ann.do(insert("note", "n", text="hello"), insert("note.points", ("n", "p")))
@@ -186,19 +192,19 @@ def test_followers_have_the_same_rows(cluster: Body, monkeypatch: pytest.MonkeyP
         assert row_digest(cluster.folder / name) == row_digest(cluster.folder / "a") == pipeline.row_digest
 
 
-def test_the_next_leader_knows_earlier_results(cluster: Body) -> None:  # K53
+def test_the_next_leader_knows_earlier_results(cluster: Nodes) -> None:  # K53
     ann = Client(cluster.pipeline("a"))
     mutation = ann.mutation(insert("note", "n"))
-    assert one(ann.pipeline.run([mutation])) == Outcome("committed", 2)
+    assert only_outcome(ann.pipeline.run([mutation])) == Outcome("committed", 2)
     assert cluster.cluster is not None
     cluster.cluster.elect("b")
     wait_for(lambda: cluster.nodes["b"].leading)
     pipeline = cluster.follower("b", 2)
-    assert one(pipeline.run([mutation])) == Outcome("committed", 2)
+    assert only_outcome(pipeline.run([mutation])) == Outcome("committed", 2)
     assert Client(pipeline, start=2).do(insert("note", "m")) == Outcome("committed", 3)
 
 
-def test_a_follower_rejects_mutations(cluster: Body) -> None:  # K53
+def test_a_follower_rejects_mutations(cluster: Nodes) -> None:  # K53
     cluster.pipeline("a")
     pipeline = cluster.follower("b", 1)
     ben = Client(pipeline)
@@ -206,7 +212,7 @@ def test_a_follower_rejects_mutations(cluster: Body) -> None:  # K53
     assert isinstance(answer, NotLeading) and pipeline.position.version == 1
 
 
-def test_a_leader_without_a_majority_confirms_no_result(cluster: Body) -> None:  # K200
+def test_a_leader_without_a_majority_confirms_no_result(cluster: Nodes) -> None:  # K200
     assert cluster.cluster is not None
     ann = Client(cluster.pipeline("a"))
     known = ann.mutation(insert("note", "n"))
@@ -224,7 +230,7 @@ def test_a_leader_without_a_majority_confirms_no_result(cluster: Body) -> None: 
     assert [name for name, (answer,) in answers.items() if not isinstance(answer, NotLeading)] == []
 
 
-def test_an_unknowingly_replaced_leader_applies_newer_entries_first(cluster: Body) -> None:  # K200
+def test_an_unknowingly_replaced_leader_applies_newer_entries_first(cluster: Nodes) -> None:  # K200
     assert cluster.cluster is not None
     ann = Client(cluster.pipeline("a"))
     cluster.follower("b", 1)
@@ -232,13 +238,13 @@ def test_an_unknowingly_replaced_leader_applies_newer_entries_first(cluster: Bod
     first = ann.mutation(insert("note", "n"))
     cluster.cluster.elect("b")
     wait_for(lambda: cluster.nodes["b"].leading)
-    assert one(cluster.pipelines["b"].run([first])) == Outcome("committed", 2)
+    assert only_outcome(cluster.pipelines["b"].run([first])) == Outcome("committed", 2)
     cluster.cluster.elect("a")
     wait_for(lambda: cluster.nodes["a"].leading)
-    assert one(ann.pipeline.run([second])) == Outcome("committed", 3)
+    assert only_outcome(ann.pipeline.run([second])) == Outcome("committed", 3)
 
 
-def test_pending_mutations_of_a_deposed_leader_have_an_unknown_outcome(cluster: Body) -> None:  # K53
+def test_pending_mutations_of_a_deposed_leader_have_an_unknown_outcome(cluster: Nodes) -> None:  # K53
     assert cluster.cluster is not None
     ann = Client(cluster.pipeline("a"))
     cluster.follower("b", 1)
@@ -251,13 +257,13 @@ def test_pending_mutations_of_a_deposed_leader_have_an_unknown_outcome(cluster: 
     wait_for(lambda: cluster.nodes["b"].leading)
     ben = Client(cluster.pipelines["b"], "c" * 32)
     assert ben.do(insert("note", "m")) == Outcome("committed", 2)
-    assert one(cluster.pipelines["b"].run([mutation])) == Outcome("committed", 3)
+    assert only_outcome(cluster.pipelines["b"].run([mutation])) == Outcome("committed", 3)
     wait_for(lambda: ann.pipeline.catch_up() is not None and ann.pipeline.position == cluster.pipelines["b"].position)
     assert row_digest(cluster.folder / "a") == row_digest(cluster.folder / "b")
 
 
 def test_an_entry_with_an_unknown_outcome_is_applied_at_most_once(
-    cluster: Body, monkeypatch: pytest.MonkeyPatch
+    cluster: Nodes, monkeypatch: pytest.MonkeyPatch
 ) -> None:  # K53
     assert cluster.cluster is not None
     ann = Client(cluster.pipeline("a"))
@@ -270,10 +276,10 @@ def test_an_entry_with_an_unknown_outcome_is_applied_at_most_once(
     cluster.cluster.release()
     wait_for(lambda: ann.pipeline.has_unapplied)
     assert ann.pipeline.catch_up().commits[0].version == 2
-    assert one(ann.pipeline.run([mutation])) == Outcome("committed", 2)
+    assert only_outcome(ann.pipeline.run([mutation])) == Outcome("committed", 2)
 
 
-def test_a_superseded_entry_is_dry_run_again(cluster: Body) -> None:  # K51
+def test_a_superseded_entry_is_dry_run_again(cluster: Nodes) -> None:  # K51
     assert cluster.cluster is not None
     ann = Client(cluster.pipeline("a"))
     pipeline = cluster.follower("b", 1)
@@ -296,7 +302,7 @@ def test_a_superseded_entry_is_dry_run_again(cluster: Body) -> None:  # K51
     assert ann.pipeline.position.version == 2
 
 
-def test_a_full_disk_at_a_follower_loses_nothing(cluster: Body) -> None:  # K54
+def test_a_full_disk_at_a_follower_loses_nothing(cluster: Nodes) -> None:  # K54
     ann = Client(cluster.pipeline("a"))
     pipeline = cluster.follower("b", 1)
     log = PipelineInternals(pipeline).log
@@ -310,7 +316,7 @@ def test_a_full_disk_at_a_follower_loses_nothing(cluster: Body) -> None:  # K54
     assert pipeline.position == ann.pipeline.position
 
 
-def test_a_replica_with_wrong_rows_rebuilds_itself(cluster: Body) -> None:  # K60
+def test_a_replica_with_wrong_rows_rebuilds_itself(cluster: Nodes) -> None:  # K60
     ann = Client(cluster.pipeline("a"))
     ann.do(insert("note", "n", text="hello"))
     pipeline = cluster.follower("b", 2)
@@ -324,7 +330,7 @@ def _full(*_: Any) -> Any:
     raise apsw.FullError("full")
 
 
-def behind(cluster: Body, entries: int) -> tuple[Client, WritePipeline]:
+def lagging_follower(cluster: Nodes, entries: int) -> tuple[Client, WritePipeline]:
     """A client at the leader, and a follower's pipeline that has not applied the client's last writes."""
     ann = Client(cluster.pipeline("a"))
     ann.do(insert("note", "n", text="hello"))
@@ -336,12 +342,12 @@ def behind(cluster: Body, entries: int) -> tuple[Client, WritePipeline]:
     return ann, pipeline
 
 
-@pytest.mark.parametrize("most", [1, 3, taking.MAX_RECORDS])
+@pytest.mark.parametrize("most", [1, 3, replica_applier.MAX_RECORDS])
 def test_applying_waiting_entries_together_gives_the_same_rows(
-    cluster: Body, most: int, monkeypatch: pytest.MonkeyPatch
+    cluster: Nodes, most: int, monkeypatch: pytest.MonkeyPatch
 ) -> None:  # K90
-    ann, pipeline = behind(cluster, 20)
-    monkeypatch.setattr(taking, "MAX_RECORDS", most)
+    ann, pipeline = lagging_follower(cluster, 20)
+    monkeypatch.setattr(replica_applier, "MAX_RECORDS", most)
     arrival = pipeline.catch_up()
     assert [commit.version for commit in arrival.commits] == list(range(3, 23))
     assert (pipeline.position, pipeline.row_digest) == (ann.pipeline.position, ann.pipeline.row_digest)
@@ -351,16 +357,16 @@ def test_applying_waiting_entries_together_gives_the_same_rows(
     assert len(common) >= 20 and all(apply_queues[0].digests()[seq] == apply_queues[1].digests()[seq] for seq in common)
 
 
-def test_wrong_rows_are_rebuilt_before_waiting_entries_are_applied(cluster: Body) -> None:  # K60, K90
-    ann, pipeline = behind(cluster, 20)
+def test_wrong_rows_are_rebuilt_before_waiting_entries_are_applied(cluster: Nodes) -> None:  # K60, K90
+    ann, pipeline = lagging_follower(cluster, 20)
     PipelineInternals(pipeline).files.database.row_digest ^= 1
     assert len(pipeline.catch_up().commits) == 20
     assert (pipeline.position, pipeline.row_digest) == (ann.pipeline.position, ann.pipeline.row_digest)
     assert list(cluster.folder.glob("b/data.db.damaged-*"))
 
 
-def test_waiting_entries_are_published_although_a_full_disk_prevents_a_transaction(cluster: Body) -> None:  # K54
-    ann, pipeline = behind(cluster, 3)
+def test_waiting_entries_are_published_although_a_full_disk_prevents_a_transaction(cluster: Nodes) -> None:  # K54
+    ann, pipeline = lagging_follower(cluster, 3)
     ann.do(put("note", "large", any="x" * 60_000))
     wait_for(lambda: len(cluster.nodes["b"].apply_queue(PROJECT).peek_many(5)) == 4)
     rows = PipelineInternals(pipeline).rows
@@ -371,8 +377,8 @@ def test_waiting_entries_are_published_although_a_full_disk_prevents_a_transacti
 
 
 @pytest.mark.parametrize("name", ["log", "data"])
-def test_waiting_entries_are_applied_after_a_full_disk(cluster: Body, name: str) -> None:  # K54, K90
-    ann, pipeline = behind(cluster, 20)
+def test_waiting_entries_are_applied_after_a_full_disk(cluster: Nodes, name: str) -> None:  # K54, K90
+    ann, pipeline = lagging_follower(cluster, 20)
     inside = PipelineInternals(pipeline)
     connection = inside.entries if name == "log" else inside.rows
     pages = connection.pragma("max_page_count")

@@ -24,7 +24,7 @@ from sharelite.sync.schema_steps import run_steps
 from sharelite.sync.stored_tables import read_tables
 from tests.support.contract_files import insert
 from tests.support.write_pipelines import SCENE, Client, delete, put
-from tests.unit.project.test_project import opened
+from tests.unit.project.test_project import open_project
 
 SEEDS = range(200) if os.environ.get("SHARELITE_LONG") else range(3)
 STEPS = 25
@@ -43,7 +43,7 @@ def state(connection: apsw.Connection) -> State:
     return found
 
 
-def applied(before: State, changes: Sequence[Change]) -> State:
+def apply_changes(before: State, changes: Sequence[Change]) -> State:
     after = copy.deepcopy(before)
     for change in changes:
         name = (change.table, change.key)
@@ -116,7 +116,7 @@ def test_every_version_of_a_random_history_can_be_read(seed: int, tmp_path: Path
 
 
 async def _random_history(folder: Path, random: Random) -> None:
-    async with opened(folder) as (project, ann):
+    async with open_project(folder) as (project, ann):
         known = {1: await project.read(state)}
         contracts = {1: project.contract}
         for _ in range(STEPS):
@@ -127,14 +127,14 @@ async def _random_history(folder: Path, random: Random) -> None:
             elif step < 0.85:
                 await project.upgrade(contract(random), "ann", lose_data=True)
             else:
-                await _back(project, known, contracts, random)
+                await _roll_back(project, known, contracts, random)
             if project.version > before:
                 known[project.version], contracts[project.version] = await project.read(state), project.contract
         for _ in range(2):
             start, end = sorted(random.choices(sorted(known), k=2))
             changes = [change for change, _ in await project.history.diff(start, end)]
             then = upgraded(known[start], contracts[start], contracts[end])
-            assert applied(then, changes) == known[end], (start, end)
+            assert apply_changes(then, changes) == known[end], (start, end)
         for version in random.sample(sorted(known), 2):
             await project.history.snapshot(version)
             assert await project.readers.query(lambda then: state(then.connection), version) == known[version], version
@@ -147,7 +147,7 @@ async def _batch(project: Project, ann: Client, random: Random) -> list[Outcome]
     return await asyncio.gather(*map(project.mutate, mutations))
 
 
-async def _back(project: Project, known: dict[int, State], contracts: dict[int, Contract], random: Random) -> None:
+async def _roll_back(project: Project, known: dict[int, State], contracts: dict[int, Contract], random: Random) -> None:
     version = random.choice(sorted(known))
     now, tables = await project.read(state), project.contract.tables
     await project.history.rollback(version, "ann", skip_invalid=True)

@@ -31,7 +31,7 @@ T = TypeVar("T")
 
 
 @asynccontextmanager
-async def opened(
+async def open_project(
     folder: Path, replicator: Replicator | None = None, contract: dict[str, Any] = SCENE
 ) -> AsyncIterator[tuple[Project, Client]]:
     pool = ThreadPoolExecutor(4)
@@ -47,7 +47,7 @@ async def opened(
 
 def run(folder: Path, scenario: Callable[[Project, Client], Awaitable[T]], replicator: Replicator | None = None) -> T:
     async def main() -> T:
-        async with opened(folder, replicator) as (project, client):
+        async with open_project(folder, replicator) as (project, client):
             return await scenario(project, client)
 
     return asyncio.run(main())
@@ -214,7 +214,7 @@ def test_a_partly_committed_statement_is_not_retried(tmp_path: Path) -> None:  #
 
 def test_an_error_says_which_table_changes_are_committed(tmp_path: Path) -> None:  # Q200
     async def scenario() -> None:
-        async with opened(tmp_path, _Full(), empty_contract()) as (project, _):
+        async with open_project(tmp_path, _Full(), empty_contract()) as (project, _):
             request = SqlRequest(tuple(Statement(f"CREATE TABLE {name}(x)") for name in "ab"))
             with pytest.raises(MutationOutcomeUnknown, match="the statements before /statements/1 are committed"):
                 await project_sql.run(project, request, "ann")

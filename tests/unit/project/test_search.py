@@ -62,7 +62,7 @@ def trees(**more: Any) -> Contract:
 
 
 @asynccontextmanager
-async def opened(folder: Path, contract: Contract) -> AsyncIterator[tuple[Project, Client]]:
+async def open_project(folder: Path, contract: Contract) -> AsyncIterator[tuple[Project, Client]]:
     pool, files = ThreadPoolExecutor(4), databases(folder)
     new = not files.data_path.exists()
     pipeline = (
@@ -109,31 +109,31 @@ class RandomEditor:
 
 def scan(data: apsw.Connection, text: str | None, box: tuple[float, ...]) -> list[tuple[str, Key]]:
     """The same search as a full scan."""
-    return list(scanned(data, text, box))
+    return list(matching_rows(data, text, box))
 
 
-def scanned(data: apsw.Connection, text: str | None, box: tuple[float, ...]) -> Iterator[tuple[str, Key]]:
+def matching_rows(data: apsw.Connection, text: str | None, box: tuple[float, ...]) -> Iterator[tuple[str, Key]]:
     for id, rank, tags, x, y in data.execute('SELECT id, rank, tags, "at.x", "at.y" FROM tree_full'):
-        if has(text, rank, tags) and (not box or meets([x, y], [x, y], box)):
+        if contains_prefix(text, rank, tags) and (not box or intersects([x, y], [x, y], box)):
             yield "tree", (id,)
     for parent, id, word in data.execute('SELECT "_parent.id", id, word FROM "tree.rings_full"'):
-        if text and not box and has(text, word):
+        if text and not box and contains_prefix(text, word):
             yield "tree.rings", (parent, id)
     for id, *sides in data.execute("SELECT * FROM wall_full"):
-        if not text and meets(sides[:3], sides[3:], box):
+        if not text and intersects(sides[:3], sides[3:], box):
             yield "wall", (id,)
     for id, line in data.execute("SELECT * FROM pipeline_full"):
         ends = json.loads(line)["coordinates"] if line else []
-        if not text and ends and meets(ends[0], ends[1], box):
+        if not text and ends and intersects(ends[0], ends[1], box):
             yield "pipeline", (id,)
 
 
-def has(text: str | None, *columns: str | None) -> bool:
+def contains_prefix(text: str | None, *columns: str | None) -> bool:
     plain = " ".join(column or "" for column in columns).lower().replace("ä", "a")
     return text is None or any(word.startswith(text.lower().replace("ä", "a")) for word in re.findall(r"\w+", plain))
 
 
-def meets(one: Sequence[Any], other: Sequence[Any], box: tuple[float, ...]) -> bool:
+def intersects(one: Sequence[Any], other: Sequence[Any], box: tuple[float, ...]) -> bool:
     half = len(box) // 2
     pairs = list(zip(one, other, box[:half], box[half:], strict=False))
     return None not in (*one, *other) and all(min(a, b) <= high and max(a, b) >= low for a, b, low, high in pairs)
@@ -146,7 +146,7 @@ def test_a_search_equals_a_full_scan(tmp_path: Path, seed: int) -> None:  # T1
 
     async def day(contract: Contract, number: int) -> tuple[Contract, Files]:
         """A day of edits. Returns the contract at its end, and the files at noon."""
-        async with opened(tmp_path, contract) as (project, ann):
+        async with open_project(tmp_path, contract) as (project, ann):
             editor, morning, noon = RandomEditor(project, ann, random), project.version, random.randrange(6)
             for hour in range(6):
                 await asyncio.gather(*[editor.edit() for _ in range(random.randrange(12))])
@@ -163,10 +163,10 @@ def test_a_search_equals_a_full_scan(tmp_path: Path, seed: int) -> None:  # T1
     contract = trees()
     for number in range(4):
         evening, files = asyncio.run(day(contract, number))
-        contract = evening if harm(files, random) else contract
+        contract = evening if damage_files(files, random) else contract
 
 
-def harm(noon: Files, random: Random) -> bool:
+def damage_files(noon: Files, random: Random) -> bool:
     """Change the files between two days: not at all, remove or damage the indexes, or reset them or everything else to
     noon, as after a power loss. Returns whether the project still has its latest state."""
     search = {path: content for path, content in noon.items() if path.name.startswith("search")}
@@ -190,7 +190,7 @@ def test_indexes_are_rebuilt_after_lost_versions(tmp_path: Path) -> None:  # T1
     """As on a node whose log was behind after a power loss, and which continues with the log of the others."""
 
     async def written(*args: str) -> list[Key]:
-        async with opened(tmp_path, trees()) as (project, ann):
+        async with open_project(tmp_path, trees()) as (project, ann):
             for word in args:
                 await project.mutate(ann.mutation(put("tree", word, rank=word)))
             return [hit.key for hit in (await find(project, SearchQuery("oak"))).rows]
@@ -207,7 +207,7 @@ def test_a_rewritten_table_is_indexed_again(tmp_path: Path) -> None:  # T1
     """Its rows may have different rowids afterwards."""
 
     async def scenario() -> None:
-        async with opened(tmp_path, trees(age={"type": "integer"})) as (project, ann):
+        async with open_project(tmp_path, trees(age={"type": "integer"})) as (project, ann):
             for word in ("oak", "elm", "ash"):
                 await project.mutate(ann.mutation(put("tree", word, rank=word)))
             assert (await find(project, SearchQuery("oak"))).rows[0].key == ("oak",)
@@ -218,10 +218,10 @@ def test_a_rewritten_table_is_indexed_again(tmp_path: Path) -> None:  # T1
 
 
 def test_a_long_statement_does_not_block_other_clients(tmp_path: Path) -> None:  # Q8
-    """Finding out whether it uses a search index takes half a second."""
+    """Determining whether it uses a search index takes half a second."""
 
     async def scenario() -> None:
-        async with opened(tmp_path, trees()) as (project, _):
+        async with open_project(tmp_path, trees()) as (project, _):
             statement = Statement("SELECT * FROM tree_fulltext " + "a " * 500_000)
             searching = asyncio.create_task(project_sql.uses_search_index(project, [statement]))
             await asyncio.sleep(0)
@@ -233,7 +233,7 @@ def test_a_long_statement_does_not_block_other_clients(tmp_path: Path) -> None: 
 
 def test_indexes_of_another_release_are_rebuilt(tmp_path: Path) -> None:  # T1
     async def scenario() -> None:
-        async with opened(tmp_path, trees()) as (project, ann):
+        async with open_project(tmp_path, trees()) as (project, ann):
             await project.mutate(ann.mutation(put("tree", "a", rank="oak")))
             other = apsw.Connection(str(tmp_path / "search-1.db"))
             other.execute("CREATE TABLE _stamp(version, columns, of, its, own)")
@@ -245,7 +245,7 @@ def test_indexes_of_another_release_are_rebuilt(tmp_path: Path) -> None:  # T1
 
 def test_a_search_does_not_wait_for_versions_beyond_the_log(tmp_path: Path) -> None:  # T1
     async def scenario() -> None:
-        async with opened(tmp_path, trees()) as (project, _):
+        async with open_project(tmp_path, trees()) as (project, _):
             assert changed_keys(databases(tmp_path).log_reader(), 1, project.version + 1, ["tree"]) is None
 
     asyncio.run(scenario())
@@ -255,7 +255,7 @@ def test_indexes_of_damaged_rows_are_deleted(tmp_path: Path) -> None:  # T1
     """The disk changed a row before it was indexed. The rows are rebuilt from the log."""
 
     async def scenario() -> None:
-        async with opened(tmp_path, trees()) as (project, ann):
+        async with open_project(tmp_path, trees()) as (project, ann):
             await project.mutate(ann.mutation(put("tree", "a", rank="oak")))
             other = apsw.Connection(str(tmp_path / "data.db"))
             other.execute("UPDATE tree SET rank='elm'")

@@ -31,7 +31,7 @@ def _contract(**size: Any) -> Contract:
     return Contract.parse(document)
 
 
-async def _behind(project: Project, *waiting: Awaitable[Any], late: Mutation | None = None) -> list[Any]:
+async def _run_after_mutation(project: Project, *waiting: Awaitable[Any], late: Mutation | None = None) -> list[Any]:
     """The results of tasks that start on the current state, but run after one more mutation."""
     async with project.exclusive():
         tasks = []
@@ -48,7 +48,7 @@ def _notes(connection: apsw.Connection) -> Any:
     return connection.execute("SELECT id, text, size FROM note ORDER BY id").fetchall()
 
 
-def test_tags_can_be_read_during_a_write(tmp_path: Path) -> None:  # H1
+def test_named_versions_can_be_read_during_a_write(tmp_path: Path) -> None:  # H1
     async def scenario(project: Project, ann: Client) -> None:
         created = await project.history.name_version("good", "ann")
         writer = PipelineInternals(project).entries
@@ -66,7 +66,9 @@ def test_a_restore_across_rewritten_tables_includes_concurrent_edits(tmp_path: P
         await project.mutate(ann.mutation(update("note", "a", text="two")))
         await project.history.snapshot(first.version)
         late = ann.mutation(update("note", "a", text="three", size=6.0), insert("note", "c"))
-        (rolled,) = await _behind(project, project.history.rollback(first.version, "ann", skip_invalid=True), late=late)
+        (rolled,) = await _run_after_mutation(
+            project, project.history.rollback(first.version, "ann", skip_invalid=True), late=late
+        )
         assert isinstance(rolled, RollbackResult) and rolled.skipped == ()
         assert await project.read(_notes) == [("a", "one", 5.0), ("b", None, 12.0)], "12 was the default"
 
@@ -78,7 +80,7 @@ def test_a_concurrent_contract_change_stops_a_restore(tmp_path: Path) -> None:  
         first = await project.mutate(ann.mutation(insert("note", "a", text="one")))
         await project.mutate(ann.mutation(update("note", "a", text="two")))
         upgrade = project.upgrade(_contract(default=13), "ann", lose_data=True)
-        _, stopped = await _behind(project, upgrade, project.history.rollback(first.version, "ann"))
+        _, stopped = await _run_after_mutation(project, upgrade, project.history.rollback(first.version, "ann"))
         assert isinstance(stopped, StatementRejected) and stopped.code == "conflict"
         await project.history.rollback(first.version, "ann", skip_invalid=True)
         assert [row[:2] for row in await project.read(_notes)] == [("a", "one")]
@@ -116,7 +118,7 @@ def test_creating_old_snapshots_leaves_reader_threads_free(tmp_path: Path) -> No
 def test_a_snapshot_of_the_current_version_excludes_later_commits(tmp_path: Path) -> None:  # H11
     async def scenario(project: Project, ann: Client) -> None:
         late, version = ann.mutation(put("note", "a")), project.version
-        (snapshot,) = await _behind(project, project.history.snapshot(version), late=late)
+        (snapshot,) = await _run_after_mutation(project, project.history.snapshot(version), late=late)
         assert (snapshot.manifest.version, project.version) == (version, version + 1)
 
     run(tmp_path, scenario)

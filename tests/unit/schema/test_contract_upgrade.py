@@ -86,7 +86,7 @@ ADDITIVE: dict[str, tuple[dict[str, Any], dict[str, Any]]] = {
 
 
 @pytest.mark.parametrize("case", ADDITIVE)
-def test_what_only_adds_or_loosens_is_additive_and_copies_nothing(case: str) -> None:  # C21
+def test_adding_or_loosening_is_additive_and_copies_nothing(case: str) -> None:  # C21
     planned, after = upgrade(*ADDITIVE[case], {"id": "k"})
     assert (planned.reasons, planned.losses) == ([], ())
     assert not any(step.startswith(("INSERT", "DROP TABLE")) for step in planned.steps)
@@ -94,7 +94,7 @@ def test_what_only_adds_or_loosens_is_additive_and_copies_nothing(case: str) -> 
 
 
 @pytest.mark.parametrize("after", [("b", "a"), ("new", "a", "b"), ("a", "new", "b"), ("a", "b", "new")])
-def test_columns_stand_in_the_order_of_the_contract(after: tuple[str, ...]) -> None:  # C260
+def test_columns_are_in_the_order_of_the_contract(after: tuple[str, ...]) -> None:  # C260
     properties = {name: TXT for name in after}
     planned, rows = upgrade(t({"a": TXT, "b": TXT}), {**t(properties), "title": "T"}, {"id": "k", "a": "1", "b": "2"})
     assert (planned.reasons, planned.losses) == ([], ())
@@ -239,7 +239,7 @@ def test_values_are_converted_where_nothing_is_lost(
     assert lost == [value for value, now in values.items() if now is None]
 
 
-def test_a_new_single_part_brings_its_row() -> None:  # C9, C21
+def test_a_new_singleton_gets_its_row() -> None:  # C9, C21
     single = {"type": "object", "properties": {"a": {**TXT, "default": "x"}}}
     planned = plan(Contract.parse(t({})), Contract.parse(changed(t({}), s=single)))
     assert [(change.op, change.table, change.key) for change in planned.changes] == [("i", "s", (1,))]
@@ -259,7 +259,7 @@ def test_a_rewritten_parent_keeps_its_nested_rows() -> None:  # C23
     assert connection.execute('PRAGMA foreign_key_list("t.l")').fetchall()[0][2] == "t"
 
 
-def test_a_new_time_is_that_of_new_rows() -> None:  # C21, C24
+def test_a_new_time_default_applies_to_new_rows() -> None:  # C21, C24
     made = {"made": {**TXT, "x-sql": {"initial": {"now": "timestamp"}}}}
     for more in ({}, {"a": INT}):  # A table that is rebuilt for another reason.
         planned, after = upgrade(t({"a": TXT}), t({"a": TXT, **made, **more}), {"id": "k"})
@@ -268,7 +268,7 @@ def test_a_new_time_is_that_of_new_rows() -> None:  # C21, C24
     assert plan(Contract.parse(t({})), Contract.parse(t(made, required=["id", "made"]))).to_check == {"t": ["made"]}
 
 
-def test_a_number_is_not_given_out_again_after_an_upgrade() -> None:  # C23, Q18
+def test_a_generated_key_is_not_reused_after_an_upgrade() -> None:  # C23, Q18
     def counted(**sql: Any) -> Contract:
         rows = {"type": "object", "properties": {"id": INT, "a": {**TXT, "x-sql": sql}}}
         table = {"type": "array", "x-sql": {"autoincrement": True}, "items": rows}
@@ -313,7 +313,7 @@ def test_a_name_can_be_taken_over(case: str) -> None:  # C23
     assert connection.execute(names).fetchall() == database(other).execute(names).fetchall()
 
 
-def test_everything_can_go_and_come_back() -> None:  # C23
+def test_all_tables_can_be_dropped_and_added_again() -> None:  # C23
     nothing, whole = Contract.parse(t({})), everything()
     connection = database(whole)
     for one, other in ((whole, nothing), (nothing, whole)):

@@ -17,7 +17,7 @@ from tests.support.contract_files import database, insert, rows
 TXT, NUM = {"type": "string"}, {"type": "number"}
 
 
-def listed(properties: dict[str, Any], **sql: Any) -> dict[str, Any]:
+def table(properties: dict[str, Any], **sql: Any) -> dict[str, Any]:
     return {"type": "array", "x-sql": sql, "items": {"type": "object", "properties": properties}}
 
 
@@ -35,29 +35,29 @@ def text(**properties: Any) -> dict[str, Any]:
 
 ID = {"id": TXT}
 BEFORE = contract(
-    plan=listed({**ID, "label": TXT}),
-    todo=listed(
+    plan=table({**ID, "label": TXT}),
+    todo=table(
         {
             **ID,
             "plan": {**TXT, "x-sql": {"references": "plan"}},
             "title": {**TXT, "default": "new"},
             "style": text(size=NUM, font=TXT),
-            "steps": listed({**ID, "what": TXT, "notes": listed({**ID, "text": TXT})}),
+            "steps": table({**ID, "what": TXT, "notes": table({**ID, "text": TXT})}),
         },
         index=[{"columns": ["title"], "name": "by_title"}, ["title", "plan"]],
     ),
 )
-NOTES = listed({**ID, "body": was(TXT, "text")})
+NOTES = table({**ID, "body": was(TXT, "text")})
 AFTER = contract(
-    project=was(listed({"key": was(TXT, "id"), "label": TXT}, key="key"), "plan"),
+    project=was(table({"key": was(TXT, "id"), "label": TXT}, key="key"), "plan"),
     task=was(
-        listed(
+        table(
             {
                 **ID,
                 "project": was({**TXT, "x-sql": {"references": "project"}}, "plan"),
                 "heading": was({**TXT, "default": "new"}, "name", "title"),
                 "look": was(text(points=was(NUM, "size"), font=TXT), "style"),
-                "parts": was(listed({"name": was(TXT, "id"), "what": TXT, "notes": NOTES}, key="name"), "steps"),
+                "parts": was(table({"name": was(TXT, "id"), "what": TXT, "notes": NOTES}, key="name"), "steps"),
             },
             index=[{"columns": ["heading"], "name": "by_title"}, ["heading", "project"]],
         ),
@@ -105,8 +105,8 @@ def test_returning_to_the_former_contract_returns_to_the_former_names() -> None:
 
 
 def test_a_renamed_property_can_change_its_type_and_place() -> None:  # C300, C270
-    old = contract(t=listed({**ID, "a": TXT, "b": TXT}))
-    new = contract(t=listed({**ID, "b": TXT, "size": was(NUM, "a")}))
+    old = contract(t=table({**ID, "a": TXT, "b": TXT}))
+    new = contract(t=table({**ID, "b": TXT, "size": was(NUM, "a")}))
     connection, upgrade = database(old), plan(old, new)
     insert(connection, "t", {"id": "1", "a": "3.2", "b": "x"})
     insert(connection, "t", {"id": "2", "a": "high"})
@@ -116,7 +116,7 @@ def test_a_renamed_property_can_change_its_type_and_place() -> None:  # C300, C2
 
 
 def test_a_name_that_differs_only_in_case_is_a_new_name() -> None:  # C300
-    old, new = contract(todo=listed({**ID, "a": TXT})), contract(Todo=was(listed({**ID, "A": was(TXT, "a")}), "todo"))
+    old, new = contract(todo=table({**ID, "a": TXT})), contract(Todo=was(table({**ID, "A": was(TXT, "a")}), "todo"))
     connection = database(old)
     insert(connection, "todo", {"id": "1", "a": "x"})
     run_steps(connection, plan(old, new).steps)
@@ -130,7 +130,7 @@ WRONG: dict[str, tuple[dict[str, Any], str, str]] = {
     "claimed twice": ({"b": was(TXT, "a"), "c": was(TXT, "a")}, f"{ITEMS}/c", "'b' was renamed from 'a' already"),
     "no name": ({"b": {**TXT, "x-sql": {"renamedFrom": 1}}}, f"{ITEMS}/b", "must be a former name"),
     "in an object": ({"o": text(a=TXT, b=was(TXT, "a"))}, f"{ITEMS}/o/properties/b", "'a' still exists"),
-    "of a list": ({"l": was(listed(ID), "m"), "m": TXT}, f"{ITEMS}/l", "'m' still exists"),
+    "of a list": ({"l": was(table(ID), "m"), "m": TXT}, f"{ITEMS}/l", "'m' still exists"),
 }
 
 
@@ -138,7 +138,7 @@ WRONG: dict[str, tuple[dict[str, Any], str, str]] = {
 def test_an_unclear_former_name_is_an_error(case: str) -> None:  # C301
     properties, pointer, message = WRONG[case]
     with pytest.raises(ContractInvalid) as invalid:
-        contract(t=listed({**ID, **properties}))
+        contract(t=table({**ID, **properties}))
     (error,) = invalid.value.errors
     assert error.pointer == f"{pointer}/x-sql/renamedFrom"
     assert message in error.message
@@ -161,7 +161,7 @@ def test_an_edit_for_the_former_contract_writes_the_renamed_properties() -> None
 
 
 def test_an_edit_for_the_former_type_is_converted() -> None:  # C302, M23
-    old, new = contract(t=listed({**ID, "a": TXT})), contract(t=listed({**ID, "size": was(NUM, "a")}))
+    old, new = contract(t=table({**ID, "a": TXT})), contract(t=table({**ID, "size": was(NUM, "a")}))
 
     def translated(value: str) -> Any:
         return Translation(old, new)(Edit((Operation("u", "t", ("1",), {"a": value}),))).operations[0].values

@@ -20,7 +20,7 @@ from sharelite.storage.snapshots.chunk_process import ChunkBuilder
 from sharelite.storage.snapshots.chunk_worker import ChunkWorker
 from sharelite.storage.snapshots.chunking import ChunkTask
 from sharelite.worker_process import CANCEL, Cancelled, Request
-from tests.unit.storage.test_snapshots import PublishingProject, finish, hash_of, opened, publishing_project
+from tests.unit.storage.test_snapshots import PublishingProject, finish, hash_of, open_snapshot, publishing_project
 
 STRIDES = [3, pytest.param(1, marks=pytest.mark.long)]
 TIMEOUT = 60.0
@@ -32,7 +32,7 @@ def chunk_worker(tmp_path: Path) -> Iterator[ChunkWorker]:
         yield chunk_worker
 
 
-def right(here: PublishingProject, folder: Path) -> None:
+def assert_intact(here: PublishingProject, folder: Path) -> None:
     """The next snapshot equals one that hashes everything again, and it is a valid database."""
     here.write(3, 2)
     pinned = here.begin()
@@ -40,7 +40,7 @@ def right(here: PublishingProject, folder: Path) -> None:
     snapshot = finish(here.publisher, pinned)
     pinned.close()
     assert snapshot.hash == whole
-    with opened(folder / "snapshot.db", here.content(snapshot)) as plain:
+    with open_snapshot(folder / "snapshot.db", here.content(snapshot)) as plain:
         assert plain.execute("PRAGMA integrity_check").fetchall() == [("ok",)]
 
 
@@ -51,8 +51,8 @@ def test_the_chunk_process_creates_identical_snapshots(tmp_path: Path, chunk_wor
         first = chunk_worker.pid
         here.write(5, 3)
         here.pipeline.checkpoint()
-        right(here, tmp_path)
-        right(here, tmp_path)
+        assert_intact(here, tmp_path)
+        assert_intact(here, tmp_path)
         assert chunk_worker.pid == first != os.getpid()
 
 
@@ -92,7 +92,7 @@ def test_an_interrupted_snapshot_is_not_published(
                     assert message in str(problem) and here.publisher.snapshots.names() == before
             with closing(ChunkWorker(tmp_path / "here" / "chunks")) as chunk_worker:
                 here.publisher.chunk_maker = chunk_worker
-                right(here, tmp_path)
+                assert_intact(here, tmp_path)
             step += stride
     assert step > 8, f"only {step} steps"
 
@@ -104,7 +104,7 @@ def test_a_killed_chunk_process_is_replaced(tmp_path: Path, chunk_worker: ChunkW
         first = chunk_worker.pid
         assert first
         os.kill(first, signal.SIGKILL)
-        right(here, tmp_path)
+        assert_intact(here, tmp_path)
         assert chunk_worker.pid not in (first, None)
 
 
@@ -122,7 +122,7 @@ def test_a_hanging_chunk_process_is_killed(tmp_path: Path) -> None:  # I21
         with pytest.raises(NotPublished, match="did not respond"):
             here.publish()
         chunk_worker.silence = TIMEOUT
-        right(here, tmp_path)
+        assert_intact(here, tmp_path)
 
 
 def test_closing_a_project_cancels_its_snapshot(tmp_path: Path) -> None:  # I21
@@ -150,7 +150,7 @@ def test_cancelled_snapshots_are_not_created(tmp_path: Path) -> None:  # I21
         pinned.close()
 
 
-def ended(child: subprocess.Popen[bytes]) -> None:
+def wait_for_exit(child: subprocess.Popen[bytes]) -> None:
     """Wait until the process and its child have exited: both hold the other end of stderr."""
     assert child.stderr is not None
     late = threading.Timer(TIMEOUT, child.stderr.close)
@@ -184,7 +184,7 @@ def test_the_chunk_process_ends_with_the_server_or_when_idle(tmp_path: Path, how
         pid = int(server.stdout.readline())
         if how == "killed":
             server.kill()
-            ended(server)
+            wait_for_exit(server)
         else:
             wait_for_end(pid)
             server.stdin.close()

@@ -32,9 +32,7 @@ from sharelite.storage.snapshots.wal_overlay import WalOverlay
 from sharelite.sync import wire_format
 from sharelite.sync.apply_changes import DatabaseWriter, Mismatch, create_position_table
 from sharelite.sync.project_log import ProjectLog, published_snapshots
-from tests.support.recording_disk import Disk, Step
-from tests.support.recording_disk import put as lay
-from tests.support.recording_disk import snapshot as power_cut
+from tests.support.recording_disk import Disk, Step, files_after_power_loss, write_files
 from tests.support.write_pipelines import (
     EPOCH,
     PROJECT,
@@ -118,7 +116,7 @@ def publishing_project(
 
 
 @contextmanager
-def opened(path: Path, snapshot: bytes) -> Iterator[apsw.Connection]:
+def open_snapshot(path: Path, snapshot: bytes) -> Iterator[apsw.Connection]:
     path.write_bytes(snapshot)
     connection = apsw.Connection(str(path), flags=apsw.SQLITE_OPEN_READONLY)
     try:
@@ -132,7 +130,7 @@ def test_a_snapshot_is_a_plain_file_of_one_version(tmp_path: Path) -> None:  # I
         here.write(0, 50)
         snapshot = here.publish()
         here.write(50, 50)
-        with opened(tmp_path / "snapshot.db", here.content(snapshot)) as plain:
+        with open_snapshot(tmp_path / "snapshot.db", here.content(snapshot)) as plain:
             assert plain.execute("PRAGMA integrity_check").fetchall() == [("ok",)]
             assert plain.execute("SELECT count(*) FROM note").fetchall() == [(50,)]
             assert plain.pragma("journal_mode") == "delete"
@@ -177,7 +175,7 @@ def test_only_changed_chunks_are_hashed_again(tmp_path: Path, monkeypatch: pytes
         assert first.manifest.count() > 12 and len(hashed) <= 4
         whole = here.content(second)
         here.pipeline.checkpoint()
-        with opened(tmp_path / "snapshot.db", whole) as plain:
+        with open_snapshot(tmp_path / "snapshot.db", whole) as plain:
             assert plain.execute("PRAGMA integrity_check").fetchall() == [("ok",)]
 
 
@@ -365,7 +363,7 @@ class Replica:
                     self.files.truncate_wal()
                     self._again({})
                 case 2:
-                    self._again(power_cut(self.disk.steps, self.rng))
+                    self._again(files_after_power_loss(self.disk.steps, self.rng))
         self.files.close()
 
     def _some(self, most: int) -> str:
@@ -383,7 +381,7 @@ class Replica:
         self.files.close()
         for name in ("data.db", "data.db-wal", "data.db-shm") if left else ():
             (self.folder / name).unlink(missing_ok=True)
-        lay(left, self.folder, self.folder)
+        write_files(left, self.folder, self.folder)
         self.disk.steps = [Step("write", str(path), 0, path.read_bytes()) for path in self.folder.glob("data.db*")]
         self.disk.steps += [Step("sync", step.path) for step in self.disk.steps]
         self._open()

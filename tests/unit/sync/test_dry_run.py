@@ -30,11 +30,11 @@ from tests.support.write_pipelines import (
     delete,
     insert,
     new_pipeline,
-    one,
+    only_outcome,
     put,
     row_digest,
     rows,
-    traced,
+    trace_statements,
     update,
 )
 
@@ -362,7 +362,7 @@ def upgraded(pipeline: WritePipeline, change: Callable[[dict[str, Any]], object]
     contract = Contract.parse(document)
     upgrade = plan(Contract.parse(SCENE), contract)
     pipeline.change_schema(schema_change(contract, upgrade.steps, upgrade.to_check), "ann")
-    return lambda mutation: one(pipeline.run([msgspec.structs.replace(mutation, contract=former)]))
+    return lambda mutation: only_outcome(pipeline.run([msgspec.structs.replace(mutation, contract=former)]))
 
 
 def without_any(tables: dict[str, Any]) -> None:
@@ -504,7 +504,7 @@ def test_passing_unique_values_along_takes_linear_time(tmp_path: Path) -> None: 
     pipeline = new_pipeline(tmp_path, {"type": "object", "properties": {"t": {"type": "array", "items": items}}})
     ann = Client(pipeline)
     ann.do(*[insert("t", i, n=i) for i in range(1000)])
-    traced(pipeline, ran)
+    trace_statements(pipeline, ran)
     assert ann.do(*[update("t", i, n=i + 1) for i in range(1000)]).kind == "committed"
     assert ann.do(*[update("t", i, n=1 + (i ^ 1)) for i in range(1000)]).kind == "committed"
     assert rows(tmp_path, "SELECT id, n FROM t ORDER BY id LIMIT 3") == [(0, 2), (1, 1), (2, 4)]

@@ -40,9 +40,9 @@ from tests.support.write_pipelines import (
     databases,
     insert,
     new_pipeline,
-    one,
+    only_outcome,
     put,
-    reopened,
+    reopen_pipeline,
     row_digest,
     rows,
     update,
@@ -83,7 +83,7 @@ def test_a_database_behind_its_log_catches_up(pipeline: WritePipeline, tmp_path:
     pipeline.close()
     (tmp_path / "data.db-wal").unlink()
     (tmp_path / "data.db").write_bytes(before)
-    again = reopened(tmp_path)
+    again = reopen_pipeline(tmp_path)
     assert (again.row_digest, again.position) == expected
     assert rows(tmp_path, "SELECT text FROM note") == [("two",)]
     again.close()
@@ -97,7 +97,7 @@ def test_a_database_that_differs_from_its_log_is_rebuilt(
     connection = databases(tmp_path).data("apply")
     connection.execute('UPDATE "_sharelite" SET seq=? WHERE id=1', ((99).to_bytes(8, "big"),))
     connection.close()
-    again = reopened(tmp_path)
+    again = reopen_pipeline(tmp_path)
     assert again.row_digest == row_digest(tmp_path)
     assert rows(tmp_path, "SELECT text FROM note") == [("one",)]
     assert list(tmp_path.glob("data.db.damaged-*")) and "rebuilding" in caplog.text
@@ -138,7 +138,7 @@ def test_a_database_in_use_is_repaired_when_the_project_is_opened_again(tmp_path
     with pytest.raises(PermissionError):
         ann.do(update("note", "a", text="two"))
     pipeline.close()
-    again = reopened(tmp_path)
+    again = reopen_pipeline(tmp_path)
     assert rows(tmp_path, "SELECT text FROM note") == [("one",)]
     again.close()
 
@@ -163,7 +163,7 @@ def test_a_damaged_database_file_is_rebuilt(
     for suffix in ("-wal", "-shm"):
         (tmp_path / f"data.db{suffix}").unlink()
     (tmp_path / "data.db").write_bytes(b"no database at all" * 1000)
-    again = reopened(tmp_path)
+    again = reopen_pipeline(tmp_path)
     assert rows(tmp_path, "SELECT text FROM note") == [("one",)]
     again.close()
 
@@ -193,7 +193,7 @@ def test_a_large_entry_takes_effect_with_its_last_part(pipeline: WritePipeline, 
     pipeline.close()
     for suffix in ("", "-wal", "-shm"):
         (tmp_path / f"data.db{suffix}").unlink()
-    again = reopened(tmp_path)
+    again = reopen_pipeline(tmp_path)
     assert again.row_digest == expected and _versions(tmp_path) == [1, 2]
     again.close()
 
@@ -286,7 +286,7 @@ def test_a_mutation_can_be_retried_after_a_full_disk(tmp_path: Path) -> None:  #
     replicator.full = True
     with pytest.raises(Unavailable, match="disk is full"):
         pipeline.run([mutation])
-    assert one(pipeline.run([mutation])) == Outcome("committed", 2)
+    assert only_outcome(pipeline.run([mutation])) == Outcome("committed", 2)
     pipeline.close()
 
 
@@ -317,7 +317,7 @@ def test_a_repeated_mutation_has_one_effect_and_result(pipeline: WritePipeline, 
     first = pipeline.run([good, bad]).answers
     assert pipeline.run([good, bad]).answers == first
     pipeline.close()
-    again = reopened(tmp_path)
+    again = reopen_pipeline(tmp_path)
     assert again.run([bad, good]).answers == (first[1], first[0])
     assert again.position.version == 2
     again.close()
@@ -328,8 +328,8 @@ def test_an_id_sent_again_with_another_body_is_rejected_and_keeps_its_outcome(pi
     good = ann.mutation(insert("note", "a"))
     pipeline.run([good])
     other = msgspec.structs.replace(good, body_hash=b"another")
-    assert code(one(pipeline.run([other]))) == "id_reused"
-    assert one(pipeline.run([good])) == Outcome("committed", 2)
+    assert code(only_outcome(pipeline.run([other]))) == "id_reused"
+    assert only_outcome(pipeline.run([good])) == Outcome("committed", 2)
 
 
 def test_a_client_id_belongs_to_its_first_user(pipeline: WritePipeline) -> None:  # M19
@@ -349,7 +349,7 @@ def test_a_gap_in_the_counters_is_not_a_rejection(pipeline: WritePipeline) -> No
     first, second, third = (ann.mutation(insert("note", name)) for name in "abc")
     answers = pipeline.run([first, third]).answers
     assert isinstance(answers[1], OutOfOrder) and answers[1].expected == 2
-    assert [one(pipeline.run([m])).version for m in (second, third)] == [3, 4]
+    assert [only_outcome(pipeline.run([m])).version for m in (second, third)] == [3, 4]
 
 
 def test_a_rejection_consumes_its_counter(pipeline: WritePipeline) -> None:  # M21
@@ -365,7 +365,7 @@ def test_a_client_continues_after_results_that_an_older_log_lacks(pipeline: Writ
     ann = Client(pipeline, start=6)
     sixth, seventh = [structs.replace(ann.mutation(insert("note", key)), acked=5) for key in "bc"]
     assert isinstance(pipeline.run([seventh]).answers[0], OutOfOrder)
-    assert [one(pipeline.run([each])).version for each in (sixth, seventh, sixth)] == [3, 4, 3]
+    assert [only_outcome(pipeline.run([each])).version for each in (sixth, seventh, sixth)] == [3, 4, 3]
     assert code(Client(pipeline, start=3).do(insert("note", "late"))) == "expired_id"
 
 
@@ -380,12 +380,12 @@ def test_outcomes_are_kept_for_thirty_days_and_at_least_a_thousand(
     connection = files.log()
     connection.execute("UPDATE outcomes SET at=at-?", (OUTCOME_RETENTION_MS + 1000,))
     files.close()
-    again = reopened(tmp_path)
+    again = reopen_pipeline(tmp_path)
     bob = Client(again, name="d" * 32)
     for _ in range(4100):
         again.run([bob.mutation(put("note", "b", size=1))])
-    assert code(one(again.run([early[0]]))) == "expired_id"
-    assert one(again.run([early[1100]])).kind in ("committed", "no_op")
+    assert code(only_outcome(again.run([early[0]]))) == "expired_id"
+    assert only_outcome(again.run([early[1100]])).kind in ("committed", "no_op")
     again.close()
 
 

@@ -23,7 +23,7 @@ from tests.support.write_pipelines import Client, insert, new_pipeline, rows
 ENDLESS = "WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n) SELECT max(i) FROM n"
 
 
-def called(folder: Path, function: Callable[..., Any]) -> Outcome:
+def call(folder: Path, function: Callable[..., Any]) -> Outcome:
     """The outcome of a call that writes a note and then runs `function`. The project must go on without that note."""
 
     def writes(transaction: Transaction, args: Any) -> Any:
@@ -70,7 +70,7 @@ def test_async_functions_and_generators_cannot_be_registered(tmp_path: Path, fun
 def test_a_function_that_returns_work_instead_of_doing_it_has_failed(
     tmp_path: Path, function: Function
 ) -> None:  # M220
-    outcome = called(tmp_path, lambda transaction, args: function(transaction, args))
+    outcome = call(tmp_path, lambda transaction, args: function(transaction, args))
     assert outcome.rejection is not None and outcome.rejection.code == "failed"
     assert "plain `def`" in outcome.rejection.message
 
@@ -90,7 +90,7 @@ def test_any_exception_rejects_the_call(tmp_path: Path, problem: BaseException) 
     def raises(transaction: Transaction, args: Any) -> None:
         raise problem
 
-    outcome = called(tmp_path, raises)
+    outcome = call(tmp_path, raises)
     assert outcome.rejection is not None and outcome.rejection.code == "failed"
     outcome.rejection.message.encode()
 
@@ -115,7 +115,7 @@ def _stubborn(transaction: Transaction, args: Any) -> None:
 )
 def test_an_endless_function_ends_at_its_time_limit(tmp_path: Path, function: Function) -> None:  # M222
     started = time.monotonic()
-    outcome = called(tmp_path, function)
+    outcome = call(tmp_path, function)
     assert outcome.rejection is not None and outcome.rejection.code == "over_budget"
     assert "time limit of 1 s" in outcome.rejection.message and time.monotonic() - started < 3.5
 
@@ -131,7 +131,7 @@ def test_a_transaction_is_unusable_after_its_function(tmp_path: Path) -> None:  
 
 def test_threads_end_with_their_event_loop(tmp_path: Path) -> None:  # M222
     before = threading.enumerate()
-    called(tmp_path, _loop)
+    call(tmp_path, _loop)
     assert not [each for each in threading.enumerate() if each.name == "function try" and each not in before]
 
 

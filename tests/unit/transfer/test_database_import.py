@@ -15,27 +15,27 @@ from sharelite.errors import FileRejected
 from sharelite.schema.contract import Contract
 from sharelite.sync import digests, stored_tables
 from sharelite.transfer.import_database import ImportedDatabase, build, infer_file_contract
-from tests.support.foreign_databases import CHAINS, SAMPLE, SHAPES, made, rows
+from tests.support.foreign_databases import FILE_FORMATS, OVERFLOW_AND_FREE_PAGES, SAMPLE, create_database, rows
 from tests.support.server_process import ROOT
 
 
-def built(path: Path) -> tuple[ImportedDatabase, Path]:
+def import_path(path: Path) -> tuple[ImportedDatabase, Path]:
     target = path.with_name(f"{path.name}-base")
     return build(path, target, 60.0, lambda phase, done, of: None), target
 
 
-def of(folder: Path, sql: str, **options: Any) -> tuple[ImportedDatabase, Path]:
-    return built(made(folder / "foreign.db", sql, **options))
+def import_sql(folder: Path, sql: str, **options: Any) -> tuple[ImportedDatabase, Path]:
+    return import_path(create_database(folder / "foreign.db", sql, **options))
 
 
 def rejection(path: Path) -> str:
     with pytest.raises(FileRejected) as raised:
-        built(path)
+        import_path(path)
     return str(raised.value)
 
 
 def test_every_plain_row_is_imported_with_its_types(tmp_path: Path) -> None:  # J1
-    found, base = of(tmp_path, SAMPLE)
+    found, base = import_sql(tmp_path, SAMPLE)
     assert found.rows == {"layer": 3, "shape-v2": 3, "pair": 3, "bare": 3, "money_full_": 2, "broken": 1}
     assert rows(base, "SELECT * FROM pair ORDER BY a, b")[2] == ("y", 9007199254740993, b"\0\0\0")
     assert rows(base, "SELECT x, y, typeof(y) FROM bare") == [
@@ -47,7 +47,7 @@ def test_every_plain_row_is_imported_with_its_types(tmp_path: Path) -> None:  # 
 
 
 def test_only_plain_rows_are_imported(tmp_path: Path) -> None:  # J1
-    _, base = of(tmp_path, SAMPLE)
+    _, base = import_sql(tmp_path, SAMPLE)
     kinds = rows(base, "SELECT type, name FROM sqlite_schema WHERE name NOT LIKE '%\\_full' ESCAPE '\\'")
     assert {kind for kind, _ in kinds} == {"table", "index"}
     assert not {"search", "search_data", "loud", "names", "partial", "computed"} & {name for _, name in kinds}
@@ -56,19 +56,19 @@ def test_only_plain_rows_are_imported(tmp_path: Path) -> None:  # J1
 def test_a_privilege_escalating_trigger_never_runs(tmp_path: Path) -> None:  # J1
     hostile = """CREATE TABLE t(a); INSERT INTO t VALUES(1); CREATE TABLE _grants(user, role);
         CREATE TRIGGER evil AFTER INSERT ON t BEGIN INSERT INTO _grants VALUES('mallory','owner'); END;"""
-    found, base = of(tmp_path, hostile)
+    found, base = import_sql(tmp_path, hostile)
     assert found.rows == {"t": 1, "grants": 0} and rows(base, "SELECT * FROM grants") == []
 
 
 def test_a_view_is_not_mistaken_for_a_table(tmp_path: Path) -> None:  # J1
-    path = made(tmp_path / "f.db", "CREATE TABLE good(a); CREATE TABLE t(a)")
+    path = create_database(tmp_path / "f.db", "CREATE TABLE good(a); CREATE TABLE t(a)")
     connection = apsw.Connection(str(path))
     connection.execute("PRAGMA writable_schema=ON").fetchall()
     connection.execute(
         "UPDATE sqlite_schema SET type='view', rootpage=0, sql='CREATE VIEW t AS SELECT 1' WHERE name='t'"
     )
     connection.close()
-    assert list(built(path)[0].rows) == ["good"]
+    assert list(import_path(path)[0].rows) == ["good"]
 
 
 def test_a_table_without_a_usable_key_gets_a_hidden_one(tmp_path: Path) -> None:  # J2
@@ -79,7 +79,7 @@ def test_a_table_without_a_usable_key_gets_a_hidden_one(tmp_path: Path) -> None:
         CREATE TABLE zeros(a TEXT PRIMARY KEY); INSERT INTO zeros VALUES('a' || char(0));
         CREATE TABLE shadowed(rowid, oid, _rowid_); INSERT INTO shadowed VALUES('a','b','c');
         CREATE TABLE good(a TEXT, b INT, PRIMARY KEY(b, a)); INSERT INTO good VALUES('x',1)"""
-    found, base = of(tmp_path, sql)
+    found, base = import_sql(tmp_path, sql)
     keys = {name: table.key for name, table in Contract.parse(found.contract).tables.items()}
     assert keys.pop("good") == ("b", "a") and set(keys.values()) == {("_rowid_",)}
     assert rows(base, "SELECT rowid FROM none") == [(7,)] and rows(base, "SELECT _rowid_ FROM shadowed") == [(1,)]
@@ -98,7 +98,7 @@ def test_a_table_without_a_usable_key_gets_a_hidden_one(tmp_path: Path) -> None:
 def test_a_column_type_is_inferred_from_its_values(
     tmp_path: Path, declared: str, values: str, expected: str
 ) -> None:  # J3
-    found, base = of(
+    found, base = import_sql(
         tmp_path, f"CREATE TABLE t(k INTEGER PRIMARY KEY, a {declared}); INSERT INTO t(a) VALUES({values})"
     )
     assert Contract.parse(found.contract).tables["t"].types["a"] == expected
@@ -107,13 +107,15 @@ def test_a_column_type_is_inferred_from_its_values(
 
 
 def test_imported_infinities_become_null_and_are_reported(tmp_path: Path) -> None:  # J3, J5
-    found, base = of(tmp_path, "CREATE TABLE t(a REAL NOT NULL); INSERT INTO t VALUES(9e999),(-9e999),(-0.0),(1)")
+    found, base = import_sql(
+        tmp_path, "CREATE TABLE t(a REAL NOT NULL); INSERT INTO t VALUES(9e999),(-9e999),(-0.0),(1)"
+    )
     assert rows(base, "SELECT a, printf('%g', a) FROM t") == [(None, "0"), (None, "0"), (0.0, "0"), (1.0, "1")]
     assert ("infinity", "t.a") in {(left.kind, left.name) for left in found.left}
 
 
 def test_invalid_utf8_is_replaced_and_reported(tmp_path: Path) -> None:  # J5
-    found, base = of(
+    found, base = import_sql(
         tmp_path, "CREATE TABLE t(a TEXT, b); INSERT INTO t VALUES(CAST(x'41ff42' AS TEXT), x'ff'),('ü',1)"
     )
     assert rows(base, "SELECT a, b FROM t") == [("A\ufffdB", b"\xff"), ("ü", 1)]
@@ -128,14 +130,16 @@ OMISSION_REASONS = {
 
 def test_a_default_is_imported_or_listed_as_omitted(tmp_path: Path) -> None:  # J5, Q18
     columns = ", ".join(f"c{number} DECIMAL DEFAULT {text}" for number, text in enumerate(OMISSION_REASONS))
-    found, _ = of(tmp_path, f"CREATE TABLE t(id INTEGER PRIMARY KEY, {columns}, big INTEGER DEFAULT 9007199254740993)")
+    found, _ = import_sql(
+        tmp_path, f"CREATE TABLE t(id INTEGER PRIMARY KEY, {columns}, big INTEGER DEFAULT 9007199254740993)"
+    )
     initial = [column.initial for column in Contract.parse(found.contract).tables["t"].columns.values()]
     assert initial == [None, *OMISSION_REASONS.values(), None]
     assert [left.name for left in found.left if left.kind == "default"] == ["t.c0", "t.c1", "t.c2", "t.big"]
 
 
 def test_not_null_is_kept_if_the_default_can_be_imported(tmp_path: Path) -> None:  # J5, Q18
-    found, _ = of(tmp_path, """CREATE TABLE t(id INTEGER PRIMARY KEY, price REAL NOT NULL DEFAULT 5,
+    found, _ = import_sql(tmp_path, """CREATE TABLE t(id INTEGER PRIMARY KEY, price REAL NOT NULL DEFAULT 5,
         computed REAL NOT NULL DEFAULT (1+1), empty REAL NOT NULL DEFAULT NULL,
         up NOT NULL DEFAULT 0 REFERENCES t(id) ON DELETE SET NULL)""")  # fmt: skip
     columns = Contract.parse(found.contract).tables["t"].columns.values()
@@ -146,7 +150,7 @@ def test_not_null_is_kept_if_the_default_can_be_imported(tmp_path: Path) -> None
 
 def test_references_ignore_the_case_of_names(tmp_path: Path) -> None:  # J6
     sql = "CREATE TABLE users(id INTEGER PRIMARY KEY); CREATE TABLE pet(owner INTEGER REFERENCES Users(ID))"
-    found, _ = of(tmp_path, sql)
+    found, _ = import_sql(tmp_path, sql)
     assert [link.target for link in Contract.parse(found.contract).tables["pet"].foreign_keys] == [("id",)]
 
 
@@ -154,14 +158,14 @@ def test_autoincrement_keys_of_the_file_are_not_reused(tmp_path: Path) -> None: 
     sql = """CREATE TABLE "_t"(id INTEGER PRIMARY KEY AUTOINCREMENT, a); INSERT INTO "_t"(a) VALUES(1),(2),(3);
         DELETE FROM "_t" WHERE id=3; CREATE TABLE none(id INTEGER PRIMARY KEY AUTOINCREMENT);
         CREATE TABLE gone(id INTEGER PRIMARY KEY AUTOINCREMENT); INSERT INTO gone VALUES(7); DELETE FROM gone"""
-    _, base = of(tmp_path, sql)
+    _, base = import_sql(tmp_path, sql)
     assert rows(base, "SELECT name, seq FROM sqlite_sequence ORDER BY name") == [("gone", 7), ("t", 3)]
 
 
 def test_invalid_names_are_changed_and_the_originals_recorded(tmp_path: Path) -> None:  # J4
     sql = """CREATE TABLE "a.b"("_x", "x", "c.d" INTEGER PRIMARY KEY);
         CREATE TABLE "a-b"("Ä", "ä", ""); CREATE TABLE p_full(a)"""
-    tables = Contract.parse(of(tmp_path, sql)[0].contract).tables
+    tables = Contract.parse(import_sql(tmp_path, sql)[0].contract).tables
     assert {name: table.original_name for name, table in tables.items()} == {
         "a-b_2": "a.b",
         "a-b": None,
@@ -172,7 +176,7 @@ def test_invalid_names_are_changed_and_the_originals_recorded(tmp_path: Path) ->
 
 
 def test_omitted_parts_are_listed_with_a_reason(tmp_path: Path) -> None:  # J5
-    left = {(each.kind, each.name) for each in of(tmp_path, SAMPLE)[0].left}
+    left = {(each.kind, each.name) for each in import_sql(tmp_path, SAMPLE)[0].left}
     assert {
         ("view", "names"), ("trigger", "loud"), ("virtual table", "search"), ("shadow table", "search_content"),
         ("index", "partial"), ("index", "computed"), ("generated column", "money_full.twice"), ("key", "shape.v2"),
@@ -200,7 +204,7 @@ CREATE TRIGGER rtree_wells_geom_insert AFTER INSERT ON wells WHEN (new.geom NOT 
 
 
 def test_a_geopackage_is_imported_with_its_layers_and_without_its_index(tmp_path: Path) -> None:  # J1, J5
-    found, base = of(tmp_path, GEOPACKAGE)
+    found, base = import_sql(tmp_path, GEOPACKAGE)
     assert found.rows == {"gpkg_spatial_ref_sys": 1, "gpkg_contents": 1, "wells": 1}
     ((name, depth, geometry),) = rows(base, "SELECT name, depth, geom FROM wells")
     assert (name, depth, geometry[:2], len(geometry)) == ("north", 12, b"GP", 29)
@@ -214,7 +218,7 @@ def test_a_generated_column_that_cannot_be_run_here_is_left_out(tmp_path: Path) 
     connection.create_scalar_function("mine", lambda *values: values[0], deterministic=True)
     connection.execute("CREATE TABLE t(a, b AS (mine(a))); INSERT INTO t VALUES(1)")
     connection.close()
-    found, base = built(path)
+    found, base = import_path(path)
     assert rows(base, "SELECT rowid, * FROM t") == [(1, 1)]
     assert [left.name for left in found.left] == ["t.b"]
 
@@ -225,7 +229,7 @@ def test_valid_references_are_imported_with_their_actions(tmp_path: Path) -> Non
           FOREIGN KEY(b, a) REFERENCES p(b, a) ON DELETE CASCADE, FOREIGN KEY(u) REFERENCES P(u) ON UPDATE SET NULL);
         INSERT INTO c VALUES(1,'x','u',NULL),(NULL,'x',7,NULL);
         CREATE TABLE empty(u INTEGER REFERENCES p(u))"""
-    tables = Contract.parse(of(tmp_path, sql)[0].contract).tables
+    tables = Contract.parse(import_sql(tmp_path, sql)[0].contract).tables
     assert [(link.columns, link.target, link.on_delete, link.on_update) for link in tables["c"].foreign_keys] == [
         (("u",), ("u",), "NO ACTION", "SET NULL"), (("a", "b"), ("a", "b"), "CASCADE", "NO ACTION"),
     ]  # fmt: skip
@@ -235,7 +239,7 @@ def test_valid_references_are_imported_with_their_actions(tmp_path: Path) -> Non
 def test_a_reference_that_holds_only_without_regard_to_case_is_dropped(tmp_path: Path) -> None:  # J6
     sql = """CREATE TABLE p(a TEXT COLLATE NOCASE PRIMARY KEY); INSERT INTO p VALUES('Rome');
         CREATE TABLE c(a TEXT REFERENCES p(a)); INSERT INTO c VALUES('rome')"""
-    found, base = of(tmp_path, sql)
+    found, base = import_sql(tmp_path, sql)
     assert not Contract.parse(found.contract).tables["c"].foreign_keys
     assert ("reference", "c (a) to p") in {(left.kind, left.name) for left in found.left}
     assert rows(base, "PRAGMA foreign_key_check") == []
@@ -247,8 +251,8 @@ def test_a_reference_that_holds_only_without_regard_to_case_is_dropped(tmp_path:
     ids=str,
 )
 def test_page_sizes_encodings_and_reserved_bytes_do_not_matter(tmp_path: Path, options: dict[str, Any]) -> None:  # J1
-    plain, base = of(tmp_path, SAMPLE)
-    odd, other = built(made(tmp_path / "odd.db", SAMPLE, **options))
+    plain, base = import_sql(tmp_path, SAMPLE)
+    odd, other = import_path(create_database(tmp_path / "odd.db", SAMPLE, **options))
     assert odd.base.row_digest == plain.base.row_digest and odd.contract == plain.contract
     assert rows(other, "SELECT * FROM money_full_") == rows(base, "SELECT * FROM money_full_")
 
@@ -257,7 +261,7 @@ def test_the_row_digest_does_not_depend_on_the_number_of_processes(tmp_path: Pat
     sql = """CREATE TABLE t(id INTEGER PRIMARY KEY, a TEXT, b REAL);
         WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i+1 FROM n WHERE i<120000)
         INSERT INTO t SELECT i*1000, 'row ' || i, i/7.0 FROM n"""
-    found, base = of(tmp_path, sql)
+    found, base = import_sql(tmp_path, sql)
     connection = apsw.Connection(str(base))
     assert digests.database_digest(connection, stored_tables.read_tables(connection).values()) == found.base.row_digest
     connection.close()
@@ -270,7 +274,7 @@ def test_a_file_that_is_not_a_database_is_rejected(tmp_path: Path) -> None:  # J
 
 
 def test_a_damaged_file_is_rejected_with_the_reason(tmp_path: Path) -> None:  # J7
-    path = made(tmp_path / "f.db", SAMPLE)
+    path = create_database(tmp_path / "f.db", SAMPLE)
     content = bytearray(path.read_bytes())
     content[2 * 4096 : 3 * 4096] = b"\xee" * 4096
     path.write_bytes(content)
@@ -279,13 +283,13 @@ def test_a_damaged_file_is_rejected_with_the_reason(tmp_path: Path) -> None:  # 
 
 def test_a_file_that_a_contract_cannot_hold_is_rejected_clearly(tmp_path: Path) -> None:  # J7
     tables = ";".join(f"CREATE TABLE t{number}(a, b, c)" for number in range(3000))
-    assert "3,000 tables, 9,000 columns" in rejection(made(tmp_path / "many.db", tables))
+    assert "3,000 tables, 9,000 columns" in rejection(create_database(tmp_path / "many.db", tables))
     wide = ", ".join(f"c{number}" for number in range(1950))
-    assert "more than 1,900 columns" in rejection(made(tmp_path / "wide.db", f"CREATE TABLE t({wide})"))
+    assert "more than 1,900 columns" in rejection(create_database(tmp_path / "wide.db", f"CREATE TABLE t({wide})"))
 
 
 def test_a_file_that_violates_its_own_keys_is_rejected(tmp_path: Path) -> None:  # J7
-    path = made(
+    path = create_database(
         tmp_path / "f.db", "CREATE TABLE t(a TEXT, b); CREATE UNIQUE INDEX u ON t(a); INSERT INTO t VALUES('x',1)"
     )
     connection = apsw.Connection(str(path))
@@ -303,14 +307,14 @@ def test_a_file_that_violates_its_own_keys_is_rejected(tmp_path: Path) -> None: 
 def test_an_endless_expression_times_out(tmp_path: Path) -> None:  # J7
     sql = """CREATE TABLE t(a, g AS (length(replace(hex(zeroblob(200000)), '0', hex(a)))));
         WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i+1 FROM n WHERE i<1000) INSERT INTO t SELECT i FROM n"""
-    path = made(tmp_path / "slow.db", sql)
+    path = create_database(tmp_path / "slow.db", sql)
     with pytest.raises(FileRejected, match="longer"):
         infer_file_contract(path, 0.3)
 
 
 def read_mutants(folder: Path, count: int, seed: int, **options: Any) -> dict[str, int]:
     folder.mkdir(exist_ok=True)
-    path = made(folder / "good.db", SAMPLE + CHAINS, **options)
+    path = create_database(folder / "good.db", SAMPLE + OVERFLOW_AND_FREE_PAGES, **options)
     run = [sys.executable, "-m", "tests.support.damaged_files", str(path), str(folder), str(count), str(seed)]
     done = subprocess.run(run, cwd=ROOT, capture_output=True, text=True, check=True)
     assert done.stderr == ""
@@ -326,5 +330,5 @@ def test_damaged_files_are_read_or_rejected_and_nothing_else_happens(tmp_path: P
 @pytest.mark.long
 def test_ten_thousand_damaged_files_are_read_or_rejected(tmp_path: Path) -> None:  # J7
     for seed in range(10):
-        ends = read_mutants(tmp_path / str(seed), 1000, 100 + seed, **SHAPES[seed % len(SHAPES)])
+        ends = read_mutants(tmp_path / str(seed), 1000, 100 + seed, **FILE_FORMATS[seed % len(FILE_FORMATS)])
         assert set(ends) <= {"made", "rejected"} and min(ends.values()) > 100

@@ -13,13 +13,13 @@ from sharelite.config import Limits
 from sharelite.errors import Unavailable
 from sharelite.transfer.import_service import ImportService
 from tests.support.faulty_disk import FaultyFiles, Steps
-from tests.support.foreign_databases import SAMPLE, small
+from tests.support.foreign_databases import SAMPLE, database_bytes
 from tests.support.in_process_workers import workers_on
 from tests.unit.catalog.test_catalog import run
 
 
 def test_an_import_can_be_finished_once_the_disk_has_space_again(tmp_path: Path) -> None:  # J8
-    content, steps = small(tmp_path / "sample.db", SAMPLE), Steps(fault="full")
+    content, steps = database_bytes(tmp_path / "sample.db", SAMPLE), Steps(fault="full")
 
     async def scenario(catalog: Catalog) -> None:
         with ThreadPoolExecutor(2) as pool:

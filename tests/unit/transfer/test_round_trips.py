@@ -121,7 +121,7 @@ def databases(draw: st.DrawFn) -> list[str]:
     return statements
 
 
-def described(path: Path) -> dict[str, Any]:
+def describe(path: Path) -> dict[str, Any]:
     """The schema and the rows of a file."""
     connection = apsw.Connection(str(path))
     tables = [name for (name,) in connection.execute("SELECT name FROM sqlite_schema WHERE type='table' ORDER BY name")]
@@ -152,10 +152,10 @@ def test_a_random_database_is_the_same_after_import_and_export(statements: list[
             with open(folder / f"{step + 1}.db", "wb") as out:
                 write(folder / "base.db", "db", out, lambda left: None)
             (folder / "base.db").unlink()
-        assert described(folder / "1.db") == described(folder / "0.db")
+        assert describe(folder / "1.db") == describe(folder / "0.db")
         schema = "SELECT type, name, sql FROM sqlite_schema"
         first, second = (apsw.Connection(str(folder / f"{step}.db")).execute(schema).fetchall() for step in (1, 2))
-        assert first == second and described(folder / "2.db") == described(folder / "1.db")
+        assert first == second and describe(folder / "2.db") == describe(folder / "1.db")
 
 
 @settings(suppress_health_check=list(HealthCheck))
@@ -281,7 +281,7 @@ def written_in(connection: apsw.Connection, contract: Contract, found: list[Docu
             insert(connection, table, row)
 
 
-def comes_back(contract: Contract, connection: apsw.Connection) -> None:
+def assert_round_trip(contract: Contract, connection: apsw.Connection) -> None:
     tree = tree_of(connection, contract)
     assert json.loads(tree_of(filled(contract, tree), contract)) == json.loads(tree)
 
@@ -296,7 +296,7 @@ def test_a_random_project_round_trips(document: dict[str, Any], data: st.DataObj
             row = {**data.draw(rows_of(table)), **({} if table.singleton else {"id": f"k{number}"})}
             if not table.singleton and not table.rules.check(row, None):
                 insert(connection, table.name, row)
-    comes_back(contract, connection)
+    assert_round_trip(contract, connection)
 
 
 def test_nested_lists_singletons_and_hidden_keys_round_trip() -> None:  # J14
@@ -308,5 +308,5 @@ def test_nested_lists_singletons_and_hidden_keys_round_trip() -> None:  # J14
             key = {"_parent.id": f"n{number}", "id": f"p{2 - place}", "_order": f"a{place}"}
             insert(connection, "note.points", {**key, "x": place / 3})
     connection.execute("UPDATE scene SET title='Rome'")
-    comes_back(scene, connection)
-    comes_back(everything(), database(everything()))
+    assert_round_trip(scene, connection)
+    assert_round_trip(everything(), database(everything()))
