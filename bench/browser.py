@@ -61,7 +61,7 @@ def nodes(server: RunningServer) -> str:
     for start in range(0, NODES, BATCH):
         rows = [["i", "node", [f"n{n}"], row(n)] for n in range(start, start + BATCH)]
         body = {"id": [client, start // BATCH + 1], "changes": rows}
-        status, answer = server.ask("POST", f"/v1/projects/{project}/mutations", body)
+        status, answer = server.request("POST", f"/v1/projects/{project}/mutations", body)
         assert status == 200, answer
     return project
 

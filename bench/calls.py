@@ -10,7 +10,7 @@ from types import FrameType
 from typing import Any
 
 import sharelite
-from tests.support.server_thread import Serving
+from tests.support.server_thread import ServerThread
 
 from .figure import Bench, Figure
 
@@ -37,7 +37,7 @@ def one_run(bench: Bench) -> tuple[int, int]:
 
     threading.setprofile(called)  # for the threads that the server starts
     try:
-        with Serving(bench.data()) as server, server.open(server.project()) as ws:
+        with ServerThread(bench.data()) as server, server.open(server.project()) as ws:
             ws.push("row")
             ws.receive()
             found = []

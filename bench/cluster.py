@@ -170,7 +170,7 @@ def failover_seconds(cluster: ClusterProcesses, project: str) -> float:
     changes = {"changes": [["s", "item", ["r0"], {"c0": time.time_ns() % 2**40}]]}
     leader.kill()
     start = time.perf_counter()
-    while other.ask("POST", f"/v1/projects/{project}/mutations", changes)[0] != 200:
+    while other.request("POST", f"/v1/projects/{project}/mutations", changes)[0] != 200:
         time.sleep(PAUSE)
     took = time.perf_counter() - start
     leader.start()
@@ -200,7 +200,7 @@ def wait_for_catch_up(leader: NodeProcess, node: NodeProcess, project: str) -> N
 
 def version(node: NodeProcess, project: str) -> int:
     """The node's version of the project; -1 if it does not know the project yet."""
-    status, answer = node.ask("GET", f"/v1/projects/{project}?level=any")
+    status, answer = node.request("GET", f"/v1/projects/{project}?level=any")
     return int(answer["version"]) if status == 200 and answer["version"] is not None else -1
 
 
@@ -212,7 +212,7 @@ def fill(leader: NodeProcess, name: str, megabytes: int) -> None:
         changes = [["i", "note", [f"{part}-{row}"], {"text": text}] for row in range(1000)]
         body = json.dumps({"id": [client, part + 1], "changes": changes}).encode()
         for _ in range(ATTEMPTS):  # On a busy machine the leader may change meanwhile.
-            status, answer = leader.ask("POST", f"/v1/projects/{project}/mutations", body)
+            status, answer = leader.request("POST", f"/v1/projects/{project}/mutations", body)
             if status == 200:
                 break
             time.sleep(POLL_SECONDS)

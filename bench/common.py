@@ -32,7 +32,9 @@ def project(server: RunningServer, name: str, columns: int = 10) -> str:
     """Create a project whose table has 100 rows, r0 to r99, with every column filled."""
     created = server.create(name, contract(columns))
     rows = [["i", "item", [f"r{n}"], {f"c{c}": 0 for c in range(columns - 1)}] for n in range(ROWS)]
-    status, answer = server.ask("POST", f"/v1/projects/{created}/mutations", {"id": [new_client(), 1], "changes": rows})
+    status, answer = server.request(
+        "POST", f"/v1/projects/{created}/mutations", {"id": [new_client(), 1], "changes": rows}
+    )
     assert status == 200, answer
     return created
 

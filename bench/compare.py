@@ -68,7 +68,7 @@ def over_http(request: Callable[[], str]) -> Workload:
 
 
 def ranges(server: RunningServer, project: str) -> int:
-    url = server.ask("GET", f"/v1/projects/{project}/snapshot")[1]["url"]
+    url = server.request("GET", f"/v1/projects/{project}/snapshot")[1]["url"]
     with closing(server.connection()) as connection:
         for _ in range(4 * OPERATIONS):
             connection.request("GET", url, headers={"range": "bytes=4096-8191"})
@@ -80,11 +80,11 @@ READ = sql.body("SELECT * FROM item WHERE id = ?", "r7")
 WORKLOADS: dict[str, Workload] = {
     "mutation": mutations(1, OPERATIONS),
     "mutation-64-in-flight": mutations(64, 8),
-    "select": over_websocket(lambda ws: sql.ask(ws, "sql", READ)),
+    "select": over_websocket(lambda ws: sql.request(ws, "sql", READ)),
     "select-http": over_http(lambda: READ),
-    "insert": over_websocket(lambda ws: sql.ask(ws, "sql", sql.insert_body("w", next(numbers)))),
+    "insert": over_websocket(lambda ws: sql.request(ws, "sql", sql.insert_body("w", next(numbers)))),
     "insert-http": over_http(lambda: sql.insert_body("h", next(numbers))),
-    "insert-1000-rows": over_websocket(lambda ws: sql.ask(ws, "sql", sql.bulk_body(f"{next(numbers)}.", 1000)), 2),
+    "insert-1000-rows": over_websocket(lambda ws: sql.request(ws, "sql", sql.bulk_body(f"{next(numbers)}.", 1000)), 2),
     "transaction": over_websocket(lambda ws: sql.transaction(ws, next(numbers)), 40),
     "range": ranges,
 }

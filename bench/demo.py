@@ -80,10 +80,10 @@ def opened_twice(
     """Milliseconds since the navigation started, and bytes, of a first and a second visit."""
     context = browser.new_context(viewport={"width": 1100, "height": 640})
     first = opened(context, proxy)
-    project = server.ask("GET", "/v1/projects")[1]["projects"][0]["id"]
+    project = server.request("GET", "/v1/projects")[1]["projects"][0]["id"]
     for number in range(EDITS):
         size = {"sql": 'UPDATE annotation SET "icon.size" = ? WHERE rowid = ?', "params": [randint(10, 60), number + 1]}
-        status, answer = server.ask("POST", f"/v1/projects/{project}/sql", {"statements": [size]})
+        status, answer = server.request("POST", f"/v1/projects/{project}/sql", {"statements": [size]})
         assert status == 200, answer
     second = opened(context, proxy)
     context.close()

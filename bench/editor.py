@@ -66,7 +66,7 @@ def items(server: RunningServer) -> str:
     project, client = server.create("editor", CONTRACT), new_client()
     for start in range(0, ROWS, BATCH):
         rows = [["i", "item", [f"k{n}"], {"p3": n / 2, "p4": n / 4}] for n in range(start, start + BATCH)]
-        status, answer = server.ask(
+        status, answer = server.request(
             "POST", f"/v1/projects/{project}/mutations", {"id": [client, start // BATCH + 1], "changes": rows}
         )
         assert status == 200, answer

@@ -53,7 +53,7 @@ def _versions(server: RunningServer, project: str) -> tuple[float, float]:
     for number in range(VERSIONS):
         first = rng.randrange(rows - rows // 100)
         changed = [["u", "note", [f"n{n}"], {"text": f"{number} {ROW}"}] for n in range(first, first + rows // 100)]
-        status, answer = server.ask("POST", f"/v1/projects/{project}/mutations", {"changes": changed})
+        status, answer = server.request("POST", f"/v1/projects/{project}/mutations", {"changes": changed})
         assert status == 200, answer
         snapshot(server, project)
     after = _disk_usage(server, project)
@@ -64,7 +64,7 @@ def _fork(server: RunningServer, origin: str, number: int) -> tuple[float, float
     """Seconds and megabytes of disk that the fork took, and its id."""
     chunks = _size(server.data / "chunks")
     start = time.perf_counter()
-    status, created = server.ask("POST", "/v1/projects", {"name": f"fork {number}", "from": {"project": origin}})
+    status, created = server.request("POST", "/v1/projects", {"name": f"fork {number}", "from": {"project": origin}})
     took = time.perf_counter() - start
     assert status == 201, created
     grown = _size(server.data / "chunks") - chunks + _size(server.data / "projects" / created["id"])
@@ -84,6 +84,6 @@ def _size(folder: Path) -> int:
 
 def _seconds(server: RunningServer, method: str, path: str, body: Any) -> float:
     start = time.perf_counter()
-    status, answer = server.ask(method, path, body)
+    status, answer = server.request(method, path, body)
     assert status == 200, answer
     return time.perf_counter() - start

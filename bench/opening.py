@@ -53,7 +53,7 @@ def seconds_after_restart(server: RunningServer, *projects: str) -> list[float]:
     """Seconds from hello to welcome for each project, on a server that has opened none of them yet."""
     server.stop()
     server.start()
-    server.ask("GET", "/v1/projects")
+    server.request("GET", "/v1/projects")
     return [welcome_seconds(server, project) for project in projects]
 
 

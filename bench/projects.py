@@ -27,7 +27,7 @@ def measure(bench: Bench) -> list[Figure]:
 def many(bench: Bench) -> list[Figure]:
     """The node after a start, a listing, and after some projects were used and closed again."""
     with RunningServer(bench.data()) as server:
-        server.ask("GET", "/v1/projects")
+        server.request("GET", "/v1/projects")
         empty = common.memory_kib(server.pid)
     options = ("--idle-seconds", str(IDLE_SECONDS), "--open-projects", "200", "--log-level", "WARNING")
     with RunningServer(bench.data(), *options) as server, ThreadPoolExecutor(PARALLEL) as pool:
@@ -65,11 +65,11 @@ def cold(bench: Bench) -> list[Figure]:
             first = counter * PUSH_ROWS
             rows = [["i", "item", [f"r{n}"], {"text": f"{TEXT}{n}"}] for n in range(first, first + PUSH_ROWS)]
             body = {"id": [client, counter + 1], "changes": rows}
-            assert server.ask("POST", f"/v1/projects/{project}/mutations", body)[0] == 200
+            assert server.request("POST", f"/v1/projects/{project}/mutations", body)[0] == 200
         address = f"/v1/projects/{project}/commits?after={ROWS // PUSH_ROWS + 1}"
         started = [seconds_after_restart(server, address) for _ in range(max(bench.runs, 5))]
         closed = [seconds_after_close(server, address) for _ in range(max(bench.runs, 5))]
-        size = server.ask("GET", f"/v1/projects/{project}")[1]["size"]
+        size = server.request("GET", f"/v1/projects/{project}")[1]["size"]
     ten = f"a {size / 1e6:.0f} MB project"
     return [
         Figure(f"open {ten} after a restart", "ms", tuple(1000 * seconds for seconds in started), at_most=100),

@@ -54,7 +54,7 @@ def create_project(server: RunningServer, sql: dict[str, Any], words: list[str],
             for number in range(start, start + BATCH)
         ]
         body = {"statements": [{"sql": INSERT, "many": many}]}
-        assert server.ask("POST", f"/v1/projects/{project}/sql", body)[0] == 200
+        assert server.request("POST", f"/v1/projects/{project}/sql", body)[0] == 200
     return project
 
 

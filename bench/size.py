@@ -10,7 +10,7 @@ from .figure import Bench, Figure
 
 def measure(bench: Bench) -> list[Figure]:
     with RunningServer(bench.data(), command="demo") as server:
-        status, answer = server.ask("GET", "/v1/projects")
+        status, answer = server.request("GET", "/v1/projects")
         assert status == 200, answer
         size = len(common.download(server, f"/v1/projects/{answer['projects'][0]['id']}/db"))
     return [Figure("demo: database size, 25,000 annotations", "MB", (size / 1e6,), at_most=6)]

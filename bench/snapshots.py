@@ -90,15 +90,15 @@ def large(server: RunningServer, megabytes: int) -> str:
     project = server.create("large", CONTRACT)
     for first in range(0, megabytes * 250, ROWS_IN_PUSH):
         rows = [["i", "note", [f"n{n}"], {"text": f"{n} {ROW}"}] for n in range(first, first + ROWS_IN_PUSH)]
-        status, answer = server.ask("POST", f"/v1/projects/{project}/mutations", {"changes": rows})
+        status, answer = server.request("POST", f"/v1/projects/{project}/mutations", {"changes": rows})
         assert status == 200, answer
     return project
 
 
 def snapshot(server: RunningServer, project: str) -> dict[str, Any]:
     """Publish and describe the current snapshot. The first one hashes the whole file."""
-    server.ask("HEAD", f"/v1/projects/{project}/db")
-    snapshot: dict[str, Any] = server.ask("GET", f"/v1/projects/{project}/snapshot")[1]
+    server.request("HEAD", f"/v1/projects/{project}/db")
+    snapshot: dict[str, Any] = server.request("GET", f"/v1/projects/{project}/snapshot")[1]
     return snapshot
 
 
@@ -106,7 +106,7 @@ def publish(server: RunningServer, project: str, number: int) -> float:
     """Milliseconds until a snapshot with ten changed rows is published."""
     change(server, project, number)
     start = time.perf_counter()
-    server.ask("HEAD", f"/v1/projects/{project}/db")
+    server.request("HEAD", f"/v1/projects/{project}/db")
     return (time.perf_counter() - start) * 1000
 
 
@@ -114,7 +114,7 @@ def change(server: RunningServer, project: str, number: int) -> None:
     """Change ten rows of 4 KB in one commit."""
     rng = random.Random(number)
     rows = [["s", "note", [f"n{rng.randrange(10_000)}"], {"text": f"{number} {ROW}"}] for _ in range(10)]
-    server.ask("POST", f"/v1/projects/{project}/mutations", {"changes": rows})
+    server.request("POST", f"/v1/projects/{project}/mutations", {"changes": rows})
 
 
 def compare_with_nginx(bench: Bench, server: RunningServer, served: dict[str, Any]) -> tuple[tuple[float, ...], ...]:
@@ -199,7 +199,7 @@ def latency_ratio(server: RunningServer, project: str, seconds: float, pause: fl
             if without:
                 ended.wait(took)
             else:
-                server.ask("HEAD", f"/v1/projects/{project}/db")
+                server.request("HEAD", f"/v1/projects/{project}/db")
                 took = time.perf_counter() - started
             windows[without].append((started, time.perf_counter()))
             number += 1
@@ -245,13 +245,13 @@ def client(port: int, url: str, size: int, seconds: float) -> float:
     rng = random.Random(1)
     wires = [socket.create_connection(("127.0.0.1", port)) for _ in range(CONNECTIONS)]
 
-    def ask(wire: socket.socket) -> None:
+    def request_range(wire: socket.socket) -> None:
         place = rng.randrange(size // RANGE) * RANGE
         head = f"GET {url} HTTP/1.1\r\nhost: 127.0.0.1:{port}\r\nrange: bytes={place}-{place + RANGE - 1}\r\n\r\n"
         wire.sendall(head.encode())
 
     for wire in wires:
-        ask(wire)
+        request_range(wire)
     answers, start = 0, time.perf_counter()
     while time.perf_counter() < start + seconds:
         for wire in wires:
@@ -261,7 +261,7 @@ def client(port: int, url: str, size: int, seconds: float) -> float:
             while len(got) < body + RANGE:
                 got += wire.recv(65536)
             answers += 1
-            ask(wire)
+            request_range(wire)
     return answers / (time.perf_counter() - start)
 
 

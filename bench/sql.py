@@ -69,11 +69,11 @@ def measure_statements(server: RunningServer, project: str, results: dict[str, f
     ws = BlockingWebSocket(server.port, project, None)
     counted = iter(range(1_000_000))
     read = body("SELECT * FROM item WHERE id = ?", "r7")
-    results["read"] = median_ms(lambda: ask(ws, "sql", read))
+    results["read"] = median_ms(lambda: request(ws, "sql", read))
     results["sequence"] = STATEMENTS / seconds_of(
-        lambda: [ask(ws, "sql", insert_body("s", next(counted))) for _ in range(STATEMENTS)]
+        lambda: [request(ws, "sql", insert_body("s", next(counted))) for _ in range(STATEMENTS)]
     )
-    results["write"] = median_ms(lambda: ask(ws, "sql", insert_body("w", next(counted))))
+    results["write"] = median_ms(lambda: request(ws, "sql", insert_body("w", next(counted))))
     results["transaction"] = median_ms(lambda: transaction(ws, next(counted)), STATEMENTS // 4)
     ws.close()
     with over_http(server, project) as post:
@@ -82,9 +82,9 @@ def measure_statements(server: RunningServer, project: str, results: dict[str, f
 
 
 def transaction(ws: BlockingWebSocket, number: int) -> None:
-    ask(ws, "begin", "")
-    ask(ws, "sql", insert_body("t", number))
-    ask(ws, "commit", "")
+    request(ws, "begin", "")
+    request(ws, "sql", insert_body("t", number))
+    request(ws, "commit", "")
 
 
 def body(sql: str, *params: Any) -> str:
@@ -101,7 +101,7 @@ def message(type: str, members: str) -> bytes:
     return text_frame(f'{{"type":"{type}","n":1{comma}{members}}}'.encode())
 
 
-def ask(ws: BlockingWebSocket, type: str, members: str) -> bytes:
+def request(ws: BlockingWebSocket, type: str, members: str) -> bytes:
     ws.send(message(type, members))
     answer = ws.receive()
     assert answer.startswith(b'{"type":"answer"'), answer
@@ -137,7 +137,7 @@ def seconds_of(action: Callable[[], object]) -> float:
 def bulk(server: RunningServer, project: str, prefix: str, count: int) -> float:
     """The median of ten requests with this many inserts, in seconds."""
     ws = BlockingWebSocket(server.port, project, None)
-    times = [seconds_of(lambda n=n: ask(ws, "sql", bulk_body(f"{prefix}{n}.", count))) for n in range(10)]  # type: ignore[misc]
+    times = [seconds_of(lambda n=n: request(ws, "sql", bulk_body(f"{prefix}{n}.", count))) for n in range(10)]  # type: ignore[misc]
     ws.close()
     return quantile(times, 0.5)
 
@@ -169,7 +169,7 @@ async def concurrent_inserts(server: RunningServer, project: str) -> tuple[float
 
 async def insert(ws: SqlClient, numbers: Iterator[int]) -> None:
     for number in numbers:
-        await ws.ask("sql", insert_body("c", number))
+        await ws.request("sql", insert_body("c", number))
 
 
 async def many(server: RunningServer, project: str) -> tuple[float, float]:
@@ -178,7 +178,7 @@ async def many(server: RunningServer, project: str) -> tuple[float, float]:
     batches = [message("sql", bulk_body(f"m{n}.", BATCH)) for n in range(ROWS // BATCH)]
     ws = SqlClient(await connect(server.port, project, None))
     start = time.perf_counter()
-    await ws.ask_all(batches)
+    await ws.request_all(batches)
     rate = ROWS / (time.perf_counter() - start)
     stop.set()
     return rate, await editor
@@ -192,11 +192,11 @@ class SqlClient:
         self._answers: asyncio.Queue[bytes] = asyncio.Queue()
         ws.on_message = self._answers.put_nowait
 
-    async def ask(self, type: str, members: str) -> None:
+    async def request(self, type: str, members: str) -> None:
         self._ws.transport.write(message(type, members))
         await self._answered()
 
-    async def ask_all(self, messages: list[bytes]) -> None:
+    async def request_all(self, messages: list[bytes]) -> None:
         for place, each in enumerate(messages):
             self._ws.transport.write(each)
             if place:

@@ -28,15 +28,15 @@ def server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[RunningServer]:
 
 @pytest.fixture(autouse=True)
 def no_projects(server: RunningServer) -> None:
-    for project in server.ask("GET", "/v1/projects")[1]["projects"]:
-        assert server.ask("DELETE", f"/v1/projects/{project['id']}")[0] == 204
+    for project in server.request("GET", "/v1/projects")[1]["projects"]:
+        assert server.request("DELETE", f"/v1/projects/{project['id']}")[0] == 204
 
 
 def write(server: RunningServer, project: str, **texts: str) -> str:
     """Make one commit for each note. Returns the project."""
     for id, text in texts.items():
         changes = {"changes": [["s", "note", [id], {"text": text}]]}
-        assert server.ask("POST", f"/v1/projects/{project}/mutations", changes)[0] == 200
+        assert server.request("POST", f"/v1/projects/{project}/mutations", changes)[0] == 200
     return project
 
 
@@ -99,7 +99,7 @@ def test_the_console_names_restores_and_forks_a_version(server: RunningServer, o
 
 def test_the_console_merges_a_fork(server: RunningServer, open_window: Open) -> None:  # H21, H22
     origin = write(server, server.create("Harbour", NOTES), a="one")
-    fork = server.ask("POST", "/v1/projects", {"name": "Harbour B", "from": {"project": origin}})[1]["id"]
+    fork = server.request("POST", "/v1/projects", {"name": "Harbour B", "from": {"project": origin}})[1]["id"]
     write(server, origin, a="two")
     write(server, fork, a="three", b="new")
     page = open_window(f"{server.url}/#/projects/{origin}/history")
@@ -162,7 +162,7 @@ def test_the_console_creates_changes_and_deletes_a_project(
     button(page, "Change access").click()
     page.get_by_label("Anyone can read it").check()
     submit(page)
-    assert server.ask("GET", "/v1/projects/name:Harbour")[1]["public"]
+    assert server.request("GET", "/v1/projects/name:Harbour")[1]["public"]
     button(page, "Rename").click()
     name.fill("Harbour & Bridge")
     submit(page)
@@ -216,7 +216,9 @@ def test_a_late_history_does_not_appear_in_another_project(server: RunningServer
 
 def test_a_merge_has_the_source_whose_preview_is_shown(server: RunningServer, open_window: Open) -> None:  # W41
     origin = server.create("Origin", NOTES)
-    slow, fast = (server.ask("POST", "/v1/projects", {"name": name, "from": {"project": origin}})[1] for name in "SF")
+    slow, fast = (
+        server.request("POST", "/v1/projects", {"name": name, "from": {"project": origin}})[1] for name in "SF"
+    )
     write(server, slow["id"], a="one", b="two")
     write(server, fast["id"], c="three")
     page = open_window(f"{server.url}/#/projects/{origin}/history")
@@ -273,7 +275,7 @@ def test_a_new_project_gets_its_tables_from_sql(server: RunningServer, open_wind
     expect(column(page, "id")).to_have_text(["1", "2", "3"])
 
     statements = ["ALTER TABLE item DROP COLUMN name", "ALTER TABLE item ADD COLUMN price REAL"]
-    assert server.ask("POST", "/v1/projects/name:Shop/sql", {"statements": statements})[0] == 200
+    assert server.request("POST", "/v1/projects/name:Shop/sql", {"statements": statements})[0] == 200
     expect(page.locator(".grid th")).to_have_text(["id integer", "price number"])
     expect(page.get_by_role("alert")).to_have_count(0)
 

@@ -16,7 +16,7 @@ from sharelite.app import create_app
 from sharelite.auth import Identity
 from tests.browser.conftest import TIMEOUT, Open
 from tests.browser.test_accessibility import serious_violations
-from tests.support.server_thread import TEXT, Serving
+from tests.support.server_thread import TEXT, ServerThread
 from tests.support.web_console import add_filter, button, cell, column, edit, follow, row, run_sql, submit
 
 USERS = {
@@ -57,16 +57,16 @@ async def authenticate(token: str | None, connection: object) -> Identity | None
 
 
 @pytest.fixture(scope="module")
-def server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Serving]:
+def server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[ServerThread]:
     expect.set_options(timeout=TIMEOUT)
     data = tmp_path_factory.mktemp("console") / "data"
-    with Serving(data, create_app(data, authenticate=authenticate), token="olga") as serving:
+    with ServerThread(data, create_app(data, authenticate=authenticate), token="olga") as serving:
         yield serving
 
 
 @dataclass
 class Project:
-    server: Serving
+    server: ServerThread
     open_window: Open
     id: str
 
@@ -97,7 +97,7 @@ class Project:
 
 
 @pytest.fixture
-def library(server: Serving, open_window: Open) -> Project:
+def library(server: ServerThread, open_window: Open) -> Project:
     """Three books, at version 2."""
     project = Project(server, open_window, server.project(contract={"type": "object", "properties": LIBRARY}))
     project.sql(*ROWS)
@@ -175,7 +175,7 @@ def test_rows_are_added_and_deleted(library: Project) -> None:  # N2
     expect(page.locator(".count").last).to_have_text("4 rows")
 
 
-def test_a_new_row_gets_the_items_that_its_list_requires(server: Serving, open_window: Open) -> None:  # N2
+def test_a_new_row_gets_the_items_that_its_list_requires(server: ServerThread, open_window: Open) -> None:  # N2
     books = table("id", id=TEXT, parts={**table(heading=TEXT), "minItems": 1})
     project = Project(server, open_window, server.project(contract={"type": "object", "properties": {"book": books}}))
     page = project.sign_in("ed")
@@ -186,7 +186,7 @@ def test_a_new_row_gets_the_items_that_its_list_requires(server: Serving, open_w
     expect(column(page, "heading")).to_have_text(["One"])
 
 
-def test_a_shared_text_is_a_string(server: Serving, open_window: Open) -> None:  # N1, N2
+def test_a_shared_text_is_a_string(server: ServerThread, open_window: Open) -> None:  # N1, N2
     books = table("id", id=TEXT, body={**TEXT, "x-sql": {"sharedText": "plain"}})
     project = Project(server, open_window, server.project(contract={"type": "object", "properties": {"book": books}}))
     project.sql("INSERT INTO book(id) VALUES ('a')")
@@ -300,7 +300,7 @@ def test_a_partial_editor_edits_only_granted_properties_and_own_rows(library: Pr
     assert "pat" not in page.evaluate("Object.values({ ...sessionStorage, ...localStorage })")
 
 
-def test_unusual_keys_and_values_are_kept_apart(server: Serving, open_window: Open) -> None:  # N1, N2
+def test_unusual_keys_and_values_are_kept_apart(server: ServerThread, open_window: Open) -> None:  # N1, N2
     books = table("id", id={"type": ["integer", "string"]}, count={"type": "integer"}, text=TEXT)
     project = Project(server, open_window, server.project(contract={"type": "object", "properties": {"book": books}}))
     project.sql("INSERT INTO book(id, count, text) VALUES (1, 1, '<b>'), ('1', 2, '50%'), ('x', 3, '500')")
@@ -341,7 +341,7 @@ def test_a_reference_is_validated_against_rows_that_are_not_shown(library: Proje
     assert library.sql("SELECT author FROM book WHERE id = 'a'") == [["lu"]]
 
 
-def test_binary_values_are_uploaded_and_downloaded(server: Serving, open_window: Open) -> None:  # N10
+def test_binary_values_are_uploaded_and_downloaded(server: ServerThread, open_window: Open) -> None:  # N10
     books = table("id", id=TEXT, cover={**TEXT, "contentEncoding": "base64"})
     project = Project(server, open_window, server.project(contract={"type": "object", "properties": {"book": books}}))
     project.sql("INSERT INTO book(id, cover) VALUES ('a', zeroblob(100000))")
@@ -370,7 +370,9 @@ def test_binary_values_are_uploaded_and_downloaded(server: Serving, open_window:
     expect(column(page, "cover")).to_have_text(["260 B", "260 B"])
 
 
-def test_history_from_before_a_rename_is_browsed_and_restored(server: Serving, open_window: Open) -> None:  # N6, N9
+def test_history_from_before_a_rename_is_browsed_and_restored(
+    server: ServerThread, open_window: Open
+) -> None:  # N6, N9
     def push(**tables: Any) -> None:
         assert server.http.put("/v1/contracts/novel", json={"type": "object", "properties": tables}).status_code == 201
 
@@ -456,7 +458,7 @@ def test_the_routes_of_the_console_respect_access(library: Project) -> None:  # 
 
 @pytest.mark.long
 def test_a_million_rows_are_browsed_and_edited_without_loading_them(
-    server: Serving, open_window: Open
+    server: ServerThread, open_window: Open
 ) -> None:  # N1, N5
     books = table("id", id={"type": "integer"}, title=TITLE, stock=STOCK)
     project = Project(server, open_window, server.project(contract={"type": "object", "properties": {"book": books}}))

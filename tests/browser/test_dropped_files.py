@@ -35,8 +35,8 @@ def drop(page: Page, name: str, content: bytes) -> None:
 
 
 def commits_after(server: RunningServer, version: int) -> Any:
-    project = server.ask("GET", "/v1/projects?name=World")[1]["projects"][0]
-    return server.ask("GET", f"/v1/projects/{project['id']}/commits?after={version}")[1]["commits"]
+    project = server.request("GET", "/v1/projects?name=World")[1]["projects"][0]
+    return server.request("GET", f"/v1/projects/{project['id']}/commits?after={version}")[1]["commits"]
 
 
 def test_dropped_geojson_is_imported_as_one_commit(demo: RunningServer, open_window: Open) -> None:  # J20

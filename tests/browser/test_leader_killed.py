@@ -24,7 +24,7 @@ def cluster(tmp_path: Path) -> Iterator[ClusterProcesses]:
         project = leader.create(PROJECT, CONTRACT)
         for part in batches(list(operations(Cities(300))), BATCH):
             rows = [[each.op, each.table, list(each.key), dict(each.values)] for each in part]
-            assert made["a"].ask("POST", f"/v1/projects/{project}/mutations", {"changes": rows})[0] == 200
+            assert made["a"].request("POST", f"/v1/projects/{project}/mutations", {"changes": rows})[0] == 200
         yield made
 
 

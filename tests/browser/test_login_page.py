@@ -59,7 +59,7 @@ def test_the_page_shows_the_example() -> None:
 def test_users_log_in_and_have_their_roles(tmp_path: Path, open_window: Open) -> None:  # P12
     expect.set_options(timeout=TIMEOUT)
     with LoginServer(tmp_path / "data") as server:
-        assert server.ask("GET", "/v1/projects")[0] == 401
+        assert server.request("GET", "/v1/projects")[0] == 401
         ada, ben = (open_window(f"{server.url}/login") for _ in range(2))
         log_in(ada, "ada", "wrong")
         log_in(ada, "ada", "lovelace")
@@ -101,7 +101,7 @@ def test_a_page_gets_its_tokens_from_a_login_service(tmp_path: Path, open_window
         page.route("**/token", lambda route: route.fulfill(body=ada))
         contract = json.loads((ROOT / "contracts/todo.schema.json").read_text())
         headers = {"authorization": f"Bearer {owner}"}
-        assert server.ask("POST", "/v1/projects", {"name": "Hello", "contract": contract}, headers)[0] == 201
+        assert server.request("POST", "/v1/projects", {"name": "Hello", "contract": contract}, headers)[0] == 201
         status = run_sample(page, WITH_TOKEN)
         assert (status["user"], status["role"]) == ("ada", "editor")
 
@@ -109,12 +109,12 @@ def test_a_page_gets_its_tokens_from_a_login_service(tmp_path: Path, open_window
 def test_fastapi_serves_its_own_routes_and_sharelite(tmp_path: Path) -> None:  # P12
     (tmp_path / "main.py").write_text(FASTAPI)
     with SampleServer(tmp_path / "data") as server:
-        assert server.ask("GET", "/me") == (200, None)
+        assert server.request("GET", "/me") == (200, None)
         with closing(server.connection()) as connection:
             connection.request("POST", "/login", "user=ada&password=lovelace")
             cookie = str(connection.getresponse().headers["set-cookie"]).partition(";")[0]
-        assert server.ask("GET", "/me", headers={"cookie": cookie}) == (200, "ada")
-        assert server.ask("GET", "/v1/projects", headers={"cookie": cookie}) == (200, {"projects": []})
+        assert server.request("GET", "/me", headers={"cookie": cookie}) == (200, "ada")
+        assert server.request("GET", "/v1/projects", headers={"cookie": cookie}) == (200, {"projects": []})
 
 
 def test_scripts_use_tokens_beside_cookies(tmp_path: Path) -> None:  # P12
@@ -122,5 +122,5 @@ def test_scripts_use_tokens_beside_cookies(tmp_path: Path) -> None:  # P12
     serve = 'from sharelite.app import create_app\napp = create_app("data", authenticate=authenticate)'
     (tmp_path / "main.py").write_text(f"{COOKIE_OR_TOKEN}\n{serve}")
     with SampleServer(tmp_path / "data") as server:
-        assert server.ask("GET", "/v1/projects")[0] == 401
-        assert server.ask("GET", "/v1/projects", headers={"authorization": f"Bearer {ada}"})[0] == 200
+        assert server.request("GET", "/v1/projects")[0] == 401
+        assert server.request("GET", "/v1/projects", headers={"authorization": f"Bearer {ada}"})[0] == 200

@@ -37,14 +37,14 @@ def frame(scene: Scene, left: float, top: float, right: float, bottom: float) ->
 
 def places(scene: Scene) -> dict[str, tuple[float, float]]:
     """Positions of the selected annotations, by path."""
-    rows: list[list[float | str]] = scene.ask("() => window.__scene.group().map((p) => [p.path, p.lon, p.lat])")
+    rows: list[list[float | str]] = scene.evaluate("() => window.__scene.group().map((p) => [p.path, p.lon, p.lat])")
     return {str(path): (float(lon), float(lat)) for path, lon, lat in rows}
 
 
 def test_hundreds_of_selected_places_are_dragged_and_undone_as_one_step(window: Scene) -> None:
     assert frame(window, 450, 180, 700, 420) > 100
     before, version = places(window), window.version
-    x, y = window.ask("() => { const p = window.__scene.group().at(-1); return [p.x, p.y]; }")
+    x, y = window.evaluate("() => { const p = window.__scene.group().at(-1); return [p.x, p.y]; }")
     box = window.page.locator(".stage-overlay").bounding_box()
     assert box
     window.page.mouse.move(box["x"] + x, box["y"] + y)
@@ -128,7 +128,7 @@ def test_a_panel_in_its_own_window_follows_the_selection_and_edits_the_scene(win
     panel.get_by_test_id("undo").click()
     window.wait("([id]) => window.__scene.drawn(id).size !== 27", city)
     panel.close()
-    window.ask("() => new Promise((drawn) => requestAnimationFrame(() => requestAnimationFrame(drawn)))")
+    window.evaluate("() => new Promise((drawn) => requestAnimationFrame(() => requestAnimationFrame(drawn)))")
     expect(window.find("panel")).to_have_attribute("data-row", f"annotation/{other}")
 
 

@@ -39,8 +39,8 @@ def test_the_demo_starts_without_a_server(chromium: Browser, tmp_path: Path) -> 
         again.shows(city, "size", 33)
         server.start()
         again.wait_until_saved()
-        (world,) = server.ask("GET", "/v1/projects")[1]["projects"]
+        (world,) = server.request("GET", "/v1/projects")[1]["projects"]
         statement = {"sql": 'SELECT "icon.size" FROM annotation WHERE id = ?', "params": [city]}
-        status, found = server.ask("POST", f"/v1/projects/{world['id']}/sql", {"statements": [statement]})
+        status, found = server.request("POST", f"/v1/projects/{world['id']}/sql", {"statements": [statement]})
         assert (status, found["results"][0]["rows"]) == (200, [[33.0]])
     context.close()

@@ -37,7 +37,7 @@ def server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[RunningServer]:
 
 
 def push(server: RunningServer, project: str, changes: list[list[Any]]) -> None:
-    status, answer = server.ask("POST", f"/v1/projects/{project}/mutations", {"changes": changes})
+    status, answer = server.request("POST", f"/v1/projects/{project}/mutations", {"changes": changes})
     assert status == 200, answer
 
 
@@ -77,7 +77,7 @@ def test_the_demo_stays_open_when_lists_become_empty(server: RunningServer, open
 def test_opening_errors_are_shown_in_the_language_of_the_page(
     server: RunningServer, open_window: Open, project: str, language: str, said: str
 ) -> None:  # S254
-    server.ask("POST", "/v1/projects", {"name": "Tasks", "contract": "todo"})
+    server.request("POST", "/v1/projects", {"name": "Tasks", "contract": "todo"})
     page = open_window(f"{server.url}/demo/?project={project}&lang={language}")
     expect(page.get_by_test_id("failed")).to_contain_text(said)
 
@@ -93,7 +93,7 @@ def test_the_demo_sends_a_token_to_a_server_with_keys(tmp_path: Path, open_windo
     owner, reader, expired = token("owner"), token("reader"), token("owner", "1s")
     with RunningServer(tmp_path / "data", "--keys", str(keys), "--contracts", str(ROOT / "contracts")) as server:
         headers = {"authorization": f"Bearer {owner}"}
-        status, made = server.ask("POST", "/v1/projects", {"name": "Scene", "contract": "annotation"}, headers)
+        status, made = server.request("POST", "/v1/projects", {"name": "Scene", "contract": "annotation"}, headers)
         assert status == 201, made
         page = open_window(f"{server.url}/demo/?project={made['id']}")
         expect(page.get_by_test_id("failed")).to_contain_text("Enter your access token")
@@ -122,7 +122,7 @@ def test_fields_accept_typing_and_input_methods(server: RunningServer, open_wind
 
     def row() -> list[object]:
         scene.wait_until_saved()
-        _, answer = server.ask("POST", f"/v1/projects/{project}/sql", {"statements": [{"sql": stored}]})
+        _, answer = server.request("POST", f"/v1/projects/{project}/sql", {"statements": [{"sql": stored}]})
         return list(answer["results"][0]["rows"][0])
 
     size = scene.find("number:icon.size")
@@ -182,7 +182,7 @@ def test_a_user_who_loses_access_can_save_the_unsent_edits(server: RunningServer
     scene.select("city:a")
     scene.find("edit").click()
     scene.slide("icon.size", 33)
-    server.ask("DELETE", f"/v1/projects/{project}")
+    server.request("DELETE", f"/v1/projects/{project}")
     assert unsent_changes(scene.page) == [["u", "annotation", ["a"], {"icon.size": 33}]]
 
 

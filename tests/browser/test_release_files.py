@@ -78,7 +78,7 @@ def test_the_installed_server_serves_its_pages(ending: str, downloads: Path) -> 
     assert f"version {release.version()}" in run(commands, downloads)
     with InstalledServer(downloads / "data", command="demo") as server:
         for path in ("/", "/demo/", "/docs/", "/client/sharelite.js", "/client/sqlite3.wasm"):
-            assert server.ask("GET", path)[0] == 200, path
+            assert server.request("GET", path)[0] == 200, path
 
 
 def test_node_edits_a_project(project: Path, tmp_path: Path) -> None:  # S500

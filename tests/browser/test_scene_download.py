@@ -43,10 +43,10 @@ def test_resources_are_preloaded_and_requested_once(chromium: Browser, demo: Run
 
 
 def test_remote_changes_during_startup_are_kept(chromium: Browser, demo: RunningServer) -> None:
-    (project,) = (each["id"] for each in demo.ask("GET", "/v1/projects")[1]["projects"] if each["name"] == "World")
+    (project,) = (each["id"] for each in demo.request("GET", "/v1/projects")[1]["projects"] if each["name"] == "World")
 
     def sql(statement: str) -> Any:
-        return demo.ask("POST", f"/v1/projects/{project}/sql", {"statements": [statement]})[1]["results"][0]
+        return demo.request("POST", f"/v1/projects/{project}/sql", {"statements": [statement]})[1]["results"][0]
 
     city = sql("SELECT id FROM annotation ORDER BY population LIMIT 1")["rows"][0][0]
     page = chromium.new_context(reduced_motion="reduce").new_page()
@@ -71,7 +71,7 @@ def test_a_phone_shows_the_whole_globe(chromium: Browser, demo: RunningServer) -
     page = chromium.new_context(viewport={"width": 390, "height": 800}, reduced_motion="reduce").new_page()
     page.set_default_timeout(TIMEOUT)
     page.goto(f"{demo.url}/demo/")
-    edges = Scene(page).ask("() => [-45, 90].map((lon) => window.__scene.projectPlace(lon, 30))")
+    edges = Scene(page).evaluate("() => [-45, 90].map((lon) => window.__scene.projectPlace(lon, 30))")
     assert all(edge["visible"] and 0 < edge["x"] < 390 for edge in edges), edges
     page.context.close()
 

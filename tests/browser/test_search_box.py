@@ -21,7 +21,7 @@ def test_search_shows_the_place_beside_the_panel_on_a_phone(demo: RunningServer,
     expect(scene.find("selected-name")).to_have_text("Cairo")
     scene.wait("() => window.__scene.still")
     city = scene.find("panel").get_attribute("data-row") or ""
-    spot = scene.ask("([id]) => window.__scene.project(id)", city.removeprefix("annotation/"))
+    spot = scene.evaluate("([id]) => window.__scene.project(id)", city.removeprefix("annotation/"))
     panel = scene.find("panel").bounding_box()
     assert panel and 60 < spot["y"] < panel["y"]
 

@@ -11,8 +11,8 @@ from playwright.sync_api import Page, expect
 
 from tests.browser.conftest import TIMEOUT, Open
 from tests.support.console_pages import FENCE, ROOT
-from tests.support.http_project import Plan
-from tests.support.server_thread import Serving
+from tests.support.http_project import HttpProject
+from tests.support.server_thread import ServerThread
 
 CONTRACT = json.loads(FENCE.findall((ROOT / "docs/shared-text.md").read_text())[0][1])
 BODY = '<textarea></textarea><div id="tiptap"></div><div id="prosemirror" style="white-space: pre-wrap"></div>'
@@ -25,20 +25,20 @@ def script() -> str:
 
 
 @pytest.fixture(scope="module")
-def server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Serving]:
-    with Serving(tmp_path_factory.mktemp("texts")) as serving:
+def server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[ServerThread]:
+    with ServerThread(tmp_path_factory.mktemp("texts")) as serving:
         yield serving
 
 
 @pytest.fixture
-def plan(server: Serving) -> Plan:
-    plan = Plan(server, CONTRACT)
+def plan(server: ServerThread) -> HttpProject:
+    plan = HttpProject(server, CONTRACT)
     plan.do(["i", "note", ["n"], {"summary": "one\r\ntwo", "body": "Title"}])
     return plan
 
 
 @pytest.fixture
-def pages(server: Serving, plan: Plan, script: str, open_window: Open) -> list[Page]:
+def pages(server: ServerThread, plan: HttpProject, script: str, open_window: Open) -> list[Page]:
     expect.set_options(timeout=TIMEOUT)
     pages = [open_window(f"{server.url}/readyz#{plan.id}") for _ in range(2)]
     for page in pages:
@@ -76,7 +76,9 @@ def test_two_users_type_into_a_textarea_one_with_an_input_method(pages: list[Pag
     expect(mine).to_have_value("zero one\ntwo你们!")
 
 
-def test_tiptap_and_prosemirror_share_a_rich_text_and_follow_a_rollback(pages: list[Page], plan: Plan) -> None:  # Y6
+def test_tiptap_and_prosemirror_share_a_rich_text_and_follow_a_rollback(
+    pages: list[Page], plan: HttpProject
+) -> None:  # Y6
     ada, bob = pages
     tiptap, prosemirror = ada.locator("#tiptap > div"), bob.locator("#prosemirror > div")
     tiptap.evaluate("({ editor }) => { editor.commands.setTextSelection(6); editor.view.focus(); }")
@@ -89,6 +91,6 @@ def test_tiptap_and_prosemirror_share_a_rich_text_and_follow_a_rollback(pages: l
     prosemirror.fill("全新")
     expect(tiptap).to_have_text("全新")
     wait_for(ada, "body", "全新")
-    plan.back(version)
+    plan.rollback(version)
     for editor in (tiptap, prosemirror):
         expect(editor).to_have_js_property("innerHTML", "<p>Title</p><p><strong>bold</strong></p>")

@@ -214,15 +214,15 @@ def test_windows_reloaded_during_edits_converge(pair: Pair) -> None:
 
 
 def project_of(server: RunningServer) -> dict[str, Any]:
-    status, answer = server.ask("GET", "/v1/projects")
+    status, answer = server.request("GET", "/v1/projects")
     assert status == 200
     (project,) = answer["projects"]
-    found: dict[str, Any] = server.ask("GET", f"/v1/projects/{project['id']}/contract")[1]
+    found: dict[str, Any] = server.request("GET", f"/v1/projects/{project['id']}/contract")[1]
     return {**found, "id": project["id"]}
 
 
 def upgrade(server: RunningServer, project: dict[str, Any], document: dict[str, Any]) -> None:
-    status, answer = server.ask("PUT", f"/v1/contracts/{project['name']}?lose_data=true", document)
+    status, answer = server.request("PUT", f"/v1/contracts/{project['name']}?lose_data=true", document)
     assert status in (200, 201) and all(not each["problem"] for each in answer["projects"]), answer
 
 

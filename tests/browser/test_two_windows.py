@@ -17,11 +17,11 @@ def test_a_slider_changes_the_scene_in_both_windows(windows: tuple[Scene, Scene]
     city = ada.city(0)
     ada.select(f"city:{city}")
     size = 40 if ada.drawn(city)["size"] != 40 else 44
-    uploads = bob.ask("() => window.__scene.uploads")
+    uploads = bob.evaluate("() => window.__scene.uploads")
     ada.slide("icon.size", size)
     ada.shows(city, "size", size)
     bob.shows(city, "size", size)
-    after = bob.ask("() => window.__scene.uploads")
+    after = bob.evaluate("() => window.__scene.uploads")
     assert after["whole"] == uploads["whole"] and after["points"] > uploads["points"], "only that point goes to the GPU"
 
 
@@ -132,15 +132,15 @@ def test_a_shared_draft_is_shown_to_the_other_user_before_it_is_saved(windows: t
         ada.slide("icon.size", before + change + 1)
         bob.shows(city, "size", before + change + 1)
         assert (ada.version, bob.version) == (version, version), "nothing is stored"
-        bob.ask(SIZES, city)
+        bob.evaluate(SIZES, city)
         ada.find(end).click()
         ada.find("live").uncheck()
         if end == "cancel":
             bob.shows(city, "size", before)
     bob.wait_for_version(version + 1)
     bob.wait_until_saved()
-    bob.ask("() => new Promise((drawn) => requestAnimationFrame(() => requestAnimationFrame(drawn)))")
-    assert bob.ask("() => window.sizes") == [before + 8], "a preview becomes the commit without a jump"
+    bob.evaluate("() => new Promise((drawn) => requestAnimationFrame(() => requestAnimationFrame(drawn)))")
+    assert bob.evaluate("() => window.sizes") == [before + 8], "a preview becomes the commit without a jump"
     assert bob.version == version + 1
 
 
@@ -223,7 +223,7 @@ RECORD_CAMERA = """() => {
 def test_reduced_motion_disables_camera_animation(windows: tuple[Scene, Scene]) -> None:
     ada, _ = windows
     ada.select(f"city:{ada.city(7)}")
-    ada.ask(RECORD_CAMERA)
+    ada.evaluate(RECORD_CAMERA)
     ada.select(f"city:{ada.city(8)}")
-    ada.ask("() => new Promise((drawn) => requestAnimationFrame(() => requestAnimationFrame(drawn)))")
-    assert len(ada.ask("() => window.way")) == 2, "no flight over the map"
+    ada.evaluate("() => new Promise((drawn) => requestAnimationFrame(() => requestAnimationFrame(drawn)))")
+    assert len(ada.evaluate("() => window.way")) == 2, "no flight over the map"

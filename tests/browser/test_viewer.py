@@ -106,7 +106,7 @@ def test_a_published_folder_is_readable_without_the_server(chromium: Browser, tm
         project = server.create("Harbour plan", NOTES)
         for first in range(0, 6000, 2000):
             rows = [["i", "note", [f"n{n}"], {"text": f"{n} " + "x" * 2000}] for n in range(first, first + 2000)]
-            assert server.ask("POST", f"/v1/projects/{project}/mutations", {"changes": rows})[0] == 200
+            assert server.request("POST", f"/v1/projects/{project}/mutations", {"changes": rows})[0] == 200
         command = [sys.executable, "-m", "sharelite", "publish", "Harbour plan", str(tmp_path / "public"), "--viewer"]
         subprocess.run([*command, "--url", server.url], check=True, capture_output=True, timeout=TIMEOUT)
     with (

@@ -17,7 +17,7 @@ from tests.browser.conftest import window_opener
 from tests.browser.test_viewer import evaluate
 from tests.support.nginx_proxy import caching_proxy
 from tests.support.server_process import RunningServer
-from tests.support.server_thread import Serving
+from tests.support.server_thread import ServerThread
 
 TEXT = {"type": "string"}
 CONTRACT = {
@@ -59,7 +59,9 @@ def large(server: RunningServer, request: pytest.FixtureRequest) -> str:
     for start in range(0, request.param, BATCH):
         numbers = range(start, min(start + BATCH, request.param))
         rows = [["i", "part", [f"p{n:05d}"], {"assembly": f"a{n // 20}", "mesh": mesh}] for n in numbers]
-        status, answer = server.ask("POST", f"/v1/projects/{project}/mutations", json.dumps({"changes": rows}).encode())
+        status, answer = server.request(
+            "POST", f"/v1/projects/{project}/mutations", json.dumps({"changes": rows}).encode()
+        )
         assert status == 200, answer
     return project
 
@@ -77,7 +79,7 @@ def open_viewer(page: Page, project: str, **options: Any) -> dict[str, Any]:
 
 def change(server: RunningServer, project: str, part: str, **values: object) -> int:
     body = {"changes": [["u", "part", [part], values]]}
-    status, answer = server.ask("POST", f"/v1/projects/{project}/mutations", body)
+    status, answer = server.request("POST", f"/v1/projects/{project}/mutations", body)
     assert status == 200, answer
     return int(answer["version"])
 
@@ -132,7 +134,7 @@ def test_refreshing_a_viewer_downloads_only_changed_pages(page: Page, server: Ru
 def test_viewers_of_retired_versions_continue_with_a_newer_one(chromium: Browser, tmp_path: Path) -> None:  # V9, I8
     opened = "async ([project]) => (window.viewers ??= []).push(await (await import('/client/viewer.js')).openViewer({"
     fetch = "viewer.fetch('note/n399/text').catch(({ code, message }) => [code, message.includes('refresh()')])"
-    with Serving(tmp_path / "data") as server, window_opener(chromium) as open_one:
+    with ServerThread(tmp_path / "data") as server, window_opener(chromium) as open_one:
         project = server.project()
         page = open_one(f"{server.url}/healthz")
         for turn in range(6):
@@ -153,7 +155,7 @@ def test_a_viewer_becomes_a_store_at_its_version_and_receives_later_commits(
 ) -> None:  # V10
     project = server.create("Small", CONTRACT)
     rows = [["i", "part", [f"p{n}"], {"assembly": "a"}] for n in range(500)]
-    server.ask("POST", f"/v1/projects/{project}/mutations", {"changes": rows})
+    server.request("POST", f"/v1/projects/{project}/mutations", {"changes": rows})
     seen = open_viewer(page, "name:Small")["version"]
     version = change(server, project, "p7", mass=3.5)
     parts: list[str | None] = []
@@ -176,9 +178,9 @@ def test_a_private_project_requires_a_signed_url_or_a_token(chromium: Browser, t
 
     owner = {"authorization": f"Bearer {token('--project', '*', '--role', 'owner')}"}
     with RunningServer(tmp_path / "data", "--keys", str(keys)) as server, window_opener(chromium) as open_one:
-        made = server.ask("POST", "/v1/projects", {"name": "Größe, 'x' & y", "contract": CONTRACT}, owner)[1]["id"]
+        made = server.request("POST", "/v1/projects", {"name": "Größe, 'x' & y", "contract": CONTRACT}, owner)[1]["id"]
         rows = {"changes": [["i", "part", ["p1"], {"assembly": "a"}]]}
-        assert server.ask("POST", f"/v1/projects/{made}/mutations", rows, owner)[0] == 200
+        assert server.request("POST", f"/v1/projects/{made}/mutations", rows, owner)[0] == 200
         page = open_one(f"{server.url}/healthz")
         rejected = page.evaluate(f"([project]) => ({OPEN})([project, {{}}]).catch(({{ code }}) => code)", [made])
         assert rejected == "unauthenticated"

@@ -69,7 +69,7 @@ class User:
         self._made: set[str] = set()
         self._headers = {"authorization": f"Bearer {token}"}
         contract = json.loads((ROOT / "contracts/todo.schema.json").read_text())
-        project = server.ask("POST", "/v1/projects", {"name": "List", "contract": contract}, self._headers)[1]["id"]
+        project = server.request("POST", "/v1/projects", {"name": "List", "contract": contract}, self._headers)[1]["id"]
         self.options = {"url": network.url, "project": project, "token": token, "device": True}
         self.open().run("store.transact((t) => t.insert('todo', { id: 'last', title: 'none' })).confirmed")
         for _ in range(2):
@@ -147,7 +147,9 @@ class User:
         for window in self.windows:
             window.wait("store.status.connection === 'online' && store.status.pending === 0")
         file = self.server.data.with_name("download.db")
-        file.write_bytes(self.server.ask("GET", f"/v1/projects/{self.options['project']}/db", None, self._headers)[1])
+        file.write_bytes(
+            self.server.request("GET", f"/v1/projects/{self.options['project']}/db", None, self._headers)[1]
+        )
         with closing(sqlite3.connect(file)) as database:
             rows = [{"id": id, "title": title} for id, title in database.execute(ROWS)]
         assert self._made - {row["id"] for row in rows} == set()

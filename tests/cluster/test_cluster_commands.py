@@ -81,10 +81,10 @@ def growing(tmp_path: Path) -> Iterator[GrowingCluster]:
 def content(server: RunningServer) -> list[Any]:
     """Everything that clients see: projects, commits, snapshots and their bytes."""
     found: list[Any] = []
-    for each in server.ask("GET", "/v1/projects?level=strict")[1]["projects"]:
+    for each in server.request("GET", "/v1/projects?level=strict")[1]["projects"]:
         path = f"/v1/projects/{each['id']}"
-        snapshot = server.ask("GET", f"{path}/snapshot")[1]
-        commits = server.ask("GET", f"{path}/commits?after=0")[1]["commits"]
+        snapshot = server.request("GET", f"{path}/snapshot")[1]
+        commits = server.request("GET", f"{path}/commits?after=0")[1]["commits"]
         content = httpx.get(f"{server.url}{snapshot['url']}").raise_for_status().content
         summary = {key: each[key] for key in ("id", "name", "contract", "created", "by", "version", "updated")}
         snapshot["url"] = snapshot["url"].split("?")[0]  # The query is a signature that expires.
@@ -94,7 +94,7 @@ def content(server: RunningServer) -> list[Any]:
 
 def edit(server: RunningServer, project: str, counter: int) -> tuple[int, Any]:
     body = {"id": [CLIENT, counter], "changes": [["i", "note", [f"n{counter}"], {"text": "x"}]]}
-    return server.ask("POST", f"/v1/projects/{project}/mutations", body)
+    return server.request("POST", f"/v1/projects/{project}/mutations", body)
 
 
 def test_a_single_server_becomes_a_cluster_and_keeps_its_data(growing: GrowingCluster) -> None:  # K89
@@ -117,7 +117,7 @@ def test_a_single_server_becomes_a_cluster_and_keeps_its_data(growing: GrowingCl
     for node in growing.nodes.values():
         assert [each[:2] for each in content(node)] == [each[:2] for each in before]
         for summary, _, _, snapshot_bytes in before:  # A URL from one node works at all of them.
-            url = alone.ask("GET", f"/v1/projects/{summary['id']}/snapshot")[1]["url"]
+            url = alone.request("GET", f"/v1/projects/{summary['id']}/snapshot")[1]["url"]
             assert httpx.get(f"{node.url}{url}").raise_for_status().content == snapshot_bytes
     assert [line.split()[:2] for line in growing.status("b").splitlines()[1:]] == [
         ["a", "leader"], ["b", "follower"], ["c", "follower"],

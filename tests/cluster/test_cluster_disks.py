@@ -57,7 +57,7 @@ def fill(node: NodeProcess) -> Path:
 def wait_until_unready(node: NodeProcess) -> None:
     """Wait until a node has exited or is no longer ready."""
     deadline, pause = time.monotonic() + TIMEOUT, threading.Event()
-    while node.alive and node.ask("GET", "/readyz")[0] == 200:
+    while node.alive and node.request("GET", "/readyz")[0] == 200:
         assert time.monotonic() < deadline
         pause.wait(0.05)
 

@@ -100,7 +100,7 @@ class TransferClient(threading.Thread):
 
 
 def bank(cluster: ClusterProcesses, hosts: list[str]) -> str:
-    status, answer = cluster.leader().ask("POST", "/v1/projects", {"name": f"bank {secrets.token_hex(4)}"})
+    status, answer = cluster.leader().request("POST", "/v1/projects", {"name": f"bank {secrets.token_hex(4)}"})
     assert status == 201, answer
     project = str(answer["id"])
     for node in cluster.running():
@@ -116,7 +116,7 @@ def bank(cluster: ClusterProcesses, hosts: list[str]) -> str:
 
 def rows(cluster: ClusterProcesses, name: str, project: str, sql: str) -> list[Any]:
     body = {"statements": [sql], "level": "linearizable"}
-    status, answer = cluster[name].ask("POST", f"/v1/projects/{project}/sql", body)
+    status, answer = cluster[name].request("POST", f"/v1/projects/{project}/sql", body)
     assert status == 200, answer
     found: list[Any] = answer["results"][0]["rows"]
     return found
@@ -208,7 +208,7 @@ def test_a_transaction_with_random_values_is_one_version_and_identical_on_every_
 
 
 def commits(cluster: ClusterProcesses, name: str, project: str, after: int) -> list[Any]:
-    status, answer = cluster[name].ask("GET", f"/v1/projects/{project}/commits?level=strict&after={after}")
+    status, answer = cluster[name].request("GET", f"/v1/projects/{project}/commits?level=strict&after={after}")
     assert status == 200, answer
     found: list[Any] = answer["commits"]
     return found
@@ -246,7 +246,7 @@ class LossyProxy:
 def test_a_replaced_leader_does_not_decide_the_outcome_of_a_lost_response(cluster: ClusterProcesses) -> None:  # K200
     old = cluster.leader()
     node = next(each for each in cluster.running() if each is not old)
-    project = node.ask("POST", "/v1/projects", {"name": "counter"})[1]["id"]
+    project = node.request("POST", "/v1/projects", {"name": "counter"})[1]["id"]
     proxy, frozen = LossyProxy(node.port), old.raft_pid()
     hosts = f"127.0.0.1:{proxy.port},127.0.0.1:{old.port}"
     with connect(f"sharelite://{hosts}/{project}", timeout=TIMEOUT, autocommit=True) as connection:

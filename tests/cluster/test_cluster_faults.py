@@ -74,12 +74,12 @@ def requesting_snapshots(workload: Workload) -> Iterator[None]:
     """Request the current database from one node after the other."""
     stop, rng = threading.Event(), random.Random(6)
 
-    def ask() -> None:
+    def request_snapshots() -> None:
         while not stop.wait(0.05):
             with suppress(OSError, HTTPException):
-                rng.choice(list(workload.cluster.nodes.values())).ask("GET", f"/v1/projects/{workload.project}/db")
+                rng.choice(list(workload.cluster.nodes.values())).request("GET", f"/v1/projects/{workload.project}/db")
 
-    requester = threading.Thread(target=ask)
+    requester = threading.Thread(target=request_snapshots)
     requester.start()
     try:
         yield

@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 
 from tests.http.test_filtered_copies import wait_for_value
-from tests.support.http_project import Plan, error
+from tests.support.http_project import HttpProject, error
 from tests.support.in_process_cluster import InProcessCluster, in_process_cluster
 
 NOTES = "SELECT id, text FROM note ORDER BY id"
@@ -23,12 +23,12 @@ def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[InProcessClust
 
 def test_named_versions_restores_and_forks_work_at_any_node(cluster: InProcessCluster) -> None:  # H1, H4, H16
     project = cluster.project()
-    a, b, c = (Plan.there(cluster[node], project) for node in "abc")
+    a, b, c = (HttpProject.existing(cluster[node], project) for node in "abc")
     first = b.do(["i", "note", ["a"], {"text": "one"}])
     b.do(["u", "note", ["a"], {"text": "two"}], ["i", "note", ["b"], {}])
     assert b.http.post(f"{b.at}/versions", json={"name": "good", "version": first}).status_code == 201
     assert [each["name"] for each in b.get("versions")["versions"]] == ["good"], "visible at once on every node"
-    assert c.back("good")["changed"] and c.rows(NOTES) == [["a", "one"]]
+    assert c.rollback("good")["changed"] and c.rows(NOTES) == [["a", "one"]]
     names = [plan.get("versions", level="strict")["versions"] for plan in (a, b, c)]
     assert names[0] == names[1] == names[2]
     snapshots = [plan.get("snapshot", version=first, level="strict")["hash"] for plan in (a, b, c)]
@@ -36,7 +36,7 @@ def test_named_versions_restores_and_forks_work_at_any_node(cluster: InProcessCl
 
     created = c.http.post("/v1/projects", json={"name": "fork", "from": {"project": project, "version": first}})
     assert created.status_code == 201, created.text
-    forks = [Plan.there(cluster[node], created.json()["id"]) for node in "abc"]
+    forks = [HttpProject.existing(cluster[node], created.json()["id"]) for node in "abc"]
     assert a.http.delete(a.at).status_code == 204
     forks[1].do(["u", "note", ["a"], {"text": "forked"}])
     for fork in forks:
@@ -55,11 +55,11 @@ def test_a_project_creation_can_be_repeated_at_another_node(cluster: InProcessCl
 
 def test_merges_work_at_any_node(cluster: InProcessCluster) -> None:  # H16, H21
     project = cluster.project()
-    plans = [Plan.there(cluster[node], project) for node in "abc"]
+    plans = [HttpProject.existing(cluster[node], project) for node in "abc"]
     plans[0].do(["i", "note", ["a"], {"text": "one"}])
     created = plans[1].http.post("/v1/projects", json={"name": "to be merged", "from": {"project": project}})
     assert created.status_code == 201, created.text
-    fork = Plan.there(cluster["b"], created.json()["id"])
+    fork = HttpProject.existing(cluster["b"], created.json()["id"])
     fork.do(["u", "note", ["a"], {"text": "forked"}])
     merged = plans[2].http.post(f"{plans[2].at}/merge", json={"from": fork.id})
     assert merged.status_code == 200 and merged.json()["changed"], merged.text
@@ -70,12 +70,12 @@ def test_merges_work_at_any_node(cluster: InProcessCluster) -> None:  # H16, H21
 
 def test_filtered_copies_work_at_any_node(cluster: InProcessCluster) -> None:  # E8
     project = cluster.project()
-    a, b, c = (Plan.there(cluster[node], project) for node in "abc")
+    a, b, c = (HttpProject.existing(cluster[node], project) for node in "abc")
     b.do(["i", "note", ["a"], {"text": "one"}])
     only = {"note": {"properties": ["text"], "where": "text <> 'hidden'"}}
     created = c.http.post("/v1/projects", json={"name": "part", "from": {"project": project, "only": only}})
     assert created.status_code == 201, created.text
-    parts = [Plan.there(cluster[node], created.json()["id"]) for node in "abc"]
+    parts = [HttpProject.existing(cluster[node], created.json()["id"]) for node in "abc"]
     assert parts[2].rows(NOTES) == [["a", "one"]], "visible at once on every node"
     b.do(["i", "note", ["b"], {"text": "hidden"}], ["i", "note", ["c"], {"text": "two"}])
     for part in parts:

@@ -33,9 +33,9 @@ def test_a_hundred_thousand_rows_are_committed_on_every_node(tmp_path: Path) -> 
         deletes = [["d", "item", [n]] for n in range(ROWS)]
         for counter, (changes, left) in enumerate([(inserts, ROWS), (deletes, 0)], 1):
             body = {"id": [client, counter], "changes": changes}
-            status, answer = follower.ask("POST", f"/v1/projects/{project}/mutations", body)
+            status, answer = follower.request("POST", f"/v1/projects/{project}/mutations", body)
             assert status == 200, answer
             query = {"statements": ["SELECT count(*) FROM item"]}
             for node in cluster.running():
-                status, response = node.ask("POST", f"/v1/projects/{project}/sql?level=linearizable", query)
+                status, response = node.request("POST", f"/v1/projects/{project}/sql?level=linearizable", query)
                 assert (status, response["results"][0]["rows"]) == (200, [[left]]), response

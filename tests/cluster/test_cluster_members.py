@@ -54,7 +54,7 @@ def test_a_wiped_node_rejoins_as_a_new_member(cluster: ClusterProcesses, acked: 
 
 def is_ready(node: NodeProcess) -> bool:
     try:
-        return node.ask("GET", "/readyz")[0] == 200
+        return node.request("GET", "/readyz")[0] == 200
     except (OSError, HTTPException):
         return False
 
@@ -107,7 +107,7 @@ def test_a_node_joins_and_another_leaves_during_writes(cluster: ClusterProcesses
         assert {each["node"] for each in members(cluster)} == set("abcd")
         leader = cluster.leader().name
         leaves = next(name for name in "abc" if name != leader)
-        assert cluster["d"].ask("POST", "/v1/cluster", {"remove": leaves})[0] == 200
+        assert cluster["d"].request("POST", "/v1/cluster", {"remove": leaves})[0] == 200
         cluster[leaves].stop()
         del cluster.nodes[leaves]
         wait_until_converged(cluster)
@@ -122,8 +122,8 @@ def test_a_node_joins_and_another_leaves_during_writes(cluster: ClusterProcesses
 def assert_removed(cluster: ClusterProcesses, name: str) -> None:
     """A node that was removed reports it, and does not rejoin by itself after a restart."""
     if cluster.leader().name == name:
-        assert cluster[name].ask("POST", "/v1/cluster", {"transfer": None})[0] == 200
-    assert cluster.leader().ask("POST", "/v1/cluster", {"remove": name})[0] == 200
+        assert cluster[name].request("POST", "/v1/cluster", {"transfer": None})[0] == 200
+    assert cluster.leader().request("POST", "/v1/cluster", {"remove": name})[0] == 200
     gone = cluster.nodes.pop(name)
     reports_removal(gone)
     gone.stop()
@@ -139,7 +139,7 @@ def reports_removal(gone: NodeProcess) -> None:
         assert time.monotonic() < deadline, status
         pause.wait(0.1)
         with suppress(OSError, HTTPException):
-            status = str(gone.ask("GET", "/readyz")[1])
+            status = str(gone.request("GET", "/readyz")[1])
 
 
 def members(cluster: ClusterProcesses) -> list[dict[str, object]]:
@@ -155,7 +155,7 @@ def test_leadership_can_be_transferred_to_a_given_node_from_any_node(cluster: Cl
         leader = cluster.leader().name
         successor, third = sorted(set("abc") - {leader})
         place = {"leader": leader, "heir": successor, "third": third}[via]
-        status, answer = cluster[place].ask("POST", "/v1/cluster", {"transfer": successor})
+        status, answer = cluster[place].request("POST", "/v1/cluster", {"transfer": successor})
         assert (status, answer.get("leads")) == (200, successor), (via, answer)
         assert cluster.leader().name == successor
 
@@ -170,5 +170,5 @@ def test_invalid_membership_changes_are_rejected_with_a_reason(cluster: ClusterP
             ({"remove": "z"}, "no member z"),
             ({"remove": leader}, "transfer leadership first"),
         ):
-            status, answer = cluster[place].ask("POST", "/v1/cluster", body)
+            status, answer = cluster[place].request("POST", "/v1/cluster", body)
             assert status == 409 and why in answer["error"]["message"], (place, body, answer)

@@ -84,7 +84,7 @@ def isolate_all(wires: Network, cluster: ClusterProcesses, workload: Workload, s
     leader = cluster.leader().name
     wires.partition(*cluster.nodes)
     wait_for_new_leader(cluster, leader, leaderless=True)
-    assert [node.ask("GET", "/readyz")[0] for node in cluster.nodes.values()] == [503] * len(cluster.nodes)
+    assert [node.request("GET", "/readyz")[0] for node in cluster.nodes.values()] == [503] * len(cluster.nodes)
     pause.wait(seconds)
 
 
@@ -260,7 +260,7 @@ def backlog(wires: Network, cluster: ClusterProcesses, megabytes: int) -> None:
         other = cluster[others(cluster, leader)[0]]
         for number in range(2 * megabytes):
             changes = [["i", "note", [f"large-{number}"], {"text": f"{number:08}" * 64_000}]]
-            status, answer = other.ask("POST", f"/v1/projects/{workload.project}/mutations", {"changes": changes})
+            status, answer = other.request("POST", f"/v1/projects/{workload.project}/mutations", {"changes": changes})
             assert status == 200, answer
         wires.heal()
         assert workload.wait_for_acks(5) < RECOVERY_SECONDS

@@ -33,7 +33,7 @@ def project(cluster: ClusterProcesses) -> str:
     for name, node in cluster.nodes.items():
         if not node.alive:
             cluster.start(name)
-    status, answer = cluster.leader().ask("POST", "/v1/projects", {"name": secrets.token_hex(8)})
+    status, answer = cluster.leader().request("POST", "/v1/projects", {"name": secrets.token_hex(8)})
     assert status == 201, answer
     created = str(answer["id"])
     for node in cluster.running():

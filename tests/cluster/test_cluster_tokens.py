@@ -24,16 +24,16 @@ class ClusterWithKeys:
     def __init__(self, cluster: InProcessCluster, keys: Any) -> None:
         self.cluster, self._key = cluster, keys.keys["main"]
         root = self.make("root", {"*": "owner"})
-        self.project = str(self.ask("b", root, "POST", "", json={"name": "p", "contract": NOTES}).json()["id"])
+        self.project = str(self.request("b", root, "POST", "", json={"name": "p", "contract": NOTES}).json()["id"])
         for node in "abc":
-            assert self.ask(node, root, "GET", f"/{self.project}?level=strict").status_code == 200
+            assert self.request(node, root, "GET", f"/{self.project}?level=strict").status_code == 200
         (leader,) = [node for node in "abc" if cluster.node(node).cluster.leading]
         self.followers = [node for node in "abc" if node != leader]
 
     def make(self, user: str, projects: Mapping[str, Role], seconds: int = 600, edits: Sequence[str] = ()) -> str:
         return issue(self._key, "main", user, projects, seconds, edits)
 
-    def ask(self, node: str, token: str | None, method: str, path: str, **more: Any) -> httpx.Response:
+    def request(self, node: str, token: str | None, method: str, path: str, **more: Any) -> httpx.Response:
         headers = {} if token is None else {"authorization": f"Bearer {token}"}
         return httpx.request(method, f"{self.cluster[node].url}/v1/projects{path}", headers=headers, timeout=60, **more)
 
@@ -57,28 +57,28 @@ def test_followers_require_the_same_rights_as_the_leader(secured: ClusterWithKey
             ("PATCH", f"/{project}", {"json": {"public": True}}),
             ("DELETE", f"/{project}", {}),
         ):
-            codes = [secured.ask(node, token, method, path, **more).status_code for token in (None, late)]
+            codes = [secured.request(node, token, method, path, **more).status_code for token in (None, late)]
             assert codes == [401, 401], path
-            assert secured.ask(node, reader, method, path, **more).status_code == 403, path
-            assert secured.ask(node, outsider, method, path, **more).status_code == 404, path
-        assert secured.ask(node, reader, "GET", f"/{project}/commits?level=strict").json()["version"] == 1
+            assert secured.request(node, reader, method, path, **more).status_code == 403, path
+            assert secured.request(node, outsider, method, path, **more).status_code == 404, path
+        assert secured.request(node, reader, "GET", f"/{project}/commits?level=strict").json()["version"] == 1
 
 
 @pytest.mark.parametrize("node", "abc")
 def test_readers_can_read_but_not_write_in_transactions(secured: ClusterWithKeys, node: str) -> None:  # K75, Q6
     project, reader = secured.project, secured.make("rita", {secured.project: "reader"})
     at = f"/{project}/transactions"
-    assert secured.ask(node, reader, "POST", at, json={"mode": "immediate"}).status_code == 403
-    transaction = secured.ask(node, reader, "POST", at, json={}).json()["transaction"]
+    assert secured.request(node, reader, "POST", at, json={"mode": "immediate"}).status_code == 403
+    transaction = secured.request(node, reader, "POST", at, json={}).json()["transaction"]
 
-    def ask(path: str, token: str = reader, **body: Any) -> httpx.Response:
-        return secured.ask(node, token, "POST", f"{at}/{transaction}/{path}", json=body)
+    def in_transaction(path: str, token: str = reader, **body: Any) -> httpx.Response:
+        return secured.request(node, token, "POST", f"{at}/{transaction}/{path}", json=body)
 
-    assert ask("sql", statements=["SAVEPOINT s", "SELECT 1"]).json()["writing"] is False
-    assert ask("sql", statements=["DELETE FROM note"]).status_code == 403
+    assert in_transaction("sql", statements=["SAVEPOINT s", "SELECT 1"]).json()["writing"] is False
+    assert in_transaction("sql", statements=["DELETE FROM note"]).status_code == 403
     promoted = secured.make("rita", {project: "editor"})
-    assert ask("sql", promoted, statements=["DELETE FROM note"]).json()["error"]["code"] == "forbidden"
-    assert [ask("commit", id=["c" * 32, 1]).status_code, ask("commit").status_code] == [403, 200]
+    assert in_transaction("sql", promoted, statements=["DELETE FROM note"]).json()["error"]["code"] == "forbidden"
+    assert [in_transaction("commit", id=["c" * 32, 1]).status_code, in_transaction("commit").status_code] == [403, 200]
 
     engine = sqlalchemy.create_engine(f"sharelite://:{reader}@127.0.0.1:{secured.cluster[node].port}/{project}")
     with engine.connect() as connection:
@@ -93,9 +93,9 @@ def test_a_user_who_loses_write_access_cannot_commit(secured: ClusterWithKeys) -
     at, editor = f"/{secured.project}/transactions", secured.make("eric", {secured.project: "editor"})
     reader = secured.make("eric", {secured.project: "reader"})
     for node in "abc":
-        transaction = secured.ask(node, editor, "POST", at, json={"mode": "immediate"}).json()["transaction"]
+        transaction = secured.request(node, editor, "POST", at, json={"mode": "immediate"}).json()["transaction"]
         codes = [
-            secured.ask(node, token, "POST", f"{at}/{transaction}/commit", json={}).status_code
+            secured.request(node, token, "POST", f"{at}/{transaction}/commit", json={}).status_code
             for token in (reader, editor)
         ]
         assert codes == [403, 200]
@@ -105,12 +105,12 @@ def test_partial_edit_rights_apply_through_followers(secured: ClusterWithKeys) -
     project = secured.project
     for node in secured.followers:
         eva = secured.make("eva", {project: "reader"}, edits=["note.text"])
-        assert secured.ask(
+        assert secured.request(
             "a", secured.make("ada", {project: "editor"}), "POST", f"/{project}/mutations", json=EDIT
         ).is_success
         changes = [["u", "note", ["n"], {"text": f"eva at {node}"}]], [["d", "note", ["n"]]]
         responses = [
-            secured.ask(node, eva, "POST", f"/{project}/mutations", json={"changes": each}) for each in changes
+            secured.request(node, eva, "POST", f"/{project}/mutations", json={"changes": each}) for each in changes
         ]
         assert [answer.status_code for answer in responses] == [200, 403]
 
@@ -119,11 +119,11 @@ def test_writes_through_a_follower_keep_their_author(secured: ClusterWithKeys) -
     project = secured.project
     for node in secured.followers:
         ada = secured.make(f"ada at {node}", {project: "editor"})
-        answer = secured.ask(node, ada, "POST", f"/{project}/mutations", json=EDIT)
+        answer = secured.request(node, ada, "POST", f"/{project}/mutations", json=EDIT)
         assert answer.status_code == 200, answer.text
         sql = {"statements": [{"sql": "UPDATE note SET text=?", "params": [node]}]}
-        assert secured.ask(node, ada, "POST", f"/{project}/sql", json=sql).status_code == 200
-        commits = secured.ask(node, ada, "GET", f"/{project}/commits").json()["commits"]
+        assert secured.request(node, ada, "POST", f"/{project}/sql", json=sql).status_code == 200
+        commits = secured.request(node, ada, "GET", f"/{project}/commits").json()["commits"]
         assert [commit["by"] for commit in commits[-1:]] == [f"ada at {node}"]
 
 

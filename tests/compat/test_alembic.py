@@ -14,7 +14,7 @@ from alembic.config import Config
 from alembic.util import CommandError
 from sqlalchemy import create_engine, exc, inspect, text
 
-from tests.support.server_thread import NOTES, TIMEOUT, Serving
+from tests.support.server_thread import NOTES, TIMEOUT, ServerThread
 
 ENV = """
 from alembic import context
@@ -82,17 +82,17 @@ STEPS = (
 
 
 @pytest.fixture(scope="module")
-def server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Serving]:
-    with Serving(tmp_path_factory.mktemp("migrations") / "data") as serving:
+def server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[ServerThread]:
+    with ServerThread(tmp_path_factory.mktemp("migrations") / "data") as serving:
         yield serving
 
 
-def create_project(server: Serving, **body: Any) -> str:
+def create_project(server: ServerThread, **body: Any) -> str:
     answer = server.http.post("/v1/projects", json={"name": secrets.token_hex(8), **body})
     return str(answer.json()["id"])
 
 
-def environment(folder: Path, server: Serving, project: str, output: Any = None) -> Config:
+def environment(folder: Path, server: ServerThread, project: str, output: Any = None) -> Config:
     """A migration folder like that of `alembic init`."""
     (folder / "versions").mkdir()
     (folder / "env.py").write_text(ENV)
@@ -108,16 +108,16 @@ def environment(folder: Path, server: Serving, project: str, output: Any = None)
     return config
 
 
-def address(server: Serving, project: str) -> str:
+def address(server: ServerThread, project: str) -> str:
     return f"sharelite://127.0.0.1:{server.port}/{project}?timeout={TIMEOUT}"
 
 
-def kinds(server: Serving, project: str) -> list[str]:
+def kinds(server: ServerThread, project: str) -> list[str]:
     commits = server.http.get(f"/v1/projects/{project}/commits?after=0&limit=500").json()["commits"]
     return [commit["kind"] for commit in commits]
 
 
-def test_upgrade_and_downgrade_appear_in_the_feed(server: Serving, tmp_path: Path) -> None:  # D17
+def test_upgrade_and_downgrade_appear_in_the_feed(server: ServerThread, tmp_path: Path) -> None:  # D17
     project = create_project(server)
     config = environment(tmp_path, server, project)
     engine = create_engine(address(server, project))
@@ -136,7 +136,7 @@ def test_upgrade_and_downgrade_appear_in_the_feed(server: Serving, tmp_path: Pat
     engine.dispose()
 
 
-def test_batch_operations_rebuild_and_rename_tables(server: Serving, tmp_path: Path) -> None:  # D17
+def test_batch_operations_rebuild_and_rename_tables(server: ServerThread, tmp_path: Path) -> None:  # D17
     project = create_project(server)
     config = environment(tmp_path, server, project)
     engine = create_engine(address(server, project))
@@ -156,14 +156,16 @@ def test_batch_operations_rebuild_and_rename_tables(server: Serving, tmp_path: P
     engine.dispose()
 
 
-def test_migrating_an_explicit_contract_explains_the_required_change(server: Serving, tmp_path: Path) -> None:  # D17
+def test_migrating_an_explicit_contract_explains_the_required_change(
+    server: ServerThread, tmp_path: Path
+) -> None:  # D17
     project = create_project(server, contract=NOTES)
     with pytest.raises(exc.ProgrammingError, match="edit and push it: /properties/alembic_version"):
         command.upgrade(environment(tmp_path, server, project), "head")
     assert kinds(server, project) == ["schema"], "only the commit that created the project"
 
 
-def test_offline_migrations_print_sql(server: Serving, tmp_path: Path) -> None:  # D17
+def test_offline_migrations_print_sql(server: ServerThread, tmp_path: Path) -> None:  # D17
     written = io.StringIO()
     config = environment(tmp_path, server, "nowhere", written)
     command.upgrade(config, "r2", sql=True)
@@ -172,7 +174,7 @@ def test_offline_migrations_print_sql(server: Serving, tmp_path: Path) -> None: 
         command.upgrade(config, "r2:r3", sql=True)
 
 
-def test_a_model_that_was_migrated_has_nothing_left_to_migrate(server: Serving, tmp_path: Path) -> None:  # D17
+def test_a_model_that_was_migrated_has_nothing_left_to_migrate(server: ServerThread, tmp_path: Path) -> None:  # D17
     from alembic.autogenerate import compare_metadata
     from alembic.migration import MigrationContext
 

@@ -26,7 +26,7 @@ from tests.support.backup_stores import backup_index, make_bucket, s3_server, wa
 from tests.support.cluster_processes import cluster_processes
 from tests.support.raw_client import RawClient
 from tests.support.server_process import TIMEOUT, RunningServer
-from tests.support.server_thread import NOTES, Serving
+from tests.support.server_thread import NOTES, ServerThread
 
 
 @pytest.fixture(scope="module")
@@ -65,7 +65,7 @@ def sql(server: RunningServer, project: str, text: str, **options: object) -> An
 
 def snapshot(server: RunningServer, project: str, version: int) -> bytes:
     path = f"/v1/projects/{project}/snapshot?version={version}"
-    url = wait_for(lambda: server.ask("GET", path)[1].get("url"), TIMEOUT)
+    url = wait_for(lambda: server.request("GET", path)[1].get("url"), TIMEOUT)
     return httpx.get(server.url + url, timeout=TIMEOUT).raise_for_status().content
 
 
@@ -93,7 +93,7 @@ def test_a_file_is_imported_changed_exported_and_deleted(server: RunningServer, 
     with closing(apsw.Connection(str(folder / "城市.db"))) as file:
         file.execute("CREATE TABLE town(name TEXT PRIMARY KEY, people INTEGER); INSERT INTO town VALUES('东京', 14)")
     command("import", folder / "城市.db", "--name", "城市", "--url", server.url)
-    (project,) = (each["id"] for each in server.ask("GET", "/v1/projects")[1]["projects"] if each["name"] == "城市")
+    (project,) = (each["id"] for each in server.request("GET", "/v1/projects")[1]["projects"] if each["name"] == "城市")
     with closing(sharelite.connect(f"sharelite://127.0.0.1:{server.port}/{project}")) as driver, driver:
         driver.execute("UPDATE town SET people = ?", (15,))
 
@@ -113,8 +113,8 @@ def test_search_works_in_any_folder(server: RunningServer) -> None:  # X2
     contract = json.loads((Path(__file__).parents[2] / "contracts/annotation.schema.json").read_bytes())
     project = server.create("search", contract)
     row = ["i", "annotation", ["o"], {"name": "Oslo", "position.lon": 10.7, "position.lat": 59.9}]
-    assert server.ask("POST", f"/v1/projects/{project}/mutations", {"changes": [row]})[0] == 200
-    status, found = server.ask("GET", f"/v1/projects/{project}/search?text=oslo")
+    assert server.request("POST", f"/v1/projects/{project}/mutations", {"changes": [row]})[0] == 200
+    status, found = server.request("GET", f"/v1/projects/{project}/search?text=oslo")
     assert status == 200 and "Oslo" in str(found), found
 
 
@@ -125,13 +125,13 @@ def test_commands_do_not_expand_patterns(tmp_path: Path) -> None:  # X2
 
 
 def test_file_names_that_windows_forbids_are_not_found(server: RunningServer) -> None:
-    assert {server.ask("GET", f"/client/{name}")[0] for name in ("a*b", "a%3Fb", "con", "C:x")} == {404}
+    assert {server.request("GET", f"/client/{name}")[0] for name in ("a*b", "a%3Fb", "con", "C:x")} == {404}
 
 
 def test_the_type_of_a_script_does_not_depend_on_the_system(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     mimetypes.init()
     monkeypatch.setitem(mimetypes.types_map, ".js", "text/plain")  # as some programs write it to the registry
-    with Serving(tmp_path / "data") as serving:
+    with ServerThread(tmp_path / "data") as serving:
         for encoding in ("gzip", "identity"):
             response = serving.http.get("/client/sharelite.js", headers={"accept-encoding": encoding})
             assert response.headers["content-type"] == "text/javascript; charset=utf-8"
@@ -142,7 +142,7 @@ def test_connections_that_are_reset_at_once_do_not_stop_the_server(server: Runni
         with socket.create_connection(("127.0.0.1", server.port)) as client:
             linger = struct.pack("HH" if sys.platform == "win32" else "ii", 1, 0)
             client.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, linger)
-    assert server.ask("GET", "/healthz")[0] == 200
+    assert server.request("GET", "/healthz")[0] == 200
 
 
 @pytest.fixture(params=["folder", "s3"])
@@ -168,7 +168,7 @@ def test_a_server_is_restored_from_its_backup(backup: str, folder: Path, tmp_pat
 def test_three_nodes_survive_the_loss_of_their_leader(tmp_path: Path) -> None:  # X1
     def insert(counter: int) -> bool:
         body = {"id": ["a" * 32, counter], "changes": [["s", "note", [str(counter)], {"text": "牛奶"}]]}
-        return cluster.leader().ask("POST", "/v1/projects/name:plan/mutations", body)[0] == 200
+        return cluster.leader().request("POST", "/v1/projects/name:plan/mutations", body)[0] == 200
 
     with cluster_processes(tmp_path) as cluster:
         project = cluster.leader().create("plan", NOTES)

@@ -39,24 +39,24 @@ from sqlalchemy.orm import DeclarativeBase, Mapped, Session, mapped_column
 
 from sharelite.dbapi.sqlalchemy_dialect import address
 from tests.support.server_process import RunningServer
-from tests.support.server_thread import NOTES, TIMEOUT, Serving
+from tests.support.server_thread import NOTES, TIMEOUT, ServerThread
 
 NOTE = table("note", column("id"), column("text"))
 
 
 @pytest.fixture(scope="module")
-def server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Serving]:
-    with Serving(tmp_path_factory.mktemp("dialect") / "data") as serving:
+def server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[ServerThread]:
+    with ServerThread(tmp_path_factory.mktemp("dialect") / "data") as serving:
         yield serving
 
 
-def create_project(server: Serving, **body: Any) -> str:
+def create_project(server: ServerThread, **body: Any) -> str:
     answer = server.http.post("/v1/projects", json={"name": secrets.token_hex(8), **body})
     return f"sharelite://127.0.0.1:{server.port}/{answer.json()['id']}?timeout={TIMEOUT}"
 
 
 @pytest.fixture
-def empty(server: Serving) -> Iterator[Engine]:
+def empty(server: ServerThread) -> Iterator[Engine]:
     """An engine for a project without tables, in which SQL can create them."""
     engine = create_engine(create_project(server))
     yield engine
@@ -64,7 +64,7 @@ def empty(server: Serving) -> Iterator[Engine]:
 
 
 @pytest.fixture
-def notes(server: Serving) -> Iterator[Engine]:
+def notes(server: ServerThread) -> Iterator[Engine]:
     engine = create_engine(create_project(server, contract=NOTES))
     yield engine
     engine.dispose()

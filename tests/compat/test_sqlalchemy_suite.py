@@ -7,14 +7,14 @@ import subprocess
 import sys
 from pathlib import Path
 
-from tests.support.server_thread import Serving
+from tests.support.server_thread import ServerThread
 
 FOLDER = Path(__file__).resolve().with_name("sqlalchemy_suite")
 SECONDS = 900.0
 
 
 def test_the_dialect_suite_of_sqlalchemy_passes(tmp_path: Path) -> None:  # D12
-    with Serving(tmp_path / "data") as server:
+    with ServerThread(tmp_path / "data") as server:
         project = server.http.post("/v1/projects", json={"name": "compliance"}).json()["id"]
         url = f"sharelite://127.0.0.1:{server.port}/{project}?timeout=60"
         options = ["-c", str(FOLDER / "setup.cfg"), "--rootdir", str(FOLDER), "--dburi", url, str(FOLDER / "suite.py")]

@@ -15,7 +15,7 @@ import pytest
 import sharelite
 import sharelite.dbapi
 from sharelite.dbapi import Connection, connect
-from tests.support.server_thread import TIMEOUT, Serving
+from tests.support.server_thread import TIMEOUT, ServerThread
 from tests.support.write_pipelines import SCENE
 
 LEFT_OUT = Path(__file__).resolve().parents[2] / "server" / "dbapi" / "README.md"
@@ -46,13 +46,13 @@ UNDOCUMENTED = set(
 
 
 @pytest.fixture(scope="module")
-def server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Serving]:
-    with Serving(tmp_path_factory.mktemp("parity") / "data") as serving:
+def server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[ServerThread]:
+    with ServerThread(tmp_path_factory.mktemp("parity") / "data") as serving:
         yield serving
 
 
 @pytest.fixture
-def url(server: Serving) -> str:
+def url(server: ServerThread) -> str:
     answer = server.http.post("/v1/projects", json={"name": secrets.token_hex(8), "contract": SCENE})
     return f"sharelite://127.0.0.1:{server.port}/{answer.json()['id']}"
 

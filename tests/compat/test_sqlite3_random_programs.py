@@ -13,7 +13,7 @@ import pytest
 import sharelite
 from sharelite.dbapi import Connection, connect
 from sharelite.sql.transaction_lease import LeaseTerms
-from tests.support.server_thread import TIMEOUT, Serving
+from tests.support.server_thread import TIMEOUT, ServerThread
 
 STEPS = 60
 TABLES = [
@@ -201,14 +201,14 @@ def same(theirs: Any, ours: Any) -> bool:
 
 
 @pytest.fixture(scope="module")
-def server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Serving]:
+def server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[ServerThread]:
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr("sharelite.project.interactive_transactions.WRITING", LeaseTerms(TIMEOUT, 10 * TIMEOUT))
-        with Serving(tmp_path_factory.mktemp("differential") / "data") as serving:
+        with ServerThread(tmp_path_factory.mktemp("differential") / "data") as serving:
             yield serving
 
 
-def both(server: Serving) -> tuple[sqlite3.Connection, Connection]:
+def both(server: ServerThread) -> tuple[sqlite3.Connection, Connection]:
     made = server.http.post("/v1/projects", json={"name": secrets.token_hex(8)}).json()["id"]
     theirs, ours = sqlite3.connect(":memory:"), connect(f"sharelite://127.0.0.1:{server.port}/{made}", timeout=TIMEOUT)
     theirs.execute("PRAGMA foreign_keys = ON")
@@ -219,7 +219,7 @@ def both(server: Serving) -> tuple[sqlite3.Connection, Connection]:
     return theirs, ours
 
 
-def run_program(server: Serving, seed: int, steps: int = STEPS) -> None:
+def run_program(server: ServerThread, seed: int, steps: int = STEPS) -> None:
     theirs, ours = both(server)
     program = ProgramGenerator(seed)
     for number in range(steps):
@@ -240,11 +240,11 @@ def run_program(server: Serving, seed: int, steps: int = STEPS) -> None:
 
 
 @pytest.mark.parametrize("seed", range(12))
-def test_a_random_program_behaves_as_with_sqlite3(server: Serving, seed: int) -> None:  # D9
+def test_a_random_program_behaves_as_with_sqlite3(server: ServerThread, seed: int) -> None:  # D9
     run_program(server, seed)
 
 
 @pytest.mark.long
-def test_many_random_programs_behave_as_with_sqlite3(server: Serving) -> None:  # D9
+def test_many_random_programs_behave_as_with_sqlite3(server: ServerThread) -> None:  # D9
     for seed in range(1_000, 1_400):
         run_program(server, seed)

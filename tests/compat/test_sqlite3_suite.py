@@ -8,7 +8,7 @@ import sys
 from importlib.util import find_spec
 from pathlib import Path
 
-from tests.support.server_thread import Serving
+from tests.support.server_thread import ServerThread
 
 SECONDS = 900.0
 #: Some distributions package Python without its tests.
@@ -18,7 +18,7 @@ INSTALLED = find_spec("test") is not None and find_spec("test.test_sqlite3") is 
 if INSTALLED:
 
     def test_the_test_suite_of_sqlite3_passes(tmp_path: Path) -> None:  # D260
-        with Serving(tmp_path / "data") as server:
+        with ServerThread(tmp_path / "data") as server:
             command = [sys.executable, "-m", "tests.compat.sqlite3_suite.suite", server.url]
             done = subprocess.run(command, capture_output=True, text=True, timeout=SECONDS)
         assert done.returncode == 0, done.stderr[-2000:]

@@ -84,7 +84,7 @@ def test_two_browsers_continue_after_the_server_was_killed(tmp_path: Path) -> No
 
 def test_the_demo_starts_and_ctrl_c_stops_it(tmp_path: Path) -> None:  # X4
     with WindowsServer(tmp_path / "data", command="demo") as server:
-        assert [server.ask("GET", page)[0] for page in ("/", "/demo/")] == [200, 200]
+        assert [server.request("GET", page)[0] for page in ("/", "/demo/")] == [200, 200]
         assert server.process
         server.process.send_signal(signal.SIGINT)  # Wine turns it into CTRL_C_EVENT
         assert server.process.wait(TIMEOUT) == 0

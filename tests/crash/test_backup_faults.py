@@ -28,7 +28,7 @@ from sharelite.storage.folder_store import FolderStore, open_backup
 from sharelite.storage.object_store import ObjectStore, ObjectStoreError, StoredObject
 from tests.support.backup_stores import credentials
 from tests.support.server_process import ROOT
-from tests.support.server_thread import Serving
+from tests.support.server_thread import ServerThread
 
 
 class Killed(BaseException):
@@ -70,7 +70,7 @@ class TwoVersions:
     def __init__(self, folder: Path) -> None:
         self.folder = folder
         for version in (2, 3):
-            with Serving(folder / "data", snapshots=SnapshotPolicy(quiet=0.0, every=0.0)) as server:
+            with ServerThread(folder / "data", snapshots=SnapshotPolicy(quiet=0.0, every=0.0)) as server:
                 self.project = getattr(self, "project", "") or server.project("Plan")
                 with server.open(self.project) as ws:
                     ws.push("a", text=f"of version {version}")

@@ -16,7 +16,7 @@ from sharelite.pipeline.log_rebuild import rebuild_log
 from sharelite.storage.checksums import PAGE_SIZE
 from tests.support.http_project import Sql
 from tests.support.server_process import TIMEOUT
-from tests.support.server_thread import Serving
+from tests.support.server_thread import ServerThread
 from tests.support.write_pipelines import Client, databases, insert, new_pipeline, reopen_pipeline, rows
 from tests.unit.project.test_search import TEXT as STRING
 from tests.unit.project.test_search import table
@@ -28,7 +28,7 @@ ALL = [[f"{n:03}", TEXT] for n in range(ROWS)]
 
 def project(data: Path) -> tuple[str, Path]:
     """Create a project with rows and close the server. Returns the project's id and folder."""
-    with Serving(data) as server:
+    with ServerThread(data) as server:
         sql = Sql(server, None)
         sql.run("CREATE TABLE note(id TEXT PRIMARY KEY, text TEXT)")
         sql.run({"sql": "INSERT INTO note(id, text) VALUES (?, ?)", "many": ALL})
@@ -65,7 +65,7 @@ def damage(path: Path, how: Callable[[bytearray], None]) -> None:
     path.write_bytes(content)
 
 
-def sql_for(server: Serving, id: str) -> Sql:
+def sql_for(server: ServerThread, id: str) -> Sql:
     sql = object.__new__(Sql)
     sql.server, sql.project, sql.address = server, id, f"/v1/projects/{id}/sql"
     return sql
@@ -88,14 +88,14 @@ def test_a_damaged_page_is_never_read_as_a_value_and_is_rebuilt(
 ) -> None:  # L210, L211
     id, folder = project(tmp_path / "data")
     damage(folder / "data.db", how)
-    with Serving(tmp_path / "data") as server:
+    with ServerThread(tmp_path / "data") as server:
         assert rows_when_available(sql_for(server, id), "SELECT id, text FROM note ORDER BY id") == ALL
 
 
 def test_a_write_that_reads_a_damaged_page_triggers_a_rebuild(tmp_path: Path) -> None:  # L211
     id, folder = project(tmp_path / "data")
     damage(folder / "data.db", flip_bit)
-    with Serving(tmp_path / "data") as server:
+    with ServerThread(tmp_path / "data") as server:
         sql = sql_for(server, id)
         rows_when_available(sql, "INSERT INTO note(id, text) SELECT 'copy ' || id, text FROM note")
         assert rows_when_available(sql, "SELECT text, count(*) FROM note GROUP BY text") == [[TEXT, 2 * ROWS]]
@@ -104,7 +104,7 @@ def test_a_write_that_reads_a_damaged_page_triggers_a_rebuild(tmp_path: Path) ->
 def test_a_damaged_page_is_not_copied_into_a_snapshot(tmp_path: Path) -> None:  # L211
     id, folder = project(tmp_path / "data")
     damage(folder / "data.db", flip_bit)
-    with Serving(tmp_path / "data") as server:
+    with ServerThread(tmp_path / "data") as server:
         until = time.monotonic() + TIMEOUT
         while (answer := server.http.get(f"/v1/projects/{id}/db")).status_code != 200:
             assert time.monotonic() < until, answer.text
@@ -114,7 +114,7 @@ def test_a_damaged_page_is_not_copied_into_a_snapshot(tmp_path: Path) -> None:  
 
 def test_a_page_damaged_while_the_server_runs_is_detected(tmp_path: Path) -> None:  # L210, L211
     id, folder = project(tmp_path / "data")
-    with Serving(tmp_path / "data") as server:
+    with ServerThread(tmp_path / "data") as server:
         sql = sql_for(server, id)
         assert rows_when_available(sql, "SELECT count(*) FROM note") == [[ROWS]]
         with (folder / "data.db").open("r+b") as file:
@@ -126,20 +126,20 @@ def test_a_page_damaged_while_the_server_runs_is_detected(tmp_path: Path) -> Non
 def test_a_damaged_search_index_is_rebuilt(tmp_path: Path) -> None:  # L210, T1
     words = [[f"{n:04}", f"oak number {n}"] for n in range(1000)]
     find = "SELECT count(*) FROM tree_fulltext WHERE tree_fulltext MATCH 'oak'"
-    with Serving(tmp_path / "data") as server:
+    with ServerThread(tmp_path / "data") as server:
         sql = Sql(server, {"type": "object", "properties": {"tree": table({"fulltext": True}, word=STRING)}})
         sql.run({"sql": "INSERT INTO tree(id, word) VALUES (?, ?)", "many": words})
         assert rows_when_available(sql, find) == [[len(words)]]
     path = tmp_path / "data" / "projects" / sql.project / "search-1.db"
     damage(path, flip_every_page)
-    with Serving(tmp_path / "data") as server:
+    with ServerThread(tmp_path / "data") as server:
         assert rows_when_available(sql_for(server, sql.project), find) == [[len(words)]]
 
 
 def test_a_damaged_log_is_reported_and_keeps_the_rows(tmp_path: Path) -> None:  # L212
     id, folder = project(tmp_path / "data")
     damage(folder / "log.db", flip_bit)
-    with Serving(tmp_path / "data") as server:
+    with ServerThread(tmp_path / "data") as server:
         sql = sql_for(server, id)
         assert rows_when_available(sql, "SELECT id, text FROM note ORDER BY id") == ALL
         answer = server.http.get(f"/v1/projects/{id}/commits", params={"after": 0})
@@ -152,7 +152,7 @@ def test_a_damaged_catalog_is_rebuilt_at_the_start(tmp_path: Path) -> None:  # L
     damage(
         tmp_path / "data" / "catalog" / "data.db", lambda content: content.__setitem__(content.index(id.encode()), 64)
     )
-    with Serving(tmp_path / "data") as server:
+    with ServerThread(tmp_path / "data") as server:
         assert server.http.get(f"/v1/projects/{id}").status_code == 200
 
 
@@ -231,14 +231,14 @@ def test_a_damaged_log_with_intact_entries_is_rebuilt(tmp_path: Path, name: str)
 def test_a_project_with_a_damaged_log_opens_if_the_entries_are_readable(tmp_path: Path, name: str) -> None:  # L215
     id, folder = project(tmp_path / "data")
     damage_root(folder, name)
-    with Serving(tmp_path / "data") as server:
+    with ServerThread(tmp_path / "data") as server:
         assert rows_when_available(sql_for(server, id), "SELECT count(*) FROM note") == [[ROWS]]
         assert server.http.get(f"/v1/projects/{id}/commits", params={"after": 0}).status_code == 200
 
 
 def test_a_log_in_which_a_reader_finds_damage_is_rebuilt_on_close(tmp_path: Path) -> None:  # L215
     id, folder = project(tmp_path / "data")
-    with Serving(tmp_path / "data") as server:
+    with ServerThread(tmp_path / "data") as server:
         assert rows_when_available(sql_for(server, id), "SELECT count(*) FROM note") == [[ROWS]]
         damage_root(folder, "entries_version")
         answer = server.http.get(f"/v1/projects/{id}/commits", params={"after": 0})

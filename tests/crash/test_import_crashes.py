@@ -14,7 +14,7 @@ from tests.conftest import LONG
 from tests.support.foreign_databases import SAMPLE, create_database, database_bytes
 from tests.support.import_export import import_file, send, wait_for_import
 from tests.support.server_process import ROOT, RunningServer
-from tests.support.server_thread import Serving
+from tests.support.server_thread import ServerThread
 from tests.unit.transfer.test_database_import import import_path
 
 
@@ -60,39 +60,39 @@ def test_an_import_resumes_after_the_server_was_killed(tmp_path: Path) -> None: 
         INSERT INTO t SELECT i, 'row '||i FROM n"""
     content = database_bytes(tmp_path / "large.db", sql)
     with RunningServer(tmp_path / "data") as server:
-        created: Any = server.ask("POST", "/v1/imports", {"name": "large", "size": len(content)})[1]
+        created: Any = server.request("POST", "/v1/imports", {"name": "large", "size": len(content)})[1]
         octets = {"content-type": "application/octet-stream"}
-        assert server.ask("PUT", f"/v1/imports/{created['id']}?offset=0", content, octets)[0] == 200
-        assert server.ask("POST", f"/v1/imports/{created['id']}/finish", {})[1]["state"] == "working"
-        while (server.ask("GET", f"/v1/imports/{created['id']}")[1]["progress"] or {"phase": "waiting"})[
+        assert server.request("PUT", f"/v1/imports/{created['id']}?offset=0", content, octets)[0] == 200
+        assert server.request("POST", f"/v1/imports/{created['id']}/finish", {})[1]["state"] == "working"
+        while (server.request("GET", f"/v1/imports/{created['id']}")[1]["progress"] or {"phase": "waiting"})[
             "phase"
         ] == "waiting":
             pass
         server.kill()
         server.start()
-        found = server.ask("GET", f"/v1/imports/{created['id']}")[1]
+        found = server.request("GET", f"/v1/imports/{created['id']}")[1]
         assert (found["state"], found["received"]) == ("receiving", len(content))
-        assert server.ask("GET", "/v1/projects")[1] == {"projects": []}
-        server.ask("POST", f"/v1/imports/{created['id']}/finish", {})
-        while (found := server.ask("GET", f"/v1/imports/{created['id']}")[1])["state"] == "working":
+        assert server.request("GET", "/v1/projects")[1] == {"projects": []}
+        server.request("POST", f"/v1/imports/{created['id']}/finish", {})
+        while (found := server.request("GET", f"/v1/imports/{created['id']}")[1])["state"] == "working":
             pass
         assert found["state"] == "ready" and found["report"]["rows"] == {"t": 200_000}
 
 
 def test_files_of_ended_imports_are_deleted_later(tmp_path: Path) -> None:  # J8
-    with Serving(tmp_path / "data") as first:
+    with ServerThread(tmp_path / "data") as first:
         name = first.http.post("/v1/imports", json={"name": "old", "size": 9}).json()["id"]
     state = tmp_path / "data" / "imports" / name / "import.json"
     state.write_text(json.dumps({**json.loads(state.read_text()), "created": 1}))
     (tmp_path / "data" / "imports" / "strange").mkdir()
-    with Serving(tmp_path / "data") as second:
+    with ServerThread(tmp_path / "data") as second:
         assert second.http.get(f"/v1/imports/{name}").status_code == 404
         assert list((tmp_path / "data" / "imports").iterdir()) == []
 
 
 def test_concurrent_imports_of_one_name_create_one_project(tmp_path: Path) -> None:  # J9
     content = database_bytes(tmp_path / "sample.db", SAMPLE)
-    with Serving(tmp_path / "data") as server:
+    with ServerThread(tmp_path / "data") as server:
         names = [
             server.http.post("/v1/imports", json={"name": "Rome", "size": len(content)}).json()["id"] for _ in "ab"
         ]
@@ -107,7 +107,7 @@ def test_concurrent_imports_of_one_name_create_one_project(tmp_path: Path) -> No
 
 
 def test_deleting_an_imported_project_deletes_its_base_file(tmp_path: Path) -> None:  # J9
-    with Serving(tmp_path / "data") as server:
+    with ServerThread(tmp_path / "data") as server:
         project = import_file(server.http, database_bytes(tmp_path / "sample.db", SAMPLE), "gone")["project"]
         server.http.get(f"/v1/projects/{project}/db").raise_for_status()
         assert server.http.delete(f"/v1/projects/{project}").status_code == 204

@@ -82,7 +82,7 @@ def every_commit(server: RunningServer, project: str) -> list[dict[str, Any]]:
     commits: list[dict[str, Any]] = []
     while True:
         after = len(commits)
-        status, answer = server.ask("GET", f"/v1/projects/{project}/commits?after={after}&limit=500")
+        status, answer = server.request("GET", f"/v1/projects/{project}/commits?after={after}&limit=500")
         assert status == 200, answer
         if not answer["commits"]:
             return commits

@@ -98,7 +98,7 @@ def test_random_values_are_identical_in_every_feed_and_after_recovery(tmp_path: 
         followers = [Follower(server, project) for _ in range(3)]
         with sql_socket(server, project) as ann:
             for text in NONDETERMINISTIC:
-                version = ann.ask("sql", statements=[text])["version"]
+                version = ann.request("sql", statements=[text])["version"]
             ann.begin()
             for text in ["UPDATE note SET size = abs(random() % 100)", "DELETE FROM note WHERE random() % 4 = 0"]:
                 ann.run(text)
@@ -108,7 +108,7 @@ def test_random_values_are_identical_in_every_feed_and_after_recovery(tmp_path: 
             follower.close()
         server.kill()
         server.start()
-        assert server.ask("POST", f"/v1/projects/{project}/sql", {"statements": ["SELECT 1"]})[0] == 200
+        assert server.request("POST", f"/v1/projects/{project}/sql", {"statements": ["SELECT 1"]})[0] == 200
         server.stop()
         assert {*stored_digest(server.data, project)} == {follower.digest() for follower in followers}
         assert rows(server.data / "projects" / project, "SELECT count(*) FROM note")[0][0] > 0
@@ -232,7 +232,7 @@ def test_cascades_within_a_table_and_swapped_unique_values_replay(tmp_path: Path
             ann.run(
                 "INSERT INTO part(id, place, parent) VALUES (1, 1, NULL), (2, 2, 1), (3, 3, 2), (4, 4, 3), (5, 5, NULL)"
             )
-            assert ann.ask("sql", statements=["INSERT INTO part(place) VALUES (6)"])["results"][0]["last_id"] == 6
+            assert ann.request("sql", statements=["INSERT INTO part(place) VALUES (6)"])["results"][0]["last_id"] == 6
             with pytest.raises(Rejection, match="unique"):
                 ann.run("UPDATE part SET place = CASE id WHEN 1 THEN 5 WHEN 5 THEN 1 END WHERE id IN (1, 5)")
             ann.begin()
@@ -240,7 +240,7 @@ def test_cascades_within_a_table_and_swapped_unique_values_replay(tmp_path: Path
             ann.run("UPDATE part SET place = 1 WHERE id = 5")
             ann.run("UPDATE part SET place = 5 WHERE id = 1")
             ann.commit()
-            assert ann.ask("sql", statements=["DELETE FROM part WHERE id = 1"])["results"][0]["affected"] == 1
+            assert ann.request("sql", statements=["DELETE FROM part WHERE id = 1"])["results"][0]["affected"] == 1
             assert ann.run("SELECT id, place FROM part ORDER BY id") == [[5, 1], [6, 6]]
         server.stop()
         stated, found = stored_digest(server.data, project)

@@ -28,7 +28,7 @@ from sharelite.logs import JsonFormatter
 from sharelite.storage.directory_lock import DirectoryInUse
 from sharelite.tokens import issue, load_keys
 from tests.support.pipeline_internals import PipelineInternals
-from tests.support.server_thread import NOTES, LiveSocket, Serving, location
+from tests.support.server_thread import NOTES, LiveSocket, ServerThread, location
 
 SECRET = base64.urlsafe_b64encode(b"k" * 32).decode()
 
@@ -39,7 +39,7 @@ def key_file(folder: Path) -> Path:
     return path
 
 
-class ServerWithKeys(Serving):
+class ServerWithKeys(ServerThread):
     """A server with keys. `make` issues a token, `status` sends a request with one."""
 
     def __init__(self, folder: Path, **options: Any) -> None:
@@ -317,15 +317,15 @@ def test_public_projects_are_readable_without_a_token(tmp_path: Path) -> None:  
 
 
 @pytest.fixture(scope="module")
-def site(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Serving]:
-    with Serving(tmp_path_factory.mktemp("site") / "data", origins=["https://app.example"]) as server:
+def site(tmp_path_factory: pytest.TempPathFactory) -> Iterator[ServerThread]:
+    with ServerThread(tmp_path_factory.mktemp("site") / "data", origins=["https://app.example"]) as server:
         yield server
 
 
 @pytest.mark.parametrize(
     "origin", ["http://evil.example", "null", "https://app.example.evil", "http://app.example", "file://", "http://["]
 )
-def test_pages_of_other_origins_cannot_write_or_connect(site: Serving, origin: str) -> None:  # P10
+def test_pages_of_other_origins_cannot_write_or_connect(site: ServerThread, origin: str) -> None:  # P10
     answer = site.http.post("/v1/projects", json={"name": "x", "contract": NOTES}, headers={"origin": origin})
     assert (answer.status_code, answer.json()["error"]["code"]) == (403, "forbidden")
     assert "access-control-allow-origin" not in site.http.get("/v1/projects", headers={"origin": origin}).headers
@@ -334,7 +334,7 @@ def test_pages_of_other_origins_cannot_write_or_connect(site: Serving, origin: s
     assert rejected.value.response.status_code == 403
 
 
-def test_pages_of_allowed_origins_can_write_and_connect(site: Serving) -> None:  # P10
+def test_pages_of_allowed_origins_can_write_and_connect(site: ServerThread) -> None:  # P10
     origin = {"origin": "https://app.example"}
     answer = site.http.get("/v1/projects", headers=origin)
     assert (answer.headers["access-control-allow-origin"], answer.headers["vary"]) == ("https://app.example", "Origin")
@@ -349,11 +349,11 @@ def test_pages_of_allowed_origins_can_write_and_connect(site: Serving) -> None: 
         pass
 
 
-def test_pages_of_the_same_origin_can_write_and_connect(site: Serving) -> None:  # P10
+def test_pages_of_the_same_origin_can_write_and_connect(site: ServerThread) -> None:  # P10
     assert site.http.put("/v1/contracts/own", json=NOTES, headers={"origin": site.url}).status_code == 201
 
 
-def test_errors_have_cors_headers(site: Serving) -> None:  # P10
+def test_errors_have_cors_headers(site: ServerThread) -> None:  # P10
     answer = site.http.get("/v1/projects/nowhere", headers={"origin": "https://app.example"})
     assert (answer.status_code, answer.headers["access-control-allow-origin"]) == (404, "https://app.example")
 
@@ -362,13 +362,13 @@ FOREIGN_HOSTS = ["evil.example", "evil.example:80", "localhost.evil.example", "1
 
 
 @pytest.mark.parametrize("host", FOREIGN_HOSTS)
-def test_without_keys_only_local_host_names_are_accepted(site: Serving, host: str) -> None:  # P11
+def test_without_keys_only_local_host_names_are_accepted(site: ServerThread, host: str) -> None:  # P11
     answer = site.http.get("/v1/projects", headers={"host": host})
     assert (answer.status_code, answer.json()["error"]["code"]) == (421, "misdirected")
 
 
 @pytest.mark.parametrize("host", ["localhost", "LOCALHOST:8080", "127.0.0.1", "[::1]:8080"])
-def test_local_host_names_are_accepted(site: Serving, host: str) -> None:  # P11
+def test_local_host_names_are_accepted(site: ServerThread, host: str) -> None:  # P11
     assert site.http.get("/healthz", headers={"host": host}).status_code == 200
 
 
@@ -379,7 +379,7 @@ async def by_cookie(token: str | None, connection: HTTPConnection) -> Identity |
 
 
 def test_a_custom_authenticator_replaces_tokens(tmp_path: Path) -> None:  # P12
-    with Serving(tmp_path / "data", authenticate=by_cookie) as server:
+    with ServerThread(tmp_path / "data", authenticate=by_cookie) as server:
         assert server.http.get("/v1/projects").status_code == 401
         answer = server.http.get("/v1/projects", headers={"cookie": "user=ada"})
         assert answer.json() == {"projects": []}
@@ -399,31 +399,31 @@ def test_the_application_can_be_mounted_in_another(tmp_path: Path) -> None:  # W
 
     outer = Starlette(routes=[Mount("/sharelite", inner)], lifespan=lifespan)
 
-    async def ask() -> tuple[Any, Any, str]:
+    async def send_requests() -> tuple[Any, Any, str]:
         inside = httpx.AsyncClient(transport=httpx.ASGITransport(outer), base_url="http://outer.example/sharelite")
         async with lifespan(outer), inside as http:
             created = await http.post("/v1/projects", json={"name": "x", "contract": NOTES})
             listed = await http.get("/v1/projects")
             return created, listed.json(), (await http.get("/")).text
 
-    created, listed, console = asyncio.run(ask())
+    created, listed, console = asyncio.run(send_requests())
     assert location(created) == f"http://outer.example/sharelite/v1/projects/{created.json()['id']}"
     assert [each["name"] for each in listed["projects"]] == ["x"]
     assert 'href="console/assets/' in console
 
 
 def test_requests_before_startup_are_unavailable(tmp_path: Path) -> None:  # W19
-    async def ask() -> httpx.Response:
+    async def send_requests() -> httpx.Response:
         transport = httpx.ASGITransport(create_app(tmp_path))
         async with httpx.AsyncClient(transport=transport, base_url="http://localhost") as http:
             return await http.get("/readyz")
 
-    answer = asyncio.run(ask())
+    answer = asyncio.run(send_requests())
     assert (answer.status_code, answer.json()["error"]["code"]) == (503, "unavailable")
 
 
 def test_a_stopped_project_makes_the_server_unready_until_it_reopens(tmp_path: Path) -> None:  # L18
-    async def ask() -> list[httpx.Response]:
+    async def send_requests() -> list[httpx.Response]:
         app = create_app(tmp_path)
         inside = httpx.AsyncClient(transport=httpx.ASGITransport(app), base_url="http://localhost")
         async with app.running(), inside as http:
@@ -437,7 +437,7 @@ def test_a_stopped_project_makes_the_server_unready_until_it_reopens(tmp_path: P
             again = await http.post(f"/v1/projects/{created}/mutations", json=push)
             return [written, unready, figures, again, await http.get("/readyz")]
 
-    written, unready, figures, again, ready = asyncio.run(ask())
+    written, unready, figures, again, ready = asyncio.run(send_requests())
     assert (written.status_code, written.json()["error"]["code"]) == (503, "unknown")
     assert unready.status_code == 503 and "reopens on the next request" in unready.json()["error"]["message"]
     assert "sharelite_projects_stopped_total 1.0" in figures.text
@@ -454,7 +454,7 @@ def test_a_server_function_is_called_by_its_name(tmp_path: Path) -> None:  # W20
 
     with pytest.raises(ValueError, match="already"):
         app.function("stamp")(stamp)
-    with Serving(tmp_path / "data", app) as server:
+    with ServerThread(tmp_path / "data", app) as server:
         project = server.project()
         body = {"call": "stamp", "args": {"id": "a"}}
         assert server.http.post(f"/v1/projects/{project}/mutations", json=body).json() == {"version": 2}
@@ -466,33 +466,33 @@ def test_a_server_function_is_called_by_its_name(tmp_path: Path) -> None:  # W20
 
 def test_contracts_of_the_folder_are_loaded_at_startup(tmp_path: Path) -> None:  # W21
     (tmp_path / "contracts").mkdir()
-    with pytest.raises(NoContracts), Serving(tmp_path / "data", contracts=tmp_path / "contracts"):
+    with pytest.raises(NoContracts), ServerThread(tmp_path / "data", contracts=tmp_path / "contracts"):
         pass
     (tmp_path / "contracts" / "notes.schema.json").write_text(json.dumps(NOTES))
-    with Serving(tmp_path / "data", contracts=tmp_path / "contracts") as server:
+    with ServerThread(tmp_path / "data", contracts=tmp_path / "contracts") as server:
         created = server.http.post("/v1/projects", json={"name": "x", "contract": "notes"})
         assert (created.status_code, created.json()["contract"]) == (201, "notes")
 
 
 def test_a_data_directory_serves_one_process_at_a_time(tmp_path: Path) -> None:  # W22
-    with Serving(tmp_path / "data"):
-        with pytest.raises(DirectoryInUse, match=f"{tmp_path}/data is in use"), Serving(tmp_path / "data"):
+    with ServerThread(tmp_path / "data"):
+        with pytest.raises(DirectoryInUse, match=f"{tmp_path}/data is in use"), ServerThread(tmp_path / "data"):
             pass
 
 
 def test_data_survives_a_restart(tmp_path: Path) -> None:  # W22
-    with Serving(tmp_path / "data") as server:
+    with ServerThread(tmp_path / "data") as server:
         project = server.project("kept")
         with server.open(project) as ws:
             ws.push("a", text="kept")
             assert ws.receive()["type"] == "commits"
-    with Serving(tmp_path / "data") as server:
+    with ServerThread(tmp_path / "data") as server:
         with server.open(project, cursor=1, epoch=ws.welcome["epoch"]) as ws:
             assert ws.receive()["commits"][0]["changes"][0][2] == ["a"]
 
 
 def test_shutdown_tells_clients_when_to_reconnect(tmp_path: Path) -> None:  # W9
-    with Serving(tmp_path / "data") as server:
+    with ServerThread(tmp_path / "data") as server:
         project = server.project()
         with (
             server.open(project) as ws,

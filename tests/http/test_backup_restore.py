@@ -26,15 +26,15 @@ from sharelite.storage.folder_store import open_backup
 from tests.http.test_merge import fork, merge, request_merge
 from tests.support.backup_stores import backup_index, wait_for, wait_for_backup
 from tests.support.foreign_databases import database_bytes
-from tests.support.http_project import Plan, error
+from tests.support.http_project import HttpProject, error
 from tests.support.import_export import import_file
-from tests.support.server_thread import TIMEOUT, LiveSocket, Serving
+from tests.support.server_thread import TIMEOUT, LiveSocket, ServerThread
 
 FAST_BACKUP = BackupPolicy(quiet=0.05, every=1.0)
 SNAPSHOTS = SnapshotPolicy(quiet=0.05, every=0.0)
 
 
-def texts(server: Serving, project: str) -> dict[str, Any]:
+def texts(server: ServerThread, project: str) -> dict[str, Any]:
     request = {"statements": [{"sql": "SELECT id, text FROM note"}]}
     answer = server.http.post(f"/v1/projects/{project}/sql", json=request)
     assert answer.status_code == 200, answer.text
@@ -46,15 +46,15 @@ def run(*arguments: object) -> Result:
 
 
 @pytest.fixture(scope="module")
-def server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Serving]:
+def server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[ServerThread]:
     folder = tmp_path_factory.mktemp("server")
-    with Serving(
+    with ServerThread(
         folder / "data", backup=str(folder / "kept"), backup_policy=FAST_BACKUP, snapshots=SNAPSHOTS
     ) as serving:
         yield serving
 
 
-def write_three_versions(server: Serving, project: str) -> LiveSocket:
+def write_three_versions(server: ServerThread, project: str) -> LiveSocket:
     """Write the rows one, two and three, each as a version. Returns the client."""
     with server.open(project) as ws:
         for text in ("one", "two", "three"):
@@ -63,12 +63,12 @@ def write_three_versions(server: Serving, project: str) -> LiveSocket:
     return ws
 
 
-def restore(server: Serving, **body: Any) -> httpx.Response:
+def restore(server: ServerThread, **body: Any) -> httpx.Response:
     return server.http.post("/v1/backup/restore", json=body)
 
 
-def test_a_restored_project_cannot_be_merged_with_its_fork(server: Serving) -> None:  # H24
-    plan = Plan(server)
+def test_a_restored_project_cannot_be_merged_with_its_fork(server: ServerThread) -> None:  # H24
+    plan = HttpProject(server)
     plan.do(["i", "note", ["a"], {"text": "a"}])
     other = fork(server, plan)
     other.do(["u", "note", ["a"], {"text": "x"}])
@@ -79,7 +79,7 @@ def test_a_restored_project_cannot_be_merged_with_its_fork(server: Serving) -> N
         assert error(rejected) == (409, "unrelated") and "restored" in rejected.text
 
 
-def test_a_project_is_restored_in_place_and_its_clients_continue(server: Serving) -> None:  # A6, A7, A8
+def test_a_project_is_restored_in_place_and_its_clients_continue(server: ServerThread) -> None:  # A6, A7, A8
     project = server.project("Plan")
     before = write_three_versions(server, project)
     epoch = before.welcome["epoch"]
@@ -100,7 +100,7 @@ def test_a_project_is_restored_in_place_and_its_clients_continue(server: Serving
     assert "three" in texts(server, former.json()["id"])
 
 
-def test_a_feed_ends_when_its_project_is_restored(server: Serving) -> None:  # W13
+def test_a_feed_ends_when_its_project_is_restored(server: ServerThread) -> None:  # W13
     project = server.project()
     write_three_versions(server, project)
     address, live = f"/v1/projects/{project}/commits", {"accept": "text/event-stream"}
@@ -126,7 +126,7 @@ def test_a_feed_ends_when_its_project_is_restored(server: Serving) -> None:  # W
             program.result(TIMEOUT)
         assert ended.value.code == "reset" and "from version 4" in str(ended.value)
     for text in ("four", "five", "six"):
-        Plan.there(server, project).do(["i", "note", [text], {}])
+        HttpProject.existing(server, project).do(["i", "note", [text], {}])
     epoch = stream.headers["sharelite-epoch"]
     assert error(server.http.get(address, headers={**live, "last-event-id": last})) == (410, "reset")
     assert error(server.http.get(address, params={"after": 4, "epoch": epoch})) == (410, "reset")
@@ -134,7 +134,7 @@ def test_a_feed_ends_when_its_project_is_restored(server: Serving) -> None:  # W
     assert server.http.get(address, params={"after": 4, "epoch": now}).json()["version"] == 5
 
 
-def test_a_driver_connection_starts_over_after_a_restore(server: Serving) -> None:  # D10
+def test_a_driver_connection_starts_over_after_a_restore(server: ServerThread) -> None:  # D10
     project = server.project()
     write_three_versions(server, project)
     with dbapi.connect(f"sharelite://127.0.0.1:{server.port}/{project}", timeout=TIMEOUT) as connection:
@@ -144,7 +144,7 @@ def test_a_driver_connection_starts_over_after_a_restore(server: Serving) -> Non
         assert connection.version == 2
 
 
-def test_one_of_two_concurrent_restores_is_rejected(server: Serving) -> None:  # A8
+def test_one_of_two_concurrent_restores_is_rejected(server: ServerThread) -> None:  # A8
     project = server.project()
     write_three_versions(server, project)
     with ThreadPoolExecutor() as pool:
@@ -154,8 +154,8 @@ def test_one_of_two_concurrent_restores_is_rejected(server: Serving) -> None:  #
     assert server.http.get(f"/v1/projects/{project}").json()["version"] == answers[200]["version"]
 
 
-def test_a_filtered_copy_matches_its_origin_after_either_is_restored(server: Serving) -> None:  # E5
-    origin = Plan(server)
+def test_a_filtered_copy_matches_its_origin_after_either_is_restored(server: ServerThread) -> None:  # E5
+    origin = HttpProject(server)
     origin.do(["i", "note", ["a"], {"text": "public"}])
     body = {"name": server.new_name(), "from": {"project": origin.id, "only": {"note": {}}}}
     part = server.http.post("/v1/projects", json=body).json()["id"]
@@ -170,11 +170,11 @@ def test_a_filtered_copy_matches_its_origin_after_either_is_restored(server: Ser
 
 
 @pytest.mark.parametrize("point", [{"version": 10**25}, {"version": 0}, {"at": 10**25}, {"at": -1}])
-def test_an_invalid_restore_point_is_a_bad_request(server: Serving, point: dict[str, int]) -> None:  # W23
+def test_an_invalid_restore_point_is_a_bad_request(server: ServerThread, point: dict[str, int]) -> None:  # W23
     assert error(restore(server, project="nothing", **point)) == (400, "bad_request")
 
 
-def test_a_project_can_be_restored_as_a_new_one(server: Serving) -> None:  # A6
+def test_a_project_can_be_restored_as_a_new_one(server: ServerThread) -> None:  # A6
     project = server.project("Taken")
     write_three_versions(server, project)
     wait_for_backup(open_backup(str(server.app.settings.backup)), project, 4)
@@ -188,13 +188,13 @@ def test_a_project_can_be_restored_as_a_new_one(server: Serving) -> None:  # A6
 
 def test_restoring_as_a_new_project_does_not_change_the_backup(tmp_path: Path) -> None:  # A5, A6
     kept, aside = tmp_path / "kept", tmp_path / "aside"
-    with Serving(tmp_path / "data", backup=str(kept), backup_policy=FAST_BACKUP) as server:
+    with ServerThread(tmp_path / "data", backup=str(kept), backup_policy=FAST_BACKUP) as server:
         project = server.project("Plan")
         write_three_versions(server, project)
         backup = open_backup(str(kept))
         wait_for_backup(backup, project, 4)
         assert run("restore", aside, "--backup", kept, "--project", "Plan", "--version", 2).exit_code == 0
-        with Serving(
+        with ServerThread(
             aside, backup=str(kept), backup_policy=FAST_BACKUP
         ) as other:  # by mistake: the backup of another server
             (copy,) = other.http.get("/v1/projects").json()["projects"]
@@ -215,7 +215,7 @@ def test_an_ambiguous_name_in_the_backup_is_rejected(tmp_path: Path) -> None:  #
     assert find_project(backup, "Plan").id == "a"
 
 
-def test_an_unacknowledged_mutation_is_applied_once_after_a_restore(server: Serving) -> None:  # A8
+def test_an_unacknowledged_mutation_is_applied_once_after_a_restore(server: ServerThread) -> None:  # A8
     project = server.project()
     client = write_three_versions(server, project).client
     assert restore(server, project=project, version=3, replace=True).status_code == 200
@@ -231,7 +231,7 @@ def test_an_unacknowledged_mutation_is_applied_once_after_a_restore(server: Serv
     assert set(texts(server, project)) == {"one", "two", "three"}
 
 
-def test_a_writing_program_continues_after_a_restore(server: Serving) -> None:  # A8
+def test_a_writing_program_continues_after_a_restore(server: ServerThread) -> None:  # A8
     project = server.project("Programmed")
     with closing(dbapi.connect(f"sharelite://127.0.0.1:{server.port}/Programmed", autocommit=True)) as connection:
         for text in ("one", "two", "three"):
@@ -246,7 +246,7 @@ def test_a_writing_program_continues_after_a_restore(server: Serving) -> None:  
 
 def test_a_whole_data_directory_is_restored_to_a_point_in_time(tmp_path: Path) -> None:  # A6, A11
     kept = tmp_path / "kept"
-    with Serving(tmp_path / "data", backup=str(kept), backup_policy=FAST_BACKUP, snapshots=SNAPSHOTS) as server:
+    with ServerThread(tmp_path / "data", backup=str(kept), backup_policy=FAST_BACKUP, snapshots=SNAPSHOTS) as server:
         one = server.project("One")
         then = write_three_versions(server, one).at
         wait_for(lambda: time.time() * 1000 > then + 1)
@@ -259,12 +259,12 @@ def test_a_whole_data_directory_is_restored_to_a_point_in_time(tmp_path: Path) -
         write_three_versions(server, fork)
     again = run("restore", tmp_path / "newest", "--backup", kept)
     assert again.exit_code == 0, again.output
-    with Serving(tmp_path / "newest", backup=str(kept), backup_policy=FAST_BACKUP) as server:
+    with ServerThread(tmp_path / "newest", backup=str(kept), backup_policy=FAST_BACKUP) as server:
         assert [len(texts(server, project)) for project in (one, file, fork)] == [3, 1, 4]
         wait_for(lambda: server.http.get("/readyz").json()["backup"]["waiting"] == 0)
         assert not server.http.get("/readyz").json()["backup"]["failing"]
     moment = datetime.fromtimestamp(then / 1000).isoformat()
     assert run("restore", tmp_path / "then", "--backup", kept, "--at", moment).exit_code == 0
-    with Serving(tmp_path / "then") as server:
+    with ServerThread(tmp_path / "then") as server:
         assert [each["name"] for each in server.http.get("/v1/projects").json()["projects"]] == ["One"]
     assert run("restore", tmp_path / "then", "--backup", kept).exit_code == 1

@@ -24,33 +24,33 @@ from sharelite.config import BackupPolicy, Limits, SnapshotPolicy
 from sharelite.storage.folder_store import open_backup
 from sharelite.storage.object_store import ObjectStore
 from tests.support.backup_stores import backup_index, make_bucket, s3_server, wait_for, wait_for_backup
-from tests.support.server_thread import Serving
+from tests.support.server_thread import ServerThread
 
 FAST_BACKUP = BackupPolicy(quiet=0.05, every=1.0)
 SNAPSHOTS = SnapshotPolicy(quiet=0.05, every=0.0)
 
 
 @pytest.fixture(scope="module", params=["folder", "bucket"])
-def server(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Serving]:
+def server(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory) -> Iterator[ServerThread]:
     """A server that backs up to a folder or to a bucket."""
     folder = tmp_path_factory.mktemp("server")
     with s3_server() as endpoint:
         place = str(folder / "kept") if request.param == "folder" else make_bucket(endpoint, "continuous")
-        with Serving(folder / "data", backup=place, backup_policy=FAST_BACKUP, snapshots=SNAPSHOTS) as serving:
+        with ServerThread(folder / "data", backup=place, backup_policy=FAST_BACKUP, snapshots=SNAPSHOTS) as serving:
             yield serving
 
 
-def backup_of(server: Serving) -> ObjectStore:
+def backup_of(server: ServerThread) -> ObjectStore:
     return open_backup(str(server.app.settings.backup))
 
 
-def note(server: Serving, project: str, text: str) -> None:
+def note(server: ServerThread, project: str, text: str) -> None:
     with server.open(project) as ws:
         ws.push("a", text=text)
         assert ws.receive()["type"] == "commits"
 
 
-def test_commits_and_snapshots_are_backed_up_automatically(server: Serving) -> None:  # A2
+def test_commits_and_snapshots_are_backed_up_automatically(server: ServerThread) -> None:  # A2
     project = server.project("Plan A")
     note(server, project, "one")
     there = wait_for_backup(backup_of(server), project, 2, snapshot=2)
@@ -60,7 +60,7 @@ def test_commits_and_snapshots_are_backed_up_automatically(server: Serving) -> N
     assert {"id": project, "name": "Plan A", "version": 2, "snapshot": 2, "problem": None} in status
 
 
-def test_a_database_can_be_assembled_from_backup_files_alone(server: Serving, tmp_path: Path) -> None:  # A3
+def test_a_database_can_be_assembled_from_backup_files_alone(server: ServerThread, tmp_path: Path) -> None:  # A3
     project = server.project("Plan B")
     note(server, project, "one")
     wait_for_backup(backup_of(server), project, 2, snapshot=2)
@@ -78,14 +78,16 @@ def test_a_database_can_be_assembled_from_backup_files_alone(server: Serving, tm
         assert database.execute("SELECT id, text FROM note").fetchall() == [("a", "one")]
 
 
-def test_a_deleted_project_stays_in_the_backup_and_is_marked(server: Serving) -> None:  # A2
+def test_a_deleted_project_stays_in_the_backup_and_is_marked(server: ServerThread) -> None:  # A2
     project = server.project()
     wait_for_backup(backup_of(server), project, 1)
     assert server.http.delete(f"/v1/projects/{project}").status_code == 204
     wait_for(lambda: (there := backup_index(backup_of(server), project)) and there.deleted)
 
 
-def test_a_short_lived_project_leaves_no_pending_backup(server: Serving, monkeypatch: pytest.MonkeyPatch) -> None:  # A2
+def test_a_short_lived_project_leaves_no_pending_backup(
+    server: ServerThread, monkeypatch: pytest.MonkeyPatch
+) -> None:  # A2
     monkeypatch.setattr(backup_scheduler, "LIST_SECONDS", 3600.0)
     sent, unsent = server.project(), server.project()
     note(server, sent, "one")
@@ -109,7 +111,7 @@ def test_missed_deletions_are_searched_once(tmp_path: Path, monkeypatch: pytest.
         return await ask(worker, verb, *arguments)
 
     monkeypatch.setattr(BackupWorker, "call", spy)
-    with Serving(tmp_path / "data", backup=str(tmp_path / "kept"), backup_policy=FAST_BACKUP):
+    with ServerThread(tmp_path / "data", backup=str(tmp_path / "kept"), backup_policy=FAST_BACKUP):
         wait_for(lambda: requests.count("sweep") > 2)
     assert requests.count("delete_missed") == 1
 
@@ -117,19 +119,19 @@ def test_missed_deletions_are_searched_once(tmp_path: Path, monkeypatch: pytest.
 def test_a_missed_deletion_is_found_after_a_restart(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:  # A2
     monkeypatch.setattr(backup_scheduler, "FIRST_SWEEP_SECONDS", 0.0)
     backup = open_backup(str(tmp_path / "kept"))
-    with Serving(tmp_path / "data", backup=str(tmp_path / "kept"), backup_policy=FAST_BACKUP) as server:
+    with ServerThread(tmp_path / "data", backup=str(tmp_path / "kept"), backup_policy=FAST_BACKUP) as server:
         deleted, stays = server.project(), server.project()
         wait_for_backup(backup, deleted, 1)
         wait_for_backup(backup, stays, 1)
     backup.put(index_key("f" * 32), encode(BackupIndex(1, "f" * 32, "of another server", "e")))
-    with Serving(tmp_path / "data") as server:  # The backup does not learn of it, as after kill -9.
+    with ServerThread(tmp_path / "data") as server:  # The backup does not learn of it, as after kill -9.
         assert server.http.delete(f"/v1/projects/{deleted}").status_code == 204
-    with Serving(tmp_path / "data", backup=str(tmp_path / "kept"), backup_policy=FAST_BACKUP):
+    with ServerThread(tmp_path / "data", backup=str(tmp_path / "kept"), backup_policy=FAST_BACKUP):
         wait_for(lambda: (there := backup_index(backup, deleted)) and there.deleted)
     assert [(there := backup_index(backup, each)) and there.deleted for each in (stays, "f" * 32)] == [None, None]
 
 
-def test_a_killed_backup_process_is_restarted(server: Serving) -> None:  # A4
+def test_a_killed_backup_process_is_restarted(server: ServerThread) -> None:  # A4
     project = server.project()
     wait_for_backup(backup_of(server), project, 1)
     os.kill(server.app.state.backend.backup.scheduler.pid, signal.SIGKILL)
@@ -140,7 +142,7 @@ def test_a_killed_backup_process_is_restarted(server: Serving) -> None:  # A4
 def test_an_unusable_backup_is_reported_and_delays_no_write(tmp_path: Path) -> None:  # A4
     place = tmp_path / "kept"
     place.write_text("in the way")
-    with Serving(tmp_path / "data", backup=str(place), backup_policy=FAST_BACKUP) as server:
+    with ServerThread(tmp_path / "data", backup=str(place), backup_policy=FAST_BACKUP) as server:
         project = server.project()
         status = wait_for(lambda: server.http.get("/v1/backup").json()["problem"])
         assert status == f"the backup {place}: Not a directory; check the disk and the permissions of the folder"
@@ -158,7 +160,7 @@ def test_the_rows_of_an_idle_project_are_dropped_and_rebuilt_on_use(
     caplog.set_level("INFO")
     policy, limits = BackupPolicy(quiet=0.05, every=1.0, idle_days=0.0), Limits(idle_seconds=0.5)
     place, data = tmp_path / "kept", tmp_path / "data"
-    with Serving(data, backup=str(place), backup_policy=policy, snapshots=SNAPSHOTS, limits=limits) as server:
+    with ServerThread(data, backup=str(place), backup_policy=policy, snapshots=SNAPSHOTS, limits=limits) as server:
         project = server.project()
         note(server, project, "one")
         assert server.http.get(f"/v1/projects/{project}/db").status_code == 200  # This publishes a snapshot.

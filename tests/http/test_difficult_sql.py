@@ -22,7 +22,7 @@ from sharelite.sql.row_spool import MEMORY_BYTES, Spool
 from sharelite.sql.transaction_lease import LeaseTerms
 from tests.http.test_sql import CLIENT
 from tests.support.http_project import Sql
-from tests.support.server_thread import TIMEOUT, Serving
+from tests.support.server_thread import TIMEOUT, ServerThread
 from tests.support.sql_websocket import Rejection, sql_socket
 
 #: Names that could end a quoted name, a string, a comment, a statement or a path.
@@ -41,18 +41,18 @@ EVIL = [
 
 
 @pytest.fixture(scope="module")
-def server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Serving]:
-    with Serving(tmp_path_factory.mktemp("faults") / "data") as serving:
+def server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[ServerThread]:
+    with ServerThread(tmp_path_factory.mktemp("faults") / "data") as serving:
         yield serving
 
 
 @pytest.fixture
-def sql(server: Serving) -> Sql:
+def sql(server: ServerThread) -> Sql:
     return Sql(server)
 
 
 @pytest.fixture
-def own(server: Serving) -> Sql:
+def own(server: ServerThread) -> Sql:
     """A project whose tables are created by SQL."""
     return Sql(server, empty_contract())
 
@@ -61,7 +61,7 @@ def quoted(name: str) -> str:
     return '"' + name.replace('"', '""') + '"'
 
 
-def shell(server: Serving, *args: str, script: str = "") -> str:
+def shell(server: ServerThread, *args: str, script: str = "") -> str:
     done = CliRunner().invoke(command, ["sql", "--url", server.url, *args], input=script)
     assert done.exit_code == 0, done.output
     return done.output
@@ -92,7 +92,7 @@ def test_names_cannot_inject_sql(own: Sql, name: str) -> None:  # Q7, Q17, D11
 
 
 @pytest.mark.parametrize("name", EVIL)
-def test_any_project_name_either_works_or_is_rejected(server: Serving, name: str) -> None:  # D18
+def test_any_project_name_either_works_or_is_rejected(server: ServerThread, name: str) -> None:  # D18
     name = f"{secrets.token_hex(4)} {name}"
     with sharelite.connect(f"sharelite://127.0.0.1:{server.port}/{Sql(server).project}", timeout=TIMEOUT) as ours:
         if set(name) & set('/\\"*<>?|`'):
@@ -108,7 +108,7 @@ def test_any_project_name_either_works_or_is_rejected(server: Serving, name: str
 
 
 @pytest.mark.parametrize("name", ["..", ".", "", " ", "../../etc", "a" * 300, "a\0b", "a\nb"])
-def test_names_that_look_like_paths_are_rejected(server: Serving, name: str) -> None:  # D18
+def test_names_that_look_like_paths_are_rejected(server: ServerThread, name: str) -> None:  # D18
     before = server.http.get("/v1/projects").json()
     with sharelite.connect(f"sharelite://127.0.0.1:{server.port}/{Sql(server).project}", timeout=TIMEOUT) as ours:
         with pytest.raises(sharelite.DatabaseError, match="name"):
@@ -157,11 +157,11 @@ def test_a_write_can_be_retried_after_a_full_disk(sql: Sql, monkeypatch: pytest.
     body = {"statements": ["INSERT INTO note(id) VALUES ('a')"], "id": [CLIENT, 1]}
     monkeypatch.setattr("sharelite.project.interactive_transactions.WRITING", LeaseTerms(TIMEOUT, TIMEOUT))
     with monkeypatch.context() as full, sql_socket(sql.server, sql.project) as ann:
-        ann.ask("begin")
+        ann.request("begin")
         ann.run("INSERT INTO note(id) VALUES ('b')")
         full.setattr(SingleNode, "replicate", lambda *_: (_ for _ in ()).throw(apsw.FullError("disk full")))
         with pytest.raises(Rejection, match="disk is full"):
-            ann.ask("commit")
+            ann.request("commit")
         answer = sql.server.http.post(sql.address, json=body)
         assert answer.status_code == 503 and "disk is full" in answer.json()["error"]["message"]
         assert sql.rows("SELECT count(*) FROM note") == [[0]]

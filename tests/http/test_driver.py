@@ -27,20 +27,20 @@ from sharelite.dbapi.driver_statements import parse_transaction_command, stateme
 from sharelite.dbapi.project_url import parse
 from sharelite.dbapi.sql_socket import SocketLost, SqlSocket
 from tests.support.server_process import RunningServer
-from tests.support.server_thread import TIMEOUT, Serving
+from tests.support.server_thread import TIMEOUT, ServerThread
 from tests.support.write_pipelines import SCENE
 
 INSERT = "INSERT INTO note(id, text) VALUES (?, ?)"
 
 
 @pytest.fixture(scope="module")
-def server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Serving]:
-    with Serving(tmp_path_factory.mktemp("driver") / "data") as serving:
+def server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[ServerThread]:
+    with ServerThread(tmp_path_factory.mktemp("driver") / "data") as serving:
         yield serving
 
 
 @pytest.fixture
-def url(server: Serving) -> str:
+def url(server: ServerThread) -> str:
     answer = server.http.post("/v1/projects", json={"name": secrets.token_hex(8), "contract": SCENE})
     return f"sharelite://127.0.0.1:{server.port}/{answer.json()['id']}"
 
@@ -274,7 +274,7 @@ def test_an_error_names_its_row_and_has_the_right_class(ann: Connection, bob: Co
     assert ids(bob) == ["a"]
 
 
-def test_large_integer_keys_stay_integers(server: Serving) -> None:  # D2, D5
+def test_large_integer_keys_stay_integers(server: ServerThread) -> None:  # D2, D5
     name = server.http.post("/v1/projects", json={"name": secrets.token_hex(8)}).json()["id"]
     with closing(connect(f"sharelite://127.0.0.1:{server.port}/{name}", autocommit=True)) as bob:
         bob.execute("CREATE TABLE a(id INTEGER PRIMARY KEY, x TEXT NOT NULL)")
@@ -361,7 +361,7 @@ def test_a_url_has_hosts_token_and_project() -> None:  # D3
     assert parse("sharelites://a/p?ca=%2Fetc/my%20ca.pem").ca == "/etc/my ca.pem"
 
 
-def test_the_driver_finds_a_reachable_host(server: Serving) -> None:  # D3
+def test_the_driver_finds_a_reachable_host(server: ServerThread) -> None:  # D3
     name = f"Plan {secrets.token_hex(4)}"
     server.http.post("/v1/projects", json={"name": name, "contract": SCENE})
     with socket.socket() as dead:

@@ -16,7 +16,7 @@ import pytest
 from sharelite.dbapi import Connection, IntegrityError, OperationalError, connect
 from sharelite.dbapi.sql_socket import SocketLost, SqlSocket
 from tests.support.in_process_cluster import in_process_cluster
-from tests.support.server_thread import TIMEOUT, Serving
+from tests.support.server_thread import TIMEOUT, ServerThread
 
 INSERT = "INSERT INTO note(id, text) VALUES (?, ?)"
 STEPS: dict[str, Callable[[Connection, str], object]] = {
@@ -36,7 +36,7 @@ Urls = tuple[str, str]
 def urls(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Urls]:
     folder = tmp_path_factory.mktemp("cuts")
     if request.param == "alone":
-        with Serving(folder / "data") as server:
+        with ServerThread(folder / "data") as server:
             url = f"sharelite://127.0.0.1:{server.port}/{server.project()}"
             yield url, url
         return

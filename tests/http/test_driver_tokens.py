@@ -27,7 +27,7 @@ from sharelite.sql.transaction_lease import LeaseTerms
 from sharelite.tokens import issue, load_keys
 from tests.http.test_app import key_file
 from tests.http.test_driver_lost_connection import lose_next_response
-from tests.support.server_thread import TIMEOUT, Serving
+from tests.support.server_thread import TIMEOUT, ServerThread
 from tests.support.write_pipelines import SCENE
 
 INSERT = "INSERT INTO note(id, text) VALUES (?, ?)"
@@ -127,13 +127,13 @@ def behind_tls(port: int, pem: Path) -> Iterator[int]:
 
 
 @pytest.fixture(scope="module")
-def server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Serving]:
-    with Serving(tmp_path_factory.mktemp("safety") / "data") as serving:
+def server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[ServerThread]:
+    with ServerThread(tmp_path_factory.mktemp("safety") / "data") as serving:
         assert serving.http.post("/v1/projects", json={"name": "plan", "contract": SCENE}).status_code == 201
         yield serving
 
 
-def test_a_certificate_file_is_enough_for_tls(server: Serving, tmp_path: Path) -> None:  # D19
+def test_a_certificate_file_is_enough_for_tls(server: ServerThread, tmp_path: Path) -> None:  # D19
     pem = certificate(tmp_path / "ca file.pem")
     with behind_tls(server.port, pem) as port:
         url = f"sharelites://127.0.0.1:{port}/plan?ca={str(pem).replace(' ', '%20')}"
@@ -150,7 +150,7 @@ def test_a_certificate_file_is_enough_for_tls(server: Serving, tmp_path: Path) -
         ann.close()
 
 
-def test_the_dialect_takes_the_same_certificate(server: Serving, tmp_path: Path) -> None:  # D12, D19
+def test_the_dialect_takes_the_same_certificate(server: ServerThread, tmp_path: Path) -> None:  # D12, D19
     pem = certificate(tmp_path / "ca.pem")
     with behind_tls(server.port, pem) as port:
         engine = sqlalchemy.create_engine(f"sharelites://127.0.0.1:{port}/plan?ca={pem}")
@@ -159,7 +159,7 @@ def test_the_dialect_takes_the_same_certificate(server: Serving, tmp_path: Path)
         engine.dispose()
 
 
-def test_an_untrusted_certificate_is_rejected_at_once(server: Serving, tmp_path: Path) -> None:  # D19
+def test_an_untrusted_certificate_is_rejected_at_once(server: ServerThread, tmp_path: Path) -> None:  # D19
     mine, other = certificate(tmp_path / "mine.pem"), certificate(tmp_path / "other.pem", "127.0.0.9")
     with behind_tls(server.port, mine) as port, behind_tls(server.port, other) as misnamed:
         for address in (
@@ -186,7 +186,7 @@ def test_an_untrusted_certificate_is_rejected_at_once(server: Serving, tmp_path:
 def test_an_invalid_or_insufficient_token_is_reported_at_once(tmp_path: Path) -> None:  # D20
     path = key_file(tmp_path)
     key = load_keys(path).keys["main"]
-    with Serving(tmp_path / "data", keys=path) as guarded:
+    with ServerThread(tmp_path / "data", keys=path) as guarded:
         host = f"127.0.0.1:{guarded.port}"
         owner = issue(key, "main", "root", {"*": "owner"}, 600)
         created = {"name": "plan", "contract": SCENE}
@@ -212,7 +212,7 @@ def test_an_invalid_or_insufficient_token_is_reported_at_once(tmp_path: Path) ->
 def test_a_lost_answer_is_not_replaced_by_the_rejection_of_an_expired_token(tmp_path: Path) -> None:  # D6
     path = key_file(tmp_path)
     owner = issue(load_keys(path).keys["main"], "main", "root", {"*": "owner"}, 600)
-    with Serving(tmp_path / "data", keys=path, token=owner) as guarded:
+    with ServerThread(tmp_path / "data", keys=path, token=owner) as guarded:
         assert guarded.http.post("/v1/projects", json={"name": "plan", "contract": SCENE}).status_code == 201
         url, tokens = f"sharelite://127.0.0.1:{guarded.port}/plan", [owner]
         ann = sharelite.connect(url, timeout=TIMEOUT, token=lambda: tokens.pop() if tokens else "expired")
@@ -233,7 +233,7 @@ def test_an_expired_token_is_renewed_by_the_callback(tmp_path: Path, monkeypatch
     def created(seconds: int) -> str:
         return issue(key, "main", "ann", {"*": "owner"}, seconds)
 
-    with Serving(tmp_path / "data", keys=path, token=created(600)) as guarded:
+    with ServerThread(tmp_path / "data", keys=path, token=created(600)) as guarded:
         assert guarded.http.post("/v1/projects", json={"name": "plan", "contract": SCENE}).status_code == 201
         url = f"sharelite://old@127.0.0.1:{guarded.port}/plan"
         present = [created(300)]
@@ -272,7 +272,7 @@ def test_an_expired_token_is_renewed_by_the_callback(tmp_path: Path, monkeypatch
 def test_after_a_fork_each_process_has_a_connection_of_its_own(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     # D22
     monkeypatch.setattr("sharelite.project.interactive_transactions.WRITING", LeaseTerms(TIMEOUT, TIMEOUT))
-    with Serving(tmp_path / "data") as server:
+    with ServerThread(tmp_path / "data") as server:
         project = server.http.post("/v1/projects", json={"name": "plan", "contract": SCENE}).json()["id"]
         words = [sys.executable, "-c", FORKS, f"sharelite://127.0.0.1:{server.port}/{project}"]
         done = subprocess.run(words, capture_output=True, text=True, timeout=TIMEOUT)

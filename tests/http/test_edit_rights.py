@@ -14,7 +14,7 @@ from sharelite.auth import Identity
 from sharelite.schema.contract import Contract
 from sharelite.sync.edit_rights import unknown_edit_rights
 from tests.support.contract_files import VECTORS
-from tests.support.server_thread import Serving
+from tests.support.server_thread import ServerThread
 
 #: The client's tests use the same vectors (client-js/test/unit/rights.test.ts).
 KNOWN: dict[str, Any] = json.loads((VECTORS / "edits.json").read_text())
@@ -29,27 +29,29 @@ async def authenticate(token: str | None, connection: object) -> Identity | None
 
 
 @pytest.fixture(scope="module")
-def server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Serving]:
+def server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[ServerThread]:
     data = tmp_path_factory.mktemp("edits") / "data"
-    with Serving(data, create_app(data, authenticate=authenticate), token="boss") as serving:
+    with ServerThread(data, create_app(data, authenticate=authenticate), token="boss") as serving:
         yield serving
 
 
 @pytest.fixture
-def plan(server: Serving) -> str:
+def plan(server: ServerThread) -> str:
     body = {"name": f"plan {server.new_name()}", "contract": PLAN}
     created = server.http.post("/v1/projects", json=body).raise_for_status().json()
     assert post_changes(server, created["id"], "boss", *ROWS).status_code == 200
     return str(created["id"])
 
 
-def post_changes(server: Serving, project: str, who: str, *changes: Any) -> httpx.Response:
+def post_changes(server: ServerThread, project: str, who: str, *changes: Any) -> httpx.Response:
     bearer = {"authorization": f"Bearer {who}"}
     return server.http.post(f"/v1/projects/{project}/mutations", json={"changes": changes}, headers=bearer)
 
 
 @pytest.mark.parametrize("case", KNOWN["cases"], ids=lambda case: f"{case['user']} {case['changes']}")
-def test_edit_rights_allow_only_the_granted_edits(server: Serving, plan: str, case: dict[str, Any]) -> None:  # P15, P16
+def test_edit_rights_allow_only_the_granted_edits(
+    server: ServerThread, plan: str, case: dict[str, Any]
+) -> None:  # P15, P16
     answer = post_changes(server, plan, case["user"], *case["changes"])
     if case["outside"] is None:
         assert answer.json() == {"version": 3}
@@ -62,7 +64,7 @@ def test_edit_rights_allow_only_the_granted_edits(server: Serving, plan: str, ca
     assert server.http.get(f"/v1/projects/{plan}").json()["version"] == 2
 
 
-def test_edits_by_sql_are_checked_by_their_effect(server: Serving) -> None:  # P16
+def test_edits_by_sql_are_checked_by_their_effect(server: ServerThread) -> None:  # P16
     """A trigger writes the row that is being written. SQLite reports this as a deletion and an insertion."""
     created = (
         server.http.post("/v1/projects", json={"name": f"plan {server.new_name()}"}).raise_for_status().json()["id"]
@@ -78,13 +80,13 @@ def test_edits_by_sql_are_checked_by_their_effect(server: Serving) -> None:  # P
     assert post_changes(server, created, "tom", ["d", "comment", ["k"]]).status_code == 403
 
 
-def test_a_user_without_edit_rights_can_only_read(server: Serving, plan: str) -> None:  # P4, P15
+def test_a_user_without_edit_rights_can_only_read(server: ServerThread, plan: str) -> None:  # P4, P15
     assert post_changes(server, plan, "rita", ROWS[0]).status_code == 404
     other = server.http.post("/v1/projects", json={"name": server.new_name(), "contract": PLAN}).json()["id"]
     assert post_changes(server, other, "eva", ROWS[0]).status_code == 404
 
 
-def test_other_write_requests_require_an_editor(server: Serving, plan: str) -> None:  # P15
+def test_other_write_requests_require_an_editor(server: ServerThread, plan: str) -> None:  # P15
     bearer = {"authorization": "Bearer eva"}
     at = f"/v1/projects/{plan}"
     requests = [
@@ -101,13 +103,13 @@ def test_other_write_requests_require_an_editor(server: Serving, plan: str) -> N
     )
 
 
-def test_edit_rights_do_not_apply_to_filtered_copies(server: Serving, plan: str) -> None:  # E6, P15
+def test_edit_rights_do_not_apply_to_filtered_copies(server: ServerThread, plan: str) -> None:  # E6, P15
     body = {"name": f"plan {server.new_name()}", "from": {"project": plan, "only": {"comment": {}}}}
     part = server.http.post("/v1/projects", json=body).raise_for_status().json()["id"]
     assert post_changes(server, part, "eva", ["u", "comment", ["e"], {"text": "x"}]).status_code == 403
 
 
-def test_a_websocket_reports_and_enforces_edit_rights(server: Serving, plan: str) -> None:  # P15, P17
+def test_a_websocket_reports_and_enforces_edit_rights(server: ServerThread, plan: str) -> None:  # P15, P17
     with server.open(plan, token="eva") as ws:
         assert (ws.welcome["role"], ws.welcome["edits"]) == ("reader", EDITS["eva"])
         for counter, (text, key) in enumerate((("mine", "e"), ("not mine", "k")), 1):
@@ -125,7 +127,7 @@ def test_rights_that_match_nothing_in_the_contract_are_reported() -> None:  # P1
     assert list(unknown_edit_rights([*right, *wrong], Contract.parse(PLAN).tables)) == wrong
 
 
-def test_a_database_download_states_the_edit_rights(server: Serving, plan: str) -> None:  # P17
+def test_a_database_download_states_the_edit_rights(server: ServerThread, plan: str) -> None:  # P17
     answer = server.http.get(f"/v1/projects/{plan}/db", headers={"authorization": "Bearer eva"})
     assert json.loads(answer.headers["sharelite-rights"]) == {
         "user": "eva",
@@ -136,7 +138,7 @@ def test_a_database_download_states_the_edit_rights(server: Serving, plan: str) 
 
 
 @pytest.mark.parametrize(("who", "status"), [("boss", 200), ("ed", 403), ("kim", 403)])
-def test_writing_without_stored_triggers_requires_an_owner(server: Serving, who: str, status: int) -> None:  # M37
+def test_writing_without_stored_triggers_requires_an_owner(server: ServerThread, who: str, status: int) -> None:  # M37
     at = "/v1/projects/" + server.http.post("/v1/projects", json={"name": f"plan {server.new_name()}"}).json()["id"]
     guard = "CREATE TRIGGER kept BEFORE UPDATE ON wall BEGIN SELECT RAISE(ABORT, 'walls stay'); END"
     created = ["CREATE TABLE wall(id TEXT PRIMARY KEY, status TEXT)", "INSERT INTO wall VALUES('w', 'a')", guard]

@@ -34,15 +34,15 @@ class User:
         self.server, self.project, self.sql, self.path = server, project, sql, f"/v1/projects/{project}"
         sql.run("INSERT INTO item(id, text) VALUES ('a', 'first')")
 
-    def ask(self, method: str, path: str, body: object = None) -> Any:
-        status, answer = self.server.ask(method, path, body)
+    def request(self, method: str, path: str, body: object = None) -> Any:
+        status, answer = self.server.request(method, path, body)
         assert status < 300, answer
         return answer
 
     def write(self, n: int) -> int:
         """Returns the new version."""
         statement = {"sql": "UPDATE item SET text = ?", "params": [f"word {n}"]}
-        return int(self.sql.ask("sql", statements=[statement])["version"])
+        return int(self.sql.request("sql", statements=[statement])["version"])
 
 
 def short_read(user: User, n: int) -> None:
@@ -62,7 +62,7 @@ def transaction(user: User, n: int) -> None:
     user.sql.begin()
     user.sql.run("SELECT * FROM item")
     user.sql.run("UPDATE item SET text = ?", str(n))
-    user.sql.ask("commit" if n % 2 else "rollback")
+    user.sql.request("commit" if n % 2 else "rollback")
 
 
 def abandoned_transaction(user: User, n: int) -> None:
@@ -85,35 +85,35 @@ def abandoned_feed(user: User, n: int) -> None:
 
 def search(user: User, n: int) -> None:
     user.write(n)
-    assert len(user.ask("GET", f"{user.path}/search?text={n}")["rows"]) == 1
+    assert len(user.request("GET", f"{user.path}/search?text={n}")["rows"]) == 1
 
 
 def download(user: User, n: int) -> None:
     user.write(n)
-    assert user.ask("GET", f"{user.path}/db")
+    assert user.request("GET", f"{user.path}/db")
 
 
 def read_older_version(user: User, n: int) -> None:
     before = user.write(n) - 1
-    assert user.sql.ask("sql", statements=["SELECT count(*) FROM item"], at=before)["results"][0]["rows"] == [[1]]
+    assert user.sql.request("sql", statements=["SELECT count(*) FROM item"], at=before)["results"][0]["rows"] == [[1]]
 
 
 def history_and_rollback(user: User, n: int) -> None:
     before = user.write(n) - 1
-    assert len(user.ask("GET", f"{user.path}/diff?from={before}")["rows"]) == 1
-    assert user.ask("GET", f"{user.path}/history")
-    assert user.ask("POST", f"{user.path}/rollback", {"to": before})["changed"]
+    assert len(user.request("GET", f"{user.path}/diff?from={before}")["rows"]) == 1
+    assert user.request("GET", f"{user.path}/history")
+    assert user.request("POST", f"{user.path}/rollback", {"to": before})["changed"]
 
 
 def export(user: User, n: int) -> None:
-    assert user.ask("GET", f"{user.path}/export?format=json")["item"] == [{"id": "a", "text": "first"}]
+    assert user.request("GET", f"{user.path}/export?format=json")["item"] == [{"id": "a", "text": "first"}]
 
 
 def fork_and_merge(user: User, n: int) -> None:
-    fork = user.ask("POST", "/v1/projects", {"name": f"fork {n}", "from": {"project": user.project}})["id"]
-    user.ask("POST", f"/v1/projects/{fork}/sql", {"statements": [f"UPDATE item SET text = 'fork {n}'"]})
-    assert user.ask("POST", f"{user.path}/merge", {"from": fork})["changed"]
-    user.ask("DELETE", f"/v1/projects/{fork}")
+    fork = user.request("POST", "/v1/projects", {"name": f"fork {n}", "from": {"project": user.project}})["id"]
+    user.request("POST", f"/v1/projects/{fork}/sql", {"statements": [f"UPDATE item SET text = 'fork {n}'"]})
+    assert user.request("POST", f"{user.path}/merge", {"from": fork})["changed"]
+    user.request("DELETE", f"/v1/projects/{fork}")
 
 
 REPETITIONS: dict[Callable[[User, int], None], int] = {

@@ -19,9 +19,9 @@ from sharelite.schema.contract import Contract
 from sharelite.schema.contract_files import read
 from sharelite.schema.contract_filter import TableFilter, filtered_contract
 from sharelite.storage.checksums import PAGE_SIZE
-from tests.support.http_project import Plan, error
+from tests.support.http_project import HttpProject, error
 from tests.support.server_process import RunningServer
-from tests.support.server_thread import TEXT, TIMEOUT, Serving
+from tests.support.server_thread import TEXT, TIMEOUT, ServerThread
 
 ROOT = Path(__file__).resolve().parents[2]
 NUMBER = {"type": "number"}
@@ -63,20 +63,20 @@ HIDDEN = "hush-hush"
 
 
 @pytest.fixture(scope="module")
-def server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Serving]:
-    with Serving(tmp_path_factory.mktemp("filtered") / "data") as serving:
+def server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[ServerThread]:
+    with ServerThread(tmp_path_factory.mktemp("filtered") / "data") as serving:
         yield serving
 
 
-def request_copy(server: Serving, origin: Plan, only: Any, **more: Any) -> Any:
+def request_copy(server: ServerThread, origin: HttpProject, only: Any, **more: Any) -> Any:
     body = {"name": server.new_name(), "from": {"project": origin.id, "only": only}, **more}
     return server.http.post("/v1/projects", json=body)
 
 
-def create_copy(server: Serving, origin: Plan, only: Any = ONLY, **more: Any) -> Plan:
+def create_copy(server: ServerThread, origin: HttpProject, only: Any = ONLY, **more: Any) -> HttpProject:
     created = request_copy(server, origin, only, **more)
     assert created.status_code == 201, created.text
-    return Plan.there(server, created.json()["id"])
+    return HttpProject.existing(server, created.json()["id"])
 
 
 def wait_for_value(found: Callable[[], Any], expected: Any) -> None:
@@ -86,8 +86,8 @@ def wait_for_value(found: Callable[[], Any], expected: Any) -> None:
         time.sleep(0.01)
 
 
-def test_a_filtered_copy_has_the_selected_data_and_follows_its_origin(server: Serving) -> None:  # E1, E2, E5
-    origin = Plan(server, PLAN)
+def test_a_filtered_copy_has_the_selected_data_and_follows_its_origin(server: ServerThread) -> None:  # E1, E2, E5
+    origin = HttpProject(server, PLAN)
     version = origin.do(
         ["i", "staff", ["boss"], {}],
         [
@@ -114,8 +114,8 @@ def test_a_filtered_copy_has_the_selected_data_and_follows_its_origin(server: Se
     assert part.rows(POINTS) == [["b", "1", "a0", 2]]
 
 
-def test_a_filtered_copy_matches_its_origin_after_random_edits(server: Serving) -> None:  # E2, E5
-    rng, origin = random.Random(5), Plan(server, PLAN)
+def test_a_filtered_copy_matches_its_origin_after_random_edits(server: ServerThread) -> None:  # E2, E5
+    rng, origin = random.Random(5), HttpProject(server, PLAN)
     part = create_copy(server, origin)
     source = "FROM item_full WHERE public"
     query = f'SELECT id, title, "text.font", any FROM item WHERE id IN (SELECT id {source}) ORDER BY id'
@@ -137,8 +137,8 @@ def test_a_version_tag_counts_only_in_the_current_log(tag: str | None, version: 
     assert version_of(tag, "now") == version
 
 
-def test_a_large_filtered_copy_is_created_by_several_mutations(server: Serving) -> None:  # E1
-    origin = Plan(server, PLAN)
+def test_a_large_filtered_copy_is_created_by_several_mutations(server: ServerThread) -> None:  # E1
+    origin = HttpProject(server, PLAN)
     for start in range(0, 12_000, 4000):
         origin.do(*[["i", "item", [f"{n:05}"], {"title": "x"}] for n in range(start, start + 4000)])
     part = create_copy(server, origin, {"item": {}})
@@ -161,8 +161,10 @@ def test_a_large_filtered_copy_is_created_by_several_mutations(server: Serving) 
         ({"item": {"where": "public -- and nothing else"}}, None),
     ],
 )
-def test_an_invalid_filter_is_rejected_with_its_location(server: Serving, only: Any, header: str | None) -> None:  # E3
-    origin = Plan(server, PLAN)
+def test_an_invalid_filter_is_rejected_with_its_location(
+    server: ServerThread, only: Any, header: str | None
+) -> None:  # E3
+    origin = HttpProject(server, PLAN)
     origin.do(["i", "item", ["b"], {"title": "B", "public": False}])
     answer = request_copy(server, origin, only)
     if header is None:
@@ -173,8 +175,8 @@ def test_an_invalid_filter_is_rejected_with_its_location(server: Serving, only: 
     assert len(server.http.get("/v1/projects", params={"name": "item"}).json()["projects"]) == 0
 
 
-def test_no_file_of_a_filtered_copy_contains_excluded_data(server: Serving) -> None:  # E4
-    origin = Plan(server, PLAN)
+def test_no_file_of_a_filtered_copy_contains_excluded_data(server: ServerThread) -> None:  # E4
+    origin = HttpProject(server, PLAN)
     rows = [["i", "item", [f"{HIDDEN}-{n}"], {"title": HIDDEN, "public": False}] for n in range(50)]
     rows += [["i", "item", [f"{n}"], {"title": "seen", "text.note": HIDDEN, "price": 1}] for n in range(50)]
     points = [["i", "item.points", [f"{n}", "1"], {"_order": "a0", "x": n, "secret": HIDDEN}] for n in range(50)]
@@ -195,8 +197,8 @@ def test_no_file_of_a_filtered_copy_contains_excluded_data(server: Serving) -> N
         assert HIDDEN.encode() not in content and b"price" not in content and b"staff" not in content
 
 
-def test_a_filtered_copy_is_read_only_but_can_be_renamed_and_deleted(server: Serving) -> None:  # E6
-    part = create_copy(server, Plan(server, PLAN))
+def test_a_filtered_copy_is_read_only_but_can_be_renamed_and_deleted(server: ServerThread) -> None:  # E6
+    part = create_copy(server, HttpProject(server, PLAN))
     for answer in (
         part.http.post(f"{part.at}/mutations", json={"changes": [["u", "scene", [1], {"title": "mine"}]]}),
         part.http.post(f"{part.at}/sql", json={"statements": ["DELETE FROM item"]}),
@@ -212,8 +214,8 @@ def test_a_filtered_copy_is_read_only_but_can_be_renamed_and_deleted(server: Ser
     assert part.http.delete(part.at).status_code == 204
 
 
-def test_a_filtered_copy_follows_another_contract(server: Serving) -> None:  # E7
-    origin = Plan(server, PLAN)
+def test_a_filtered_copy_follows_another_contract(server: ServerThread) -> None:  # E7
+    origin = HttpProject(server, PLAN)
     origin.do(["i", "item", ["a"], {"title": "A"}])
     part, full_copy = create_copy(server, origin), create_copy(server, origin, {"item": {}})
     more: Any = Contract.parse(PLAN).document | {}
@@ -239,8 +241,8 @@ def test_a_filtered_copy_follows_another_contract(server: Serving) -> None:  # E
     assert part.rows("SELECT id, title FROM item") == [["a", "A"]], "the copy is unchanged"
 
 
-def test_a_filtered_copy_follows_renamed_tables_and_properties(server: Serving) -> None:  # E7, C300
-    origin = Plan(server, PLAN)
+def test_a_filtered_copy_follows_renamed_tables_and_properties(server: ServerThread) -> None:  # E7, C300
+    origin = HttpProject(server, PLAN)
     origin.do(["i", "item", ["a"], {"title": "A", "text.font": "serif"}])
     part = create_copy(server, origin, {"item": {"properties": ["title", "text.font"]}})
     thing = json.loads(json.dumps(PLAN["properties"]["item"]).replace('"title"', '"name"').replace('"font"', '"face"'))
@@ -254,8 +256,8 @@ def test_a_filtered_copy_follows_renamed_tables_and_properties(server: Serving) 
     assert part.http.get(part.at).json()["problem"] is None
 
 
-def test_a_failing_filter_condition_leaves_the_copy_unchanged(server: Serving) -> None:  # E3, E7
-    origin = Plan(server, PLAN)
+def test_a_failing_filter_condition_leaves_the_copy_unchanged(server: ServerThread) -> None:  # E3, E7
+    origin = HttpProject(server, PLAN)
     only = {"item": {"properties": ["title"], "where": "json_extract(title, '$.seen')"}}
     part = create_copy(server, origin, only)
     origin.do(["i", "item", ["a"], {"title": '{"seen": 1}'}])
@@ -268,8 +270,8 @@ def test_a_failing_filter_condition_leaves_the_copy_unchanged(server: Serving) -
     wait_for_value(lambda: part.http.get(part.at).json()["problem"], None)
 
 
-def test_a_damaged_filtered_copy_does_not_affect_its_origin(server: Serving) -> None:  # E7
-    origin = Plan(server, PLAN)
+def test_a_damaged_filtered_copy_does_not_affect_its_origin(server: ServerThread) -> None:  # E7
+    origin = HttpProject(server, PLAN)
     origin.do(*[["i", "item", [f"{n}"], {"title": "x" * 500}] for n in range(500)])
     part = create_copy(server, origin, {"item": {}})
     path = server.app.settings.data / "projects" / part.id / "data.db-wal"
@@ -289,8 +291,8 @@ def test_a_damaged_filtered_copy_does_not_affect_its_origin(server: Serving) -> 
 SLOW = "length(hex(zeroblob(10000000 + price))) > 0"
 
 
-def test_a_slow_comparison_does_not_delay_the_deletion_of_its_origin(server: Serving) -> None:  # E350
-    origin = Plan(server, PLAN)
+def test_a_slow_comparison_does_not_delay_the_deletion_of_its_origin(server: ServerThread) -> None:  # E350
+    origin = HttpProject(server, PLAN)
     origin.do(*[["i", "item", [str(n)], {"title": "x", "price": n}] for n in range(3000)])
     with ThreadPoolExecutor() as pool:
         pending = pool.submit(request_copy, server, origin, {"item": {"where": SLOW}})
@@ -306,8 +308,8 @@ def test_a_slow_comparison_does_not_delay_the_deletion_of_its_origin(server: Ser
 
 
 def test_a_slow_comparison_does_not_delay_the_end_of_the_server(tmp_path: Path) -> None:  # E350
-    with Serving(tmp_path / "data") as server:
-        origin = Plan(server, PLAN)
+    with ServerThread(tmp_path / "data") as server:
+        origin = HttpProject(server, PLAN)
         create_copy(server, origin, {"item": {"where": SLOW}})
         origin.do(*[["i", "item", [str(n)], {"title": "x", "price": n}] for n in range(3000)])
         time.sleep(0.5)  # the comparison begins within 0.1 s
@@ -315,8 +317,8 @@ def test_a_slow_comparison_does_not_delay_the_end_of_the_server(tmp_path: Path) 
     assert time.monotonic() - started < 4
 
 
-def test_a_filtered_copy_survives_the_deletion_of_its_origin(server: Serving) -> None:  # E7
-    origin = Plan(server, PLAN)
+def test_a_filtered_copy_survives_the_deletion_of_its_origin(server: ServerThread) -> None:  # E7
+    origin = HttpProject(server, PLAN)
     origin.do(["i", "item", ["a"], {"title": "A"}])
     part = create_copy(server, origin)
     assert origin.http.delete(origin.at).status_code == 204
@@ -328,23 +330,23 @@ def test_a_filtered_copy_resumes_after_a_kill(tmp_path: Path) -> None:  # E8
     with RunningServer(tmp_path / "data") as server:
         origin = server.create("origin", PLAN)
         body = {"name": "part", "from": {"project": origin, "only": {"item": {"properties": ["title"]}}}}
-        part = server.ask("POST", "/v1/projects", body)[1]["id"]
+        part = server.request("POST", "/v1/projects", body)[1]["id"]
         asks = {"statements": ["SELECT title FROM item ORDER BY id"]}
 
         def titles() -> Any:
-            return server.ask("POST", f"/v1/projects/{part}/sql", asks)[1]["results"][0]["rows"]
+            return server.request("POST", f"/v1/projects/{part}/sql", asks)[1]["results"][0]["rows"]
 
         for number in range(3):
             change = ["i", "item", [str(number)], {"title": str(number)}]
-            assert server.ask("POST", f"/v1/projects/{origin}/mutations", {"changes": [change]})[0] == 200
+            assert server.request("POST", f"/v1/projects/{origin}/mutations", {"changes": [change]})[0] == 200
             server.kill()
             server.start()
             wait_for_value(titles, [[str(each)] for each in range(number + 1)])
 
 
-def lost_row(server: Serving) -> tuple[Plan, int]:
+def lost_row(server: ServerThread) -> tuple[HttpProject, int]:
     """A filtered copy from which a row was removed, and the last version that had it."""
-    origin = Plan(server, PLAN)
+    origin = HttpProject(server, PLAN)
     origin.do(["i", "item", ["a"], {"title": HIDDEN}], ["i", "item", ["b"], {"title": "B"}])
     part = create_copy(server, origin)
     before = int(part.get("snapshot")["version"])
@@ -365,7 +367,7 @@ def lost_row(server: Serving) -> tuple[Plan, int]:
         ("/commits?after={before}", "reset"),
     ],
 )
-def test_old_versions_of_a_filtered_copy_hide_removed_rows(server: Serving, path: str, code: str) -> None:  # E230
+def test_old_versions_of_a_filtered_copy_hide_removed_rows(server: ServerThread, path: str, code: str) -> None:  # E230
     part, before = lost_row(server)
     header_sets: list[dict[str, str]] = [{}]
     if "commits" in path:
@@ -378,7 +380,7 @@ def test_old_versions_of_a_filtered_copy_hide_removed_rows(server: Serving, path
         assert (error(answer), HIDDEN in answer.text) == ((410, code), False)
 
 
-def test_queries_forks_and_row_history_hide_removed_rows(server: Serving) -> None:  # E230
+def test_queries_forks_and_row_history_hide_removed_rows(server: ServerThread) -> None:  # E230
     part, before = lost_row(server)
     answer = server.http.post(f"{part.at}/sql", json={"statements": [ITEMS], "at": before})
     assert error(answer) == (410, "version_gone")
@@ -388,8 +390,8 @@ def test_queries_forks_and_row_history_hide_removed_rows(server: Serving) -> Non
     assert part.get("history")["commits"] == []
 
 
-def test_snapshots_with_a_removed_row_are_deleted_at_once(server: Serving) -> None:  # E230
-    origin = Plan(server, PLAN)
+def test_snapshots_with_a_removed_row_are_deleted_at_once(server: ServerThread) -> None:  # E230
+    origin = HttpProject(server, PLAN)
     origin.do(["i", "item", ["a"], {"title": HIDDEN}])
     part = create_copy(server, origin, public=True)
     snapshot = part.get("snapshot")
@@ -404,8 +406,8 @@ def test_snapshots_with_a_removed_row_are_deleted_at_once(server: Serving) -> No
     assert HIDDEN.encode() not in server.http.get(newest["url"]).content
 
 
-def test_loaded_clients_keep_their_feed_of_a_filtered_copy(server: Serving) -> None:  # E231
-    origin = Plan(server, PLAN)
+def test_loaded_clients_keep_their_feed_of_a_filtered_copy(server: ServerThread) -> None:  # E231
+    origin = HttpProject(server, PLAN)
     origin.do(["i", "item", ["a"], {"title": HIDDEN}])
     part = create_copy(server, origin)
     loaded = json.loads(server.http.get(f"{part.at}/db").headers["sharelite-rights"])["loaded"]
@@ -421,10 +423,10 @@ def test_loaded_clients_keep_their_feed_of_a_filtered_copy(server: Serving) -> N
 
 
 def test_removed_rows_stay_hidden_after_a_restart(tmp_path: Path) -> None:  # E230
-    with Serving(tmp_path / "data") as server:
+    with ServerThread(tmp_path / "data") as server:
         part, before = lost_row(server)
         present = int(part.get("snapshot")["version"])
-    with Serving(tmp_path / "data") as server:
+    with ServerThread(tmp_path / "data") as server:
         for version, status in ((before, 410), (present, 200)):
             assert server.http.get(f"{part.at}/db?version={version}").status_code == status
 
@@ -435,8 +437,10 @@ def test_the_origin_is_hidden_from_users_without_access_to_it(tmp_path: Path) ->
     async def authenticate(token: str | None, connection: object) -> Identity | None:
         return Identity(str(token), grants[token]) if token in grants else None
 
-    with Serving(tmp_path / "data", create_app(tmp_path / "data", authenticate=authenticate), token="boss") as server:
-        origin = Plan(server, PLAN)
+    with ServerThread(
+        tmp_path / "data", create_app(tmp_path / "data", authenticate=authenticate), token="boss"
+    ) as server:
+        origin = HttpProject(server, PLAN)
         body = {"name": "part one", "from": {"project": origin.id, "only": {"item": {}}}}
         created = server.http.post("/v1/projects", json=body).json()
         assert created["filtered_copy"] == {"of": origin.id, "only": {"item": {}}}

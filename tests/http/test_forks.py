@@ -15,28 +15,28 @@ from sharelite.config import BackupPolicy
 from sharelite.storage.folder_store import open_backup
 from sharelite.storage.snapshots import chunk_store
 from tests.support.backup_stores import wait_for_backup
-from tests.support.http_project import Plan, error
-from tests.support.server_thread import Serving
+from tests.support.http_project import HttpProject, error
+from tests.support.server_thread import ServerThread
 
 NOTES = "SELECT id, text FROM note ORDER BY id"
 
 
 @pytest.fixture(scope="module")
-def server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Serving]:
-    with Serving(tmp_path_factory.mktemp("forks") / "data") as serving:
+def server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[ServerThread]:
+    with ServerThread(tmp_path_factory.mktemp("forks") / "data") as serving:
         yield serving
 
 
-def fork(server: Serving, plan: Plan, **origin: Any) -> Plan:
+def fork(server: ServerThread, plan: HttpProject, **origin: Any) -> HttpProject:
     """Fork a project."""
     body = {"name": server.new_name(), "from": {"project": plan.id, **origin}}
     created = server.http.post("/v1/projects", json=body)
     assert created.status_code == 201, created.text
-    return Plan.there(server, created.json()["id"])
+    return HttpProject.existing(server, created.json()["id"])
 
 
-def test_a_fork_starts_with_a_whole_version_and_is_independent(server: Serving) -> None:  # H13
-    plan = Plan(server)
+def test_a_fork_starts_with_a_whole_version_and_is_independent(server: ServerThread) -> None:  # H13
+    plan = HttpProject(server)
     first = plan.do(["i", "note", ["a"], {"text": "one", "size": 2.5}], ["u", "scene", [1], {"title": "then"}])
     plan.do(["u", "note", ["a"], {"text": "two"}])
     other = fork(server, plan, version=first)
@@ -45,15 +45,17 @@ def test_a_fork_starts_with_a_whole_version_and_is_independent(server: Serving) 
     assert [commit["kind"] for commit in other.get("history")["commits"]] == ["import"]
     assert other.do(["u", "note", ["a"], {"text": "three"}]) == 2
     assert (plan.rows(NOTES), other.rows(NOTES)) == ([["a", "two"]], [["a", "three"]])
-    other.back(1)
+    other.rollback(1)
     again = fork(server, other)
     assert again.rows(NOTES) == [["a", "one"]], "a fork of a fork"
     plan.http.post(f"{plan.at}/versions", json={"name": "named", "version": first})
     assert fork(server, plan, version="named").rows(NOTES) == [["a", "one"]]
 
 
-def test_a_fork_survives_the_deletion_of_its_origin(server: Serving, monkeypatch: pytest.MonkeyPatch) -> None:  # H14
-    plan = Plan(server)
+def test_a_fork_survives_the_deletion_of_its_origin(
+    server: ServerThread, monkeypatch: pytest.MonkeyPatch
+) -> None:  # H14
+    plan = HttpProject(server)
     plan.do(*[["i", "note", [str(i)], {"text": str(i)}] for i in range(3000)])
     kept, opened = fork(server, plan), fork(server, plan)
     opened.rows(NOTES)
@@ -65,8 +67,8 @@ def test_a_fork_survives_the_deletion_of_its_origin(server: Serving, monkeypatch
         assert each.http.get(f"{each.at}/db").status_code == 200
 
 
-def test_an_unopened_fork_uses_no_disk_space(server: Serving) -> None:  # H15
-    plan = Plan(server)
+def test_an_unopened_fork_uses_no_disk_space(server: ServerThread) -> None:  # H15
+    plan = HttpProject(server)
     for start in range(0, 20_000, 5000):
         plan.do(
             *[["i", "note", [str(i)], {"text": f"note {i}"[:20], "any": "x" * 100}] for i in range(start, start + 5000)]
@@ -87,8 +89,8 @@ def disk_usage(folder: Path) -> int:
 
 def test_a_fork_can_be_backed_up_restored_and_verified(tmp_path: Path) -> None:  # H14
     data, kept = tmp_path / "data", str(tmp_path / "kept")
-    with Serving(data, backup=kept, backup_policy=BackupPolicy(quiet=0.05, every=1.0)) as server:
-        plan = Plan(server)
+    with ServerThread(data, backup=kept, backup_policy=BackupPolicy(quiet=0.05, every=1.0)) as server:
+        plan = HttpProject(server)
         first = plan.do(["i", "note", ["a"], {"text": "one"}])
         plan.do(["d", "note", ["a"]])
         other = fork(server, plan, version=first)
@@ -98,7 +100,7 @@ def test_a_fork_can_be_backed_up_restored_and_verified(tmp_path: Path) -> None: 
         plan.http.delete(plan.at)
         created = server.http.post("/v1/backup/restore", json={"project": other.id, "name": "again"})
         assert created.status_code == 201, created.text
-        again = Plan.there(server, created.json()["id"])
+        again = HttpProject.existing(server, created.json()["id"])
         assert again.rows(NOTES) == other.rows(NOTES) == [["a", "one"], ["b", None]]
         assert again.get("snapshot", version=1)["version"] == 1
     assert Verifier(data, lambda what, steps: None).run(replay=True) == []
@@ -114,7 +116,7 @@ def test_forking_requires_read_access_and_the_right_to_create_projects(tmp_path:
     async def login(token: str | None, request: Any) -> Identity | None:
         return None if token is None else Identity(token, grants[token])
 
-    with Serving(tmp_path / "data", create_app(tmp_path / "data", authenticate=login), token="ann") as server:
+    with ServerThread(tmp_path / "data", create_app(tmp_path / "data", authenticate=login), token="ann") as server:
         created = {
             name: server.http.post("/v1/projects", json={"name": name}).json()["id"] for name in ("shown", "hidden")
         }

@@ -10,22 +10,22 @@ import pytest
 from click.testing import CliRunner
 
 from sharelite.__main__ import sharelite
-from tests.support.http_project import Plan, error
-from tests.support.server_thread import Serving, location
+from tests.support.http_project import HttpProject, error
+from tests.support.server_thread import ServerThread, location
 
 
 @pytest.fixture(scope="module")
-def server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Serving]:
-    with Serving(tmp_path_factory.mktemp("history") / "data") as serving:
+def server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[ServerThread]:
+    with ServerThread(tmp_path_factory.mktemp("history") / "data") as serving:
         yield serving
 
 
 @pytest.fixture
-def plan(server: Serving) -> Plan:
-    return Plan(server)
+def plan(server: ServerThread) -> HttpProject:
+    return HttpProject(server)
 
 
-def test_a_named_version_is_created_listed_renamed_and_deleted(plan: Plan) -> None:  # H1
+def test_a_named_version_is_created_listed_renamed_and_deleted(plan: HttpProject) -> None:  # H1
     first = plan.do(["i", "note", ["a"], {"text": "one"}])
     plan.do(["u", "note", ["a"], {"text": "two"}])
     created = plan.http.post(f"{plan.at}/versions", json={"name": "first", "version": first})
@@ -39,7 +39,7 @@ def test_a_named_version_is_created_listed_renamed_and_deleted(plan: Plan) -> No
     assert error(plan.http.delete(address)) == (404, "not_found")
 
 
-def test_version_names_follow_the_rules_for_names(plan: Plan) -> None:  # H2
+def test_version_names_follow_the_rules_for_names(plan: HttpProject) -> None:  # H2
     def named(name: str, **more: Any) -> Any:
         return plan.http.post(f"{plan.at}/versions", json={"name": name, **more})
 
@@ -50,13 +50,13 @@ def test_version_names_follow_the_rules_for_names(plan: Plan) -> None:  # H2
     assert named("Plan", version=1).json() == named("Plan", version=1).json(), "a repeated request has the same result"
 
 
-def test_a_rollback_is_a_commit_of_the_differences(plan: Plan) -> None:  # H3
+def test_a_rollback_is_a_commit_of_the_differences(plan: HttpProject) -> None:  # H3
     plan.do(["i", "layer", ["l"], {"title": "base"}], ["i", "note", ["a"], {"text": "one", "size": 5, "layer": "l"}])
     target = plan.do(["i", "note", ["b"], {"text": "stays"}])
     before = plan.rows("SELECT * FROM note ORDER BY id")
     plan.do(["u", "note", ["a"], {"text": "two"}], ["i", "note", ["c"], {}])
     plan.do(["d", "layer", ["l"]])
-    result = plan.back(target, tag="undo all")
+    result = plan.rollback(target, tag="undo all")
     assert plan.rows("SELECT * FROM note ORDER BY id") == before
     assert result["rows"] == {
         "note": {"inserted": 1, "updated": 0, "deleted": 1},
@@ -74,47 +74,49 @@ def test_a_rollback_is_a_commit_of_the_differences(plan: Plan) -> None:  # H3
     ]  # fmt: skip
 
 
-def test_a_rollback_writes_only_the_properties_that_differ_and_can_be_rolled_back(plan: Plan) -> None:  # H3, H4
+def test_a_rollback_writes_only_the_properties_that_differ_and_can_be_rolled_back(plan: HttpProject) -> None:  # H3, H4
     first = plan.do(["i", "note", ["a"], {"text": "one", "size": 5}])
     second = plan.do(["u", "note", ["a"], {"text": "two"}])
-    third = plan.back(first)
+    third = plan.rollback(first)
     (commit,) = plan.get("commits", after=third["version"] - 1)["commits"]
     assert commit["changes"] == [["u", "note", ["a"], {"text": "one"}, {"text": "two"}]]
-    plan.back(second)
+    plan.rollback(second)
     assert plan.rows("SELECT text FROM note") == [["two"]]
-    assert plan.back(second)["changed"] is False, "there are no differences"
+    assert plan.rollback(second)["changed"] is False, "there are no differences"
 
 
-def test_a_dry_run_lists_the_changes(plan: Plan) -> None:  # H5
+def test_a_dry_run_lists_the_changes(plan: HttpProject) -> None:  # H5
     first = plan.do(["i", "note", ["a"], {"text": "one"}])
     plan.http.post(f"{plan.at}/versions", json={"name": "good"})
     second = plan.do(["u", "note", ["a"], {"text": "two"}])
-    result = plan.back("good", dry_run=True)
+    result = plan.rollback("good", dry_run=True)
     assert (result["version"], result["restored"], result["changed"]) == (second, first, False)
     assert result["changes"] == [["u", "note", ["a"], {"text": "one"}, {"text": "two"}]]
     assert plan.rows() == [["a", "two", None]]
 
 
-def test_the_same_rollback_sent_again_has_one_effect(plan: Plan) -> None:  # H4
+def test_the_same_rollback_sent_again_has_one_effect(plan: HttpProject) -> None:  # H4
     first = plan.do(["i", "note", ["a"], {"text": "one"}])
     plan.do(["u", "note", ["a"], {"text": "two"}])
     id = ["c" * 32, 1]
-    version = plan.back(first, id=id)["version"]
+    version = plan.rollback(first, id=id)["version"]
     plan.do(["u", "note", ["a"], {"text": "three"}])
-    assert plan.back(first, id=id)["version"] == version
+    assert plan.rollback(first, id=id)["version"] == version
     assert plan.rows() == [["a", "three", None]]
     other = plan.http.post(f"{plan.at}/rollback", json={"to": 1, "id": id})
     assert error(other) == (409, "id_reused")
 
 
 @pytest.mark.parametrize("since", ["renamed", "given to another version", "forgotten"])
-def test_a_repeated_rollback_to_a_deleted_version_name_returns_its_first_result(plan: Plan, since: str) -> None:  # H4
+def test_a_repeated_rollback_to_a_deleted_version_name_returns_its_first_result(
+    plan: HttpProject, since: str
+) -> None:  # H4
     plan.do(["i", "note", ["a"], {"text": "one"}])
     named_version = location(plan.http.post(f"{plan.at}/versions", json={"name": "good"}))
     plan.do(["u", "note", ["a"], {"text": "two"}])
-    first, none = plan.back("good", id=["c" * 32, 1]), plan.back("good", id=["c" * 32, 2])
+    first, none = plan.rollback("good", id=["c" * 32, 1]), plan.rollback("good", id=["c" * 32, 2])
     assert (first["changed"], none["changed"]) == (True, False)
-    assert plan.back("good", id=["c" * 32, 2]) == none
+    assert plan.rollback("good", id=["c" * 32, 2]) == none
     if since == "forgotten":
         assert plan.http.delete(named_version).status_code == 204
     else:
@@ -122,14 +124,14 @@ def test_a_repeated_rollback_to_a_deleted_version_name_returns_its_first_result(
     if since == "given to another version":
         plan.do(["u", "note", ["a"], {"text": "three"}])
         assert plan.http.post(f"{plan.at}/versions", json={"name": "good"}).status_code == 201
-    assert plan.back("good", id=["c" * 32, 1]) == first
-    assert plan.back("good", id=["c" * 32, 2]) == {**none, "restored": none["version"]}
+    assert plan.rollback("good", id=["c" * 32, 1]) == first
+    assert plan.rollback("good", id=["c" * 32, 2]) == {**none, "restored": none["version"]}
 
 
-def test_a_rollback_swaps_unique_values_back(plan: Plan) -> None:  # H3
+def test_a_rollback_swaps_unique_values_back(plan: HttpProject) -> None:  # H3
     first = plan.do(["i", "layer", ["a"], {"title": "x"}], ["i", "layer", ["b"], {"title": "y"}])
     plan.do(["u", "layer", ["a"], {"title": "y"}], ["u", "layer", ["b"], {"title": "x"}])
-    plan.back(first)
+    plan.rollback(first)
     assert plan.rows("SELECT id, title FROM layer ORDER BY id") == [["a", "x"], ["b", "y"]]
 
 
@@ -142,8 +144,8 @@ def _notes(**text: Any) -> dict[str, Any]:
     }
 
 
-def test_a_rollback_omits_invalid_values_only_on_request(server: Serving) -> None:  # H9
-    plan = Plan(server, _notes())
+def test_a_rollback_omits_invalid_values_only_on_request(server: ServerThread) -> None:  # H9
+    plan = HttpProject(server, _notes())
     plan.do(["i", "note", ["a"], {"text": "too long"}], ["i", "note", ["b"], {"text": "b"}])
     first = plan.do(["i", "note", ["c"], {"text": "on a", "of": "a"}])
     plan.do(["d", "note", ["c"]], ["d", "note", ["a"]], ["u", "note", ["b"], {"text": "new"}])
@@ -151,15 +153,15 @@ def test_a_rollback_omits_invalid_values_only_on_request(server: Serving) -> Non
     rejected = plan.http.post(f"{plan.at}/rollback", json={"to": first})
     assert error(rejected) == (422, "invalid") and rejected.json()["error"]["errors"][0]["key"] == ["a"]
     assert plan.rows("SELECT id, text FROM note") == [["b", "new"]]
-    result = plan.back(first, partial=True)
+    result = plan.rollback(first, partial=True)
     assert plan.rows("SELECT id, text FROM note") == [["b", "b"]]
     assert sorted(error["key"] for error in result["left"]) == [["a"], ["c"]]
 
 
 def test_a_rollback_across_a_table_rewrite_is_rejected_or_partial(
-    server: Serving,
+    server: ServerThread,
 ) -> None:  # H9
-    plan = Plan(server, _notes())
+    plan = HttpProject(server, _notes())
     first = plan.do(["i", "note", ["a"], {"text": "one"}], ["i", "note", ["b"], {"text": "b", "of": "a"}])
     plan.do(["u", "note", ["a"], {"text": "two"}], ["d", "note", ["b"]], ["i", "note", ["c"], {}])
     without = _notes()
@@ -168,16 +170,16 @@ def test_a_rollback_across_a_table_rewrite_is_rejected_or_partial(
     plan.do(["i", "note", ["d"], {"text": "late"}])
     rejected = plan.http.post(f"{plan.at}/rollback", json={"to": first})
     assert error(rejected) == (409, "contract_changed") and "of" in rejected.text
-    result = plan.back(first, partial=True)
+    result = plan.rollback(first, partial=True)
     assert plan.rows("SELECT * FROM note ORDER BY id") == [["a", "one"], ["b", "b"]]
     assert ["/of"] == [error["pointer"] for error in result["left"]]
     plan.follow(_notes())
-    plan.back(first)
+    plan.rollback(first)
     assert plan.rows("SELECT id, text, of FROM note ORDER BY id") == [["a", "one", None], ["b", "b", "a"]]
 
 
-def test_history_follows_renamed_and_converted_properties(server: Serving) -> None:  # H6, H9, C300
-    plan = Plan(server, _notes())
+def test_history_follows_renamed_and_converted_properties(server: ServerThread) -> None:  # H6, H9, C300
+    plan = HttpProject(server, _notes())
     first = plan.do(["i", "note", ["a"], {"text": "1"}], ["i", "note", ["b"], {"text": "b", "of": "a"}])
     renamed = json.loads(json.dumps(_notes()).replace('"note"', '"memo"'))
     properties = renamed["properties"]["memo"]["items"]["properties"]
@@ -194,11 +196,11 @@ def test_history_follows_renamed_and_converted_properties(server: Serving) -> No
     ]
     rejected = plan.http.post(f"{plan.at}/rollback", json={"to": first})
     assert error(rejected) == (409, "contract_changed") and "'b' cannot be converted to number" in rejected.text
-    plan.back(first + 1)
+    plan.rollback(first + 1)
     assert plan.rows("SELECT id, CAST(size AS INTEGER), of FROM memo ORDER BY id") == [["a", 1, None], ["b", 2, "a"]]
 
 
-def test_a_version_diff_has_old_and_new_values_user_and_time(plan: Plan) -> None:  # H6
+def test_a_version_diff_has_old_and_new_values_user_and_time(plan: HttpProject) -> None:  # H6
     first = plan.do(["i", "note", ["a"], {"text": "one", "size": 5}], ["i", "note", ["b"], {}])
     second = plan.do(["u", "note", ["a"], {"text": "two", "size": 6}])
     third = plan.do(["u", "note", ["a"], {"size": 5}], ["d", "note", ["b"]], ["i", "note", ["c"], {}])
@@ -214,7 +216,7 @@ def test_a_version_diff_has_old_and_new_values_user_and_time(plan: Plan) -> None
     assert len(plan.get("diff", **{"from": first, "to": third, "after": back["next"]})["rows"]) == 2
 
 
-def test_row_history_names_the_last_editor_of_each_property(plan: Plan) -> None:  # H7
+def test_row_history_names_the_last_editor_of_each_property(plan: HttpProject) -> None:  # H7
     first = plan.do(["i", "note", ["a"], {"text": "one", "size": 5}])
     second = plan.do(["u", "note", ["a"], {"text": "two"}], ["i", "note", ["b"], {"text": "two"}])
     third = plan.do(["u", "note", ["a"], {"size": 6}])
@@ -227,7 +229,9 @@ def test_row_history_names_the_last_editor_of_each_property(plan: Plan) -> None:
     assert error(plan.http.get(f"{plan.at}/history?table=note&key=a")) == (400, "bad_request")
 
 
-def test_the_command_line_covers_named_versions_diffs_forks_and_restores(server: Serving, plan: Plan) -> None:  # H17
+def test_the_command_line_covers_named_versions_diffs_forks_and_restores(
+    server: ServerThread, plan: HttpProject
+) -> None:  # H17
     def cli(*args: str) -> str:
         done = CliRunner().invoke(sharelite, [*args], env={"SHARELITE_URL": server.url, "COLUMNS": "200"})
         assert done.exit_code == 0, (args, done.output, done.exception)
@@ -245,13 +249,13 @@ def test_the_command_line_covers_named_versions_diffs_forks_and_restores(server:
     cli("history", "rename", plan.id, "good", "better")
     assert "better" in cli("history", "versions", plan.id)
     forked = cli("projects", "fork", plan.id, server.new_name(), "--version", "better").strip()
-    assert Plan.there(server, forked).rows("SELECT text FROM note") == [["one"]]
+    assert HttpProject.existing(server, forked).rows("SELECT text FROM note") == [["one"]]
     cli("history", "forget", plan.id, "better")
 
 
-def test_history_is_listed_newest_first(plan: Plan) -> None:  # H7
+def test_history_is_listed_newest_first(plan: HttpProject) -> None:  # H7
     plan.do(["i", "note", ["a"], {}], ["i", "note", ["b"], {}], tag="two notes")
-    plan.back(1)
+    plan.rollback(1)
     first = plan.get("history", limit=2)
     assert [(each["kind"], each.get("tag"), each["rows"]) for each in first["commits"]] == [
         ("rollback", None, {"note": 2}),

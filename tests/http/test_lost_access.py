@@ -13,7 +13,7 @@ import pytest
 
 from sharelite.auth import Identity
 from sharelite.config import Limits
-from tests.support.server_thread import Serving
+from tests.support.server_thread import ServerThread
 
 USERS = {"ann": Identity("ann", (("*", "owner"),)), "eve": Identity("eve", (("team-*", "owner"),))}
 
@@ -23,8 +23,8 @@ async def login(token: str | None, connection: Any) -> Identity | None:
 
 
 @pytest.fixture(scope="module")
-def server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Serving]:
-    with Serving(tmp_path_factory.mktemp("access") / "data", token="ann", authenticate=login) as serving:
+def server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[ServerThread]:
+    with ServerThread(tmp_path_factory.mktemp("access") / "data", token="ann", authenticate=login) as serving:
         yield serving
 
 
@@ -40,7 +40,7 @@ def server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Serving]:
     ],
 )
 def test_a_request_has_no_effect_if_its_user_lost_access_meanwhile(
-    server: Serving, method: str, path: str, body: dict[str, Any]
+    server: ServerThread, method: str, path: str, body: dict[str, Any]
 ) -> None:  # P360
     project = server.project(f"team-{server.new_name()}")
     status, before = send_and_lose_access(server, project, method, path, body)
@@ -49,7 +49,7 @@ def test_a_request_has_no_effect_if_its_user_lost_access_meanwhile(
     assert server.http.get(f"/v1/projects/{project}/versions").json() == {"versions": []}
 
 
-def test_a_transaction_is_not_committed_if_its_user_lost_access_meanwhile(server: Serving) -> None:  # P360
+def test_a_transaction_is_not_committed_if_its_user_lost_access_meanwhile(server: ServerThread) -> None:  # P360
     project = server.project(f"team-{server.new_name()}")
     eve = {"authorization": "Bearer eve"}
     transaction = server.http.post(
@@ -64,7 +64,7 @@ def test_a_transaction_is_not_committed_if_its_user_lost_access_meanwhile(server
 
 
 def send_and_lose_access(
-    server: Serving, project: str, method: str, path: str, body: dict[str, Any]
+    server: ServerThread, project: str, method: str, path: str, body: dict[str, Any]
 ) -> tuple[int, dict[str, Any]]:
     """Send a request as Eve, and rename the project before its body is complete.
 
@@ -80,13 +80,13 @@ def send_and_lose_access(
 
 
 def test_requests_that_name_no_project_are_limited_too(tmp_path: Path) -> None:  # W281
-    with Serving(tmp_path / "data", limits=Limits(requests=1, requests_burst=20)) as server:
+    with ServerThread(tmp_path / "data", limits=Limits(requests=1, requests_burst=20)) as server:
         answers = [server.http.get("/v1/contracts").status_code for _ in range(40)]
     assert (answers[0], answers[-1]) == (200, 429)
 
 
 def test_a_long_list_of_projects_counts_as_several_requests(tmp_path: Path) -> None:  # W281
-    with Serving(tmp_path / "data", limits=Limits(requests=1, requests_burst=70)) as server:
+    with ServerThread(tmp_path / "data", limits=Limits(requests=1, requests_burst=70)) as server:
         for _ in range(40):
             server.project()
         answers = [server.http.get("/v1/projects").status_code for _ in range(15)]

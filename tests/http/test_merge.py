@@ -18,8 +18,8 @@ from sharelite.model import Change, Row
 from sharelite.sync.apply_changes import same_value
 from sharelite.sync.row_merge import ReadRow, merge_changes
 from sharelite.sync.version_diff import without_nulls
-from tests.support.http_project import Plan, error
-from tests.support.server_thread import Serving
+from tests.support.http_project import HttpProject, error
+from tests.support.server_thread import ServerThread
 
 ROWS = "SELECT id, text, CAST(size AS INTEGER) FROM note ORDER BY id"
 #: What two users did to the same three rows.
@@ -28,36 +28,36 @@ THERE = (["u", "note", ["a"], {"text": "there", "size": 5}], ["d", "note", ["b"]
 
 
 @pytest.fixture(scope="module")
-def server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Serving]:
-    with Serving(tmp_path_factory.mktemp("merging") / "data") as serving:
+def server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[ServerThread]:
+    with ServerThread(tmp_path_factory.mktemp("merging") / "data") as serving:
         yield serving
 
 
 @pytest.fixture
-def plan(server: Serving) -> Plan:
-    created = Plan(server)
+def plan(server: ServerThread) -> HttpProject:
+    created = HttpProject(server)
     created.do(*[["i", "note", [name], {"text": name, "size": 1}] for name in "abc"])
     return created
 
 
-def fork(server: Serving, plan: Plan, version: int | None = None) -> Plan:
+def fork(server: ServerThread, plan: HttpProject, version: int | None = None) -> HttpProject:
     body = {"name": server.new_name(), "from": {"project": plan.id, "version": version}}
     answer = server.http.post("/v1/projects", json=body)
     assert answer.status_code == 201, answer.text
-    return Plan.there(server, answer.json()["id"])
+    return HttpProject.existing(server, answer.json()["id"])
 
 
-def request_merge(here: Plan, there: Plan, **more: Any) -> Any:
+def request_merge(here: HttpProject, there: HttpProject, **more: Any) -> Any:
     return here.http.post(f"{here.at}/merge", json={"from": there.id, **more})
 
 
-def merge(here: Plan, there: Plan, **more: Any) -> Any:
+def merge(here: HttpProject, there: HttpProject, **more: Any) -> Any:
     answer = request_merge(here, there, **more)
     assert answer.status_code == 200, answer.text
     return answer.json()
 
 
-def test_a_merge_is_one_commit_of_the_changes_in_the_fork(server: Serving, plan: Plan) -> None:  # H21
+def test_a_merge_is_one_commit_of_the_changes_in_the_fork(server: ServerThread, plan: HttpProject) -> None:  # H21
     other = fork(server, plan)
     other.do(["u", "note", ["a"], {"text": "there"}], ["i", "note", ["d"], {"text": "new"}], ["d", "note", ["c"]])
     plan.do(["u", "note", ["a"], {"size": 7}], ["u", "note", ["b"], {"text": "here"}])
@@ -70,7 +70,7 @@ def test_a_merge_is_one_commit_of_the_changes_in_the_fork(server: Serving, plan:
     assert plan.get("history", limit=1)["commits"][0]["source"] == result["source"]
 
 
-def test_a_conflict_changes_nothing(server: Serving, plan: Plan) -> None:  # H22
+def test_a_conflict_changes_nothing(server: ServerThread, plan: HttpProject) -> None:  # H22
     other = fork(server, plan)
     other.do(
         ["u", "note", ["a"], {"text": "there", "size": 5}], ["d", "note", ["b"]], ["u", "note", ["c"], {"size": 2}]
@@ -95,7 +95,9 @@ def test_a_conflict_changes_nothing(server: Serving, plan: Plan) -> None:  # H22
     ("prefer", "rows"),
     [("here", [["a", "here", 5], ["b", "b", 3]]), ("there", [["a", "there", 5], ["c", "c", 2]])],
 )
-def test_a_merge_can_prefer_either_side(server: Serving, plan: Plan, prefer: str, rows: list[Any]) -> None:  # H22
+def test_a_merge_can_prefer_either_side(
+    server: ServerThread, plan: HttpProject, prefer: str, rows: list[Any]
+) -> None:  # H22
     other = fork(server, plan)
     other.do(
         ["u", "note", ["a"], {"text": "there", "size": 5}], ["d", "note", ["b"]], ["u", "note", ["c"], {"size": 2}]
@@ -105,7 +107,7 @@ def test_a_merge_can_prefer_either_side(server: Serving, plan: Plan, prefer: str
     assert plan.rows(ROWS) == rows
 
 
-def test_a_second_merge_starts_after_the_first(server: Serving, plan: Plan) -> None:  # H23
+def test_a_second_merge_starts_after_the_first(server: ServerThread, plan: HttpProject) -> None:  # H23
     other = fork(server, plan)
     other.do(["u", "note", ["a"], {"text": "one"}])
     merge(plan, other)
@@ -118,7 +120,7 @@ def test_a_second_merge_starts_after_the_first(server: Serving, plan: Plan) -> N
     assert merge(plan, other)["changed"] is False and merge(other, plan)["changed"] is False
 
 
-def test_identical_changes_on_both_sides_are_not_repeated(server: Serving, plan: Plan) -> None:  # H23
+def test_identical_changes_on_both_sides_are_not_repeated(server: ServerThread, plan: HttpProject) -> None:  # H23
     other = fork(server, plan)
     for each in (plan, other):
         each.do(["u", "note", ["a"], {"text": "x"}], ["d", "note", ["c"]])
@@ -128,7 +130,7 @@ def test_identical_changes_on_both_sides_are_not_repeated(server: Serving, plan:
     assert plan.rows(ROWS) == [["a", "a", 1], ["b", "b", 1], ["c", "again", None]]
 
 
-def test_concurrent_merges_do_not_interfere(server: Serving, plan: Plan) -> None:  # H23
+def test_concurrent_merges_do_not_interfere(server: ServerThread, plan: HttpProject) -> None:  # H23
     other = fork(server, plan)
     for round in range(5):
         plan.do(["u", "note", ["a"], {"text": f"here {round}"}])
@@ -142,13 +144,13 @@ def test_concurrent_merges_do_not_interfere(server: Serving, plan: Plan) -> None
         assert plan.rows(ROWS) == other.rows(ROWS)
 
 
-def test_different_rows_with_the_same_generated_key_conflict(server: Serving) -> None:  # H22
+def test_different_rows_with_the_same_generated_key_conflict(server: ServerThread) -> None:  # H22
     items = {
         "type": "object",
         "required": ["id"],
         "properties": {"id": {"type": "integer"}, "text": {"type": "string"}},
     }
-    plan = Plan(server, {"type": "object", "properties": {"item": {"type": "array", "items": items}}})
+    plan = HttpProject(server, {"type": "object", "properties": {"item": {"type": "array", "items": items}}})
     other = fork(server, plan)
     for each, text in ((plan, "mine"), (other, "yours")):
         each.rows(f"INSERT INTO item(text) VALUES ('{text}')")
@@ -157,7 +159,7 @@ def test_different_rows_with_the_same_generated_key_conflict(server: Serving) ->
     assert rejected.json()["error"]["errors"][0]["message"] == "inserted in both projects with different values"
 
 
-def test_two_forks_of_one_version_can_be_merged(server: Serving, plan: Plan) -> None:  # H21
+def test_two_forks_of_one_version_can_be_merged(server: ServerThread, plan: HttpProject) -> None:  # H21
     version = plan.do(["u", "note", ["a"], {"size": 4}])
     one, two = fork(server, plan, version), fork(server, plan, version)
     two.do(["u", "note", ["b"], {"text": "two"}])
@@ -165,13 +167,13 @@ def test_two_forks_of_one_version_can_be_merged(server: Serving, plan: Plan) -> 
     assert one.rows(ROWS) == two.rows(ROWS)
 
 
-def test_unrelated_projects_cannot_be_merged(server: Serving, plan: Plan) -> None:  # H21
-    assert error(request_merge(plan, Plan(server))) in ((409, "unrelated"), (409, "contract_changed"))
+def test_unrelated_projects_cannot_be_merged(server: ServerThread, plan: HttpProject) -> None:  # H21
+    assert error(request_merge(plan, HttpProject(server))) in ((409, "unrelated"), (409, "contract_changed"))
     assert error(request_merge(plan, plan)) == (400, "bad_request")
     assert plan.http.post(f"{plan.at}/merge", json={"from": "0" * 32}).status_code == 404
 
 
-def test_a_fork_can_be_merged_after_a_property_was_added(server: Serving, plan: Plan) -> None:  # H21
+def test_a_fork_can_be_merged_after_a_property_was_added(server: ServerThread, plan: HttpProject) -> None:  # H21
     other = fork(server, plan)
     other.do(["u", "note", ["a"], {"text": "there"}])
     document = server.http.get(f"/v1/contracts/{plan.contract}").json()["document"]
@@ -181,7 +183,7 @@ def test_a_fork_can_be_merged_after_a_property_was_added(server: Serving, plan: 
     assert plan.rows(ROWS)[0] == ["a", "there", 1]
 
 
-def test_a_merge_that_a_reference_forbids_is_rejected(server: Serving, plan: Plan) -> None:  # H24
+def test_a_merge_that_a_reference_forbids_is_rejected(server: ServerThread, plan: HttpProject) -> None:  # H24
     plan.do(["i", "layer", ["l"], {"title": "L"}])
     other = fork(server, plan)
     other.do(["i", "note", ["d"], {"layer": "l"}], ["u", "note", ["b"], {"size": 8}])
@@ -193,7 +195,7 @@ def test_a_merge_that_a_reference_forbids_is_rejected(server: Serving, plan: Pla
     assert plan.rows(ROWS) == [["a", "a", 1], ["b", "b", 8], ["c", "c", 1], ["d", None, None]]
 
 
-def test_the_same_merge_sent_again_has_one_effect(server: Serving, plan: Plan) -> None:  # H24
+def test_the_same_merge_sent_again_has_one_effect(server: ServerThread, plan: HttpProject) -> None:  # H24
     other = fork(server, plan)
     other.do(["u", "note", ["a"], {"text": "there"}])
     id = ["5" * 32, 1]
@@ -205,7 +207,7 @@ def test_the_same_merge_sent_again_has_one_effect(server: Serving, plan: Plan) -
     assert error(request_merge(plan, other, id=id, prefer="here")) == (409, "id_reused")
 
 
-def test_the_command_line_merges_projects(server: Serving, plan: Plan) -> None:  # H17, H21
+def test_the_command_line_merges_projects(server: ServerThread, plan: HttpProject) -> None:  # H17, H21
     other = fork(server, plan)
     other.do(["u", "note", ["a"], {"text": "there"}], ["u", "note", ["b"], {"size": 2}])
     plan.do(["u", "note", ["a"], {"text": "here"}])
@@ -286,7 +288,7 @@ def test_each_property_has_its_latest_value(
         )
 
 
-def step(rng: random.Random, plan: Plan) -> None:
+def step(rng: random.Random, plan: HttpProject) -> None:
     there = [row[0] for row in plan.rows(ROWS)]
     gone = [name for name in "abcdef" if name not in there]
     what = rng.choice("uuuid")
@@ -300,7 +302,9 @@ def step(rng: random.Random, plan: Plan) -> None:
 
 
 @pytest.mark.parametrize("seed", range(40 if os.environ.get("SHARELITE_LONG") else 12))
-def test_merging_in_both_directions_gives_equal_rows(server: Serving, plan: Plan, seed: int) -> None:  # H21, H23
+def test_merging_in_both_directions_gives_equal_rows(
+    server: ServerThread, plan: HttpProject, seed: int
+) -> None:  # H21, H23
     """After merging in both directions, both projects are equal, and the second merge has no conflicts."""
     rng = random.Random(seed)
     pair = [plan, fork(server, plan)]

@@ -12,22 +12,22 @@ import pytest
 
 from sharelite.config import SnapshotPolicy
 from sharelite.storage.snapshots.manifest import CHUNK
-from tests.support.http_project import Plan, error
-from tests.support.server_thread import Serving
+from tests.support.http_project import HttpProject, error
+from tests.support.server_thread import ServerThread
 
 
 @pytest.fixture(scope="module")
-def server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Serving]:
-    with Serving(tmp_path_factory.mktemp("former") / "data") as serving:
+def server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[ServerThread]:
+    with ServerThread(tmp_path_factory.mktemp("former") / "data") as serving:
         yield serving
 
 
-def retire(server: Serving, plan: Plan) -> None:
+def retire(server: ServerThread, plan: HttpProject) -> None:
     """Delete all snapshots except the newest and those of named versions."""
     server.app.state.backend.catalog.retire_old_snapshots(SnapshotPolicy(unread=-1e9, read=-1e9), everywhere=True)
 
 
-def snapshot(plan: Plan, version: int) -> Any:
+def snapshot(plan: HttpProject, version: int) -> Any:
     return plan.get("snapshot", version=version)
 
 
@@ -36,8 +36,8 @@ def hash_of(content: bytes) -> str:
     return hashlib.sha256(b"".join(hashlib.sha256(chunk).digest() for chunk in chunks)).hexdigest()
 
 
-def test_a_snapshot_of_an_old_version_has_its_original_bytes(server: Serving) -> None:  # H11
-    plan, published = Plan(server), {}
+def test_a_snapshot_of_an_old_version_has_its_original_bytes(server: ServerThread) -> None:  # H11
+    plan, published = HttpProject(server), {}
     for number in range(6):
         plan.do(*[["i", "note", [f"{number}-{i}"], {"text": "x" * (i % 20)}] for i in range(300)])
         plan.do(["d", "note", [f"{number}-7"]], ["u", "note", [f"{number}-8"], {"size": 3}])
@@ -55,8 +55,10 @@ def test_a_snapshot_of_an_old_version_has_its_original_bytes(server: Serving) ->
         assert (again["hash"], plan.http.get(again["url"]).content == content) == (hash, True), version
 
 
-def test_an_old_version_without_a_snapshot_can_be_read_and_exported(server: Serving, tmp_path: Path) -> None:  # H11
-    plan = Plan(server)
+def test_an_old_version_without_a_snapshot_can_be_read_and_exported(
+    server: ServerThread, tmp_path: Path
+) -> None:  # H11
+    plan = HttpProject(server)
     versions = {plan.do(["s", "note", ["a"], {"text": str(number)}]): str(number) for number in range(5)}
     for version, text in versions.items():
         described = snapshot(plan, version)
@@ -75,8 +77,8 @@ def test_an_old_version_without_a_snapshot_can_be_read_and_exported(server: Serv
     assert error(plan.http.get(f"{plan.at}/snapshot?version=99")) == (410, "version_gone")
 
 
-def test_snapshots_of_named_versions_are_kept(server: Serving) -> None:  # H12
-    plan = Plan(server)
+def test_snapshots_of_named_versions_are_kept(server: ServerThread) -> None:  # H12
+    plan = HttpProject(server)
     first = plan.do(["i", "note", ["a"], {}])
     plan.http.head(f"{plan.at}/db")
     named = plan.http.post(f"{plan.at}/versions", json={"name": "kept"}).json()

@@ -12,7 +12,7 @@ from typing import Any, NamedTuple
 import pytest
 
 import sharelite
-from tests.support.server_thread import LiveSocket, Serving
+from tests.support.server_thread import LiveSocket, ServerThread
 
 
 class ClientState(NamedTuple):
@@ -24,13 +24,13 @@ class ClientState(NamedTuple):
     hello: dict[str, Any]
 
 
-def note(server: Serving, project: str, *ids: str) -> None:
+def note(server: ServerThread, project: str, *ids: str) -> None:
     for id in ids:
         body = {"changes": [["i", "note", [id], {}]]}
         assert server.http.post(f"/v1/projects/{project}/mutations", json=body).status_code == 200
 
 
-def events(server: Serving, project: str) -> list[str]:
+def events(server: ServerThread, project: str) -> list[str]:
     """The ids of all events until now."""
     version = server.http.get(f"/v1/projects/{project}").json()["version"]
     address, headers = f"/v1/projects/{project}/commits", {"accept": "text/event-stream"}
@@ -45,26 +45,26 @@ def push(ws: LiveSocket, counter: int, **more: Any) -> dict[str, Any]:
 
 
 @pytest.fixture
-def restored(tmp_path: Path) -> Callable[[Callable[[Serving, str], Any]], tuple[Serving, str, Any]]:
+def restored(tmp_path: Path) -> Callable[[Callable[[ServerThread, str], Any]], tuple[ServerThread, str, Any]]:
     """Lets a client see two commits, then restores a copy from before them."""
 
-    def restore(observe: Callable[[Serving, str], Any]) -> tuple[Serving, str, Any]:
+    def restore(observe: Callable[[ServerThread, str], Any]) -> tuple[ServerThread, str, Any]:
         data, copy = tmp_path / "data", tmp_path / "copy"
-        with Serving(data) as server:
+        with ServerThread(data) as server:
             project = server.project()
             note(server, project, "old")
         shutil.copytree(data, copy)
-        with Serving(data) as server:
+        with ServerThread(data) as server:
             note(server, project, "lost 1", "lost 2")
             seen = observe(server, project)
         shutil.rmtree(data)
         copy.rename(data)
-        return Serving(data), project, seen
+        return ServerThread(data), project, seen
 
     return restore
 
 
-def observe(server: Serving, project: str) -> ClientState:
+def observe(server: ServerThread, project: str) -> ClientState:
     with server.open(project, cursor=0) as ws:
         message = ws.receive()
     event = events(server, project)[-1]
@@ -95,7 +95,7 @@ def test_a_cursor_from_before_the_copy_stays_valid(restored: Any) -> None:  # W2
 
 
 def test_every_version_of_an_entry_has_its_digest(tmp_path: Path) -> None:  # W200
-    with Serving(tmp_path / "data") as server:
+    with ServerThread(tmp_path / "data") as server:
         project = server.project()
         with server.open(project) as ws:
             for _ in range(50):
@@ -111,7 +111,7 @@ def test_every_version_of_an_entry_has_its_digest(tmp_path: Path) -> None:  # W2
 
 
 def test_a_feed_reports_lost_commits(restored: Any) -> None:  # D200
-    async def follow(server: Serving, project: str, after: int | str) -> str:
+    async def follow(server: ServerThread, project: str, after: int | str) -> str:
         async with aclosing(sharelite.feed(f"sharelite://127.0.0.1:{server.port}/{project}", after=after)) as feed:
             return str((await anext(feed)).cursor)
 
@@ -124,7 +124,7 @@ def test_a_feed_reports_lost_commits(restored: Any) -> None:  # D200
 
 
 def test_an_unacknowledged_mutation_is_applied_once(restored: Any) -> None:  # M200
-    def write(server: Serving, project: str) -> str:
+    def write(server: ServerThread, project: str) -> str:
         with server.open(project) as ws:
             assert [push(ws, counter)["type"] for counter in (1, 2, 3)] == ["commits"] * 3
             return ws.client

@@ -21,7 +21,7 @@ from starlette.routing import Route
 
 from sharelite.api.http.openapi import document
 from sharelite.api.http.routes import all_routes
-from tests.support.server_thread import NOTES, Serving
+from tests.support.server_thread import NOTES, ServerThread
 
 CHECKS = [
     not_a_server_error,
@@ -48,14 +48,14 @@ def test_every_schema_is_valid() -> None:  # W23
 
 
 @pytest.fixture(scope="module")
-def server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Serving]:
-    with Serving(tmp_path_factory.mktemp("openapi") / "data") as serving:
+def server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[ServerThread]:
+    with ServerThread(tmp_path_factory.mktemp("openapi") / "data") as serving:
         serving.http.put("/v1/contracts/notes", json=NOTES)
         yield serving
 
 
 @pytest.fixture(scope="module")
-def project(server: Serving) -> str:
+def project(server: ServerThread) -> str:
     return server.project()
 
 
@@ -66,7 +66,7 @@ def project(server: Serving) -> str:
     phases=[Phase.generate],
     suppress_health_check=list(HealthCheck),
 )
-def test_responses_match_their_description(case: Any, server: Serving, project: str) -> None:  # W23
+def test_responses_match_their_description(case: Any, server: ServerThread, project: str) -> None:  # W23
     """Half of the requests use an existing project and contract."""
     if case.path_parameters and case.path_parameters.get("project", "8")[0] < "8" and case.method != "DELETE":
         case.path_parameters["project"] = project

@@ -11,7 +11,7 @@ from typing import NamedTuple
 import pytest
 
 from tests.support.nginx_proxy import plain_proxy
-from tests.support.server_thread import TIMEOUT, Serving
+from tests.support.server_thread import TIMEOUT, ServerThread
 
 
 class RangeCase(NamedTuple):
@@ -60,8 +60,8 @@ def table(size: int, tag: str) -> list[RangeCase]:
 
 
 @pytest.fixture(scope="module")
-def server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Serving]:
-    with Serving(tmp_path_factory.mktemp("table") / "data") as serving:
+def server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[ServerThread]:
+    with ServerThread(tmp_path_factory.mktemp("table") / "data") as serving:
         yield serving
 
 
@@ -78,7 +78,7 @@ def send_request(port: int, url: str, case: RangeCase) -> tuple[int, bytes]:
 
 
 @contextmanager
-def target_port(server: Serving, folder: Path, through: str) -> Iterator[int]:
+def target_port(server: ServerThread, folder: Path, through: str) -> Iterator[int]:
     if through == "server":
         yield int(server.url.rpartition(":")[2])
     else:
@@ -88,7 +88,7 @@ def target_port(server: Serving, folder: Path, through: str) -> Iterator[int]:
 
 @pytest.mark.parametrize("through", ["server", "nginx"])
 def test_each_of_sixty_range_requests_gets_the_right_bytes_or_none(
-    server: Serving, tmp_path: Path, through: str
+    server: ServerThread, tmp_path: Path, through: str
 ) -> None:  # R1, R2, R3, R4, R5, R6
     project = server.project(through)
     rows = [["i", "note", [f"n{n}"], {"text": "x" * 400}] for n in range(400)]

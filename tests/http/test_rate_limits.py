@@ -9,7 +9,7 @@ from pathlib import Path
 from sharelite.config import Limits
 from sharelite.project.fairness import FairScheduler
 from sharelite.sync.rate_limit import RateLimiter
-from tests.support.server_thread import Serving
+from tests.support.server_thread import ServerThread
 
 
 async def turn(shares: FairScheduler, project: str) -> None:
@@ -57,7 +57,7 @@ def test_other_work_of_the_loop_runs_after_a_few_steps() -> None:  # W280
 
 
 def test_a_client_above_the_rate_limit_gets_retry_after(tmp_path: Path) -> None:  # W281
-    with Serving(tmp_path / "data", limits=Limits(requests=1, requests_burst=20)) as server:
+    with ServerThread(tmp_path / "data", limits=Limits(requests=1, requests_burst=20)) as server:
         address = f"/v1/projects/{server.project()}"
         answers = [server.http.get(address) for _ in range(40)]
     assert answers[0].status_code == 200

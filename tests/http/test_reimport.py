@@ -17,7 +17,7 @@ import pytest
 from tests.http.test_import_export_commands import run, run_ok
 from tests.support.foreign_databases import SAMPLE, create_database
 from tests.support.import_export import content, import_file
-from tests.support.server_thread import Serving
+from tests.support.server_thread import ServerThread
 
 ROUTES: dict[str, Any] = {
     "type": "object",
@@ -63,29 +63,29 @@ TREE: dict[str, Any] = {
 
 
 @pytest.fixture(scope="module")
-def server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Serving]:
-    with Serving(tmp_path_factory.mktemp("back") / "data") as serving:
+def server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[ServerThread]:
+    with ServerThread(tmp_path_factory.mktemp("back") / "data") as serving:
         yield serving
 
 
-def project(server: Serving, name: str, contract: dict[str, Any] = ROUTES) -> str:
+def project(server: ServerThread, name: str, contract: dict[str, Any] = ROUTES) -> str:
     created: str = server.http.post("/v1/projects", json={"name": name, "contract": contract}).json()["id"]
     return created
 
 
-def export_file(server: Serving, name: str, file: Path) -> Path:
+def export_file(server: ServerThread, name: str, file: Path) -> Path:
     run_ok(server, "export", name, "-o", str(file))
     return file
 
 
-def create_filled_project(server: Serving, name: str, folder: Path) -> str:
+def create_filled_project(server: ServerThread, name: str, folder: Path) -> str:
     created = project(server, name)
     (folder / "tree.json").write_text(json.dumps(TREE))
     run_ok(server, "import", str(folder / "tree.json"), "--into", name)
     return created
 
 
-def test_a_zip_of_csv_files_fills_a_project_including_nested_lists(server: Serving, tmp_path: Path) -> None:  # J21
+def test_a_zip_of_csv_files_fills_a_project_including_nested_lists(server: ServerThread, tmp_path: Path) -> None:  # J21
     create_filled_project(server, "zip from", tmp_path)
     project(server, "zip to")
     backup = export_file(server, "zip from", tmp_path / "all.zip")
@@ -94,7 +94,7 @@ def test_a_zip_of_csv_files_fills_a_project_including_nested_lists(server: Servi
     assert trees[0] == trees[1] and "Ä" in trees[0].decode()
 
 
-def test_lists_under_a_boolean_key_round_trip_through_csv(server: Serving, tmp_path: Path) -> None:  # J21
+def test_lists_under_a_boolean_key_round_trip_through_csv(server: ServerThread, tmp_path: Path) -> None:  # J21
     properties = {"on": {"type": "boolean"}, "names": {"type": "array", "items": {"type": "object", "properties": {}}}}
     properties["names"]["items"]["properties"] = {"name": {"type": "string"}}  # type: ignore[index]
     rows = {"type": "array", "x-sql": {"key": "on"}, "items": {"type": "object", "properties": properties}}
@@ -107,7 +107,7 @@ def test_lists_under_a_boolean_key_round_trip_through_csv(server: Serving, tmp_p
     assert trees[0] == trees[1] and b'"name":"a"' in trees[0]
 
 
-def test_a_zip_archive_with_an_unexpected_file_is_rejected(server: Serving, tmp_path: Path) -> None:  # J21
+def test_a_zip_archive_with_an_unexpected_file_is_rejected(server: ServerThread, tmp_path: Path) -> None:  # J21
     project(server, "strange")
     with zipfile.ZipFile(tmp_path / "all.zip", "w") as archive:
         archive.writestr("place.csv", "id,name\na,A\n")
@@ -119,14 +119,14 @@ def test_a_zip_archive_with_an_unexpected_file_is_rejected(server: Serving, tmp_
     assert server.http.get("/v1/projects?name=strange").json()["projects"][0]["version"] == 1
 
 
-def test_sql_text_becomes_a_project_with_the_same_rows(server: Serving, tmp_path: Path) -> None:  # J21
+def test_sql_text_becomes_a_project_with_the_same_rows(server: ServerThread, tmp_path: Path) -> None:  # J21
     sample = create_database(tmp_path / "sample.db", SAMPLE.split("CREATE VIRTUAL")[0])
     run_ok(server, "import", str(sample), "--name", "sql from")
     run_ok(server, "import", str(export_file(server, "sql from", tmp_path / "a.sql")), "--name", "sql to")
     assert content(export_file(server, "sql to", tmp_path / "b.db")) == content(sample)
 
 
-def test_invalid_sql_creates_no_project(server: Serving, tmp_path: Path) -> None:  # J21
+def test_invalid_sql_creates_no_project(server: ServerThread, tmp_path: Path) -> None:  # J21
     texts = {
         "CREATE TABLE t(a); nonsense": "syntax error",
         f"ATTACH '{tmp_path / 'other.db'}' AS o; CREATE TABLE o.t(a)": "too many attached",
@@ -141,7 +141,7 @@ def test_invalid_sql_creates_no_project(server: Serving, tmp_path: Path) -> None
     assert server.http.get("/v1/projects?name=never").json()["projects"] == []
 
 
-def test_a_history_is_imported_version_by_version(server: Serving, tmp_path: Path) -> None:  # J21
+def test_a_history_is_imported_version_by_version(server: ServerThread, tmp_path: Path) -> None:  # J21
     first = create_filled_project(server, "story", tmp_path)
     for number in range(5):
         changes = [["s", "place", ["a"], {"name": f"name {number}"}]]
@@ -156,7 +156,7 @@ def test_a_history_is_imported_version_by_version(server: Serving, tmp_path: Pat
     assert trees[0] == trees[1]
 
 
-def test_importing_a_history_runs_no_triggers(server: Serving, tmp_path: Path) -> None:  # J21
+def test_importing_a_history_runs_no_triggers(server: ServerThread, tmp_path: Path) -> None:  # J21
     logged = "INSERT INTO log(id, what) VALUES(lower(hex(randomblob(8))), NEW.id)"
     trigger = f'CREATE TRIGGER "t" AFTER INSERT ON task BEGIN {logged}; INSERT INTO seen(id) VALUES(NEW.id); END'
     text = {"type": "string"}
@@ -177,7 +177,7 @@ def test_importing_a_history_runs_no_triggers(server: Serving, tmp_path: Path) -
     assert server.http.get(f"/v1/projects/{again}/commits").json()["commits"][-1]["changes"][-1][1] == "seen"
 
 
-def test_an_invalid_history_creates_no_project(server: Serving, tmp_path: Path) -> None:  # J21
+def test_an_invalid_history_creates_no_project(server: ServerThread, tmp_path: Path) -> None:  # J21
     create_filled_project(server, "short", tmp_path)
     lines = export_file(server, "short", tmp_path / "short.ndjson").read_text().splitlines()
     broken = {
@@ -193,7 +193,7 @@ def test_an_invalid_history_creates_no_project(server: Serving, tmp_path: Path) 
     assert not [name for name in names if "broken" in name]
 
 
-def test_an_interrupted_history_import_resumes(server: Serving, tmp_path: Path) -> None:  # J21
+def test_an_interrupted_history_import_resumes(server: ServerThread, tmp_path: Path) -> None:  # J21
     create_filled_project(server, "long", tmp_path)
     lines = export_file(server, "long", tmp_path / "long.ndjson").read_text().splitlines()
     last = json.loads(lines[-1])
@@ -216,7 +216,7 @@ def test_an_interrupted_history_import_resumes(server: Serving, tmp_path: Path) 
     assert server.http.get(f"/v1/projects/{again}").json()["version"] == 1999
 
 
-def version_of(server: Serving, start: str) -> int:
+def version_of(server: ServerThread, start: str) -> int:
     """The version of the project whose name starts with `start`; -1 if there is none."""
     for project in server.http.get("/v1/projects").json()["projects"]:
         if project["name"].startswith(start):
@@ -235,7 +235,7 @@ CREATE VIEW names AS SELECT name FROM part;
 """
 
 
-def test_triggers_are_imported_on_request(server: Serving, tmp_path: Path) -> None:  # J22
+def test_triggers_are_imported_on_request(server: ServerThread, tmp_path: Path) -> None:  # J22
     file = create_database(tmp_path / "parts.db", TRIGGERS)
     result = run(server, "import", str(file), "--name", "parts", "--triggers")
     assert result.exit_code == 0, result.exception
@@ -245,7 +245,7 @@ def test_triggers_are_imported_on_request(server: Serving, tmp_path: Path) -> No
     assert answer["results"][1]["rows"] == [["two", 1]]
 
 
-def test_exports_have_triggers_after_the_rows(server: Serving, tmp_path: Path) -> None:  # J23
+def test_exports_have_triggers_after_the_rows(server: ServerThread, tmp_path: Path) -> None:  # J23
     made_of = run_ok(
         server, "import", str(create_database(tmp_path / "parts.db", TRIGGERS)), "--name", "kept", "--triggers"
     ).strip()
@@ -270,7 +270,7 @@ def test_exports_have_triggers_after_the_rows(server: Serving, tmp_path: Path) -
     assert "counted" in str(contract)
 
 
-def test_omitted_triggers_are_listed(server: Serving, tmp_path: Path) -> None:  # J22
+def test_omitted_triggers_are_listed(server: ServerThread, tmp_path: Path) -> None:  # J22
     result = run(server, "import", str(create_database(tmp_path / "parts.db", TRIGGERS)), "--name", "no triggers")
     assert "triggers are imported only with" in result.stderr and "view names" in result.stderr
     body = {"statements": ["UPDATE part SET name = 'two' WHERE id = 1", "SELECT name, changed FROM part"]}
@@ -278,7 +278,7 @@ def test_omitted_triggers_are_listed(server: Serving, tmp_path: Path) -> None:  
     assert answer["results"][1]["rows"] == [["two", 0]]
 
 
-def test_an_import_keeps_implicit_sql_values(server: Serving, tmp_path: Path) -> None:  # J5, J12, Q18
+def test_an_import_keeps_implicit_sql_values(server: ServerThread, tmp_path: Path) -> None:  # J5, J12, Q18
     """Counters start at 0, times at the current time. The import lists what a contract cannot express."""
     path = create_database(
         tmp_path / "posts.db",
@@ -300,7 +300,7 @@ def test_an_import_keeps_implicit_sql_values(server: Serving, tmp_path: Path) ->
     assert (one[4], two[1:3], two[4:]) == (9.99, ["new", 0], [10, None, None]) and two[3].startswith("20")
 
 
-def test_imported_documents_are_not_changed_by_triggers(server: Serving, tmp_path: Path) -> None:  # J21
+def test_imported_documents_are_not_changed_by_triggers(server: ServerThread, tmp_path: Path) -> None:  # J21
     trigger = "CREATE TRIGGER t AFTER INSERT ON s BEGIN UPDATE s SET pos=pos+1 WHERE id<>NEW.id; END"
     project = server.http.post("/v1/projects", json={"name": "again"}).json()["id"]
     request = {"statements": ["CREATE TABLE s(id INTEGER PRIMARY KEY, pos INTEGER)", trigger]}

@@ -14,25 +14,25 @@ import pytest
 import sharelite
 from tests.support.http_project import Sql
 from tests.support.server_process import RunningServer
-from tests.support.server_thread import Serving
+from tests.support.server_thread import ServerThread
 from tests.unit.project.test_search import TEXT, table, trees
 
 OAKS = "SELECT id FROM tree JOIN tree_fulltext ON tree_fulltext.rowid = tree.rowid WHERE tree_fulltext MATCH 'oak*'"
 
 
 @pytest.fixture(scope="module")
-def server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Serving]:
-    with Serving(tmp_path_factory.mktemp("search") / "data") as serving:
+def server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[ServerThread]:
+    with ServerThread(tmp_path_factory.mktemp("search") / "data") as serving:
         yield serving
 
 
 @pytest.fixture(scope="module")
-def forest(server: Serving) -> Sql:
+def forest(server: ServerThread) -> Sql:
     """A read-only project."""
     return create_forest(server)
 
 
-def create_forest(server: Serving) -> Sql:
+def create_forest(server: ServerThread) -> Sql:
     """Three trees: two oaks, one of them far away."""
     sql = Sql(server, trees().document)
     sql.run({
@@ -65,14 +65,14 @@ def test_rows_are_found_by_location_and_text(forest: Sql) -> None:  # T3
     assert search(forest, within="0,0,0,5,5,9", table="tree", text="elm")["rows"][0]["key"] == ["b"]
 
 
-def test_a_snippet_has_a_maximum_length(server: Serving) -> None:  # T3
+def test_a_snippet_has_a_maximum_length(server: ServerThread) -> None:  # T3
     forest = create_forest(server)
     forest.run("UPDATE tree SET rank = 'An oak ' || hex(zeroblob(9000)) WHERE id = 'a'")
     assert len("".join(search(forest, text="an oak")["rows"][0]["snippet"])) < 1000
     assert len("".join(search(forest, text="0000")["rows"][0]["snippet"])) < 1000
 
 
-def test_accents_are_ignored(server: Serving) -> None:  # T3
+def test_accents_are_ignored(server: ServerThread) -> None:  # T3
     forest = create_forest(server)
     forest.run("UPDATE tree SET rank = 'Việt Nam' WHERE id = 'a'")
     assert search(forest, text="viet")["rows"][0]["snippet"] == ["", "Việt", " Nam"]
@@ -86,7 +86,7 @@ LANGUAGES = {
 
 
 @pytest.fixture(scope="module")
-def languages(server: Serving) -> Sql:
+def languages(server: ServerThread) -> Sql:
     sql = Sql(server, trees().document)
     sql.run({"sql": "INSERT INTO tree(id, rank) VALUES(?, ?)", "many": [list(row) for row in LANGUAGES.items()]})
     return sql
@@ -110,7 +110,7 @@ def test_a_snippet_marks_the_found_word(languages: Sql) -> None:  # T270
     assert row["snippet"] == ["我在", "海上", "工作"]
 
 
-def test_property_names_do_not_collide_with_index_columns(server: Serving) -> None:  # T2
+def test_property_names_do_not_collide_with_index_columns(server: ServerThread) -> None:  # T2
     forest = Sql(server, {"type": "object", "properties": {"tree": table({"fulltext": True}, rank=TEXT, rank_=TEXT)}})
     forest.run("INSERT INTO tree(id, rank, rank_) VALUES('a', 'oak', 'elm')")
     assert search(forest, text="oak")["rows"]
@@ -141,7 +141,7 @@ def test_an_invalid_search_is_reported(forest: Sql, query: dict[str, Any], messa
     assert message in search(forest, 400, **query)
 
 
-def test_sql_can_join_search_indexes(server: Serving) -> None:  # T4
+def test_sql_can_join_search_indexes(server: ServerThread) -> None:  # T4
     forest = create_forest(server)
     assert sorted(forest.rows(OAKS)) == [["a"], ["c"]]
     assert forest.rows("SELECT count(*) FROM search.tree_spatial WHERE maxx < 5") == [[2]]
@@ -151,7 +151,7 @@ def test_sql_can_join_search_indexes(server: Serving) -> None:  # T4
     assert lines[1] == '["c"]'
 
 
-def test_a_driver_reads_the_indexes_also_in_a_transaction(server: Serving) -> None:  # T4
+def test_a_driver_reads_the_indexes_also_in_a_transaction(server: ServerThread) -> None:  # T4
     forest = create_forest(server)
     with sharelite.connect(f"sharelite://127.0.0.1:{server.port}/{forest.project}", autocommit=False) as connection:
         cursor = connection.cursor()
@@ -166,7 +166,7 @@ def test_a_driver_reads_the_indexes_also_in_a_transaction(server: Serving) -> No
             cursor.execute(OAKS)
 
 
-def test_a_transaction_never_mixes_an_index_with_older_rows(server: Serving) -> None:  # T4
+def test_a_transaction_never_mixes_an_index_with_older_rows(server: ServerThread) -> None:  # T4
     forest = create_forest(server)
     with sharelite.connect(f"sharelite://127.0.0.1:{server.port}/{forest.project}", autocommit=False) as connection:
         cursor = connection.cursor()
@@ -197,13 +197,13 @@ def test_sql_that_cannot_use_a_search_index_is_rejected(
     assert message in forest.rejected(statement, **more)[2]
 
 
-def test_a_row_can_contain_the_name_of_an_index(server: Serving) -> None:  # T4
+def test_a_row_can_contain_the_name_of_an_index(server: ServerThread) -> None:  # T4
     forest = create_forest(server)
     forest.run("UPDATE tree SET rank = 'see tree_fulltext' WHERE id = 'a'")
     assert forest.rows("SELECT rank FROM tree WHERE id = 'a'") == [["see tree_fulltext"]]
 
 
-def test_a_table_and_a_search_index_can_have_the_same_name(server: Serving) -> None:  # T4
+def test_a_table_and_a_search_index_can_have_the_same_name(server: ServerThread) -> None:  # T4
     tables = {"tree": table({"fulltext": True}, word=TEXT), "tree_fulltext": table({}, word=TEXT)}
     forest = Sql(server, {"type": "object", "properties": tables})
     forest.run("INSERT INTO tree(id, word) VALUES('a', 'oak')")
@@ -212,7 +212,7 @@ def test_a_table_and_a_search_index_can_have_the_same_name(server: Serving) -> N
     assert forest.rows("SELECT word FROM search.tree_fulltext") == [["oak"]]
 
 
-def test_a_damaged_index_is_rebuilt_during_a_transaction(server: Serving) -> None:  # T1
+def test_a_damaged_index_is_rebuilt_during_a_transaction(server: ServerThread) -> None:  # T1
     forest = create_forest(server)
     assert search(forest, text="oak")["rows"]
     damaged = apsw.Connection(str(next(Path(server.app.settings.data).glob(f"projects/{forest.project}/search-*.db"))))
@@ -226,7 +226,7 @@ def test_a_damaged_index_is_rebuilt_during_a_transaction(server: Serving) -> Non
         assert connection.execute(words).fetchall() == [("Elm",)]
 
 
-def test_searching_does_not_change_the_project_files(server: Serving) -> None:  # T5
+def test_searching_does_not_change_the_project_files(server: ServerThread) -> None:  # T5
     forest = create_forest(server)
     before = server.http.get(f"/v1/projects/{forest.project}/db").content
     assert search(forest, text="oak")["rows"]
@@ -234,7 +234,7 @@ def test_searching_does_not_change_the_project_files(server: Serving) -> None:  
     assert b"tree_fulltext" not in before
 
 
-def test_a_project_without_search_words_has_no_index(server: Serving) -> None:  # T5
+def test_a_project_without_search_words_has_no_index(server: ServerThread) -> None:  # T5
     project = server.project()
     assert server.http.get(f"/v1/projects/{project}/search", params={"text": "a"}).status_code == 400
     assert list(Path(server.app.settings.data).glob(f"projects/{project}/search-*")) == []
@@ -247,13 +247,15 @@ def test_a_search_is_complete_after_a_kill_during_indexing(tmp_path: Path) -> No
         for round in range(6):
             many = [[f"{round}-{n}", f"oak {n}", n % 90, n % 90] for n in range(4000)]
             insert = {"sql": 'INSERT INTO tree(id, rank, "at.x", "at.y") VALUES(?, ?, ?, ?)', "many": many}
-            assert server.ask("POST", f"/v1/projects/{project}/sql", {"statements": [insert]})[0] == 200
+            assert server.request("POST", f"/v1/projects/{project}/sql", {"statements": [insert]})[0] == 200
             with closing(server.connection()) as connection, suppress(OSError):
                 connection.request("GET", f"/v1/projects/{project}/search?text=oak")
                 time.sleep(0.02 * round)  # Each round interrupts it at another moment.
                 server.kill()
             server.start()
             for question in ("text=oak", "within=0,0,90,90"):
-                status, found = server.ask("GET", f"/v1/projects/{project}/search?{question}&limit=10000&table=tree")
+                status, found = server.request(
+                    "GET", f"/v1/projects/{project}/search?{question}&limit=10000&table=tree"
+                )
                 assert status == 200
                 assert len(found["rows"]) == min(10_000, 4000 * (round + 1))

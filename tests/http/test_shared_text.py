@@ -17,10 +17,10 @@ from pycrdt import Doc, Text
 from sharelite.app import create_app
 from sharelite.auth import Identity
 from sharelite.names import BEING_IMPORTED
-from tests.support.http_project import Plan, error
+from tests.support.http_project import HttpProject, error
 from tests.support.import_export import export_bytes
 from tests.support.in_process_cluster import in_process_cluster
-from tests.support.server_thread import TIMEOUT, Serving
+from tests.support.server_thread import TIMEOUT, ServerThread
 
 UPDATES = "note.body._updates"
 
@@ -46,7 +46,7 @@ def typed(*words: str) -> list[list[Any]]:
     return changes
 
 
-def wait_for(plan: Plan, value: str, column: str = "body") -> None:
+def wait_for(plan: HttpProject, value: str, column: str = "body") -> None:
     end = time.monotonic() + TIMEOUT
     while (found := plan.rows(f"SELECT {column} FROM note")) != [[value]]:
         assert time.monotonic() < end, found
@@ -61,20 +61,20 @@ async def authenticate(token: str | None, connection: object) -> Identity | None
 
 
 @pytest.fixture(scope="module")
-def server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Serving]:
+def server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[ServerThread]:
     data = tmp_path_factory.mktemp("texts") / "data"
-    with Serving(data, create_app(data, authenticate=authenticate), token="boss") as serving:
+    with ServerThread(data, create_app(data, authenticate=authenticate), token="boss") as serving:
         yield serving
 
 
 @pytest.fixture
-def plan(server: Serving) -> Plan:
-    plan = Plan(server, contract())
+def plan(server: ServerThread) -> HttpProject:
+    plan = HttpProject(server, contract())
     plan.do(["i", "note", ["n"], {}])
     return plan
 
 
-def test_typed_text_reaches_sql_search_and_exports(plan: Plan) -> None:  # Y2
+def test_typed_text_reaches_sql_search_and_exports(plan: HttpProject) -> None:  # Y2
     plan.do(*typed("北京", " harbour"))
     wait_for(plan, "北京 harbour")
     assert plan.rows(f'SELECT compacted FROM "{UPDATES}"') == [[1]]
@@ -82,19 +82,19 @@ def test_typed_text_reaches_sql_search_and_exports(plan: Plan) -> None:  # Y2
     assert plan.get("export", format="json") == {"note": [{"id": "n", "body": "北京 harbour"}]}
 
 
-def test_updates_are_deleted_with_their_row(plan: Plan) -> None:  # Y1
+def test_updates_are_deleted_with_their_row(plan: HttpProject) -> None:  # Y1
     plan.do(*typed("one"))
     plan.do(["d", "note", ["n"]])
     assert plan.rows(f'SELECT * FROM "{UPDATES}"') == []
 
 
 @pytest.mark.parametrize(("right", "status"), [("note.body", 200), ("note.id", 403)])
-def test_typing_needs_the_edit_right_for_the_property(plan: Plan, right: str, status: int) -> None:  # Y1
+def test_typing_needs_the_edit_right_for_the_property(plan: HttpProject, right: str, status: int) -> None:  # Y1
     headers = {"authorization": f"Bearer {right}"}
     assert plan.http.post(f"{plan.at}/mutations", json={"changes": typed("a")}, headers=headers).status_code == status
 
 
-def test_a_renamed_text_keeps_its_updates(plan: Plan) -> None:  # Y1, C300
+def test_a_renamed_text_keeps_its_updates(plan: HttpProject) -> None:  # Y1, C300
     plan.do(*typed("one"))
     plan.follow(contract("words", renamedFrom="body"))
     wait_for(plan, "one", "words")
@@ -102,17 +102,17 @@ def test_a_renamed_text_keeps_its_updates(plan: Plan) -> None:  # Y1, C300
 
 
 def test_updates_from_before_a_restart_are_compacted(tmp_path: Path) -> None:  # Y2
-    with Serving(tmp_path) as server:
-        plan = Plan(server, contract())
+    with ServerThread(tmp_path) as server:
+        plan = HttpProject(server, contract())
         plan.do(["i", "note", ["n"], {}], *typed("one"))
-    with Serving(tmp_path) as server:
-        wait_for(Plan.there(server, plan.id), "one")
+    with ServerThread(tmp_path) as server:
+        wait_for(HttpProject.existing(server, plan.id), "one")
 
 
 def test_the_leader_compacts_what_was_typed_at_any_node(tmp_path: Path) -> None:  # Y2
     with in_process_cluster(tmp_path) as cluster:
         project = cluster.project(contract=contract())
-        plans = [Plan.there(cluster[node], project) for node in "abc"]
+        plans = [HttpProject.existing(cluster[node], project) for node in "abc"]
         plans[0].do(["i", "note", ["n"], {}])
         for plan, change in zip(plans, typed("a", "b", "c"), strict=True):
             plan.do(change)
@@ -120,26 +120,26 @@ def test_the_leader_compacts_what_was_typed_at_any_node(tmp_path: Path) -> None:
             wait_for(plan, "abc")
 
 
-def test_a_filtered_copy_gets_the_text_without_its_updates(server: Serving, plan: Plan) -> None:  # Y1
+def test_a_filtered_copy_gets_the_text_without_its_updates(server: ServerThread, plan: HttpProject) -> None:  # Y1
     body = {"name": server.new_name(), "from": {"project": plan.id, "only": {"note": {}}}}
-    copy = Plan.there(server, server.http.post("/v1/projects", json=body).json()["id"])
+    copy = HttpProject.existing(server, server.http.post("/v1/projects", json=body).json()["id"])
     plan.do(*typed("one"))
     wait_for(copy, "one")
     assert copy.rows("SELECT name FROM sqlite_schema WHERE name LIKE '%updates'") == []
 
 
-def test_a_csv_export_has_the_updates(plan: Plan) -> None:  # Y1
+def test_a_csv_export_has_the_updates(plan: HttpProject) -> None:  # Y1
     plan.do(*typed("one"))
     with ZipFile(BytesIO(export_bytes(plan.http, plan.id, "csv"))) as archive:
         assert len(archive.read(f"{UPDATES}.csv").splitlines()) == 2
 
 
-def fork(server: Serving, plan: Plan, name: str = "") -> Plan:
+def fork(server: ServerThread, plan: HttpProject, name: str = "") -> HttpProject:
     body = {"name": server.new_name() + name, "from": {"project": plan.id}}
-    return Plan.there(server, server.http.post("/v1/projects", json=body).json()["id"])
+    return HttpProject.existing(server, server.http.post("/v1/projects", json=body).json()["id"])
 
 
-def test_typing_in_a_fork_is_merged_and_can_be_continued(server: Serving, plan: Plan) -> None:  # Y11
+def test_typing_in_a_fork_is_merged_and_can_be_continued(server: ServerThread, plan: HttpProject) -> None:  # Y11
     first, second, third = typed("one", " two", " three")
     plan.do(first)
     other = fork(server, plan)
@@ -151,7 +151,7 @@ def test_typing_in_a_fork_is_merged_and_can_be_continued(server: Serving, plan: 
     wait_for(plan, "one two three")
 
 
-def test_a_text_that_both_projects_changed_is_a_conflict(server: Serving, plan: Plan) -> None:  # Y11
+def test_a_text_that_both_projects_changed_is_a_conflict(server: ServerThread, plan: HttpProject) -> None:  # Y11
     other = fork(server, plan)
     (here, more), there = typed("here", "!"), typed("there")
     plan.do(here)
@@ -164,15 +164,15 @@ def test_a_text_that_both_projects_changed_is_a_conflict(server: Serving, plan: 
     wait_for(plan, "here!")
 
 
-def test_a_rollback_restores_typing_that_the_property_did_not_have_yet(plan: Plan) -> None:  # Y11
+def test_a_rollback_restores_typing_that_the_property_did_not_have_yet(plan: HttpProject) -> None:  # Y11
     version = plan.do(*typed("one"))
     wait_for(plan, "one")
     plan.do(["d", "note", ["n"]])
-    plan.back(version)
+    plan.rollback(version)
     wait_for(plan, "one")
 
 
-def test_nothing_is_compacted_while_a_history_is_imported(server: Serving, plan: Plan) -> None:  # Y2, J21
+def test_nothing_is_compacted_while_a_history_is_imported(server: ServerThread, plan: HttpProject) -> None:  # Y2, J21
     importing = fork(server, plan, BEING_IMPORTED)
     version = importing.do(*typed("one"))
     plan.do(*typed("later"))
@@ -193,9 +193,9 @@ def test_nothing_is_compacted_while_a_history_is_imported(server: Serving, plan:
     ],
 )
 def test_a_contract_change_reports_what_only_the_updates_have(
-    server: Serving, before: str, after: str | None, compacted: bool | None, lost: str | None
+    server: ServerThread, before: str, after: str | None, compacted: bool | None, lost: str | None
 ) -> None:  # Y10
-    plan = Plan(server, contract(sharedText=before))
+    plan = HttpProject(server, contract(sharedText=before))
     waiting = typed("missing", "one")[1]  # the server leaves it as it is
     waiting[3]["compacted"] = compacted
     plan.do(["i", "note", ["n"], {}], waiting)
@@ -216,7 +216,9 @@ def deeply_nested(depth: int = 100_000) -> bytes:
     return b"\x01" + varint(depth) + b"\x01\x00\x07\x01\x01a\x00" + inner + b"\x01\x01\x01\x00\x01"
 
 
-def test_hostile_updates_are_deleted_and_the_others_kept(plan: Plan, caplog: pytest.LogCaptureFixture) -> None:  # Y4
+def test_hostile_updates_are_deleted_and_the_others_kept(
+    plan: HttpProject, caplog: pytest.LogCaptureFixture
+) -> None:  # Y4
     first, second = typed("one", " two")
     plan.do(first, *map(update, (b"", b"junk", b"\x01\xff\xff\xff\xff\x0f\x01\x00", deeply_nested())), second)
     wait_for(plan, "one two")

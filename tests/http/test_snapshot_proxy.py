@@ -17,7 +17,7 @@ import pytest
 from scripts.nginx import find
 from sharelite.auth import Identity
 from tests.support.free_ports import free_port
-from tests.support.server_thread import TIMEOUT, Serving
+from tests.support.server_thread import TIMEOUT, ServerThread
 
 CONFIGURATION = """
 daemon off; master_process off; worker_processes 1; pid {folder}/nginx.pid; error_log {folder}/error.log warn;
@@ -73,7 +73,7 @@ def proxied(folder: Path, upstream: int) -> Iterator[str]:
 class ProxiedProject:
     """A private project on a server, and the proxy in front."""
 
-    def __init__(self, server: Serving, proxy: str) -> None:
+    def __init__(self, server: ServerThread, proxy: str) -> None:
         self.server, self.proxy = server, proxy
         self.project = server.project()
 
@@ -91,7 +91,10 @@ class ProxiedProject:
 @pytest.fixture(scope="module")
 def proxied_project(tmp_path_factory: pytest.TempPathFactory) -> Iterator[ProxiedProject]:
     folder = tmp_path_factory.mktemp("proxy")
-    with Serving(folder / "data", token="ann", authenticate=login) as server, proxied(folder, server.port) as proxy:
+    with (
+        ServerThread(folder / "data", token="ann", authenticate=login) as server,
+        proxied(folder, server.port) as proxy,
+    ):
         yield ProxiedProject(server, proxy)
 
 

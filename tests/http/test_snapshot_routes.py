@@ -20,7 +20,7 @@ from sharelite.auth import Identity
 from sharelite.catalog.snapshot_maintenance import SnapshotState, is_due
 from sharelite.config import SnapshotPolicy
 from sharelite.storage.snapshots.signed_urls import LIFE_SECONDS, SignatureInvalid, Signer
-from tests.support.server_thread import Serving
+from tests.support.server_thread import ServerThread
 
 
 async def login(token: str | None, connection: Any) -> Identity | None:
@@ -28,33 +28,33 @@ async def login(token: str | None, connection: Any) -> Identity | None:
 
 
 @pytest.fixture(scope="module")
-def server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Serving]:
+def server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[ServerThread]:
     """A server on which clients without a token can read only public projects."""
-    with Serving(tmp_path_factory.mktemp("snapshots") / "data", token="ann", authenticate=login) as serving:
+    with ServerThread(tmp_path_factory.mktemp("snapshots") / "data", token="ann", authenticate=login) as serving:
         yield serving
 
 
 @pytest.fixture
-def project(server: Serving) -> str:
+def project(server: ServerThread) -> str:
     created = server.project()
     write(server, created, 60)
     return created
 
 
-def write(server: Serving, project: str, rows: int, text: str = "x" * 2000) -> None:
+def write(server: ServerThread, project: str, rows: int, text: str = "x" * 2000) -> None:
     changes = [["s", "note", [f"n{n}"], {"text": f"{n} {text}"}] for n in range(rows)]
     answer = server.http.post(f"/v1/projects/{project}/mutations", json={"changes": changes})
     assert answer.status_code == 200, answer.text
 
 
-def snapshot(server: Serving, project: str) -> dict[str, Any]:
+def snapshot(server: ServerThread, project: str) -> dict[str, Any]:
     answer = server.http.get(f"/v1/projects/{project}/snapshot")
     assert answer.status_code == 200, answer.text
     described: dict[str, Any] = answer.json()
     return described
 
 
-def anonymous(server: Serving, url: str, method: str = "GET", **headers: str) -> httpx.Response:
+def anonymous(server: ServerThread, url: str, method: str = "GET", **headers: str) -> httpx.Response:
     """Send a request without a token."""
     return httpx.request(method, server.url + url, headers=headers)
 
@@ -63,7 +63,9 @@ def code(answer: httpx.Response) -> tuple[int, str]:
     return answer.status_code, answer.json()["error"]["code"]
 
 
-def test_the_newest_snapshot_is_a_database_of_its_version(server: Serving, project: str, tmp_path: Path) -> None:  # I5
+def test_the_newest_snapshot_is_a_database_of_its_version(
+    server: ServerThread, project: str, tmp_path: Path
+) -> None:  # I5
     described = snapshot(server, project)
     answer = anonymous(server, described["url"])
     assert (described["version"], described["size"], described["page_size"]) == (2, len(answer.content), 4096)
@@ -77,7 +79,7 @@ def test_the_newest_snapshot_is_a_database_of_its_version(server: Serving, proje
         )
 
 
-def test_a_snapshot_url_is_immutable(server: Serving, project: str) -> None:  # I6
+def test_a_snapshot_url_is_immutable(server: ServerThread, project: str) -> None:  # I6
     described = snapshot(server, project)
     before = anonymous(server, described["url"]).content
     write(server, project, 80, "y" * 500)
@@ -86,7 +88,7 @@ def test_a_snapshot_url_is_immutable(server: Serving, project: str) -> None:  # 
     assert anonymous(server, described["url"]).content == before
 
 
-def test_snapshot_urls_of_public_projects_are_unsigned(server: Serving, project: str) -> None:  # I6
+def test_snapshot_urls_of_public_projects_are_unsigned(server: ServerThread, project: str) -> None:  # I6
     server.http.patch(f"/v1/projects/{project}", json={"public": True})
     described = snapshot(server, project)
     assert "?" not in described["url"]
@@ -94,7 +96,7 @@ def test_snapshot_urls_of_public_projects_are_unsigned(server: Serving, project:
     assert answer.headers["cache-control"] == "public, max-age=31536000, immutable, no-transform"
 
 
-def test_a_range_matches_the_bytes_of_the_whole_file(server: Serving, project: str) -> None:  # R1
+def test_a_range_matches_the_bytes_of_the_whole_file(server: ServerThread, project: str) -> None:  # R1
     url = snapshot(server, project)["url"]
     whole = anonymous(server, url).content
     for start, end in ((0, 4096), (60_000, 70_000), (65_535, 65_537), (65_536, 131_072), (0, len(whole))):
@@ -105,14 +107,14 @@ def test_a_range_matches_the_bytes_of_the_whole_file(server: Serving, project: s
 
 
 @pytest.mark.parametrize("text", ["bytes=0-1,5-6", "bytes=99999999-", "bytes=x", "bytes=" + "0-," * 9000])
-def test_a_rejected_request_never_returns_the_file(server: Serving, project: str, text: str) -> None:  # R2
+def test_a_rejected_request_never_returns_the_file(server: ServerThread, project: str, text: str) -> None:  # R2
     described = snapshot(server, project)
     answer = anonymous(server, described["url"], range=text)
     assert code(answer) == (416, "range_not_satisfiable")
     assert answer.headers["content-range"] == f"bytes */{described['size']}"
 
 
-def test_head_returns_all_headers_and_no_body(server: Serving, project: str) -> None:  # R3
+def test_head_returns_all_headers_and_no_body(server: ServerThread, project: str) -> None:  # R3
     described = snapshot(server, project)
     answer = anonymous(server, described["url"], "HEAD", range="bytes=0-5")
     assert (answer.status_code, answer.content) == (200, b"")
@@ -122,7 +124,7 @@ def test_head_returns_all_headers_and_no_body(server: Serving, project: str) -> 
     )
 
 
-def test_an_if_match_request_never_gets_another_snapshot(server: Serving, project: str) -> None:  # R4
+def test_an_if_match_request_never_gets_another_snapshot(server: ServerThread, project: str) -> None:  # R4
     described = snapshot(server, project)
     database = f"/v1/projects/{project}/db"
     mine = {"if-match": f'"{described["hash"]}"', "range": "bytes=0-99"}
@@ -133,20 +135,20 @@ def test_an_if_match_request_never_gets_another_snapshot(server: Serving, projec
     assert anonymous(server, described["url"], **{k.replace("-", "-"): v for k, v in mine.items()}).status_code == 206
 
 
-def test_an_if_none_match_request_gets_304(server: Serving, project: str) -> None:  # R5
+def test_an_if_none_match_request_gets_304(server: ServerThread, project: str) -> None:  # R5
     described = snapshot(server, project)
     answer = server.http.get(described["url"], headers={"if-none-match": f'"{described["hash"]}"'})
     assert (answer.status_code, answer.content) == (304, b"")
     assert "immutable" in answer.headers["cache-control"]
 
 
-def test_an_if_range_request_with_another_etag_gets_the_whole_file(server: Serving, project: str) -> None:  # R6
+def test_an_if_range_request_with_another_etag_gets_the_whole_file(server: ServerThread, project: str) -> None:  # R6
     described = snapshot(server, project)
     answer = server.http.get(described["url"], headers={"range": "bytes=0-99", "if-range": '"other"'})
     assert (answer.status_code, len(answer.content)) == (200, described["size"])
 
 
-def test_snapshots_can_be_read_from_any_origin(server: Serving, project: str) -> None:  # R7
+def test_snapshots_can_be_read_from_any_origin(server: ServerThread, project: str) -> None:  # R7
     url = snapshot(server, project)["url"]
     answer = anonymous(server, url, origin="https://viewer.example", **{"accept-encoding": "gzip, br"})
     assert answer.headers["access-control-allow-origin"] == "*"
@@ -162,7 +164,7 @@ def test_snapshots_can_be_read_from_any_origin(server: Serving, project: str) ->
     assert "access-control-allow-origin" not in closed.headers
 
 
-def test_a_signature_is_valid_for_all_snapshots_of_its_project(server: Serving, project: str) -> None:  # I7
+def test_a_signature_is_valid_for_all_snapshots_of_its_project(server: ServerThread, project: str) -> None:  # I7
     first = snapshot(server, project)["url"]
     write(server, project, 1, "later")
     server.http.head(f"/v1/projects/{project}/db")
@@ -173,14 +175,14 @@ def test_a_signature_is_valid_for_all_snapshots_of_its_project(server: Serving, 
 
 
 @pytest.mark.parametrize("damage", ["s=x", "s=1.x", "s={}x", "s=9{}", "s=y&s={}", "s=\u0663.x", "s=" + "9" * 5000])
-def test_a_forged_signature_is_rejected(server: Serving, project: str, damage: str) -> None:  # I7
+def test_a_forged_signature_is_rejected(server: ServerThread, project: str, damage: str) -> None:  # I7
     bare, _, query = snapshot(server, project)["url"].partition("?s=")
     assert code(anonymous(server, f"{bare}?{damage.format(query)}")) == (403, "forbidden")
     unknown_project = bare.replace(project, "0" * 32)
     assert code(anonymous(server, f"{unknown_project}?{damage.format(query)}")) == (403, "forbidden")
 
 
-def test_an_unsigned_private_snapshot_requires_a_token(server: Serving, project: str) -> None:  # I7
+def test_an_unsigned_private_snapshot_requires_a_token(server: ServerThread, project: str) -> None:  # I7
     bare = snapshot(server, project)["url"].partition("?")[0]
     assert code(anonymous(server, bare)) == code(anonymous(server, bare + "?s=")) == (401, "unauthenticated")
     answer = server.http.get(bare)
@@ -201,14 +203,14 @@ def test_a_signature_expires_and_belongs_to_one_key() -> None:  # I7
         Signer(b"j" * 32).check("p", signature, now)
 
 
-def test_an_unknown_snapshot_is_404(server: Serving, project: str) -> None:  # I8
+def test_an_unknown_snapshot_is_404(server: ServerThread, project: str) -> None:  # I8
     snapshot(server, project)
     for file in (f"2-{'0' * 64}.db", "2-x.db", "latest.db", f"{'9' * 30}-{'0' * 64}.db"):
         assert code(server.http.get(f"/v1/snapshots/{project}/{file}")) == (404, "not_found")
     assert code(server.http.get(f"/v1/snapshots/{'0' * 32}/2-{'0' * 64}.db")) == (404, "not_found")
 
 
-def test_a_retired_snapshot_returns_the_url_of_the_newest(server: Serving, project: str) -> None:  # I8
+def test_a_retired_snapshot_returns_the_url_of_the_newest(server: ServerThread, project: str) -> None:  # I8
     old = []
     for turn in range(5):
         old.append(snapshot(server, project)["url"])
@@ -225,7 +227,9 @@ def test_a_retired_snapshot_returns_the_url_of_the_newest(server: Serving, proje
         assert anonymous(server, newest["url"]).headers["etag"] == f'"{newest["hash"]}"'
 
 
-def test_the_successor_url_of_a_retired_snapshot_does_not_extend_access(server: Serving, project: str) -> None:  # I8
+def test_the_successor_url_of_a_retired_snapshot_does_not_extend_access(
+    server: ServerThread, project: str
+) -> None:  # I8
     bare = snapshot(server, project)["url"].partition("?")[0]
     write(server, project, 1, "later")
     server.http.head(f"/v1/projects/{project}/db")
@@ -238,7 +242,7 @@ def test_the_successor_url_of_a_retired_snapshot_does_not_extend_access(server: 
 
 
 @pytest.mark.parametrize("damage", ["lost", "flipped", "swapped", "exchanged"])
-def test_a_damaged_chunk_is_rebuilt_and_never_sent(server: Serving, project: str, damage: str) -> None:  # I17
+def test_a_damaged_chunk_is_rebuilt_and_never_sent(server: ServerThread, project: str, damage: str) -> None:  # I17
     """Both chunks have been read and verified before. `exchanged`: their files are swapped, with unchanged times."""
     url, database = snapshot(server, project)["url"], f"/v1/projects/{project}/db"
     whole = anonymous(server, url).content
@@ -262,7 +266,9 @@ def test_a_damaged_chunk_is_rebuilt_and_never_sent(server: Serving, project: str
     assert anonymous(server, url).content == whole
 
 
-def test_a_damaged_older_snapshot_is_gone_and_names_its_successor(server: Serving, project: str) -> None:  # I17, I8
+def test_a_damaged_older_snapshot_is_gone_and_names_its_successor(
+    server: ServerThread, project: str
+) -> None:  # I17, I8
     url = snapshot(server, project)["url"]
     snapshot_stores = server.app.state.backend.snapshot_stores
     path = snapshot_stores.chunks.path(snapshot_stores.of(project).newest().manifest.chunk(0))
@@ -275,7 +281,7 @@ def test_a_damaged_older_snapshot_is_gone_and_names_its_successor(server: Servin
 
 
 def test_an_edited_project_is_snapshotted_automatically(tmp_path: Path) -> None:  # I13
-    with Serving(tmp_path / "data", snapshots=SnapshotPolicy(quiet=0.0, every=0.0)) as serving:
+    with ServerThread(tmp_path / "data", snapshots=SnapshotPolicy(quiet=0.0, every=0.0)) as serving:
         created = serving.project()
         write(serving, created, 1)
         described = None
@@ -297,7 +303,7 @@ def test_a_snapshot_is_due_after_a_pause_or_a_maximum_delay() -> None:  # I13
 
 
 def test_snapshots_are_of_one_version_while_others_edit_publish_and_delete(
-    server: Serving, tmp_path: Path
+    server: ServerThread, tmp_path: Path
 ) -> None:  # I16
     created, problems = server.project(), []
     write(server, created, 20)
@@ -331,7 +337,7 @@ def test_snapshots_are_of_one_version_while_others_edit_publish_and_delete(
     assert all(status in (404, 503) for _, status in problems)
 
 
-def test_pages_that_differ_between_two_snapshots_are_listed(server: Serving, project: str) -> None:  # I9
+def test_pages_that_differ_between_two_snapshots_are_listed(server: ServerThread, project: str) -> None:  # I9
     one = snapshot(server, project)
     write(server, project, 1, "short")
     server.http.head(f"/v1/projects/{project}/db")
@@ -343,13 +349,13 @@ def test_pages_that_differ_between_two_snapshots_are_listed(server: Serving, pro
     assert code(get_pages(params={"from": names[0]})) == (400, "bad_request")
 
 
-def test_changed_pages_are_relative_to_the_requested_snapshot(server: Serving, project: str) -> None:  # I200
+def test_changed_pages_are_relative_to_the_requested_snapshot(server: ServerThread, project: str) -> None:  # I200
     now = snapshot(server, project)
     lost, there = f"{now['version']}-{'0' * 64}", f"{now['version']}-{now['hash']}"
     assert code(server.http.get(f"/v1/projects/{project}/pages?from={lost}&to={there}")) == (410, "gone")
 
 
-def test_welcome_names_the_newest_snapshot(server: Serving, project: str) -> None:  # I10
+def test_welcome_names_the_newest_snapshot(server: ServerThread, project: str) -> None:  # I10
     with server.open(project) as ws:
         assert ws.welcome["snapshot"] is None
     described = snapshot(server, project)
@@ -358,20 +364,20 @@ def test_welcome_names_the_newest_snapshot(server: Serving, project: str) -> Non
         assert anonymous(server, ws.welcome["snapshot"]["url"]).status_code == 200
 
 
-def test_the_snapshot_hash_can_be_computed_from_the_file(server: Serving, project: str) -> None:  # I3
+def test_the_snapshot_hash_can_be_computed_from_the_file(server: ServerThread, project: str) -> None:  # I3
     described = snapshot(server, project)
     whole = anonymous(server, described["url"]).content
     pieces = [hashlib.sha256(whole[n : n + 65_536]).digest() for n in range(0, len(whole), 65_536)]
     assert hashlib.sha256(b"".join(pieces)).hexdigest() == described["hash"]
 
 
-def raw(server: Serving, url: str, **headers: str) -> tuple[httpx.Headers, bytes]:
+def raw(server: ServerThread, url: str, **headers: str) -> tuple[httpx.Headers, bytes]:
     """Headers and body as they were sent."""
     with server.http.stream("GET", url, headers={"accept-encoding": "gzip", **headers}) as answer:
         return answer.headers, b"".join(answer.iter_raw())
 
 
-def test_a_whole_database_is_sent_compressed(server: Serving, project: str) -> None:  # W370
+def test_a_whole_database_is_sent_compressed(server: ServerThread, project: str) -> None:  # W370
     url = f"/v1/projects/{project}/db"
     plain = server.http.get(url, headers={"accept-encoding": "identity"}).content
     for _ in range(2):  # The second time, the chunks are cached.
@@ -382,12 +388,12 @@ def test_a_whole_database_is_sent_compressed(server: Serving, project: str) -> N
     assert gzip.decompress(raw(server, url)[1]) != plain
 
 
-def test_a_range_of_a_database_is_not_compressed(server: Serving, project: str) -> None:  # W370
+def test_a_range_of_a_database_is_not_compressed(server: ServerThread, project: str) -> None:  # W370
     headers, body = raw(server, f"/v1/projects/{project}/db", range="bytes=0-15")
     assert (headers["content-encoding"], body) == ("identity", b"SQLite format 3\0")
 
 
-def test_built_files_are_sent_compressed_except_to_clients_that_do_not_accept_it(server: Serving) -> None:  # W370
+def test_built_files_are_sent_compressed_except_to_clients_that_do_not_accept_it(server: ServerThread) -> None:  # W370
     headers, body = raw(server, "/console/index.html")
     plain = server.http.get("/console/index.html", headers={"accept-encoding": "identity"})
     assert "content-encoding" not in plain.headers
@@ -395,7 +401,7 @@ def test_built_files_are_sent_compressed_except_to_clients_that_do_not_accept_it
     assert server.http.get("/console/index.html", headers={"if-none-match": headers["etag"]}).status_code == 304
 
 
-def test_access_is_checked_for_every_range(server: Serving, project: str) -> None:  # R9
+def test_access_is_checked_for_every_range(server: ServerThread, project: str) -> None:  # R9
     server.http.patch(f"/v1/projects/{project}", json={"public": True})
     url = snapshot(server, project)["url"]
     assert anonymous(server, url, range="bytes=0-9").status_code == 206

@@ -23,7 +23,7 @@ from sharelite.child_process import MAX_MESSAGE_BYTES
 from sharelite.sql import statement_kind
 from sharelite.sql.sql_guard import MAX_MEMORY_BYTES, SqlGuard, Watchdog
 from tests.support.http_project import Sql, error
-from tests.support.server_thread import Serving
+from tests.support.server_thread import ServerThread
 from tests.support.sql_websocket import sql_socket
 
 CLIENT = "c" * 32
@@ -31,13 +31,13 @@ COUNT = "WITH RECURSIVE c(n) AS (SELECT 1 UNION ALL SELECT n + 1 FROM c) "
 
 
 @pytest.fixture(scope="module")
-def server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Serving]:
-    with Serving(tmp_path_factory.mktemp("sql") / "data") as serving:
+def server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[ServerThread]:
+    with ServerThread(tmp_path_factory.mktemp("sql") / "data") as serving:
         yield serving
 
 
 @pytest.fixture
-def sql(server: Serving) -> Sql:
+def sql(server: ServerThread) -> Sql:
     return Sql(server)
 
 
@@ -72,7 +72,7 @@ def test_a_write_returns_affected_rows_and_rowid(sql: Sql) -> None:  # Q2
     assert (two["affected"], three["affected"], three["last_id"]) == (2, 3, 5)
 
 
-def test_a_statement_can_use_the_last_inserted_rowid(server: Serving) -> None:  # Q23
+def test_a_statement_can_use_the_last_inserted_rowid(server: ServerThread) -> None:  # Q23
     sql = Sql(server, None)
     sql.run("CREATE TABLE parent(id INTEGER PRIMARY KEY, name TEXT)")
     sql.run("CREATE TABLE child(id INTEGER PRIMARY KEY, parent INTEGER)")
@@ -87,7 +87,7 @@ def test_a_statement_can_use_the_last_inserted_rowid(server: Serving) -> None:  
         assert (status, code) == (422, "failed") and "RETURNING" in message
 
 
-def test_select_star_follows_contract_upgrades(server: Serving) -> None:  # Q2
+def test_select_star_follows_contract_upgrades(server: ServerThread) -> None:  # Q2
     sql = Sql(server, None)
     sql.run("CREATE TABLE a(id INTEGER PRIMARY KEY, x TEXT, y TEXT)")
     sql.run("INSERT INTO a VALUES (1, 'x', 'y')")
@@ -95,7 +95,7 @@ def test_select_star_follows_contract_upgrades(server: Serving) -> None:  # Q2
         for change, columns in (("DROP COLUMN x", ["id", "y"]), ("ADD COLUMN z TEXT", ["id", "y", "z"])):
             sql.run("SELECT * FROM a")
             sql.run(f"ALTER TABLE a {change}")
-            assert ann.ask("prepare", sql="SELECT * FROM a")["columns"] == columns
+            assert ann.request("prepare", sql="SELECT * FROM a")["columns"] == columns
             assert sql.run("SELECT * FROM a")[0]["columns"] == columns
 
 
@@ -242,7 +242,7 @@ def test_a_slow_reader_delays_neither_snapshots_nor_writes(sql: Sql, of_snapshot
 
 
 def test_a_damaged_snapshot_is_reported_and_rebuilt(tmp_path: Path) -> None:  # Q5
-    with Serving(tmp_path / "data") as server:
+    with ServerThread(tmp_path / "data") as server:
         sql = Sql(server)
         sql.run("INSERT INTO note(id, text) " + COUNT + "SELECT 'n' || n, hex(randomblob(9)) FROM c LIMIT 9999")
         published = sql.publish()
@@ -276,7 +276,7 @@ def test_readers_read_and_editors_write(tmp_path: Path) -> None:  # Q6
     async def by_name(token: str | None, connection: HTTPConnection) -> Identity | None:
         return Identity(str(token), (("*", "reader" if token == "rita" else "owner"),))
 
-    with Serving(tmp_path / "data", create_app(tmp_path / "data", authenticate=by_name), token="olga") as server:
+    with ServerThread(tmp_path / "data", create_app(tmp_path / "data", authenticate=by_name), token="olga") as server:
         sql = Sql(server)
         sql.run("INSERT INTO note(id) VALUES ('a')")
         server.http.headers["authorization"] = "Bearer rita"

@@ -16,7 +16,7 @@ from sharelite.schema.contract_inference import empty_contract
 from sharelite.schema.table_ddl import create_steps
 from sharelite.sync.schema_steps import run_steps
 from tests.support.http_project import Sql
-from tests.support.server_thread import Serving
+from tests.support.server_thread import ServerThread
 from tests.support.sql_websocket import Rejection, sql_socket
 from tests.support.write_pipelines import SCENE
 
@@ -24,13 +24,13 @@ PERSON = "CREATE TABLE person(id INTEGER PRIMARY KEY, name VARCHAR(20) NOT NULL,
 
 
 @pytest.fixture(scope="module")
-def server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Serving]:
-    with Serving(tmp_path_factory.mktemp("definitions") / "data") as serving:
+def server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[ServerThread]:
+    with ServerThread(tmp_path_factory.mktemp("definitions") / "data") as serving:
         yield serving
 
 
 @pytest.fixture
-def sql(server: Serving) -> Sql:
+def sql(server: ServerThread) -> Sql:
     return Sql(server, empty_contract())
 
 
@@ -41,7 +41,7 @@ def contract_after(*statements: str, contract: Contract | None = None) -> Contra
     return found
 
 
-def test_create_table_works_in_a_project_without_a_contract(server: Serving) -> None:  # Q17
+def test_create_table_works_in_a_project_without_a_contract(server: ServerThread) -> None:  # Q17
     created = server.http.post("/v1/projects", json={"name": "by sql"}).json()
     sql = Sql.__new__(Sql)
     sql.server, sql.project, sql.address = server, created["id"], f"/v1/projects/{created['id']}/sql"
@@ -95,7 +95,7 @@ def test_if_exists_and_if_not_exists_make_no_commit(sql: Sql) -> None:  # Q17
     assert sql.rejected(PERSON)[:2] == (422, "failed")
 
 
-def test_an_explicit_contract_is_not_changed(server: Serving) -> None:  # Q17
+def test_an_explicit_contract_is_not_changed(server: ServerThread) -> None:  # Q17
     sql = Sql(server, SCENE)
     status, code, message = sql.rejected("ALTER TABLE note ADD COLUMN colour TEXT")
     assert (status, code) == (409, "contract_given")
@@ -202,7 +202,7 @@ def test_added_columns_can_have_every_type_that_new_tables_can_have(sql: Sql) ->
 
 def test_autoincrement_keys_are_never_reused(tmp_path: Path) -> None:  # Q18
     insert = {"sql": "INSERT INTO c(a) VALUES (?) RETURNING id", "many": [["x"], ["y"]]}
-    with Serving(tmp_path / "data") as server:
+    with ServerThread(tmp_path / "data") as server:
         sql = Sql(server, empty_contract())
         sql.run("CREATE TABLE c(id INTEGER PRIMARY KEY AUTOINCREMENT, a TEXT)")
         assert sql.run(insert)[0]["last_id"] == 2
@@ -211,7 +211,7 @@ def test_autoincrement_keys_are_never_reused(tmp_path: Path) -> None:  # Q18
         assert sql.run(insert)[0]["rows"] == [[3], [4]]
         sql.run("DELETE FROM c")
         version = sql.version()
-    with Serving(tmp_path / "data") as server:
+    with ServerThread(tmp_path / "data") as server:
         sql.server = server
         assert sql.run(insert)[0]["rows"] == [[5], [6]]
         (commit,) = sql.commits(version)
@@ -303,11 +303,11 @@ def test_a_trigger_can_reject_with_its_own_message(sql: Sql) -> None:  # Q19
 
 
 def test_a_restart_keeps_tables_and_triggers(tmp_path: Path) -> None:  # Q19
-    with Serving(tmp_path / "data") as server:
+    with ServerThread(tmp_path / "data") as server:
         sql = Sql(server, empty_contract())
         sql.run(*AUDIT)
         project = sql.project
-    with Serving(tmp_path / "data") as server, sql_socket(server, project) as ann:
+    with ServerThread(tmp_path / "data") as server, sql_socket(server, project) as ann:
         ann.run("INSERT INTO item(name) VALUES ('a')")
         assert ann.run("SELECT what FROM audit") == [["a"]]
         with pytest.raises(Rejection, match="no such table"):

@@ -6,15 +6,15 @@ from collections.abc import Iterator
 
 import pytest
 
-from tests.support.server_thread import Serving
+from tests.support.server_thread import ServerThread
 
 TABLE = "CREATE TABLE wall(id TEXT PRIMARY KEY, status TEXT)"
 UPDATE, DELETE = ["u", "wall", ["w"], {"status": "b"}], ["d", "wall", ["w"]]
 
 
 @pytest.fixture(scope="module")
-def server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Serving]:
-    with Serving(tmp_path_factory.mktemp("triggers") / "data") as serving:
+def server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[ServerThread]:
+    with ServerThread(tmp_path_factory.mktemp("triggers") / "data") as serving:
         yield serving
 
 
@@ -29,7 +29,7 @@ def server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Serving]:
     ],
 )
 def test_a_failing_trigger_rejects_its_mutation(
-    server: Serving, trigger: str, change: object, message: str
+    server: ServerThread, trigger: str, change: object, message: str
 ) -> None:  # Q19, M3
     project = server.http.post("/v1/projects", json={"name": server.new_name()}).json()["id"]
     at = f"/v1/projects/{project}"
@@ -44,7 +44,7 @@ def test_a_failing_trigger_rejects_its_mutation(
 
 
 @pytest.mark.parametrize("when", ["", "WHEN NEW.at IS OLD.at "])
-def test_a_trigger_does_not_fire_itself(server: Serving, when: str) -> None:  # Q19
+def test_a_trigger_does_not_fire_itself(server: ServerThread, when: str) -> None:  # Q19
     """As in any SQLite file. Rows that REPLACE deletes are captured nevertheless."""
     project = server.http.post("/v1/projects", json={"name": server.new_name()}).json()["id"]
     at = f"/v1/projects/{project}"

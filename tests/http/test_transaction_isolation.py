@@ -13,7 +13,7 @@ from pathlib import Path
 import pytest
 
 from sharelite.sql.transaction_lease import LeaseTerms
-from tests.support.server_thread import TIMEOUT, Serving
+from tests.support.server_thread import TIMEOUT, ServerThread
 from tests.support.sql_websocket import Rejection, SqlSocket, sql_socket
 
 TEST = {
@@ -34,8 +34,8 @@ SET = "UPDATE test SET value = ? WHERE id = ?"
 
 
 @pytest.fixture(scope="module")
-def server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Serving]:
-    with Serving(tmp_path_factory.mktemp("isolation") / "data") as serving:
+def server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[ServerThread]:
+    with ServerThread(tmp_path_factory.mktemp("isolation") / "data") as serving:
         yield serving
 
 
@@ -46,7 +46,7 @@ def long_leases(monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 @pytest.fixture
-def two(server: Serving) -> Iterator[tuple[SqlSocket, SqlSocket]]:
+def two(server: ServerThread) -> Iterator[tuple[SqlSocket, SqlSocket]]:
     """Two connections on a table with (1, 10) and (2, 20), each in a transaction that has not run a statement yet."""
     answer = server.http.post("/v1/projects", json={"name": secrets.token_hex(8), "contract": TEST})
     project = answer.json()["id"]
@@ -122,7 +122,7 @@ def test_g1c_no_circular_information_flow(two: tuple[SqlSocket, SqlSocket]) -> N
     other.commit()
 
 
-def test_otv_observed_transactions_do_not_vanish(server: Serving, two: tuple[SqlSocket, SqlSocket]) -> None:  # Q10
+def test_otv_observed_transactions_do_not_vanish(server: ServerThread, two: tuple[SqlSocket, SqlSocket]) -> None:  # Q10
     one, other = two
     with sql_socket(server, one.welcome["project"]) as third:
         third.begin()

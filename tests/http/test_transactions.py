@@ -14,7 +14,7 @@ from websockets.sync.client import connect
 
 from sharelite.sql.transaction_lease import READING, Lease, LeaseTerms
 from tests.support.http_project import error
-from tests.support.server_thread import TIMEOUT, Serving, location
+from tests.support.server_thread import TIMEOUT, ServerThread, location
 from tests.support.sql_websocket import Rejection, SqlSocket, sql_socket
 from tests.support.write_pipelines import SCENE
 
@@ -25,17 +25,17 @@ ENDLESS = "INSERT INTO note(id) " + COUNT.format(-1) + "SELECT n FROM c WHERE n 
 
 
 @pytest.fixture(scope="module")
-def server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Serving]:
-    with Serving(tmp_path_factory.mktemp("transactions") / "data") as serving:
+def server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[ServerThread]:
+    with ServerThread(tmp_path_factory.mktemp("transactions") / "data") as serving:
         yield serving
 
 
 @pytest.fixture
-def project(server: Serving) -> str:
+def project(server: ServerThread) -> str:
     return create_project(server)
 
 
-def create_project(server: Serving) -> str:
+def create_project(server: ServerThread) -> str:
     answer = server.http.post("/v1/projects", json={"name": secrets.token_hex(8), "contract": SCENE})
     return str(answer.json()["id"])
 
@@ -46,7 +46,7 @@ def ids(sql_socket: SqlSocket) -> list[str]:
 
 def rejected(sql_socket: SqlSocket, type: str, **members: Any) -> Rejection:
     with pytest.raises(Rejection) as found:
-        sql_socket.ask(type, **members)
+        sql_socket.request(type, **members)
     return found.value
 
 
@@ -54,7 +54,7 @@ def fails(sql_socket: SqlSocket, sql: str, *params: Any) -> Rejection:
     return rejected(sql_socket, "sql", statements=[{"sql": sql, "params": params}])
 
 
-def test_a_transaction_is_one_commit(server: Serving, project: str) -> None:  # Q9
+def test_a_transaction_is_one_commit(server: ServerThread, project: str) -> None:  # Q9
     with sql_socket(server, project) as ann, sql_socket(server, project) as bob, server.open(project) as ws:
         ann.begin()
         ann.run(INSERT, "a")
@@ -71,7 +71,7 @@ def test_a_transaction_is_one_commit(server: Serving, project: str) -> None:  # 
         assert ids(bob) == ["a"]
 
 
-def test_a_rollback_leaves_no_commit(server: Serving, project: str) -> None:  # Q9
+def test_a_rollback_leaves_no_commit(server: ServerThread, project: str) -> None:  # Q9
     with sql_socket(server, project) as ann:
         version = ann.begin("immediate")["version"]
         ann.run(INSERT, "a")
@@ -80,7 +80,7 @@ def test_a_rollback_leaves_no_commit(server: Serving, project: str) -> None:  # 
         assert ann.commit() == {"type": "answer", "n": 6, "version": version, "changed": False}
 
 
-def test_beginning_a_transaction_blocks_no_other_writer(server: Serving, project: str) -> None:  # Q9
+def test_beginning_a_transaction_blocks_no_other_writer(server: ServerThread, project: str) -> None:  # Q9
     with sql_socket(server, project) as ann, sql_socket(server, project) as bob:
         ann.begin()
         assert ids(ann) == []
@@ -88,13 +88,13 @@ def test_beginning_a_transaction_blocks_no_other_writer(server: Serving, project
         assert ids(ann) == [] and ids(bob) == ["b"]
 
 
-def test_a_read_only_transaction_rejects_writes(server: Serving, project: str) -> None:  # Q9
+def test_a_read_only_transaction_rejects_writes(server: ServerThread, project: str) -> None:  # Q9
     with sql_socket(server, project) as ann:
         ann.begin("read_only")
         assert (fails(ann, INSERT, "a").code, ids(ann)) == ("forbidden", [])
 
 
-def test_rolling_back_to_a_savepoint_undoes_later_statements(server: Serving, project: str) -> None:  # Q11
+def test_rolling_back_to_a_savepoint_undoes_later_statements(server: ServerThread, project: str) -> None:  # Q11
     with sql_socket(server, project) as ann:
         ann.begin()
         ann.run("SAVEPOINT before_the_turn")
@@ -114,7 +114,7 @@ def test_rolling_back_to_a_savepoint_undoes_later_statements(server: Serving, pr
         assert [change[2] for change in commit["changes"]] == [["a"], ["d"]]
 
 
-def test_a_savepoint_before_the_first_write_undoes_all_writes(server: Serving, project: str) -> None:  # Q11
+def test_a_savepoint_before_the_first_write_undoes_all_writes(server: ServerThread, project: str) -> None:  # Q11
     with sql_socket(server, project) as ann:
         ann.begin()
         ann.run("SAVEPOINT s")
@@ -126,7 +126,7 @@ def test_a_savepoint_before_the_first_write_undoes_all_writes(server: Serving, p
 @pytest.mark.parametrize(
     "text", ["COMMIT", "ROLLBACK", "BEGIN", "ROLLBACK TO mutation", "RELEASE mutation", "SAVEPOINT"]
 )
-def test_commit_and_rollback_statements_are_rejected(server: Serving, project: str, text: str) -> None:  # Q11
+def test_commit_and_rollback_statements_are_rejected(server: ServerThread, project: str, text: str) -> None:  # Q11
     with sql_socket(server, project) as ann:
         ann.begin()
         ann.run(INSERT, "a")
@@ -135,7 +135,7 @@ def test_commit_and_rollback_statements_are_rejected(server: Serving, project: s
         assert ann.commit()["changed"]
 
 
-def test_last_insert_rowid_works_in_a_transaction(server: Serving) -> None:  # Q23
+def test_last_insert_rowid_works_in_a_transaction(server: ServerThread) -> None:  # Q23
     project = server.http.post("/v1/projects", json={"name": secrets.token_hex(8)}).json()["id"]
     with sql_socket(server, project) as ann:
         ann.run("CREATE TABLE a(id INTEGER PRIMARY KEY, other INTEGER)")
@@ -149,7 +149,7 @@ def test_last_insert_rowid_works_in_a_transaction(server: Serving) -> None:  # Q
         assert fails(ann, "INSERT INTO a(other) VALUES (last_insert_rowid())").code == "failed"
 
 
-def test_a_failed_statement_keeps_the_earlier_ones(server: Serving, project: str) -> None:  # Q11
+def test_a_failed_statement_keeps_the_earlier_ones(server: ServerThread, project: str) -> None:  # Q11
     with sql_socket(server, project) as ann:
         ann.begin()
         ann.run(INSERT, "a")
@@ -162,7 +162,7 @@ def test_a_failed_statement_keeps_the_earlier_ones(server: Serving, project: str
         assert ids(ann) == ["a", "c", "d"]
 
 
-def test_a_statement_that_fails_halfway_is_undone(server: Serving, project: str) -> None:  # Q11
+def test_a_statement_that_fails_halfway_is_undone(server: ServerThread, project: str) -> None:  # Q11
     with sql_socket(server, project) as ann:
         ann.begin()
         ann.run(INSERT, "a")
@@ -177,7 +177,7 @@ def test_a_statement_that_fails_halfway_is_undone(server: Serving, project: str)
         assert ids(ann) == ["a"]
 
 
-def test_a_statement_with_an_unreadable_answer_is_undone(server: Serving, project: str) -> None:  # Q11
+def test_a_statement_with_an_unreadable_answer_is_undone(server: ServerThread, project: str) -> None:  # Q11
     with sql_socket(server, project) as ann:
         ann.begin("immediate")
         failed = fails(ann, "INSERT INTO note(id) VALUES ('a') RETURNING CAST(x'ff' AS TEXT)")
@@ -185,7 +185,7 @@ def test_a_statement_with_an_unreadable_answer_is_undone(server: Serving, projec
         assert not ann.commit()["changed"] and ids(ann) == []
 
 
-def test_a_statement_that_rolls_back_the_transaction_is_reported(server: Serving, project: str) -> None:  # Q11
+def test_a_statement_that_rolls_back_the_transaction_is_reported(server: ServerThread, project: str) -> None:  # Q11
     with sql_socket(server, project) as ann, sql_socket(server, project) as bob:
         ann.begin()
         ann.run(INSERT, "a")
@@ -197,7 +197,7 @@ def test_a_statement_that_rolls_back_the_transaction_is_reported(server: Serving
         assert ids(ann) == ["c"]
 
 
-def test_a_commit_that_breaks_the_contract_names_the_row(server: Serving, project: str) -> None:  # Q12
+def test_a_commit_that_breaks_the_contract_names_the_row(server: ServerThread, project: str) -> None:  # Q12
     with sql_socket(server, project) as ann:
         ann.begin()
         ann.run(INSERT, "a")
@@ -214,7 +214,7 @@ def test_a_commit_that_breaks_the_contract_names_the_row(server: Serving, projec
         assert rejected(ann, "commit", id=[CLIENT, 2]).code == "reference"
 
 
-def test_a_repeated_commit_has_one_effect(server: Serving, project: str) -> None:  # Q12
+def test_a_repeated_commit_has_one_effect(server: ServerThread, project: str) -> None:  # Q12
     with sql_socket(server, project) as ann:
         transaction = ann.begin()["transaction"]
         ann.run(INSERT, "a")
@@ -226,7 +226,7 @@ def test_a_repeated_commit_has_one_effect(server: Serving, project: str) -> None
         assert ids(again) == ["a"]
 
 
-def test_a_commit_that_never_arrived_is_reported_as_not_committed(server: Serving, project: str) -> None:  # Q12
+def test_a_commit_that_never_arrived_is_reported_as_not_committed(server: ServerThread, project: str) -> None:  # Q12
     with sql_socket(server, project) as ann:
         transaction = ann.begin()["transaction"]
         ann.run(INSERT, "a")
@@ -238,7 +238,7 @@ def test_a_commit_that_never_arrived_is_reported_as_not_committed(server: Servin
 
 
 def test_a_read_only_transaction_commits_without_an_id_during_other_writes(
-    server: Serving, project: str
+    server: ServerThread, project: str
 ) -> None:  # Q12
     with sql_socket(server, project) as ann, sql_socket(server, project) as bob:
         bob.begin("immediate")
@@ -248,7 +248,7 @@ def test_a_read_only_transaction_commits_without_an_id_during_other_writes(
         assert bob.commit()["changed"]
 
 
-def test_a_commit_without_changes_consumes_its_id(server: Serving, project: str) -> None:  # Q12
+def test_a_commit_without_changes_consumes_its_id(server: ServerThread, project: str) -> None:  # Q12
     with sql_socket(server, project) as ann:
         ann.begin()
         assert not ann.commit(id=[CLIENT, 1])["changed"]
@@ -258,7 +258,7 @@ def test_a_commit_without_changes_consumes_its_id(server: Serving, project: str)
 
 
 def test_an_idle_transaction_is_rolled_back(
-    server: Serving, project: str, monkeypatch: pytest.MonkeyPatch
+    server: ServerThread, project: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:  # Q13
     monkeypatch.setattr("sharelite.project.interactive_transactions.WRITING", LeaseTerms(0.2, 5.0))
     with sql_socket(server, project) as ann, server.open(project) as ws:
@@ -273,7 +273,7 @@ def test_an_idle_transaction_is_rolled_back(
 
 
 def test_a_transaction_above_its_time_limit_is_rolled_back(
-    server: Serving, project: str, monkeypatch: pytest.MonkeyPatch
+    server: ServerThread, project: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:  # Q13
     monkeypatch.setattr("sharelite.project.interactive_transactions.WRITING", LeaseTerms(0.3, 0.5))
     with sql_socket(server, project) as ann:
@@ -286,7 +286,7 @@ def test_a_transaction_above_its_time_limit_is_rolled_back(
 
 
 def test_a_late_commit_reports_the_expired_lease(
-    server: Serving, project: str, monkeypatch: pytest.MonkeyPatch
+    server: ServerThread, project: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:  # Q13
     monkeypatch.setattr("sharelite.project.interactive_transactions.WRITING", LeaseTerms(0.2, 30.0))
     with sql_socket(server, project) as ann, sql_socket(server, project) as bob:
@@ -299,7 +299,7 @@ def test_a_late_commit_reports_the_expired_lease(
 
 
 def test_a_long_statement_ends_with_the_lease(
-    server: Serving, project: str, monkeypatch: pytest.MonkeyPatch
+    server: ServerThread, project: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:  # Q13
     monkeypatch.setattr("sharelite.project.interactive_transactions.WRITING", LeaseTerms(0.3, 0.5))
     with sql_socket(server, project) as ann:
@@ -309,7 +309,9 @@ def test_a_long_statement_ends_with_the_lease(
         ann.run(INSERT, "a")
 
 
-def test_a_long_read_transaction_expires(server: Serving, project: str, monkeypatch: pytest.MonkeyPatch) -> None:  # Q13
+def test_a_long_read_transaction_expires(
+    server: ServerThread, project: str, monkeypatch: pytest.MonkeyPatch
+) -> None:  # Q13
     monkeypatch.setattr("sharelite.project.interactive_transactions.READING", LeaseTerms(0.2, 5.0))
     with sql_socket(server, project) as ann:
         ann.begin()
@@ -333,7 +335,9 @@ def endless_leases(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("sharelite.project.interactive_transactions.WRITING", LeaseTerms(600.0, 600.0))
 
 
-def test_a_connection_that_ends_rolls_back_at_once(server: Serving, project: str, endless_leases: None) -> None:  # Q13
+def test_a_connection_that_ends_rolls_back_at_once(
+    server: ServerThread, project: str, endless_leases: None
+) -> None:  # Q13
     with sql_socket(server, project) as bob:
         with sql_socket(server, project) as ann:
             ann.begin()
@@ -346,7 +350,7 @@ def test_a_connection_that_ends_rolls_back_at_once(server: Serving, project: str
     "message", [{"type": "begin", "mode": "immediate"}, {"type": "commit", "id": [CLIENT, 1], "transaction": "lost"}]
 )
 def test_a_connection_that_ends_in_a_request_does_not_stop_the_project(
-    server: Serving, project: str, endless_leases: None, message: dict[str, Any]
+    server: ServerThread, project: str, endless_leases: None, message: dict[str, Any]
 ) -> None:  # Q13
     for number in range(20):
         with sql_socket(server, project) as ann:
@@ -357,7 +361,7 @@ def test_a_connection_that_ends_in_a_request_does_not_stop_the_project(
 
 
 def test_a_connection_that_ends_in_a_statement_ends_the_statement(
-    server: Serving, project: str, endless_leases: None
+    server: ServerThread, project: str, endless_leases: None
 ) -> None:  # Q13
     with sql_socket(server, project) as bob:
         with sql_socket(server, project) as ann:
@@ -367,7 +371,7 @@ def test_a_connection_that_ends_in_a_statement_ends_the_statement(
         assert ids(bob) == ["b"]
 
 
-def test_transactions_that_wait_for_each_other_do_not_deadlock(server: Serving, project: str) -> None:  # Q13
+def test_transactions_that_wait_for_each_other_do_not_deadlock(server: ServerThread, project: str) -> None:  # Q13
     found: list[str] = []
 
     def write(name: str) -> None:
@@ -391,7 +395,7 @@ def test_transactions_that_wait_for_each_other_do_not_deadlock(server: Serving, 
     assert sorted(found) == ["committed", "conflict"]
 
 
-def test_pushes_are_applied_between_transactions(server: Serving, project: str) -> None:  # Q14
+def test_pushes_are_applied_between_transactions(server: ServerThread, project: str) -> None:  # Q14
     stop = threading.Event()
 
     def write(name: str) -> None:
@@ -417,7 +421,7 @@ def test_pushes_are_applied_between_transactions(server: Serving, project: str) 
             writer.join(TIMEOUT)
 
 
-def test_a_transaction_over_http_from_begin_to_commit(server: Serving, project: str) -> None:  # Q15
+def test_a_transaction_over_http_from_begin_to_commit(server: ServerThread, project: str) -> None:  # Q15
     created = server.http.post(f"/v1/projects/{project}/transactions", json={"mode": "deferred"})
     assert created.status_code == 201
     address = location(created)
@@ -433,7 +437,7 @@ def test_a_transaction_over_http_from_begin_to_commit(server: Serving, project: 
     assert error(server.http.post(f"{address}/sql", json={"statements": ["SELECT 1"]})) == (410, "lease_expired")
 
 
-def test_a_transaction_over_http_is_rolled_back_and_forgotten(server: Serving, project: str) -> None:  # Q15
+def test_a_transaction_over_http_is_rolled_back_and_forgotten(server: ServerThread, project: str) -> None:  # Q15
     address = location(server.http.post(f"/v1/projects/{project}/transactions", json={}))
     assert server.http.delete(address).status_code == 204 == server.http.delete(address).status_code
     assert error(server.http.post(f"{address}/commit", json={})) == (410, "lease_expired")
@@ -441,7 +445,7 @@ def test_a_transaction_over_http_is_rolled_back_and_forgotten(server: Serving, p
     assert error(server.http.delete(address.replace(project, create_project(server)))) == (410, "lease_expired")
 
 
-def test_a_rollback_over_http_interrupts_the_running_statement(server: Serving, project: str) -> None:  # Q13, Q15
+def test_a_rollback_over_http_interrupts_the_running_statement(server: ServerThread, project: str) -> None:  # Q13, Q15
     begin_response = server.http.post(f"/v1/projects/{project}/transactions", json={"mode": "immediate"})
     address = location(begin_response)
     answers: list[Any] = []
@@ -458,7 +462,7 @@ def test_a_rollback_over_http_interrupts_the_running_statement(server: Serving, 
 
 
 def test_transactions_over_http_are_limited_in_number(
-    server: Serving, project: str, monkeypatch: pytest.MonkeyPatch
+    server: ServerThread, project: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:  # Q15
     monkeypatch.setattr("sharelite.project.interactive_transactions.MAX_PER_CLIENT", 2)
     opened = [server.http.post(f"/v1/projects/{project}/transactions", json={}) for _ in range(3)]
@@ -468,7 +472,7 @@ def test_transactions_over_http_are_limited_in_number(
     assert server.http.post(f"/v1/projects/{project}/transactions", json={}).status_code == 201
 
 
-def test_a_project_that_is_deleted_ends_its_transactions(server: Serving) -> None:  # Q13
+def test_a_project_that_is_deleted_ends_its_transactions(server: ServerThread) -> None:  # Q13
     project = create_project(server)
     with sql_socket(server, project) as ann:
         ann.begin("immediate")
@@ -478,7 +482,7 @@ def test_a_project_that_is_deleted_ends_its_transactions(server: Serving) -> Non
 
 
 def test_a_server_shutdown_ends_its_transactions(tmp_path: Path) -> None:  # Q13
-    with Serving(tmp_path / "data") as server:
+    with ServerThread(tmp_path / "data") as server:
         project = create_project(server)
         with sql_socket(server, project) as ann:
             ann.begin("immediate")
@@ -486,35 +490,35 @@ def test_a_server_shutdown_ends_its_transactions(tmp_path: Path) -> None:  # Q13
             server.stop()
 
 
-def test_a_prepared_statement_is_run_by_its_number(server: Serving, project: str) -> None:  # Q16
+def test_a_prepared_statement_is_run_by_its_number(server: ServerThread, project: str) -> None:  # Q16
     with sql_socket(server, project) as ann:
-        created = ann.ask("prepare", sql="SELECT id, size FROM note WHERE id = :id")
+        created = ann.request("prepare", sql="SELECT id, size FROM note WHERE id = :id")
         assert (created["columns"], created["types"], created["names"], created["reads"]) == (
             ["id", "size"],
             ["TEXT", "REAL"],
             ["id"],
             True,
         )
-        insert = ann.ask("prepare", sql=INSERT)
+        insert = ann.request("prepare", sql=INSERT)
         assert (insert["parameters"], insert["names"], insert["reads"]) == (1, None, False)
-        ann.ask("sql", statements=[{"prepared": insert["prepared"], "many": [["a"], ["b"]]}])
-        (result,) = ann.ask("sql", statements=[{"prepared": created["prepared"], "params": {"id": "b"}}])["results"]
+        ann.request("sql", statements=[{"prepared": insert["prepared"], "many": [["a"], ["b"]]}])
+        (result,) = ann.request("sql", statements=[{"prepared": created["prepared"], "params": {"id": "b"}}])["results"]
         assert result["rows"] == [["b", None]]
-        ann.ask("forget", prepared=created["prepared"])
+        ann.request("forget", prepared=created["prepared"])
         assert rejected(ann, "sql", statements=[{"prepared": created["prepared"]}]).code == "bad_request"
         assert rejected(ann, "prepare", sql="SELECT * FROM nowhere").code == "failed"
         assert rejected(ann, "prepare", sql="ATTACH 'x' AS y").code == "forbidden"
 
 
-def test_the_size_of_prepared_statements_is_limited(server: Serving, project: str) -> None:  # Q16
+def test_the_size_of_prepared_statements_is_limited(server: ServerThread, project: str) -> None:  # Q16
     with sql_socket(server, project) as ann:
-        large = [ann.ask("prepare", sql=f"SELECT {number} --" + "x" * 1_000_000) for number in range(4)]
+        large = [ann.request("prepare", sql=f"SELECT {number} --" + "x" * 1_000_000) for number in range(4)]
         assert rejected(ann, "prepare", sql="SELECT 5 --" + "x" * 1_000_000).code == "rate_limited"
-        ann.ask("forget", prepared=large[0]["prepared"])
-        ann.ask("prepare", sql="SELECT 5 --" + "x" * 1_000_000)
+        ann.request("forget", prepared=large[0]["prepared"])
+        ann.request("prepare", sql="SELECT 5 --" + "x" * 1_000_000)
 
 
-def test_many_rows_are_sent_in_parts_before_the_response(server: Serving, project: str) -> None:  # Q16
+def test_many_rows_are_sent_in_parts_before_the_response(server: ServerThread, project: str) -> None:  # Q16
     numbers = COUNT.format(200_000) + "SELECT n, n * 0.5 FROM c"
     with sql_socket(server, project) as ann:
         assert [row[0] for row in ann.run(numbers)] == list(range(1, 200_001))
@@ -523,13 +527,15 @@ def test_many_rows_are_sent_in_parts_before_the_response(server: Serving, projec
 
 
 @pytest.mark.parametrize("first", ["{}", "[", '{"type":"sql","n":1}', '{"type":"hello","protocol":2}', b"x"])
-def test_a_first_message_other_than_hello_ends_the_connection(server: Serving, project: str, first: Any) -> None:  # Q16
+def test_a_first_message_other_than_hello_ends_the_connection(
+    server: ServerThread, project: str, first: Any
+) -> None:  # Q16
     with connect(f"ws://127.0.0.1:{server.port}/v1/projects/{project}/sql") as socket:
         socket.send(first)
         assert '"goodbye"' in str(socket.recv(TIMEOUT))
 
 
-def test_an_unknown_message_is_an_error_and_the_connection_continues(server: Serving, project: str) -> None:  # Q16
+def test_an_unknown_message_is_an_error_and_the_connection_continues(server: ServerThread, project: str) -> None:  # Q16
     with sql_socket(server, project) as ann:
         assert rejected(ann, "dance").code == "bad_request"
         assert rejected(ann, "sql", statements=1).code == "bad_request"

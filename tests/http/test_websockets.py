@@ -21,20 +21,20 @@ from bench.raw import Frames, hello, push, text_frame, upgrade
 from sharelite.cli import http_server
 from sharelite.config import Limits
 from tests.support.pipeline_internals import PipelineInternals
-from tests.support.server_thread import TIMEOUT, LiveSocket, Serving
+from tests.support.server_thread import TIMEOUT, LiveSocket, ServerThread
 
 #: Without keys, every client is an owner.
 LOCAL = {"user": "local", "role": "owner"}
 
 
 @pytest.fixture(scope="module")
-def server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Serving]:
-    with Serving(tmp_path_factory.mktemp("sockets") / "data") as serving:
+def server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[ServerThread]:
+    with ServerThread(tmp_path_factory.mktemp("sockets") / "data") as serving:
         yield serving
 
 
 @pytest.fixture
-def project(server: Serving) -> str:
+def project(server: ServerThread) -> str:
     return server.project()
 
 
@@ -48,16 +48,16 @@ def versions(ws: LiveSocket, until: int) -> list[int]:
     return found
 
 
-def store(server: Serving, project: str, text: str) -> int:
+def store(server: ServerThread, project: str, text: str) -> int:
     body = {"changes": [["s", "note", [secrets.token_hex(8)], {"text": text}]]}
     return int(server.http.post(f"/v1/projects/{project}/mutations", json=body).json()["version"])
 
 
-def raw(server: Serving) -> socket.socket:
+def raw(server: ServerThread) -> socket.socket:
     return socket.create_connection(("127.0.0.1", server.port), timeout=TIMEOUT)
 
 
-def small_window(server: Serving) -> socket.socket:
+def small_window(server: ServerThread) -> socket.socket:
     """A connection whose receive buffer cannot grow, so that the kernel does not hold a whole response."""
     wire = socket.socket()
     wire.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 65536)
@@ -66,7 +66,7 @@ def small_window(server: Serving) -> socket.socket:
     return wire
 
 
-def open_socket(server: Serving, project: str) -> socket.socket:
+def open_socket(server: ServerThread, project: str) -> socket.socket:
     """A socket that has sent its hello together with the handshake."""
     wire = raw(server)
     wire.sendall(upgrade(server.port, project) + hello(secrets.token_hex(16)))
@@ -84,12 +84,12 @@ def read_all(wire: socket.socket, until: bytes = b"\0none") -> bytes:
     return received
 
 
-def count(server: Serving, name: str, **labels: str) -> float:
+def count(server: ServerThread, name: str, **labels: str) -> float:
     families = text_string_to_metric_families(server.http.get("/metrics").text)
     return sum(s.value for family in families for s in family.samples if s.name == name and s.labels == labels)
 
 
-def test_every_client_receives_all_commits_in_order(server: Serving, project: str) -> None:  # F1
+def test_every_client_receives_all_commits_in_order(server: ServerThread, project: str) -> None:  # F1
     with ExitStack() as stack:
         sockets = [stack.enter_context(server.open(project)) for _ in range(4)]
         for number in range(20):
@@ -97,7 +97,7 @@ def test_every_client_receives_all_commits_in_order(server: Serving, project: st
         assert [versions(ws, 21) for ws in sockets] == [list(range(2, 22))] * 4
 
 
-def test_each_of_many_concurrent_pushes_gets_one_response(server: Serving, project: str) -> None:  # W4
+def test_each_of_many_concurrent_pushes_gets_one_response(server: ServerThread, project: str) -> None:  # W4
     with server.open(project) as ws:
         for number in range(600):
             if number % 3 == 2:
@@ -114,7 +114,7 @@ def test_each_of_many_concurrent_pushes_gets_one_response(server: Serving, proje
 
 
 def test_a_push_with_a_lone_surrogate_is_rejected_and_the_next_one_accepted(
-    server: Serving, project: str
+    server: ServerThread, project: str
 ) -> None:  # W31
     with server.open(project) as ws:
         ws.counter = 1
@@ -125,7 +125,9 @@ def test_a_push_with_a_lone_surrogate_is_rejected_and_the_next_one_accepted(
     assert commits["commits"][0]["id"][1] == 2
 
 
-def test_server_stops_reading_from_a_client_that_does_not_read_responses(server: Serving, project: str) -> None:  # W7
+def test_server_stops_reading_from_a_client_that_does_not_read_responses(
+    server: ServerThread, project: str
+) -> None:  # W7
     client = secrets.token_hex(16)
     with closing(raw(server)) as wire:
         wire.sendall(upgrade(server.port, project) + hello(client))
@@ -138,7 +140,7 @@ def test_server_stops_reading_from_a_client_that_does_not_read_responses(server:
     assert server.http.get(f"/v1/projects/{project}").json()["version"] == 3001
 
 
-def test_presence_and_signals_reach_other_clients(server: Serving, project: str) -> None:  # W8
+def test_presence_and_signals_reach_other_clients(server: ServerThread, project: str) -> None:  # W8
     with server.open(project) as ada:
         with server.open(project) as bob:
             bob.send("presence", state={"cursor": [1, 2]})
@@ -151,7 +153,7 @@ def test_presence_and_signals_reach_other_clients(server: Serving, project: str)
     assert server.http.get(f"/v1/projects/{project}/commits").json()["version"] == 1
 
 
-def test_a_reconnecting_client_replaces_its_older_socket(server: Serving, project: str) -> None:  # W2
+def test_a_reconnecting_client_replaces_its_older_socket(server: ServerThread, project: str) -> None:  # W2
     with server.open(project) as older:
         with server.open(project, client=older.client) as newer:
             assert (older.receive()["code"], older.closed()) == ("replaced", 1008)
@@ -159,7 +161,7 @@ def test_a_reconnecting_client_replaces_its_older_socket(server: Serving, projec
             assert newer.receive()["type"] == "commits"
 
 
-def test_a_reset_names_the_snapshot_to_continue_from(server: Serving, project: str) -> None:  # W3, I10
+def test_a_reset_names_the_snapshot_to_continue_from(server: ServerThread, project: str) -> None:  # W3, I10
     snapshot = server.http.get(f"/v1/projects/{project}/snapshot").json()
     with server.open(project, cursor=99) as ws:
         named = ws.receive()["snapshot"]
@@ -168,7 +170,7 @@ def test_a_reset_names_the_snapshot_to_continue_from(server: Serving, project: s
         assert len(content) == snapshot["size"]
 
 
-def test_the_socket_accepts_another_hello_after_a_reset(server: Serving, project: str) -> None:  # W3
+def test_the_socket_accepts_another_hello_after_a_reset(server: ServerThread, project: str) -> None:  # W3
     with server.open(project, cursor=1, epoch="f" * 32) as ws:
         assert ws.receive()["type"] == "reset"
         ws.push("a", text="x")
@@ -178,7 +180,7 @@ def test_the_socket_accepts_another_hello_after_a_reset(server: Serving, project
         assert versions(ws, 2) == [2]
 
 
-def test_a_new_token_after_a_reset_does_not_restart_the_feed(server: Serving, project: str) -> None:  # F1, P5
+def test_a_new_token_after_a_reset_does_not_restart_the_feed(server: ServerThread, project: str) -> None:  # F1, P5
     with server.open(project, cursor=99) as ws:
         assert ws.receive()["type"] == "reset"
         ws.send("auth", token="new")
@@ -186,7 +188,7 @@ def test_a_new_token_after_a_reset_does_not_restart_the_feed(server: Serving, pr
         assert ws.receive()["type"] == "pong"
 
 
-def test_a_large_commit_is_sent_in_parts(server: Serving, project: str) -> None:  # F6
+def test_a_large_commit_is_sent_in_parts(server: ServerThread, project: str) -> None:  # F6
     with server.open(project) as ws:
         store(server, project, "ä" * 700_000)
         first = ws.receive()
@@ -197,14 +199,14 @@ def test_a_large_commit_is_sent_in_parts(server: Serving, project: str) -> None:
         assert versions(ws, 3) == [3]
 
 
-def test_a_client_behind_the_in_memory_tail_is_served_from_the_log(server: Serving, project: str) -> None:  # F4
+def test_a_client_behind_the_in_memory_tail_is_served_from_the_log(server: ServerThread, project: str) -> None:  # F4
     last = [store(server, project, str(number % 10) * 300_000) for number in range(20)][-1]
     with server.open(project, cursor=1) as ws:
         assert versions(ws, last) == list(range(2, last + 1))
 
 
 def test_sockets_of_one_user_are_limited(tmp_path: Path) -> None:  # W7
-    with Serving(tmp_path / "data", limits=Limits(sockets_of_user=2)) as server:
+    with ServerThread(tmp_path / "data", limits=Limits(sockets_of_user=2)) as server:
         project = server.project()
         with server.open(project), server.open(project):
             with server.open(project) as third:
@@ -214,7 +216,7 @@ def test_sockets_of_one_user_are_limited(tmp_path: Path) -> None:  # W7
 
 
 def test_a_client_that_never_reads_is_disconnected_without_delaying_others(tmp_path: Path) -> None:  # W24
-    with Serving(tmp_path / "data", limits=Limits(slow_seconds=1.0)) as server, closing(raw(server)) as non_reader:
+    with ServerThread(tmp_path / "data", limits=Limits(slow_seconds=1.0)) as server, closing(raw(server)) as non_reader:
         project = server.project()
         non_reader.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 4096)
         non_reader.sendall(upgrade(server.port, project) + hello(secrets.token_hex(16)))
@@ -229,7 +231,7 @@ def test_a_client_that_never_reads_is_disconnected_without_delaying_others(tmp_p
 
 
 def test_a_client_without_hello_is_disconnected(tmp_path: Path) -> None:  # W2
-    with Serving(tmp_path / "data", limits=Limits(hello_seconds=0.2)) as server, closing(raw(server)) as wire:
+    with ServerThread(tmp_path / "data", limits=Limits(hello_seconds=0.2)) as server, closing(raw(server)) as wire:
         wire.sendall(upgrade(server.port, server.project()))
         assert b"no_hello" in read_all(wire, b"no_hello")
 
@@ -247,7 +249,9 @@ FLOODS: dict[str, tuple[bytes, int]] = {
 
 
 @pytest.mark.parametrize("flood", FLOODS)
-def test_a_flood_of_messages_ends_only_its_own_connection(server: Serving, project: str, flood: str) -> None:  # W24
+def test_a_flood_of_messages_ends_only_its_own_connection(
+    server: ServerThread, project: str, flood: str
+) -> None:  # W24
     bytes_, code = FLOODS[flood]
     with closing(open_socket(server, project)) as wire, server.open(project) as ws:
         try:
@@ -260,27 +264,29 @@ def test_a_flood_of_messages_ends_only_its_own_connection(server: Serving, proje
         assert received == b"" or code.to_bytes(2, "big") in received
 
 
-def test_request_headers_are_rejected_after_32_kib(server: Serving) -> None:  # W24
+def test_request_headers_are_rejected_after_32_kib(server: ServerThread) -> None:  # W24
     with closing(raw(server)) as wire:
         wire.sendall(b"GET /healthz HTTP/1.1\r\nhost: localhost\r\nx: " + b"x" * 32 * 1024)
         answer = read_all(wire)
         assert answer.startswith(b"HTTP/1.1 431 ") and b'"code":"too_large"' in answer
 
 
-def test_many_small_headers_count_toward_the_header_limit(server: Serving) -> None:  # W24
+def test_many_small_headers_count_toward_the_header_limit(server: ServerThread) -> None:  # W24
     with closing(raw(server)) as wire:
         wire.sendall(b"GET /healthz HTTP/1.1\r\nhost: localhost\r\n" + b"x: y\r\n" * 6000 + b"\r\n")
         assert read_all(wire).startswith(b"HTTP/1.1 431 ")
 
 
-def test_non_http_bytes_get_a_400_response(server: Serving) -> None:  # W15
+def test_non_http_bytes_get_a_400_response(server: ServerThread) -> None:  # W15
     with closing(raw(server)) as wire:
         wire.sendall(b"\x16\x03\x01\x02\x00\x01\x00\x01\xfc\x03\x03\r\n\r\n")
         answer = read_all(wire)
         assert answer.startswith(b"HTTP/1.1 400 ") and b'"code":"bad_request"' in answer
 
 
-def test_a_request_without_complete_headers_times_out(server: Serving, monkeypatch: pytest.MonkeyPatch) -> None:  # W24
+def test_a_request_without_complete_headers_times_out(
+    server: ServerThread, monkeypatch: pytest.MonkeyPatch
+) -> None:  # W24
     monkeypatch.setattr(http_server, "HEAD_SECONDS", 0.2)
     with closing(raw(server)) as silent, closing(raw(server)) as slow:
         slow.sendall(b"GET / HTTP/1.1\r\nhost:")
@@ -288,7 +294,7 @@ def test_a_request_without_complete_headers_times_out(server: Serving, monkeypat
 
 
 def test_unread_response_is_discarded_after_the_time_limit(  # W24
-    server: Serving, monkeypatch: pytest.MonkeyPatch
+    server: ServerThread, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(http_server, "UNREAD_SECONDS", 0.2)
     body = json.dumps({"statements": ["SELECT hex(zeroblob(7000000))"]}).encode()
@@ -306,20 +312,20 @@ def test_unread_response_is_discarded_after_the_time_limit(  # W24
 
 
 def test_a_request_body_that_arrives_too_slowly_times_out(tmp_path: Path) -> None:  # W16
-    with Serving(tmp_path / "data", limits=Limits(body_seconds=0.3)) as server, closing(raw(server)) as wire:
+    with ServerThread(tmp_path / "data", limits=Limits(body_seconds=0.3)) as server, closing(raw(server)) as wire:
         head = b"POST /v1/projects HTTP/1.1\r\nhost: localhost\r\ncontent-type: application/json\r\n"
         wire.sendall(head + b"content-length: 1000\r\n\r\n{")
         answer = read_all(wire)
         assert answer.startswith(b"HTTP/1.1 408 ") and b'"code":"timeout"' in answer
 
 
-def test_a_websocket_upgrade_of_an_unknown_path_gets_404(server: Serving) -> None:  # W15
+def test_a_websocket_upgrade_of_an_unknown_path_gets_404(server: ServerThread) -> None:  # W15
     with closing(raw(server)) as wire:
         wire.sendall(upgrade(server.port, "a/b"))
         assert read_all(wire).startswith(b"HTTP/1.1 404 ")
 
 
-def test_closed_sockets_leave_the_metrics_and_the_user_list(server: Serving, project: str) -> None:  # W17
+def test_closed_sockets_leave_the_metrics_and_the_user_list(server: ServerThread, project: str) -> None:  # W17
     before = count(server, "sharelite_sockets")
     with server.open(project), server.open(project):
         assert count(server, "sharelite_sockets") == before + 2
@@ -329,7 +335,7 @@ def test_closed_sockets_leave_the_metrics_and_the_user_list(server: Serving, pro
 
 
 def test_a_project_closes_when_its_last_client_has_left(tmp_path: Path) -> None:  # L19
-    with Serving(tmp_path / "data", limits=Limits(idle_seconds=0.05)) as server:
+    with ServerThread(tmp_path / "data", limits=Limits(idle_seconds=0.05)) as server:
         project = server.project()
         address = f"/v1/projects/{project}/commits"
         with server.open(project) as ws:
@@ -347,7 +353,7 @@ def test_a_project_closes_when_its_last_client_has_left(tmp_path: Path) -> None:
 
 
 def test_projects_above_the_limit_are_unavailable_while_all_open_ones_are_in_use(tmp_path: Path) -> None:  # L20
-    with Serving(tmp_path / "data", limits=Limits(open_projects=1)) as server:
+    with ServerThread(tmp_path / "data", limits=Limits(open_projects=1)) as server:
         one, two = server.project(), server.project()
         with server.open(one):
             answer = server.http.get(f"/v1/projects/{two}/commits")
@@ -359,7 +365,7 @@ def test_projects_above_the_limit_are_unavailable_while_all_open_ones_are_in_use
 
 
 def test_a_handshake_begun_before_a_project_stopped_does_not_affect_new_clients(tmp_path: Path) -> None:  # L22
-    with Serving(tmp_path / "data") as server:
+    with ServerThread(tmp_path / "data") as server:
         project, catalog = server.project(), server.app.state.backend.catalog
         upgrade, stopped = catalog.upgrade_contract, threading.Event()
 
@@ -383,7 +389,7 @@ def test_a_handshake_begun_before_a_project_stopped_does_not_affect_new_clients(
 
 
 def test_clients_of_a_stopped_project_are_disconnected_and_can_resume(tmp_path: Path) -> None:  # L22
-    with Serving(tmp_path / "data") as server:
+    with ServerThread(tmp_path / "data") as server:
         project = server.project()
         with server.open(project) as ws, server.open(project) as other:
             ws.push("a", text="x")

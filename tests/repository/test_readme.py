@@ -79,13 +79,16 @@ def test_the_readme_shows_the_output_of_help() -> None:
 
 def test_the_sample_server_serves_its_page_and_calls_its_function(tmp_path: Path) -> None:
     with ExampleServer(tmp_path / "data") as server:
-        status, page = server.ask("GET", "/examples/hello.html")
+        status, page = server.request("GET", "/examples/hello.html")
         assert status == 200 and b"openStore" in page
         project = server.create("Hello", "todo")
         rows = [["i", "todo", [name], {"title": name}] for name in ("a", "b")]
-        assert server.ask("POST", f"/v1/projects/{project}/mutations", {"changes": rows})[0] == 200
-        assert server.ask("POST", f"/v1/projects/{project}/mutations", {"call": "tick all"}) == (200, {"version": 3})
-        commits = server.ask("GET", f"/v1/projects/{project}/commits?after=2")[1]["commits"]
+        assert server.request("POST", f"/v1/projects/{project}/mutations", {"changes": rows})[0] == 200
+        assert server.request("POST", f"/v1/projects/{project}/mutations", {"call": "tick all"}) == (
+            200,
+            {"version": 3},
+        )
+        commits = server.request("GET", f"/v1/projects/{project}/commits?after=2")[1]["commits"]
         ticked = [{"done": 1}, {"done": None}]
         assert [change[2:] for change in commits[0]["changes"]] == [[["a"], *ticked], [["b"], *ticked]]
 
@@ -169,9 +172,9 @@ def test_the_request_of_the_readme_is_answered(server: RunningServer) -> None:
     (address, body) = next(block for block in fences("json") if block.startswith("POST")).split("\n", 1)
     project = server.create("request", "todo")
     milk = ["i", "todo", ["m"], {"title": "milk"}]
-    assert server.ask("POST", f"/v1/projects/{project}/mutations", {"changes": [milk]})[0] == 200
+    assert server.request("POST", f"/v1/projects/{project}/mutations", {"changes": [milk]})[0] == 200
     path = address.split()[1].replace("{id}", project)
-    status, answer = server.ask("POST", path, json.loads(body))
+    status, answer = server.request("POST", path, json.loads(body))
     assert status == 200 and answer["results"][0]["affected"] == 1 and answer["results"][1]["rows"] == [[1]]
 
 
@@ -183,8 +186,8 @@ def test_the_search_example_of_the_readme_works(server: RunningServer) -> None: 
         ["i", "annotation", [id], {"name": name, "position.lon": lon, "position.lat": lat}]
         for id, (name, lon, lat) in places.items()
     ]
-    assert server.ask("POST", f"/v1/projects/{project}/mutations", {"changes": changes})[0] == 200
-    assert server.ask("GET", address.split()[1].replace("{id}", project)) == (200, json.loads(answer))
+    assert server.request("POST", f"/v1/projects/{project}/mutations", {"changes": changes})[0] == 200
+    assert server.request("GET", address.split()[1].replace("{id}", project)) == (200, json.loads(answer))
 
 
 def test_the_shell_session_matches_the_readme(server: RunningServer) -> None:

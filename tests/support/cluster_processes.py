@@ -70,7 +70,7 @@ class NodeProcess(RunningServer):
         """Wait until GET of this path succeeds, for example until a new leader has created the resource."""
         deadline = time.monotonic() + TIMEOUT
         pause = threading.Event()
-        while (status := self.ask("GET", path)[0]) != 200:
+        while (status := self.request("GET", path)[0]) != 200:
             assert time.monotonic() < deadline, f"{path}: still {status}"
             pause.wait(0.05)
 

@@ -62,7 +62,7 @@ class Writer(threading.Thread):
         changes = [["i", "note", [value], {"text": "x"}], ["s", "note", [shared], {"text": value}]]
         called, version = time.monotonic(), None
         while version is None and not self.workload.aborted.is_set():
-            status, answer = self.workload.ask(
+            status, answer = self.workload.request(
                 self.rng, "mutations", {"id": [self.client, self.counter], "changes": changes}
             )
             if status == 200:
@@ -82,7 +82,7 @@ class Writer(threading.Thread):
             "level": "linearizable",
         }
         called = time.monotonic()
-        status, answer = self.workload.ask(self.rng, "sql", request)
+        status, answer = self.workload.request(self.rng, "sql", request)
         if status == 200:
             found = answer["results"][0]["rows"]
             operation = Operation(called, time.monotonic(), "read", found[0][0] if found else None)
@@ -145,7 +145,7 @@ class Workload:
         self.writers = [Writer(self, seed) for seed in range(writers)]
         self.listeners = [Listener(self, name) for name in cluster.nodes]
 
-    def ask(self, rng: random.Random, what: str, body: Any) -> tuple[int, Any]:
+    def request(self, rng: random.Random, what: str, body: Any) -> tuple[int, Any]:
         """Send a request to a random node. Returns (0, None) if there was no response."""
         node = rng.choice(list(self.cluster.nodes.values()))
         connection = node.connection(self.timeout)
@@ -232,7 +232,7 @@ class Workload:
         found: list[dict[str, Any]] = []
         query = f"/v1/projects/{self.project}/commits?level=strict&limit=1000&after="
         while True:
-            status, answer = node.ask("GET", f"{query}{len(found)}")
+            status, answer = node.request("GET", f"{query}{len(found)}")
             assert status == 200, (node.name, answer)
             if not answer["commits"]:
                 return found

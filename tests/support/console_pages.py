@@ -10,7 +10,7 @@ import pytest
 from click.testing import CliRunner
 
 from sharelite.__main__ import sharelite
-from tests.support.server_thread import Serving
+from tests.support.server_thread import ServerThread
 
 ROOT = Path(__file__).resolve().parents[2]
 FENCE = re.compile(r"^```(json|diff|console)\n(.*?)^```$", re.MULTILINE | re.DOTALL)
@@ -24,7 +24,7 @@ def run_page(page: str, file: str, folder: Path, monkeypatch: pytest.MonkeyPatch
     blocks = FENCE.findall((ROOT / page).read_text())
     path, printed = folder / file, []
     monkeypatch.chdir(folder)
-    with Serving(folder / "data") as server:
+    with ServerThread(folder / "data") as server:
         monkeypatch.setenv("SHARELITE_URL", server.url)
         for kind, body in blocks:
             if kind == "json":

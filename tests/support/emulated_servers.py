@@ -32,8 +32,8 @@ def check_mixed_cluster(folder: Path, emulated: type[NodeProcess]) -> None:
     cluster.nodes["c"] = emulated(folder, ClusterConfig(cluster.cluster, "c", b"", cluster.addresses))
 
     def leads(name: str) -> bool:
-        cluster.leader().ask("POST", "/v1/cluster", {"transfer": name})
-        return cluster.leader().name == name and cluster[name].ask("GET", "/readyz")[0] == 200
+        cluster.leader().request("POST", "/v1/cluster", {"transfer": name})
+        return cluster.leader().name == name and cluster[name].request("GET", "/readyz")[0] == 200
 
     def agree(version: int) -> bool:
         return len({snapshot(node, project, version) for node in cluster.nodes.values()}) == 1

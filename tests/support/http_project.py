@@ -8,7 +8,7 @@ from typing import Any
 
 import httpx
 
-from tests.support.server_thread import Serving
+from tests.support.server_thread import ServerThread
 from tests.support.write_pipelines import SCENE
 
 
@@ -19,10 +19,10 @@ def error(answer: httpx.Response) -> tuple[int, str]:
     return answer.status_code, found["code"]
 
 
-class Plan:
+class HttpProject:
     """A project on a server, over HTTP."""
 
-    def __init__(self, server: Serving, contract: Any = SCENE) -> None:
+    def __init__(self, server: ServerThread, contract: Any = SCENE) -> None:
         self.http = server.http
         self.contract = server.new_name()
         assert server.http.put(f"/v1/contracts/{self.contract}", json=contract).status_code == 201
@@ -31,7 +31,7 @@ class Plan:
         self.id, self.at = created.json()["id"], f"/v1/projects/{created.json()['id']}"
 
     @classmethod
-    def there(cls, server: Serving, id: str) -> Plan:
+    def existing(cls, server: ServerThread, id: str) -> HttpProject:
         plan = cls.__new__(cls)
         plan.http, plan.id, plan.at = server.http, id, f"/v1/projects/{id}"
         return plan
@@ -53,7 +53,7 @@ class Plan:
         found: list[Any] = answer.json()["results"][0]["rows"]
         return found
 
-    def back(self, to: int | str, **more: Any) -> Any:
+    def rollback(self, to: int | str, **more: Any) -> Any:
         answer = self.http.post(f"{self.at}/rollback", json={"to": to, **more})
         assert answer.status_code == 200, answer.text
         return answer.json()
@@ -67,7 +67,7 @@ class Plan:
 class Sql:
     """Sends statements to one project."""
 
-    def __init__(self, server: Serving, contract: dict[str, Any] | None = SCENE) -> None:
+    def __init__(self, server: ServerThread, contract: dict[str, Any] | None = SCENE) -> None:
         """Without a contract, SQL creates the tables."""
         given = {} if contract is None else {"contract": contract}
         answer = server.http.post("/v1/projects", json={"name": secrets.token_hex(8), **given})

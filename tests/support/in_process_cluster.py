@@ -15,7 +15,7 @@ from sharelite.cluster.cluster_config import ClusterConfig, NodeAddress
 from sharelite.cluster.replication.cluster_node import ClusterNode
 from tests.support.free_ports import free_port
 from tests.support.memory_cluster import MemoryCluster
-from tests.support.server_thread import NOTES, TIMEOUT, Serving
+from tests.support.server_thread import NOTES, TIMEOUT, ServerThread
 
 KEY = bytes(range(32))
 
@@ -28,7 +28,7 @@ class InProcessCluster:
         self.addresses = {
             name: NodeAddress("memory", f"127.0.0.1:{free_port()}", f"http://127.0.0.1:{free_port()}") for name in names
         }
-        self.serving: dict[str, Serving] = {}
+        self.serving: dict[str, ServerThread] = {}
 
     def app(self, name: str, **options: Any) -> Sharelite:
         config = ClusterConfig("c" * 32, name, KEY, self.addresses)
@@ -41,7 +41,7 @@ class InProcessCluster:
         """Start these nodes together: none becomes ready without a majority."""
         starting = []
         for name in names or self.addresses:
-            self.serving[name] = serving = Serving(self.folder / name, self.app(name, **options))
+            self.serving[name] = serving = ServerThread(self.folder / name, self.app(name, **options))
             thread = threading.Thread(target=serving.__enter__)
             thread.start()
             starting.append(thread)
@@ -73,7 +73,7 @@ class InProcessCluster:
         for serving in self.serving.values():
             serving.stop()
 
-    def __getitem__(self, name: str) -> Serving:
+    def __getitem__(self, name: str) -> ServerThread:
         return self.serving[name]
 
 

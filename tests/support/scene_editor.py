@@ -25,7 +25,7 @@ class Scene:
         """Wait until a condition holds in the page, checked once per frame."""
         self.page.wait_for_function(condition, arg=list(arguments))
 
-    def ask(self, script: str, *arguments: Any) -> Any:
+    def evaluate(self, script: str, *arguments: Any) -> Any:
         return self.page.evaluate(script, list(arguments))
 
     def city(self, rank: int) -> str:
@@ -46,7 +46,7 @@ class Scene:
 
     def drawn(self, city: str) -> dict[str, Any]:
         """The values of an annotation in the vertex buffers."""
-        found: dict[str, Any] = self.ask("([id]) => window.__scene.drawn(id)", city)
+        found: dict[str, Any] = self.evaluate("([id]) => window.__scene.drawn(id)", city)
         return found
 
     def shows(self, city: str, name: str, value: Any) -> None:
@@ -66,7 +66,7 @@ class Scene:
 
     def point(self, path: str) -> dict[str, float]:
         """The position of a route's point: lon and lat, and x and y on the canvas."""
-        found: dict[str, float] = self.ask("([path]) => window.__scene.routePoint(path)", path)
+        found: dict[str, float] = self.evaluate("([path]) => window.__scene.routePoint(path)", path)
         return found
 
     def wait_for_point(self, path: str, lon: float, lat: float) -> None:
@@ -79,5 +79,5 @@ class Scene:
         script = (
             "([id]) => { const p = window.__scene.project(id); return window.__scene.pixel(p.x, p.y).slice(0, 3); }"
         )
-        color: list[int] = self.ask(script, city)
+        color: list[int] = self.evaluate(script, city)
         return color

@@ -103,7 +103,7 @@ class RunningServer:
         """A connection to the server; it opens on first use."""
         return http.client.HTTPConnection("127.0.0.1", self.port, timeout=timeout)
 
-    def ask(
+    def request(
         self, method: str, path: str, body: object = None, headers: Mapping[str, str] = MappingProxyType({})
     ) -> tuple[int, Any]:
         """Status and JSON of one request; error responses are returned, not raised.
@@ -119,7 +119,7 @@ class RunningServer:
 
     def create(self, name: str, contract: object) -> str:
         """Create a project and return its id."""
-        status, answer = self.ask("POST", "/v1/projects", {"name": name, "contract": contract})
+        status, answer = self.request("POST", "/v1/projects", {"name": name, "contract": contract})
         assert status == 201, answer
         return str(answer["id"])
 

@@ -34,7 +34,7 @@ NOTES: dict[str, Any] = {
 }
 
 
-class Serving:
+class ServerThread:
     """A running server. `http` sends requests; `open` connects a websocket and waits for the welcome."""
 
     def __init__(self, data: Path, app: Sharelite | None = None, token: str = "", **options: Any) -> None:

@@ -10,7 +10,7 @@ from typing import Any
 from websockets.sync.client import ClientConnection, connect
 
 from tests.support.server_process import RunningServer
-from tests.support.server_thread import TIMEOUT, Serving
+from tests.support.server_thread import TIMEOUT, ServerThread
 
 
 class Rejection(Exception):
@@ -38,7 +38,7 @@ class SqlSocket:
         message: dict[str, Any] = json.loads(self.socket.recv(TIMEOUT))
         return message
 
-    def ask(self, type: str, **members: Any) -> dict[str, Any]:
+    def request(self, type: str, **members: Any) -> dict[str, Any]:
         """The response, including the rows that were sent before it. Raises Rejection."""
         self.send(type, **members)
         before: dict[int, list[Any]] = {}
@@ -53,25 +53,25 @@ class SqlSocket:
 
     def run(self, sql: str, *params: Any) -> list[Any]:
         """The rows of one statement."""
-        rows: list[Any] = self.ask("sql", statements=[{"sql": sql, "params": params}])["results"][0]["rows"]
+        rows: list[Any] = self.request("sql", statements=[{"sql": sql, "params": params}])["results"][0]["rows"]
         return rows
 
     def begin(self, mode: str = "deferred") -> dict[str, Any]:
-        return self.ask("begin", mode=mode)
+        return self.request("begin", mode=mode)
 
     def commit(self, **more: Any) -> dict[str, Any]:
-        return self.ask("commit", **more)
+        return self.request("commit", **more)
 
     def rollback(self) -> None:
-        self.ask("rollback")
+        self.request("rollback")
 
 
 @contextmanager
-def sql_socket(server: Serving | RunningServer, project: str) -> Iterator[SqlSocket]:
+def sql_socket(server: ServerThread | RunningServer, project: str) -> Iterator[SqlSocket]:
     """A connection that has received its welcome."""
     with connect(f"ws://127.0.0.1:{server.port}/v1/projects/{project}/sql", compression=None, max_size=None) as socket:
         opened = SqlSocket(socket)
-        token = {"token": server.token} if isinstance(server, Serving) and server.token else {}
+        token = {"token": server.token} if isinstance(server, ServerThread) and server.token else {}
         socket.send(json.dumps({"type": "hello", "protocol": 1, **token}))
         opened.welcome = opened.receive()
         assert opened.welcome["type"] == "welcome", opened.welcome

@@ -66,7 +66,7 @@ class Target:
 
     def rows(self, table: str = "node") -> int:
         """The number of rows that the commits of the attacked project add up to."""
-        status, answer = self.server.ask("GET", f"/v1/projects/{self.project}/commits?after=0&limit=1000")
+        status, answer = self.server.request("GET", f"/v1/projects/{self.project}/commits?after=0&limit=1000")
         assert status == 200, answer
         kinds = [change[0] for commit in answer["commits"] for change in commit["changes"] if change[1] == table]
         return kinds.count("i") - kinds.count("d")

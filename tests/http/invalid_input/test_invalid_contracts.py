@@ -52,7 +52,7 @@ REJECTED: dict[str, tuple[Any, str]] = {
 
 
 def create(target: Target, document: Any) -> tuple[int, Any]:
-    return target.server.ask("POST", "/v1/projects", {"name": secrets.token_hex(8), "contract": document})
+    return target.server.request("POST", "/v1/projects", {"name": secrets.token_hex(8), "contract": document})
 
 
 @pytest.mark.parametrize("case", REJECTED)
@@ -69,14 +69,14 @@ def test_a_bad_contract_is_rejected_with_its_location(target: Target, case: str)
 @pytest.mark.parametrize("levels", [10_000, 100_000])
 def test_an_endlessly_nested_contract_is_rejected(target: Target, levels: int) -> None:
     body = b'{"name":"deep","contract":' + b'{"properties":{"a":' * levels + b"{}" + b"}}" * levels + b"}"
-    status, answer = target.server.ask("POST", "/v1/projects", body)
+    status, answer = target.server.request("POST", "/v1/projects", body)
     assert 400 <= status < 500 and answer["error"]["message"]
     assert target.neighbour_is_undisturbed()
 
 
 def test_a_contract_of_50_mb_is_rejected_by_its_size(target: Target) -> None:
     body = b'{"name":"big","contract":{"description":"' + b"x" * 50_000_000 + b'"}}'
-    status, answer = target.server.ask("POST", "/v1/projects", body)
+    status, answer = target.server.request("POST", "/v1/projects", body)
     assert (status, answer["error"]["code"]) == (413, "too_large")
 
 

@@ -98,7 +98,7 @@ def test_a_malicious_file_is_reduced_to_plain_rows_or_rejected(
 
 
 def test_rejected_files_leave_no_project_and_no_sqlite_file(target: Target) -> None:  # J7
-    listed = target.server.ask("GET", "/v1/projects")[1]["projects"]
+    listed = target.server.request("GET", "/v1/projects")[1]["projects"]
     folders = {path.name for path in (target.server.data / "projects").iterdir()}
     assert folders == {project["id"] for project in listed}
     imports = [path.name for path in (target.server.data / "imports").rglob("*")]

@@ -149,13 +149,13 @@ def test_an_invalid_id_ends_the_connection_with_a_reason(target: Target, id: obj
 
 def test_a_mutation_with_too_many_operations_is_rejected(target: Target) -> None:
     body = {"id": [secrets.token_hex(16), 1], "changes": [["d", "node", ["missing"]]] * 200_001}
-    status, answer = target.server.ask("POST", f"/v1/projects/{target.project}/mutations", body)
+    status, answer = target.server.request("POST", f"/v1/projects/{target.project}/mutations", body)
     assert (status, answer["error"]["code"]) == (413, "too_large") and "200,000" in answer["error"]["message"]
 
 
 def test_a_mutation_of_33_mib_is_rejected_by_its_size(target: Target) -> None:
     body = b'{"changes":[["i","node",["big"],{"name":"' + b"x" * (33 << 20) + b'"}]]}'
-    status, answer = target.server.ask("POST", f"/v1/projects/{target.project}/mutations", body)
+    status, answer = target.server.request("POST", f"/v1/projects/{target.project}/mutations", body)
     assert (status, answer["error"]["code"]) == (413, "too_large")
     assert target.neighbour_is_undisturbed()
 

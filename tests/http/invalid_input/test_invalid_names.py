@@ -50,33 +50,33 @@ BODIES = {
 
 @pytest.mark.parametrize("case", NAMES)
 def test_an_invalid_name_is_rejected_with_a_reason(target: Target, case: str) -> None:
-    status, answer = target.server.ask("POST", "/v1/projects", {"name": NAMES[case], "contract": CONTRACT})
+    status, answer = target.server.request("POST", "/v1/projects", {"name": NAMES[case], "contract": CONTRACT})
     assert status in (400, 422) and answer["error"]["code"] in ("invalid", "bad_request"), answer
     assert answer["error"]["message"] and target.neighbour_is_undisturbed()
 
 
 @pytest.mark.parametrize("name", ["Abused", "ABUSED", "\uff41bused", "abused"])
 def test_a_name_that_looks_like_an_existing_one_is_rejected(target: Target, name: str) -> None:
-    status, answer = target.server.ask("POST", "/v1/projects", {"name": name, "contract": CONTRACT})
+    status, answer = target.server.request("POST", "/v1/projects", {"name": name, "contract": CONTRACT})
     assert (status, answer["error"]["code"]) == (409, "already_exists"), answer
 
 
 @pytest.mark.parametrize("path", PATHS, ids=range(len(PATHS)))
 def test_path_traversal_is_impossible(target: Target, path: str) -> None:
-    status, answer = target.server.ask("GET", path)
+    status, answer = target.server.request("GET", path)
     assert status in (400, 404, 405, 414), (status, answer)
     assert b"root:" not in answer if isinstance(answer, bytes) else answer["error"]["message"]
 
 
 @pytest.mark.parametrize("case", BODIES)
 def test_an_invalid_body_is_a_bad_request(target: Target, case: str) -> None:
-    status, answer = target.server.ask("POST", "/v1/projects", BODIES[case])
+    status, answer = target.server.request("POST", "/v1/projects", BODIES[case])
     assert status in (400, 422) and answer["error"]["message"], (status, answer)
 
 
 @pytest.mark.parametrize("host", ["evil.example", "127.0.0.1.evil.example", ""])
 def test_a_server_on_loopback_accepts_only_its_own_host_names(target: Target, host: str) -> None:
-    status, _ = target.server.ask("GET", "/v1/projects", headers={"Host": host})
+    status, _ = target.server.request("GET", "/v1/projects", headers={"Host": host})
     assert status in (400, 403, 421)
 
 

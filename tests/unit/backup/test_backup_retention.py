@@ -33,7 +33,7 @@ from sharelite.storage.object_store import StoredObject
 from sharelite.sync import digests
 from sharelite.sync.log_entry import PART_BYTES, LogEntry, Published, RecordedOutcome, decode, encode, join
 from tests.support.backup_stores import wait_for_backup
-from tests.support.server_thread import Serving
+from tests.support.server_thread import ServerThread
 
 FAST_BACKUP = BackupPolicy(quiet=0.05, every=1.0)
 NOW = 1_790_000_000_000
@@ -119,7 +119,7 @@ def kept(tmp_path_factory: pytest.TempPathFactory) -> Iterator[tuple[Path, str, 
         "backup_policy": FAST_BACKUP,
         "snapshots": SnapshotPolicy(quiet=0.05, every=0.0),
     }
-    with Serving(folder / "data", **options) as server:
+    with ServerThread(folder / "data", **options) as server:
         project = server.project("Plan")
         for version in (2, 3):
             with server.open(project) as ws:

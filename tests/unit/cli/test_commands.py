@@ -24,7 +24,7 @@ from sharelite.errors import ShareliteError
 from tests.support.foreign_databases import create_database
 from tests.support.free_ports import free_port
 from tests.support.server_process import TIMEOUT, RunningServer
-from tests.support.server_thread import NOTES, Serving
+from tests.support.server_thread import NOTES, ServerThread
 
 
 def run(*arguments: str, **environment: str) -> Result:
@@ -99,7 +99,10 @@ def test_unwritable_files_are_named(tmp_path: Path) -> None:  # L18, W25
         server._command[:0] = UNPRIVILEGED
         server.start()
         change = {"changes": [["i", "note", ["a"], {}]]}
-        for answer in (server.ask("POST", f"/v1/projects/{project}/mutations", change), server.ask("GET", "/readyz")):
+        for answer in (
+            server.request("POST", f"/v1/projects/{project}/mutations", change),
+            server.request("GET", "/readyz"),
+        ):
             assert answer[0] == 503 and f"projects/{project}/log.db is not writable" in str(answer[1])
     for path in (data / "catalog").glob("*.db"):
         path.chmod(0o444)
@@ -137,10 +140,10 @@ def test_a_token_from_the_command_line_is_accepted(tmp_path: Path) -> None:  # P
     token = created.stdout.strip()
     with RunningServer(tmp_path / "data", "--keys", str(keys)) as server:
         headers = {"authorization": f"Bearer {token}"}
-        assert server.ask("GET", "/v1/projects", headers=headers) == (200, {"projects": []})
-        assert server.ask("GET", "/v1/projects")[0] == 401
+        assert server.request("GET", "/v1/projects", headers=headers) == (200, {"projects": []})
+        assert server.request("GET", "/v1/projects")[0] == 401
         body = {"name": "a-1", "contract": NOTES}
-        assert server.ask("POST", "/v1/projects", body, headers)[0] == 403
+        assert server.request("POST", "/v1/projects", body, headers)[0] == 403
     assert token.split(".")[1] not in server.log.read_text()
 
 
@@ -166,7 +169,7 @@ def test_a_missing_key_file_is_reported(tmp_path: Path) -> None:  # W25
 
 def test_projects_are_created_listed_renamed_and_deleted(tmp_path: Path) -> None:  # W25
     (tmp_path / "notes.json").write_text(json.dumps(NOTES))
-    with Serving(tmp_path / "data") as server:
+    with ServerThread(tmp_path / "data") as server:
         at = ("projects", "--url", server.url)
         id = run(*at, "create", "plan", "--contract", str(tmp_path / "notes.json")).stdout.strip()
         listed = run(*at, "list").stdout
@@ -184,7 +187,7 @@ def test_projects_are_created_listed_renamed_and_deleted(tmp_path: Path) -> None
 
 @pytest.mark.parametrize("terminal", [{}, {"FORCE_COLOR": "1", "COLUMNS": "80"}], ids=["piped", "terminal"])
 def test_long_names_do_not_truncate_ids(tmp_path: Path, terminal: dict[str, str]) -> None:  # W25
-    with Serving(tmp_path / "data") as server:
+    with ServerThread(tmp_path / "data") as server:
         id = server.project("a name " * 12 + "that is long")
         listed = run("projects", "--url", server.url, "list", **terminal).stdout
         assert id in listed and (terminal or len(listed.splitlines()) == 2)
@@ -205,14 +208,14 @@ def test_an_invalid_url_is_reported(url: str) -> None:  # W25
 
 def test_the_url_option_can_follow_the_subcommand(tmp_path: Path) -> None:  # W25
     unreachable = ("projects", "--url", f"http://127.0.0.1:{free_port()}", "--token", "t")
-    with Serving(tmp_path / "data") as server:
+    with ServerThread(tmp_path / "data") as server:
         created = run(*unreachable, "create", "shop", "--url", server.url, "--token", "u")
         assert created.exit_code == 0, created.output
         assert "shop" in run("projects", "list", "--server", server.url).stdout
 
 
 def test_a_project_without_a_contract_accepts_create_table(tmp_path: Path) -> None:  # W25, Q17
-    with Serving(tmp_path / "data") as server:
+    with ServerThread(tmp_path / "data") as server:
         at = ("--url", server.url)
         assert run("projects", "create", "shop", *at).exit_code == 0
         script = "CREATE TABLE item(id INTEGER PRIMARY KEY); INSERT INTO item DEFAULT VALUES; SELECT id FROM item"
@@ -228,7 +231,7 @@ def test_an_unwritable_output_file_is_reported(tmp_path: Path) -> None:  # W25
 
 
 def test_an_export_rejects_a_file_name_of_another_format(tmp_path: Path) -> None:  # W25
-    with Serving(tmp_path / "data") as server:
+    with ServerThread(tmp_path / "data") as server:
         server.project("plan")
         at = ("--url", server.url)
         result = run("export", "plan", "-o", str(tmp_path / "plan.geojson"), *at)

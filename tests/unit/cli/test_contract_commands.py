@@ -12,18 +12,18 @@ from click.testing import CliRunner, Result
 
 from sharelite.cli.contract import contract
 from tests.support.contract_files import CONTRACTS, bad, one_table
-from tests.support.server_thread import Serving
+from tests.support.server_thread import ServerThread
 
 TEXT = {"type": "string"}
 
 
 @pytest.fixture(scope="module")
-def server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Serving]:
-    with Serving(tmp_path_factory.mktemp("contracts") / "data") as running:
+def server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[ServerThread]:
+    with ServerThread(tmp_path_factory.mktemp("contracts") / "data") as running:
         yield running
 
 
-def run(server: Serving | None, *arguments: str | Path) -> Result:
+def run(server: ServerThread | None, *arguments: str | Path) -> Result:
     url = ["--url", server.url] if server else []
     return CliRunner().invoke(contract, [*url, *map(str, arguments)])
 
@@ -54,7 +54,7 @@ def test_check_exits_with_1_and_locates_the_errors_of_every_file(tmp_path: Path)
     assert "todo: " in done.output
 
 
-def test_contract_push_and_pull_return_the_same_document(server: Serving, tmp_path: Path) -> None:  # C27
+def test_contract_push_and_pull_return_the_same_document(server: ServerThread, tmp_path: Path) -> None:  # C27
     path = CONTRACTS / "whiteboard.schema.json"
     assert "whiteboard: version 1\n" in output_of(run(server, "push", path))
     assert "whiteboard: version 1\n" in output_of(run(server, "push", path))
@@ -62,7 +62,7 @@ def test_contract_push_and_pull_return_the_same_document(server: Serving, tmp_pa
     assert json.loads((tmp_path / "pulled.schema.json").read_text()) == json.loads(path.read_text())
 
 
-def project(server: Serving, name: str, *changes: Any) -> str:
+def project(server: ServerThread, name: str, *changes: Any) -> str:
     """A project with the contract of the same name."""
     made: str = server.http.post("/v1/projects", json={"name": name, "contract": name}).json()["id"]
     answer = server.http.post(f"/v1/projects/{made}/mutations", json={"changes": changes})
@@ -70,7 +70,7 @@ def project(server: Serving, name: str, *changes: Any) -> str:
     return made
 
 
-def test_push_upgrades_projects_that_lose_nothing(server: Serving, tmp_path: Path) -> None:  # C53, C270
+def test_push_upgrades_projects_that_lose_nothing(server: ServerThread, tmp_path: Path) -> None:  # C53, C270
     output_of(run(server, "push", write(tmp_path, "grows", one_table({"height": TEXT, "unused": TEXT}))))
     made = project(server, "grows", ["i", "t", ["a"], {"height": "3.2"}])
     file = write(tmp_path, "grows", one_table({"size": {"type": "number", "x-sql": {"renamedFrom": "height"}}}))
@@ -80,7 +80,7 @@ def test_push_upgrades_projects_that_lose_nothing(server: Serving, tmp_path: Pat
     assert answer.json()["results"][0]["rows"] == [["a", 3.2]]
 
 
-def test_push_stops_before_values_are_lost(server: Serving, tmp_path: Path) -> None:  # C51, C270
+def test_push_stops_before_values_are_lost(server: ServerThread, tmp_path: Path) -> None:  # C51, C270
     output_of(run(server, "push", write(tmp_path, "plan", one_table({"height": TEXT}))))
     made = project(server, "plan", ["i", "t", ["a"], {"height": "3.2"}], ["i", "t", ["b"], {"height": "high"}])
     file = write(tmp_path, "plan", one_table({"height": {"type": "number"}}))
@@ -104,7 +104,7 @@ def test_push_stops_before_values_are_lost(server: Serving, tmp_path: Path) -> N
     ]  # fmt: skip
 
 
-def test_push_names_the_rows_that_violate_the_contract(server: Serving, tmp_path: Path) -> None:  # C52
+def test_push_names_the_rows_that_violate_the_contract(server: ServerThread, tmp_path: Path) -> None:  # C52
     output_of(run(server, "push", write(tmp_path, "strict", one_table({"a": TEXT}))))
     project(server, "strict", ["i", "t", ["k"], {}])
     file = write(tmp_path, "strict", one_table({"a": TEXT}, required=["id", "a"]))
@@ -116,7 +116,9 @@ def test_push_names_the_rows_that_violate_the_contract(server: Serving, tmp_path
     assert (report["pushed"], report["projects"][0]["errors"][0]["key"]) == (False, ["k"])
 
 
-def test_push_lists_what_changes_and_the_rows_of_a_removed_table(server: Serving, tmp_path: Path) -> None:  # C51, W14
+def test_push_lists_what_changes_and_the_rows_of_a_removed_table(
+    server: ServerThread, tmp_path: Path
+) -> None:  # C51, W14
     before = one_table({"a": TEXT, "b": TEXT})
     before["properties"]["old"] = one_table({})["properties"]["t"]
     output_of(run(server, "push", write(tmp_path, "less", before)))
@@ -134,7 +136,7 @@ def test_push_lists_what_changes_and_the_rows_of_a_removed_table(server: Serving
     ]
 
 
-def test_the_message_of_a_rejected_contract_is_printed(server: Serving, tmp_path: Path) -> None:  # C27
+def test_the_message_of_a_rejected_contract_is_printed(server: ServerThread, tmp_path: Path) -> None:  # C27
     for arguments in (["pull", "nothing"], ["push", write(tmp_path, "x", one_table({})), "--name", "a/b"]):
         done = run(server, *arguments)
         assert done.exit_code == 1 and str(done.exception), done.output

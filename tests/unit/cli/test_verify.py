@@ -27,14 +27,14 @@ from sharelite.storage.checksums import VFS
 from sharelite.storage.directory_lock import DirectoryInUse
 from sharelite.storage.snapshots.manifest import CHUNK, SnapshotHash, decode
 from tests.support.faulty_disk import Fault, FaultyFiles, Steps
-from tests.support.server_thread import Serving
+from tests.support.server_thread import ServerThread
 
 
 @pytest.fixture(scope="module")
 def original(tmp_path_factory: pytest.TempPathFactory) -> Path:
     """A data directory with one project `plan` that has snapshots of versions 2 and 3."""
     data = tmp_path_factory.mktemp("verify") / "data"
-    with Serving(data) as server:
+    with ServerThread(data) as server:
         project = server.project("plan")
         for turn in range(2):
             changes = [["s", "note", [f"n{n}"], {"text": f"{turn if n == 50 else n}" * 2000}] for n in range(60)]
@@ -158,12 +158,12 @@ def test_a_replay_finds_rows_that_differ_from_the_log(data: Path) -> None:  # I1
 
 
 def test_a_data_directory_in_use_is_not_verified(tmp_path: Path) -> None:  # I18
-    with Serving(tmp_path / "data"):
+    with ServerThread(tmp_path / "data"):
         assert isinstance(run("verify", tmp_path / "data").exception, DirectoryInUse)
 
 
 def test_a_project_is_published_as_plain_files_from_a_server(tmp_path: Path) -> None:  # I19
-    with Serving(tmp_path / "data") as server:
+    with ServerThread(tmp_path / "data") as server:
         project = server.project("plan")
         answer = run("publish", "plan", tmp_path / "out", "--url", server.url)
         assert answer.exit_code == 0, answer.output
@@ -186,7 +186,7 @@ def test_a_project_is_published_from_a_server_below_a_path(tmp_path: Path, knows
 
     outer: Any = Starlette(routes=[Mount("/sharelite", inner if knows else bare)])
     outer.running, outer.disconnect_clients = inner.running, inner.disconnect_clients
-    with Serving(tmp_path / "data", outer) as server:
+    with ServerThread(tmp_path / "data", outer) as server:
         server.http.post("/sharelite/v1/projects", json={"name": "plan"}).raise_for_status()
         answer = run("publish", "plan", tmp_path / "out", "--url", f"{server.url}/sharelite")
     assert answer.exit_code == 0, answer.exception
@@ -215,7 +215,7 @@ def test_a_damaged_chunk_is_rebuilt_before_publishing(data: Path, tmp_path: Path
     (manifest,) = (path for path in (project_of(data) / "snapshots").glob("*-3-*"))
     first = decode(manifest.read_bytes(), "").chunk(0).hex()
     (data / "chunks" / first).write_bytes(b"harmed")
-    with Serving(data) if served else nullcontext() as server:
+    with ServerThread(data) if served else nullcontext() as server:
         where = ("--url", server.url) if server else ("--data", data)
         answer = run("publish", "plan", tmp_path / "out", *where)
     assert answer.exit_code == 0, answer.exception
