@@ -17,9 +17,10 @@ from playwright.sync_api import Browser, Page, expect
 from scripts import release
 from tests.browser.conftest import Open, window_opener
 from tests.support.free_ports import free_port
-from tests.support.fresh_projects import documented_commands, run, serving, wait_for, write_samples
+from tests.support.fresh_projects import documented_commands, run, serving, write_samples
 from tests.support.server_process import ROOT, RunningServer
 from tests.support.static_file_host import serve_files
+from tests.support.waiting import wait_for
 
 pytestmark = pytest.mark.long
 USE_EVERY_FILE = ROOT / "tests/support/use_every_file.js"

@@ -40,16 +40,8 @@ from tests.support.in_process_cluster import InProcessCluster, in_process_cluste
 from tests.support.in_process_workers import InProcessChunkMaker, workers_on
 from tests.support.memory_cluster import MemoryCluster
 from tests.support.pipeline_internals import PipelineInternals
-from tests.support.replicas import (
-    corrupt,
-    eventually,
-    take_offline,
-    texts,
-    trim,
-    wait_until_deleted,
-    wait_until_repaired,
-    write,
-)
+from tests.support.replicas import corrupt, take_offline, texts, trim, wait_until_deleted, wait_until_repaired, write
+from tests.support.waiting import wait_for
 from tests.support.write_pipelines import row_digest
 
 
@@ -85,14 +77,14 @@ def test_a_large_or_old_journal_is_trimmed(
         project = cluster.project()
         write(cluster, "a", project, "one")
         reached = cluster.node("a").cluster.delivered
-        eventually(lambda: min(cluster.node(node).cluster.synced_index for node in "abc") >= reached)
+        wait_for(lambda: min(cluster.node(node).cluster.synced_index for node in "abc") >= reached)
         assert cluster.memory.log.trimmed is not None and cluster.memory.log.trimmed[0] >= reached
 
 
 def test_missing_entries_are_requested_from_the_leader_last(cluster: InProcessCluster) -> None:  # K62
     cluster.memory.elect("b")
-    eventually(lambda: cluster.node("a").cluster.role.leader_node == "b")
-    eventually(lambda: len(cluster.node("a").links.reachable()) == 2)
+    wait_for(lambda: cluster.node("a").cluster.role.leader_node == "b")
+    wait_for(lambda: len(cluster.node("a").links.reachable()) == 2)
     assert [cluster.node("a").catchup._source_nodes(right) for right in (None, frozenset("b"))] == [["c", "b"], ["b"]]
 
 
@@ -142,9 +134,9 @@ def test_entries_wait_while_the_disk_is_full(
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr(LocalReplicas, "apply_delivered", disk_full)
         cluster.start("c")
-        eventually(lambda: len(tries) >= 4)
+        wait_for(lambda: len(tries) >= 4)
     assert len([each for each in caplog.messages if str(DiskFull()) in each]) == 1
-    eventually(lambda: texts(cluster, "c", project) == ["one", "two"])
+    wait_for(lambda: texts(cluster, "c", project) == ["one", "two"])
 
 
 def test_a_node_fetches_entries_that_were_trimmed_during_its_absence(cluster: InProcessCluster) -> None:  # K62
@@ -298,7 +290,7 @@ def assert_same_everywhere(cluster: InProcessCluster, project: str) -> None:
     for node in "abc":
         assert cluster[node].http.get(f"/v1/projects/{project}?level=strict").status_code == 200
     found = [cluster.run(node, current_project(cluster, node, project)) for node in "abc"]
-    eventually(lambda: len({each.position for each in found}) == 1)  # a snapshot that is published adds an entry
+    wait_for(lambda: len({each.position for each in found}) == 1)  # a snapshot that is published adds an entry
     assert len({(each.epoch, PipelineInternals(each).row_digest) for each in found}) == 1
     digests = {row_digest(cluster.folder / node / "projects" / project) for node in "abc"}
     assert len(digests) == 1
@@ -435,7 +427,7 @@ def test_a_long_diverged_project_is_copied_again(cluster: InProcessCluster, copi
     texts(cluster, "c", project, "?level=strict")
     corrupt(cluster, "c", project, log=True)
     write(cluster, "a", project, "two", row="m", counter=32)
-    eventually(lambda: copied == [project])
+    wait_for(lambda: copied == [project])
     wait_until_repaired(cluster, "c", project)
     assert texts(cluster, "c", project) == [*created, "one", "two"]
     assert_same_everywhere(cluster, project)
@@ -514,7 +506,7 @@ def test_a_broken_replica_is_fetched_again_while_its_node_keeps_running(cluster:
     version = write(cluster, "a", other, "three")
     assert texts(cluster, "c", other, f"?at_least={version}") == ["three"]
     assert texts(cluster, "b", project, "?level=strict") == ["one", "two"]
-    eventually(lambda: opened.failure is not None)
+    wait_for(lambda: opened.failure is not None)
     wait_until_repaired(cluster, "c", project)
     assert texts(cluster, "c", project) == ["one", "two"]
 
@@ -554,11 +546,11 @@ def test_a_node_that_failed_to_create_the_catalog_takes_the_epoch_of_the_one_tha
             folders = ProjectFolders(files, data, workers_on(pool), replicator, {}, stores)
             nodes[name] = replicator, folders, replicator.apply_queue(CATALOG_ID)
         (leader, winner, winner_queue), (_, loser, loser_queue) = nodes["a"], nodes["b"]
-        eventually(lambda: leader.role.leader)
+        wait_for(lambda: leader.role.leader)
         with pytest.raises(NotLeading):
             loser.create_catalog(loser_queue)
         winner.create_catalog(winner_queue)
-        eventually(lambda: loser_queue.first() is not None)
+        wait_for(lambda: loser_queue.first() is not None)
 
         async def epoch(folders: ProjectFolders, apply_queue: ApplyQueue) -> str:
             catalog = folders.open(CATALOG_ID, apply_queue)
@@ -622,5 +614,5 @@ def test_an_empty_log_is_fetched_if_the_journal_lacks_its_entries(cluster: InPro
         path.unlink()
     Files(in_cluster=True).log(folder / "log.db").close()
     cluster.start("c")
-    eventually(lambda: cluster["c"].http.get(f"/v1/projects/{project}/commits").status_code == 200)
+    wait_for(lambda: cluster["c"].http.get(f"/v1/projects/{project}/commits").status_code == 200)
     assert texts(cluster, "c", project) == ["kept"]

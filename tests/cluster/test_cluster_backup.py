@@ -10,9 +10,10 @@ import pytest
 from sharelite.backup.backup_check import verify_restore
 from sharelite.config import BackupPolicy, SnapshotPolicy
 from sharelite.storage.folder_store import open_backup
-from tests.support.backup_stores import wait_for, wait_for_backup
+from tests.support.backup_stores import wait_for_backup
 from tests.support.in_process_cluster import InProcessCluster, in_process_cluster
 from tests.support.replicas import push, texts, write
+from tests.support.waiting import wait_for
 
 FAST_BACKUP = BackupPolicy(quiet=0.05, every=1.0)
 

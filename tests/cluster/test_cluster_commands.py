@@ -22,9 +22,9 @@ from tests.support.foreign_databases import SAMPLE, database_bytes
 from tests.support.free_ports import free_port
 from tests.support.import_export import import_file
 from tests.support.network_namespaces import network
-from tests.support.replicas import eventually
 from tests.support.server_process import ROOT, RunningServer
 from tests.support.server_thread import NOTES
+from tests.support.waiting import wait_for
 
 CLIENT = "c" * 32
 
@@ -168,7 +168,7 @@ def test_a_node_with_a_project_out_of_service_cannot_leave(growing: GrowingClust
     marker.write_text("no majority of the nodes has the same data")
     assert f"project {project} is out of service" in run_failing("cluster", "leave", a.data)
     a.start()  # the only member is a majority
-    eventually(lambda: not marker.exists())
+    wait_for(lambda: not marker.exists())
     a.stop()
     run("cluster", "leave", a.data)
 
@@ -279,7 +279,7 @@ def test_unauthenticated_connections_use_no_memory(growing: GrowingCluster, port
         for number in range(300):
             connection = silent.enter_context(socket.create_connection((host, int(target_port)), 60))
             connection.sendall(b"GET"[: number % 4])
-        wait_for(lambda: files(pids) < before_files + 100, node.process)
+        wait_while_running(lambda: files(pids) < before_files + 100, node.process)
     assert not owned.exists()
     assert edit(node, node.create("goes on", NOTES), 1)[0] == 200
 
@@ -312,7 +312,7 @@ def test_make_cluster_stops_all_its_nodes(tmp_path: Path) -> None:  # K66
         command = [*wires.inside("a"), sys.executable, str(ROOT / "scripts" / "cluster.py"), str(folder)]
         process = subprocess.Popen(command, stdout=log, stderr=log, start_new_session=True)
         try:
-            wait_for(lambda: b"Ctrl-C ends all" in (tmp_path / "log").read_bytes(), process)
+            wait_while_running(lambda: b"Ctrl-C ends all" in (tmp_path / "log").read_bytes(), process)
             assert len(processes(folder)) == 3
         finally:
             process.terminate()
@@ -320,7 +320,7 @@ def test_make_cluster_stops_all_its_nodes(tmp_path: Path) -> None:  # K66
         assert processes(folder) == []
 
 
-def wait_for(condition: Callable[[], bool], process: subprocess.Popen[bytes] | None) -> None:
+def wait_while_running(condition: Callable[[], bool], process: subprocess.Popen[bytes] | None) -> None:
     deadline, pause = time.monotonic() + 180, threading.Event()
     while not condition():
         assert time.monotonic() < deadline and process is not None and process.poll() is None

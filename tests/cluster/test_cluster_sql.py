@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 import secrets
 import threading
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from contextlib import aclosing
 from typing import Any
 
@@ -17,6 +17,7 @@ from sharelite.sql.transaction_lease import LeaseTerms
 from tests.support.in_process_cluster import InProcessCluster, in_process_cluster
 from tests.support.server_thread import TIMEOUT
 from tests.support.sql_websocket import sql_socket
+from tests.support.waiting import wait_for
 from tests.unit.project.test_search import trees
 
 INSERT = "INSERT INTO note(id, text) VALUES (?, ?)"
@@ -34,16 +35,7 @@ def led_by_a(cluster: InProcessCluster) -> Iterator[None]:
     yield
     if not cluster.node("a").cluster.leading:
         cluster.memory.elect("a")
-    until(lambda: cluster.node("a").cluster.leading)
-
-
-def until(condition: Callable[[], bool]) -> None:
-    pause = threading.Event()
-    for _ in range(int(TIMEOUT * 100)):
-        if condition():
-            return
-        pause.wait(0.01)
-    raise AssertionError("the condition was not met in time")
+    wait_for(lambda: cluster.node("a").cluster.leading)
 
 
 def connect_to(cluster: InProcessCluster, node: str, project: str, **options: Any) -> Connection:
@@ -158,7 +150,7 @@ def test_a_lost_leader_ends_a_transaction_but_not_the_connection(cluster: InProc
     ann.begin("immediate")
     ann.execute(INSERT, ("a", "lost"))
     cluster.memory.elect("c")
-    until(lambda: cluster.node("b").cluster.role.leader_node == "c")
+    wait_for(lambda: cluster.node("b").cluster.role.leader_node == "c")
     with pytest.raises(OperationalError) as caught:
         ann.execute(INSERT, ("b", "lost"))
     assert caught.value.code == "lease_expired"
@@ -178,7 +170,7 @@ def test_a_commit_interrupted_by_a_leader_change_can_be_retried(cluster: InProce
     outcomes: list[str | None] = []
     committing = threading.Thread(target=caught_commit, args=(ann, outcomes))
     committing.start()
-    until(lambda: bool(cluster.memory.held))
+    wait_for(lambda: bool(cluster.memory.held))
     cluster.memory.elect("c")
     cluster.memory.release()
     committing.join(TIMEOUT)

@@ -17,16 +17,9 @@ from tests.support.import_export import import_file
 from tests.support.in_process_cluster import InProcessCluster, in_process_cluster
 from tests.support.memory_cluster import MemoryCluster
 from tests.support.pipeline_internals import PipelineInternals
-from tests.support.replicas import (
-    corrupt,
-    eventually,
-    open_project,
-    pending_comparisons,
-    texts,
-    wait_until_repaired,
-    write,
-)
+from tests.support.replicas import corrupt, open_project, pending_comparisons, texts, wait_until_repaired, write
 from tests.support.server_thread import NOTES
+from tests.support.waiting import wait_for
 from tests.support.write_pipelines import row_digest
 
 X, Y, Z = b"x", b"y", b"z"
@@ -89,7 +82,7 @@ def test_a_follower_with_a_wrong_log_fetches_it_again(cluster: InProcessCluster,
     texts(cluster, node, project, "?level=strict")
     corrupt(cluster, node, project, log=True)
     write(cluster, "a", project, "two", row="m", counter=2)
-    eventually(lambda: (cluster.folder / node / "projects" / project / "log.db.diverged").exists())
+    wait_for(lambda: (cluster.folder / node / "projects" / project / "log.db.diverged").exists())
     wait_until_repaired(cluster, node, project)
     assert texts(cluster, node, project) == ["one", "two"]
     assert row_digest(cluster.folder / node / "projects" / project) == row_digest(
@@ -112,7 +105,7 @@ def test_a_repaired_node_searches_the_correct_rows(cluster: InProcessCluster) ->
     corrupt(cluster, "c", project, log=True)
     assert found("bad") == 1
     write(cluster, "a", project, "two", row="m", counter=2)
-    eventually(lambda: (cluster.folder / "c" / "projects" / project / "log.db.diverged").exists())
+    wait_for(lambda: (cluster.folder / "c" / "projects" / project / "log.db.diverged").exists())
     wait_until_repaired(cluster, "c", project)
     assert (found("bad"), found("one"), found("two")) == (0, 1, 1)
 
@@ -125,8 +118,8 @@ def test_a_diverged_leader_steps_down_and_fetches_the_project(cluster: InProcess
         texts(cluster, node, project, "?level=strict")
     corrupt(cluster, leader, project, log=True)
     write(cluster, leader, project, "two", row="m", counter=2)
-    eventually(lambda: (cluster.folder / leader / "projects" / project / "log.db.diverged").exists())
-    eventually(lambda: not cluster.node(leader).cluster.leading)
+    wait_for(lambda: (cluster.folder / leader / "projects" / project / "log.db.diverged").exists())
+    wait_for(lambda: not cluster.node(leader).cluster.leading)
     wait_until_repaired(cluster, leader, project)
     assert texts(cluster, leader, project) == ["one", "two"]
     assert write(cluster, leader, project, "three", row="k", counter=3) == 4
@@ -138,7 +131,7 @@ def test_a_log_without_a_synced_entry_is_detected_and_fetched(cluster: InProcess
     texts(cluster, "c", project, "?level=strict")
     PipelineInternals(cluster.run("c", open_project(cluster, "c", project))).delete_version(2)
     write(cluster, "a", project, "two", row="m", counter=2)
-    eventually(lambda: (cluster.folder / "c" / "projects" / project / "log.db.diverged").exists())
+    wait_for(lambda: (cluster.folder / "c" / "projects" / project / "log.db.diverged").exists())
     wait_until_repaired(cluster, "c", project)
     assert texts(cluster, "c", project) == ["one", "two"]
 
@@ -152,8 +145,8 @@ def test_a_project_without_a_majority_is_unavailable_on_every_node(cluster: InPr
     PipelineInternals(cluster.run("c", open_project(cluster, "c", project))).damage_log((b"bad", b"odd"))
     write(cluster, "a", project, "two", row="m", counter=2)
     for node in "abc":
-        eventually(lambda node=node: cluster[node].http.get("/readyz").status_code == 503)  # type: ignore[misc]
-        eventually(lambda node=node: cluster.node(node).divergence.withdrawn_count == 1)  # type: ignore[misc]
+        wait_for(lambda node=node: cluster[node].http.get("/readyz").status_code == 503)  # type: ignore[misc]
+        wait_for(lambda node=node: cluster.node(node).divergence.withdrawn_count == 1)  # type: ignore[misc]
         assert "no majority of the nodes" in cluster[node].http.get("/readyz").text
         assert cluster[node].http.get(f"/v1/projects/{project}/commits").status_code == 503
         assert "sharelite_cluster_differing_projects 1.0" in cluster[node].http.get("/metrics").text
@@ -163,7 +156,7 @@ def test_a_project_without_a_majority_is_unavailable_on_every_node(cluster: InPr
     for node in "bc":
         wait_until_repaired(cluster, node, project)
     for node in "abc":
-        eventually(lambda node=node: cluster[node].http.get("/readyz").status_code == 200)  # type: ignore[misc]
+        wait_for(lambda node=node: cluster[node].http.get("/readyz").status_code == 200)  # type: ignore[misc]
         assert texts(cluster, node, project, "?level=strict") == ["one", "two"]
     assert write(cluster, "c", project, "three", row="k", counter=3) == 4
     assert (cluster.folder / "c" / "projects" / project / "log.db.diverged").exists()
@@ -195,7 +188,7 @@ def test_a_node_with_a_diverged_catalog_stops_and_fetches_it_at_the_next_start(
     catalog.damage_rows("UPDATE project SET name='bad'")
     catalog.damage_log((b"creating", b"cxeating"), (b"ready", b"rexdy"), after=1)
     later = cluster["a"].project()
-    eventually(lambda: ended != [])
+    wait_for(lambda: ended != [])
     assert "copy it from the others" in ended[0]
     cluster["c"].stop()
     del cluster.serving["c"]
@@ -222,8 +215,8 @@ def test_nodes_that_have_left_do_not_count(tmp_path: Path) -> None:  # K70
             texts(cluster, wrong, project, "?level=strict")
             corrupt(cluster, wrong, project, log=True)
             write(cluster, first, project, "two", row="m", counter=2)
-            eventually(lambda: (cluster.folder / wrong / "projects" / project / "log.db.diverged").exists())
-            eventually(lambda: cluster.run(wrong, pending_comparisons(cluster.node(wrong).divergence)) == 0)
+            wait_for(lambda: (cluster.folder / wrong / "projects" / project / "log.db.diverged").exists())
+            wait_for(lambda: cluster.run(wrong, pending_comparisons(cluster.node(wrong).divergence)) == 0)
             assert texts(cluster, wrong, project, "?level=strict") == ["one", "two"]
             cluster.serving.pop(next(node for node in cluster.serving if node not in (first, wrong))).stop()
             sample = database_bytes(tmp_path / "sample.db", SAMPLE)
@@ -235,18 +228,18 @@ def test_nodes_that_have_left_do_not_count(tmp_path: Path) -> None:  # K70
 def test_removing_a_member_again_completes_an_interrupted_removal(cluster: InProcessCluster) -> None:  # K67
     first = next(node for node in "abc" if cluster.node(node).cluster.leading)
     gone = next(node for node in "abc" if node != first)
-    eventually(lambda: gone in cluster.node(first).catalog.nodes)
+    wait_for(lambda: gone in cluster.node(first).catalog.nodes)
     cluster.node(first).cluster.port.remove(gone).result(60)
     assert cluster[first].http.post("/v1/cluster", json={"remove": gone}).status_code == 200
-    eventually(lambda: gone not in cluster.node(first).catalog.nodes)
+    wait_for(lambda: gone not in cluster.node(first).catalog.nodes)
 
 
 def test_members_know_nodes_that_are_not_registered(cluster: InProcessCluster) -> None:  # K67
     first = next(node for node in "abc" if cluster.node(node).cluster.leading)
     lost, other = (node for node in "abc" if node != first)
-    eventually((cluster.folder / lost / "member").exists)
+    wait_for((cluster.folder / lost / "member").exists)
     cluster.run(first, cluster.node(first).catalog.drop_node(lost))
-    eventually(lambda: lost not in cluster.node(other).catalog.nodes)
+    wait_for(lambda: lost not in cluster.node(other).catalog.nodes)
     assert cluster.run(first, cluster.node(first).links.request(other, "incarnations", None, 10.0))[lost] == 1
 
 

@@ -22,7 +22,8 @@ from tests.cluster.test_divergence import verdict
 from tests.support.in_process_cluster import InProcessCluster, in_process_cluster
 from tests.support.memory_cluster import MemoryCluster
 from tests.support.pipeline_internals import PipelineInternals
-from tests.support.replicas import eventually, open_project, texts, wait_until_repaired, write
+from tests.support.replicas import open_project, texts, wait_until_repaired, write
+from tests.support.waiting import wait_for
 from tests.support.write_pipelines import databases, new_pipeline, publisher
 
 #: The row fills a page except for its last bytes, which are unused.
@@ -103,7 +104,7 @@ def publish(cluster: InProcessCluster, project: str) -> int:
 
 def assert_same_snapshot(cluster: InProcessCluster, project: str, text: str) -> None:
     """Every node has the same newest snapshot, with the right hash and content."""
-    eventually(lambda: len({str(snapshot(cluster, node, project)) for node in "abc"}) == 1)
+    wait_for(lambda: len({str(snapshot(cluster, node, project)) for node in "abc"}) == 1)
     described = snapshot(cluster, "a", project)
     for node in "abc":
         content = cluster[node].http.get(described["url"]).content
@@ -131,7 +132,7 @@ def test_a_follower_with_a_different_byte_fetches_the_project_again(cluster: InP
     flip(cluster, node, project)
     write(cluster, "a", project, "one", row="n", counter=2)
     assert publish(cluster, project) == 200
-    eventually(lambda: (cluster.folder / node / "projects" / project / "log.db.diverged").exists())
+    wait_for(lambda: (cluster.folder / node / "projects" / project / "log.db.diverged").exists())
     wait_until_repaired(cluster, node, project)
     write(cluster, "a", project, "two", row="n", counter=3)
     assert publish(cluster, project) == 200
@@ -147,7 +148,7 @@ def test_a_snapshot_reveals_a_damaged_page_of_a_follower(cluster: InProcessClust
         file.write(b"@")
     write(cluster, "a", project, "one", row="n", counter=2)
     assert publish(cluster, project) == 200
-    eventually(lambda: (cluster.folder / node / "projects" / project / "log.db.diverged").exists())
+    wait_for(lambda: (cluster.folder / node / "projects" / project / "log.db.diverged").exists())
     wait_until_repaired(cluster, node, project)
     write(cluster, "a", project, "two", row="n", counter=3)
     assert publish(cluster, project) == 200
@@ -159,9 +160,9 @@ def test_a_leader_with_a_different_byte_publishes_no_snapshot(cluster: InProcess
     flip(cluster, node, project)
     write(cluster, "a", project, "one", row="n", counter=2)
     assert publish(cluster, project) == 503
-    eventually(lambda: (cluster.folder / node / "projects" / project / "log.db.diverged").exists())
+    wait_for(lambda: (cluster.folder / node / "projects" / project / "log.db.diverged").exists())
     wait_until_repaired(cluster, node, project)
-    eventually(lambda: publish(cluster, project) == 200)
+    wait_for(lambda: publish(cluster, project) == 200)
     assert_same_snapshot(cluster, project, "one")
 
 
@@ -174,7 +175,7 @@ def test_nodes_rebuild_their_files_if_no_two_are_identical(cluster: InProcessClu
     write_page(path, path.stat().st_size, 2)  # not the bit that differs on the first node
     write(cluster, "a", project, "one", row="n", counter=2)
     publish(cluster, project)
-    eventually(lambda: publish(cluster, project) == 200)
+    wait_for(lambda: publish(cluster, project) == 200)
     assert_same_snapshot(cluster, project, "one")
     assert not list(cluster.folder.glob(f"*/projects/{project}/*.diverged"))
 
@@ -187,7 +188,7 @@ def test_snapshots_of_another_sqlite_build_are_not_compared(cluster: InProcessCl
     write(cluster, "a", project, "one", row="n", counter=2)
     assert publish(cluster, project) == 200
     newest = snapshot(cluster, leader(cluster), project)
-    eventually(lambda: snapshot(cluster, node, project)["version"] == newest["version"])
+    wait_for(lambda: snapshot(cluster, node, project)["version"] == newest["version"])
     assert snapshot(cluster, node, project)["hash"] != newest["hash"]
     assert cluster[node].http.get(newest["url"]).status_code == 200
     assert not list(cluster.folder.glob(f"*/projects/{project}/*.diverged"))

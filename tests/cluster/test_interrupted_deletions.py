@@ -8,7 +8,8 @@ import pytest
 
 from sharelite.catalog.project_folders import ProjectFolders
 from tests.support.in_process_cluster import in_process_cluster
-from tests.support.replicas import eventually, take_offline, write
+from tests.support.replicas import take_offline, write
+from tests.support.waiting import wait_for
 
 
 def test_the_next_leader_deletes_a_project_with_changes_that_it_has_not_applied(
@@ -27,8 +28,8 @@ def test_the_next_leader_deletes_a_project_with_changes_that_it_has_not_applied(
             monkeypatch.setattr(queue, "peek", lambda: b"change")
         take_offline(cluster, leader)
         for node in others:
-            eventually(lambda node=node: cluster.node(node).catalog.projects.get_any(project) is None)  # type: ignore[misc]
-        eventually(lambda: all(not (tmp_path / node / "projects" / project).exists() for node in others))
+            wait_for(lambda node=node: cluster.node(node).catalog.projects.get_any(project) is None)  # type: ignore[misc]
+        wait_for(lambda: all(not (tmp_path / node / "projects" / project).exists() for node in others))
 
 
 def _fail(self: ProjectFolders, project: str) -> None:

@@ -15,7 +15,6 @@ from tests.support.in_process_cluster import InProcessCluster, in_process_cluste
 from tests.support.pipeline_internals import PipelineInternals
 from tests.support.replicas import (
     corrupt,
-    eventually,
     hold_back,
     open_project,
     take_offline,
@@ -24,6 +23,7 @@ from tests.support.replicas import (
     wait_until_repaired,
     write,
 )
+from tests.support.waiting import wait_for
 
 
 @pytest.fixture
@@ -62,7 +62,7 @@ def test_a_node_killed_during_a_repair_never_serves_a_partial_project(
     with hold_back(cluster, "log", lambda content: content[0] == project and content[1] >= 3 * pages) as waits:
         write(cluster, "a", project, "last", row="r4", counter=4)
         assert waits.wait(60)
-        eventually(lambda: (folder / node / "projects" / project / "log.db").exists() == (pages > 0))
+        wait_for(lambda: (folder / node / "projects" / project / "log.db").exists() == (pages > 0))
         shutil.copytree(folder / node, killed)
         take_offline(cluster, node)
         shutil.rmtree(folder / node)
@@ -70,7 +70,7 @@ def test_a_node_killed_during_a_repair_never_serves_a_partial_project(
         cluster.start(node)
         assert status(cluster, node, project) == 503
         assert "is being copied from other nodes" in cluster[node].http.get("/readyz").text
-    eventually(lambda: status(cluster, node, project) == 200)
+    wait_for(lambda: status(cluster, node, project) == 200)
     assert rows(cluster, node, project) == ["o", "x", "y", "l"]
     wait_until_repaired(cluster, node, project)
 
@@ -84,7 +84,7 @@ def test_a_project_whose_files_are_missing_is_fetched_at_its_next_use(cluster: I
     for path in (cluster.folder / node / "projects" / project).glob("*.db*"):
         path.unlink()
     cluster.start(node)
-    eventually(lambda: status(cluster, node, project) == 200)
+    wait_for(lambda: status(cluster, node, project) == 200)
     assert texts(cluster, node, project) == ["kept"]
 
 
@@ -99,7 +99,7 @@ def without_majority(cluster: InProcessCluster) -> tuple[str, str]:
     pipeline.rows.execute("UPDATE note SET text='bad'")
     write(cluster, leader, project, "two", counter=2)  # the followers have no row with the old value
     for node in "abc":
-        eventually(lambda node=node: cluster.node(node).divergence.withdrawn_count == 1)  # type: ignore[misc]
+        wait_for(lambda node=node: cluster.node(node).divergence.withdrawn_count == 1)  # type: ignore[misc]
     return project, leader
 
 
@@ -107,7 +107,7 @@ def test_a_deleted_project_is_no_longer_reported_as_out_of_service(cluster: InPr
     project, _ = without_majority(cluster)
     assert cluster["a"].http.delete(f"/v1/projects/{project}").status_code == 204
     for node in "abc":
-        eventually(lambda node=node: cluster[node].http.get("/readyz").status_code == 200)  # type: ignore[misc]
+        wait_for(lambda node=node: cluster[node].http.get("/readyz").status_code == 200)  # type: ignore[misc]
 
 
 def test_a_restart_does_not_serve_a_project_without_a_majority(cluster: InProcessCluster) -> None:  # K72
@@ -122,5 +122,5 @@ def test_a_restart_does_not_serve_a_project_without_a_majority(cluster: InProces
     answer = cluster["a"].http.post("/v1/cluster", json={"choose": {"project": project, "node": leader}})
     assert answer.status_code == 200, answer.text
     for node in "abc":
-        eventually(lambda node=node: status(cluster, node, project) == 200)  # type: ignore[misc]
+        wait_for(lambda node=node: status(cluster, node, project) == 200)  # type: ignore[misc]
         assert rows(cluster, node, project) == ["t"]

@@ -13,8 +13,8 @@ import pytest
 from sharelite.catalog.contract_registry import ContractRegistry
 from tests.cluster.test_identical_snapshots import followers, leader
 from tests.support.in_process_cluster import in_process_cluster
-from tests.support.replicas import eventually
 from tests.support.server_thread import NOTES
+from tests.support.waiting import wait_for
 
 
 def test_a_new_leader_is_ready_after_loading_its_contracts(
@@ -35,7 +35,7 @@ def test_a_new_leader_is_ready_after_loading_its_contracts(
         answer = created[leader].http.get("/readyz")
         assert answer.status_code == 503 and "contracts" in answer.text
         proceed.set()
-        eventually(lambda: created[leader].http.get("/readyz").status_code == 200)
+        wait_for(lambda: created[leader].http.get("/readyz").status_code == 200)
         assert created[leader].http.get("/v1/contracts/notes").status_code == 200
 
 

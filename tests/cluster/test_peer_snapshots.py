@@ -12,7 +12,8 @@ import pytest
 from sharelite.cluster.replication import peer_snapshots
 from tests.cluster.test_identical_snapshots import NO_AUTOMATIC_SNAPSHOTS
 from tests.support.in_process_cluster import InProcessCluster, in_process_cluster
-from tests.support.replicas import eventually, take_offline, texts, write
+from tests.support.replicas import take_offline, texts, write
+from tests.support.waiting import wait_for
 
 
 @pytest.fixture
@@ -34,7 +35,7 @@ def test_a_snapshot_url_works_at_every_node(cluster: InProcessCluster) -> None: 
     project, snapshot, content = publish_on_one_node(cluster, "c")
     for node in "ab":
         assert not (cluster.folder / node / "projects" / project / "snapshots").exists()
-        eventually(lambda node=node: cluster[node].http.head(snapshot["url"]).status_code == 200)  # type: ignore[misc]
+        wait_for(lambda node=node: cluster[node].http.head(snapshot["url"]).status_code == 200)  # type: ignore[misc]
         answer = cluster[node].http.get(snapshot["url"])
         assert (answer.status_code, answer.headers["etag"]) == (200, f'"{snapshot["hash"]}"')
         assert answer.content == content
@@ -61,10 +62,10 @@ def test_a_request_waits_briefly_for_the_only_node_with_a_snapshot(
     # K74
     """Its URL was published, so a reader must not get a 404."""
     project, snapshot, content = publish_on_one_node(cluster, "c")
-    eventually(lambda: "c" in cluster.node("b").catalog.nodes)
+    wait_for(lambda: "c" in cluster.node("b").catalog.nodes)
     assert cluster["a"].http.get(snapshot["url"]).content == content
     take_offline(cluster, "c")
-    eventually(lambda: cluster.node("b").peer_snapshots.has_unreachable_nodes())
+    wait_for(lambda: cluster.node("b").peer_snapshots.has_unreachable_nodes())
     answer = cluster["b"].http.get(snapshot["url"])
     assert (answer.status_code, answer.headers["retry-after"]) == (503, "2")
     assert cluster["a"].http.get(snapshot["url"]).content == content, "data that was already read stays available"

@@ -16,7 +16,8 @@ from sharelite.cluster.replication import divergence
 from tests.cluster.test_catch_up import assert_same_everywhere, restart_wiped
 from tests.support.in_process_cluster import InProcessCluster, in_process_cluster
 from tests.support.pipeline_internals import PipelineInternals
-from tests.support.replicas import eventually, open_project, texts, wait_until_repaired, write
+from tests.support.replicas import open_project, texts, wait_until_repaired, write
+from tests.support.waiting import wait_for
 
 
 @pytest.fixture
@@ -36,7 +37,7 @@ def wait_until_equal(cluster: InProcessCluster, project: str) -> None:
     """Wait until all nodes are up to date and have the same state."""
     path = f"/v1/projects/{project}/commits?level=strict"
     for node in "abc":
-        eventually(lambda node=node: cluster[node].http.get(path).status_code == 200)  # type: ignore[misc]
+        wait_for(lambda node=node: cluster[node].http.get(path).status_code == 200)  # type: ignore[misc]
     for node in "abc":
         wait_until_repaired(cluster, node, project)
 
@@ -54,7 +55,7 @@ def test_a_replica_with_unlogged_changes_can_be_chosen(cluster: InProcessCluster
     changes = {"changes": [["u", "note", ["n"], {"text": "two"}]]}
     assert cluster[leader].http.post(f"/v1/projects/{project}/mutations", json=changes).json() == {"version": 3}
     for node in "abc":
-        eventually(lambda node=node: cluster.node(node).divergence.withdrawn_count == 1)  # type: ignore[misc]
+        wait_for(lambda node=node: cluster.node(node).divergence.withdrawn_count == 1)  # type: ignore[misc]
     result = choose(cluster, project, leader, "n\n")
     assert result.exit_code == 1 and "update of note" in result.output and "Lost: other differences" in result.output
     assert cluster["c"].http.get(f"/v1/projects/{project}/commits").status_code == 503

@@ -17,7 +17,8 @@ from sharelite.sync.dry_run import DryRun
 from sharelite.sync.log_entry import LogEntry, encode
 from tests.support.in_process_cluster import InProcessCluster, in_process_cluster
 from tests.support.pipeline_internals import PipelineInternals
-from tests.support.replicas import eventually, open_project, push, take_offline, texts, trim, write
+from tests.support.replicas import open_project, push, take_offline, texts, trim, write
+from tests.support.waiting import wait_for
 
 
 @pytest.fixture
@@ -81,7 +82,7 @@ def entry(content: Callable[[int], bytes]) -> Callable[[int, int], bytes]:
 def assert_quarantined(cluster: InProcessCluster, project: str) -> None:
     """Every node reports that the project is quarantined, and why."""
     for node in "abc":
-        eventually(lambda node=node: cluster.node(node).divergence.withdrawn_count == 1)  # type: ignore[misc]
+        wait_for(lambda node=node: cluster.node(node).divergence.withdrawn_count == 1)  # type: ignore[misc]
         answer = cluster[node].http.get(f"/v1/projects/{project}/commits")
         assert answer.status_code == 503 and "until it is repaired" in answer.text, answer.text
         assert cluster[node].http.get("/readyz").status_code == 503
@@ -122,7 +123,7 @@ def test_a_cluster_restarts_despite_an_unappliable_entry(cluster: InProcessClust
     ended = record_exits(cluster)
     for node in "abc":  # This opens it, in its old state until the entry is delivered again.
         address = f"/v1/projects/{project}/commits"
-        eventually(lambda node=node, address=address: cluster[node].http.get(address).status_code == 503)  # type: ignore[misc]
+        wait_for(lambda node=node, address=address: cluster[node].http.get(address).status_code == 503)  # type: ignore[misc]
     assert_quarantined(cluster, project)
     assert write(cluster, "b", other, "goes on", counter=2) == 3
     assert ended == []
@@ -147,7 +148,7 @@ def test_an_unappliable_catalog_entry_leaves_projects_available(cluster: InProce
     ended = record_exits(cluster)
     poison(cluster, CATALOG_ID, entry(POISON["missing row"]))
     for node in "abc":
-        eventually(lambda node=node: CATALOG_ID in cluster[node].http.get("/readyz").text)  # type: ignore[misc]
+        wait_for(lambda node=node: CATALOG_ID in cluster[node].http.get("/readyz").text)  # type: ignore[misc]
         assert cluster[node].http.get(f"/v1/projects/{project}/commits").status_code == 200
     assert ended == [] and not list(cluster.folder.rglob("*.diverged"))
 

@@ -22,11 +22,12 @@ from websockets.exceptions import ConnectionClosed
 
 import sharelite
 from sharelite.storage.folder_store import open_backup
-from tests.support.backup_stores import backup_index, make_bucket, s3_server, wait_for
+from tests.support.backup_stores import backup_index, make_bucket, s3_server
 from tests.support.cluster_processes import cluster_processes
 from tests.support.raw_client import RawClient
 from tests.support.server_process import TIMEOUT, RunningServer
 from tests.support.server_thread import NOTES, ServerThread
+from tests.support.waiting import wait_for
 
 
 @pytest.fixture(scope="module")

@@ -16,12 +16,12 @@ from scripts.browser import FLAGS, find
 from scripts.test import PORTABLE
 from scripts.windows import windows_path
 from tests.browser.test_hello_example import add
-from tests.support.backup_stores import wait_for
 from tests.support.cluster_processes import NodeProcess
 from tests.support.emulated_servers import check_mixed_cluster, run_tests
 from tests.support.free_ports import free_port
 from tests.support.server_process import ROOT, TIMEOUT, RunningServer
 from tests.support.server_thread import NOTES
+from tests.support.waiting import wait_for
 
 pytestmark = pytest.mark.long
 

@@ -24,11 +24,12 @@ from sharelite.catalog.project_lifecycle import GRACE_SECONDS
 from sharelite.config import BackupPolicy, SnapshotPolicy
 from sharelite.storage.folder_store import open_backup
 from tests.http.test_merge import fork, merge, request_merge
-from tests.support.backup_stores import backup_index, wait_for, wait_for_backup
+from tests.support.backup_stores import backup_index, wait_for_backup
 from tests.support.foreign_databases import database_bytes
 from tests.support.http_project import HttpProject, error
 from tests.support.import_export import import_file
 from tests.support.server_thread import TIMEOUT, LiveSocket, ServerThread
+from tests.support.waiting import wait_for
 
 FAST_BACKUP = BackupPolicy(quiet=0.05, every=1.0)
 SNAPSHOTS = SnapshotPolicy(quiet=0.05, every=0.0)

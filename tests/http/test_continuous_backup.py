@@ -23,8 +23,9 @@ from sharelite.backup.backup_worker import BackupWorker
 from sharelite.config import BackupPolicy, Limits, SnapshotPolicy
 from sharelite.storage.folder_store import open_backup
 from sharelite.storage.object_store import ObjectStore
-from tests.support.backup_stores import backup_index, make_bucket, s3_server, wait_for, wait_for_backup
+from tests.support.backup_stores import backup_index, make_bucket, s3_server, wait_for_backup
 from tests.support.server_thread import ServerThread
+from tests.support.waiting import wait_for
 
 FAST_BACKUP = BackupPolicy(quiet=0.05, every=1.0)
 SNAPSHOTS = SnapshotPolicy(quiet=0.05, every=0.0)

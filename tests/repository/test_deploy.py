@@ -23,9 +23,9 @@ import pytest
 from scripts.cross_install import install_conda_packages
 from scripts.install import BIN, ROOT, STAMPS, debian_package, step
 from sharelite.cluster.cluster_config import new_key
-from tests.support.backup_stores import wait_for
 from tests.support.server_process import TIMEOUT
 from tests.support.server_thread import NOTES
+from tests.support.waiting import wait_for
 
 TOOLS = STAMPS / "deploy"
 PACKAGES = ("actionlint", "shellcheck", "docker-compose", "kubernetes-helm", "seaweedfs=4.18")

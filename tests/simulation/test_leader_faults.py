@@ -15,8 +15,9 @@ from sharelite.pipeline.steps import run_to_end
 from sharelite.sync import log_entry as entries
 from tests.support.memory_cluster import MemoryCluster
 from tests.support.pipeline_internals import PipelineInternals
+from tests.support.waiting import wait_for
 from tests.support.write_pipelines import PROJECT, Client, insert, put, row_digest, update
-from tests.unit.cluster.test_replicators import Nodes, wait_for
+from tests.unit.cluster.test_replicators import Nodes
 
 STEPS = 120
 

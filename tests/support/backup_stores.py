@@ -3,16 +3,15 @@
 from __future__ import annotations
 
 import os
-import time
 import urllib.request
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from contextlib import contextmanager
-from typing import Any
 
 from moto.server import ThreadedMotoServer
 
 from sharelite.backup.backup_layout import BackupIndex, decode, index_key
 from sharelite.storage.object_store import ObjectNotFound, ObjectStore
+from tests.support.waiting import wait_for
 
 TIMEOUT = 30.0
 CREDENTIALS = {"AWS_ACCESS_KEY_ID": "testing", "AWS_SECRET_ACCESS_KEY": "testing"}
@@ -72,13 +71,3 @@ def wait_for_backup(backup: ObjectStore, project: str, version: int, snapshot: i
 
     index: BackupIndex = wait_for(found)
     return index
-
-
-def wait_for(found: Callable[[], Any], patience: float = TIMEOUT) -> Any:
-    """Call `found` until it returns something truthy, and return that."""
-    deadline = time.monotonic() + patience
-    while time.monotonic() < deadline:
-        if value := found():
-            return value
-        time.sleep(0.02)
-    raise AssertionError("the condition was not met in time")

@@ -10,10 +10,10 @@ from pathlib import Path
 
 from sharelite.cluster.cluster_config import ClusterConfig
 from tests.compat.test_any_platform import snapshot, sql
-from tests.support.backup_stores import wait_for
 from tests.support.cluster_processes import ClusterProcesses, NodeProcess
 from tests.support.server_process import ROOT, TIMEOUT
 from tests.support.server_thread import NOTES
+from tests.support.waiting import wait_for
 
 
 def run_tests(python: Sequence[str], *arguments: str) -> None:

@@ -6,13 +6,12 @@ import os
 import re
 import signal
 import subprocess
-import time
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from pathlib import Path
-from typing import TypeVar
 
 from tests.support.server_process import ROOT
+from tests.support.waiting import wait_for
 
 #: Seconds, for installations and builds on a busy machine.
 TIMEOUT = 1200
@@ -23,7 +22,6 @@ ENVIRONMENT = {
     "npm_config_audit": "false",
     "npm_config_prefer_offline": "true",
 }
-T = TypeVar("T")
 
 
 def documented_commands(start: str) -> str:
@@ -46,14 +44,6 @@ def run(commands: str, folder: Path, status: int = 0) -> str:
     )
     assert done.returncode == status, f"{commands}\n{done.stdout}{done.stderr}"
     return done.stdout + done.stderr
-
-
-def wait_for(condition: Callable[[], T | None], seconds: float = 120) -> T:
-    deadline = time.monotonic() + seconds
-    while not (result := condition()):
-        assert time.monotonic() < deadline, f"the condition was not met within {seconds} s"
-        time.sleep(0.2)
-    return result
 
 
 @contextmanager

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 import threading
-import time
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from typing import Any
@@ -13,6 +12,7 @@ from sharelite.cluster.replication.divergence import Divergence
 from sharelite.project.project import Project
 from tests.support.in_process_cluster import InProcessCluster
 from tests.support.pipeline_internals import PipelineInternals
+from tests.support.waiting import wait_for
 
 
 def push(text: str, row: str = "n", client: str = "1" * 32, counter: int = 1) -> dict[str, Any]:
@@ -41,13 +41,6 @@ def wait_until_deleted(cluster: InProcessCluster, node: str, project: str) -> No
     raise AssertionError(f"{project} is still at {node}")
 
 
-def eventually(condition: Callable[[], bool]) -> None:
-    until = time.monotonic() + 60
-    while not condition():
-        assert time.monotonic() < until
-        time.sleep(0.02)
-
-
 async def pending_comparisons(divergence: Divergence) -> int:
     return len(divergence._comparisons) + divergence.withdrawn_count
 
@@ -56,7 +49,7 @@ def wait_until_repaired(cluster: InProcessCluster, node: str, project: str) -> N
     """Wait until a node has nothing to repair and its project equals that of another node."""
     other = "b" if node != "b" else "a"
     divergence = cluster.node(node).divergence
-    eventually(lambda: cluster.run(node, pending_comparisons(divergence)) == 0)
+    wait_for(lambda: cluster.run(node, pending_comparisons(divergence)) == 0)
     for each in (node, other):
         answer = cluster[each].http.get(f"/v1/projects/{project}?level=strict")
         assert answer.status_code == 200, answer.text

@@ -26,6 +26,7 @@ from sharelite.storage.project_databases import ProjectDatabases
 from sharelite.sync import log_entry as entries
 from tests.support.memory_cluster import MemoryCluster
 from tests.support.pipeline_internals import PipelineInternals
+from tests.support.waiting import wait_for
 from tests.support.write_pipelines import (
     EPOCH,
     PROJECT,
@@ -88,15 +89,6 @@ class Nodes:
             pipeline.close()
         for node in self.nodes.values():
             node.stop()
-
-
-def wait_for(condition: Any) -> None:
-    pause = threading.Event()
-    for _ in range(6000):
-        if condition():
-            return
-        pause.wait(0.005)
-    raise AssertionError("the condition was not met in time")
 
 
 @pytest.fixture(params=["alone", "cluster"])
