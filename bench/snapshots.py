@@ -15,7 +15,7 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import Any
 
-from scripts.nginx import find
+from scripts.system_tools import find_nginx
 from tests.support.free_ports import free_port
 from tests.support.server_process import RunningServer
 
@@ -132,7 +132,7 @@ def compare_with_nginx(bench: Bench, server: RunningServer, served: dict[str, An
 @contextmanager
 def nginx(folder: Path) -> Iterator[int]:
     """Run nginx on a folder. Yields its port."""
-    found = find()
+    found = find_nginx()
     assert found, "nginx is not installed; run `python scripts/install.py --for-tests`"
     port = free_port()
     (folder / "nginx.conf").write_text(NGINX.format(folder=folder, port=port))

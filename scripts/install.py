@@ -57,8 +57,8 @@ def main() -> None:
         for each in others:
             each.result()
     if arguments.for_tests and sys.platform == "linux":  # other systems run fewer tests: scripts/test.py
-        for found in ("browser", "nginx", "iproute", "strace", "faketime"):
-            subprocess.run([VENV_PYTHON, f"scripts/{found}.py"], check=True)
+        for script in ("browser", "system_tools"):
+            subprocess.run([VENV_PYTHON, f"scripts/{script}.py"], check=True)
 
 
 def install_environment(purpose: str, newest: bool) -> None:

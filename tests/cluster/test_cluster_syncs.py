@@ -12,7 +12,7 @@ from pathlib import Path
 
 import pytest
 
-from scripts.strace import find
+from scripts.system_tools import find_strace
 from tests.support.cluster_processes import ClusterProcesses, NodeProcess, cluster_processes
 from tests.support.cluster_workload import Workload, wait_until_converged
 from tests.support.server_process import TIMEOUT
@@ -33,7 +33,7 @@ def cluster(tmp_path: Path) -> Iterator[ClusterProcesses]:
 @contextmanager
 def cannot_sync(pid: int, when: str) -> Iterator[None]:
     """From now on, the first sync of each thread, or every sync, fails with an I/O error."""
-    strace = find()
+    strace = find_strace()
     assert sys.platform == "linux" and strace, "this test needs strace; skip it with `pytest -k 'not syncs'`"
     syncs = "fsync,fdatasync"
     inject = ["-e", f"trace={syncs}", "-e", f"inject={syncs}:error=EIO:when={WHEN[when]}"]

@@ -14,7 +14,7 @@ from typing import Any
 import httpx
 import pytest
 
-from scripts.nginx import find
+from scripts.system_tools import find_nginx
 from sharelite.auth import Identity
 from tests.support.free_ports import free_port
 from tests.support.server_thread import TIMEOUT, ServerThread
@@ -50,7 +50,7 @@ async def login(token: str | None, connection: Any) -> Identity | None:
 @contextmanager
 def proxied(folder: Path, upstream: int) -> Iterator[str]:
     """Run nginx with a cache in front of a port. Yields its address."""
-    nginx = find()
+    nginx = find_nginx()
     assert nginx, MISSING
     port = free_port()
     configuration = folder / "nginx.conf"

@@ -15,7 +15,7 @@ from contextlib import closing, contextmanager
 from pathlib import Path
 from typing import Any
 
-from scripts import faketime
+from scripts.system_tools import find_faketime
 from sharelite.cluster.cluster_config import ClusterConfig, NodeAddress, new_key, to_toml
 from tests.support.free_ports import free_ports
 from tests.support.network_namespaces import Network
@@ -100,7 +100,7 @@ class NodeProcess(RunningServer):
 
 
 def _faketime() -> str:
-    library = faketime.find()
+    library = find_faketime()
     assert library, "this test needs libfaketime; skip it with `pytest -k 'not clocks'`"
     return library
 

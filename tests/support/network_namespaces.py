@@ -11,7 +11,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
-from scripts.iproute import find
+from scripts.system_tools import find_ip
 
 CLONE_NEWNET = 0x40000000
 NOWHERE = "02:53:4c:ff:ff:ff"
@@ -118,7 +118,7 @@ def _mac_address(number: int) -> str:
 
 
 def _ip() -> str:
-    path = find()
+    path = find_ip()
     assert path, "no ip command: `make test` finds or installs one"
     return path
 

@@ -10,7 +10,7 @@ from collections.abc import Iterator
 from contextlib import AbstractContextManager, contextmanager
 from pathlib import Path
 
-from scripts import nginx
+from scripts.system_tools import find_nginx
 from tests.support.free_ports import free_port
 from tests.support.server_process import TIMEOUT
 
@@ -75,7 +75,7 @@ def documented_proxy(location: str, upstream: str, folder: Path) -> AbstractCont
 
 @contextmanager
 def _running(text: str, upstream: str, folder: Path) -> Iterator[str]:
-    path = nginx.find()
+    path = find_nginx()
     assert path, "no nginx: `make test` finds or installs one"
     folder.mkdir()
     port = free_port()
