@@ -40,7 +40,16 @@ from tests.support.in_process_cluster import InProcessCluster, in_process_cluste
 from tests.support.in_process_workers import InProcessChunkMaker, workers_on
 from tests.support.memory_cluster import MemoryCluster
 from tests.support.pipeline_internals import PipelineInternals
-from tests.support.replicas import corrupt, take_offline, texts, trim, wait_until_deleted, wait_until_repaired, write
+from tests.support.replicas import (
+    corrupt,
+    open_project,
+    take_offline,
+    texts,
+    trim,
+    wait_until_deleted,
+    wait_until_repaired,
+    write,
+)
 from tests.support.waiting import wait_for
 from tests.support.write_pipelines import row_digest
 
@@ -49,12 +58,6 @@ from tests.support.write_pipelines import row_digest
 def cluster(tmp_path: Path) -> Iterator[InProcessCluster]:
     with in_process_cluster(tmp_path) as created:
         yield created
-
-
-async def current_project(cluster: InProcessCluster, node: str, project: str) -> Project:
-    """The project as currently open at a node."""
-    async with cluster.node(node).catalog.hold(project) as found:
-        return found
 
 
 def test_the_journal_is_trimmed_only_up_to_synced_entries(cluster: InProcessCluster) -> None:  # K61
@@ -92,7 +95,7 @@ def test_a_lagging_project_prevents_trimming(cluster: InProcessCluster) -> None:
     project = cluster.project()
     apply_queue = cluster.node("b").cluster.apply_queue(project)
     assert cluster["b"].http.get(f"/v1/projects/{project}?level=strict").status_code == 200
-    cluster.run("b", current_project(cluster, "b", project))
+    cluster.run("b", open_project(cluster, "b", project))
     trim(cluster, "b")
     apply_queue.peek, first = lambda: None, apply_queue.peek  # type: ignore[method-assign]
     version = write(cluster, "a", project, "one")
@@ -233,7 +236,7 @@ def test_a_wiped_node_recovers_all_data(cluster: InProcessCluster) -> None:  # K
     cluster.start("b")
     assert texts(cluster, "b", project, "?level=strict") == list(map(str, range(30)))
     assert write(cluster, "b", project, "29", counter=30) == 31
-    nodes = [cluster.run(node, current_project(cluster, node, project)) for node in "abc"]
+    nodes = [cluster.run(node, open_project(cluster, node, project)) for node in "abc"]
     assert len({node.position for node in nodes}) == 1
     assert len({(node.epoch, PipelineInternals(node).row_digest) for node in nodes}) == 1
 
@@ -289,7 +292,7 @@ def restart_wiped(cluster: InProcessCluster, node: str) -> None:
 def assert_same_everywhere(cluster: InProcessCluster, project: str) -> None:
     for node in "abc":
         assert cluster[node].http.get(f"/v1/projects/{project}?level=strict").status_code == 200
-    found = [cluster.run(node, current_project(cluster, node, project)) for node in "abc"]
+    found = [cluster.run(node, open_project(cluster, node, project)) for node in "abc"]
     wait_for(lambda: len({each.position for each in found}) == 1)  # a snapshot that is published adds an entry
     assert len({(each.epoch, PipelineInternals(each).row_digest) for each in found}) == 1
     digests = {row_digest(cluster.folder / node / "projects" / project) for node in "abc"}
@@ -499,8 +502,7 @@ def test_a_broken_replica_is_fetched_again_while_its_node_keeps_running(cluster:
     project, other = cluster.project(), cluster.project()
     write(cluster, "a", project, "one")
     texts(cluster, "c", project, "?level=strict")
-    opened = cluster.node("c").catalog._open_projects.get(project)
-    assert opened is not None
+    opened = cluster.run("c", open_project(cluster, "c", project))
     PipelineInternals(opened).files.apply_or_rebuild = _mismatch
     write(cluster, "a", project, "two", counter=2)
     version = write(cluster, "a", other, "three")

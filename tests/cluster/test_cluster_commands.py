@@ -40,7 +40,7 @@ class GrowingCluster:
         a = self.nodes["a"]
         ports = self.ports(a)
         run("cluster", "init", self.configs, "--data", a.data, "--node", "a=127.0.0.1", *ports)
-        a._command += ["--cluster", str(self.configs / "a.toml")]
+        a.command += ["--cluster", str(self.configs / "a.toml")]
         a.start()
 
     def add(self, name: str) -> None:
@@ -155,7 +155,7 @@ def test_the_last_node_of_a_cluster_becomes_a_single_server(growing: GrowingClus
     a.start()
     a.stop()
     run("cluster", "leave", a.data)
-    del a._command[-2:]  # --cluster CONFIG
+    del a.command[-2:]  # --cluster CONFIG
     a.start()
     assert [edit(a, project, counter) for counter in range(1, 21)] == answers
     assert edit(a, project, 21) == (200, {"version": 22})
@@ -190,7 +190,7 @@ def test_a_node_can_continue_alone_after_losing_its_cluster(growing: GrowingClus
     assert [edit(b, project, counter) for counter in range(1, 21)] == answers
     b.stop()
     run("cluster", "leave", b.data)
-    del b._command[-2:]  # --cluster CONFIG
+    del b.command[-2:]  # --cluster CONFIG
     b.start()
     assert [edit(b, project, counter) for counter in range(1, 22)] == [*answers, (200, {"version": 22})]
 
@@ -202,7 +202,7 @@ def test_a_node_killed_while_leaving_continues_alone(growing: GrowingCluster, in
     a.stop()
     (a.data / "raft").rename(a.data / "raft.left")
     if not in_cluster:
-        del a._command[-2:]
+        del a.command[-2:]
     for known in (20, 21):
         a.start()
         assert [edit(a, project, counter) for counter in range(1, known + 1)] == answers

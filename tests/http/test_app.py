@@ -502,7 +502,7 @@ def test_shutdown_tells_clients_when_to_reconnect(tmp_path: Path) -> None:  # W9
         ):
             lines = stream.iter_lines()
             assert next(lines).startswith("id: 1@")
-            server._server.should_exit = True
+            server.begin_shutdown()
             message = ws.receive()
             assert (message["code"], ws.closed()) == ("restart", 1012)
             assert 0 < message["retry_after"] < 60

@@ -18,6 +18,7 @@ from prometheus_client.parser import text_string_to_metric_families
 from websockets.sync.client import connect
 
 from bench.raw import Frames, hello, push, text_frame, upgrade
+from sharelite.catalog.catalog import Catalog
 from sharelite.cli import http_server
 from sharelite.config import Limits
 from tests.support.pipeline_internals import PipelineInternals
@@ -394,7 +395,8 @@ def test_clients_of_a_stopped_project_are_disconnected_and_can_resume(tmp_path: 
         with server.open(project) as ws, server.open(project) as other:
             ws.push("a", text="x")
             assert versions(ws, 2) == versions(other, 2) == [2]
-            (opened,) = server.app.state.backend.catalog._open_projects.all()
+            catalog: Catalog = server.app.state.backend.catalog
+            (opened,) = catalog.open_projects()
             PipelineInternals(opened).break_log()
             ws.push("b", text="y")
             for each in (ws, other):

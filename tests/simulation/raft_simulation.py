@@ -214,7 +214,7 @@ class World:
         self._leaders: dict[int, str] = {}
         self._votes: dict[tuple[str, int], str] = {}
         self._chains: dict[int, int] = {}
-        self._records: dict[int, bytes] = {}
+        self.records: dict[int, bytes] = {}
         self._acked: dict[bytes, int] = {}
         self._newest_ack = 0
         self._calm = False
@@ -318,9 +318,9 @@ class World:
 
     def _check_acked(self, upto: int) -> None:
         for payload, index in self._acked.items():
-            if self._records.get(index) != payload:
+            if self.records.get(index) != payload:
                 self.fail(f"{payload!r} was acknowledged at {index} and is not there")
-        if len(set(self._records.values())) != len(self._records):
+        if len(set(self.records.values())) != len(self.records):
             self.fail("a record was delivered twice, under two indexes")
 
     def _described(self, machine: Machine) -> str:
@@ -468,8 +468,8 @@ class World:
     def _deliver(self, running: NodeProcess, event: CommittedRecords) -> None:
         owner = running.owner
         for index, term, payload in event.records:
-            if self._records.setdefault(index, payload) != payload:
-                self.fail(f"record {index} is {self._records[index]!r} here and {payload!r} there")
+            if self.records.setdefault(index, payload) != payload:
+                self.fail(f"record {index} is {self.records[index]!r} here and {payload!r} there")
             if index > owner.upto:
                 owner.chain = zlib.crc32(payload, owner.chain + index & 0xFFFFFFFF)
                 owner.upto = index

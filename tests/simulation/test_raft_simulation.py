@@ -46,7 +46,7 @@ def test_a_new_member_catches_up_over_slow_links() -> None:  # K12
 def test_a_simulation_is_reproducible() -> None:
     for seed in (3, 17):
         first, second = World(seed).run(), World(seed).run()
-        assert (first.counts, first._records) == (second.counts, second._records)
+        assert (first.counts, first.records) == (second.counts, second.records)
 
 
 def faulty_plan(nodes: int = 3, **more: Any) -> Plan:

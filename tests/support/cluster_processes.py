@@ -31,10 +31,10 @@ class NodeProcess(RunningServer):
         path.write_text(to_toml(config, "cluster.key"))
         super().__init__(folder / config.node, "--cluster", str(path), *options)
         port = int(config.me.url.rsplit(":", 1)[1])
-        self._command[self._command.index("--port") + 1] = str(port)
+        self.command[self.command.index("--port") + 1] = str(port)
         self.port, self.url = port, config.me.url
         if network is not None:
-            self._command = [*network.inside(self.name), *self._command]
+            self.command = [*network.inside(self.name), *self.command]
 
     def dial(self, timeout: float) -> socket.socket:
         """Connect to the address that serves clients. Raises OSError."""
@@ -49,7 +49,7 @@ class NodeProcess(RunningServer):
         """Start without waiting until the node is ready."""
         with self.log.open("ab") as log:
             self.process = subprocess.Popen(
-                self._command, cwd=self.data.parent, env=self._environment, stdin=subprocess.DEVNULL, stdout=log,
+                self.command, cwd=self.data.parent, env=self._environment, stdin=subprocess.DEVNULL, stdout=log,
                 stderr=log,
             )  # fmt: skip
 

@@ -51,8 +51,7 @@ class InProcessCluster:
 
     def run(self, name: str, work: Any) -> Any:
         """Run a coroutine on the event loop of a node."""
-        node = self.node(name)
-        return asyncio.run_coroutine_threadsafe(work, node._loop).result(TIMEOUT)
+        return asyncio.run_coroutine_threadsafe(work, self[name].loop).result(TIMEOUT)
 
     def node(self, name: str) -> ClusterNode:
         found = self.serving[name].app.state.backend.node

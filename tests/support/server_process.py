@@ -28,7 +28,7 @@ class RunningServer:
         self.data, self.port = data, free_port()
         self.url = f"http://127.0.0.1:{self.port}"
         self.log = data.parent / f"{data.name}.log"
-        self._command = [*self.python(), "-m", *self.module(command), "--port", str(self.port), *options]
+        self.command = [*self.python(), "-m", *self.module(command), "--port", str(self.port), *options]
         self._environment = {**os.environ, **environment}
         self.process: subprocess.Popen[bytes] | None = None
 
@@ -60,7 +60,7 @@ class RunningServer:
     def start(self) -> None:
         with self.log.open("ab") as log:
             self.process = subprocess.Popen(
-                self._command,
+                self.command,
                 cwd=self.working_directory(),
                 env=self._environment,
                 stdin=subprocess.DEVNULL,

@@ -64,9 +64,12 @@ class ServerThread:
     ) -> None:
         self.stop()
 
+    def begin_shutdown(self) -> None:
+        self._server.should_exit = True
+
     def stop(self) -> None:
         self.http.close()
-        self._server.should_exit = True
+        self.begin_shutdown()
         self._thread.join(TIMEOUT)
         assert not self._thread.is_alive()
 
@@ -110,6 +113,7 @@ class ServerThread:
             self._ready.set()
 
     async def _serve(self) -> None:
+        self.loop = asyncio.get_running_loop()
         async with self.app.running():
             schedule = getattr(self.app, "schedule", run_now)  # an application around Sharelite has none
             config = uvicorn_config(self.app, schedule, lifespan="off")

@@ -37,6 +37,10 @@ class FileHost:
     gate: threading.Event | None = None
     _lock: threading.Lock = field(default_factory=threading.Lock)
 
+    def count_request(self) -> None:
+        with self._lock:
+            self.requests += 1
+
     def count(self, bytes: int) -> None:
         with self._lock:
             self.sent += bytes
@@ -91,8 +95,7 @@ class FileRequestHandler(BaseHTTPRequestHandler):
 
     def database(self, path: Path) -> None:
         host = self.serving
-        with host._lock:
-            host.requests += 1
+        host.count_request()
         if host.gate is not None:
             host.gate.wait()
         if host.status is not None:

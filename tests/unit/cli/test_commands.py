@@ -96,7 +96,7 @@ def test_unwritable_files_are_named(tmp_path: Path) -> None:  # L18, W25
         project = server.create("plan", NOTES)
         server.stop()
         (data / "projects" / project / "log.db").chmod(0o444)
-        server._command[:0] = UNPRIVILEGED
+        server.command[:0] = UNPRIVILEGED
         server.start()
         change = {"changes": [["i", "note", ["a"], {}]]}
         for answer in (
