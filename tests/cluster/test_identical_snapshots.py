@@ -59,12 +59,12 @@ def long_row_project(cluster: InProcessCluster) -> str:
 def flip(cluster: InProcessCluster, node: str, project: str) -> None:
     """Flip an unused bit in the database of a running node, as another build of SQLite might have written it."""
 
-    async def prepare() -> None:
+    async def checkpoint() -> None:
         found = await open_project(cluster, node, project)
         async with found.exclusive():
             await found.run_exclusive(PipelineInternals(found).pipeline.checkpoint)
 
-    cluster.run(node, prepare())
+    cluster.run(node, checkpoint())
     path = cluster.folder / node / "projects" / project / "data.db"
     content = bytearray(path.read_bytes())
     (place,) = [end for end in range(PAGE_SIZE, len(content) + 1, PAGE_SIZE) if _tail(content, end)]

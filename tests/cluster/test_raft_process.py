@@ -192,14 +192,14 @@ def test_status_requests_do_not_disturb_proposals(cluster: RealCluster) -> None:
     handle, owner = cluster.handles[leader], cluster.owners[leader]
     found: list[list[Future[Proposal]]] = []
 
-    def request_status(name: int) -> None:
+    def propose(name: int) -> None:
         futures = []
         for number in range(200):
             futures.append(handle.propose(b"%d.%d" % (name, number)))
             handle.status()
         found.append(futures)
 
-    threads = [threading.Thread(target=request_status, args=(name,)) for name in range(4)]
+    threads = [threading.Thread(target=propose, args=(name,)) for name in range(4)]
     for thread in threads:
         thread.start()
     for thread in threads:

@@ -445,10 +445,10 @@ def test_transaction_statements_are_understood(sql: str) -> None:  # D4
 def lose_the_next_answer(connection: Connection) -> None:
     """The server processes the next request, but its response is lost."""
     wire = connection._failover.ensure_connected()
-    ask = wire.request
+    request = wire.request
 
     def cut(type: str, **members: Any) -> dict[str, Any]:
-        ask(type, **members)
+        request(type, **members)
         wire.close()
         raise SocketLost("the answer did not come")
 
