@@ -11,7 +11,7 @@ from typing import Any, Literal
 
 from ..model import Value
 from .canonical_json import InvalidValue, canonical, is_well_formed, parse
-from .contract_errors import Schema
+from .contract_errors import Schema, join
 
 ColumnType = Literal["TEXT", "INTEGER", "REAL", "BLOB", "ANY"]
 #: How a stored cell converts to JSON. `plain`: unchanged. `boolean`: 0 or 1. `json`: canonical JSON text. `base64`:
@@ -95,7 +95,7 @@ class Column:
     @property
     def pointer(self) -> str:
         """JSON pointer of the property within its row."""
-        return "".join("/" + step.replace("~", "~0").replace("/", "~1") for step in self.path or (self.name,))
+        return join("", *(self.path or (self.name,)))
 
     def to_stored(self, value: Any) -> Value:
         """Convert a value received from a client to its stored form. Raises InvalidValue."""

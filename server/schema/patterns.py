@@ -20,6 +20,7 @@ from .ambiguity import (
     CharacterSet,
     Concatenation,
     Node,
+    Ranges,
     Repeat,
     SlowPattern,
     check_speed,
@@ -29,7 +30,6 @@ from .ambiguity import (
 MAX_LENGTH = 1000
 MAX_REPEAT = 1000
 MAX_CODE_POINT = sys.maxunicode
-Ranges = tuple[tuple[int, int], ...]
 
 _SYNTAX = set("^$\\.*+?()[]{}|/")
 _CONTROL = {"n": "\n", "r": "\r", "t": "\t", "f": "\f", "v": "\v", "0": "\0"}

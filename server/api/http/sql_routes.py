@@ -3,8 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import AsyncGenerator
-from contextlib import AsyncExitStack, aclosing
+from contextlib import AsyncExitStack
 from typing import TYPE_CHECKING, Any
 
 from starlette.requests import Request
@@ -20,7 +19,7 @@ from ...sql import sql_requests
 from ...sql.transaction_lease import WRITING, LeaseExpired
 from . import error_responses, request_body
 from .backend import IDENTITY, backend
-from .responses import Stream, json_response
+from .responses import Stream, json_response, prefetch_first
 
 if TYPE_CHECKING:
     from ...auth import Identity, Role
@@ -48,7 +47,7 @@ async def run(request: Request) -> Response:
         try:
             return json_bytes(await project_sql.run(project, sql, identity.user))
         except project_sql.StatementRejected as rejected:
-            return error_responses.response(rejected, version=rejected.version)
+            return error_responses.response(rejected)
 
 
 async def _define_on_leader(node: ClusterNode, record: ProjectRecord, identity: Identity, raw: bytes) -> Response:
@@ -60,6 +59,7 @@ async def _define_on_leader(node: ClusterNode, record: ProjectRecord, identity: 
 
 
 async def begin(request: Request) -> Response:
+    """Begin an interactive transaction."""
     server = backend(request)
     record, identity, _ = await server.authorize(request, "reader")
     options = await request_body.decode(await _read_body(request, server), sql_requests.BeginTransaction)
@@ -110,7 +110,7 @@ async def commit(request: Request) -> Response:
         async with server.catalog.hold(record.id) as project:
             outcome = await _commit_or_repeat(server, project, identity, name, id, tag)
     except project_sql.StatementRejected as rejected:
-        return error_responses.response(rejected, version=rejected.version)
+        return error_responses.response(rejected)
     return json_response(commit_response(outcome))
 
 
@@ -150,16 +150,7 @@ async def _ndjson_response(project: Project, sql: sql_requests.SqlRequest, stack
     if not sql.reads:
         raise BadRequest(f"{NDJSON} is only available for statements that only read; accept JSON instead")
     await project_sql.wait_for_consistency(project, sql)
-    lines = project_sql.stream_lines(project, sql)
-    first = await anext(lines, b"")
-
-    async def all_lines() -> AsyncGenerator[bytes]:
-        async with aclosing(lines):
-            yield first
-            async for line in lines:
-                yield line
-
-    return Stream(all_lines(), NDJSON, stack)
+    return Stream(await prefetch_first(project_sql.stream_lines(project, sql)), NDJSON, stack)
 
 
 async def _read_statements(request: Request, server: Backend) -> bytes:

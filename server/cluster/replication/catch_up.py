@@ -21,13 +21,13 @@ from ...catalog.project_folders import CATALOG_ID, FilesNotHere
 from ...errors import NotFound, NotProcessed, Quarantined, ShareliteError, Unavailable
 from ...project.project import Project
 from ...storage.files import Files
-from ...sync.digests import chain
+from ...sync.digests import START, chain
 from ...sync.project_log import LogPosition, read_records
 from ..apply_queue import ApplyQueue
 from ..cluster_replicator import ClusterReplicator
 from ..node_links import NodeLinks, RemoteError, Unreachable
 from ..record_payload import DIGEST_BYTES, ProposedEntry
-from .file_copies import FileCopies
+from .file_copies import CopyRequest, FileCopies
 from .replicated_catalog import ReplicatedCatalog
 
 logger = logging.getLogger(__name__)
@@ -41,8 +41,7 @@ PAGE_BYTES = 4 << 20
 REQUEST_SECONDS = 60.0
 POLL_SECONDS = 0.2
 COPYING = "it is being copied from other nodes"
-INITIAL_DIGEST = bytes(32)
-EMPTY_POSITION = LogPosition(0, 0, INITIAL_DIGEST)
+EMPTY_POSITION = LogPosition(0, 0, START)
 
 
 class CatchUp:
@@ -205,7 +204,7 @@ class CatchUp:
             await asyncio.sleep(POLL_SECONDS / 10)  # the position is known only once the queue is empty
         seq, version, digest = await self._position(id)
         if id != CATALOG_ID and apply_queue.first() is None:
-            await self._copies.fetch(id, (index, rows, version), self._source_nodes(sources), sources)
+            await self._copies.fetch(id, CopyRequest(index, rows, version), self._source_nodes(sources), sources)
             seq, version, digest = await self._position(id)
         while True:
             answer = await self._request_log([id, seq, index], sources)
@@ -262,7 +261,7 @@ class CatchUp:
         id, after, index = content
         async with self._hold_at_index(id, index) as project:
             base, page = await project.readers.log(lambda reader: read_records(reader, after, PAGE_BYTES))
-            return [project.epoch, INITIAL_DIGEST if after == 0 else base, page]
+            return [project.epoch, START if after == 0 else base, page]
 
     @asynccontextmanager
     async def _hold_at_index(self, id: str, index: int) -> AsyncIterator[Project]:

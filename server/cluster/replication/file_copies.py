@@ -14,7 +14,7 @@ from collections.abc import Awaitable, Callable, Sequence
 from contextlib import AbstractAsyncContextManager, closing
 from hashlib import sha256
 from pathlib import Path
-from typing import Any
+from typing import Any, NamedTuple
 
 import apsw
 
@@ -47,8 +47,13 @@ ATTEMPTS = 5
 RETRY_SECONDS = 1.0
 PARTIAL_SUFFIX = ".part"
 
-#: The index that the copy must include, whether to copy rows even if the log is short, and the local version.
-CopyRequest = tuple[int, bool, int]
+
+class CopyRequest(NamedTuple):
+    """`raft_index`: the copy must include everything up to it. `force_rows`: copy the rows even if the log is short."""
+
+    raft_index: int
+    force_rows: bool
+    local_version: int
 
 
 class FileCopies:
@@ -77,7 +82,7 @@ class FileCopies:
         links.handle("copy", self._handle_copy)
 
     async def fetch(
-        self, project: str, wanted: CopyRequest, nodes: Sequence[str], sources: frozenset[str] | None
+        self, project: str, request: CopyRequest, nodes: Sequence[str], sources: frozenset[str] | None
     ) -> None:
         """Copy the rows and log of a project that is missing or far behind, reusing local data. If no node has a usable
         copy, the local log is unchanged or longer and can be replayed.
@@ -86,18 +91,18 @@ class FileCopies:
         """
         folder = self._data / "projects" / project
         try:
-            manifest = await self._copy_rows(project, wanted, nodes, folder)
+            manifest = await self._copy_rows(project, request, nodes, folder)
             if manifest is not None and await self._copy_log(
-                manifest, wanted[0], sources, folder / f"log.db{PARTIAL_SUFFIX}"
+                manifest, request.raft_index, sources, folder / f"log.db{PARTIAL_SUFFIX}"
             ):
                 await asyncio.to_thread(self._move_into_place, folder)
                 logger.info("project %s: %d bytes of rows were copied", project, manifest.size)
         except (ShareliteError, apsw.Error, OSError, ValueError) as problem:
             logger.warning("project %s is replayed instead of copied: %s", project, problem)
-        await asyncio.to_thread(self._clean_up, folder, wanted[2])
+        await asyncio.to_thread(self._clean_up, folder, request.local_version)
 
     async def _copy_rows(
-        self, project: str, wanted: CopyRequest, nodes: Sequence[str], folder: Path
+        self, project: str, request: CopyRequest, nodes: Sequence[str], folder: Path
     ) -> Manifest | None:
         """Copy and check the rows. None if the log is short or no node can provide them."""
         for attempt in range(ATTEMPTS):
@@ -105,7 +110,7 @@ class FileCopies:
                 await asyncio.sleep(RETRY_SECONDS)
             for node in nodes:
                 try:
-                    offer = await self._links.request(node, "copy", [project, *wanted], SNAPSHOT_SECONDS)
+                    offer = await self._links.request(node, "copy", [project, *request], SNAPSHOT_SECONDS)
                     if offer is None:
                         return None
                     manifest = decode(offer, f"the manifest of node {node}")
