@@ -43,7 +43,7 @@ MAX_PREPARED, MAX_PREPARED_TEXT = 1000, 4 << 20
 SHUTTING_DOWN = "the server is shutting down"
 
 
-class _Message(Struct):
+class _SqlMessage(Struct):
     """Members of all messages, and those of the short ones."""
 
     type: str
@@ -60,7 +60,7 @@ class _Message(Struct):
     version: int = 0
 
 
-_decode = msgspec.json.Decoder(_Message).decode
+_decode = msgspec.json.Decoder(_SqlMessage).decode
 
 
 class SqlSockets:
@@ -264,7 +264,7 @@ class SqlConnection:
             error = {"code": problem.code, "message": str(problem), "errors": problem.errors}
             await self._send_message("error", n=message.n, error=error, **more)
 
-    async def _sql(self, message: _Message, text: str) -> None:
+    async def _sql(self, message: _SqlMessage, text: str) -> None:
         if len(text) > LARGE_CHARACTERS:
             request = await asyncio.to_thread(sql_requests.decode, text, self._prepared)
         else:
@@ -313,7 +313,7 @@ class SqlConnection:
             else:
                 await self._send_text(b'{"type":"rows","n":%d,%b}' % (n, piece))
 
-    async def _prepare(self, message: _Message) -> None:
+    async def _prepare(self, message: _SqlMessage) -> None:
         size = sum(map(len, self._prepared.values())) + len(message.sql)
         if len(self._prepared) >= MAX_PREPARED or size > MAX_PREPARED_TEXT:
             raise RateLimited("prepared statements", 1.0, "release some with `forget`")
@@ -326,7 +326,7 @@ class SqlConnection:
         self._prepared[self._last_prepared_id] = message.sql
         await self._send_message("answer", n=message.n, prepared=self._last_prepared_id, **more)
 
-    async def _begin(self, message: _Message) -> None:
+    async def _begin(self, message: _SqlMessage) -> None:
         if self._transaction is not None:
             raise BadRequest("a transaction is already open; commit it or roll it back")
         mode = allowed_mode(message.mode, self._require_role("editor" if message.mode == "immediate" else "reader"))
@@ -342,7 +342,7 @@ class SqlConnection:
         limits = {"idle": WRITING.idle, "total": WRITING.total}
         await self._send_message("answer", n=message.n, transaction=begun.id, version=begun.version, **limits)
 
-    async def _commit(self, message: _Message) -> None:
+    async def _commit(self, message: _SqlMessage) -> None:
         """Commit the open transaction, or return the outcome of a lost one by its id."""
         assert self._identity is not None
         id, tag = sql_requests.mutation_id(message.id), sql_requests.valid_tag(message.tag)
@@ -407,7 +407,7 @@ class SqlConnection:
             await self._websocket.close(code, reason)
 
 
-def _parse_message(text: str) -> _Message:
+def _parse_message(text: str) -> _SqlMessage:
     try:
         return _decode(text)
     except (msgspec.DecodeError, UnicodeError, RecursionError) as problem:
