@@ -28,7 +28,7 @@ QUERIES = (
 SCRIPT = """async ([queries]) => {
   const start = performance.now();
   const { openViewer } = await import('/client/viewer.js');
-  const viewer = await openViewer({ base: '/published/', lookEvery: 0 });
+  const viewer = await openViewer({ base: '/published/', pollSeconds: 0 });
   await eval(queries[0]);
   const ms = performance.now() - start;
   const first = viewer.traffic;

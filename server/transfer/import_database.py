@@ -66,7 +66,7 @@ def build(path: Path, target: Path, seconds: float, report_progress: ReportProgr
     report_progress("checking", 0, 0)
     with foreign_database(path, clock) as source:
         check(source)
-        report_progress("looking", 0, 0)
+        report_progress("analyzing", 0, 0)
         inferred = infer(survey(source, clock))
         left = _copy_tables(source, target, inferred, report_progress)
     contract = inferred.contract
@@ -157,7 +157,7 @@ def _row_digest(path: Path, report_progress: ReportProgress) -> int:
     total = 0
     with multiprocessing.get_context(system.START_METHOD).Pool(WORKERS) as pool:
         for number, part in enumerate(pool.imap_unordered(_range_digest, ranges)):
-            report_progress("summing", number, len(ranges))
+            report_progress("hashing", number, len(ranges))
             total += part
     return total % digests.MODULUS
 

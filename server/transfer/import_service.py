@@ -230,7 +230,7 @@ class ImportService:
         built = await transfer_worker.build(self._path(job), base, report_progress)
         contract = await self._in_thread(Contract.parse, built.contract)
         job.report = ImportReport(built.rows, built.left)
-        report_progress("making", 0, 0)
+        report_progress("creating", 0, 0)
         assert job.project is not None
         await self._catalog.create_from_import(job.project, job.name, contract, built.base, base, job.user, job.public)
 

@@ -23,7 +23,7 @@ OPEN = """async (project) => {
   const { openViewer } = await import('./client/viewer.js');
   const store = await openStore({ project });
   await store.set('todo/a', { title: 'written' }).confirmed;
-  const viewer = await openViewer({ project, lookEvery: 0 });
+  const viewer = await openViewer({ project, pollSeconds: 0 });
   const [row] = await viewer.query('SELECT title FROM todo');
   const joined = await viewer.join();
   return [row.title, joined.get('todo/a/title')];

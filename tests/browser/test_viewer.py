@@ -26,7 +26,7 @@ MB = 1_000_000
 OPEN = """async ([base, options]) => {
   const { openViewer } = await import('/client/viewer.js');
   try {
-    window.viewer = await openViewer({ base, lookEvery: 0, ...options });
+    window.viewer = await openViewer({ base, pollSeconds: 0, ...options });
     return { version: viewer.snapshot.version, size: viewer.snapshot.size };
   } catch (error) { return { code: error.code, message: error.message }; }
 }"""

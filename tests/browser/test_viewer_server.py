@@ -40,7 +40,7 @@ CONTRACT = {
 MESH, BATCH = 30_000, 900
 OPEN = """async ([project, options]) => {
   const { openViewer } = await import('/client/viewer.js');
-  window.viewer = await openViewer({ project, lookEvery: 0, ...options });
+  window.viewer = await openViewer({ project, pollSeconds: 0, ...options });
   return viewer.snapshot;
 }"""
 
@@ -142,7 +142,7 @@ def test_viewers_of_retired_versions_continue_with_a_newer_one(chromium: Browser
             server.http.post(f"/v1/projects/{project}/mutations", json={"changes": rows}).raise_for_status()
             server.http.head(f"/v1/projects/{project}/db").raise_for_status()
             if turn < 5:
-                page.evaluate(opened + " project, lookEvery: 0 }))", [project])
+                page.evaluate(opened + " project, pollSeconds: 0 }))", [project])
         snapshots = server.app.state.backend.snapshot_stores.of(project)
         assert len(snapshots.retire_old(SnapshotPolicy(unread=0, read=0), 1e12)) == 5
         assert page.evaluate(f"Promise.all(viewers.map((viewer) => {fetch}))") == [["retired", True]] * 5

@@ -23,7 +23,7 @@ export interface FieldNode {
   maximum?: number;
   step?: number;
   /** Maximum length of a text. */
-  longest?: number;
+  maxLength?: number;
   choices?: Tree[];
   /** The table that this property refers to. */
   references?: string;
@@ -89,7 +89,7 @@ function leafNode(leaf: Leaf): FieldNode {
       minimum: number('minimum') ?? number('exclusiveMinimum'),
       maximum: number('maximum') ?? number('exclusiveMaximum'),
       step: number('multipleOf') ?? (kind === 'integer' ? 1 : undefined),
-      longest: number('maxLength'),
+      maxLength: number('maxLength'),
       references: text(sqlOf(schema).references),
       choices: (schema.enum ?? ('const' in schema ? [schema.const] : undefined)) as Tree[] | undefined,
       format: text(schema.format),

@@ -148,8 +148,8 @@ export interface History {
   file(version: number): Promise<Uint8Array>;
 }
 
-/** A past version that the store currently shows (`lookBack`). */
-export interface LookBack {
+/** A past version that the store currently shows (`showPastVersion`). */
+export interface PastVersion {
   readonly version: number;
   /** Returns to the current version. */
   stop(): void;

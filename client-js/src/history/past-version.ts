@@ -4,7 +4,7 @@ import type { Change } from '../core/core-types.js';
 import { overlay, pastOverlays } from '../drafts/overlay.js';
 import { report } from '../errors.js';
 import { internalsOf } from '../store/internals.js';
-import type { History, LookBack, RowDifference } from './history-api.js';
+import type { History, PastVersion, RowDifference } from './history-api.js';
 
 const PAGE_SIZE = 1000;
 /** In milliseconds. Other users may commit many times per second in the meantime. */
@@ -15,7 +15,7 @@ const REFRESH_DELAY_MS = 300;
  * stay hidden until you call `stop`. Resolves when the version is shown. Do not allow editing in the meantime, because
  * edits would be hidden below the past version.
  */
-export async function lookBack(store: Store, history: History, version: number): Promise<LookBack> {
+export async function showPastVersion(store: Store, history: History, version: number): Promise<PastVersion> {
   const { drafts, timers } = internalsOf(store);
   let overlayId: number | undefined, ended = false, baseVersion = -1, cancelTimer: (() => void) | undefined;
   const showChanges = (changes: Change[]): void => {

@@ -17,7 +17,7 @@ import { maxOrderLength } from '../paths/list-position.js';
 import { internalsOf } from '../store/internals.js';
 
 /** Where to move rows. By default, to the end of their list. */
-export interface Spot<P = Registered, K extends string = string> {
+export interface MoveTarget<P = Registered, K extends string = string> {
   /** Path of the row before or after which to insert the moved rows. */
   before?: PathOf<P, K>;
   after?: PathOf<P, K>;
@@ -42,16 +42,16 @@ interface Sibling { key: Key; order: string | null }
  * Call it in a transaction of the store or of a draft. The transaction fails if the move would create a cycle in a
  * tree. With `missing: 'skip'`, rows that another user has deleted are skipped.
  */
-export function move<P, K extends string>(store: Store<P>, t: Transaction<P>, paths: PathOf<P, K> | readonly PathOf<P, K>[], spot: Spot<P, K>): string[] {
+export function move<P, K extends string>(store: Store<P>, t: Transaction<P>, paths: PathOf<P, K> | readonly PathOf<P, K>[], target: MoveTarget<P, K>): string[] {
   const { loaded } = internalsOf(store);
   const rows = [paths].flat().map((path) => rowAt(loaded.place(path), path));
   const [first] = rows;
   if (first === undefined) return [];
   if (rows.some((row) => row.table !== first.table)) throw invalid('rows from different lists cannot be moved together');
-  if (spot.list === undefined) return new Mover(t, first.table, (path) => rowAt(loaded.place(path), path)).move(rows, spot as never);
-  const list = loaded.place(spot.list);
-  if (list.kind !== 'list' || list.table !== first.table) throw invalid(`${spot.list} is not a list of these rows`);
-  const { list: _, ...position } = spot;
+  if (target.list === undefined) return new Mover(t, first.table, (path) => rowAt(loaded.place(path), path)).move(rows, target as never);
+  const list = loaded.place(target.list);
+  if (list.kind !== 'list' || list.table !== first.table) throw invalid(`${target.list} is not a list of these rows`);
+  const { list: _, ...position } = target;
   const moved = rows.map((row) => loaded.place(moveToList(t, row, list)) as RowPlace);
   return new Mover(t, first.table, (path) => rowAt(loaded.place(path), path)).move(moved, position);
 }
@@ -74,18 +74,18 @@ class Mover {
     private readonly row: (path: string) => RowPlace,
   ) {}
 
-  move(rows: readonly RowPlace[], spot: Spot): string[] {
-    const by = this.grouping(spot);
-    const group = this.group(rows[0]!, spot, by);
+  move(rows: readonly RowPlace[], target: MoveTarget): string[] {
+    const by = this.grouping(target);
+    const group = this.group(rows[0]!, target, by);
     if (by !== undefined) for (const row of rows) this.write(row.key, by.column, group);
-    if (this.table.order !== undefined) this.arrange(rows, spot, by, group);
-    else if (spot.before !== undefined || spot.after !== undefined || spot.at !== undefined)
+    if (this.table.order !== undefined) this.arrange(rows, target, by, group);
+    else if (target.before !== undefined || target.after !== undefined || target.at !== undefined)
       throw invalid(`${this.table.name} has no order; set x-sql.order in its contract`);
     return rows.map((row) => row.path);
   }
 
   /** The property whose equal values form a list within the table. */
-  private grouping({ among, under }: Spot): Leaf | undefined {
+  private grouping({ among, under }: MoveTarget): Leaf | undefined {
     const column = among?.replaceAll('/', '.') ?? this.table.tree;
     if (under !== undefined && this.table.tree === undefined) throw invalid(`${this.table.name} is not a tree; set x-sql.tree in its contract`);
     const by = this.table.root.leaves.find((leaf) => leaf.column === column);
@@ -94,7 +94,7 @@ class Mover {
   }
 
   /** The value as stored: NULL for the default. */
-  private group({ key }: RowPlace, { under, among, value }: Spot, by: Leaf | undefined): Value {
+  private group({ key }: RowPlace, { under, among, value }: MoveTarget, by: Leaf | undefined): Value {
     if (by === undefined) return null;
     if (among !== undefined && value !== undefined) return storeLeaf(by, value, pointerOf(by.column));
     if (typeof under === 'string') return this.row(under).key[0]!;
@@ -104,10 +104,10 @@ class Mover {
     return storeLeaf(by, showLeaf(by, found[by.column]) ?? null, '');
   }
 
-  private arrange(rows: readonly RowPlace[], spot: Spot, by: Leaf | undefined, group: Value): void {
+  private arrange(rows: readonly RowPlace[], target: MoveTarget, by: Leaf | undefined, group: Value): void {
     const moving = new Set(rows.map((row) => keyText(row.key)));
     const siblings = this.siblings(rows[0]!.key, by, group).filter((sibling) => !moving.has(keyText(sibling.key)));
-    const at = this.position(siblings, spot);
+    const at = this.position(siblings, target);
     // Rows without an order value come first, sorted by key. Those before the insertion point can stay as they are.
     const from = siblings.slice(0, at).findLastIndex((sibling) => sibling.order === null) + 1;
     const all: Sibling[] = [...siblings.slice(from, at), ...rows.map(({ key }) => ({ key, order: null })), ...siblings.slice(at)];
@@ -115,7 +115,7 @@ class Mover {
       if (order !== all[i]!.order) this.write(all[i]!.key, this.table.order!, order);
   }
 
-  private position(siblings: readonly Sibling[], { before, after, at }: Spot): number {
+  private position(siblings: readonly Sibling[], { before, after, at }: MoveTarget): number {
     const anchor = before ?? after;
     if (anchor === undefined) return Math.min(Math.max(at ?? siblings.length, 0), siblings.length);
     const key = keyText(this.row(anchor).key);

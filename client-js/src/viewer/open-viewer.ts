@@ -54,7 +54,7 @@ export async function openViewerOn(options: ViewerOptions, { platform: overrides
     calls.end(new StoreError('closed', 'the viewer could not be opened'));
     throw error;
   }
-  pollForSnapshots(viewer, options.lookEvery ?? DEFAULT_POLL_SECONDS, platform, seen);
+  pollForSnapshots(viewer, options.pollSeconds ?? DEFAULT_POLL_SECONDS, platform, seen);
   return viewer;
 }
 

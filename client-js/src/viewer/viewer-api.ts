@@ -22,7 +22,7 @@ export interface ViewerOptions extends Partial<Pick<OpenOptions, 'project' | 'to
   /** If the host ignores range requests, download files up to this size (in bytes) completely. Default: 32 MiB. */
   wholeBytes?: number;
   /** Seconds between checks for a newer snapshot while the page is visible; 0 disables them. Default: 30. */
-  lookEvery?: number;
+  pollSeconds?: number;
   /** Creates the worker, if the bundler does not find its script. */
   worker?: () => Worker;
 }

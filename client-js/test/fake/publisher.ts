@@ -44,7 +44,7 @@ export class Publisher {
       return { token, end: () => void this.cancelled.add(token) };
     };
     const target = options.base === undefined ? { url: 'http://fake', project: PROJECT } : {};
-    return openViewerOn({ ...target, lookEvery: 0, ...options }, { platform, port: () => this.port(), sign, seen: () => true });
+    return openViewerOn({ ...target, pollSeconds: 0, ...options }, { platform, port: () => this.port(), sign, seen: () => true });
   }
 
   private readonly fetch: Fetch = async (url, init) => {

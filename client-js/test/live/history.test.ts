@@ -2,7 +2,7 @@
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { WebSocket } from 'ws';
 import { createHistory } from '../../src/history/history.js';
-import { lookBack } from '../../src/history/past-version.js';
+import { showPastVersion } from '../../src/history/past-version.js';
 import { createSearch } from '../../src/search/search.js';
 import type { Socket } from '../../src/sync/platform.js';
 import { openStoreOn } from '../../src/store/open-store.js';
@@ -64,7 +64,7 @@ it('shows a past version in an open store without sending anything (H10)', async
   await store!.transact((t) => t.insert('note', { id: 'x', a: 1, points: [{ id: 'p', v: 1 }] })).confirmed;
   const earlier = store!.get('note');
   await store!.transact((t) => { t.set('note/x', { a: 2, points: [] }); t.insert('note', { id: 'y', a: 3 }); }).confirmed;
-  const past = await lookBack(store!, createHistory(target), 2);
+  const past = await showPastVersion(store!, createHistory(target), 2);
   expect(store!.get('note')).toEqual(earlier);
   const { version } = (await other!.transact((t) => { t.delete('note/x'); t.set('note/y/a', 4); }).confirmed) as { version: number };
   await until(store!, () => store!.status.version === version);

@@ -1,7 +1,7 @@
 /** Shared text on the real server. The tests run concurrently, because they mostly wait for compaction. */
 import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
 import * as Y from 'yjs';
-import { bindField, createHistory, createUndoManager, lookBack } from '../../src/index.js';
+import { bindField, createHistory, createUndoManager, showPastVersion } from '../../src/index.js';
 import { timers } from '../../src/sync/platform.js';
 import { openText, watchTexts, type SharedText, type TextOptions } from '../../src/text/index.js';
 import { typesOf } from '../../src/tools/typescript.js';
@@ -230,7 +230,7 @@ describe.concurrent('a shared text', { timeout: 300_000 }, () => {
     const { version } = ada.store.status;
     ada.text.set('three');
     await expectText('three', ada);
-    const past = await lookBack(ada.store, createHistory({ url: server.url, project }), version);
+    const past = await showPastVersion(ada.store, createHistory({ url: server.url, project }), version);
     expect([ada.text.value, ada.text.readOnly]).toEqual(['one two', true]);
     past.stop();
     expect([ada.text.value, ada.text.readOnly, ada.rejectedEdits]).toEqual(['three', false, []]);

@@ -39,7 +39,7 @@ describe('fields of a contract', () => {
     const [id, size, board, look, points] = fieldsAt(document, 'sign/1').fields;
     expect(id).toMatchObject({ kind: 'string', title: 'Id', readOnly: true, extra: {} });
     expect(size).toMatchObject({ kind: 'integer', title: 'Font size', minimum: 1, maximum: 9, step: 1, default: 3, extra: { 'x-component': 'Slider', 'x-index': 2 } });
-    expect(board).toMatchObject({ kind: 'string', longest: 64, references: 'board', extra: {} });
+    expect(board).toMatchObject({ kind: 'string', maxLength: 64, references: 'board', extra: {} });
     expect(look).toMatchObject({ kind: 'object', title: 'Look', fields: [{ choices: ['red', 'blue'] }, { kind: 'json' }] });
     expect(points).toMatchObject({ kind: 'list', fields: [{ name: 'id' }, { name: 'x', step: 0.5 }] });
   });

@@ -129,14 +129,14 @@ function TextEntry(props: ControlProps): ReactElement {
   const { state: { value }, node, name } = props;
   const { ref } = useInteraction<HTMLInputElement>(props, (entry) => (entry.value === '' && node.required ? undefined : entry.value));
   useSyncedValue(ref, String(value ?? ''));
-  return <input ref={ref} type="text" maxLength={node.longest} aria-label={useWords().title(node.title)} data-testid={`text:${name}`} />;
+  return <input ref={ref} type="text" maxLength={node.maxLength} aria-label={useWords().title(node.title)} data-testid={`text:${name}`} />;
 }
 
 function TextArea(props: ControlProps): ReactElement {
   const { state: { value }, node, name } = props;
   const { ref } = useInteraction<HTMLTextAreaElement>(props, (entry) => entry.value);
   useSyncedValue(ref, String(value ?? ''));
-  return <textarea ref={ref} rows={2} maxLength={node.longest} aria-label={useWords().title(node.title)} data-testid={`text:${name}`} />;
+  return <textarea ref={ref} rows={2} maxLength={node.maxLength} aria-label={useWords().title(node.title)} data-testid={`text:${name}`} />;
 }
 
 function ColorEntry(props: ControlProps): ReactElement {

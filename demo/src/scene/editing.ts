@@ -5,7 +5,7 @@
  * commit on release, or is discarded with Escape. With `live`, every frame is a commit, so that other users see the
  * movement. In an edit session, all edits go into one draft until the user saves (one commit) or cancels.
  */
-import { shareDraft, type Draft, type LookBack, type Sent, type Store, type Tree, type Transaction } from 'sharelite';
+import { shareDraft, type Draft, type PastVersion, type Sent, type Store, type Tree, type Transaction } from 'sharelite';
 import { wordsCell } from '../app/words';
 import { Cell } from '../cell';
 
@@ -18,7 +18,7 @@ export class Editing {
   /** Whether other users see each step: as commits, or in a session as a preview that is never stored. */
   readonly live = new Cell(false);
   /** The past version that is shown instead of the current one. Editing is disabled in the meantime. */
-  readonly pastVersion = new Cell<LookBack | undefined>(undefined);
+  readonly pastVersion = new Cell<PastVersion | undefined>(undefined);
   private dragDraft: Draft | undefined;
   private isInteracting = false;
   private stopSharing: (() => void) | undefined;

@@ -3,7 +3,7 @@
  * it.
  */
 import { useEffect, useMemo, useState, type FormEvent, type ReactElement } from 'react';
-import { createHistory, lookBack, type History } from 'sharelite';
+import { createHistory, showPastVersion, type History } from 'sharelite';
 import { useStatus } from 'sharelite/react';
 import { versionsCell } from '../app/commands';
 import { useApp, type AppServices } from '../app/context';
@@ -90,7 +90,7 @@ function NameForm({ history, version, onNamed }: { history: History; version: nu
 /** Shows a past version on the map; undefined returns to the current one. */
 async function showVersion({ store, editing, notify }: AppServices, history: History, version: number | undefined): Promise<void> {
   try {
-    const next = version === undefined ? undefined : await lookBack(store, history, version);
+    const next = version === undefined ? undefined : await showPastVersion(store, history, version);
     editing.pastVersion.get()?.stop();
     editing.pastVersion.set(next);
   } catch (error) {

@@ -10,7 +10,7 @@ const PRELOADED_PATHS = ['scene', 'layer', 'route', 'area'];
 const POLL_SECONDS = 10;
 
 export async function openView(project: string): Promise<Opened> {
-  const viewer = await openViewer({ ...clientOptions(project), lookEvery: POLL_SECONDS });
+  const viewer = await openViewer({ ...clientOptions(project), pollSeconds: POLL_SECONDS });
   assertScene(viewer);
   await Promise.all(PRELOADED_PATHS.map((path) => viewer.fetch(path)));
   const store: Store<any> = new ViewStore(viewer);
