@@ -297,7 +297,9 @@ class World:
     def _is_converged(self) -> bool:
         """Whether there is one leader, all members are at the same position, and a new write has succeeded."""
         leading = [
-            machine for machine in self.places.values() if machine.running and machine.running.node.established()
+            machine
+            for machine in self.places.values()
+            if machine.running and machine.running.node.is_established_leader()
         ]
         if not leading:
             return False
@@ -426,7 +428,7 @@ class World:
         first = self._leaders.setdefault(node.term, machine.member.id)
         if first != machine.member.id:
             self.fail(f"{first} and {machine.member.id} both lead term {node.term}")
-        for name, matched in node.matched().items():
+        for name, matched in node.match_indexes().items():
             other = self.places[name].running
             if (
                 other is None
@@ -436,10 +438,10 @@ class World:
                 continue
             if other.node.journal.term_at(matched) != node.journal.term_at(matched):
                 self.fail(f"{machine.member.id} believes that {name} has its entry {matched}")
-        if node.established():
+        if node.is_established_leader():
             for other_machine in self.places.values():
                 other = other_machine.running
-                if other is not None and other.node.term < node.term and other.node.established():
+                if other is not None and other.node.term < node.term and other.node.is_established_leader():
                     with self._on(other_machine):
                         holds = other.node.guard.has_lease()
                     if holds:
@@ -646,7 +648,11 @@ class World:
                 self._restart(machine)
 
     def _leader(self) -> Machine | None:
-        found = [machine for machine in self.places.values() if machine.running and machine.running.node.established()]
+        found = [
+            machine
+            for machine in self.places.values()
+            if machine.running and machine.running.node.is_established_leader()
+        ]
         return self.rng.choice(found) if found else None
 
     def _transfer_leadership(self) -> None:

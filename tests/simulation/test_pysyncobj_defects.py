@@ -310,7 +310,7 @@ def test_t6_an_acknowledgement_counts_in_its_own_term_only(time: Time) -> None: 
     ours.lead(time)
     ours.ack(C, ours.journal.last, at=0)
     ours.ack(C, ours.journal.last + 40, at=1)
-    assert (ours.node.matched()[C], ours.node.commit) == (0, 1)
+    assert (ours.node.match_indexes()[C], ours.node.commit) == (0, 1)
     ours.ack(C, ours.journal.last, at=1)
     assert ours.node.commit == ours.journal.last
 
@@ -471,7 +471,7 @@ def test_a_leader_steps_down_for_a_higher_term(time: Time) -> None:  # K6
     ours = OurNode()
     ours.lead(time)
     ours.ack(B, ours.journal.last, at=1)
-    assert ours.node.established()
+    assert ours.node.is_established_leader()
     ours.ack(C, 1, at=7)
     assert (ours.node._isLeader(), ours.node.term, ours.journal.vote) == (False, 7, None)
 
@@ -479,7 +479,7 @@ def test_a_leader_steps_down_for_a_higher_term(time: Time) -> None:  # K6
 def test_lost_leadership_is_always_reported(time: Time) -> None:  # K3
     ours = OurNode()
     roles = RoleTracker(ours.node, DeliveryCursor(ours.node))
-    ours.node.on_lost = roles.on_leadership_lost
+    ours.node.on_leadership_lost = roles.on_leadership_lost
     ours.lead(time)
     ours.ack(B, ours.journal.last, at=1)
     assert [role.leader for role in roles.take()] == [False]

@@ -86,8 +86,8 @@ class RoleTracker:
 
     def _current_role(self) -> RaftRole:
         node = self._node
-        leads = node.established() and self._delivery.cursor >= self._required_index()
-        leader = node.me.id if leads else node.follows()
+        leads = node.is_established_leader() and self._delivery.cursor >= self._required_index()
+        leader = node.me.id if leads else node.active_leader()
         return RaftRole(
             leads, node.term, leader.rpartition(".")[0] if leader and (leads or not node._isLeader()) else None
         )
@@ -118,7 +118,7 @@ class ReadBarriers:
 
     def request(self, strict: bool, resolve: Callable[[int | None], None]) -> None:
         node = self._node
-        if not node.established():
+        if not node.is_established_leader():
             resolve(None)
         elif not strict and node.guard.has_lease():
             resolve(node.commit)
@@ -132,7 +132,11 @@ class ReadBarriers:
         node = self._node
         if not self._waiting:
             return
-        leads, confirmed_at, now = node.established(), node.guard.quorum_confirmed_at(), pysyncobj_engine.now()
+        leads, confirmed_at, now = (
+            node.is_established_leader(),
+            node.guard.quorum_confirmed_at(),
+            pysyncobj_engine.now(),
+        )
         while self._waiting:
             oldest = self._waiting[0]
             if not leads or oldest.term != node.term or now - oldest.requested_at > self._timeout:

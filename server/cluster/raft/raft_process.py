@@ -211,7 +211,7 @@ class RaftProcess:
                 self._send(PipeMessage.ANSWER, call, msgspec.msgpack.encode(self._status()))
             case [PipeMessage.STOP]:
                 raise PipeClosed
-            case _ if not node.leads():
+            case _ if not node.is_leader():
                 raise RaftNotLeader(None)
             case [PipeMessage.ADD, call, *member]:
                 index = node.change_members(members.with_member(node.members(), Member(*member)))
@@ -238,7 +238,7 @@ class RaftProcess:
     def _status(self) -> Status:
         node, journal = self.node, self.node.journal
         connected = frozenset(peer.rpartition(".")[0] for peer in node.connected())
-        matched = {peer.rpartition(".")[0]: index for peer, index in node.matched().items()}
+        matched = {peer.rpartition(".")[0]: index for peer, index in node.match_indexes().items()}
         return Status(
             node.me.node, self._roles.reported, node.members(), connected, journal.base + 1, journal.last, node.commit,
             self._delivery.cursor, journal.snapshot.index, matched, self._transport.incarnations, journal.size,
@@ -251,7 +251,7 @@ class RaftProcess:
             call, index, term = self._changes[0]
             if node.commit >= index and node.journal.term_at(index) in (term, None):
                 self._send(PipeMessage.ANSWER, call, None)
-            elif node.term != term or not node.leads():
+            elif node.term != term or not node.is_leader():
                 self._send(PipeMessage.REJECTION, call, "unknown", "")
             else:
                 return
@@ -259,7 +259,7 @@ class RaftProcess:
 
     def _finish_transfers(self) -> None:
         for call, (target, until) in list(self._transfers.items()):
-            if not self.node.leads():
+            if not self.node.is_leader():
                 del self._transfers[call]
                 self._send(PipeMessage.ANSWER, call, None)
             elif pysyncobj_engine.now() > until:
@@ -272,7 +272,7 @@ class RaftProcess:
     def _watch_owner(self) -> None:
         """Hand over leadership if the serving process of this leader does not respond."""
         now = pysyncobj_engine.now()
-        if not self.node.leads():
+        if not self.node.is_leader():
             self._pinged_at = None
         elif self._pinged_at is None and now >= self._next_ping:
             self._pinged_at = now
