@@ -68,7 +68,7 @@ class RecordingTransport(Transport):  # type: ignore[misc]
         return True
 
 
-class StockNode(SyncObj):  # type: ignore[misc]
+class StockNode(SyncObj):
     """The plain library, advanced by the test."""
 
     opened: ClassVar[list[StockNode]] = []

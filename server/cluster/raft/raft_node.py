@@ -78,7 +78,7 @@ class JournalSnapshots:
         return None
 
 
-class RaftNode(SyncObj):  # type: ignore[misc]
+class RaftNode(SyncObj):
     """`on_leadership_lost` is called immediately when leadership is lost, in the middle of a tick."""
 
     guard_class = MessageGuard
