@@ -18,12 +18,12 @@ LAYERS: dict[str, dict[str, Any]] = {
     "regions": {"title": "Regions", "color": "#8fa3ba"},
 }
 
-_JOURNEY = {"layer": "journeys"}
-_WALK = _JOURNEY | {"line.dash": "dotted", "line.width": 3.5}
+_ROUTE = {"layer": "journeys"}
+_WALK = _ROUTE | {"line.dash": "dotted", "line.width": 3.5}
 
 ROUTES: dict[str, tuple[dict[str, Any], list[tuple[str, str]]]] = {
     "world": (
-        _JOURNEY
+        _ROUTE
         | {"title": "Round the world", "closed": True, "line.color": "#f4d35e", "line.width": 2, "line.arrows": True},
         [
             ("London", "GB"), ("Istanbul", "TR"), ("Mumbai", "IN"), ("Singapore", "SG"), ("Sydney", "AU"),
@@ -31,7 +31,7 @@ ROUTES: dict[str, tuple[dict[str, Any], list[tuple[str, str]]]] = {
         ],
     ),
     "silk": (
-        _JOURNEY | {"title": "Silk Road", "line.color": "#ff9e6b", "line.width": 2.5},
+        _ROUTE | {"title": "Silk Road", "line.color": "#ff9e6b", "line.width": 2.5},
         [
             ("Xi’an", "CN"), ("Lanzhou", "CN"), ("Dunhuang", "CN"), ("Kashgar", "CN"), ("Samarkand", "UZ"),
             ("Bukhara", "UZ"), ("Tehran", "IR"), ("Baghdad", "IQ"), ("Istanbul", "TR"), ("Venice", "IT"),

@@ -6,7 +6,7 @@ import { ENGINES } from '../engines.js';
 import { SCENE } from './contract.js';
 import { FakeDevice } from './device.js';
 import { FakeServer, PROJECT } from './server.js';
-import { settled } from './store.js';
+import { waitForIdle } from './store.js';
 
 const DOWNLOAD_REQUEST = `GET /v1/projects/${PROJECT}/db`;
 
@@ -54,7 +54,7 @@ export class DeviceScenario {
   }
 
   async settle(): Promise<void> {
-    for (let i = 0; i < 5; i++) await settled();
+    for (let i = 0; i < 5; i++) await waitForIdle();
   }
 
   async goOffline(): Promise<void> {

@@ -7,7 +7,7 @@ import { internalsOf } from '../../src/store/internals.js';
 import { createUndoManager } from '../../src/undo/undo.js';
 import { ENGINES } from '../engines.js';
 import { FakeServer } from '../fake/server.js';
-import { settled, connectStore } from '../fake/store.js';
+import { waitForIdle, connectStore } from '../fake/store.js';
 import { attempt, digestOf } from '../helpers.js';
 
 const id = { type: 'string' };
@@ -110,7 +110,7 @@ export class FakeScenario implements Scenario {
     this.server.flush();
     for (let i = 0; i < 60 && this.editors.some(({ store }) => store.status.pending > 0 || store.status.connection !== 'online' || store.status.version < this.server.version); i++) {
       await this.server.clock.advance(i < 10 ? 100 : 5000);
-      await settled();
+      await waitForIdle();
     }
   }
 
@@ -186,7 +186,7 @@ export const editorStep: fc.Arbitrary<EditorStep> = fc.oneof(
 /** A random action of one editor, or a fault of the network or the server. */
 export const step: fc.Arbitrary<Step> = fc.oneof(
   { weight: 50, arbitrary: editorStep },
-  { weight: 6, arbitrary: fc.constant<Step>(() => settled()) },
+  { weight: 6, arbitrary: fc.constant<Step>(() => waitForIdle()) },
   { weight: 1, arbitrary: fc.constant<Step>((scenario) => void (scenario.server.paused = true)) },
   { weight: 2, arbitrary: fc.constant<Step>((scenario) => {
     scenario.server.paused = false;

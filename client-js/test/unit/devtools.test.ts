@@ -8,7 +8,7 @@ import { openStoreOn } from '../../src/index.js';
 import { ENGINES } from '../engines.js';
 import { SCENE } from '../fake/contract.js';
 import { FakeServer, PROJECT } from '../fake/server.js';
-import { settled } from '../fake/store.js';
+import { waitForIdle } from '../fake/store.js';
 
 const X = 'annotation/a1/x';
 
@@ -22,7 +22,7 @@ beforeEach(async () => {
   server.commit([['i', 'annotation', ['a1'], { name: 'One', order: 'a0', x: 1 }]]);
   network = new SimulatedNetwork(server.platform);
   store = await openStoreOn({ url: 'http://fake', project: PROJECT, engine: server.engine.name }, network.platform);
-  await settled();
+  await waitForIdle();
   hide = showPanel(store, new Recorder(store), network);
   click('Sharelite');
 });
@@ -47,7 +47,7 @@ function rows(view: string): string[][] {
 it('shows the commits of all users as text, the newest first (S503)', async () => {
   await store.set(X, 2, { tag: 'drag' }).confirmed;
   server.commit([['u', 'annotation', ['a1'], { name: '<b>Two</b>' }]]);
-  await settled();
+  await waitForIdle();
   expect(rows('Commits').map((row) => row.slice(3))).toEqual([['edit', 'annotation/a1/name: "One" → "<b>Two</b>"'], ['drag', `${X}: 1 → 2`]]);
   click('Clear');
   expect(rows('Commits')).toEqual([]);

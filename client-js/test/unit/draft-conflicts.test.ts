@@ -3,7 +3,7 @@ import type { Draft, Store, Tree } from '../../src/api.js';
 import { ENGINES } from '../engines.js';
 import { SCENE } from '../fake/contract.js';
 import { FakeServer } from '../fake/server.js';
-import { settled, connectStore } from '../fake/store.js';
+import { waitForIdle, connectStore } from '../fake/store.js';
 
 const A1 = 'annotation/a1';
 const X = 'annotation/a1/x';
@@ -41,7 +41,7 @@ describe.each(ENGINES)('a draft with concurrent edits on $name', (engine) => {
     draft.set(A1, { x: 5, count: 1, text: { font: { size: 20 } } });
     const before = notified.times;
     server.commit([['u', 'annotation', ['a1'], { x: 8, 'text.font.size': 30, note: 'theirs' }]], { by: 'anna' });
-    await settled();
+    await waitForIdle();
     expect(notified.times).toBeGreaterThan(before);
     expect(draft.conflicts).toEqual([
       { path: X, theirs: 8, mine: 5, by: 'anna' },
@@ -60,13 +60,13 @@ describe.each(ENGINES)('a draft with concurrent edits on $name', (engine) => {
     await store.set(X, 3).confirmed;
     expect(draft.conflicts).toEqual([]);
     server.commit([['u', 'annotation', ['a1'], { count: 1 }]]);
-    await settled();
+    await waitForIdle();
     expect(draft.conflicts).toEqual([]);
     server.commit([['u', 'annotation', ['a1'], { x: 9 }]]);
-    await settled();
+    await waitForIdle();
     expect(draft.conflicts).toMatchObject([{ path: X, theirs: 9 }]);
     server.commit([['u', 'annotation', ['a1'], { x: 3 }]]);
-    await settled();
+    await waitForIdle();
     expect(draft.conflicts).toEqual([]);
   });
 
@@ -74,7 +74,7 @@ describe.each(ENGINES)('a draft with concurrent edits on $name', (engine) => {
     const { server, draft } = await setUp();
     draft.transact((t) => t.delete('annotation/a2'));
     server.commit([['u', 'annotation', ['a2'], { x: 9 }]]);
-    await settled();
+    await waitForIdle();
     expect(draft.conflicts).toMatchObject([{ path: 'annotation/a2', mine: undefined }]);
     draft.resolve('annotation/a2', 'theirs');
     expect([draft.changes, draft.conflicts]).toEqual([[], []]);
@@ -84,12 +84,12 @@ describe.each(ENGINES)('a draft with concurrent edits on $name', (engine) => {
     const { server, store, draft } = await setUp(A1);
     draft.set(A1, { x: 5, note: 'mine' });
     server.commit([['d', 'annotation', ['a1']]]);
-    await settled();
+    await waitForIdle();
     expect([draft.open, draft.changes, store.get(A1)]).toEqual([true, [], undefined]);
     expect(draft.lost).toMatchObject([{ path: 'annotation/a1/note', value: 'mine', code: 'not_found' }, { path: X, value: 5, code: 'not_found' }]);
     expect(() => draft.set(X, 6)).toThrow(/not|no/);
     server.commit([['i', 'annotation', ['a1'], { name: 'Back', x: 2 }]]);
-    await settled();
+    await waitForIdle();
     expect([draft.lost, store.get(X), store.get('annotation/a1/note')]).toEqual([[], 5, 'mine']);
     await draft.save()!.confirmed;
     expect(server.read("SELECT name, x, note FROM annotation WHERE id='a1'")).toEqual([['Back', 5, 'mine']]);
@@ -101,14 +101,14 @@ describe.each(ENGINES)('a draft with concurrent edits on $name', (engine) => {
     draft.set('annotation/a2/x', 7);
     draft.transact((t) => void t.insert('annotation/a1/points', { id: 'p2', marks: [{ size: 1 }] }));
     server.commit([['d', 'annotation', ['a1']]]);
-    await settled();
+    await waitForIdle();
     expect([draft.changes, draft.errors, draft.lost.map(({ code }) => code)]).toEqual([['annotation/a2/x'], [], ['reference', 'reference']]);
     expect(draft.lost.map(({ path }) => path)).toContain(point);
     server.commit([['i', 'annotation', ['a1'], { name: 'Back' }]]);
-    await settled();
+    await waitForIdle();
     expect([draft.lost, store.get(point)]).toMatchObject([[], { id: 'p2', marks: [{ size: 1 }] }]);
     server.commit([['d', 'annotation', ['a1']]]);
-    await settled();
+    await waitForIdle();
     expect(await draft.save()!.confirmed).toMatchObject({ kind: 'committed' });
     expect(server.read('SELECT id, x FROM annotation')).toEqual([['a2', 7]]);
   });
@@ -120,7 +120,7 @@ describe.each(ENGINES)('a draft with concurrent edits on $name', (engine) => {
     const draft = store.draft();
     draft.transact((t) => void t.insert('thing', { id: 'n1', x: 3, layer: 'l2' }));
     server.commit([['d', 'layer', ['l2']]]);
-    await settled();
+    await waitForIdle();
     expect([draft.changes, draft.lost, store.get('thing/n1/x')]).toEqual([['thing/n1'], [], 3]);
     expect(draft.errors).toMatchObject([{ path: 'thing/n1', code: 'reference' }]);
     draft.set('thing/n1/layer', 'l1');
@@ -134,13 +134,13 @@ describe.each(ENGINES)('a draft with concurrent edits on $name', (engine) => {
     const draft = (await connectStore(server)).draft();
     draft.set('thing/t1', { x: 5, code: 'A', layer: 'l2' });
     server.commit([['d', 'thing', ['t1']], ['d', 'layer', ['l2']], ['u', 'thing', ['t2'], { code: 'A' }]]);
-    await settled();
+    await waitForIdle();
     expect(draft.lost).toHaveLength(3);
     server.commit([['i', 'thing', ['t1'], {}]]);
-    await settled();
+    await waitForIdle();
     expect([draft.changes.sort(), draft.lost]).toMatchObject([['thing/t1/layer', 'thing/t1/x'], [{ path: 'thing/t1/code', value: 'A', code: 'unique' }]]);
     server.commit([['u', 'thing', ['t2'], { code: 'B' }]]);
-    await settled();
+    await waitForIdle();
     expect([draft.changes.length, draft.lost]).toEqual([3, []]);
   });
 
@@ -150,7 +150,7 @@ describe.each(ENGINES)('a draft with concurrent edits on $name', (engine) => {
     const draft = (await connectStore(server)).draft();
     draft.transact((t) => ['user', 'profile'].forEach((name) => t.insert(name, { id: 'u1' })));
     server.commit([['i', 'other', ['o1'], {}]]);
-    await settled();
+    await waitForIdle();
     expect([draft.changes, draft.lost]).toEqual([['user/u1', 'profile/u1'], []]);
   });
 
@@ -174,7 +174,7 @@ describe.each(ENGINES)('a draft with concurrent edits on $name', (engine) => {
     draft.set(A1, { x: 5, count: 1 });
     theirs.set(A1, { x: 8, note: 'theirs' });
     await draft.save()!.confirmed;
-    await settled();
+    await waitForIdle();
     expect(theirs.conflicts).toEqual([{ path: X, theirs: 5, mine: 8, by: 'ben' }]);
     await theirs.save()!.confirmed;
     expect(server.read("SELECT x, count, note FROM annotation WHERE id='a1'")).toEqual([[8, 1, 'theirs']]);
@@ -187,7 +187,7 @@ describe.each(ENGINES)('a draft with concurrent edits on $name', (engine) => {
     delete properties.note;
     const contract = { ...SCENE, properties: { ...SCENE.properties, annotation: { ...SCENE.properties.annotation, items: { ...SCENE.properties.annotation.items, properties } } } };
     server.append([], { kind: 'schema', contract, contract_hash: 'hash-2', steps: ['ALTER TABLE annotation DROP COLUMN note', 'ALTER TABLE annotation ADD COLUMN fresh INTEGER'] });
-    await settled();
+    await waitForIdle();
     expect(draft.lost).toMatchObject([{ path: 'annotation/a1/note', value: 'mine', code: 'invalid' }]);
     expect([draft.changes, store.get(X), store.get('annotation/a1/fresh')]).toEqual([[X], 5, 3]);
     draft.set('annotation/a1/fresh', 7);
@@ -200,7 +200,7 @@ describe.each(ENGINES)('a draft with concurrent edits on $name', (engine) => {
     draft.transact((t) => void t.insert('todo', { id: 5, title: 'mine' }));
     const { todo: _, ...properties } = SCENE.properties;
     server.append([], { kind: 'schema', contract: { ...SCENE, properties }, contract_hash: 'hash-2', steps: ['DROP TABLE todo'] });
-    await settled();
+    await waitForIdle();
     expect(draft.lost).toMatchObject([{ path: 'todo/5', code: 'invalid' }]);
   });
 
@@ -215,7 +215,7 @@ describe.each(ENGINES)('a draft with concurrent edits on $name', (engine) => {
     delete properties.note;
     const contract = { ...SCENE, properties: { ...SCENE.properties, annotation: { ...SCENE.properties.annotation, items: { ...SCENE.properties.annotation.items, properties } } } };
     server.append([], { kind: 'schema', contract, contract_hash: 'hash-2', steps: ['ALTER TABLE annotation DROP COLUMN note'] });
-    await settled();
+    await waitForIdle();
     expect([innermost, inner, draft].map(({ lost }) => lost.map(({ value }) => value))).toEqual([['innermost'], ['inner'], ['outer']]);
     expect([innermost.changes, inner.changes, draft.changes]).toEqual([[], ['annotation/a1/count'], [X]]);
     innermost.save();
@@ -254,7 +254,7 @@ describe.each(ENGINES)('a draft with concurrent edits on $name', (engine) => {
     server.rejectionOf = () => 'invalid';
     server.intercept = (text) => text.replace('"errors":[]', '"errors":[{"message":"too far","table":"annotation","key":["a1"],"pointer":"/x"}]');
     expect(await draft.save()!.confirmed).toMatchObject({ kind: 'rejected', rejection: { errors: [{ path: X }] } });
-    await settled();
+    await waitForIdle();
     expect([draft.state, draft.errors, JSON.stringify(store.get('annotation'))]).toMatchObject(['rejected', [{ path: X, message: 'too far' }], before]);
     draft.reopen();
     expect(store.get('annotation')).toEqual(filled);
@@ -291,7 +291,7 @@ describe.each(ENGINES)('a draft with concurrent edits on $name', (engine) => {
       const draft = store.draft(path);
       draft.set(path, 5);
       server.commit([['u', 'car', ['c1'], { [column]: 3 }]]);
-      await settled();
+      await waitForIdle();
       expect(draft.conflicts).toMatchObject([{ path, theirs: 3, mine: 5 }]);
       draft.resolve(path, 'mine');
       expect([draft.conflicts, store.get(path)]).toEqual([[], 5]);
@@ -319,7 +319,7 @@ describe.each(ENGINES)('a draft with concurrent edits on $name', (engine) => {
     draft.draft().set(X, 10);
     draft.cancel();
     expect([store.get(X), store.get('scene/title'), store.drafts.length]).toEqual([0, 'Beside', 1]);
-    await settled();
+    await waitForIdle();
     expect(server.pushes).toEqual([]);
   });
 
@@ -332,7 +332,7 @@ describe.each(ENGINES)('a draft with concurrent edits on $name', (engine) => {
     server.epoch = 'd'.repeat(32);
     server.reachable = true;
     server.clock.advance(5000);
-    for (let i = 0; i < 4; i++) await settled();
+    for (let i = 0; i < 4; i++) await waitForIdle();
     expect(store.get(A1)).toMatchObject({ x: 5, count: 1 });
     expect(draft.conflicts).toMatchObject([{ path: X, theirs: 8, mine: 5 }]);
   });

@@ -4,7 +4,7 @@ import { openStoreOn } from '../../src/store/open-store.js';
 import { ENGINES } from '../engines.js';
 import { SCENE } from '../fake/contract.js';
 import { FakeServer, PROJECT } from '../fake/server.js';
-import { settled, connectStore } from '../fake/store.js';
+import { waitForIdle, connectStore } from '../fake/store.js';
 
 const engine = ENGINES[0]!;
 const X = 'annotation/a1/x';
@@ -75,12 +75,12 @@ describe('mutations that were not processed', () => {
     };
     server.intercept = (text) => (text.includes('"unavailable"') ? undefined : text);
     const answers = [store.set(X, 1).confirmed, store.set('annotation/a1/count', 2).confirmed];
-    await settled();
+    await waitForIdle();
     server.intercept = (text) => text;
     server.broadcast({ type: 'rejected', id: [store.status.client, 1], version: 2, code: 'unavailable', message: '', errors: [] });
-    await settled();
+    await waitForIdle();
     await server.clock.advance(1000);
-    await settled();
+    await waitForIdle();
     expect((await Promise.all(answers)).map(({ kind }) => kind)).toEqual(['committed', 'committed']);
     expect(counters(server)).toEqual([1, 2, 1, 2]);
   });
@@ -91,7 +91,7 @@ describe('mutations that were not processed', () => {
     server.rejectionOf = (push) => (counter(push) === 1 ? 'unavailable' : 'out_of_order');
     for (const x of [1, 2, 3]) {
       store.set(X, x);
-      await settled();
+      await waitForIdle();
     }
     expect(counters(server)).toEqual([1]);
   });
@@ -106,10 +106,10 @@ describe('mutations that were not processed', () => {
       return new Response(new ReadableStream({ pull: (body) => body.error(new TypeError('network error')) }));
     };
     const store = await openStoreOn({ url: 'http://fake', project: PROJECT, engine: engine.name }, { ...server.platform, fetch });
-    await settled();
+    await waitForIdle();
     server.paused = true;
     store.set('annotation/a1/note', 'x'.repeat(5000));
-    await settled();
+    await waitForIdle();
     await server.clock.advance(1000);
     expect(counters(server)).toEqual([1, 1]);
   });
@@ -122,9 +122,9 @@ describe('mutations that were not processed', () => {
       return Response.json({ error: { code: 'forbidden', message: 'this requires the role reader', errors: [] } }, { status: 403 });
     };
     const store = await openStoreOn({ url: 'http://fake', project: PROJECT, engine: engine.name }, { ...server.platform, fetch });
-    await settled();
+    await waitForIdle();
     const answer = store.set('annotation/a1/note', 'x'.repeat(5000)).confirmed;
-    await settled();
+    await waitForIdle();
     expect(store.status.pending).toBe(1);
     await server.clock.advance(1000);
     expect(await answer).toMatchObject({ kind: 'committed' });
@@ -138,7 +138,7 @@ describe('mutations that were not processed', () => {
     const store = await connectStore(server, { token: () => (failing ? Promise.reject(failure) : Promise.resolve('ben')) });
     failing = true;
     const answers = [store.set('annotation/a1/note', 'x'.repeat(5000)).confirmed, store.set(X, 1).confirmed];
-    await settled();
+    await waitForIdle();
     failing = false;
     await server.clock.advance(1000);
     expect((await Promise.all(answers)).map(({ kind }) => kind)).toEqual(['committed', 'committed']);
@@ -164,13 +164,13 @@ describe('mutations that were not processed', () => {
     };
     try {
       const store = await openStoreOn({ url: 'http://fake', project: PROJECT, engine: engine.name }, { ...server.platform, fetch });
-      await settled();
+      await waitForIdle();
       const answers = [store.set('annotation/a1/note', 'x'.repeat(5000)).confirmed, store.set(X, 1).confirmed];
       expect((await Promise.all(answers)).map(({ kind }) => kind)).toEqual(['committed', 'committed']);
       arrives = false;
       store.set('annotation/a1/note', 'y'.repeat(5000));
       const last = store.set(X, 2).confirmed;
-      await settled();
+      await waitForIdle();
       arrives = true;
       await server.clock.advance(65_000);
       expect([(await last).kind, requests.length, counters(server)]).toEqual(['committed', 3, [1, 2, 3, 4]]);
@@ -187,7 +187,7 @@ describe('a page with delayed timers', () => {
     for (let minutes = 0; minutes < 5; minutes++) {
       server.clock.time += 60_000;
       await server.clock.advance(0);
-      await settled();
+      await waitForIdle();
     }
     expect(states).toEqual([]);
     expect(server.received.filter((message) => message.type === 'ping')).toHaveLength(5);
@@ -207,7 +207,7 @@ describe('closing', () => {
     const states = statesOf(store);
     store.subscribe(X, () => store.close());
     server.commit([['u', 'annotation', ['a1'], { x: 3 }]]);
-    await settled();
+    await waitForIdle();
     expect(states).toEqual(['closed']);
   });
 
@@ -218,7 +218,7 @@ describe('closing', () => {
     store.subscribe(X, () => store.close());
     server.commit([['u', 'annotation', ['a1'], { x: 3 }]]);
     server.broadcast({ type: 'reset', reason: 'restored' });
-    await settled();
+    await waitForIdle();
     await server.clock.advance(60_000);
     expect(store.status.connection).toBe('closed');
     expect(server.received.filter((message) => message.type === 'hello')).toHaveLength(1);

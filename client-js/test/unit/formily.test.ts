@@ -6,7 +6,7 @@ import { bindForm, formilySchema } from '../../src/formily/index.js';
 import { ENGINES } from '../engines.js';
 import { SCENE } from '../fake/contract.js';
 import { FakeServer } from '../fake/server.js';
-import { settled, connectStore } from '../fake/store.js';
+import { waitForIdle, connectStore } from '../fake/store.js';
 
 const ANNA = 'a'.repeat(32);
 
@@ -38,7 +38,7 @@ describe('a formily form', () => {
     for (const value of [13, 14, 15]) await size.onInput(value);
     expect([store.get('annotation/a1/text/font/size'), server.pushes]).toEqual([15, []]);
     save({ tag: 'dialog' });
-    await settled();
+    await waitForIdle();
     expect(server.pushes).toMatchObject([{ changes: [['u', 'annotation', ['a1'], { 'text.font.size': 15 }]], tag: 'dialog' }]);
   });
 
@@ -49,7 +49,7 @@ describe('a formily form', () => {
     const bound = bindForm(store, 'annotation/a1', { form });
     form.createField({ name: 'x' });
     server.commit([['u', 'annotation', ['a1'], { x: 7 }, { x: 1 }]]);
-    await settled();
+    await waitForIdle();
     expect([seen.at(-1), bound.draft!.changes, server.pushes]).toEqual([7, [], []]);
     bound.cancel();
   });
@@ -66,7 +66,7 @@ describe('a formily form', () => {
     await form.reset('count');
     expect(store.get('annotation/a1/count')).toBe(undefined);
     save();
-    await settled();
+    await waitForIdle();
     expect(server.pushes).toMatchObject([{ changes: [['u', 'annotation', ['a1'], { x: 5, name: 'Two' }]] }]);
   });
 
@@ -93,11 +93,11 @@ describe('a formily form', () => {
     await form.createField({ name: 'x', basePath: 'points.0' }).onInput(5);
     await points.push({ id: 'p2', x: 9, marks: [] });
     save();
-    await settled();
+    await waitForIdle();
     const [push] = server.pushes as unknown as { changes: unknown[] }[];
     expect(push!.changes).toMatchObject([['u', 'annotation.points', ['a1', 'p1'], { x: 5 }], ['i', 'annotation.points', ['a1', 'p2'], { x: 9 }]]);
     server.commit([['d', 'annotation.points', ['a1', 'p1'], null, {}]] as never);
-    await settled();
+    await waitForIdle();
     expect(points.value.map(({ id }: { id: string }) => id)).toEqual(['p2']);
   });
 
@@ -111,7 +111,7 @@ describe('a formily form', () => {
     expect(field.selfErrors).toEqual([]);
     server.commit([['u', 'annotation', ['a1'], { x: 7 }, { x: 1 }]]);
     server.broadcast({ type: 'presence', peers: { [ANNA]: { field: 'annotation/a1/x' } }, users: { [ANNA]: { user: 'anna', role: 'editor' } } });
-    await settled();
+    await waitForIdle();
     expect(field.data).toMatchObject({ conflict: { theirs: 7, mine: 5 }, editors: [{ user: 'anna' }] });
     bound.resolve('x', 'theirs');
     expect([field.value, field.data.conflict]).toEqual([7, undefined]);
@@ -124,31 +124,31 @@ describe('a formily form', () => {
   it('accepts any spelling of the path of its row, and does not disturb typing (S75)', async () => {
     const { server, store } = await setUp();
     server.commit([['i', 'annotation', ['Größe 1'], { name: 'One', order: 'a1' }]]);
-    await settled();
+    await waitForIdle();
     const bound = bindForm(store, 'annotation/Größe 1');
     const field = bound.form.createField({ name: 'x' });
     await field.onInput(5000);
     expect(field.selfErrors.join()).toContain('1000');
     await field.onInput(5);
     server.commit([['u', 'annotation', ['Größe 1'], { x: 7 }]]);
-    await settled();
+    await waitForIdle();
     expect(field.data).toMatchObject({ conflict: { theirs: 7, mine: 5 } });
     await field.onInput('12 k');
     server.commit([['u', 'annotation', ['Größe 1'], { note: 'hers' }]]);
-    await settled();
+    await waitForIdle();
     expect([field.value, bound.form.values.note]).toEqual(['12 k', 'hers']);
   });
 
   it('keeps every number exactly, and reports invalid ones (S75)', async () => {
     const { server, store } = await setUp();
     server.commit([['u', 'annotation', ['a1'], { count: 2n ** 60n }]]);
-    await settled();
+    await waitForIdle();
     const bound = bindForm(store, 'annotation/a1');
     const [count, x] = ['count', 'x'].map((name) => bound.form.createField({ name }));
     expect(count!.value).toBe(2n ** 60n);
     await count!.onInput(2n ** 60n + 1n);
     server.commit([['u', 'annotation', ['a1'], { count: 2n ** 61n }]]);
-    await settled();
+    await waitForIdle();
     expect(count!.data).toMatchObject({ conflict: { theirs: 2n ** 61n, mine: 2n ** 60n + 1n } });
     for (const typed of [12, NaN]) await x!.onInput(typed);
     expect([x!.selfErrors, x!.value, store.get('annotation/a1/x')]).toEqual([['x must be a finite number'], NaN, 1]);
@@ -180,7 +180,7 @@ describe('a formily form', () => {
     server.rejectionOf = () => 'invalid';
     server.errors = [{ message: 'too far', table: 'annotation', key: ['a1'], pointer: '/x' }];
     await field.onInput(99);
-    await settled();
+    await waitForIdle();
     expect([field.selfErrors, field.value]).toEqual([['too far'], 1]);
     bound.close();
   });

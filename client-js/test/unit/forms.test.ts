@@ -6,7 +6,7 @@ import { bindField, fieldsAt, type Field, type FieldState } from '../../src/form
 import { ENGINES } from '../engines.js';
 import { SCENE } from '../fake/contract.js';
 import { FakeServer } from '../fake/server.js';
-import { settled, connectStore } from '../fake/store.js';
+import { waitForIdle, connectStore } from '../fake/store.js';
 
 const ANNA = 'a'.repeat(32);
 
@@ -66,7 +66,7 @@ describe('a bound field', () => {
     const states = recordStates(field);
     field.set(20);
     field.reset();
-    await settled();
+    await waitForIdle();
     expect(states.map(({ value, changed }) => [value, changed])).toEqual([[12, false], [20, true], [12, false]]);
     expect(server.pushes).toHaveLength(2);
   });
@@ -78,7 +78,7 @@ describe('a bound field', () => {
     const states = recordStates(field);
     field.set(5);
     server.commit([['u', 'annotation', ['a1'], { x: 7 }, { x: 1 }]]);
-    await settled();
+    await waitForIdle();
     expect([field.get().value, field.get().drafted, field.get().conflict, server.pushes]).toMatchObject([5, true, { theirs: 7, mine: 5 }, []]);
     field.resolve('theirs');
     expect([states.at(-1)!.value, states.at(-1)!.drafted, states.at(-1)!.conflict]).toEqual([7, false, undefined]);
@@ -92,7 +92,7 @@ describe('a bound field', () => {
     field.set(-4);
     server.commit([['u', 'annotation', ['a1'], { 'text.font.size': 7 }, { 'text.font.size': null }]]);
     server.broadcast({ type: 'presence', peers: { [ANNA]: { field: 'annotation/a1/text/font/size' } }, users: { [ANNA]: { role: 'editor' } } });
-    await settled();
+    await waitForIdle();
     const path = 'annotation/a1/text/font/size';
     expect(field.get()).toMatchObject({ value: -4, drafted: true, conflict: { path, theirs: 7 }, errors: [{ path }], editors: [{ client: ANNA }] });
     field.resolve('theirs');
@@ -113,7 +113,7 @@ describe('a bound field', () => {
     server.rejectionOf = () => 'invalid';
     server.errors = [{ message: 'too far', table: 'annotation', key: ['a1'], pointer: '/x' }];
     field.set(99);
-    await settled();
+    await waitForIdle();
     expect([field.get().errors, other.get().errors, field.get().value]).toMatchObject([[{ message: 'too far', code: 'invalid' }], [], 1]);
     field.set(2);
     expect(field.get().errors).toEqual([]);
@@ -127,10 +127,10 @@ describe('a bound field', () => {
     server.rejectionOf = () => 'invalid';
     server.errors = [{ message: 'too far', table: 'annotation', key: ['a1'], pointer: '/x' }];
     store.transact((t) => t.set('annotation/a1', { x: 99, name: 'Far' }));
-    await settled();
+    await waitForIdle();
     expect([...panels, other].map((field) => field.get().errors.map(({ message }) => message))).toEqual([['too far'], ['too far'], []]);
     server.commit([['u', 'annotation', ['a1'], { x: 7 }, { x: 1 }]]);
-    await settled();
+    await waitForIdle();
     expect(panels.map((field) => field.get().errors)).toEqual([[], []]);
   });
 
@@ -151,7 +151,7 @@ describe('a bound field', () => {
     const field = bindField(store, 'annotation/a1/x', { write });
     recordStates(field);
     field.set(5);
-    await settled();
+    await waitForIdle();
     expect([server.pushes.length, field.get().value, store.get('annotation/a1/count')]).toEqual([1, 5, 5]);
   });
 
@@ -160,7 +160,7 @@ describe('a bound field', () => {
     const field = bindField(store, 'annotation/a1/x');
     recordStates(field);
     server.broadcast({ type: 'presence', peers: { [ANNA]: { field: 'annotation/a1/x' } }, users: { [ANNA]: { user: 'anna', role: 'editor' } } });
-    await settled();
+    await waitForIdle();
     expect(field.get().editors).toEqual([{ client: ANNA, user: 'anna' }]);
     field.focus();
     expect(server.received.at(-1)).toMatchObject({ type: 'presence', state: { field: 'annotation/a1/x' } });

@@ -3,7 +3,7 @@ import type { ChangeInfo, Store } from '../../src/api.js';
 import { ENGINES } from '../engines.js';
 import { SCENE } from '../fake/contract.js';
 import { FakeServer } from '../fake/server.js';
-import { settled, connectStore } from '../fake/store.js';
+import { waitForIdle, connectStore } from '../fake/store.js';
 
 const X = 'annotation/a1/x';
 
@@ -26,7 +26,7 @@ describe.each(ENGINES)('observers on $name', (engine) => {
     const draft = store.draft();
     for (let x = 1; x <= 50; x++) draft.set(X, x);
     server.commit([['u', 'annotation', ['a2'], { x: 90 }]], { tag: 'theirs' });
-    await settled();
+    await waitForIdle();
     draft.set(X, 51);
     expect([notifications, store.get(X)]).toEqual([[[null, 'load']], 51]);
     await frame();
@@ -86,7 +86,7 @@ describe.each(ENGINES)('observers on $name', (engine) => {
     server.commit([['u', 'annotation', ['a2'], { x: 9 }]], { tag: 'theirs' });
     server.paused = false;
     server.flush();
-    await settled();
+    await waitForIdle();
     expect(notifications).toEqual([
       [X, 5, 'local', 'mine', undefined], ['annotation/a3/x', 7, 'local', undefined, undefined],
       ['annotation/a2/x', 9, 'remote', 'theirs', 'anna'], ['annotation/a3/x', 0, 'rebase', undefined, undefined],

@@ -4,7 +4,7 @@ import { openStoreOn } from '../../src/store/open-store.js';
 import { ENGINES } from '../engines.js';
 import { SCENE } from '../fake/contract.js';
 import { FakeServer, PROJECT } from '../fake/server.js';
-import { settled, connectStore } from '../fake/store.js';
+import { waitForIdle, connectStore } from '../fake/store.js';
 
 const engine = ENGINES[0]!;
 
@@ -58,14 +58,14 @@ describe('the link', () => {
     const store = await connectStore(server);
     server.intercept = (text) => (text.includes('"commits"') ? undefined : text);
     const answers = [move(store, 1), move(store, 2)];
-    await settled();
+    await waitForIdle();
     await server.disconnectAll();
     expect(store.status).toMatchObject({ connection: 'offline', pending: 2, error: { code: 'unreachable' } });
     answers.push(move(store, 3));
     server.commit([['u', 'annotation', ['a2'], { x: 9 }]]);
     server.intercept = (text) => text;
     await server.clock.advance(1000);
-    await settled();
+    await waitForIdle();
     expect((await Promise.all(answers)).map((answer) => [answer.kind, answer.id[1]])).toEqual([['committed', 1], ['committed', 2], ['committed', 3]]);
     expect(server.pushes.map((push) => (push.id as unknown[])[1])).toEqual([1, 2, 1, 2, 3]);
     expect(server.pushes.slice(0, 2)).toEqual(server.pushes.slice(2, 4));
@@ -83,14 +83,14 @@ describe('the link', () => {
     store.on('status', ({ connection }) => void (connection === 'connecting' && attempts.push(server.clock.time)));
     for (let i = 0; i < 400; i++) {
       await server.clock.advance(100);
-      await settled();
+      await waitForIdle();
     }
     const waits = attempts.map((at, i) => at - (attempts[i - 1] ?? at)).slice(1);
     expect(attempts.length).toBeLessThan(9);
     expect(waits.every((wait, i) => i === 0 || wait > waits[i - 1]!)).toBe(true);
     server.reachable = true;
     await server.clock.advance(60_000);
-    await settled();
+    await waitForIdle();
     expect(store.status.connection).toBe('online');
   });
 
@@ -117,7 +117,7 @@ describe('the link', () => {
     await move(store, 1);
     await server.disconnectAll();
     await server.clock.advance(1000);
-    await settled();
+    await waitForIdle();
     expect(hellos(server)).toMatchObject([{ cursor: server.version - 1, digest: '0'.repeat(16) }, { cursor: server.version, digest: server.digest }]);
   });
 
@@ -125,14 +125,14 @@ describe('the link', () => {
     const server = createServer();
     const store = await connectStore(server);
     await server.clock.advance(35_000);
-    await settled();
+    await waitForIdle();
     expect(server.received.filter((message) => message.type === 'ping').length).toBeGreaterThan(0);
     expect(store.status.connection).toBe('online');
     server.intercept = () => undefined;
     const states: string[] = [];
     store.on('status', ({ connection }) => states.push(connection));
     await server.clock.advance(45_000);
-    await settled();
+    await waitForIdle();
     expect(states).toContain('offline');
   });
 
@@ -144,7 +144,7 @@ describe('the link', () => {
     const answers = [move(store, 1), move(store, 2)];
     for (let i = 0; i < 20; i++) {
       await server.clock.advance(200);
-      await settled();
+      await waitForIdle();
     }
     expect((await Promise.all(answers)).map(({ kind }) => kind)).toEqual(['committed', 'committed']);
     expect(new Set(server.pushes.map((push) => JSON.stringify(push))).size).toBe(2);
@@ -164,7 +164,7 @@ describe('the link', () => {
     const server = createServer();
     const store = await connectStore(server);
     const answers = [move(store, 1), store.set('annotation/a1/note', 'x'.repeat(5000)).confirmed, move(store, 2)];
-    await settled();
+    await waitForIdle();
     expect((await Promise.all(answers)).map(({ kind, version }) => [kind, version])).toEqual([['committed', 3], ['committed', 4], ['committed', 5]]);
     expect(server.requests.at(-1)).toBe(`POST /v1/projects/${PROJECT}/mutations`);
     expect(server.pushes.map((push) => (push.id as unknown[])[1])).toEqual([1, 2, 3]);
@@ -176,12 +176,12 @@ describe('the link', () => {
     server.intercept = (text) => (text.includes('"commits"') ? undefined : text);
     let answer: Outcome | undefined;
     void store.set('annotation/a1/note', 'x'.repeat(5000)).confirmed.then((outcome) => (answer = outcome));
-    await settled();
+    await waitForIdle();
     expect([answer, store.status.pending]).toEqual([undefined, 1]);
     await server.disconnectAll();
     server.intercept = (text) => text;
     await server.clock.advance(1000);
-    await settled();
+    await waitForIdle();
     expect(answer).toMatchObject({ kind: 'committed', version: 3 });
     expect((store.get('annotation/a1/note') as string).length).toBe(5000);
   });
@@ -191,7 +191,7 @@ describe('the link', () => {
     const store = await connectStore(server);
     await server.goodbye('not_found', 'the project was deleted');
     await server.clock.advance(100_000);
-    await settled();
+    await waitForIdle();
     expect(hellos(server)).toHaveLength(1);
     expect(store.status).toMatchObject({ connection: 'offline', error: { code: 'not_found', message: 'the project was deleted' } });
   });
@@ -201,10 +201,10 @@ describe('the link', () => {
     await connectStore(server);
     await server.goodbye('restart', 'the server is being restarted', 5);
     await server.clock.advance(4900);
-    await settled();
+    await waitForIdle();
     expect(hellos(server)).toHaveLength(1);
     await server.clock.advance(200);
-    await settled();
+    await waitForIdle();
     expect(hellos(server)).toHaveLength(2);
   });
 
@@ -216,11 +216,11 @@ describe('the link', () => {
     expect(hellos(server)[0]).toMatchObject({ token: expect.stringMatching(/^h\./) });
     const before = fetched;
     await server.clock.advance(75_000);
-    await settled();
+    await waitForIdle();
     expect(server.received.filter((message) => message.type === 'auth')).toHaveLength(1);
     expect(fetched).toBe(before + 1);
     await server.goodbye('unauthenticated', 'a valid token is required');
-    await settled();
+    await waitForIdle();
     expect(hellos(server)).toHaveLength(2);
     expect(store.status.connection).toBe('online');
   });
@@ -229,7 +229,7 @@ describe('the link', () => {
     const server = createServer();
     const store = await connectStore(server);
     await server.goodbye('unauthenticated', 'the token has expired; log in again');
-    await settled();
+    await waitForIdle();
     expect(hellos(server)).toHaveLength(2);
     expect(store.status.connection).toBe('online');
   });
@@ -240,7 +240,7 @@ describe('the link', () => {
     server.welcomeOverrides = { user: 'eve' };
     await server.goodbye('unauthenticated', 'the token has expired; log in again');
     store.set('annotation/a1/x', 9);
-    await settled();
+    await waitForIdle();
     expect(server.received.filter((message) => message.type === 'push')).toEqual([]);
     expect(store.status).toMatchObject({ connection: 'offline', pending: 1, error: { code: 'foreign_client' } });
   });
@@ -293,8 +293,8 @@ describe('a faulty server', () => {
     store.subscribe('annotation/a1/x', (value) => seen.push(value));
     FAULTS[fault]!(server);
     const sent = store.set('annotation/a2/x', 7);
-    await settled();
-    await settled();
+    await waitForIdle();
+    await waitForIdle();
     expect(server.requests.filter((request) => request.endsWith('/db'))).toHaveLength(2);
     expect(await sent.confirmed).toMatchObject({ kind: expect.stringMatching(/committed|no_op/) });
     expect(seen).toEqual([]);
@@ -309,11 +309,11 @@ describe('a faulty server', () => {
       server.welcomeOverrides = { [field]: 'b'.repeat(32) };
       await server.disconnectAll();
       await server.clock.advance(1000);
-      await settled();
+      await waitForIdle();
       expect(store.status).toMatchObject({ connection: 'connecting', error: { code: 'reset' } });
       server.welcomeOverrides = {};
       await server.clock.advance(60_000);
-      await settled();
+      await waitForIdle();
       expect(store.status.connection).toBe('online');
     }
   });
@@ -325,15 +325,15 @@ describe('a faulty server', () => {
     await server.disconnectAll();
     server.commit([['u', 'annotation', ['a1'], { x: 3 }]]);
     await server.clock.advance(500);
-    await settled();
+    await waitForIdle();
     expect(store.status).toMatchObject({ connection: 'connecting', error: { code: 'reset' } });
     server.intercept = (text) => text.replace(/"version":\d+,"epoch"/, '"version":1,"epoch"');
     await server.clock.advance(20_000);
-    await settled();
+    await waitForIdle();
     expect(store.status).toMatchObject({ connection: 'connecting', error: { code: 'reset', message: expect.stringContaining('behind') } });
     server.intercept = (text) => text;
     await server.clock.advance(60_000);
-    await settled();
+    await waitForIdle();
     expect([store.status.connection, store.get('annotation/a1/x')]).toEqual(['online', 3]);
   });
 
@@ -344,7 +344,7 @@ describe('a faulty server', () => {
     await server.disconnectAll();
     for (let i = 0; i < 300; i++) {
       await server.clock.advance(200);
-      await settled();
+      await waitForIdle();
     }
     expect(server.requests.filter((request) => request.endsWith('/db')).length).toBeLessThan(12);
     store.set('annotation/a1/x', 4);
@@ -366,10 +366,10 @@ describe('large commits', () => {
       return undefined;
     };
     server.commit([['u', 'annotation', ['a1'], { name: 'Größe' }]]);
-    await settled();
+    await waitForIdle();
     expect(store.get('annotation/a1/name')).toBe('Größe');
     server.commit([['u', 'annotation', ['a1'], { x: 1 }]]);
-    await settled();
+    await waitForIdle();
     expect(store.status).toMatchObject({ version: server.version, connection: 'online' });
     expect(hellos(server)).toHaveLength(1);
   });

@@ -5,7 +5,7 @@ import { from, type Where } from '../../src/lists/where.js';
 import { ENGINES } from '../engines.js';
 import { SCENE } from '../fake/contract.js';
 import { FakeServer } from '../fake/server.js';
-import { settled, connectStore } from '../fake/store.js';
+import { waitForIdle, connectStore } from '../fake/store.js';
 
 interface Annotation {
   id: string;
@@ -35,7 +35,7 @@ describe.each(ENGINES)('lists and conditions on $name', (engine) => {
       t.insert('annotation', { id: 'c', name: QUOTED, x: 12, count: 1, note: 'n_100%', anchor: { target: 'b', offset: 9 }, label: '3' });
       t.insert('annotation', { id: 'd', name: 'Delta', icon: new Uint8Array([1, 2]), tags: ['x'] });
     });
-    await settled();
+    await waitForIdle();
     const ids = (build: (w: Where<Annotation>) => unknown): string => from<Annotation>(store, 'annotation').where(build).read().map((row) => row.id).join('');
     return { server, store, lite: storeLite(store), ids };
   }
@@ -84,7 +84,7 @@ describe.each(ENGINES)('lists and conditions on $name', (engine) => {
     store.set('annotation/b/x', 2);
     store.set('annotation/b/x', 9, { tag: 'panel' });
     server.commit([['u', 'annotation', ['a'], { x: null }]]);
-    await settled();
+    await waitForIdle();
     unsubscribe();
     store.set('annotation/a/x', 9);
     expect(notifications).toEqual([['ac', 'load', undefined], ['abc', 'local', 'panel'], ['bc', 'remote', undefined]]);
@@ -110,7 +110,7 @@ describe.each(ENGINES)('lists and conditions on $name', (engine) => {
     lite.deleteListById('todo', [1, 2]);
     unsubscribe.forEach((one) => one());
     lite.setListById('todo', { id: 3 });
-    await settled();
+    await waitForIdle();
     expect(await lite.rawRead('SELECT id FROM todo')).toEqual([{ id: 3 }]);
     expect(server.pushes.slice(1, 5).map((push) => push.changes)).toEqual([
       [['u', 'scene', [1], { title: 'Plan' }]], [['u', 'scene', [1], { 'grid.step': 5 }]], [['i', 'todo', [1], { title: 'One' }], ['i', 'todo', [2], {}]], [['u', 'todo', [1], { done: 1 }]],

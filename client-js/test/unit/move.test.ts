@@ -6,7 +6,7 @@ import { arrange } from '../../src/paths/order.js';
 import { createUndoManager } from '../../src/undo/undo.js';
 import { ENGINES } from '../engines.js';
 import { FakeServer } from '../fake/server.js';
-import { settled, connectStore } from '../fake/store.js';
+import { waitForIdle, connectStore } from '../fake/store.js';
 
 const id = { type: 'string' };
 const CONTRACT = {
@@ -43,7 +43,7 @@ describe.each(ENGINES)('moving rows on $name', (engine) => {
       for (const [name, parent] of [['r', null], ['s', 'r'], ['t', 'r'], ['u', 's']]) t.insert('group', { id: name!, parent: parent! });
       t.insert('plain', { id: 'p' });
     });
-    await settled();
+    await waitForIdle();
     const order = (list: string, where: object = {}): string =>
       (store.get(list) as { id: string }[]).filter((row) => Object.entries(where).every(([name, value]) => (row as never)[name] === value)).map((row) => row.id).join('');
     return { server, store, order };
@@ -59,7 +59,7 @@ describe.each(ENGINES)('moving rows on $name', (engine) => {
     expect(order('shape')).toBe('fdabce');
     moveTo('shape/f', {});
     expect(order('shape')).toBe('dabcef');
-    await settled();
+    await waitForIdle();
     expect(server.pushes.slice(1).map((push) => (push.changes as unknown[]).length)).toEqual([1, 1, 2, 1]);
     expect(server.read("SELECT group_concat(id, '') FROM (SELECT id FROM shape ORDER BY rank)")).toEqual([['dabcef']]);
     expect(() => moveTo('plain/p', { at: 0 })).toThrow('plain has no order');
@@ -70,11 +70,11 @@ describe.each(ENGINES)('moving rows on $name', (engine) => {
   it('makes room with few writes if two users insert rows at the same position (S100)', async () => {
     const { server, store, order } = await setUp();
     server.sql("UPDATE shape SET rank = (SELECT rank FROM shape WHERE id = 'b') WHERE id IN ('c', 'd')");
-    await settled();
+    await waitForIdle();
     expect(order('shape')).toBe('abcdef');
     store.transact((t) => void move(store, t, 'shape/f', { after: 'shape/b' }));
     expect(order('shape')).toBe('abfcde');
-    await settled();
+    await waitForIdle();
     expect(server.pushes.at(-1)!.changes).toHaveLength(3);
   });
 
@@ -117,7 +117,7 @@ describe.each(ENGINES)('moving rows on $name', (engine) => {
       for (const [index, one] of stores.entries()) one.transact((t) => void move(one, t, t.insert('shape', { id: `${index}-${n}` }), { before: 'shape/f' }));
     server.paused = false;
     server.flush();
-    await settled();
+    await waitForIdle();
     const ids = (store.get('shape') as { id: string }[]).map(({ id }) => id);
     expect((stores[1]!.get('shape') as { id: string }[]).map(({ id }) => id)).toEqual(ids);
     expect([ids.slice(0, 5).join(''), ids.at(-1), ids.length]).toEqual(['abcde', 'f', 66]);
@@ -127,10 +127,10 @@ describe.each(ENGINES)('moving rows on $name', (engine) => {
   it('a row can be moved among rows without order values (S250)', async () => {
     const { server, store, order } = await setUp();
     server.sql('UPDATE shape SET rank = NULL');
-    await settled();
+    await waitForIdle();
     store.transact((t) => void move(store, t, 'shape/f', { after: 'shape/b' }));
     expect(order('shape')).toBe('abfcde');
-    await settled();
+    await waitForIdle();
     expect((server.pushes.at(-1)!.changes as unknown[]).length).toBe(4);
   });
 
@@ -173,10 +173,10 @@ describe.each(ENGINES)('moving rows on $name', (engine) => {
     moveTo('group/u', { under: null, at: 0 });
     expect(order('group', { parent: undefined })).toBe('ur');
     expect(() => moveTo('shape/a', { under: 'shape/b' })).toThrow('shape is not a tree');
-    await settled();
+    await waitForIdle();
     server.rejectionOf = () => 'cycle';
     moveTo('group/t', { under: 'group/s' });
-    await settled();
+    await waitForIdle();
     expect(order('group', { parent: 'r' })).toBe('st');
   });
 
@@ -185,7 +185,7 @@ describe.each(ENGINES)('moving rows on $name', (engine) => {
     const ids = Array.from({ length: 300 }, () => newId());
     expect([new Set(ids).size, ids.every((one) => /^[\w-]{22}$/.test(one))]).toEqual([300, true]);
     store.transact((t) => ids.forEach((one) => t.insert('shape', { id: one, x: 0 })));
-    await settled();
+    await waitForIdle();
     const draft = store.draft();
     for (let x = 1; x <= 5; x++) draft.transact((t) => ids.forEach((one) => t.set(`shape/${one}/x`, x)));
     server.paused = true;

@@ -18,7 +18,7 @@ import { typesOf } from '../../src/tools/typescript.js';
 import { ENGINES } from '../engines.js';
 import { errorsIn, languageService } from '../fake/compiler.js';
 import { FakeServer } from '../fake/server.js';
-import { settled, connectStore } from '../fake/store.js';
+import { waitForIdle, connectStore } from '../fake/store.js';
 
 (globalThis as { IS_REACT_ACT_ENVIRONMENT?: boolean }).IS_REACT_ACT_ENVIRONMENT = true;
 
@@ -61,20 +61,20 @@ async function run(page: string): Promise<{ server: FakeServer; store: Store; lo
   document.body.innerHTML = '<div id="root"></div><div id="app"></div>';
   await react.act(async () => {
     await compile('main', Object.getPrototypeOf(async () => undefined).constructor as FunctionConstructor).done;
-    await settled();
+    await waitForIdle();
   });
   return { server, store, load };
 }
 
 const click = async (text: string): Promise<void> => react.act(async () => {
   [...document.querySelectorAll('button')].find((button) => button.textContent === text)!.click();
-  await settled();
+  await waitForIdle();
 });
 
 const type = async (text: string, input = document.querySelector<HTMLInputElement>('input:not([type=checkbox])')!): Promise<void> => react.act(async () => {
   Object.getOwnPropertyDescriptor(HTMLInputElement.prototype, 'value')!.set!.call(input, text);
   input.dispatchEvent(new Event('input', { bubbles: true }));
-  await settled();
+  await waitForIdle();
 });
 
 it.each(['react.md', 'vue.md'])('the samples of %s pass the type checker', (page) => {
@@ -89,7 +89,7 @@ it.each(['react.md', 'vue.md'])('the samples of %s work', async (page) => {
   expect(document.body.textContent).toBe('Milk');
   await react.act(async () => {
     server.commit([['i', 'todo', ['t2'], { title: 'Bread' }]]);
-    await settled();
+    await waitForIdle();
   });
   expect(document.body.textContent).toBe('MilkBread');
   const parts = { AddTodo: {}, EditTodo: { id: 't1' }, UndoButtons: {}, People: { name: 'Anna' } };

@@ -7,7 +7,7 @@ import { RejectedEditList, StoreProvider, SyncStatus } from '../../src/react/ind
 import { ENGINES } from '../engines.js';
 import { SCENE } from '../fake/contract.js';
 import { FakeServer } from '../fake/server.js';
-import { settled, connectStore } from '../fake/store.js';
+import { waitForIdle, connectStore } from '../fake/store.js';
 
 const X = 'annotation/a1/x';
 
@@ -40,7 +40,7 @@ async function reject(x: number | string, code = 'conflict'): Promise<void> {
   server.rejectionOf = () => code;
   await act(async () => {
     await store.set(typeof x === 'string' ? 'annotation/a1/name' : X, x).confirmed;
-    await settled();
+    await waitForIdle();
   });
   server.rejectionOf = () => undefined;
 }
@@ -50,7 +50,7 @@ async function press(name: string): Promise<void> {
   await act(async () => {
     button!.focus();
     button!.click();
-    await settled();
+    await waitForIdle();
   });
 }
 

@@ -9,7 +9,7 @@ import { useField, useFieldsAt } from '../../src/forms/react.js';
 import { ENGINES } from '../engines.js';
 import { SCENE } from '../fake/contract.js';
 import { FakeServer } from '../fake/server.js';
-import { settled, connectStore } from '../fake/store.js';
+import { waitForIdle, connectStore } from '../fake/store.js';
 
 const ANNA = 'a'.repeat(32);
 
@@ -50,7 +50,7 @@ function probe<T>(read: () => T): { values: T[]; element: ReactElement } {
 async function remote(...changes: Parameters<FakeServer['commit']>[0]): Promise<void> {
   await act(async () => {
     server.commit(changes);
-    await settled();
+    await waitForIdle();
   });
 }
 
@@ -108,7 +108,7 @@ describe('React', () => {
     await render(element);
     await act(async () => {
       server.broadcast({ type: 'presence', peers: { [ANNA]: { at: 'a1' } }, users: {} });
-      await settled();
+      await waitForIdle();
     });
     const [connection, hash, [peers]] = values.at(-1)!;
     expect([connection, hash, [...peers.values()].map(({ state }) => state)]).toEqual(['online', store.contract.hash, [{ at: 'a1' }]]);

@@ -3,7 +3,7 @@ import type { ChangeInfo, Store, Tree } from '../../src/api.js';
 import { ENGINES } from '../engines.js';
 import { SCENE } from '../fake/contract.js';
 import { FakeServer } from '../fake/server.js';
-import { settled, connectStore } from '../fake/store.js';
+import { waitForIdle, connectStore } from '../fake/store.js';
 
 type Calls = [value: Tree | undefined, paths: string[]][];
 
@@ -64,7 +64,7 @@ describe.each(ENGINES)('subscriptions on $name', (engine) => {
     Object.assign(contract.properties, { board: { type: 'array', items: { type: 'object', properties: { id: { type: 'string' } } } } });
     const steps = ['ALTER TABLE annotation ADD COLUMN colour TEXT', 'CREATE TABLE board(id TEXT NOT NULL PRIMARY KEY) STRICT'];
     server.append([], { kind: 'schema', contract, contract_hash: 'hash-2', steps });
-    await settled();
+    await waitForIdle();
     store.set('board/b1', {});
     expect([colour.at(-1)![0], boards.at(-1)![0], rows.at(-1)]).toEqual(['red', [{ id: 'b1' }], ['board/b1']]);
   });
@@ -74,7 +74,7 @@ describe.each(ENGINES)('subscriptions on $name', (engine) => {
     const list = watch('annotation');
     const before = store.get('annotation') as Tree[];
     server.commit([['u', 'annotation', ['a3'], { order: 'Zz' }], ['i', 'annotation', ['a4'], { name: 'N4', order: 'a9' }], ['d', 'annotation', ['a2']]]);
-    await settled();
+    await waitForIdle();
     expect(list).toHaveLength(1);
     const [now, paths] = list[0]!;
     expect((now as { id: string }[]).map((item) => item.id)).toEqual(['a3', 'a1', 'a4']);
@@ -106,7 +106,7 @@ describe.each(ENGINES)('subscriptions on $name', (engine) => {
     server.commit([['u', 'annotation', ['a2'], { x: null }]]);
     server.paused = false;
     server.flush();
-    await settled();
+    await waitForIdle();
     expect(store.status).toMatchObject({ pending: 0 });
     expect(calls).toHaveLength(1);
   });
@@ -121,7 +121,7 @@ describe.each(ENGINES)('subscriptions on $name', (engine) => {
     server.intercept = (text) => (text.includes('rejected') ? undefined : text);
     const sent = store.set('annotation/a1/x', 5);
     server.commit([['u', 'annotation', ['a1'], { x: 8 }]]);
-    await settled();
+    await waitForIdle();
     expect(calls.map(([value]) => value)).toEqual([5]);
     server.intercept = (text) => text;
     server.broadcast({ type: 'rejected', id: sent.id, version: 3, code: 'forbidden', message: 'no', errors: [] });
@@ -142,7 +142,7 @@ describe.each(ENGINES)('subscriptions on $name', (engine) => {
     store.set('annotation/a3/text/content', 'quiet');
     expect([rows.length, counts.length]).toEqual([1, 1]);
     server.commit([['u', 'annotation', ['a2'], { name: 'Two' }], ['d', 'annotation.points', ['a1', 'p1']]]);
-    await settled();
+    await waitForIdle();
     expect([rows.at(-1), counts.at(-1)]).toEqual([[{ id: 'a1', name: 'N1' }, { id: 'a2', name: 'Two' }], [{ n: 1 }]]);
     store.set('annotation/a3/name', 'Three');
     expect(rows).toHaveLength(3);

@@ -5,7 +5,7 @@ import { openStoreOn } from '../../src/store/open-store.js';
 import { ENGINES } from '../engines.js';
 import { SCENE } from '../fake/contract.js';
 import { FakeServer, PROJECT } from '../fake/server.js';
-import { settled, connectStore } from '../fake/store.js';
+import { waitForIdle, connectStore } from '../fake/store.js';
 
 const engine = ENGINES[0]!;
 const NOTE = 'annotation/a1/note';
@@ -76,7 +76,7 @@ describe('an edit that the server rejects', () => {
     reject(server);
     await store.set(NOTE, 'typed').confirmed;
     server.commit([['d', 'annotation', ['a1']]]);
-    await settled();
+    await waitForIdle();
     const { id } = store.rejected.list[0]!;
     expect(() => store.rejected.retry(id)).toThrow(expect.objectContaining({ code: 'not_found' }));
     expect(store.rejected.list).toHaveLength(1);
@@ -90,7 +90,7 @@ describe('an edit that the server rejects', () => {
     draft.set(NOTE, 'typed');
     reject(server);
     await draft.save()!.confirmed;
-    await settled();
+    await waitForIdle();
     expect(store.rejected.list).toHaveLength(1);
     draft.reopen();
     expect([store.rejected.list, store.get(NOTE)]).toEqual([[], 'typed']);
@@ -102,7 +102,7 @@ describe('text for a deleted row', () => {
     const server = createServer();
     const store = await connectStore(server);
     server.commit([['i', 'annotation', ['a2'], { name: 'Two', order: 'a1' }]]);
-    await settled();
+    await waitForIdle();
     server.reachable = false;
     await server.disconnectAll();
     store.set(NOTE, 'alone', { missing: 'skip' });
@@ -110,7 +110,7 @@ describe('text for a deleted row', () => {
     server.commit([['d', 'annotation', ['a1']]]);
     server.reachable = true;
     await server.clock.advance(2000);
-    await settled();
+    await waitForIdle();
     const texts = store.rejected.list.map(({ reason, changes }) => [reason.code, changes.map(({ values }) => values.note)]);
     expect(texts).toEqual([['not_found', ['alone']], ['not_found', ['with another']]]);
     expect(store.get('annotation/a2/note')).toBe('fine');
@@ -122,13 +122,13 @@ describe('text for a deleted row', () => {
     const draft = store.draft();
     draft.set(NOTE, 'half an hour of work');
     server.commit([['d', 'annotation', ['a1']]]);
-    await settled();
+    await waitForIdle();
     expect(() => draft.save({ missing: 'reject' })).toThrow(expect.objectContaining({ code: 'not_found', errors: [expect.objectContaining({ path: NOTE })] }));
     expect([draft.open, store.rejected.list]).toEqual([true, []]);
     expect(draft.save()).toBeUndefined();
     expect(store.rejected.list).toMatchObject([{ reason: { code: 'not_found' }, changes: [{ change: 'updated', path: 'annotation/a1', values: { note: 'half an hour of work' } }] }]);
     server.commit([['i', 'annotation', ['a1'], { name: 'Back', order: 'a0' }]]);
-    await settled();
+    await waitForIdle();
     await store.rejected.retry(store.rejected.list[0]!.id).confirmed;
     expect(store.get(NOTE)).toBe('half an hour of work');
   });
@@ -144,7 +144,7 @@ describe('a browser that blocks storage', () => {
     try {
       const server = createServer();
       const store = await openStoreOn({ url: 'http://fake', project: PROJECT, device: true }, server.platform);
-      await settled();
+      await waitForIdle();
       expect(store.status).toMatchObject({ connection: 'online', kept: 'memory' });
       expect(await store.set(NOTE, 'typed').confirmed).toMatchObject({ kind: 'committed' });
       store.close();

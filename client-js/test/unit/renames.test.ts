@@ -4,7 +4,7 @@ import { createUndoManager } from '../../src/undo/undo.js';
 import { ENGINES } from '../engines.js';
 import { SCENE } from '../fake/contract.js';
 import { FakeServer } from '../fake/server.js';
-import { settled, connectStore } from '../fake/store.js';
+import { waitForIdle, connectStore } from '../fake/store.js';
 import { DeviceScenario } from '../fake/windows.js';
 
 const X = 'annotation/a1/x';
@@ -61,7 +61,7 @@ describe.each(ENGINES)('renamed tables and properties on $name', (engine) => {
     const { server, store } = await setUp();
     const undo = createUndoManager(store);
     store.set(X, 5);
-    await settled();
+    await waitForIdle();
     const draft = store.draft('annotation/a1');
     draft.set('annotation/a1/text/font/size', 20);
     draft.set('annotation/a1/count', 3);
@@ -71,7 +71,7 @@ describe.each(ENGINES)('renamed tables and properties on $name', (engine) => {
     rename(server);
     server.paused = false;
     server.flush();
-    await settled();
+    await waitForIdle();
     expect(store.get('marker/a1')).toMatchObject({ name: 'Mine', left: 5, count: '3', words: { font: { size: 20 } }, corners: [{ id: 'p1' }, { id: 'p2' }] });
     expect(draft.lost).toEqual([]);
     draft.set('marker/a1/words/font/size', 30);
@@ -84,13 +84,13 @@ describe.each(ENGINES)('renamed tables and properties on $name', (engine) => {
   it('are found by both names after the contract has returned to the former ones (C303)', async () => {
     const { server, store } = await setUp();
     rename(server);
-    await settled();
+    await waitForIdle();
     const draft = store.draft('marker/a1/words');
     draft.set('marker/a1/words/content', 'typed');
     store.set('marker/a1/left', 3);
     const back = STEPS.toReversed().map((step) => step.replace(/TABLE (\S+) RENAME TO (\S+)/, 'TABLE $2 RENAME TO $1').replace(/COLUMN (\S+) TO (\S+)/, 'COLUMN $2 TO $1'));
     server.append([], { kind: 'schema', contract: SCENE as never, contract_hash: 'hash-1', steps: back.filter((step) => !/DROP|ADD/.test(step)) });
-    await settled();
+    await waitForIdle();
     expect([store.get('annotation/a1/text/content'), store.get('marker/a1/left'), store.get(X), draft.lost]).toEqual(['typed', 3, 3, []]);
     await draft.save()!.confirmed;
     expect(server.read('SELECT x, "text.content" FROM annotation')).toEqual([[3, 'typed']]);
@@ -101,12 +101,12 @@ describe.each(ENGINES)('renamed tables and properties on $name', (engine) => {
     const seen: (Tree | undefined)[] = [];
     store.subscribe(X, (value) => seen.push(value));
     rename(server);
-    await settled();
+    await waitForIdle();
     store.set(X, 7);
     store.set('annotation/a1/count', 3);
     store.set('annotation/a1', { x: 8, text: { content: 'new' } });
     store.transact((t) => void t.insert('annotation/a1/points', { id: 'p2', x: 2 }));
-    await settled();
+    await waitForIdle();
     const row = store.get('annotation/a1') as unknown as { x: number; text: { content: string }; points: Tree[] };
     expect([row.x, row.text.content, row.points.length, seen]).toEqual([8, 'new', 2, [7, 8]]);
     expect(Object.keys(row)).not.toContain('x');

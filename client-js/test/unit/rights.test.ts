@@ -9,7 +9,7 @@ import { bindField } from '../../src/forms/bind-field.js';
 import { openStoreOn } from '../../src/store/open-store.js';
 import { ENGINES } from '../engines.js';
 import { FakeServer } from '../fake/server.js';
-import { settled, connectStore } from '../fake/store.js';
+import { waitForIdle, connectStore } from '../fake/store.js';
 
 type RowChange = ['i' | 'u' | 'd', string, string[], Record<string, Value>?];
 interface Case { user: string; changes: RowChange[]; outside: [table: string, pointer: string | null] | null }
@@ -69,10 +69,10 @@ describe.each(ENGINES)('edit rights of a reader on $name', (engine) => {
     const seen: unknown[] = [];
     store.on('status', ({ edits }) => seen.push(edits));
     server.broadcast({ type: 'rights', role: 'reader', edits: ['comment'] });
-    await settled();
+    await waitForIdle();
     expect([seen.at(-1), store.canWrite('comment/k')]).toEqual([['comment'], true]);
     server.broadcast({ type: 'rights', role: 'editor', edits: [] });
-    await settled();
+    await waitForIdle();
     expect(store.canWrite('wall')).toBe(true);
   });
 
@@ -89,7 +89,7 @@ describe.each(ENGINES)('edit rights of a reader on $name', (engine) => {
     for (const field of [height, color]) field.onMount();
     expect([height.pattern, color.pattern]).toEqual(['readOnly', 'editable']);
     server.broadcast({ type: 'rights', role: 'editor', edits: [] });
-    await settled();
+    await waitForIdle();
     expect([height.pattern, color.pattern]).toEqual(['editable', 'editable']);
   });
 });

@@ -3,7 +3,7 @@ import type { Store } from '../../src/api.js';
 import { ENGINES } from '../engines.js';
 import { SCENE } from '../fake/contract.js';
 import { FakeServer } from '../fake/server.js';
-import { settled, connectStore } from '../fake/store.js';
+import { waitForIdle, connectStore } from '../fake/store.js';
 
 describe.each(ENGINES)('touched rows on $name', (engine) => {
   async function setUp(): Promise<{ server: FakeServer; store: Store; notifications: string[][] }> {
@@ -29,7 +29,7 @@ describe.each(ENGINES)('touched rows on $name', (engine) => {
   it('include rows that others changed, also in their nested lists (S26)', async () => {
     const { server, notifications } = await setUp();
     server.commit([['u', 'annotation', ['a2'], { name: 'Theirs' }], ['i', 'annotation.points', ['a1', 'p1'], { _order: 'a0', x: 1 }]]);
-    await settled();
+    await waitForIdle();
     expect(notifications.flat().sort()).toEqual(['annotation/a1', 'annotation/a2']);
   });
 

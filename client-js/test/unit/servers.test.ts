@@ -5,7 +5,7 @@ import type { Platform } from '../../src/sync/platform.js';
 import { ENGINES } from '../engines.js';
 import { SCENE } from '../fake/contract.js';
 import { FakeServer, PROJECT } from '../fake/server.js';
-import { settled } from '../fake/store.js';
+import { waitForIdle } from '../fake/store.js';
 
 const engine = ENGINES[0]!;
 const NODES = ['http://a', 'http://b/', 'http://c'];
@@ -36,13 +36,13 @@ describe('the nodes of a cluster', () => {
     server.commit([['i', 'annotation', ['a1'], { name: 'One' }]]);
     const [dead, contacted] = [new Set(['a']), [] as string[]];
     const store = await openStoreOn({ url: NODES, project: PROJECT, engine: engine.name }, cluster(server, dead, contacted));
-    await settled();
+    await waitForIdle();
     expect([store.status.connection, contacted]).toEqual(['online', ['a', 'b', 'b']]);
     dead.add('b');
     const answer = store.set('annotation/a1/x', 5).confirmed;
     await server.disconnectAll();
     await server.clock.advance(20_000);
-    await settled();
+    await waitForIdle();
     expect([store.status.connection, contacted.at(-1)]).toEqual(['online', 'c']);
     expect((await answer).kind).toBe('committed');
   });

@@ -5,7 +5,7 @@ import { bindField } from '../../src/forms/bind-field.js';
 import { ENGINES } from '../engines.js';
 import { SCENE } from '../fake/contract.js';
 import { FakeServer } from '../fake/server.js';
-import { settled, connectStore } from '../fake/store.js';
+import { waitForIdle, connectStore } from '../fake/store.js';
 
 const engine = ENGINES[0]!;
 const ANNA = 'f'.repeat(32);
@@ -15,7 +15,7 @@ async function upgrade(server: FakeServer, steps: string[], change: (properties:
   const contract = structuredClone(SCENE) as unknown as { properties: object };
   change(contract.properties);
   server.append([], { kind: 'schema', contract: contract as never, contract_hash: 'hash-2', steps });
-  await settled();
+  await waitForIdle();
 }
 
 async function setUp(): Promise<{ server: FakeServer; store: Store }> {
@@ -29,10 +29,10 @@ describe('presence', () => {
     const seen = vi.fn();
     store.presence.subscribe(seen);
     server.broadcast({ type: 'presence', peers: { [ANNA]: { at: [1, 2] }, [store.status.client]: { at: [0, 0] } }, users: { [ANNA]: { user: 'anna', role: 'editor' } } });
-    await settled();
+    await waitForIdle();
     expect([...store.presence.peers]).toEqual([[ANNA, { user: 'anna', role: 'editor', canEdit: true, state: { at: [1, 2] } }]]);
     server.broadcast({ type: 'presence', peers: { [ANNA]: null } });
-    await settled();
+    await waitForIdle();
     expect(store.presence.peers.size).toBe(0);
     expect(seen).toHaveBeenCalledTimes(2);
   });
@@ -44,11 +44,11 @@ describe('presence', () => {
     await server.clock.advance(100);
     expect(sent()).toEqual([{ i: 0 }, { i: 19 }]);
     server.broadcast({ type: 'presence', peers: { [ANNA]: {} }, users: {} });
-    await settled();
+    await waitForIdle();
     await server.disconnectAll();
     expect(store.presence.peers.size).toBe(0);
     await server.clock.advance(1000);
-    await settled();
+    await waitForIdle();
     expect(sent().at(-1)).toEqual({ i: 19 });
     expect(sent()).toHaveLength(3);
     expect(() => store.presence.set('x'.repeat(5000))).toThrow(/at most 4096 bytes/);
@@ -77,10 +77,10 @@ describe('signals', () => {
     const unsubscribe = store.onSignal('ping', received);
     store.onSignal('other', received);
     server.broadcast({ type: 'signal', from: ANNA, by: { user: 'anna', role: 'reader' }, topic: 'ping', data: { at: 3 } });
-    await settled();
+    await waitForIdle();
     unsubscribe();
     server.broadcast({ type: 'signal', from: ANNA, topic: 'ping', data: null });
-    await settled();
+    await waitForIdle();
     expect(received.mock.calls).toEqual([[{ at: 3 }, ANNA, { user: 'anna', role: 'reader', canEdit: false }]]);
     store.signal('ping', { at: 4 });
     expect(server.received.at(-1)).toEqual({ type: 'signal', topic: 'ping', data: { at: 4 } });
@@ -134,7 +134,7 @@ describe('the store', () => {
     store.close();
     server.commit([['u', 'scene', [1], { title: 'x' }]]);
     await server.clock.advance(100_000);
-    await settled();
+    await waitForIdle();
     expect(seen).not.toHaveBeenCalled();
     expect(server.received.filter((message) => message.type === 'hello')).toHaveLength(1);
     expect(store.status.connection).toBe('closed');
@@ -151,7 +151,7 @@ describe('the store', () => {
     wider.properties.scene.properties.colour = { type: 'string', default: 'red' };
     const steps = ['ALTER TABLE scene ADD COLUMN colour TEXT'];
     server.append([], { kind: 'schema', contract: wider as never, contract_hash: 'hash-2', steps });
-    await settled();
+    await waitForIdle();
     expect(hashes.mock.calls).toEqual([['hash-2']]);
     expect(store.contract.hash).toBe('hash-2');
     expect(titles).toEqual([[{ title: 'A scene', colour: 'red', grid: { step: 15 } }, ['scene/colour']]]);
@@ -163,7 +163,7 @@ describe('the store', () => {
   it('updates subscriptions to the new contract (S39)', async () => {
     const { server, store } = await setUp();
     server.commit([['u', 'scene', [1], { title: 'Mine' }]]);
-    await settled();
+    await waitForIdle();
     const seen: unknown[] = [];
     const queried: string[][] = [];
     store.subscribe('scene', (value, { paths }) => seen.push([value, paths]));
@@ -205,7 +205,7 @@ describe('the store', () => {
     const narrower = structuredClone(SCENE) as unknown as { properties: { scene: { properties: Record<string, unknown> } } };
     delete narrower.properties.scene.properties.title;
     server.append([], { kind: 'schema', contract: narrower as never, contract_hash: 'hash-2', steps: ['ALTER TABLE scene DROP COLUMN title'] });
-    await settled();
+    await waitForIdle();
     expect([states.at(-1), reported.mock.calls]).toEqual([[true, true], []]);
     reported.mockRestore();
   });

@@ -5,7 +5,7 @@ import type { LocalDraft } from '../../src/store/draft.js';
 import { ENGINES } from '../engines.js';
 import { SCENE } from '../fake/contract.js';
 import { FakeServer } from '../fake/server.js';
-import { settled, connectStore } from '../fake/store.js';
+import { waitForIdle, connectStore } from '../fake/store.js';
 
 const A1 = 'annotation/a1';
 const X = 'annotation/a1/x';
@@ -36,17 +36,17 @@ describe.each(ENGINES)('a shared draft on $name', (engine) => {
     for (let x = 1; x <= 30; x++) {
       draft.set(X, x);
       await server.clock.advance(10);
-      await settled();
+      await waitForIdle();
     }
     await server.clock.advance(50);
-    await settled();
+    await waitForIdle();
     expect(ben.get(X)).toBe(30);
     expect(notifications.length).toBeLessThan(12);
     expect([...new Set(notifications.map(([, origin]) => origin))]).toEqual(['remote']);
     expect([...shown.paths.values()].at(0)).toEqual([X]);
     expect([server.pushes, ben.status.pending, ben.drafts]).toEqual([[], 0, []]);
     draft.cancel();
-    await settled();
+    await waitForIdle();
     expect([ben.get(X), shown.paths.size]).toEqual([0, 0]);
   });
 
@@ -58,15 +58,15 @@ describe.each(ENGINES)('a shared draft on $name', (engine) => {
     shareDraft(anna, theirs);
     theirs.set(A1, { x: 7, count: 1 });
     await server.clock.advance(100);
-    await settled();
+    await waitForIdle();
     expect([ben.get(X), ben.get('annotation/a1/count')]).toEqual([7, 1]);
     mine.set(X, 3);
     expect([ben.get(X), ben.get('annotation/a1/count')]).toEqual([3, 1]);
     const counts: unknown[] = [];
     ben.subscribe('annotation/a1/count', (value) => counts.push(value));
     theirs.save();
-    await settled();
-    await settled();
+    await waitForIdle();
+    await waitForIdle();
     expect([ben.get(X), ben.get('annotation/a1/count'), counts]).toEqual([3, 1, []]);
     expect(mine.conflicts).toMatchObject([{ path: X, theirs: 7, mine: 3 }]);
   });
@@ -78,14 +78,14 @@ describe.each(ENGINES)('a shared draft on $name', (engine) => {
     shareDraft(anna, draft);
     draft.set(X, 7);
     await server.clock.advance(100);
-    await settled();
+    await waitForIdle();
     for (const data of [null, 3, { draft: 1, changes: [['u']] }, { draft: 2, changes: [['u', 'nowhere', ['x'], { y: 1 }, {}]] }, { draft: 3, changes: 'all' }])
       anna.signal('sharelite draft', data);
-    await settled();
+    await waitForIdle();
     expect(ben.get(X)).toBe(7);
     anna.close();
     await server.clock.advance(15_000);
-    await settled();
+    await waitForIdle();
     expect([ben.get(X), shown.paths.size]).toEqual([0, 0]);
     shown.stop();
   });
@@ -95,7 +95,7 @@ describe.each(ENGINES)('a shared draft on $name', (engine) => {
     const shown = showDrafts(ben);
     const receiveDraft = async (by: object | undefined, ...changes: unknown[]): Promise<unknown[]> => {
       server.broadcast({ type: 'signal', from: 'c'.repeat(32), by, topic: 'sharelite draft', data: { draft: 1, changes } });
-      await settled();
+      await waitForIdle();
       return [ben.get(X), ben.get('annotation/a9/name'), shown.paths.size];
     };
     const moved = ['u', 'annotation', ['a1'], { x: 7 }, { x: null }];
@@ -118,10 +118,10 @@ describe.each(ENGINES)('a shared draft on $name', (engine) => {
     draft.set(X, 7);
     server.broadcast({ type: 'presence', peers: { [anna.status.client]: {} }, users: {} });
     await server.clock.advance(100);
-    await settled();
+    await waitForIdle();
     expect(ben.get(X)).toBe(7);
     server.broadcast({ type: 'presence', peers: { [anna.status.client]: null }, users: {} });
-    await settled();
+    await waitForIdle();
     expect([ben.get(X), shown.paths.size]).toEqual([0, 0]);
   });
 
@@ -134,17 +134,17 @@ describe.each(ENGINES)('a shared draft on $name', (engine) => {
     const stop = shareDraft(anna, draft);
     draft.set(X, 7);
     await server.clock.advance(100);
-    await settled();
+    await waitForIdle();
     server.paused = true;
     draft.save();
     stop();
-    await settled();
+    await waitForIdle();
     anna.signal('sharelite draft', { draft: (draft as LocalDraft).core, version: ben.status.version + 1 });
-    await settled();
+    await waitForIdle();
     expect(ben.get(X)).toBe(7);
     server.paused = false;
     server.flush();
-    await settled();
+    await waitForIdle();
     expect([ben.get(X), seen, ben.status.version]).toEqual([7, [7], anna.status.version]);
   });
 });

@@ -4,7 +4,7 @@ import { StoreError } from '../../src/errors.js';
 import { ENGINES } from '../engines.js';
 import { SCENE } from '../fake/contract.js';
 import { FakeServer } from '../fake/server.js';
-import { settled, connectStore } from '../fake/store.js';
+import { waitForIdle, connectStore } from '../fake/store.js';
 
 describe.each(ENGINES)('a draft on $name', (engine) => {
   async function setUp(): Promise<{ server: FakeServer; store: Store; seen: [Tree | undefined, ChangeInfo['origin']][] }> {
@@ -32,7 +32,7 @@ describe.each(ENGINES)('a draft on $name', (engine) => {
     });
     expect(draft.changes).toEqual(expect.arrayContaining(['annotation/a1/x', 'annotation/a1/points/p9', 'annotation/a2']));
     draft.cancel();
-    await settled();
+    await waitForIdle();
     expect([seen, counts, server.pushes, draft.open]).toEqual([[[5, 'draft'], [0, 'draft']], [1, 2, 1], [], false]);
     expect(store.get('annotation')).toEqual(before);
     expect(() => draft.set('annotation/a1/x', 1)).toThrow(StoreError);
@@ -70,10 +70,10 @@ describe.each(ENGINES)('a draft on $name', (engine) => {
     const draft = store.draft();
     draft.set('annotation/a1/x', 5);
     server.commit([['u', 'annotation', ['a1'], { x: 8, count: 2 }]]);
-    await settled();
+    await waitForIdle();
     server.broadcast({ type: 'reset', reason: 'the cursor is too old', snapshot: null });
-    await settled();
-    await settled();
+    await waitForIdle();
+    await waitForIdle();
     expect([store.get('annotation/a1/x'), store.get('annotation/a1/count'), seen.length]).toEqual([5, 2, 1]);
     const other = store.set('annotation/a1/count', 3);
     expect(store.get('annotation/a1/x')).toBe(5);
@@ -95,7 +95,7 @@ describe.each(ENGINES)('a draft on $name', (engine) => {
     server.rejectionOf = () => 'invalid';
     draft.save();
     const closed = [false, [], [], [], []], changed = [true, ['annotation/a1/x'], [], [], []];
-    await settled();
+    await waitForIdle();
     draft.reopen();
     expect([received.slice(0, 3), draft.changes]).toEqual([[changed, closed, changed], ['annotation/a1/x']]);
     draft.cancel();
@@ -112,13 +112,13 @@ describe.each(ENGINES)('a draft on $name', (engine) => {
     for (let x = 21; x <= 40; x++) {
       draft.set('annotation/a1/x', x);
       await server.clock.advance(15_000);
-      await settled();
+      await waitForIdle();
     }
     expect([store.status.connection, store.get('annotation/a1/x'), seen.length]).toEqual(['offline', 40, 40]);
     server.reachable = true;
     for (let i = 0; i < 10; i++) {
       await server.clock.advance(10_000);
-      await settled();
+      await waitForIdle();
     }
     expect([store.status.connection, store.get('annotation/a1/x'), store.get('annotation/a1/count')]).toEqual(['online', 40, 7]);
     expect(draft.conflicts).toMatchObject([{ path: 'annotation/a1/x', theirs: 500, mine: 40, by: 'ben' }]);

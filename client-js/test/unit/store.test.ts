@@ -3,7 +3,7 @@ import type { ChangeInfo, Tree } from '../../src/api.js';
 import { ENGINES } from '../engines.js';
 import { SCENE } from '../fake/contract.js';
 import { FakeServer } from '../fake/server.js';
-import { settled, connectStore } from '../fake/store.js';
+import { waitForIdle, connectStore } from '../fake/store.js';
 
 describe.each(ENGINES)('a store on $name', (engine) => {
   const createServer = (): FakeServer => {
@@ -45,10 +45,10 @@ describe.each(ENGINES)('a store on $name', (engine) => {
     const calls: [Tree | undefined, ChangeInfo][] = [];
     store.subscribe('annotation/a1/x', (value, info) => calls.push([value, info]));
     store.set('annotation/a1/x', 7, { tag: 'me' });
-    await settled();
+    await waitForIdle();
     store.set('annotation/a1/x', 7);
     server.commit([['u', 'annotation', ['a1'], { x: 9 }]], { tag: 'other' });
-    await settled();
+    await waitForIdle();
     expect(calls).toEqual([
       [7, { origin: 'local', tag: 'me', paths: ['annotation/a1/x'] }],
       [9, { origin: 'remote', tag: 'other', by: 'anna', version: 4, paths: ['annotation/a1/x'] }],

@@ -5,7 +5,7 @@ import { list, query, status, undo, value, type Readable } from '../../src/svelt
 import { ENGINES } from '../engines.js';
 import { SCENE } from '../fake/contract.js';
 import { FakeServer } from '../fake/server.js';
-import { settled, connectStore } from '../fake/store.js';
+import { waitForIdle, connectStore } from '../fake/store.js';
 
 async function setUp(): Promise<{ server: FakeServer; store: Store }> {
   const server = new FakeServer(ENGINES[0]!, SCENE);
@@ -28,7 +28,7 @@ it('a value store emits changes and writes to the store or an open draft (S105)'
   expect([values, draft.changes]).toEqual([[1, 2, 3], ['annotation/a1/x']]);
   draft.cancel();
   drafted.set(4);
-  await settled();
+  await waitForIdle();
   server.commit([['u', 'annotation', ['a1'], { name: 'Another' }]]);
   unsubscribe();
   x.set(5);
@@ -43,6 +43,6 @@ it('stores exist for lists, queries, status, undo and presence (S105)', async ()
   expect(names.values.map((rows) => rows.map(({ name }) => name))).toEqual([['One'], ['One', 'Two']]);
   expect(count.values.at(-1)).toEqual([{ n: 2 }]);
   expect(steps.values.map(({ canUndo }) => canUndo)).toEqual([false, true]);
-  await settled();
+  await waitForIdle();
   expect(record(status(store)).values).toMatchObject([{ pending: 0, connection: 'online' }]);
 });

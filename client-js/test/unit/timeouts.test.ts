@@ -5,7 +5,7 @@ import type { Platform } from '../../src/sync/platform.js';
 import { ENGINES } from '../engines.js';
 import { SCENE } from '../fake/contract.js';
 import { FakeServer, PROJECT } from '../fake/server.js';
-import { settled, connectStore } from '../fake/store.js';
+import { waitForIdle, connectStore } from '../fake/store.js';
 
 const engine = ENGINES[0]!;
 const never = <T>(): Promise<T> => new Promise(() => undefined);
@@ -23,7 +23,7 @@ describe('a request without a response', () => {
   it('goes to the next node after 10 s (S240)', async () => {
     const server = createServer();
     const opening = open(server, ['http://hangs', 'http://fake'], (url, init) => (url.includes('hangs') ? never() : server.platform.fetch!(url, init)));
-    await settled();
+    await waitForIdle();
     await server.clock.advance(10_000);
     expect((await opening).get('annotation/a1/name')).toBe('One');
   });
@@ -32,7 +32,7 @@ describe('a request without a response', () => {
     const server = createServer();
     const opening = open(server, ['http://hangs'], never);
     const failed = expect(opening).rejects.toMatchObject({ code: 'unreachable', message: expect.stringContaining('hangs did not answer within 60 s') });
-    await settled();
+    await waitForIdle();
     await server.clock.advance(60_000);
     await failed;
   });
@@ -61,7 +61,7 @@ describe('a request without a response', () => {
     await server.clock.advance(19_000);
     expect(store.status.connection).toBe('connecting');
     await server.clock.advance(3000);
-    await settled();
+    await waitForIdle();
     expect(store.status.connection).toBe('online');
   });
 });
@@ -72,11 +72,11 @@ describe('a lost network', () => {
     let offline = (): void => undefined;
     const listening = { ...server.platform, offline: (fn: () => void) => ((offline = fn), () => undefined) };
     const store = await openStoreOn({ url: 'http://fake', project: PROJECT, engine: engine.name }, listening);
-    await settled();
+    await waitForIdle();
     offline();
     expect(store.status).toMatchObject({ connection: 'offline', error: { message: 'this device has no network' } });
     await server.clock.advance(1000);
-    await settled();
+    await waitForIdle();
     expect(store.status.connection).toBe('online');
   });
 
@@ -93,7 +93,7 @@ describe('a lost network', () => {
     const store = await connectStore(server);
     server.intercept = (text) => (text.includes('pong') ? undefined : text);
     await server.clock.advance(11_000);
-    await settled();
+    await waitForIdle();
     expect(store.status.connection).toBe('online');
     await server.clock.advance(14_000);
     expect(store.status.connection).toBe('online');

@@ -11,7 +11,7 @@ import { value } from '../../src/svelte/index.js';
 import { storePlugin, useValue as useVueValue } from '../../src/vue/index.js';
 import { ENGINES } from '../engines.js';
 import { FakeServer } from '../fake/server.js';
-import { settled, connectStore } from '../fake/store.js';
+import { waitForIdle, connectStore } from '../fake/store.js';
 
 (globalThis as { IS_REACT_ACT_ENVIRONMENT?: boolean }).IS_REACT_ACT_ENVIRONMENT = true;
 
@@ -51,7 +51,7 @@ describe('a field', () => {
     expect(typeInto(store, field, '', '#12ab3')).toEqual([['', '#ffffff'], ['#12ab3', '#ffffff']]);
     expect(field.get().errors).toMatchObject([{ path: 'sign/s/ink', code: 'invalid', message: expect.stringContaining('pattern') }]);
     expect([typeInto(store, field, '#12ab34'), field.get().errors]).toEqual([[['#12ab34', '#12ab34']], []]);
-    await settled();
+    await waitForIdle();
     expect(server.pushes).toHaveLength(1);
     expect(typeInto(store, bindField(store, 'sign/s/title'), 'abcd', 'abcde', 'abc')).toEqual([['abcd', 'abcd'], ['abcde', 'abcd'], ['abc', 'abc']]);
     expect(typeInto(store, bindField(store, 'sign/s/kind'), 'r', 'red')).toEqual([['r', undefined], ['red', 'red']]);
@@ -75,7 +75,7 @@ describe('a field', () => {
     typeInto(store, weight, '0.10');
     typeInto(store, ink, '#1');
     server.commit([['u', 'sign', ['s'], { ink: '#000000' }, { ink: null }]]);
-    await settled();
+    await waitForIdle();
     expect([weight.get().value, ink.get().value]).toEqual(['0.10', '#1']);
     document.dispatchEvent(new Event('focusout'));
     expect([weight.get().value, ink.get().value]).toEqual([0.1, '#000000']);
@@ -86,7 +86,7 @@ describe('a field', () => {
     const field = bindField(store, 'sign/s/title');
     field.get();
     server.commit([['d', 'sign', ['s']]]);
-    await settled();
+    await waitForIdle();
     expect(typeInto(store, field, 'late')).toEqual([['late', undefined]]);
     expect(field.get().errors).toMatchObject([{ code: 'not_found' }]);
   });
@@ -143,7 +143,7 @@ describe('the bindings', () => {
     Object.assign(contract.properties.sign.items.properties, { colour: { type: 'string', default: 'red' } });
     await act(async () => {
       server.append([], { kind: 'schema', contract, contract_hash: 'hash-2', steps: ['ALTER TABLE sign ADD COLUMN colour TEXT'] });
-      await settled();
+      await waitForIdle();
     });
     expect(page.textContent).toBe('["red",null,[],[]]'.repeat(2));
     warned.mockRestore();

@@ -4,7 +4,7 @@ import { createUndoManager } from '../../src/undo/undo.js';
 import { ENGINES } from '../engines.js';
 import { SCENE } from '../fake/contract.js';
 import { FakeServer } from '../fake/server.js';
-import { settled, connectStore } from '../fake/store.js';
+import { waitForIdle, connectStore } from '../fake/store.js';
 
 const X = 'annotation/a1/x';
 
@@ -26,7 +26,7 @@ describe.each(ENGINES)('undo on $name', (engine) => {
     const { server, store, undo } = await setUp();
     store.set('annotation/a1/count', 3, { tag: 'panel' });
     for (let x = 1; x <= 50; x++) store.set(X, x, { tag: 'drag' });
-    await settled();
+    await waitForIdle();
     expect([undo.canUndo, undo.canRedo, undo.undoTag]).toEqual([true, false, 'drag']);
     const undone = undo.undo();
     expect(undone).toMatchObject({ done: true, tag: 'drag', paths: [X], left: [] });
@@ -68,7 +68,7 @@ describe.each(ENGINES)('undo on $name', (engine) => {
   it('reverts later writes of a group after one of its steps was undone, cleared or rejected (U1)', async () => {
     const { server, store, undo } = await setUp();
     server.rejectionOf = (push) => (JSON.stringify(push.changes).includes('"x":7') ? 'conflict' : undefined);
-    for (const end of [() => undo.undo(), () => undo.clear(), settled]) {
+    for (const end of [() => undo.undo(), () => undo.clear(), waitForIdle]) {
       const close = undo.group();
       store.set(X, 7);
       await end();
@@ -77,22 +77,22 @@ describe.each(ENGINES)('undo on $name', (engine) => {
       close();
       expect(undo.undo().paths).toEqual([X, 'annotation/a1/count']);
       expect(undo.canUndo).toBe(false);
-      await settled();
+      await waitForIdle();
     }
   });
 
   it('keeps later edits by others and reports them (U2)', async () => {
     const { server, store, undo } = await setUp();
     store.set('annotation/a1', { x: 5, count: 1, note: 'mine' });
-    await settled();
+    await waitForIdle();
     server.commit([['u', 'annotation', ['a1'], { x: 8 }]]);
-    await settled();
+    await waitForIdle();
     expect(undo.undo()).toMatchObject({ done: true, paths: ['annotation/a1/note', 'annotation/a1/count'], left: [{ path: X, reason: 'changed' }] });
     expect([store.get(X), store.get('annotation/a1/count')]).toEqual([8, undefined]);
     undo.redo();
     expect([store.get(X), store.get('annotation/a1/count')]).toEqual([8, 1]);
     server.commit([['d', 'annotation', ['a1']]]);
-    await settled();
+    await waitForIdle();
     expect(undo.undo()).toMatchObject({ done: false, left: [{ reason: 'gone' }, { reason: 'gone' }] });
     expect(undo.canUndo).toBe(false);
   });
@@ -103,7 +103,7 @@ describe.each(ENGINES)('undo on $name', (engine) => {
     const [row] = server.read("SELECT name, \"order\", x FROM annotation WHERE id='a1'") as [[string, string, number]];
     server.commit([['d', 'annotation', ['a1']]]);
     server.commit([['i', 'annotation', ['a1'], { name: row[0], order: row[1], x: row[2] }]]);
-    await settled();
+    await waitForIdle();
     expect(undo.undo()).toMatchObject({ done: true, left: [] });
     expect(store.get('annotation/a1/x')).toBe(0);
   });
@@ -115,13 +115,13 @@ describe.each(ENGINES)('undo on $name', (engine) => {
     store.transact((t) => void t.insert('annotation', { id: 'a2', name: 'Two', points: [{ id: 'q' }] }));
     store.transact((t) => t.delete('annotation/a1'));
     const before = JSON.stringify(store.get('annotation'));
-    await settled();
+    await waitForIdle();
     for (let i = 0; i < 4; i++) expect(undo.undo().left).toEqual([]);
     server.commit([['u', 'scene', [1], { title: 'Theirs' }]]);
-    await settled();
+    await waitForIdle();
     expect(JSON.stringify(store.get('annotation'))).toBe(JSON.stringify([store.get('annotation/a1')]));
     for (let i = 0; i < 4; i++) expect(undo.redo().left).toEqual([]);
-    await settled();
+    await waitForIdle();
     expect(JSON.stringify(store.get('annotation'))).toBe(before);
     expect(store.get('scene/title')).toBe('Theirs');
   });
@@ -129,17 +129,17 @@ describe.each(ENGINES)('undo on $name', (engine) => {
   it('skips a value changed by a concurrent commit, and reverts the rest (U4)', async () => {
     const { server, store, undo, late } = await setUp();
     store.set('annotation/a1', { x: 5, count: 1 });
-    await settled();
+    await waitForIdle();
     server.paused = true;
     server.commit([['u', 'annotation', ['a1'], { x: 8 }]]);
     expect(undo.undo()).toMatchObject({ done: true, left: [] });
     server.paused = false;
     server.flush();
-    await settled();
+    await waitForIdle();
     expect([store.get(X), store.get('annotation/a1/count'), store.status.pending]).toEqual([8, undefined, 0]);
     expect(late).toEqual([{ path: X, reason: 'changed' }]);
     undo.redo();
-    await settled();
+    await waitForIdle();
     expect([store.get(X), store.get('annotation/a1/count')]).toEqual([8, 1]);
   });
 
@@ -147,15 +147,15 @@ describe.each(ENGINES)('undo on $name', (engine) => {
     const { server, store, undo } = await setUp();
     store.transact((t) => void t.insert('annotation', { id: 'a2', name: 'Two', points: [{ id: 'q' }] }));
     store.transact((t) => void t.insert('annotation', { id: 'a3', name: 'Three' }));
-    await settled();
+    await waitForIdle();
     server.commit([['i', 'annotation.points', ['a3', 'theirs'], { _order: 'a0' }]]);
-    await settled();
+    await waitForIdle();
     expect(undo.undo()).toMatchObject({ done: false, left: [{ path: 'annotation/a3', reason: 'used' }] });
     expect(undo.undo()).toMatchObject({ done: true, left: [] });
     undo.redo();
-    await settled();
+    await waitForIdle();
     server.commit([['u', 'annotation.points', ['a2', 'q'], { x: 9 }]]);
-    await settled();
+    await waitForIdle();
     expect(undo.undo().left).toEqual([{ path: 'annotation/a2/points/q', reason: 'changed' }, { path: 'annotation/a2', reason: 'used' }]);
     expect(store.get('annotation/a2/points/q/x')).toBe(9);
   });
@@ -164,13 +164,13 @@ describe.each(ENGINES)('undo on $name', (engine) => {
     const { server, store, undo } = await setUp();
     const before = store.get('annotation/a1');
     store.transact((t) => t.delete('annotation/a1'));
-    await settled();
+    await waitForIdle();
     undo.undo();
     expect(store.get('annotation/a1')).toEqual(before);
     undo.redo();
-    await settled();
+    await waitForIdle();
     server.commit([['i', 'annotation', ['a1'], { name: 'Another' }]]);
-    await settled();
+    await waitForIdle();
     expect(undo.undo()).toMatchObject({ done: true, left: [{ path: 'annotation/a1', reason: 'there' }] });
     expect(store.get('annotation/a1/name')).toBe('Another');
   });
@@ -181,7 +181,7 @@ describe.each(ENGINES)('undo on $name', (engine) => {
     store.set(X, 5);
     store.set(X, 7);
     store.set(X, 9);
-    await settled();
+    await waitForIdle();
     expect(store.get(X)).toBe(9);
     undo.undo();
     expect(store.get(X)).toBe(5);
@@ -192,11 +192,11 @@ describe.each(ENGINES)('undo on $name', (engine) => {
   it('keeps the step if the server rejects the undo (U6)', async () => {
     const { server, store, undo, late } = await setUp();
     store.set(X, 5);
-    await settled();
+    await waitForIdle();
     server.rejectionOf = () => 'forbidden';
     undo.undo();
     expect(store.get(X)).toBe(0);
-    await settled();
+    await waitForIdle();
     expect([store.get(X), undo.canUndo, undo.canRedo, late]).toEqual([5, true, false, [{ path: X, reason: 'rejected' }]]);
   });
 
@@ -206,9 +206,9 @@ describe.each(ENGINES)('undo on $name', (engine) => {
       t.set('annotation/a1/name', 'Renamed');
       t.delete('annotation/a1/points/p1');
     });
-    await settled();
+    await waitForIdle();
     server.commit(Array.from({ length: 9 }, (_, i) => ['i', 'annotation.points', ['a1', `n${i}`], { _order: `b${i}` }] as never));
-    await settled();
+    await waitForIdle();
     const undone = undo.undo();
     expect(undone).toMatchObject({ done: true, paths: ['annotation/a1/name'], left: [{ path: 'annotation/a1/points/p1', reason: 'rejected' }] });
     expect(undone.left[0]!.message).toContain('at most 9');
@@ -219,13 +219,13 @@ describe.each(ENGINES)('undo on $name', (engine) => {
     const { server, store, undo } = await setUp();
     store.set('scene/title', 'Mine');
     store.transact((t) => void t.insert('todo', { id: 1, title: 'Milk' }));
-    await settled();
+    await waitForIdle();
     const contract = structuredClone(SCENE) as { properties: { todo: object } };
     const properties = { id: { type: 'integer' }, site: { type: 'string' } };
     contract.properties.todo = { type: 'array', 'x-sql': { key: ['site', 'id'] }, items: { type: 'object', required: ['site', 'id'], properties } };
     const steps = ['DROP TABLE todo', 'CREATE TABLE todo(site TEXT NOT NULL, id INTEGER NOT NULL, PRIMARY KEY(site, id)) STRICT'];
     server.append([], { kind: 'schema', contract, contract_hash: 'hash-2', steps });
-    await settled();
+    await waitForIdle();
     expect(undo.undo()).toMatchObject({ done: false, left: [{ reason: 'unknown' }] });
     expect([undo.undo().paths, store.get('scene/title')]).toEqual([['scene/title'], 'A scene']);
   });
@@ -249,7 +249,7 @@ describe.each(ENGINES)('undo on $name', (engine) => {
     store.set(X, 5);
     server.paused = false;
     server.flush();
-    await settled();
+    await waitForIdle();
     expect(store.get(X)).toBe(5);
     undo.undo();
     expect(store.get(X)).toBe(8);
@@ -275,7 +275,7 @@ describe('a rollback by this user', () => {
     const version = server.commit([['u', 'annotation', ['a1'], { name: 'One' }]], { kind: 'rollback' });
     expect(await history.adopt(version)).toBe(true);
     server.commit([['u', 'annotation', ['a1'], { note: 'theirs' }], ['u', 'annotation', ['a2'], { name: 'theirs' }]]);
-    await settled();
+    await waitForIdle();
     expect(history.undo()).toMatchObject({ done: true, tag: 'rollback', left: [] });
     expect(store.get('annotation')).toMatchObject([{ name: 'Harbour', note: 'theirs' }, { name: 'theirs' }]);
   });

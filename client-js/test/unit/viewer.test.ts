@@ -6,7 +6,7 @@ import { ENGINES } from '../engines.js';
 import { SCENE } from '../fake/contract.js';
 import { Publisher } from '../fake/publisher.js';
 import { FakeServer, PROJECT } from '../fake/server.js';
-import { settled, connectStore } from '../fake/store.js';
+import { waitForIdle, connectStore } from '../fake/store.js';
 import { nextTask, type Clock } from '../fake/platform.js';
 
 const PATHS = ['scene', 'scene/title', 'scene/grid/step', 'annotation', 'annotation/a1', 'annotation/a1/text/font', 'annotation/a1/text.font.size', 'annotation/a1/anchor',
@@ -84,7 +84,7 @@ describe('a viewer', () => {
     viewer.subscribe('annotation/a1/name', (value, info) => notifications.push([value, info]));
     viewer.subscribe('annotation/nobody', (value, info) => notifications.push([value, info]));
     await until(() => notifications.length > 0);
-    await settled();
+    await waitForIdle();
     expect(notifications).toEqual([['One', { origin: 'load', version: viewer.snapshot.version, paths: ['annotation/a1/name'] }]]);
     expect(viewer.get('annotation/a1/name')).toBe('One');
   });
@@ -257,7 +257,7 @@ describe('a viewer', () => {
     const before = viewer.traffic.bytes;
     const store = await viewer.join({ progress: (bytes) => progress.push(bytes) });
     expect(server.requests.filter((request) => request.endsWith('/db'))).toEqual([]);
-    await settled();
+    await waitForIdle();
     expect(server.received.find(({ type }) => type === 'hello')).toMatchObject({ cursor: version });
     expect(store.status).toMatchObject({ version: version + 1, connection: 'online' });
     expect(store.get('annotation/a1/x')).toBe(5);

@@ -6,7 +6,7 @@ import { provideDraft, storePlugin, useList, usePresence, useQuery, useRow, useS
 import { ENGINES } from '../engines.js';
 import { SCENE } from '../fake/contract.js';
 import { FakeServer } from '../fake/server.js';
-import { settled, connectStore } from '../fake/store.js';
+import { waitForIdle, connectStore } from '../fake/store.js';
 
 const ANNA = 'a'.repeat(32);
 
@@ -42,7 +42,7 @@ describe('Vue', () => {
   it('writes through a ref, into the store or the surrounding draft (S72)', async () => {
     const { server, store, setup } = await setUp();
     setup(() => (useValue<number>('annotation/a1/x').value = 5));
-    await settled();
+    await waitForIdle();
     expect(server.pushes).toHaveLength(1);
     const draft = store.draft();
     const inner = createApp({ setup: () => provideDraft(draft), render: () => h(Writer) });
@@ -55,7 +55,7 @@ describe('Vue', () => {
     const { server, store, scope, setup } = await setUp();
     const { status, presence, row } = setup(() => ({ status: useStatus(), presence: usePresence(), row: useRow<{ x: number }>('annotation/a1') }));
     server.broadcast({ type: 'presence', peers: { [ANNA]: { at: 1 } }, users: {} });
-    await settled();
+    await waitForIdle();
     expect([status.value.connection, [...presence.peers.value.values()]]).toMatchObject(['online', [{ state: { at: 1 } }]]);
     scope.stop();
     store.set('annotation/a1/x', 77);

@@ -6,7 +6,7 @@ import { StoreError } from '../../src/errors.js';
 import { ENGINES } from '../engines.js';
 import { SCENE } from '../fake/contract.js';
 import { FakeServer } from '../fake/server.js';
-import { settled, connectStore } from '../fake/store.js';
+import { waitForIdle, connectStore } from '../fake/store.js';
 
 const changesOf = (server: FakeServer): unknown => server.pushes.at(-1)!.changes;
 
@@ -135,7 +135,7 @@ describe.each(ENGINES)('writing trees on $name', (engine) => {
       t.set('annotation/a1/x', 4);
     });
     expect(store.get('annotation/a1')).toEqual({ ...(before as object), x: 4 });
-    await settled();
+    await waitForIdle();
     expect(changesOf(server)).toEqual([['u', 'annotation', ['a1'], { x: 4 }]]);
   });
 
@@ -196,6 +196,6 @@ describe.each(ENGINES)('writing trees on $name', (engine) => {
       expect([rejection(() => store.set(path, 1)).code, store.get(path)], path).toEqual(['not_found', undefined]);
     for (const path of ['todo/x', 'annotation/a1/x/deeper', 'annotation/a1/tags/0', 'annotation/%zz', 'annotation/a,b'])
       expect([rejection(() => store.set(path, 1)).code, store.get(path)], path).toEqual(['invalid', undefined]);
-    await settled();
+    await waitForIdle();
   });
 });
