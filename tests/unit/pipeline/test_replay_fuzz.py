@@ -47,7 +47,7 @@ class AnyTable:
     """A table that accepts every value that SQLite accepts."""
 
     singleton, unique, references, tree, length, lists, indexes = False, (), (), None, (0, None), (), ()
-    filled = numeric = frozenset[str]()
+    with_initial_value = numeric_columns = frozenset[str]()
 
     def __init__(self, name: str, types: Mapping[str, Any]) -> None:
         self.name, self.types, self.key, self.rules = name, types, (), self
@@ -58,7 +58,7 @@ class AnyTable:
     def store(self, key: Key, values: Mapping[str, Any]) -> Row:
         return dict(values)
 
-    def needs(self, changed: Any) -> None:
+    def columns_needed(self, changed: Any) -> None:
         return None
 
     def check(self, row: Row, changed: Any) -> tuple[ValidationError, ...]:
