@@ -312,7 +312,7 @@ def test_make_cluster_stops_all_its_nodes(tmp_path: Path) -> None:  # K66
         command = [*wires.inside("a"), sys.executable, str(ROOT / "scripts" / "cluster.py"), str(folder)]
         process = subprocess.Popen(command, stdout=log, stderr=log, start_new_session=True)
         try:
-            wait_while_running(lambda: b"Ctrl-C ends all" in (tmp_path / "log").read_bytes(), process)
+            wait_while_running(lambda: b"Ctrl-C stops all" in (tmp_path / "log").read_bytes(), process)
             assert len(processes(folder)) == 3
         finally:
             process.terminate()
