@@ -17,7 +17,7 @@ import type { WritePath } from './writing.js';
 export function warmUp(loaded: Loaded, writing: WritePath): void {
   const { core, db, contract } = loaded;
   core.prepareCapture();
-  db.get('SELECT ?', [0.5]); // the numbers below may all be integers
+  db.get('SELECT ?', [0.5]); // compiles the code for fractions, in case the row has only integers
   const untried = new Set(['string', 'number']);
   for (const { name, columns, key } of core.tables.values()) {
     const values = db.get(`SELECT ${[...key, ...columns].map(quoted).join()} FROM main.${quoted(name)} LIMIT 1`) ?? [];
@@ -25,7 +25,7 @@ export function warmUp(loaded: Loaded, writing: WritePath): void {
     values.forEach((value, at) => {
       if (key.includes(columns[at]!) || !untried.delete(typeof value)) return;
       const [path] = changedPaths(contract, [['u', name, rowKey, { [columns[at]!]: value }, {}]]);
-      // Appends a digit to a text.
+      // Adding 1 changes both a number and a text.
       attempt(() => dryRun(loaded, writing, path!, (value as number) + 1), true);
     });
   }
