@@ -33,7 +33,7 @@ def _which(program: str) -> str | None:
 
 #: Debian package, how to find it, the tests that use it, and whether `make test` needs it (or only `make test-long`).
 TOOLS = (
-    ("nginx-light", find_nginx, "the tests with a proxy (or set SHARELITE_NGINX)", True),
+    ("nginx-light", find_nginx, "the tests with a proxy (macOS: brew install nginx; or set SHARELITE_NGINX)", True),
     ("iproute2", find_ip, "the tests of network partitions", True),
     ("strace", find_strace, "the long tests with failing disks", False),
     ("libfaketime", find_faketime, "the long tests with wrong clocks", False),
