@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 from pathlib import Path
 
 import pytest
@@ -28,11 +29,16 @@ def test_a_project_that_closes_does_not_wait_for_a_past_version(tmp_path: Path) 
 
 
 def test_a_past_version_that_takes_too_long_is_rejected(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:  # H11
-    monkeypatch.setattr(past_snapshots, "CPU_SECONDS", 0)
+    monkeypatch.setattr(past_snapshots, "WALL_CLOCK_FACTOR", 0.5 / past_snapshots.CPU_SECONDS)
     with publishing_project(tmp_path / "here") as here:
         here.write(0, 20)
+        snapshot = here.publish()
+        here.write(0, 20)
+        for chunk in filter(Path.is_file, list(here.publisher.chunks.folder.rglob("*"))):
+            chunk.unlink()
+            os.mkfifo(chunk)  # reading it blocks, so the process cannot finish in time on any machine
         with pytest.raises(Rejected) as rejected:
-            here.publisher.past_snapshots.snapshot(1)
+            here.publisher.past_snapshots.snapshot(snapshot.manifest.version + 1)
         assert rejected.value.code == "over_budget"
 
 
