@@ -15,6 +15,7 @@ import sharelite
 from sharelite.dbapi import Connection, OperationalError, connect
 from tests.support.cluster_processes import ClusterProcesses, NodeProcess, cluster_processes
 from tests.support.cluster_workload import wait_until_converged
+from tests.support.driver_internals import socket_of
 from tests.support.server_process import TIMEOUT
 
 INSERT = "INSERT INTO item(id, part) VALUES (?, ?)"
@@ -56,7 +57,7 @@ def followers(cluster: ClusterProcesses) -> list[str]:
 
 def connected_node(cluster: ClusterProcesses, connection: Connection) -> NodeProcess:
     """The node that a connection uses."""
-    wire = connection._failover.ensure_connected()
+    wire = socket_of(connection)
     return next(node for node in cluster.nodes.values() if wire.host.endswith(f":{node.port}"))
 
 

@@ -14,6 +14,7 @@ import pytest
 import sharelite
 from sharelite.dbapi import Connection, OperationalError, ProgrammingError, connect
 from sharelite.sql.transaction_lease import LeaseTerms
+from tests.support.driver_internals import socket_of, switch_host
 from tests.support.in_process_cluster import InProcessCluster, in_process_cluster
 from tests.support.server_thread import TIMEOUT
 from tests.support.sql_websocket import sql_socket
@@ -64,12 +65,8 @@ def test_transactions_work_at_any_node(cluster: InProcessCluster, node: str, mod
         assert ann.execute(ALL).fetchall() == [("a", "one"), ("b", None)]
     for other in "abc":
         ben = connect_to(cluster, other, project)
-        assert ben._failover.ensure_connected().request("sql", statements=[ALL], level="linearizable")["results"][0][
-            "rows"
-        ] == [
-            ("a", "one"),
-            ("b", None),
-        ]
+        response = socket_of(ben).request("sql", statements=[ALL], level="linearizable")
+        assert response["results"][0]["rows"] == [("a", "one"), ("b", None)]
         ben.close()
 
 
@@ -220,14 +217,6 @@ def test_an_oversized_response_is_rejected_and_the_transaction_continues(cluster
         ann.begin("read_only")
         assert len(ann.execute("SELECT zeroblob(9000000) UNION ALL SELECT zeroblob(9000001)").fetchall()) == 2
         ann.rollback()
-
-
-def switch_host(connection: Connection, host: str) -> None:
-    """Close the connection to its node, and make it use `host` next."""
-    wire = connection._failover.socket
-    assert wire is not None
-    wire.close()
-    connection._failover._hosts = [host]
 
 
 def test_a_client_that_switches_nodes_reads_its_earlier_writes(cluster: InProcessCluster) -> None:  # Q22

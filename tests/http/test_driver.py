@@ -26,6 +26,7 @@ from sharelite.dbapi import Connection, Cursor, connect
 from sharelite.dbapi.driver_statements import parse_transaction_command, statements
 from sharelite.dbapi.project_url import parse
 from sharelite.dbapi.sql_socket import SocketLost, SqlSocket
+from tests.support.driver_internals import failover_of, lose_next_response, requests_sent, socket_of
 from tests.support.server_process import RunningServer
 from tests.support.server_thread import TIMEOUT, ServerThread
 from tests.support.write_pipelines import SCENE
@@ -241,14 +242,13 @@ def test_closing_a_connection_interrupts_its_running_statement(url: str, ann: Co
     endless = "WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n) "
     with ThreadPoolExecutor() as threads:
         running = threads.submit(bob.execute, endless + sql)
-        wire = bob._failover.ensure_connected()
-        while wire._n < 2:  # first prepared, then executed
+        while requests_sent(bob) < 2:  # first prepared, then executed
             time.sleep(0.01)
         bob.close()
         kind = sharelite.ConnectionLost if sql.startswith("SELECT") else sharelite.OutcomeUnknown
         with pytest.raises(kind, match="closed"):
             running.result(TIMEOUT)
-    assert bob._failover.socket is None and ids(ann) == []
+    assert failover_of(bob).socket is None and ids(ann) == []
 
 
 def test_an_error_names_its_row_and_has_the_right_class(ann: Connection, bob: Connection) -> None:  # D5
@@ -266,7 +266,7 @@ def test_an_error_names_its_row_and_has_the_right_class(ann: Connection, bob: Co
         ("SELECT * FROM nowhere", sharelite.ProgrammingError, "failed"),
         ("ATTACH 'x' AS y", sharelite.OperationalError, "forbidden"),
         ("SELECT zeroblob(900000000)", sharelite.DataError, "over_budget"),
-        ("CREATE TABLE t(a)", sharelite.ProgrammingError, "contract_given"),
+        ("CREATE TABLE t(a)", sharelite.ProgrammingError, "contract_explicit"),
     ]:
         with pytest.raises(kind) as found:
             bob.execute(sql)
@@ -417,7 +417,7 @@ def test_reads_and_autocommit_writes_survive_a_restart(tmp_path: Path) -> None: 
         server.kill()
         server.start()
         assert ids(ann) == ["a", "b", "c"]
-        ann._failover.timeout = 0.2
+        failover_of(ann).timeout = 0.2
 
         def cut(wire: SqlSocket) -> None:
             wire.request("sql", statements=["INSERT INTO note(id) VALUES ('d')"])
@@ -426,11 +426,11 @@ def test_reads_and_autocommit_writes_survive_a_restart(tmp_path: Path) -> None: 
             raise SocketLost("the answer did not come")
 
         with pytest.raises(sharelite.OutcomeUnknown, match="did not come"):
-            ann._failover.retry(cut, writes=True)
+            failover_of(ann).retry(cut, writes=True)
         with pytest.raises(sharelite.ConnectionLost):
             ann.execute(INSERT, ("e", "x"))
         server.start()
-        ann._failover.timeout = TIMEOUT
+        failover_of(ann).timeout = TIMEOUT
         assert ids(ann) == ["a", "b", "c", "d"]
         ann.close()
 
@@ -442,28 +442,15 @@ def test_transaction_statements_are_understood(sql: str) -> None:  # D4
     assert parse_transaction_command(sql) is not None and parse_transaction_command(sql + " TO x") is None
 
 
-def lose_the_next_answer(connection: Connection) -> None:
-    """The server processes the next request, but its response is lost."""
-    wire = connection._failover.ensure_connected()
-    request = wire.request
-
-    def cut(type: str, **members: Any) -> dict[str, Any]:
-        request(type, **members)
-        wire.close()
-        raise SocketLost("the answer did not come")
-
-    wire.request = cut  # type: ignore[method-assign]
-
-
 def test_a_write_with_a_lost_response_is_applied_once(ann: Connection, bob: Connection) -> None:  # D6
     insert = "INSERT INTO note(id) VALUES (hex(randomblob(8))) RETURNING id"
     bob.execute(insert)
-    lose_the_next_answer(bob)
+    lose_next_response(bob)
     with pytest.raises(sharelite.ResultLost):
         bob.execute(insert)
     assert len(ids(bob)) == 2
     ann.execute(INSERT, ("z", "x"))
-    lose_the_next_answer(ann)
+    lose_next_response(ann)
     ann.commit()
     assert ids(bob)[-1] == "z" and len(ids(ann)) == 3
     bob.execute(insert)
@@ -513,7 +500,7 @@ def test_an_invalid_ha_statement_is_reported(ann: Connection, sql: str, paramete
 
 
 def test_a_prepared_write_retried_at_another_host_is_applied_once(ann: Connection, bob: Connection) -> None:  # D6
-    one, other = ann._failover.ensure_connected(), bob._failover.ensure_connected()
+    one, other = socket_of(ann), socket_of(bob)
     one.prepare("SELECT 1")
     name = [secrets.token_hex(16), 1]
     numbers = [wire.prepare(INSERT).number for wire in (one, other)]

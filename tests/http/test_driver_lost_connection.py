@@ -5,16 +5,13 @@ remains usable (SPEC D6, Q12, Q13, Q21)."""
 from __future__ import annotations
 
 import secrets
-import socket
 import threading
 from collections.abc import Callable, Iterator
-from contextlib import suppress
-from typing import Any
 
 import pytest
 
 from sharelite.dbapi import Connection, IntegrityError, OperationalError, connect
-from sharelite.dbapi.sql_socket import SocketLost, SqlSocket
+from tests.support.driver_internals import cut_connection, lose_next_response
 from tests.support.in_process_cluster import in_process_cluster
 from tests.support.server_thread import TIMEOUT, ServerThread
 
@@ -62,35 +59,8 @@ def bob(urls: Urls) -> Iterator[Connection]:
     connection.close()
 
 
-def cut(wire: SqlSocket) -> None:
-    """Cut the TCP connection, without a websocket close."""
-    with suppress(OSError):
-        wire._socket.socket.shutdown(socket.SHUT_RDWR)
-
-
-def cut_before(connection: Connection) -> None:
-    wire = connection._failover.socket
-    assert wire is not None
-    cut(wire)
-
-
-def lose_next_response(connection: Connection) -> None:
-    """The server receives the next request, but its response is lost."""
-    wire = connection._failover.socket
-    assert wire is not None
-    exchange = wire._exchange
-
-    def once(message: bytes, timeout: float | None = None) -> dict[str, Any]:
-        exchange(message, timeout)
-        cut(wire)
-        wire.close()
-        raise SocketLost("the answer did not come")
-
-    wire._exchange = once  # type: ignore[method-assign]
-
-
 @pytest.mark.parametrize("step", STEPS)
-@pytest.mark.parametrize("where", [cut_before, lose_next_response])
+@pytest.mark.parametrize("where", [cut_connection, lose_next_response])
 def test_a_transaction_is_atomic_if_the_connection_is_lost_at_any_step(
     ann: Connection, bob: Connection, step: str, where: Callable[[Connection], None]
 ) -> None:  # D6, Q12, Q13, Q21
@@ -127,8 +97,6 @@ def test_a_lost_connection_interrupts_its_statement_and_releases_the_lock(
     ann: Connection, bob: Connection
 ) -> None:  # Q13, Q21
     ann.begin("immediate")
-    wire = ann._failover.socket
-    assert wire is not None
     endless = "WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n) SELECT max(i) FROM n"
     failed: list[BaseException] = []
 
@@ -141,7 +109,7 @@ def test_a_lost_connection_interrupts_its_statement_and_releases_the_lock(
     running = threading.Thread(target=run)
     running.start()
     threading.Event().wait(0.3)
-    cut(wire)
+    cut_connection(ann)
     running.join(TIMEOUT)
     bob.execute(INSERT, ("bob in the middle", None))
     assert len(failed) == 1

@@ -26,7 +26,7 @@ from sharelite.auth import LEEWAY_SECONDS
 from sharelite.sql.transaction_lease import LeaseTerms
 from sharelite.tokens import issue, load_keys
 from tests.http.test_app import key_file
-from tests.http.test_driver_lost_connection import lose_next_response
+from tests.support.driver_internals import lose_next_response
 from tests.support.server_thread import TIMEOUT, ServerThread
 from tests.support.write_pipelines import SCENE
 
