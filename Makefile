@@ -31,5 +31,5 @@ test-long: develop ## the long tests: fuzz, power cuts and kill rounds in full n
 bench: develop ## run all benchmarks and compare the results with their gates
 	@.venv/bin/python -m bench
 
-clean:        ## forgets what was built and installed; data directories stay
+clean:        ## delete everything that was built or installed; data directories stay
 	rm -rf .venv .install client-js/node_modules client-js/dist client-js/reference console/node_modules server/static/console demo/node_modules demo/dist server/static/client server/static/demo server/static/docs server/static/places.json.gz

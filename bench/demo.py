@@ -34,7 +34,7 @@ WATCH = """
 """
 #: Edits by others between two visits, and the time in which a page finishes storing its files.
 EDITS, QUIET_MS = 10, 2000
-KEPT = "() => document.querySelector('[data-testid=status]')?.dataset.kept === 'device'"
+IS_STORED = "() => document.querySelector('[data-testid=status]')?.dataset.storage === 'device'"
 DONE = "() => window.__seen.drawn && window.__seen.online"
 FOUND = """() => ({
   ...window.__seen, painted: performance.getEntriesByName('first-contentful-paint')[0].startTime,
@@ -97,7 +97,7 @@ def opened(context: BrowserContext, proxy: CountingProxy) -> dict[str, Any]:
     page.goto(f"{proxy.url}/demo/")
     page.wait_for_function(DONE, timeout=120_000)
     found: dict[str, Any] = page.evaluate(FOUND)
-    page.wait_for_function(KEPT, timeout=120_000)
+    page.wait_for_function(IS_STORED, timeout=120_000)
     page.evaluate("async () => { await navigator.serviceWorker.ready }")
     page.wait_for_timeout(QUIET_MS)
     page.close()

@@ -134,7 +134,7 @@ def export_rate(http: httpx.Client, project: str, format_name: str) -> float:
 async def read(source: Path, target: Path) -> tuple[float, float]:
     """Seconds that the reader process takes for a file, and the peak MiB of it and its workers together."""
     start, peak = time.perf_counter(), 0.0
-    work = asyncio.create_task(transfer_worker.build(source, target, lambda phase, done, of: None))
+    work = asyncio.create_task(transfer_worker.build(source, target, lambda phase, done, total: None))
     while not work.done():
         peak = max(peak, children_memory())
         await asyncio.sleep(0.05)

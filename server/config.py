@@ -45,15 +45,15 @@ class Limits(Struct, frozen=True):
     presence: int = 4 * KIB
     #: Presence and signals of all users without edit rights in one project: bytes per second in total, and how many of
     #: these users are shown.
-    readers_bytes: int = 64 * KIB
-    readers_shown: int = 100
+    reader_presence_bytes: int = 64 * KIB
+    visible_readers: int = 100
     #: Time until `hello` must arrive.
     hello_seconds: float = 10.0
     #: Seconds after which a client that does not read is disconnected. It can resume from its cursor.
     slow_seconds: float = 30.0
     #: Sockets per project, and per user (per address without a token) in total.
     sockets: int = 5_000
-    sockets_of_user: int = 2_000
+    sockets_per_user: int = 2_000
     #: Commits in one page of the log.
     commits: int = 1_000
     #: Projects open at once, with about nine files each. Beyond this, the least recently used one is closed.
@@ -63,43 +63,43 @@ class Limits(Struct, frozen=True):
 
 
 class SnapshotPolicy(Struct, frozen=True):
-    """When projects are snapshotted automatically, and how long old snapshots are kept. Times in seconds.
+    """When projects are snapshotted automatically, and how long old snapshots are kept."""
 
-    A snapshot is taken after `quiet` without a commit, but at least `every` after the previous one. If commits never
-    pause, it is taken once the newest snapshot has been out of date for `behind`. A snapshot that was never read is
-    deleted `unread` after its successor appeared; otherwise `read` after it was last read. If there are more than
-    `most`, the oldest that are not being read are deleted first.
-    """
-
-    quiet: float = 10.0
-    every: float = 60.0
-    behind: float = 300.0
-    unread: float = 3600.0
-    read: float = 86_400.0
-    most: int = 1_000
+    #: Take a snapshot after this long without a commit, but no sooner than the interval after the previous one.
+    quiet_seconds: float = 10.0
+    min_interval_seconds: float = 60.0
+    #: If commits never pause, take one when the newest snapshot has been out of date for this long.
+    max_lag_seconds: float = 300.0
+    #: Delete a snapshot that was never read this long after its successor appeared.
+    keep_unread_seconds: float = 3600.0
+    #: Delete any other replaced snapshot this long after it was last read.
+    keep_read_seconds: float = 86_400.0
+    #: Beyond this number, the oldest snapshots that are not being read are deleted first.
+    max_snapshots: int = 1_000
     #: How often unreferenced chunks are deleted.
-    sweep: float = 3600.0
+    sweep_seconds: float = 3600.0
 
 
 class BackupPolicy(Struct, frozen=True):
-    """When projects are backed up, and how long backups are kept. Times in seconds, except for `days`.
+    """When projects are backed up, and how long backups are kept.
 
-    A project is backed up after `quiet` without a commit; if commits never pause, when a change has waited for `every`.
-    The newest snapshot always stays. Older ones are thinned out (one per ten minutes for an hour, one per hour for a
-    day, then one per day) and deleted after `days`; there are never more than `snapshots`. Logs are kept forever,
-    except those of deleted projects and replaced logs, which are deleted after `days`.
+    The newest snapshot always stays. Older ones are thinned out: one per ten minutes for an hour, one per hour for a
+    day, then one per day. Logs are kept forever, except those of deleted projects and replaced logs.
     """
 
-    quiet: float = 3.0
-    every: float = 60.0
+    #: Back up a project after this long without a commit.
+    quiet_seconds: float = 3.0
+    #: If commits never pause, back it up when a change has waited this long.
+    max_lag_seconds: float = 60.0
+    #: Delete older snapshots, deleted projects and replaced logs after this many days.
     days: float = 30.0
-    snapshots: int = 200
+    max_snapshots: int = 200
     #: After this many days without use, keep only the log of a backed-up project on this server. None: keep everything.
     idle_days: float | None = None
     #: Keep unreferenced objects at least this long, for restores that are still reading them.
-    grace: float = 86_400.0
+    grace_seconds: float = 86_400.0
     #: How often unreferenced objects are deleted.
-    sweep: float = 90_000.0
+    sweep_seconds: float = 90_000.0
 
 
 class Settings(Struct, frozen=True):

@@ -64,7 +64,7 @@ class SurveyedTable(Struct, frozen=True):
     options: str = ""
 
 
-class LeftOut(Struct, frozen=True):
+class SkippedItem(Struct, frozen=True):
     """A part of the file that is not imported unchanged, and the reason."""
 
     kind: str
@@ -76,7 +76,7 @@ class Survey(Struct, frozen=True):
     """The survey of a whole file."""
 
     tables: tuple[SurveyedTable, ...]
-    left: tuple[LeftOut, ...]
+    skipped: tuple[SkippedItem, ...]
 
 
 class ColumnPlan(Struct, frozen=True):

@@ -30,15 +30,17 @@ class Metrics:
             registry=registry,
         )
         self.sockets = Gauge("sharelite_sockets", "Open websockets", registry=registry)
-        self.watched = Gauge("sharelite_projects_watched", "Projects with at least one websocket", registry=registry)
+        self.connected_projects = Gauge(
+            "sharelite_projects_connected", "Projects with at least one websocket", registry=registry
+        )
         self.projects = Gauge(
             "sharelite_projects", "Projects by state: opening, open, closing, failed", ("state",), registry=registry
         )
         self.stopped = Counter(
             "sharelite_projects_stopped", "Projects that stopped after an I/O error", registry=registry
         )
-        self.goodbyes = Counter(
-            "sharelite_goodbyes", "Websockets that the server closed, by reason", ("code",), registry=registry
+        self.sockets_closed = Counter(
+            "sharelite_sockets_closed", "Websockets that the server closed, by reason", ("code",), registry=registry
         )
         self.mutations = Counter(
             "sharelite_mutations",

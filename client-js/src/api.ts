@@ -95,7 +95,7 @@ export interface Status {
    * Where unanswered and rejected edits are stored: on this device (see `OpenOptions.device`), on it until the browser
    * is closed (private windows), or in memory until the page is closed.
    */
-  kept: 'device' | 'session' | 'memory';
+  storage: 'device' | 'session' | 'memory';
 }
 
 /** How to send a mutation. */
@@ -229,27 +229,27 @@ export interface Draft<P = Registered> {
 }
 
 /** A place that an undo or redo did not change, and why. */
-export interface Left {
+export interface SkippedPath {
   path: string;
   /**
-   * `changed`: it was written again since. `gone`: its row was deleted. `there`: a row with the same key exists again.
-   * `used`: rows of other users refer to it. `unknown`: the contract no longer has it. `rejected`: the contract or the
+   * `changed`: it was written again since. `not_found`: its row was deleted. `exists`: a row with the same key exists again.
+   * `referenced`: rows of other users refer to it. `unknown`: the contract no longer has it. `rejected`: the contract or the
    * server does not allow the change.
    */
-  reason: 'changed' | 'gone' | 'there' | 'used' | 'unknown' | 'rejected';
+  reason: 'changed' | 'not_found' | 'exists' | 'referenced' | 'unknown' | 'rejected';
   /** More details for the user, if there are any. */
   message?: string;
 }
 
 /** The result of an undo or redo. */
-export interface Undone {
+export interface UndoResult {
   /** Whether anything was undone or redone. */
   done: boolean;
   /** The tag of the step, if it had one. */
   tag?: Tag;
   /** The paths that were changed. */
   paths: string[];
-  left: Left[];
+  skipped: SkippedPath[];
   sent?: Sent;
 }
 
@@ -267,9 +267,9 @@ export interface UndoManager {
   /**
    * Undoes the last step with one mutation that has the step's tag. Throws StoreError if the user may not write here.
    */
-  undo(): Undone;
+  undo(): UndoResult;
   /** Redoes the step that was undone last, with one mutation. Throws StoreError if the user may not write here. */
-  redo(): Undone;
+  redo(): UndoResult;
   /** Ends the current step. The next mutation starts a new one even if it has the same tag. */
   stopCapturing(): void;
   /**
@@ -283,7 +283,7 @@ export interface UndoManager {
    * Calls back when any of the properties above changes. `late` lists changes of an earlier undo that the server did
    * not accept.
    */
-  subscribe(callback: (late: Left[]) => void): Unsubscribe;
+  subscribe(callback: (late: SkippedPath[]) => void): Unsubscribe;
   /** Removes all steps. */
   clear(): void;
   /** Stops recording. The steps on the device are kept. */

@@ -31,7 +31,7 @@ export function signIn(value: string): void {
   location.reload();
 }
 
-/** Forgets the token and leaves the project. */
+/** Deletes the token and leaves the project. */
 export function signOut(): void {
   if (signedIn()) sessionStorage.removeItem(STORAGE_KEY);
   location.replace(SERVER);

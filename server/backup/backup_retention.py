@@ -23,7 +23,7 @@ def expired_snapshots(snapshots: Sequence[StoredSnapshot], policy: BackupPolicy,
             expired.append(snapshot)
     names = {snapshot.name for snapshot in expired}
     retained = [snapshot for snapshot in snapshots if snapshot.name not in names]
-    return expired + retained[: max(0, len(retained) - max(1, policy.snapshots))]
+    return expired + retained[: max(0, len(retained) - max(1, policy.max_snapshots))]
 
 
 def retained_logs(former: Sequence[FormerLog], policy: BackupPolicy, now: float) -> tuple[FormerLog, ...]:

@@ -59,7 +59,9 @@ class PendingBackup(Struct):
 
 def is_due(state: PendingBackup, policy: BackupPolicy, now: float) -> bool:
     """Whether the project should be uploaded now."""
-    return now >= state.not_before and (now - state.changed_at >= policy.quiet or now - state.since >= policy.every)
+    return now >= state.not_before and (
+        now - state.changed_at >= policy.quiet_seconds or now - state.since >= policy.max_lag_seconds
+    )
 
 
 class BackupScheduler:
@@ -246,21 +248,21 @@ class BackupScheduler:
         """Find projects with new changes. Closed projects cost nothing."""
         own = self._catalog.own
         if own is not None and not self._owns_backup:  # the catalog must be uploaded first
-            self._pending.setdefault(own.id, PendingBackup(own.position.seq, now, now - self._policy.quiet))
+            self._pending.setdefault(own.id, PendingBackup(own.position.seq, now, now - self._policy.quiet_seconds))
         for project in [*([own] if own is not None else []), *self._catalog.open_projects()]:
             self._mark_changed(project.id, project.position.seq, now)
         for id in [id for id, at in self._next_snapshot.items() if now >= at]:
             del self._next_snapshot[id]
             report = self._reports.get(id)
             if report is not None and id not in self._pending and self._is_snapshot_due(id, report, now):
-                self._pending[id] = PendingBackup(report.seq, now, now - self._policy.quiet)
+                self._pending[id] = PendingBackup(report.seq, now, now - self._policy.quiet_seconds)
 
     def _scan_catalog(self, now: float) -> None:
         """Find new projects and projects whose catalog record has changed."""
         for record in self._catalog.projects.ready():
             if self._records.get(record.id) != record:
                 self._records[record.id] = record
-                self._pending.setdefault(record.id, PendingBackup(-1, now, now - self._policy.quiet))
+                self._pending.setdefault(record.id, PendingBackup(-1, now, now - self._policy.quiet_seconds))
         self._record_deletions()
 
     def _record_deletions(self) -> None:

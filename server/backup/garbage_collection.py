@@ -43,7 +43,7 @@ ROOT_DOCUMENT = b"""{
 def sweep_if_due(backup: ObjectStore, policy: BackupPolicy) -> int:
     """Run `sweep` if enough time has passed since the last run on any node."""
     root = backup.stat(ROOT)
-    return 0 if root is not None and time.time() - root.at < policy.sweep else sweep(backup, policy)
+    return 0 if root is not None and time.time() - root.at < policy.sweep_seconds else sweep(backup, policy)
 
 
 def sweep(backup: ObjectStore, policy: BackupPolicy) -> int:
@@ -55,7 +55,7 @@ def sweep(backup: ObjectStore, policy: BackupPolicy) -> int:
     root = backup.stat(ROOT)
     now = time.time() if root is None else root.at
     before = backup.stat(GARBAGE)
-    if before is not None and now - before.at < policy.grace:
+    if before is not None and now - before.at < policy.grace_seconds:
         return 0
     unreferenced = _unreferenced(backup, policy, now)
     recorded = set(decode(backup.get(GARBAGE), Garbage, GARBAGE).names) if before is not None else set()
@@ -64,7 +64,7 @@ def sweep(backup: ObjectStore, policy: BackupPolicy) -> int:
     removed = 0
     for last in (False, True):
         names = [name for name in garbage if name.endswith("/project.json") == last]
-        removed += sum(in_parallel(lambda name: _remove_if_old(backup, name, now - policy.grace), names))
+        removed += sum(in_parallel(lambda name: _remove_if_old(backup, name, now - policy.grace_seconds), names))
     backup.put(GARBAGE, encode(Garbage(FORMAT, [name for name in unreferenced if name not in recorded])))
     return removed
 
@@ -94,7 +94,9 @@ def _unreferenced(backup: ObjectStore, policy: BackupPolicy, now: float) -> list
     for document in in_parallel(lambda name: _read(backup, name, ChunkList), snapshots):
         referenced.update(map(chunk_key, document.chunks))
     objects += backup.names(CHUNKS)
-    return [stored.name for stored in objects if stored.name not in referenced and stored.at <= now - policy.grace]
+    return [
+        stored.name for stored in objects if stored.name not in referenced and stored.at <= now - policy.grace_seconds
+    ]
 
 
 def _read(backup: ObjectStore, name: str, type: type[T]) -> T:

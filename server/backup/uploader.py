@@ -99,7 +99,7 @@ class BackupConflict(ObjectStoreError):
 class BackupIndexChanged(ShareliteError):
     """Another server has changed the project's index since this upload began. It is left unchanged."""
 
-    code = "backup_overtaken"
+    code = "backup_superseded"
 
     def __init__(self, name: str) -> None:
         self.name = name
@@ -117,7 +117,7 @@ class Uploader:
         #: Last written documents, because a store may return an outdated object.
         self._written: dict[str, BackupIndex] = {}
         self._uploaded_at: dict[str, float] = {}
-        self._reupload_seconds = min(REUPLOAD_SECONDS, policy.grace / 2)
+        self._reupload_seconds = min(REUPLOAD_SECONDS, policy.grace_seconds / 2)
 
     def upload(self, task: UploadTask, check: Callable[[], None] = lambda: None) -> UploadReport:
         """Upload all new log entries. `check` raises an exception if the upload was cancelled. Raises ObjectStoreError,

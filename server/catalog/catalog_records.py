@@ -84,7 +84,7 @@ CONTRACT: dict[str, Any] = {
 class FilteredCopy(Struct, frozen=True):
     """Defines a filtered copy: the id of its origin, and the tables, columns and rows that it includes."""
 
-    of: str
+    origin: str
     only: dict[str, TableFilter]
 
 

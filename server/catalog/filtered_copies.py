@@ -83,7 +83,7 @@ class FilteredCopies:
     def invalidate(self, project: str) -> None:
         """Compare the copies that a restored project affects: it may be an origin, or a copy itself."""
         for record in self._catalog.projects.filtered_copies():
-            if record.id == project or (record.filtered_copy is not None and record.filtered_copy.of == project):
+            if record.id == project or (record.filtered_copy is not None and record.filtered_copy.origin == project):
                 self._copied.pop(record.id, None)
                 self._replaced.add(record.id)
 
@@ -106,7 +106,7 @@ class FilteredCopies:
             if record.id in self._updates or now < self._not_before.get(record.id, 0.0):
                 continue
             assert record.filtered_copy is not None
-            copied, origin = self._copied.get(record.id), opened.get(record.filtered_copy.of)
+            copied, origin = self._copied.get(record.id), opened.get(record.filtered_copy.origin)
             if copied is None:
                 outdated = origin is not None or record.id in opened or record.id in self._replaced
             else:
@@ -130,9 +130,9 @@ class FilteredCopies:
         """Update one copy. Raises ContractInvalid, Rejected, CannotFollowOrigin, NotProcessed, apsw errors."""
         definition = record.filtered_copy
         assert definition is not None
-        if self._catalog.projects.get_any(definition.of) is None:
+        if self._catalog.projects.get_any(definition.origin) is None:
             raise CannotFollowOrigin("the origin was deleted")
-        async with self._catalog.hold(definition.of) as origin, self._catalog.hold(record.id) as copy:
+        async with self._catalog.hold(definition.origin) as origin, self._catalog.hold(record.id) as copy:
             self._replaced.discard(record.id)
             copied, contract = self._copied.pop(record.id, None), origin.contract
             only = current_filters(contract, definition.only)

@@ -156,7 +156,7 @@ class ProjectFolders:
             self._files.move(restored, folder)
         self._files.sync_folder(restored.parent)
         self._files.remove_folder(former)
-        self._snapshot_stores.forget(project)
+        self._snapshot_stores.remove(project)
         return self._summary(databases)
 
     def is_log_only(self, project: str) -> bool:
@@ -174,7 +174,7 @@ class ProjectFolders:
             for suffix in ("", "-wal", "-shm"):  # data.db first: without its write-ahead log it may be inconsistent
                 self._files.remove(databases.data_path.with_name(databases.data_path.name + suffix))
             self._files.remove_folder(databases.data_path.parent / FOLDER)
-        self._snapshot_stores.forget(project)
+        self._snapshot_stores.remove(project)
 
     def finish_restores(self) -> None:
         """Complete or undo interrupted restores. Call it before any project is opened."""
@@ -276,7 +276,7 @@ class ProjectFolders:
         with system.replacing(folder := self._folder(project)):
             self._files.remove(folder / "log.db")
         self._files.remove_folder(folder)
-        self._snapshot_stores.forget(project)
+        self._snapshot_stores.remove(project)
 
     def set_aside_files(self, project: str) -> None:
         """Set the log and database of a closed project aside, replacing older ones, and delete its snapshots."""
@@ -318,7 +318,7 @@ class ProjectFolders:
                     old = path.with_name(path.name + part)
                     if old.exists():
                         old.replace(aside.with_name(aside.name + part))
-        databases.dirty_pages.forget()
+        databases.dirty_pages.invalidate()
         databases.delete_search()
         self._files.remove(databases.damage_marker)
 
@@ -343,7 +343,7 @@ class ProjectFolders:
         with system.replacing(databases.data_path.parent):
             self._files.remove_folder(databases.data_path.parent / FOLDER)
         self._files.sync_folder(databases.data_path.parent)
-        self._snapshot_stores.forget(databases.project)
+        self._snapshot_stores.remove(databases.project)
 
     def abandon_catalog(self) -> None:
         """Set the catalog's files aside at the next start."""

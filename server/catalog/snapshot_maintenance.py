@@ -34,8 +34,8 @@ class SnapshotState(Struct):
 
 def is_due(state: SnapshotState, policy: SnapshotPolicy, now: float) -> bool:
     """Whether a project with an outdated snapshot needs a new one now."""
-    quiet = now - state.changed_at >= policy.quiet and now - state.attempted_at >= policy.every
-    return quiet or now - max(state.outdated_at, state.attempted_at) >= policy.behind
+    quiet = now - state.changed_at >= policy.quiet_seconds and now - state.attempted_at >= policy.min_interval_seconds
+    return quiet or now - max(state.outdated_at, state.attempted_at) >= policy.max_lag_seconds
 
 
 class SnapshotMaintenance:
@@ -83,7 +83,9 @@ class SnapshotMaintenance:
             return False
         state = self._states.get(project.id)
         if state is None:
-            state = self._states[project.id] = SnapshotState(project.version, now, now, now - self._policy.every)
+            state = self._states[project.id] = SnapshotState(
+                project.version, now, now, now - self._policy.min_interval_seconds
+            )
         if state.version != project.version:
             state.version, state.changed_at = project.version, now
         return is_due(state, self._policy, now)
@@ -92,11 +94,11 @@ class SnapshotMaintenance:
         loop, snapshot_stores = asyncio.get_running_loop(), self._catalog.snapshot_stores
         now = loop.time()
         if now - self._retired_at >= RETIRE_SECONDS:
-            everywhere = now - self._retired_everywhere_at >= self._policy.sweep
+            everywhere = now - self._retired_everywhere_at >= self._policy.sweep_seconds
             self._retired_at = now
             self._retired_everywhere_at = now if everywhere else self._retired_everywhere_at
             await loop.run_in_executor(self._reads, self._catalog.retire_old_snapshots, self._policy, everywhere)
-        if snapshot_stores.has_garbage and now - self._swept_at >= self._policy.sweep:
+        if snapshot_stores.has_garbage and now - self._swept_at >= self._policy.sweep_seconds:
             self._swept_at = now
             try:
                 deleted = await loop.run_in_executor(self._reads, snapshot_stores.sweep)

@@ -181,7 +181,7 @@ def remove(server: RemoteServer, node: str) -> None:
 def transfer(server: RemoteServer, node: str | None) -> None:
     """Transfer leadership to NODE, or to the most up-to-date follower."""
     response: Any = server.request("POST", "/v1/cluster", {"transfer": node})
-    click.echo(f"{response['leads']} is now the leader.")
+    click.echo(f"{response['leader']} is now the leader.")
 
 
 @cluster.command()

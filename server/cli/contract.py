@@ -148,5 +148,5 @@ def infer(file: Path, output: Path | None) -> None:
         click.echo(text, nl=False)
     else:
         output.write_text(text, encoding="utf-8")
-    for each in found.left:
+    for each in found.skipped:
         click.echo(f"{each.kind} {each.name}: {each.reason}", err=True)

@@ -67,9 +67,9 @@ def export(project: str, form: str | None, output: Path | None, url: str, token:
                 os.replace(temporary, target)
             finally:
                 temporary.unlink(missing_ok=True)
-            left_out = json.loads(response.headers.get("sharelite-left-out", "[]"))
+            skipped = json.loads(response.headers.get("sharelite-skipped", "[]"))
     click.echo(str(target))
-    for trigger in left_out:
+    for trigger in skipped:
         click.echo(f"not exported: trigger {trigger['trigger']}: {trigger['reason']}", err=True)
 
 

@@ -119,7 +119,7 @@ def rename(server: RemoteServer, project: str, name: str, new_name: str) -> None
 @click.argument("project")
 @click.argument("name")
 @pass_server
-def forget(server: RemoteServer, project: str, name: str) -> None:
+def remove_name(server: RemoteServer, project: str, name: str) -> None:
     """Remove the name of a version. The version itself is kept."""
     server.request(
         "DELETE", f"{_project_path(server, project)}/versions/{_find_named_version(server, project, name)['id']}"
@@ -169,7 +169,7 @@ def rollback(server: RemoteServer, project: str, version: str, dry_run: bool, pa
     body = {"to": int(version) if version.isdecimal() else version, "dry_run": dry_run, "partial": partial}
     result = server.request("POST", f"{_project_path(server, project)}/rollback", body)
     _print_row_counts(result)
-    for error in result["left"]:
+    for error in result["skipped"]:
         click.echo(f"not restored: {error_line(error)}", err=True)
     if result["changed"]:
         click.echo(f"version {result['version']} restores version {result['restored']}; {_undo_hint(project, result)}")
@@ -179,7 +179,7 @@ def rollback(server: RemoteServer, project: str, version: str, dry_run: bool, pa
 @click.argument("project")
 @click.argument("other")
 @click.option(
-    "--prefer", type=click.Choice(["here", "there"]), help="Which value wins if both sides changed a property."
+    "--prefer", type=click.Choice(["ours", "theirs"]), help="Which value wins in a conflict: PROJECT's or OTHER's."
 )
 @click.option("--dry-run", is_flag=True, help="Only show the changes and conflicts.")
 @click.option("--tag", help="A label for the history.")

@@ -173,8 +173,8 @@ def _import_database(server: RemoteServer, file: Path, name: str, public: bool, 
         found = _upload(server, whole, found, lambda sent: progress.update(bar, completed=sent))
         found = server.request("POST", f"/v1/imports/{found['id']}/finish", {"hash": digest})
         while found["state"] == "working":
-            at = found["progress"] or {"phase": "working", "done": 0, "of": 0}
-            progress.update(bar, description=at["phase"], completed=at["done"], total=at["of"] or None)
+            at = found["progress"] or {"phase": "working", "done": 0, "total": 0}
+            progress.update(bar, description=at["phase"], completed=at["done"], total=at["total"] or None)
             time.sleep(POLL_SECONDS)
             found = server.request("GET", f"/v1/imports/{found['id']}")
     if found["state"] != "ready":
@@ -233,7 +233,7 @@ def _print_report(found: dict[str, Any], triggers: dict[str, str | None]) -> Non
     out = Console(stderr=True, highlight=False, soft_wrap=True)
     rows, kinds = found["report"]["rows"], Counter[str]()
     names: dict[tuple[str, str], list[str]] = {}
-    for each in found["report"]["left"]:
+    for each in found["report"]["skipped"]:
         reason = triggers.get(each["name"], each["reason"]) if each["kind"] == "trigger" else each["reason"]
         if reason is not None:
             kinds[each["kind"]] += 1

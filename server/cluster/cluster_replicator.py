@@ -247,7 +247,7 @@ class ClusterReplicator:
     def on_role(self, role: RaftRole) -> None:
         """Port's thread."""
         self.role = role
-        logger.info("role", extra={"leader": role.leader, "term": role.term, "leads": role.leader_node})
+        logger.info("role", extra={"is_leader": role.leader, "term": role.term, "leader": role.leader_node})
         for apply_queue in self.apply_queues():
             apply_queue.wake_waiter()
         self.host.on_role(role)

@@ -47,7 +47,7 @@ class LocalProject(Protocol):
 class WrongNode(ShareliteError):
     """This node does not lead. The request had no effect; send it to another node."""
 
-    code = "not_here"
+    code = "not_on_node"
 
     def __str__(self) -> str:
         return "this node is not the leader of the cluster"

@@ -99,7 +99,7 @@ NO_TLS = frozenset({"WRONG_VERSION_NUMBER", "HTTP_REQUEST", "RECORD_LAYER_FAILUR
 
 CLASSES: dict[str, type[DatabaseError]] = {
     **dict.fromkeys(("invalid", "exists", "unique", "reference", "required", "cycle"), IntegrityError),
-    **dict.fromkeys(("bad_request", "not_found", "already_exists", "contract_given"), ProgrammingError),
+    **dict.fromkeys(("bad_request", "not_found", "already_exists", "contract_explicit"), ProgrammingError),
     **dict.fromkeys(("over_budget", "too_large"), DataError),
     **dict.fromkeys(("internal", "damaged", "id_reused", "foreign_client"), InternalError),
     "failed": StatementFailed,

@@ -110,7 +110,7 @@ class SqlSocket:
             or sum(map(len, self._prepared)) + len(sql) > MAX_PREPARED_TEXT
         ):
             _, old = self._prepared.popitem(last=False)
-            self.request("forget", prepared=old.number)
+            self.request("finalize", prepared=old.number)
         answer = self.request("prepare", sql=sql, version=min_version)
         prepared = Prepared(answer["prepared"], answer["parameters"], answer["names"], answer["reads"])
         self._prepared[sql] = prepared

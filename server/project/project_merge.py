@@ -41,8 +41,8 @@ class MergeOutcome(Struct, frozen=True):
 
 
 async def merge(
-    here: Project,
-    there: Project,
+    project: Project,
+    other: Project,
     by: str,
     *,
     id: MutationId | None = None,
@@ -51,46 +51,49 @@ async def merge(
     prefer: Prefer | None = None,
     dry_run: bool = False,
 ) -> MergeOutcome:
-    """Merge the changes of `there` into `here` with one commit. Without `prefer`, a conflict rejects the merge. Raises
-    Rejected, StatementRejected, NotProcessed."""
-    if not here.is_leader:
+    """Merge the changes of `other` into `project` with one commit. Without `prefer`, a conflict rejects the merge.
+    Raises Rejected, StatementRejected, NotProcessed."""
+    if not project.is_leader:
         raise NotLeading
     make_mutation = partial(Mutation, by, id=id, tag=tag, body_hash=body_hash)
-    if not dry_run and (outcome := await here.history.original_outcome(make_mutation(PreparedChanges(0)))) is not None:
-        return await _recorded_outcome(here, there, outcome)
-    return await _merge(here, there, make_mutation, prefer, dry_run)
+    if (
+        not dry_run
+        and (outcome := await project.history.original_outcome(make_mutation(PreparedChanges(0)))) is not None
+    ):
+        return await _recorded_outcome(project, other, outcome)
+    return await _merge(project, other, make_mutation, prefer, dry_run)
 
 
-async def _recorded_outcome(here: Project, there: Project, outcome: Outcome) -> MergeOutcome:
+async def _recorded_outcome(project: Project, other: Project, outcome: Outcome) -> MergeOutcome:
     if outcome.kind != "committed":
-        return MergeOutcome(outcome, MergeSource(there.id, there.epoch, there.version), ())
-    commit = await here.readers.log(partial(commit_at, outcome.version))
+        return MergeOutcome(outcome, MergeSource(other.id, other.epoch, other.version), ())
+    commit = await project.readers.log(partial(commit_at, outcome.version))
     assert commit.source is not None, "the body hash identifies a merge"
     return MergeOutcome(outcome, commit.source, commit.changes)
 
 
 @uncancelled
 async def _merge(
-    here: Project,
-    there: Project,
+    project: Project,
+    other: Project,
     make_mutation: Callable[[PreparedChanges], Mutation],
     prefer: Prefer | None,
     dry_run: bool,
 ) -> MergeOutcome:
     result = MergeResult([], [])
     # Merges in both directions at once would each start from rows that the other one is about to change.
-    async with min(here, there, key=lambda project: project.id).history.merge_lock:
-        source = MergeSource(there.id, there.epoch, there.version)
-        theirs = await _changes_since_base(here, there, source.version)
-        deleted_rows = await _deleted_here(here, there, theirs) if prefer == "there" else {}
-        contract = here.contract.hash
+    async with min(project, other, key=lambda each: each.id).history.merge_lock:
+        source = MergeSource(other.id, other.epoch, other.version)
+        theirs = await _changes_since_base(project, other, source.version)
+        deleted_rows = await _deleted_in_project(project, other, theirs) if prefer == "theirs" else {}
+        contract = project.contract.hash
 
         async def changes(transaction: OpenTransaction) -> Callable[[], list[Change]]:
             return partial(work, transaction)
 
         def work(transaction: OpenTransaction) -> list[Change]:
             nonlocal result
-            if here.contract.hash != contract:
+            if project.contract.hash != contract:
                 raise Rejected("conflict", "the contract has changed in the meantime; repeat the merge")
             result = merge_changes(
                 theirs, transaction.dry_run.row_reader(), lambda table, key: deleted_rows.get((table, key)), prefer
@@ -108,31 +111,32 @@ async def _merge(
         def mutation(prepared: PreparedChanges) -> Mutation:
             return make_mutation(replace(prepared, source=source) if theirs else prepared)
 
-        written = await here.history.write(changes, mutation, False, dry_run)
+        written = await project.history.write(changes, mutation, False, dry_run)
     if written.repeated:
-        return await _recorded_outcome(here, there, written.outcome)
+        return await _recorded_outcome(project, other, written.outcome)
     return MergeOutcome(written.outcome, source, written.changes, tuple(result.conflicts))
 
 
-async def _changes_since_base(here: Project, there: Project, end: int) -> list[Change]:
-    """The changes made in `there`, up to version `end`, since both projects last had the same rows. Raises Rejected
+async def _changes_since_base(project: Project, other: Project, end: int) -> list[Change]:
+    """The changes made in `other`, up to version `end`, since both projects last had the same rows. Raises Rejected
     `unrelated`, `contract_changed`, `too_large` or `over_budget`."""
-    if here.contract.hash != there.contract.hash:
+    if project.contract.hash != other.contract.hash:
         raise Rejected(
             "contract_changed", "the projects have different contracts; upgrade both to the same contract first"
         )
-    ours, theirs = [await each.readers.log(partial(commit_at, 1)) for each in (here, there)]
-    start = _fork_point(here, there, ours.source, theirs.source)
-    last_merge = _last_merge(await here.readers.log(partial(find_merges, start[0], here.version)), there)
-    last_merge_back = _last_merge(await there.readers.log(partial(find_merges, start[1], end)), here)
+    ours, theirs = [await each.readers.log(partial(commit_at, 1)) for each in (project, other)]
+    start = _fork_point(project, other, ours.source, theirs.source)
+    last_merge = _last_merge(await project.readers.log(partial(find_merges, start[0], project.version)), other)
+    last_merge_back = _last_merge(await other.readers.log(partial(find_merges, start[1], end)), project)
     if (
         not last_merge_back[0] or last_merge[0] > last_merge_back[1]
-    ):  # the last merge from there is the newest common state
-        return await there.readers.log(partial(_read_changes, max(last_merge[1], start[1]), end, ()))
+    ):  # the last merge from the other project is the newest common state
+        return await other.readers.log(partial(_read_changes, max(last_merge[1], start[1]), end, ()))
     back = [
-        inverse(change) for change in await here.readers.log(partial(_read_changes, start[0], last_merge_back[1], ()))
+        inverse(change)
+        for change in await project.readers.log(partial(_read_changes, start[0], last_merge_back[1], ()))
     ]
-    return await there.readers.log(partial(_read_changes, start[1], end, back))
+    return await other.readers.log(partial(_read_changes, start[1], end, back))
 
 
 def _read_changes(start: int, end: int, before: Sequence[Change], log: apsw.Connection) -> list[Change]:
@@ -145,16 +149,18 @@ def _read_changes(start: int, end: int, before: Sequence[Change], log: apsw.Conn
     return combine_changes(before, changes) if before else changes
 
 
-async def _deleted_here(here: Project, there: Project, theirs: Sequence[Change]) -> dict[tuple[str, Key], Row | None]:
-    """The complete rows that `there` has changed and `here` has deleted."""
+async def _deleted_in_project(
+    project: Project, other: Project, theirs: Sequence[Change]
+) -> dict[tuple[str, Key], Row | None]:
+    """The complete rows that `other` has changed and `project` has deleted."""
     changed = [(change.table, change.key) for change in theirs if change.op == "u"]
 
     def rows(names: Sequence[tuple[str, Key]], reader: StatementRunner) -> dict[tuple[str, Key], Row | None]:
         read_row = row_reader(reader.connection)
         return {name: read_row(*name) for name in names}
 
-    deleted = [name for name, row in (await here.readers.query(partial(rows, changed))).items() if row is None]
-    return await there.readers.query(partial(rows, deleted)) if deleted else {}
+    deleted = [name for name, row in (await project.readers.query(partial(rows, changed))).items() if row is None]
+    return await other.readers.query(partial(rows, deleted)) if deleted else {}
 
 
 def _last_merge(merges: Mapping[int, MergeSource], other: Project) -> tuple[int, int]:
@@ -165,15 +171,17 @@ def _last_merge(merges: Mapping[int, MergeSource], other: Project) -> tuple[int,
     return max(((version, source.version) for version, source in found), default=(0, 0))
 
 
-def _fork_point(here: Project, there: Project, ours: MergeSource | None, theirs: MergeSource | None) -> tuple[int, int]:
+def _fork_point(
+    project: Project, other: Project, ours: MergeSource | None, theirs: MergeSource | None
+) -> tuple[int, int]:
     """The versions at which two projects had the same rows, according to the first commit of each."""
-    if ours is not None and (ours.project, ours.epoch) == (there.id, there.epoch):
+    if ours is not None and (ours.project, ours.epoch) == (other.id, other.epoch):
         return 1, ours.version
-    if theirs is not None and (theirs.project, theirs.epoch) == (here.id, here.epoch):
+    if theirs is not None and (theirs.project, theirs.epoch) == (project.id, project.epoch):
         return theirs.version, 1
     if ours is not None and ours == theirs:
         return 1, 1
-    if (ours is not None and ours.project == there.id) or (theirs is not None and theirs.project == here.id):
+    if (ours is not None and ours.project == other.id) or (theirs is not None and theirs.project == project.id):
         raise Rejected("unrelated", RESTORED)
     raise Rejected(
         "unrelated",

@@ -62,8 +62,8 @@ class CatalogItem(NamedTuple):
 def apply_ddl(contract: Contract, sql: str) -> Contract:
     """Return the contract after a statement that changes tables; the same object if nothing changes. Blocks.
 
-    Raises Rejected: `failed` with SQLite's message, `invalid` if a contract cannot express the change, `contract_given`
-    if the contract is handwritten and must be changed in its file.
+    Raises Rejected: `failed` with SQLite's message, `invalid` if a contract cannot express the change,
+    `contract_explicit` if the contract is handwritten and must be changed in its file.
     """
     statement_kind.check_text(sql)
     scratch = _scratch(contract)
@@ -77,7 +77,7 @@ def apply_ddl(contract: Contract, sql: str) -> Contract:
     if document == contract.document:
         return contract
     if not contract.inferred:
-        raise Rejected("contract_given", _advise_edits(contract.document, document))
+        raise Rejected("contract_explicit", _advise_edits(contract.document, document))
     try:
         return Contract.parse(document)
     except ContractInvalid as invalid:
@@ -323,7 +323,7 @@ class _ContractEditor:
                 "invalid",
                 f"{table!r} is not a valid table name: it must not contain a dot, begin with _ or end with _full",
             )
-        for omitted in found.left_out:
+        for omitted in found.skipped:
             if omitted.kind == "action" and omitted.name.startswith(f"{table} ("):
                 raise Rejected("invalid", f"REFERENCES of {omitted.name}: {omitted.reason}")
             if omitted.kind == "reference" and omitted.name.startswith(f"{table} ("):

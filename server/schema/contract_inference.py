@@ -16,7 +16,7 @@ from msgspec import Struct
 from ..errors import ContractInvalid, FileRejected, Rejected
 from ..imported_schema import (
     ColumnPlan,
-    LeftOut,
+    SkippedItem,
     Survey,
     SurveyedColumn,
     SurveyedReference,
@@ -54,7 +54,7 @@ class InferenceResult(Struct, frozen=True):
 
     contract: Contract
     plans: tuple[TablePlan, ...]
-    left_out: tuple[LeftOut, ...]
+    skipped: tuple[SkippedItem, ...]
 
 
 def infer(survey: Survey) -> InferenceResult:
@@ -62,15 +62,15 @@ def infer(survey: Survey) -> InferenceResult:
     names = _map_names([table.name for table in survey.tables], _table_name)
     taken = {name.lower() + end for name in names.values() for end in ("", "_full")}
     tables = {table.name: _InferredTable(table, names[table.name], taken) for table in survey.tables}
-    left_out = list(survey.left)
-    links = {name: list(_supported_references(table, tables, left_out)) for name, table in tables.items()}
-    _widen(tables, links, left_out)
+    skipped = list(survey.skipped)
+    links = {name: list(_supported_references(table, tables, skipped)) for name, table in tables.items()}
+    _widen(tables, links, skipped)
     document = empty_contract()
     for name, table in tables.items():
-        left_out += table.left_out()
+        skipped += table.skipped()
         document["properties"][table.name] = table.schema(_references(table, links[name], tables))
     return InferenceResult(
-        _parse_contract(document, survey), tuple(table.plan() for table in tables.values()), tuple(left_out)
+        _parse_contract(document, survey), tuple(table.plan() for table in tables.values()), tuple(skipped)
     )
 
 
@@ -187,19 +187,19 @@ class _InferredTable:
             columns.append(ColumnPlan(column.name, self.names[column.name], form))
         return TablePlan(self.source.name, self.name, tuple(columns), self.source.rows, self.hidden, self.source.rowid)
 
-    def left_out(self) -> Iterable[LeftOut]:
+    def skipped(self) -> Iterable[SkippedItem]:
         if self.hidden and self.source.key:
             why = "it contains NULL, a real number, bytes or U+0000"
-            yield LeftOut(
+            yield SkippedItem(
                 "key", self.source.name, f"({', '.join(self.source.key)}) is imported as unique, not as the key: {why}"
             )
         for column in self.source.columns:
             if self._has_unsupported_default(column):
                 and_null = ", so the column may be NULL" if column.required else ""
                 why = f"a contract cannot express {column.default}{and_null}"
-                yield LeftOut("default", f"{self.source.name}.{column.name}", why)
+                yield SkippedItem("default", f"{self.source.name}.{column.name}", why)
             if column.infinite:
-                yield LeftOut(
+                yield SkippedItem(
                     "infinity", f"{self.source.name}.{column.name}", f"{column.infinite:,} infinities become NULL"
                 )
 
@@ -267,7 +267,7 @@ class _InferredReference(Struct, frozen=True):
 
 
 def _supported_references(
-    table: _InferredTable, tables: Mapping[str, _InferredTable], left_out: list[LeftOut]
+    table: _InferredTable, tables: Mapping[str, _InferredTable], skipped: list[SkippedItem]
 ) -> Iterable[_InferredReference]:
     """References that hold for all rows and that a contract can express."""
     for source in table.source.references:
@@ -277,7 +277,7 @@ def _supported_references(
         ordered = _matching_key(target, source.target) if target is not None else None
         reason = _unsupported_reason(table, target, source, ordered)
         if reason is not None or ordered is None or target is None:
-            left_out.append(LeftOut("reference", name, reason or "its target is not a table of the file"))
+            skipped.append(SkippedItem("reference", name, reason or "its target is not a table of the file"))
             continue
         # SET DEFAULT becomes NO ACTION, because referring columns have no default.
         delete, update = (
@@ -288,9 +288,11 @@ def _supported_references(
         )
         for event, action, declared in (("DELETE", delete, source.on_delete), ("UPDATE", update, source.on_update)):
             if action == "SET NULL" and clears:
-                left_out.append(LeftOut("action", name, f"ON {event} SET NULL is not possible: a column is required"))
+                skipped.append(
+                    SkippedItem("action", name, f"ON {event} SET NULL is not possible: a column is required")
+                )
             elif action != declared:
-                left_out.append(LeftOut("action", name, f"a contract cannot express ON {event} {declared}"))
+                skipped.append(SkippedItem("action", name, f"a contract cannot express ON {event} {declared}"))
         kept = ["NO ACTION" if action == "SET NULL" and clears else action for action in (delete, update)]
         yield _InferredReference(source, tuple((pairs[column], column) for column in ordered), *kept)
 
@@ -318,7 +320,7 @@ def _unsupported_reason(
 
 
 def _widen(
-    tables: Mapping[str, _InferredTable], links: Mapping[str, list[_InferredReference]], left_out: list[LeftOut]
+    tables: Mapping[str, _InferredTable], links: Mapping[str, list[_InferredReference]], skipped: list[SkippedItem]
 ) -> None:
     """Give both ends of each reference the same type, widening until nothing changes. Drops references whose types are
     incompatible."""
@@ -333,7 +335,7 @@ def _widen(
                 if "never" in levels:
                     references.remove(link)
                     where = f"{name} ({', '.join(link.source.columns)}) to {link.source.table}"
-                    left_out.append(LeftOut("reference", where, "its columns have different types"))
+                    skipped.append(SkippedItem("reference", where, "its columns have different types"))
 
 
 def _unify_types(

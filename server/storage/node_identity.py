@@ -21,7 +21,7 @@ class ClusterIdentity(ShareliteError):
     """The data directory belongs to a cluster. The latest acknowledged commits may exist only in the cluster's Raft
     log."""
 
-    code = "of_cluster"
+    code = "cluster_member"
 
     def __init__(self, data: Path) -> None:
         self.data = data

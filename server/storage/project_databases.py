@@ -206,7 +206,7 @@ class ProjectDatabases:
         """
         self._close_writer()
         self._published_at = NO_MARK
-        self.dirty_pages.forget()
+        self.dirty_pages.invalidate()
         aside = self.data_path.with_name(f"data.db.damaged-{seq}")
         for suffix in ("", "-wal", "-shm"):
             old = self.data_path.with_name(self.data_path.name + suffix)

@@ -31,7 +31,7 @@ Wake = Callable[[], None]
 class BehindTail(ShareliteError):
     """The commits after this cursor are no longer in memory, but still in the log."""
 
-    code = "tail_passed"
+    code = "cursor_too_old"
 
     def __init__(self, cursor: int, oldest: int) -> None:
         self.message = f"version {cursor + 1} is no longer in memory; the oldest is {oldest}"

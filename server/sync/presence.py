@@ -65,8 +65,8 @@ class PresenceFeed:
 
     def __init__(self, limits: Limits, forwarder: PresenceForwarder | None = None) -> None:
         self._forwarder = forwarder
-        self._readers, self._max_readers = 0, limits.readers_shown
-        self._reader_rate = TokenBucket(limits.readers_bytes, limits.readers_bytes * READERS_BURST, 0.0)
+        self._readers, self._max_readers = 0, limits.visible_readers
+        self._reader_rate = TokenBucket(limits.reader_presence_bytes, limits.reader_presence_bytes * READERS_BURST, 0.0)
         self._listeners: dict[str, Listener] = {}
         #: Ordered by stamp.
         self._updates: dict[str, PresenceUpdate] = {}

@@ -12,7 +12,7 @@ from .apply_changes import same_value
 from .version_diff import row_change
 
 #: Which side wins a conflict.
-Prefer = Literal["here", "there"]
+Prefer = Literal["ours", "theirs"]
 #: Returns the current row, or None if there is none.
 ReadRow = Callable[[str, Key], Row | None]
 
@@ -20,27 +20,27 @@ ReadRow = Callable[[str, Key], Row | None]
 class MergeConflict(Struct, frozen=True):
     """A conflict with the change `change` of the other project.
 
-    `column` is a property that both sides changed, from `was` to `here` and `there`. None: the conflict is about the
+    `column` is a property that both sides changed, from `base` to `ours` and `theirs`. None: the conflict is about the
     whole row.
     """
 
     change: Change
     column: str | None = None
-    was: Value = None
-    here: Value = None
-    there: Value = None
+    base: Value = None
+    ours: Value = None
+    theirs: Value = None
 
     def __str__(self) -> str:
         if self.column is not None:
-            return f"{self.column} is {_short(self.here)} here and {_short(self.there)} there"
+            return f"{self.column} is {_short(self.ours)} in this project and {_short(self.theirs)} in the other"
         return ROW_CONFLICTS[self.change.op]
 
 
 #: Keyed by the operation of the other project.
 ROW_CONFLICTS = {
     "i": "inserted in both projects with different values",
-    "u": "deleted here and changed there",
-    "d": "changed here and deleted there",
+    "u": "deleted in this project and changed in the other",
+    "d": "changed in this project and deleted in the other",
 }
 
 
@@ -51,15 +51,17 @@ class MergeResult(NamedTuple):
     conflicts: list[MergeConflict]
 
 
-def merge_changes(theirs: Iterable[Change], here: ReadRow, there: ReadRow, prefer: Prefer | None) -> MergeResult:
+def merge_changes(
+    theirs: Iterable[Change], read_ours: ReadRow, read_theirs: ReadRow, prefer: Prefer | None
+) -> MergeResult:
     """Merge the changes `theirs`, which start from the common ancestor of both projects.
 
-    `there` reads rows of the other project; it is used for rows that were deleted here and come back. Without `prefer`,
-    conflicts are resolved as with `here`.
+    `read_theirs` is used only for rows that this project deleted and the merge restores. Without `prefer`, conflicts
+    are resolved as with `ours`.
     """
     result = MergeResult([], [])
     for change in theirs:
-        current = here(change.table, change.key)
+        current = read_ours(change.table, change.key)
         if change.op == "u" and current is not None:
             _merge_properties(change, current, prefer, result)
             continue
@@ -70,9 +72,9 @@ def merge_changes(theirs: Iterable[Change], here: ReadRow, there: ReadRow, prefe
         expected = change.old if change.op == "d" else None
         if change.op == "u" or row_change(*name, current, expected) is not None:
             result.conflicts.append(MergeConflict(change))
-            if prefer != "there":
+            if prefer != "theirs":
                 continue
-            target = there(*name) if change.op == "u" else target
+            target = read_theirs(*name) if change.op == "u" else target
         if (applied := row_change(*name, current, target)) is not None:
             result.changes.append(applied)
     return result
@@ -81,12 +83,12 @@ def merge_changes(theirs: Iterable[Change], here: ReadRow, there: ReadRow, prefe
 def _merge_properties(change: Change, current: Row, prefer: Prefer | None, result: MergeResult) -> None:
     new: Row = {}
     for column, value in (change.new or {}).items():
-        was, now = (change.old or {}).get(column), current[column]
+        base, now = (change.old or {}).get(column), current[column]
         if same_value(now, value):
             continue
-        if not same_value(now, was):
-            result.conflicts.append(MergeConflict(change, column, was, now, value))
-            if prefer != "there":
+        if not same_value(now, base):
+            result.conflicts.append(MergeConflict(change, column, base, now, value))
+            if prefer != "theirs":
                 continue
         new[column] = value
     if new:

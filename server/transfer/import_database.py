@@ -15,7 +15,7 @@ import apsw
 from msgspec import Struct
 
 from ..errors import FileRejected
-from ..imported_schema import LeftOut, TablePlan
+from ..imported_schema import SkippedItem, TablePlan
 from ..model import Base
 from ..platforms import system
 from ..schema.contract_inference import InferenceResult, infer
@@ -49,7 +49,7 @@ class ImportedDatabase(Struct, frozen=True):
     base: Base
     contract: dict[str, Any]
     rows: dict[str, int]
-    left: tuple[LeftOut, ...]
+    skipped: tuple[SkippedItem, ...]
 
 
 def infer_file_contract(path: Path, seconds: float) -> InferenceResult:
@@ -68,7 +68,7 @@ def build(path: Path, target: Path, seconds: float, report_progress: ReportProgr
         check(source)
         report_progress("analyzing", 0, 0)
         inferred = infer(survey(source, clock))
-        left = _copy_tables(source, target, inferred, report_progress)
+        skipped = _copy_tables(source, target, inferred, report_progress)
     contract = inferred.contract
     total = _row_digest(target, report_progress)
     connection = _open_target(target)
@@ -76,7 +76,7 @@ def build(path: Path, target: Path, seconds: float, report_progress: ReportProgr
     connection.close()
     rows = {plan.name: plan.rows for plan in inferred.plans}
     found, size = _sync_and_hash(target)
-    return ImportedDatabase(Base(found, size, total), contract.document, rows, (*inferred.left_out, *left))
+    return ImportedDatabase(Base(found, size, total), contract.document, rows, (*inferred.skipped, *skipped))
 
 
 def _open_target(path: Path) -> apsw.Connection:
@@ -95,7 +95,7 @@ def _open_target(path: Path) -> apsw.Connection:
 
 def _copy_tables(
     source: apsw.Connection, path: Path, inferred: InferenceResult, report_progress: ReportProgress
-) -> list[LeftOut]:
+) -> list[SkippedItem]:
     """Create tables, copy rows, then create indexes and views, in the order of the contract."""
     target = _open_target(path)
     try:
@@ -105,7 +105,9 @@ def _copy_tables(
         tables = inferred.contract.tables
         for table in tables.values():
             target.execute(create_table(table))
-        left = [each for plan in inferred.plans for each in _copy_rows(source, target, plan, inferred, report_progress)]
+        skipped = [
+            each for plan in inferred.plans for each in _copy_rows(source, target, plan, inferred, report_progress)
+        ]
         report_progress("indexing", 0, 0)
         for table in tables.values():
             for index in table.indexes:
@@ -119,7 +121,7 @@ def _copy_tables(
         target.execute("COMMIT")
     finally:
         target.close()
-    return left
+    return skipped
 
 
 def _copy_rows(
@@ -128,7 +130,7 @@ def _copy_rows(
     plan: TablePlan,
     inferred: InferenceResult,
     report_progress: ReportProgress,
-) -> list[LeftOut]:
+) -> list[SkippedItem]:
     total = sum(each.rows for each in inferred.plans)
     before = sum(each.rows for each in inferred.plans[: inferred.plans.index(plan)])
     done = 0

@@ -35,7 +35,7 @@ from ..errors import (
     TooLarge,
     Unavailable,
 )
-from ..imported_schema import LeftOut
+from ..imported_schema import SkippedItem
 from ..names import valid_project_name
 from ..platforms import system
 from ..schema.contract import Contract
@@ -63,7 +63,7 @@ class ImportReport(Struct, frozen=True):
     """The result of an import: rows by table, and what could not be imported unchanged."""
 
     rows: dict[str, int]
-    left: tuple[LeftOut, ...]
+    skipped: tuple[SkippedItem, ...]
 
 
 class Import(Struct):
@@ -224,12 +224,12 @@ class ImportService:
             raise FileRejected("its SHA-256 does not match, so it was damaged during the upload; send it again")
         await self._in_thread(lambda: base.unlink(missing_ok=True))
 
-        def report_progress(phase: str, done: int, of: int) -> None:
-            job.progress = (phase, done, of)
+        def report_progress(phase: str, done: int, total: int) -> None:
+            job.progress = (phase, done, total)
 
         built = await transfer_worker.build(self._path(job), base, report_progress)
         contract = await self._in_thread(Contract.parse, built.contract)
-        job.report = ImportReport(built.rows, built.left)
+        job.report = ImportReport(built.rows, built.skipped)
         report_progress("creating", 0, 0)
         assert job.project is not None
         await self._catalog.create_from_import(job.project, job.name, contract, built.base, base, job.user, job.public)

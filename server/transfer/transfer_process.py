@@ -17,7 +17,7 @@ import apsw
 from msgspec import Struct
 
 from ..errors import FileRejected
-from ..imported_schema import LeftOut
+from ..imported_schema import SkippedItem
 from ..platforms import system
 from ..worker_process import Request, serve
 
@@ -40,7 +40,7 @@ class InferredContract(Struct, frozen=True):
 
     contract: dict[str, Any]
     rows: dict[str, int]
-    left: tuple[LeftOut, ...]
+    skipped: tuple[SkippedItem, ...]
 
 
 class Transfer:
@@ -59,7 +59,7 @@ class Transfer:
         with _limited(Path(source), seconds):
             found = import_database.infer_file_contract(Path(source), seconds)
         rows = {plan.name: plan.rows for plan in found.plans}
-        return InferredContract(found.contract.document, rows, tuple(found.left_out))
+        return InferredContract(found.contract.document, rows, tuple(found.skipped))
 
     def export(self, request: Request, source: str, form: str) -> None:
         """Send the triggers that are left out, with the reason, and then the data."""

@@ -107,7 +107,7 @@ def test_the_console_merges_a_fork(server: RunningServer, open_window: Open) -> 
     dialog = page.locator("dialog")
     dialog.get_by_label("From").select_option("Harbour B")
     expect(dialog.get_by_role("status")).to_have_text("note: 1 inserted")
-    expect(dialog.locator("li")).to_have_text(["note a: text is 'two' here and 'three' there"])
+    expect(dialog.locator("li")).to_have_text(["note a: text is 'two' in this project and 'three' in the other"])
     dialog.get_by_label("Properties that both changed").select_option("Take the values of the other project")
     expect(dialog.get_by_role("status")).to_have_text("note: 1 inserted, 1 updated")
     submit(page)

@@ -83,7 +83,7 @@ def test_a_project_is_edited_across_restarts_of_the_browser_without_a_server(kin
         with device.browser() as page:
             add(page, "online")
             page.wait_for_function("() => store.status.pending === 0")
-            assert page.evaluate("() => store.status.kept") == "device"
+            assert page.evaluate("() => store.status.storage") == "device"
         server.kill()
 
         with device.browser() as page:
@@ -165,10 +165,10 @@ def test_a_project_opens_on_a_full_device_and_keeps_edits_when_there_is_room(tmp
         page.wait_for_function("() => store.status.pending === 0")
         storage.send("Storage.overrideQuotaForOrigin", {"origin": device.origin, "quotaSize": 100})
         full = device.another_window(page)
-        assert (shown_titles(full), full.evaluate("() => store.status.kept")) == (["stored"], "memory")
+        assert (shown_titles(full), full.evaluate("() => store.status.storage")) == (["stored"], "memory")
         storage.send("Storage.overrideQuotaForOrigin", {"origin": device.origin})
         add(full, "room again")
-        full.wait_for_function("() => store.status.kept === 'device'")
+        full.wait_for_function("() => store.status.storage === 'device'")
 
 
 @pytest.mark.parametrize("kind", HOSTS)
@@ -179,5 +179,5 @@ def test_status_says_that_edits_are_in_memory_if_the_files_were_deleted(kind: st
         storage = page.context.new_cdp_session(page)
         storage.send("Storage.clearDataForOrigin", {"origin": device.origin, "storageTypes": "all"})
         add(page, "cleared")
-        page.wait_for_function("() => store.status.kept === 'memory' && store.status.pending === 0")
+        page.wait_for_function("() => store.status.storage === 'memory' && store.status.pending === 0")
         assert shown_titles(page) == ["cleared", "stored"]

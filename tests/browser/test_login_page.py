@@ -76,7 +76,7 @@ def test_users_of_one_browser_have_their_own_copies_on_the_device(tmp_path: Path
     script = """async () => {
       const { openStore } = await import('/client/sharelite.js');
       window.store = await openStore({ project: 'name:Hello', device: true });
-      return [store.status.user, store.status.kept, store.drafts.length];
+      return [store.status.user, store.status.storage, store.drafts.length];
     }"""
 
     def visit(page: Page, user: str, password: str) -> Any:

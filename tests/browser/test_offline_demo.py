@@ -24,7 +24,7 @@ def test_the_demo_starts_without_a_server(chromium: Browser, tmp_path: Path) -> 
         first = opened()
         first.wait_until_saved()
         first.page.evaluate("async () => { await navigator.serviceWorker.ready }")
-        first.wait("() => document.querySelector('[data-testid=status]').dataset.kept === 'device'")
+        first.wait("() => document.querySelector('[data-testid=status]').dataset.storage === 'device'")
         first.page.close()
         server.kill()
 

@@ -47,7 +47,7 @@ FILL = """
 store.drafts[0].transact((t) => {
   for (let n = 0; n < 500; n++) t.insert('todo', { id: sharelite.newId(), title: 'x'.repeat(500) });
 });
-new Promise((stored) => setTimeout(stored, 1000)).then(() => store.status.kept === 'memory');
+new Promise((stored) => setTimeout(stored, 1000)).then(() => store.status.storage === 'memory');
 """
 ROWS = "SELECT id, title FROM todo ORDER BY id"
 #: After the project and the row `last` were created.
@@ -190,7 +190,7 @@ def test_a_window_opens_offline_while_another_one_writes_all_the_time(user: User
         # Recording a closed draft is cheap, and is done at once.
         user.windows[0].run("window.editing = setInterval(() => store.draft([], { name: 'panel' }).cancel(), 20)")
         for _ in range(2):
-            assert user.open().run("store.status.kept") == "device"
+            assert user.open().run("store.status.storage") == "device"
 
 
 @long

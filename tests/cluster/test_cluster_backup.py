@@ -15,13 +15,13 @@ from tests.support.in_process_cluster import InProcessCluster, in_process_cluste
 from tests.support.replicas import push, texts, write
 from tests.support.waiting import wait_for
 
-FAST_BACKUP = BackupPolicy(quiet=0.05, every=1.0)
+FAST_BACKUP = BackupPolicy(quiet_seconds=0.05, max_lag_seconds=1.0)
 
 
 @pytest.fixture(scope="module")
 def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[InProcessCluster]:
     folder = tmp_path_factory.mktemp("cluster")
-    snapshots = SnapshotPolicy(quiet=0.05, every=0.0)
+    snapshots = SnapshotPolicy(quiet_seconds=0.05, min_interval_seconds=0.0)
     with in_process_cluster(
         folder, backup=str(folder / "kept"), backup_policy=FAST_BACKUP, snapshots=snapshots
     ) as created:
@@ -34,9 +34,9 @@ def test_a_new_leader_continues_the_backup(cluster: InProcessCluster, tmp_path: 
     for counter, name in enumerate(("b", "c"), 1):
         write(cluster, "a", project, f"text {counter}", counter=counter)
         there = wait_for_backup(backup, project, counter + 1)
-        leaders.add(wait_for(lambda: cluster["a"].http.get("/v1/cluster").json()["leads"]))
+        leaders.add(wait_for(lambda: cluster["a"].http.get("/v1/cluster").json()["leader"]))
         assert cluster["a"].http.post("/v1/cluster", json={"transfer": name}).status_code == 200
-        wait_for(lambda name=name: cluster["a"].http.get("/v1/cluster").json()["leads"] == name)  # type: ignore[misc]
+        wait_for(lambda name=name: cluster["a"].http.get("/v1/cluster").json()["leader"] == name)  # type: ignore[misc]
     write(cluster, "a", project, "text 3", counter=3)
     there = wait_for_backup(backup, project, 4, snapshot=4)
     assert len(leaders) == 2 and there.former == () and verify_restore(backup, there, tmp_path) == []

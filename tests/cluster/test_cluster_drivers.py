@@ -254,7 +254,7 @@ def test_a_replaced_leader_does_not_decide_the_outcome_of_a_lost_response(cluste
         connection.execute("INSERT INTO item VALUES ('counter', 1)")
         os.kill(frozen, signal.SIGSTOP)
         try:
-            while (status := cluster_status(node)) is None or status["leads"] in (None, old.name):
+            while (status := cluster_status(node)) is None or status["leader"] in (None, old.name):
                 proxy.cut.wait(0.05)
             connection.execute("UPDATE item SET n = 0 WHERE id = 'missing'")  # The former leader never receives it.
             proxy.lose()

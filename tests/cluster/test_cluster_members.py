@@ -156,7 +156,7 @@ def test_leadership_can_be_transferred_to_a_given_node_from_any_node(cluster: Cl
         successor, third = sorted(set("abc") - {leader})
         place = {"leader": leader, "heir": successor, "third": third}[via]
         status, answer = cluster[place].request("POST", "/v1/cluster", {"transfer": successor})
-        assert (status, answer.get("leads")) == (200, successor), (via, answer)
+        assert (status, answer.get("leader")) == (200, successor), (via, answer)
         assert cluster.leader().name == successor
 
 

@@ -136,10 +136,10 @@ def wait_for_new_leader(
     deadline = time.monotonic() + TIMEOUT
     while True:
         statuses = [cluster_status(cluster[other]) for other in at or others(cluster, leader)]
-        leads = {None if each is None else each["leads"] for each in statuses}
-        if leads == {None} if leaderless else not leads & {None, leader}:
+        leaders = {None if each is None else each["leader"] for each in statuses}
+        if leaders == {None} if leaderless else not leaders & {None, leader}:
             return
-        assert time.monotonic() < deadline, leads
+        assert time.monotonic() < deadline, leaders
         pause.wait(0.05)
 
 

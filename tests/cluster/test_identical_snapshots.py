@@ -29,7 +29,7 @@ from tests.support.write_pipelines import databases, new_pipeline, publisher
 #: The row fills a page except for its last bytes, which are unused.
 LONG = "x" * 4100
 #: Create snapshots only on request.
-NO_AUTOMATIC_SNAPSHOTS = SnapshotPolicy(quiet=1e6, every=1e6, behind=1e6)
+NO_AUTOMATIC_SNAPSHOTS = SnapshotPolicy(quiet_seconds=1e6, min_interval_seconds=1e6, max_lag_seconds=1e6)
 
 
 @pytest.fixture
@@ -219,7 +219,9 @@ def test_followers_retain_as_many_snapshots_as_the_leader(cluster: InProcessClus
         assert_same_snapshot(cluster, project, str(number))
     for node in "abc":
         snapshot_stores = cluster.node(node).catalog.snapshot_stores
-        cluster.node(node).catalog.retire_old_snapshots(SnapshotPolicy(unread=0, read=0), True)
+        cluster.node(node).catalog.retire_old_snapshots(
+            SnapshotPolicy(keep_unread_seconds=0, keep_read_seconds=0), True
+        )
         assert [name.version for name in snapshot_stores.of(project).names()] == [5]
     assert_same_snapshot(cluster, project, "2")
 

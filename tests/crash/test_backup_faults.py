@@ -70,7 +70,9 @@ class TwoVersions:
     def __init__(self, folder: Path) -> None:
         self.folder = folder
         for version in (2, 3):
-            with ServerThread(folder / "data", snapshots=SnapshotPolicy(quiet=0.0, every=0.0)) as server:
+            with ServerThread(
+                folder / "data", snapshots=SnapshotPolicy(quiet_seconds=0.0, min_interval_seconds=0.0)
+            ) as server:
                 self.project = getattr(self, "project", "") or server.project("Plan")
                 with server.open(self.project) as ws:
                     ws.push("a", text=f"of version {version}")
@@ -131,7 +133,7 @@ def test_a_garbage_collection_killed_at_any_step_removes_nothing_in_use(
     backup.put("chunks/aa/" + "aa" * 32, b"")
     for each in backup.names(""):
         os.utime(tmp_path / "kept" / each.name, (0, 0))
-    policy = BackupPolicy(grace=0.0)
+    policy = BackupPolicy(grace_seconds=0.0)
     assert sweep(backup, policy) == 0
     for number in range(2, 100):
         try:

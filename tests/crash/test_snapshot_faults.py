@@ -246,7 +246,7 @@ def test_chunks_of_an_open_batch_are_not_deleted(tmp_path: Path) -> None:  # I12
         assert chunks.sweep(here.publisher.snapshots.all_chunks(), now=1e12) == 1
 
 
-POLICY = SnapshotPolicy(unread=100.0, read=1000.0, most=4)
+POLICY = SnapshotPolicy(keep_unread_seconds=100.0, keep_read_seconds=1000.0, max_snapshots=4)
 NOW = 1_000_000.0
 
 
@@ -284,7 +284,10 @@ def test_reading_a_snapshot_delays_its_deletion(tmp_path: Path) -> None:  # I11
         first = here.publish()
         here.write(1, 1)
         here.publish()
-        snapshots, strict = here.publisher.snapshots, SnapshotPolicy(unread=0.0, read=0.0, most=0)
+        snapshots, strict = (
+            here.publisher.snapshots,
+            SnapshotPolicy(keep_unread_seconds=0.0, keep_read_seconds=0.0, max_snapshots=0),
+        )
         with snapshots.reading(first):
             assert snapshots.retire_old(strict, 1e12) == []
         assert [name.version for name in snapshots.retire_old(strict, 1e12)] == [2]

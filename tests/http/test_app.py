@@ -529,7 +529,7 @@ def test_a_client_that_loses_read_access_gets_no_more_commits(tmp_path: Path, ch
 
 
 def test_visitors_with_different_addresses_do_not_share_limits(tmp_path: Path) -> None:  # W7, Q15
-    with ServerWithKeys(tmp_path, public=["show-*"], limits=Limits(sockets_of_user=1)) as server:
+    with ServerWithKeys(tmp_path, public=["show-*"], limits=Limits(sockets_per_user=1)) as server:
         project = server.project("show-1")
         for path in ("live", "sql"):
             address = f"ws://127.0.0.1:{server.port}/v1/projects/{project}/{path}"

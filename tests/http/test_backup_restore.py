@@ -31,8 +31,8 @@ from tests.support.import_export import import_file
 from tests.support.server_thread import TIMEOUT, LiveSocket, ServerThread
 from tests.support.waiting import wait_for
 
-FAST_BACKUP = BackupPolicy(quiet=0.05, every=1.0)
-SNAPSHOTS = SnapshotPolicy(quiet=0.05, every=0.0)
+FAST_BACKUP = BackupPolicy(quiet_seconds=0.05, max_lag_seconds=1.0)
+SNAPSHOTS = SnapshotPolicy(quiet_seconds=0.05, min_interval_seconds=0.0)
 
 
 def texts(server: ServerThread, project: str) -> dict[str, Any]:

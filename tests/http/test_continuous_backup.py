@@ -27,8 +27,8 @@ from tests.support.backup_stores import backup_index, make_bucket, s3_server, wa
 from tests.support.server_thread import ServerThread
 from tests.support.waiting import wait_for
 
-FAST_BACKUP = BackupPolicy(quiet=0.05, every=1.0)
-SNAPSHOTS = SnapshotPolicy(quiet=0.05, every=0.0)
+FAST_BACKUP = BackupPolicy(quiet_seconds=0.05, max_lag_seconds=1.0)
+SNAPSHOTS = SnapshotPolicy(quiet_seconds=0.05, min_interval_seconds=0.0)
 
 
 @pytest.fixture(scope="module", params=["folder", "bucket"])
@@ -159,7 +159,7 @@ def test_the_rows_of_an_idle_project_are_dropped_and_rebuilt_on_use(
     tmp_path: Path, caplog: pytest.LogCaptureFixture
 ) -> None:  # A16
     caplog.set_level("INFO")
-    policy, limits = BackupPolicy(quiet=0.05, every=1.0, idle_days=0.0), Limits(idle_seconds=0.5)
+    policy, limits = BackupPolicy(quiet_seconds=0.05, max_lag_seconds=1.0, idle_days=0.0), Limits(idle_seconds=0.5)
     place, data = tmp_path / "kept", tmp_path / "data"
     with ServerThread(data, backup=str(place), backup_policy=policy, snapshots=SNAPSHOTS, limits=limits) as server:
         project = server.project()

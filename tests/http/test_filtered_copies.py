@@ -296,7 +296,7 @@ def test_a_slow_comparison_does_not_delay_the_deletion_of_its_origin(server: Ser
     origin.do(*[["i", "item", [str(n)], {"title": "x", "price": n}] for n in range(3000)])
     with ThreadPoolExecutor() as pool:
         pending = pool.submit(request_copy, server, origin, {"item": {"where": SLOW}})
-        of = {"of": origin.id, "only": {"item": {"where": SLOW}}}
+        of = {"origin": origin.id, "only": {"item": {"where": SLOW}}}
         wait_for_value(
             lambda: of in [each["filtered_copy"] for each in server.http.get("/v1/projects").json()["projects"]], True
         )
@@ -443,7 +443,7 @@ def test_the_origin_is_hidden_from_users_without_access_to_it(tmp_path: Path) ->
         origin = HttpProject(server, PLAN)
         body = {"name": "part one", "from": {"project": origin.id, "only": {"item": {}}}}
         created = server.http.post("/v1/projects", json=body).json()
-        assert created["filtered_copy"] == {"of": origin.id, "only": {"item": {}}}
+        assert created["filtered_copy"] == {"origin": origin.id, "only": {"item": {}}}
         guest = {"authorization": "Bearer guest"}
         seen = server.http.get(f"/v1/projects/{created['id']}", headers=guest).json()
         assert (seen["follows"], seen["filtered_copy"], seen["role"]) == (True, None, "owner")

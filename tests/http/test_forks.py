@@ -89,7 +89,7 @@ def disk_usage(folder: Path) -> int:
 
 def test_a_fork_can_be_backed_up_restored_and_verified(tmp_path: Path) -> None:  # H14
     data, kept = tmp_path / "data", str(tmp_path / "kept")
-    with ServerThread(data, backup=kept, backup_policy=BackupPolicy(quiet=0.05, every=1.0)) as server:
+    with ServerThread(data, backup=kept, backup_policy=BackupPolicy(quiet_seconds=0.05, max_lag_seconds=1.0)) as server:
         plan = HttpProject(server)
         first = plan.do(["i", "note", ["a"], {"text": "one"}])
         plan.do(["d", "note", ["a"]])

@@ -155,7 +155,7 @@ def test_a_rollback_omits_invalid_values_only_on_request(server: ServerThread) -
     assert plan.rows("SELECT id, text FROM note") == [["b", "new"]]
     result = plan.rollback(first, partial=True)
     assert plan.rows("SELECT id, text FROM note") == [["b", "b"]]
-    assert sorted(error["key"] for error in result["left"]) == [["a"], ["c"]]
+    assert sorted(error["key"] for error in result["skipped"]) == [["a"], ["c"]]
 
 
 def test_a_rollback_across_a_table_rewrite_is_rejected_or_partial(
@@ -172,7 +172,7 @@ def test_a_rollback_across_a_table_rewrite_is_rejected_or_partial(
     assert error(rejected) == (409, "contract_changed") and "of" in rejected.text
     result = plan.rollback(first, partial=True)
     assert plan.rows("SELECT * FROM note ORDER BY id") == [["a", "one"], ["b", "b"]]
-    assert ["/of"] == [error["pointer"] for error in result["left"]]
+    assert ["/of"] == [error["pointer"] for error in result["skipped"]]
     plan.follow(_notes())
     plan.rollback(first)
     assert plan.rows("SELECT id, text, of FROM note ORDER BY id") == [["a", "one", None], ["b", "b", "a"]]
@@ -250,7 +250,7 @@ def test_the_command_line_covers_named_versions_diffs_forks_and_restores(
     assert "better" in cli("history", "versions", plan.id)
     forked = cli("projects", "fork", plan.id, server.new_name(), "--version", "better").strip()
     assert HttpProject.existing(server, forked).rows("SELECT text FROM note") == [["one"]]
-    cli("history", "forget", plan.id, "better")
+    cli("history", "remove-name", plan.id, "better")
 
 
 def test_history_is_listed_newest_first(plan: HttpProject) -> None:  # H7

@@ -80,20 +80,20 @@ def test_a_conflict_changes_nothing(server: ServerThread, plan: HttpProject) -> 
     rejected = request_merge(plan, other)
     assert error(rejected) == (409, "conflict")
     assert [(each["key"], each["message"]) for each in rejected.json()["error"]["errors"]] == [
-        (["a"], "text is 'here' here and 'there' there"),
-        (["b"], "changed here and deleted there"),
-        (["c"], "deleted here and changed there"),
+        (["a"], "text is 'here' in this project and 'there' in the other"),
+        (["b"], "changed in this project and deleted in the other"),
+        (["c"], "deleted in this project and changed in the other"),
     ]
     assert plan.get("history", limit=1)["commits"][0]["v"] == before
     result = merge(plan, other, dry_run=True)
     assert not result["changed"] and result["conflicting"] == 3
-    assert result["conflicts"][0]["property"] == "text" and result["conflicts"][0]["was"] == "a"
+    assert result["conflicts"][0]["property"] == "text" and result["conflicts"][0]["base"] == "a"
     assert plan.rows(ROWS) == [["a", "here", 1], ["b", "b", 3]]
 
 
 @pytest.mark.parametrize(
     ("prefer", "rows"),
-    [("here", [["a", "here", 5], ["b", "b", 3]]), ("there", [["a", "there", 5], ["c", "c", 2]])],
+    [("ours", [["a", "here", 5], ["b", "b", 3]]), ("theirs", [["a", "there", 5], ["c", "c", 2]])],
 )
 def test_a_merge_can_prefer_either_side(
     server: ServerThread, plan: HttpProject, prefer: str, rows: list[Any]
@@ -204,7 +204,7 @@ def test_the_same_merge_sent_again_has_one_effect(server: ServerThread, plan: Ht
     again = merge(plan, other, id=id)
     assert (again["version"], again["source"], again["rows"]) == (first["version"], first["source"], first["rows"])
     assert plan.rows(ROWS)[0] == ["a", "later", 1]
-    assert error(request_merge(plan, other, id=id, prefer="here")) == (409, "id_reused")
+    assert error(request_merge(plan, other, id=id, prefer="ours")) == (409, "id_reused")
 
 
 def test_the_command_line_merges_projects(server: ServerThread, plan: HttpProject) -> None:  # H17, H21
@@ -216,9 +216,9 @@ def test_the_command_line_merges_projects(server: ServerThread, plan: HttpProjec
         done = CliRunner().invoke(sharelite, ("history", *args), env={"SHARELITE_URL": server.url, "COLUMNS": "200"})
         return f"{done.output}{done.exception or ''}"
 
-    assert "note a: text is 'here' here and 'there' there" in cli("merge", plan.id, other.id)
+    assert "note a: text is 'here' in this project and 'there' in the other" in cli("merge", plan.id, other.id)
     assert cli("merge", plan.id, other.id, "--dry-run").startswith("note: 1 updated\nconflict: note")
-    assert "note: 2 updated" in cli("merge", plan.id, other.id, "--prefer", "there")
+    assert "note: 2 updated" in cli("merge", plan.id, other.id, "--prefer", "theirs")
     assert "merge: from" in cli("log", plan.id)
 
 
@@ -251,7 +251,7 @@ def typed_text(row: Row | None) -> str:
 
 def expected_merge(base: Row | None, here: Row | None, there: Row | None, prefer: str) -> Row | None:
     """The result of a three-way merge, computed from the states instead of the changes."""
-    preferred = here if prefer == "here" else there
+    preferred = here if prefer == "ours" else there
     if here is None or there is None or base is None:
         if typed_text(here) == typed_text(there):
             return here
@@ -267,7 +267,7 @@ def expected_merge(base: Row | None, here: Row | None, there: Row | None, prefer
     return chosen
 
 
-@given(STATE, STATE, STATE, st.sampled_from(("here", "there")))
+@given(STATE, STATE, STATE, st.sampled_from(("ours", "theirs")))
 def test_each_property_has_its_latest_value(
     base: dict[str, Row], here: dict[str, Row], there: dict[str, Row], prefer: Any
 ) -> None:  # H21, H22
@@ -313,7 +313,7 @@ def test_merging_in_both_directions_gives_equal_rows(
             step(rng, rng.choice(pair))
         rng.shuffle(pair)
         here, there = pair
-        merge(here, there, prefer=rng.choice(("here", "there")))
-        assert merge(there, here, prefer="there")["conflicting"] == 0, "the second merge must have no conflicts"
+        merge(here, there, prefer=rng.choice(("ours", "theirs")))
+        assert merge(there, here, prefer="theirs")["conflicting"] == 0, "the second merge must have no conflicts"
         assert here.rows(ROWS) == there.rows(ROWS)
     assert not merge(*pair)["changed"]

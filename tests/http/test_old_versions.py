@@ -24,7 +24,9 @@ def server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[ServerThread]:
 
 def retire(server: ServerThread, plan: HttpProject) -> None:
     """Delete all snapshots except the newest and those of named versions."""
-    server.app.state.backend.catalog.retire_old_snapshots(SnapshotPolicy(unread=-1e9, read=-1e9), everywhere=True)
+    server.app.state.backend.catalog.retire_old_snapshots(
+        SnapshotPolicy(keep_unread_seconds=-1e9, keep_read_seconds=-1e9), everywhere=True
+    )
 
 
 def snapshot(plan: HttpProject, version: int) -> Any:

@@ -288,8 +288,8 @@ def test_an_import_keeps_implicit_sql_values(server: ServerThread, tmp_path: Pat
         "note TEXT DEFAULT NULL); INSERT INTO post VALUES(1, 'a', 2, '2026-01-01 00:00:00', 10, 'k', NULL)",
     )
     project = import_file(server.http, path.read_bytes(), "posts")
-    assert [left["name"] for left in project["report"]["left"] if left["kind"] == "default"] == ["post.key"]
-    assert [left["kind"] for left in project["report"]["left"]] == ["collate", "default"]
+    assert [item["name"] for item in project["report"]["skipped"] if item["kind"] == "default"] == ["post.key"]
+    assert [item["kind"] for item in project["report"]["skipped"]] == ["collate", "default"]
     document = server.http.get(f"/v1/projects/{project['project']}/contract").json()["document"]
     assert document["properties"]["post"]["x-sql"]["autoincrement"] is True
     request = {

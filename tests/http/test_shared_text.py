@@ -146,7 +146,7 @@ def test_typing_in_a_fork_is_merged_and_can_be_continued(server: ServerThread, p
     other.do(second)
     wait_for(other, "one two")
     wait_for(plan, "one")
-    plan.http.post(f"{plan.at}/merge", json={"from": other.id, "prefer": "there"}).raise_for_status()
+    plan.http.post(f"{plan.at}/merge", json={"from": other.id, "prefer": "theirs"}).raise_for_status()
     plan.do(third)
     wait_for(plan, "one two three")
 
@@ -159,7 +159,7 @@ def test_a_text_that_both_projects_changed_is_a_conflict(server: ServerThread, p
     wait_for(plan, "here")
     wait_for(other, "there")
     assert error(plan.http.post(f"{plan.at}/merge", json={"from": other.id})) == (409, "conflict")
-    plan.http.post(f"{plan.at}/merge", json={"from": other.id, "prefer": "here"}).raise_for_status()
+    plan.http.post(f"{plan.at}/merge", json={"from": other.id, "prefer": "ours"}).raise_for_status()
     plan.do(more)
     wait_for(plan, "here!")
 

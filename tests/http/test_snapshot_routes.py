@@ -219,7 +219,7 @@ def test_a_retired_snapshot_returns_the_url_of_the_newest(server: ServerThread, 
     whole = anonymous(server, old[0])
     assert whole.status_code == 200
     snapshots = server.app.state.backend.snapshot_stores.of(project)
-    assert len(snapshots.retire_old(SnapshotPolicy(unread=0, read=0), 1e12)) == 5
+    assert len(snapshots.retire_old(SnapshotPolicy(keep_unread_seconds=0, keep_read_seconds=0), 1e12)) == 5
     for url in old:
         answer = anonymous(server, url, range="bytes=0-99")
         assert code(answer) == (410, "gone")
@@ -234,7 +234,7 @@ def test_the_successor_url_of_a_retired_snapshot_does_not_extend_access(
     write(server, project, 1, "later")
     server.http.head(f"/v1/projects/{project}/db")
     backend = server.app.state.backend
-    backend.snapshot_stores.of(project).retire_old(SnapshotPolicy(unread=0, read=0), 1e12)
+    backend.snapshot_stores.of(project).retire_old(SnapshotPolicy(keep_unread_seconds=0, keep_read_seconds=0), 1e12)
     expiring = backend.signer.sign(project, time.time() - LIFE_SECONDS + 3600)
     answer = anonymous(server, f"{bare}?s={expiring}")
     assert code(answer) == (410, "gone")
@@ -281,7 +281,9 @@ def test_a_damaged_older_snapshot_is_gone_and_names_its_successor(
 
 
 def test_an_edited_project_is_snapshotted_automatically(tmp_path: Path) -> None:  # I13
-    with ServerThread(tmp_path / "data", snapshots=SnapshotPolicy(quiet=0.0, every=0.0)) as serving:
+    with ServerThread(
+        tmp_path / "data", snapshots=SnapshotPolicy(quiet_seconds=0.0, min_interval_seconds=0.0)
+    ) as serving:
         created = serving.project()
         write(serving, created, 1)
         described = None
@@ -292,7 +294,7 @@ def test_an_edited_project_is_snapshotted_automatically(tmp_path: Path) -> None:
 
 def test_a_snapshot_is_due_after_a_pause_or_a_maximum_delay() -> None:  # I13
     policy, seen = (
-        SnapshotPolicy(quiet=10, every=60, behind=300),
+        SnapshotPolicy(quiet_seconds=10, min_interval_seconds=60, max_lag_seconds=300),
         SnapshotState(2, outdated_at=1000.0, changed_at=1000.0, attempted_at=0.0),
     )
     assert [is_due(seen, policy, 1000.0 + later) for later in (9, 10)] == [False, True]

@@ -98,9 +98,9 @@ def test_if_exists_and_if_not_exists_make_no_commit(sql: Sql) -> None:  # Q17
 def test_an_explicit_contract_is_not_changed(server: ServerThread) -> None:  # Q17
     sql = Sql(server, SCENE)
     status, code, message = sql.rejected("ALTER TABLE note ADD COLUMN colour TEXT")
-    assert (status, code) == (409, "contract_given")
+    assert (status, code) == (409, "contract_explicit")
     assert "/properties/note" in message and '"colour": {"type": "string"}' in message
-    assert sql.rejected("DROP TABLE layer")[1] in ("contract_given", "invalid")
+    assert sql.rejected("DROP TABLE layer")[1] in ("contract_explicit", "invalid")
     sql.run("CREATE TABLE IF NOT EXISTS note(id TEXT)", "DROP TABLE IF EXISTS nowhere")
 
 

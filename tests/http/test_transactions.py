@@ -504,7 +504,7 @@ def test_a_prepared_statement_is_run_by_its_number(server: ServerThread, project
         ann.request("sql", statements=[{"prepared": insert["prepared"], "many": [["a"], ["b"]]}])
         (result,) = ann.request("sql", statements=[{"prepared": created["prepared"], "params": {"id": "b"}}])["results"]
         assert result["rows"] == [["b", None]]
-        ann.request("forget", prepared=created["prepared"])
+        ann.request("finalize", prepared=created["prepared"])
         assert rejected(ann, "sql", statements=[{"prepared": created["prepared"]}]).code == "bad_request"
         assert rejected(ann, "prepare", sql="SELECT * FROM nowhere").code == "failed"
         assert rejected(ann, "prepare", sql="ATTACH 'x' AS y").code == "forbidden"
@@ -514,7 +514,7 @@ def test_the_size_of_prepared_statements_is_limited(server: ServerThread, projec
     with sql_socket(server, project) as ann:
         large = [ann.request("prepare", sql=f"SELECT {number} --" + "x" * 1_000_000) for number in range(4)]
         assert rejected(ann, "prepare", sql="SELECT 5 --" + "x" * 1_000_000).code == "rate_limited"
-        ann.request("forget", prepared=large[0]["prepared"])
+        ann.request("finalize", prepared=large[0]["prepared"])
         ann.request("prepare", sql="SELECT 5 --" + "x" * 1_000_000)
 
 

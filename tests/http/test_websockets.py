@@ -207,7 +207,7 @@ def test_a_client_behind_the_in_memory_tail_is_served_from_the_log(server: Serve
 
 
 def test_sockets_of_one_user_are_limited(tmp_path: Path) -> None:  # W7
-    with ServerThread(tmp_path / "data", limits=Limits(sockets_of_user=2)) as server:
+    with ServerThread(tmp_path / "data", limits=Limits(sockets_per_user=2)) as server:
         project = server.project()
         with server.open(project), server.open(project):
             with server.open(project) as third:
@@ -225,7 +225,7 @@ def test_a_client_that_never_reads_is_disconnected_without_delaying_others(tmp_p
             for number in range(40):
                 last = store(server, project, str(number % 10) * 200_000)
             assert versions(ws, last) == list(range(2, last + 1))
-            while count(server, "sharelite_goodbyes_total", code="slow") == 0:
+            while count(server, "sharelite_sockets_closed_total", code="slow") == 0:
                 pass
             ws.send("ping")
             assert ws.receive()["type"] == "pong"

@@ -158,7 +158,7 @@ class ClusterProcesses:
         while time.monotonic() < deadline:
             for node in self.running():
                 status = cluster_status(node)
-                if status is not None and status["leads"] == node.name:
+                if status is not None and status["leader"] == node.name:
                     return node
             pause.wait(0.05)
         raise AssertionError("no leader was elected")

@@ -263,7 +263,7 @@ def wait_until_converged(cluster: ClusterProcesses, seconds: float = TIMEOUT) ->
     deadline, pause = time.monotonic() + seconds, threading.Event()
     while time.monotonic() < deadline:
         statuses = [cluster_status(node) for node in cluster.nodes.values()]
-        if all(each is not None and each["leads"] is not None and not each["problems"] for each in statuses):
+        if all(each is not None and each["leader"] is not None and not each["problems"] for each in statuses):
             return
         pause.wait(0.05)
     raise AssertionError(f"the cluster did not converge: {statuses}")

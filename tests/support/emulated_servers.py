@@ -31,7 +31,7 @@ def check_mixed_cluster(folder: Path, emulated: type[NodeProcess]) -> None:
     cluster = ClusterProcesses(folder)
     cluster.nodes["c"] = emulated(folder, ClusterConfig(cluster.cluster, "c", b"", cluster.addresses))
 
-    def leads(name: str) -> bool:
+    def is_leader(name: str) -> bool:
         cluster.leader().request("POST", "/v1/cluster", {"transfer": name})
         return cluster.leader().name == name and cluster[name].request("GET", "/readyz")[0] == 200
 
@@ -42,7 +42,7 @@ def check_mixed_cluster(folder: Path, emulated: type[NodeProcess]) -> None:
         cluster.start()
         project = cluster.leader().create("plan", NOTES)
         for name in "acb":
-            wait_for(partial(leads, name), TIMEOUT)
+            wait_for(partial(is_leader, name), TIMEOUT)
             numbers = "WITH RECURSIVE n(i) AS (VALUES (1) UNION ALL SELECT i + 1 FROM n WHERE i < 500)"
             rows = f"SELECT '{name}' || i, '牛奶' || (i / 7.0) FROM n"
             sql(cluster[name], project, f"{numbers} INSERT INTO note(id, text) {rows}")

@@ -8,7 +8,7 @@ globalThis.useEveryFile = async (url, project) => {
   for (const engine of ['sqlite-wasm', 'sqljs']) {
     const store = await openStore({ url, project, contract: 'todo', engine, device: engine === 'sqlite-wasm' });
     const { kind } = await store.transact((t) => t.insert('todo', { id: engine, title: engine })).confirmed;
-    results.push([store.status.engine, kind, store.status.kept !== 'memory']);
+    results.push([store.status.engine, kind, store.status.storage !== 'memory']);
     store.close();
   }
   const viewer = await openViewer({ url, project });

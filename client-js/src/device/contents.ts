@@ -128,7 +128,7 @@ export class Contents {
     return [...records.map((record) => JSON.stringify(record)), ...this.commitMessages];
   }
 
-  /** Forgets the rows and keeps the user's edits. */
+  /** Drops the rows and keeps the user's edits. */
   dropRows(): void {
     this.snapshot = undefined;
     this.commits = [];

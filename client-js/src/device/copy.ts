@@ -47,7 +47,7 @@ export async function deviceCopy(options: Partial<Pick<OpenOptions, 'url' | 'tok
     delete: async () => {
       for (const { project } of await find()) {
         const channel = channelOf([user, project], platform);
-        channel.postMessage({ type: 'forget' } satisfies WindowMessage);
+        channel.postMessage({ type: 'delete copy' } satisfies WindowMessage);
         channel.close();
       }
       const reply = await ask({ type: 'delete', folder });

@@ -67,7 +67,7 @@ class WindowDrafts {
     private readonly record: (draft: StoredDraft) => void,
   ) {
     this.sending = new Throttle(timers, SEND_EVERY, () => takeAll(this.unsent, (draft) => this.broadcast(draft)));
-    this.storing = new Throttle(timers, STORE_EVERY, () => takeAll(this.unstored, (draft) => isKept(draft) && record(this.messageOf(draft))));
+    this.storing = new Throttle(timers, STORE_EVERY, () => takeAll(this.unstored, (draft) => isPersistent(draft) && record(this.messageOf(draft))));
     this.showing = new Throttle(timers, 0, () => this.showAll());
     drafts.changed.add(() => this.findNew());
     drafts.edited.add((draft) => {
@@ -225,6 +225,6 @@ function takeAll(drafts: Set<LocalDraft>, act: (draft: LocalDraft) => void): voi
 }
 
 /** Drafts without a name, such as a drag, end with the last window. */
-function isKept({ name, parent }: LocalDraft): boolean {
-  return name !== undefined && (parent === undefined || isKept(parent));
+function isPersistent({ name, parent }: LocalDraft): boolean {
+  return name !== undefined && (parent === undefined || isPersistent(parent));
 }

@@ -17,7 +17,7 @@ export type ToDeviceWorker =
   /** Deletes the project, but not the user's edits. */
   | { type: 'drop rows' }
   /** The user has deleted the copy: from now on, this window stores nothing. */
-  | { type: 'forget' }
+  | { type: 'delete copy' }
   /** Without `open`: asks for the edits in a folder, or in all folders of a user. Answered by `found`. */
   | { type: 'find'; folder: readonly string[] }
   /** Deletes a folder. Answered by `deleted`. */
@@ -31,7 +31,7 @@ export function recordMessage(record: LogRecord): ToDeviceWorker {
 
 export type FromDeviceWorker =
   | { type: 'opened'; stored: Stored }
-  | { type: 'kept'; kept: Status['kept'] }
+  | { type: 'storage'; storage: Status['storage'] }
   /** The log has become long: a newer file would make the next opening faster. */
   | { type: 'long' }
   | { type: 'found'; projects: StoredEdits[] }
@@ -53,7 +53,7 @@ export interface StoredSteps { project: string; text: string }
 
 /** What an opening page gets. */
 export interface Stored {
-  kept: Status['kept'];
+  storage: Status['storage'];
   snapshot?: SnapshotFile & { bytes: Uint8Array<ArrayBuffer> };
   /** Messages of the server with the commits after the snapshot. */
   commits: string[];

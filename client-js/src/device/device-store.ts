@@ -16,8 +16,8 @@ import { crc32, decodeRecords, encodeRecords } from './records.js';
 
 /** What the store needs from its worker. */
 export interface DeviceStoreHost {
-  /** Places for files, the best one first. `kept` tells how long they stay. */
-  backends: readonly { kept: Status['kept']; open(path: readonly string[]): Promise<Files> }[];
+  /** Places for files, the best one first. `storage` tells how long they stay. */
+  backends: readonly { storage: Status['storage']; open(path: readonly string[]): Promise<Files> }[];
   /** Missing on pages without HTTPS. */
   locks: Pick<LockManager, 'request'> | undefined;
   timers: Timers;
@@ -38,7 +38,7 @@ const LOG = 'log', SNAPSHOT = 'snapshot', STEPS = 'steps';
 export class DeviceStore {
   private readonly window: string;
   private files: Files | undefined;
-  private kept: Status['kept'] = 'memory';
+  private storage: Status['storage'] = 'memory';
   /** Undefined while nothing can be written. Existing files can still be read. */
   private log: Output | undefined;
   private logName = '';
@@ -79,7 +79,7 @@ export class DeviceStore {
       case 'snapshot': return this.storeSnapshot(message.snapshot, message.bytes);
       case 'steps': return this.storeSteps(message.steps);
       case 'drop rows': return this.makeRoom();
-      case 'forget': return this.deleteOwnFiles();
+      case 'delete copy': return this.deleteOwnFiles();
       case 'find': return this.answer(async () => ({ type: 'found', projects: await this.find(message.folder) }));
       case 'delete': return this.answer(async () => ({ type: 'deleted', complete: await this.delete(message.folder) }));
       case 'close': return this.close();
@@ -90,8 +90,8 @@ export class DeviceStore {
     const path = pathOf(folder);
     this.contents.project = folder[1];
     await this.holdLock();
-    const kept = await this.openFiles(path);
-    const stored = await this.stored(kept);
+    const storage = await this.openFiles(path);
+    const stored = await this.stored(storage);
     this.send({ type: 'opened', stored }, stored.snapshot === undefined ? [] : [stored.snapshot.bytes.buffer]);
   }
 
@@ -99,15 +99,15 @@ export class DeviceStore {
    * Tries the places by writing, because some browsers offer files that they then refuse. A place that is full or in use
    * is not replaced by another one, where later pages would not look.
    */
-  private async openFiles(path: readonly string[]): Promise<Status['kept']> {
-    for (const { kept, open } of this.host.backends) {
+  private async openFiles(path: readonly string[]): Promise<Status['storage']> {
+    for (const { storage, open } of this.host.backends) {
       let isUsed = false;
       try {
         this.files = await open(path);
-        this.kept = kept;
+        this.storage = storage;
         isUsed = (await this.files.names()).length > 0;
         await this.compact();
-        return kept;
+        return storage;
       } catch (error) {
         if (isUsed || (error as Error).name === 'QuotaExceededError') {
           this.stop();
@@ -138,11 +138,11 @@ export class DeviceStore {
     }
   }
 
-  private async stored(kept: Status['kept']): Promise<Stored> {
+  private async stored(storage: Status['storage']): Promise<Stored> {
     const { snapshot, who, pushes, others, rejected, openDrafts, commitMessages } = this.contents;
     const steps = await this.readSteps();
     const edits = {
-      kept, pushes: [...pushes.values()], others: [...others.values()], rejected: [...rejected.values()], drafts: openDrafts,
+      storage, pushes: [...pushes.values()], others: [...others.values()], rejected: [...rejected.values()], drafts: openDrafts,
       ...(who === undefined ? {} : { who }), ...(steps === undefined ? {} : { steps }),
     };
     const bytes = snapshot && (await this.files?.read(snapshot.file).catch(() => undefined));
@@ -244,7 +244,7 @@ export class DeviceStore {
     const log = await this.create(this.files, name, bytes);
     this.log?.close();
     [this.log, this.logName, this.logSize, this.longSize] = [log, name, bytes.length, 0];
-    this.send({ type: 'kept', kept: this.kept });
+    this.send({ type: 'storage', storage: this.storage });
     await this.clean(this.files);
   }
 
@@ -288,7 +288,7 @@ export class DeviceStore {
   private stop(): void {
     const { log } = this;
     this.log = undefined;
-    this.send({ type: 'kept', kept: 'memory' });
+    this.send({ type: 'storage', storage: 'memory' });
     this.retrying ??= this.host.timers.after(RETRY_AFTER, () => {
       this.retrying = undefined;
       if (this.log === undefined) this.queue(() => this.compact().catch(() => this.stop()));
@@ -310,7 +310,7 @@ export class DeviceStore {
     this.flush();
     this.log?.close();
     this.log = this.files = undefined;
-    this.send({ type: 'kept', kept: 'memory' });
+    this.send({ type: 'storage', storage: 'memory' });
     try {
       for (const name of (await files?.names()) ?? []) if (windowOf(name) === this.window) await files!.remove(name);
     } catch {
@@ -384,7 +384,7 @@ export class DeviceStore {
   private queue(action: () => Promise<void>): void {
     this.work = this.work.then(action).catch((error: unknown) => {
       report(error);
-      this.send({ type: 'kept', kept: 'memory' });
+      this.send({ type: 'storage', storage: 'memory' });
     });
   }
 }

@@ -69,7 +69,7 @@ export class Device implements Journal {
       port.onMessage = (message) => (message.type === 'opened' ? resolve(message.stored) : this.receive(message));
       port.broken = () => {
         reject(new Error('the worker has failed'));
-        this.receive({ type: 'kept', kept: 'memory' });
+        this.receive({ type: 'storage', storage: 'memory' });
       };
     });
   }
@@ -109,9 +109,9 @@ export class Device implements Journal {
 
   /** Shows the user's stored edits, and stores those that follow. `refresh` downloads and stores a newer file. */
   follow(store: LiveStore, refresh: () => Promise<void>): void {
-    const { kept, pushes, others, rejected } = this.stored;
+    const { storage, pushes, others, rejected } = this.stored;
     const isHere = ({ project }: StoredPush): boolean => project === store.project;
-    store.setKept(kept);
+    store.setStorage(storage);
     store.restore([...pushes, ...others].filter(isHere));
     rejected.sort((one, other) => one.at - other.at);
     store.rejected.show(rejected);
@@ -121,7 +121,7 @@ export class Device implements Journal {
       this.record({ type: 'answered', id });
     }
     this.receive = (message) => {
-      if (message.type === 'kept') store.setKept(message.kept);
+      if (message.type === 'storage') store.setStorage(message.storage);
       if (message.type === 'long') refresh().catch(report);
     };
     this.early.splice(0).forEach(this.receive);

@@ -22,7 +22,7 @@ export type WindowMessage = { project?: string; client?: string } & (
   | { type: 'answered'; id: MutationId; version: number }
   | RejectedRecord
   /** The user has deleted the copy on the device. */
-  | { type: 'forget' }
+  | { type: 'delete copy' }
   | { type: 'connection'; message: ConnectionMessage }
   | { type: 'closed' }
   /** A message of another part of the client. */
@@ -94,7 +94,7 @@ export class Windows {
           for (const push of store.restore(message.pushes, true)) record({ type: 'push', push });
           break;
         case 'answered': store.answeredElsewhere(message.id, message.version); break;
-        case 'forget': keep(message); break;
+        case 'delete copy': keep(message); break;
         case 'topic':
           this.topics.emit(message.topic, message.data);
           if (message.data !== ASK) break;

@@ -66,7 +66,7 @@ export interface RowCommit extends Commit {
 /** How to roll back. */
 export interface RollbackOptions {
   /**
-   * Restore everything that is still allowed, and list the rest in `left`. Otherwise, a rollback that the contract or a
+   * Restore everything that is still allowed, and list the rest in `skipped`. Otherwise, a rollback that the contract or a
    * reference does not allow changes nothing.
    */
   partial?: boolean;
@@ -74,7 +74,7 @@ export interface RollbackOptions {
 }
 
 /** The result of a rollback or its preview. */
-export interface RolledBack {
+export interface RollbackResult {
   /** The current version: that of the rollback if it changed anything. */
   version: number;
   restored: number;
@@ -82,20 +82,21 @@ export interface RolledBack {
   /** Number of changed rows by table. */
   rows: Record<string, { inserted: number; updated: number; deleted: number }>;
   /** Rows that could not be restored, and why. */
-  left: ValidationError[];
+  skipped: ValidationError[];
 }
 
 /** How to merge. */
 export interface MergeOptions {
   tag?: string;
   /**
-   * Which side wins if both changed the same property. Without it, the merge is rejected with a list of the conflicts.
+   * Which side wins if both changed the same property: this project (`ours`) or the merged one (`theirs`). Without it,
+   * the merge is rejected with a list of the conflicts.
    */
-  prefer?: 'here' | 'there';
+  prefer?: 'ours' | 'theirs';
 }
 
 /** The result of a merge or its preview. */
-export interface Merged extends Omit<RolledBack, 'restored' | 'left'> {
+export interface MergeResult extends Omit<RollbackResult, 'restored' | 'skipped'> {
   source: { project: string; version: number };
   /**
    * The first hundred conflicts: places that both sides changed differently. Without `property`, the conflict is about
@@ -120,7 +121,7 @@ export interface History {
   /** Changes the name of a named version. */
   rename(namedVersion: NamedVersion, name: string): Promise<NamedVersion>;
   /** Removes the name. The version itself stays. */
-  forget(namedVersion: NamedVersion): Promise<void>;
+  removeName(namedVersion: NamedVersion): Promise<void>;
   /** Rows that differ between two versions. `to` defaults to the current version, which may change between pages. */
   diff(from: number, to?: number, options?: PageOptions): Promise<Page<RowDifference>>;
   /**
@@ -134,16 +135,16 @@ export interface History {
    */
   fork(name: string, version?: number | string): Promise<string>;
   /** Restores all rows of a version, given by its number or name, with a new commit. */
-  rollback(to: number | string, options?: RollbackOptions): Promise<RolledBack>;
+  rollback(to: number | string, options?: RollbackOptions): Promise<RollbackResult>;
   /** What `rollback` would do. */
-  preview(to: number | string, options?: RollbackOptions): Promise<RolledBack>;
+  preview(to: number | string, options?: RollbackOptions): Promise<RollbackResult>;
   /**
    * Merges the changes that another project (given by its id) has made since both had the same rows: a fork into its
    * origin, or the other way round. Changes are merged property by property. The next merge continues from there.
    */
-  merge(from: string, options?: MergeOptions): Promise<Merged>;
+  merge(from: string, options?: MergeOptions): Promise<MergeResult>;
   /** What `merge` would do. */
-  previewMerge(from: string, options?: MergeOptions): Promise<Merged>;
+  previewMerge(from: string, options?: MergeOptions): Promise<MergeResult>;
   /** The SQLite file of a version. */
   file(version: number): Promise<Uint8Array>;
 }

@@ -7,7 +7,7 @@ import { Http, once } from '../sync/http.js';
 import { platform as world, type Platform } from '../sync/platform.js';
 import { Servers } from '../sync/servers.js';
 import { tokenOf } from '../sync/token.js';
-import type { History, HistoryOptions, Merged, MergeOptions, Commit, Page, PageOptions, RollbackOptions, RolledBack, RowDifference, RowCommit, NamedVersion } from './history-api.js';
+import type { History, HistoryOptions, MergeResult, MergeOptions, Commit, Page, PageOptions, RollbackOptions, RollbackResult, RowDifference, RowCommit, NamedVersion } from './history-api.js';
 
 /** Gives access to the history of a project. */
 export function createHistory(options: HistoryOptions, overrides: Partial<Platform> = {}): History {
@@ -45,7 +45,7 @@ class ServerHistory implements History {
     return this.request('PATCH', `versions/${id}`, { name });
   }
 
-  async forget({ id }: NamedVersion): Promise<void> {
+  async removeName({ id }: NamedVersion): Promise<void> {
     await this.request('DELETE', `versions/${id}`);
   }
 
@@ -79,20 +79,20 @@ class ServerHistory implements History {
     return created.id;
   }
 
-  rollback(to: number | string, options: RollbackOptions = {}): Promise<RolledBack> {
+  rollback(to: number | string, options: RollbackOptions = {}): Promise<RollbackResult> {
     // The id makes retries safe, also if another cluster node has to be asked.
     return this.request('POST', 'rollback', { to, ...options, id: [this.platform.randomHex(32), 1] });
   }
 
-  preview(to: number | string, options: RollbackOptions = {}): Promise<RolledBack> {
+  preview(to: number | string, options: RollbackOptions = {}): Promise<RollbackResult> {
     return this.request('POST', 'rollback', { to, ...options, dry_run: true });
   }
 
-  merge(from: string, options: MergeOptions = {}): Promise<Merged> {
+  merge(from: string, options: MergeOptions = {}): Promise<MergeResult> {
     return this.request('POST', 'merge', { from, ...options, id: [this.platform.randomHex(32), 1] });
   }
 
-  previewMerge(from: string, options: MergeOptions = {}): Promise<Merged> {
+  previewMerge(from: string, options: MergeOptions = {}): Promise<MergeResult> {
     return this.request('POST', 'merge', { from, ...options, dry_run: true });
   }
 

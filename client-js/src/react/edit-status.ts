@@ -20,7 +20,7 @@ const en = {
   connection: { connecting: 'Connecting', online: 'Online', offline: 'Offline', closed: 'Disconnected' },
   saving: 'Saving',
   waiting: (count: number) => (count === 1 ? '1 edit is not sent yet' : `${count} edits are not sent yet`),
-  kept: { device: 'kept on this device', session: 'kept until you close the browser', memory: 'lost if you close this page' },
+  storage: { device: 'kept on this device', session: 'kept until you close the browser', memory: 'lost if you close this page' },
   rejected: (count: number) => (count === 1 ? '1 edit was not accepted' : `${count} edits were not accepted`),
   reasons: {
     not_found: 'The object was removed. If it is restored, you can try again.',
@@ -42,7 +42,7 @@ const zh: typeof en = {
   connection: { connecting: '连接中', online: '在线', offline: '离线', closed: '已断开' },
   saving: '正在保存',
   waiting: (count) => `${count} 项修改尚未发送`,
-  kept: { device: '已保存在本机', session: '保留至关闭浏览器', memory: '关闭此页面后将丢失' },
+  storage: { device: '已保存在本机', session: '保留至关闭浏览器', memory: '关闭此页面后将丢失' },
   rejected: (count) => `${count} 项修改未被接受`,
   reasons: {
     not_found: '对象已被删除；恢复后可以重试。', contract_changed: '应用已更新，这项修改不再适用。', forbidden: '你无权编辑此内容。', conflict: '其他人已先修改。',
@@ -72,14 +72,14 @@ const BUTTON: CSSProperties = { font: 'inherit', color: 'inherit', background: '
  */
 export function SyncStatus({ language, style, ...attributes }: EditsProps): ReactElement {
   const texts = textsFor(language);
-  const { connection, pending, kept, error } = useStatus();
+  const { connection, pending, storage, error } = useStatus();
   const rejected = groupEdits(useRejected()).length;
   const isSaving = useDelayed(connection === 'online' && pending > 0);
   const isWaiting = pending > 0 && (connection !== 'online' || isSaving);
   return h('span', { title: error && texts.error(error), ...attributes, style: { ...ROW, display: 'inline-flex', ...style } },
     h('span', { 'aria-hidden': true, style: { width: '0.6em', height: '0.6em', borderRadius: '50%', background: colorOf(connection, isWaiting) } }),
     h('span', { role: 'status' }, isSaving ? texts.saving : texts.connection[connection]),
-    isWaiting && h('span', null, `${texts.waiting(pending)} · ${texts.kept[kept]}`),
+    isWaiting && h('span', null, `${texts.waiting(pending)} · ${texts.storage[storage]}`),
     h('span', { role: 'status' }, rejected > 0 && texts.rejected(rejected)));
 }
 

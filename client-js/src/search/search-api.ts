@@ -2,7 +2,7 @@
 import type { OpenOptions, Value } from '../api.js';
 
 /** Which project; the same options as for `openStore`. */
-export type SearchWhere = Pick<OpenOptions, 'url' | 'project' | 'token' | 'engine' | 'wasmUrl'>;
+export type SearchTarget = Pick<OpenOptions, 'url' | 'project' | 'token' | 'engine' | 'wasmUrl'>;
 
 /** Filters and limits of a search. */
 export interface SearchOptions {

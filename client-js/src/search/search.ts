@@ -4,10 +4,10 @@ import { Http, once } from '../sync/http.js';
 import { platform as world, type Platform } from '../sync/platform.js';
 import { Servers } from '../sync/servers.js';
 import { tokenOf } from '../sync/token.js';
-import type { Hit, Hits, Search, SearchWhere } from './search-api.js';
+import type { Hit, Hits, Search, SearchTarget } from './search-api.js';
 
 /** Returns a search function for a project. */
-export function createSearch(where: SearchWhere, overrides: Partial<Platform> = {}): Search {
+export function createSearch(where: SearchTarget, overrides: Partial<Platform> = {}): Search {
   const { fetch, timers } = world(overrides);
   const http = new Http(new Servers(where.url), fetch, tokenOf(where.token, timers));
   const id = once(() => http.project(where));

@@ -52,7 +52,7 @@ export class LiveStore implements Store {
   readonly rejected: Rejected;
   /** Actions that wait until the changefeed has reached a version. */
   private waiting: { version: number; act: () => void }[] = [];
-  private reported: Pick<Status, 'connection' | 'error' | 'kept'> & Who;
+  private reported: Pick<Status, 'connection' | 'error' | 'storage'> & Who;
   /** Set by `open.ts`, which creates both objects. */
   link!: Link;
   /** Set if the project is kept on the device. */
@@ -65,7 +65,7 @@ export class LiveStore implements Store {
     readonly platform: Platform,
     who: Who,
   ) {
-    this.reported = { connection: 'connecting', kept: 'memory', ...who };
+    this.reported = { connection: 'connecting', storage: 'memory', ...who };
     this.subscriptions = new Subscriptions(() => this.loaded, (fn) => platform.frame(fn));
     this.writing = new WritePath(this, outbox);
     this.rejected = new Rejected(this);
@@ -214,9 +214,9 @@ export class LiveStore implements Store {
 
   // Called by the copy on the device.
 
-  setKept(kept: Status['kept']): void {
-    if (kept === this.reported.kept || this.closed) return;
-    this.reported = { ...this.reported, kept };
+  setStorage(storage: Status['storage']): void {
+    if (storage === this.reported.storage || this.closed) return;
+    this.reported = { ...this.reported, storage };
     this.onStatus.emit(this.status);
   }
 

@@ -16,11 +16,11 @@ import { memo } from '../memo.js';
 import { RowRules } from '../validate/row-validator.js';
 
 /**
- * `changed`: it was written again since. `gone`: its row was deleted. `there`: a row with the same key exists again.
- * `used`: other rows refer to it. `unknown`: the contract no longer has it or its key. `rejected`: the contract or the
+ * `changed`: it was written again since. `not_found`: its row was deleted. `exists`: a row with the same key exists again.
+ * `referenced`: other rows refer to it. `unknown`: the contract no longer has it or its key. `rejected`: the contract or the
  * server does not allow the change.
  */
-export type Reason = 'changed' | 'gone' | 'there' | 'used' | 'unknown' | 'rejected';
+export type Reason = 'changed' | 'not_found' | 'exists' | 'referenced' | 'unknown' | 'rejected';
 
 export interface SkippedChange { change: Change; reason: Reason; message?: string }
 
@@ -109,7 +109,7 @@ function planUpdate(result: UndoPlan, rows: ConfirmedRows, change: Extract<Chang
   };
   const columns = Object.keys(restored);
   const unchanged = columns.filter((column) => current !== undefined && sameCell(current[column] ?? null, written[column] ?? null));
-  skip(columns.filter((column) => !unchanged.includes(column)), current === undefined ? 'gone' : 'changed');
+  skip(columns.filter((column) => !unchanged.includes(column)), current === undefined ? 'not_found' : 'changed');
   if (unchanged.length > 0) {
     result.operations.push(['u', table, key, pick(restored, unchanged)]);
     result.expect.push(expectValues(table, key, pick(written, unchanged)));
@@ -119,7 +119,7 @@ function planUpdate(result: UndoPlan, rows: ConfirmedRows, change: Extract<Chang
 
 function planInsert(result: UndoPlan, rows: ConfirmedRows, change: Extract<Change, ['i', ...unknown[]]>): void {
   const [, table, key, restored] = change;
-  if (rows.row(table, key) !== undefined) return void result.skipped.push({ change, reason: 'there' });
+  if (rows.row(table, key) !== undefined) return void result.skipped.push({ change, reason: 'exists' });
   result.operations.push(['i', table, key, restored]);
 }
 
@@ -130,7 +130,7 @@ function planInsert(result: UndoPlan, rows: ConfirmedRows, change: Extract<Chang
 function planDelete(result: UndoPlan, rows: ConfirmedRows, change: Extract<Change, ['d', ...unknown[]]>, deleted: Set<string>, updated: ReadonlyMap<string, Row>): void {
   const [, table, key, , written] = change;
   const current = rows.row(table, key);
-  if (current === undefined) return void result.skipped.push({ change, reason: 'gone' });
+  if (current === undefined) return void result.skipped.push({ change, reason: 'not_found' });
   const { types } = rows.tables.get(table)!;
   const columns = [...new Set([...Object.keys(current), ...Object.keys(written)])].filter((column) => types.has(column));
   const unchanged = columns.every((column) => sameCell(current[column] ?? null, written[column] ?? null));
@@ -140,7 +140,7 @@ function planDelete(result: UndoPlan, rows: ConfirmedRows, change: Extract<Chang
   });
   if (!unchanged || isReferenced()) {
     deleted.delete(idOf(change));
-    return void result.skipped.push({ change, reason: unchanged ? 'used' : 'changed' });
+    return void result.skipped.push({ change, reason: unchanged ? 'referenced' : 'changed' });
   }
   result.operations.push(['d', table, key]);
   result.expect.push(expectUnchanged(rows, table, key, written));

@@ -2,7 +2,7 @@
  * Undo and redo for a store. `steps.ts` defines the steps and `plan.ts` decides what can still be undone; this module
  * applies it to the store.
  */
-import type { Left, Outcome, Store, UndoManager, UndoOptions, Undone } from '../api.js';
+import type { SkippedPath, Outcome, Store, UndoManager, UndoOptions, UndoResult } from '../api.js';
 import { decodeChange, encodeChange, isSameId, type WireChange } from '../capture/wire.js';
 import { idOf, net } from '../core/net-changes.js';
 import type { Change, ServerCommit, MutationId } from '../core/core-types.js';
@@ -52,7 +52,7 @@ class UndoHistory implements UndoManager {
   /** The newest rollback or merge. */
   private restored: ServerCommit | undefined;
   private readonly retries = new WeakMap<Step, number>();
-  private readonly callbacks = new Callbacks<[Left[]]>();
+  private readonly callbacks = new Callbacks<[SkippedPath[]]>();
   private readonly cleanup: (() => void)[];
   private readonly persistThrottle: Throttle;
   private isStored = true;
@@ -92,11 +92,11 @@ class UndoHistory implements UndoManager {
     return this.redos.at(-1)?.tag;
   }
 
-  undo(): Undone {
+  undo(): UndoResult {
     return this.move('undos', 'redos');
   }
 
-  redo(): Undone {
+  redo(): UndoResult {
     return this.move('redos', 'undos');
   }
 
@@ -129,7 +129,7 @@ class UndoHistory implements UndoManager {
     };
   }
 
-  subscribe(callback: (late: Left[]) => void): () => void {
+  subscribe(callback: (late: SkippedPath[]) => void): () => void {
     return this.callbacks.add(callback);
   }
 
@@ -146,9 +146,9 @@ class UndoHistory implements UndoManager {
     this.callbacks.clear();
   }
 
-  private move(from: StackName, to: StackName): Undone {
+  private move(from: StackName, to: StackName): UndoResult {
     const step = this[from].at(-1);
-    if (step === undefined) return { done: false, paths: [], left: [] };
+    if (step === undefined) return { done: false, paths: [], skipped: [] };
     const undone = this.revertStep(step, to);
     this[from] = this[from].filter((one) => one !== step);
     this.isCapturing = false;
@@ -162,7 +162,7 @@ class UndoHistory implements UndoManager {
    * Reverses a step with one mutation. If the contract rejects rows, they are left out and the rest is tried again.
    * `at`: where to insert the new step.
    */
-  private revertStep(step: Step, to: StackName, at = this[to].length): Undone {
+  private revertStep(step: Step, to: StackName, at = this[to].length): UndoResult {
     const { contract, core } = this.internals.loaded;
     const isCurrent = step.writes.every((write) => write.contract?.hash === contract.hash);
     const invalid: SkippedChange[] = [];
@@ -180,7 +180,7 @@ class UndoHistory implements UndoManager {
         });
         if (mutated !== undefined) this[to].splice(at, 0, this.inverseStep(step, mutated.sent.id, mutated.changes));
         return {
-          done: mutated !== undefined, paths: this.paths(mutated?.changes ?? []), left: this.describeSkipped([...invalid, ...planned.skipped], excluded), ...tagged(step),
+          done: mutated !== undefined, paths: this.paths(mutated?.changes ?? []), skipped: this.describeSkipped([...invalid, ...planned.skipped], excluded), ...tagged(step),
           ...(mutated === undefined ? {} : { sent: mutated.sent }),
         };
       } catch (error) {
@@ -308,14 +308,14 @@ class UndoHistory implements UndoManager {
       this[other] = [...this[other], original];
       return this.notify(this.describeSkipped(reverse(original, this.internals.loaded.contract).map((change): SkippedChange => ({ change, reason: 'rejected' })), new Map()));
     }
-    const { left } = this.revertStep(original, side, at);
-    this.notify(left);
+    const { skipped } = this.revertStep(original, side, at);
+    this.notify(skipped);
   }
 
-  private describeSkipped(skipped: readonly SkippedChange[], excluded: ReadonlyMap<string, string>): Left[] {
+  private describeSkipped(skipped: readonly SkippedChange[], excluded: ReadonlyMap<string, string>): SkippedPath[] {
     return skipped.flatMap(({ change, reason, message = excluded.get(idOf(change)) }) => {
       const paths = this.paths([change]);
-      return (paths.length > 0 ? paths : [change[1]]).map((path): Left => ({ path, reason, ...(message === undefined ? {} : { message }) }));
+      return (paths.length > 0 ? paths : [change[1]]).map((path): SkippedPath => ({ path, reason, ...(message === undefined ? {} : { message }) }));
     });
   }
 
@@ -323,7 +323,7 @@ class UndoHistory implements UndoManager {
     return changedPaths(this.internals.loaded.contract, changes);
   }
 
-  private notify(late: Left[] = []): void {
+  private notify(late: SkippedPath[] = []): void {
     this.schedulePersist();
     this.callbacks.emit(late);
   }

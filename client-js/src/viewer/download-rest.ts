@@ -16,7 +16,7 @@ const MAX_ATTEMPTS = 3;
 /** Loads the first part. Detects servers that ignore Range while the download can still be cancelled. */
 export async function fetchFirstSpan(reader: SnapshotReader, request: AsyncTransport): Promise<void> {
   const span = reader.first;
-  if (!reader.has(span)) reader.store(await fetchSpan(reader, request, span, Math.max(reader.wholeBytes, span.to)));
+  if (!reader.has(span)) reader.store(await fetchSpan(reader, request, span, Math.max(reader.maxDownloadBytes, span.to)));
 }
 
 /** `progress` gets the number of loaded bytes and the total. Rejects with StoreError. */

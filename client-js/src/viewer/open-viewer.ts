@@ -38,7 +38,7 @@ export async function openViewerOn(options: ViewerOptions, { platform: overrides
   const platform = world(overrides);
   let viewer: LazyViewer | undefined;
   const calls = new WorkerCalls(port(options), (total) => viewer?.updateTraffic(total));
-  const { wasmUrl, budget, cacheBytes = DEFAULT_CACHE_BYTES, wholeBytes = DEFAULT_CACHE_BYTES } = options;
+  const { wasmUrl, budget, cacheBytes = DEFAULT_CACHE_BYTES, maxDownloadBytes = DEFAULT_CACHE_BYTES } = options;
   try {
     const started = calls.call<'start'>({ op: 'start', ...(wasmUrl === undefined ? {} : { wasmUrl }) });
     const starting = within(WORKER_TIMEOUT_MS, platform.timers, "the viewer's worker", started);
@@ -49,7 +49,7 @@ export async function openViewerOn(options: ViewerOptions, { platform: overrides
     viewer = new LazyViewer(await source.newest(true), calls, source, { timers: platform.timers, sign }, { ...DEFAULT_BUDGET, ...budget }, openLive);
     await starting;
     const { token, end } = sign();
-    await viewer.open({ etagIsHash: source.etagIsHash, cacheBytes, wholeBytes, token }).finally(end);
+    await viewer.open({ etagIsHash: source.etagIsHash, cacheBytes, maxDownloadBytes, token }).finally(end);
   } catch (error) {
     calls.end(new StoreError('closed', 'the viewer could not be opened'));
     throw error;

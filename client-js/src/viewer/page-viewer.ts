@@ -64,7 +64,7 @@ export class LazyViewer implements Viewer {
   }
 
   get status(): Status {
-    return { ...this.reported, version: this.snapshot.version, pending: 0, client: '', role: 'reader', engine: 'sqlite-wasm', kept: 'memory' };
+    return { ...this.reported, version: this.snapshot.version, pending: 0, client: '', role: 'reader', engine: 'sqlite-wasm', storage: 'memory' };
   }
 
   async fetch(path: string, options?: QueryOptions): Promise<Tree | undefined> {

@@ -17,7 +17,7 @@ export interface ReaderOptions {
   /** Maximum size of the cached blocks in bytes. */
   cacheBytes: number;
   /** Maximum size of a file that is downloaded completely if the server ignores Range. */
-  wholeBytes: number;
+  maxDownloadBytes: number;
   /** Whether the entity tag is the snapshot's hash, as on a Sharelite server. */
   etagIsHash: boolean;
   sameOrigin: boolean;
@@ -33,7 +33,7 @@ export class SnapshotReader {
   readonly blockSize: number;
   readonly blocks: BlockCache;
   readonly responses: SnapshotResponses;
-  readonly wholeBytes: number;
+  readonly maxDownloadBytes: number;
   /** URL of the snapshot. It may expire and be replaced by another URL of the same snapshot. */
   url: string;
   /** Counts the traffic of the current query. */
@@ -47,12 +47,12 @@ export class SnapshotReader {
   constructor(
     readonly snapshot: Snapshot,
     private readonly transport: Transport,
-    { cacheBytes, wholeBytes, etagIsHash, sameOrigin }: ReaderOptions,
+    { cacheBytes, maxDownloadBytes, etagIsHash, sameOrigin }: ReaderOptions,
     /** Counts all traffic. */
     readonly total = new Meter(),
   ) {
     this.url = snapshot.url;
-    this.wholeBytes = wholeBytes;
+    this.maxDownloadBytes = maxDownloadBytes;
     this.blockSize = Math.max(snapshot.pageSize, MIN_BLOCK_BYTES);
     this.blocks = new BlockCache(cacheBytes);
     this.readAhead = new ReadAhead(MAX_FETCH_BYTES / this.blockSize);
@@ -154,7 +154,7 @@ export class SnapshotReader {
     this.beforeRequest();
     this.meter.checkBudget(span.to - span.from);
     const response = this.metered(() => this.transport(this.url, this.responses.headers(span)));
-    if (response.status === 200 && response.body.length > this.wholeBytes) throw (this.fatalError = rangesRequiredError(this.wholeBytes));
+    if (response.status === 200 && response.body.length > this.maxDownloadBytes) throw (this.fatalError = rangesRequiredError(this.maxDownloadBytes));
     return this.responses.accept(span, response);
   }
 
@@ -175,7 +175,7 @@ export class SnapshotReader {
 /** Such a server would send the whole file for every request, so it is not asked again. */
 export function rangesRequiredError(maxBytes: number): StoreError {
   return new StoreError('no_ranges', 'the server or a proxy ignores Range requests;'
-    + ` enable 206 responses, or raise \`wholeBytes\` above ${maxBytes.toLocaleString('en')}`);
+    + ` enable 206 responses, or raise \`maxDownloadBytes\` above ${maxBytes.toLocaleString('en')}`);
 }
 
 function anyOf(first: number, count: number, predicate: (page: number) => boolean): boolean {

@@ -20,7 +20,7 @@ export interface ViewerOptions extends Partial<Pick<OpenOptions, 'project' | 'to
   /** Size of the page cache in bytes. Default: 32 MiB. */
   cacheBytes?: number;
   /** If the host ignores range requests, download files up to this size (in bytes) completely. Default: 32 MiB. */
-  wholeBytes?: number;
+  maxDownloadBytes?: number;
   /** Seconds between checks for a newer snapshot while the page is visible; 0 disables them. Default: 30. */
   pollSeconds?: number;
   /** Creates the worker, if the bundler does not find its script. */
@@ -43,7 +43,7 @@ export interface JoinOptions extends Pick<OpenOptions, 'device' | 'engine' | 'wa
   /** The token for the server, if it is not the viewer's. */
   token?: OpenOptions['token'];
   /** Called with the number of bytes that are loaded and the total. */
-  progress?: (bytes: number, of: number) => void;
+  progress?: (bytes: number, total: number) => void;
 }
 
 /**

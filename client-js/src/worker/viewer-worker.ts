@@ -133,8 +133,8 @@ export class ViewerWorker {
   }
 
   private createReader(snapshot: Snapshot): SnapshotReader {
-    const { etagIsHash, cacheBytes, wholeBytes } = this.opening!;
-    return new SnapshotReader(snapshot, this.env.transport, { etagIsHash, cacheBytes, wholeBytes, sameOrigin: this.env.sameOrigin(snapshot.url) }, this.total);
+    const { etagIsHash, cacheBytes, maxDownloadBytes } = this.opening!;
+    return new SnapshotReader(snapshot, this.env.transport, { etagIsHash, cacheBytes, maxDownloadBytes, sameOrigin: this.env.sameOrigin(snapshot.url) }, this.total);
   }
 
   /** Opens the reader's file and checks that it is the announced version. */

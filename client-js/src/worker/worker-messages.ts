@@ -8,7 +8,7 @@ export interface OpenRequest {
   snapshot: Snapshot;
   etagIsHash: boolean;
   cacheBytes: number;
-  wholeBytes: number;
+  maxDownloadBytes: number;
   /** A URL that resolves, to test whether the worker can check such URLs. */
   token: string;
 }

@@ -66,7 +66,7 @@ export class FakeDevice {
     };
     const timers = { ...this.timers, after };
     const world: DeviceStoreHost = {
-      backends: [{ kept: 'device', open: async (path) => this.files(path.join('/'), () => alive) }],
+      backends: [{ storage: 'device', open: async (path) => this.files(path.join('/'), () => alive) }],
       locks,
       timers,
       randomHex: (digits) => (++this.windows).toString(16).padStart(digits, '0'),

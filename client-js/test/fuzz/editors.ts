@@ -45,7 +45,7 @@ export interface Editor {
 /** The state that steps act on, backed by the fake or the real server. */
 export interface Scenario {
   editors: Editor[];
-  stats: Record<'undone' | 'left' | 'late' | 'rejected' | 'conflicts' | 'lost' | 'nested', number>;
+  stats: Record<'undone' | 'skipped' | 'late' | 'rejected' | 'conflicts' | 'lost' | 'nested', number>;
   /** A value that has not been written before. */
   uniqueValue(editor: Editor): number;
   column(n: number): string;
@@ -67,7 +67,7 @@ export class FakeScenario implements Scenario {
   editors: Editor[] = [];
   /** The client that wrote a value. */
   readonly writers = new Map<number, string>();
-  readonly stats = { undone: 0, left: 0, late: 0, rejected: 0, conflicts: 0, lost: 0, nested: 0 };
+  readonly stats = { undone: 0, skipped: 0, late: 0, rejected: 0, conflicts: 0, lost: 0, nested: 0 };
   private value = 1;
   private upgraded = false;
 
@@ -154,9 +154,9 @@ const inDraft = (fn: (draft: Draft, editor: Editor, scenario: Scenario) => void)
   })(index));
 
 const undoOrRedo = (editor: Editor, scenario: Scenario, which: 'undo' | 'redo'): void => {
-  const { done, left } = editor.undo[which]();
+  const { done, skipped } = editor.undo[which]();
   if (done) scenario.stats.undone++;
-  scenario.stats.left += left.length;
+  scenario.stats.skipped += skipped.length;
 };
 
 /** A random action of one editor. */

@@ -26,7 +26,7 @@ class User {
     if (windows.length === 0 || (action < 10 && windows.length < 4)) return this.open();
     const at = random.below(windows.length);
     // Closing the last window would lose the edits that exist only in its memory.
-    if (action < 22 && windows.length === 1 && windows[0]!.store.status.kept === 'memory') return;
+    if (action < 22 && windows.length === 1 && windows[0]!.store.status.storage === 'memory') return;
     if (action < 14) await windows.splice(at, 1)[0]!.kill();
     else if (action < 18) windows.splice(at, 1)[0]!.crash();
     else if (action < 22) this.move(windows, at, this.frozen).freeze();

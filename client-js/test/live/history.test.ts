@@ -29,7 +29,7 @@ it('names a version, compares with it, rolls back to it in an open store, and fo
   expect((await history.row('note', ['x'], { property: 'a', limit: 1 })).items).toMatchObject([{ version: 3, change: 'updated', by: 'local' }]);
 
   expect(await history.preview('Before the review')).toMatchObject({ changed: false, rows: { note: { updated: 1 } } });
-  expect(await history.rollback('Before the review')).toMatchObject({ version: 4, restored: 2, changed: true, left: [] });
+  expect(await history.rollback('Before the review')).toMatchObject({ version: 4, restored: 2, changed: true, skipped: [] });
   await until(store, () => store.status.version === 4);
   expect(store.get('note/x/a')).toBe(1);
 
@@ -41,17 +41,17 @@ it('names a version, compares with it, rolls back to it in an open store, and fo
   await other.set('note/x', { a: 5 }).confirmed;
   await expect(history.merge(fork)).rejects.toMatchObject({ code: 'conflict', errors: [{ table: 'note', key: ['x'] }] });
   expect(await history.previewMerge(fork)).toMatchObject({ changed: false, conflicting: 1, conflicts: [{ property: 'a' }] });
-  expect(await history.merge(fork, { prefer: 'there' })).toMatchObject({ version: 5, changed: true, source: { project: fork, version: 3 } });
+  expect(await history.merge(fork, { prefer: 'theirs' })).toMatchObject({ version: 5, changed: true, source: { project: fork, version: 3 } });
   await until(store, () => store.status.version === 5);
   expect([store.get('note/x/a'), store.get('note/y/a')]).toEqual([5, 7]);
   await Promise.all([other.set('note/x', { a: 6 }).confirmed, store.set('note/x', { a: 8 }).confirmed]);
-  expect(await history.merge(fork, { prefer: 'here' })).toMatchObject({ version: 7, changed: true, rows: {}, conflicting: 1 });
+  expect(await history.merge(fork, { prefer: 'ours' })).toMatchObject({ version: 7, changed: true, rows: {}, conflicting: 1 });
   await until(store, () => store.status.version === 7);
   expect([store.get('note/x/a'), (await history.merge(fork)).changed]).toEqual([8, false]);
   other.close();
   expect(new TextDecoder().decode((await history.file(2)).slice(0, 15))).toBe('SQLite format 3');
 
-  await history.forget(await history.rename(named, 'reviewed'));
+  await history.removeName(await history.rename(named, 'reviewed'));
   expect(await history.namedVersions()).toEqual([]);
   await expect(history.rollback('reviewed')).rejects.toMatchObject({ code: 'not_found' });
   store.close();

@@ -106,9 +106,9 @@ it('undoes and redoes a deletion with cascades to rows that it never had (N5, U3
   expect(after.map(({ length }) => length)).toEqual([1, 5, 0]);
   for (const [step, expected] of [['undo', before], ['redo', after]] as const) {
     await partial.prepareUndo();
-    const { left, sent } = undo[step]();
+    const { skipped, sent } = undo[step]();
     await sent!.confirmed;
-    expect([left, await all()]).toEqual([[], expected]);
+    expect([skipped, await all()]).toEqual([[], expected]);
   }
 });
 
@@ -117,7 +117,7 @@ it('does not undo an insert if that would delete rows of another user (N5)', asy
   await store.transact((t) => t.insert('author', { id: 'new' })).confirmed;
   await write("INSERT INTO book(id, author) VALUES ('theirs', 'new')");
   await partial.prepareUndo();
-  expect(undo.undo()).toMatchObject({ done: false, left: [{ path: 'author/new', reason: 'used' }] });
+  expect(undo.undo()).toMatchObject({ done: false, skipped: [{ path: 'author/new', reason: 'referenced' }] });
 });
 
 it('starts again without rows when it has too many, and can still undo (N5)', async () => {

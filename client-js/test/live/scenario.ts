@@ -17,7 +17,7 @@ const AFTER = contractWith({ other: { type: 'integer' } });
 /** A project and its users. The seed chooses the step of the contract upgrade, which may coincide with a crash. */
 export class LiveScenario implements Scenario {
   readonly editors: Scenario['editors'] = [];
-  readonly stats: Scenario['stats'] = { undone: 0, left: 0, late: 0, rejected: 0, conflicts: 0, lost: 0, nested: 0 };
+  readonly stats: Scenario['stats'] = { undone: 0, skipped: 0, late: 0, rejected: 0, conflicts: 0, lost: 0, nested: 0 };
   readonly writers = new Map<number, string>();
   readonly network: FlakyNetwork;
   private readonly steps: readonly ((scenario: Scenario) => void)[];

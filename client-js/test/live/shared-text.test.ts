@@ -146,10 +146,10 @@ describe.concurrent('a shared text', { timeout: 300_000 }, () => {
     ada.content.delete(1, 4);
     bob.content.insert(0, '>');
     await expectText('>owo', ada, bob);
-    expect(undo.undo()).toMatchObject({ done: true, paths: [BODY], left: [] });
-    expect([ada.text.value, undo.undo().left, ada.text.value]).toEqual(['>one two', [], '>one']);
+    expect(undo.undo()).toMatchObject({ done: true, paths: [BODY], skipped: [] });
+    expect([ada.text.value, undo.undo().skipped, ada.text.value]).toEqual(['>one two', [], '>one']);
     await expectText('>one', ada, bob);
-    expect([undo.redo().left, ada.text.value, undo.redo().left, ada.text.value]).toEqual([[], '>one two', [], '>owo']);
+    expect([undo.redo().skipped, ada.text.value, undo.redo().skipped, ada.text.value]).toEqual([[], '>one two', [], '>owo']);
   });
 
   it('keeps a paragraph that another user has typed into when its insertion is undone (Y8)', async () => {
@@ -172,9 +172,9 @@ describe.concurrent('a shared text', { timeout: 300_000 }, () => {
     ada.store.set('note/n', {});
     ada.text.set('new');
     await expectText('new', ada, bob);
-    while (undo.canUndo) expect(undo.undo().left).toEqual([]);
+    while (undo.canUndo) expect(undo.undo().skipped).toEqual([]);
     await expectText('older', ada, bob);
-    while (undo.canRedo) expect(undo.redo().left).toEqual([]);
+    while (undo.canRedo) expect(undo.redo().skipped).toEqual([]);
     await expectText('new', ada, bob);
   });
 

@@ -207,11 +207,11 @@ it.each(Array.from({ length: SEEDS }, (_, seed) => seed))('no edit is lost in 30
     }
 
     await undoing.connect(await version());
-    const { left } = undo.undo();
+    const { skipped } = undo.undo();
     const present = new Map(leaves(product.table, 'undo').map(({ part, path }) => [part.id, path]));
     for (const { part } of leaves(undoing.product.table, 'undo')) {
       const wasLost = reports.some((report) => report.includes(undone.get(`undo ${part.id}`)!));
-      const wasSkipped = left.some(({ path, reason }) => (present.has(part.id) ? path === present.get(part.id) && (reason === 'rejected' || wasLost) : reason === 'unknown'));
+      const wasSkipped = skipped.some(({ path, reason }) => (present.has(part.id) ? path === present.get(part.id) && (reason === 'rejected' || wasLost) : reason === 'unknown'));
       if (wasSkipped) typed.delete(`undo ${part.id}`);
     }
     reports.push(...drafting.revertInvalid());
@@ -225,10 +225,10 @@ it.each(Array.from({ length: SEEDS }, (_, seed) => seed))('no edit is lost in 30
   }
 
   const { version: to, values } = random.pick(releases.slice(0, -1));
-  const { left } = (await server.request('POST', `/projects/${project}/rollback`, { to, partial: true })) as { left: { message: string; key: string[] }[] };
-  const skipped = left.filter(({ message }) => message.includes('required')).map(({ key }) => key[0]);
-  const restored = new Map([...values].filter(([place]) => !skipped.includes(place.split(' ')[0])));
-  if (restored.size > 0) await check(restored, left.map(({ message }) => message));
+  const { skipped } = (await server.request('POST', `/projects/${project}/rollback`, { to, partial: true })) as { skipped: { message: string; key: string[] }[] };
+  const incomplete = skipped.filter(({ message }) => message.includes('required')).map(({ key }) => key[0]);
+  const restored = new Map([...values].filter(([place]) => !incomplete.includes(place.split(' ')[0])));
+  if (restored.size > 0) await check(restored, skipped.map(({ message }) => message));
   first.store.close();
 }, 300_000);
 
@@ -295,8 +295,8 @@ it.each(['update', 'delete'])('undoing the %s of a row converts what fits, and n
   const undo = createUndoManager(store);
   await store.transact((t) => (action === 'delete' ? t.delete('trip/t') : t.set('trip/t', { price: '5', days: 4, paid: false, tag: 'snow', note: 'new' }))).confirmed;
   await user.connect(await upgrade());
-  const { left, sent } = undo.undo();
-  expect(left).toEqual([{ path: 'trip/t/cost', reason: 'rejected', message: expect.stringContaining('on request') }, { path: 'trip/t/note', reason: 'unknown' }]);
+  const { skipped, sent } = undo.undo();
+  expect(skipped).toEqual([{ path: 'trip/t/cost', reason: 'rejected', message: expect.stringContaining('on request') }, { path: 'trip/t/note', reason: 'unknown' }]);
   expect([(await sent!.confirmed).kind, store.get('trip/t')]).toMatchObject(['committed', { days: '3', paid: 1, tag: ['sun'] }]);
 });
 

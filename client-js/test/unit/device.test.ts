@@ -48,7 +48,7 @@ describe('a project on the device', () => {
     await env.settle();
     await first.kill();
     const second = await env.open();
-    expect([second.store.get(X), second.store.get('annotation/b1/name'), second.store.status]).toMatchObject([5, 'Made', { pending: 2, kept: 'device' }]);
+    expect([second.store.get(X), second.store.get('annotation/b1/name'), second.store.status]).toMatchObject([5, 'Made', { pending: 2, storage: 'device' }]);
     second.store.set(X, 6);
     await env.settle();
     await second.kill();
@@ -113,7 +113,7 @@ describe('a project on the device', () => {
     first.store.draft([], { name: 'panel' }).set(X, 5);
     await env.server.clock.advance(1000);
     const other = await open('eve');
-    expect([other.store.drafts, other.store.status.kept, env.downloads]).toEqual([[], 'device', 2]);
+    expect([other.store.drafts, other.store.status.storage, env.downloads]).toEqual([[], 'device', 2]);
     await Promise.all([first.kill(), other.kill()]);
     expect([(await open('ben')).store.get(X), env.downloads]).toEqual([5, 2]);
     await env.goOffline();
@@ -181,11 +181,11 @@ describe('a project on the device', () => {
     env.device.capacity = env.device.used + 10;
     store.set(X, 5);
     await env.settle();
-    expect([store.status.kept, env.device.names]).toEqual(['device', [expect.stringMatching(/^log/)]]);
+    expect([store.status.storage, env.device.names]).toEqual(['device', [expect.stringMatching(/^log/)]]);
     env.device.capacity = 0;
     store.set(X, 6);
     await env.settle();
-    expect([store.status.kept, store.get(X)]).toEqual(['memory', 6]);
+    expect([store.status.storage, store.get(X)]).toEqual(['memory', 6]);
     await kill();
     env.device.capacity = Infinity;
     await env.goOnline();
@@ -203,10 +203,10 @@ describe('a project on the device', () => {
     const { names, used } = env.device;
     env.device.capacity = used;
     const second = await env.open();
-    expect([second.store.get(X), second.store.status.kept, env.device.names]).toEqual([5, 'memory', names]);
+    expect([second.store.get(X), second.store.status.storage, env.device.names]).toEqual([5, 'memory', names]);
     second.store.set(X, 6);
     await env.settle();
-    expect([second.store.status.kept, env.device.names]).toEqual(['device', [expect.stringMatching(/^log/)]]);
+    expect([second.store.status.storage, env.device.names]).toEqual(['device', [expect.stringMatching(/^log/)]]);
     await second.kill();
     await env.goOnline();
     await env.open();
@@ -220,11 +220,11 @@ describe('a project on the device', () => {
     await env.server.goodbye('forbidden', 'this project is not yours any more');
     store.set(X, 5);
     await env.settle();
-    expect(store.status.kept).toBe('memory');
+    expect(store.status.storage).toBe('memory');
     env.device.capacity = Infinity;
     store.set(X, 6);
     await env.settle();
-    expect(store.status.kept).toBe('device');
+    expect(store.status.storage).toBe('device');
     await kill();
     expect((await env.copy()).unsent.map(({ mutation }) => mutation.changes![0]![3])).toEqual([{ x: 5 }, { x: 6 }]);
   });
@@ -235,11 +235,11 @@ describe('a project on the device', () => {
     env.device.capacity = 0;
     store.set(X, 5);
     await env.settle();
-    expect(store.status.kept).toBe('memory');
+    expect(store.status.storage).toBe('memory');
     env.device.capacity = Infinity;
     await env.server.clock.advance(10_000);
     await env.settle();
-    expect(store.status.kept).toBe('device');
+    expect(store.status.storage).toBe('device');
   });
 
   it('is deleted when the user loses access, except for the edits (S375)', async () => {
@@ -419,7 +419,7 @@ describe('several windows', () => {
     two.store.set('annotation/a1/name', 'Two');
     await env.settle();
     await env.goOnline();
-    expect([one.store.status.kept, env.server.read('SELECT x, count, name FROM annotation'), one.store.rejected.list]).toEqual(['memory', [[2, 3, 'Two']], []]);
+    expect([one.store.status.storage, env.server.read('SELECT x, count, name FROM annotation'), one.store.rejected.list]).toEqual(['memory', [[2, 3, 'Two']], []]);
   });
 
   it('store the edits that other windows have only in memory (S245, S371)', async () => {
@@ -432,7 +432,7 @@ describe('several windows', () => {
     one.store.set(X, 5);
     await env.settle();
     const two = await env.open();
-    expect([one.store.status.kept, two.store.status.kept]).toEqual(['memory', 'device']);
+    expect([one.store.status.storage, two.store.status.storage]).toEqual(['memory', 'device']);
     for (const { kill } of [one, two]) await kill();
     env.server.rejectionOf = () => undefined;
     const { store } = await env.open();
@@ -465,7 +465,7 @@ describe('several windows', () => {
     for (const { kill } of before) await kill();
     env.device.beforeAccess = () => new Promise((resolve) => setTimeout(resolve, 5 * Math.random()));
     const after = await Promise.all(before.map(() => env.open()));
-    for (const { store } of after) expect([store.status.kept, store.status.pending, store.get('annotation')]).toMatchObject(['device', 6, { length: 7 }]);
+    for (const { store } of after) expect([store.status.storage, store.status.pending, store.get('annotation')]).toMatchObject(['device', 6, { length: 7 }]);
     await env.goOnline();
     expect(env.server.version).toBe(8);
   });
@@ -571,12 +571,12 @@ describe('several windows', () => {
     await env.settle();
     two.store.set(X, 6);
     await env.settle();
-    expect(undoOne.undo()).toMatchObject({ done: true, left: [] });
+    expect(undoOne.undo()).toMatchObject({ done: true, skipped: [] });
     await env.settle();
     expect([two.store.get(X), undoTwo.undoTag, undoTwo.canRedo]).toEqual([5, 'drag', true]);
     const undoThree = createUndoManager((await env.open()).store);
     await env.settle();
-    expect(undoThree.undo()).toMatchObject({ done: true, left: [] });
+    expect(undoThree.undo()).toMatchObject({ done: true, skipped: [] });
     await env.settle();
     expect([one.store.get(X), undoOne.canUndo]).toEqual([0, false]);
     undoTwo.redo();
@@ -741,10 +741,10 @@ describe('the copy of a user', () => {
     expect(await env.delete(copy)).toBeUndefined();
     two.store.set('annotation/a1/count', 1);
     await env.settle();
-    expect([env.device.names, one.store.status.kept, two.store.status.kept]).toEqual([[], 'memory', 'memory']);
+    expect([env.device.names, one.store.status.storage, two.store.status.storage]).toEqual([[], 'memory', 'memory']);
     await env.goOnline();
     expect([env.server.read('SELECT x, count FROM annotation'), env.server.version, env.device.names]).toEqual([[[5, 1]], 4, []]);
-    expect((await env.open()).store.status).toMatchObject({ kept: 'device', pending: 0 });
+    expect((await env.open()).store.status).toMatchObject({ storage: 'device', pending: 0 });
   });
 
   it('is not reported as deleted while a frozen window has it open (S391)', async () => {
@@ -764,7 +764,7 @@ it('is not used if its worker fails (S246)', async () => {
   };
   const store = await openStoreOn({ url: 'http://fake', project: PROJECT, device: true }, { ...env.server.platform, deviceWorker });
   await env.settle();
-  expect(store.status).toMatchObject({ connection: 'online', kept: 'memory' });
+  expect(store.status).toMatchObject({ connection: 'online', storage: 'memory' });
 });
 
 it('is read up to a damaged record (S379)', () => {

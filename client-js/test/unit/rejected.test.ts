@@ -145,7 +145,7 @@ describe('a browser that blocks storage', () => {
       const server = createServer();
       const store = await openStoreOn({ url: 'http://fake', project: PROJECT, device: true }, server.platform);
       await waitForIdle();
-      expect(store.status).toMatchObject({ connection: 'online', kept: 'memory' });
+      expect(store.status).toMatchObject({ connection: 'online', storage: 'memory' });
       expect(await store.set(NOTE, 'typed').confirmed).toMatchObject({ kind: 'committed' });
       store.close();
     } finally {

@@ -77,7 +77,7 @@ describe.each(ENGINES)('renamed tables and properties on $name', (engine) => {
     draft.set('marker/a1/words/font/size', 30);
     await draft.save()!.confirmed;
     expect(server.read('SELECT "left", count, "words.font.size" FROM marker')).toEqual([[5, '3', 30]]);
-    while (undo.canUndo) expect(undo.undo().left).toEqual([]);
+    while (undo.canUndo) expect(undo.undo().skipped).toEqual([]);
     expect(store.get('marker/a1')).toMatchObject({ name: 'One', left: 0, words: { font: { size: 12 } }, corners: [{ id: 'p1' }] });
   });
 

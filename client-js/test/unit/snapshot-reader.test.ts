@@ -37,7 +37,7 @@ function expectSame(actual: Uint8Array, expected: Uint8Array): void {
 }
 
 function reader(host: FileHost, options: Partial<ReaderOptions> = {}): SnapshotReader {
-  return new SnapshotReader(host.snapshot, host.transport, { cacheBytes: 1 << 20, wholeBytes: 1 << 20, etagIsHash: true, sameOrigin: true, ...options });
+  return new SnapshotReader(host.snapshot, host.transport, { cacheBytes: 1 << 20, maxDownloadBytes: 1 << 20, etagIsHash: true, sameOrigin: true, ...options });
 }
 
 function read(from: SnapshotReader, offset: number, length: number): Uint8Array {
@@ -197,7 +197,7 @@ describe('a snapshot that is read in parts', () => {
   it('does not request a large file again from a server that ignores Range (V5)', async () => {
     const host = new FileHost(bytes(100 * 4096));
     host.permanentFault = 'ignores Range';
-    const snapshot = reader(host, { wholeBytes: 50_000 });
+    const snapshot = reader(host, { maxDownloadBytes: 50_000 });
     await expect(fetchFirstSpan(snapshot, host.asyncTransport)).rejects.toMatchObject({ code: 'no_ranges' });
     expect(errorCode(() => read(snapshot, 0, 100))).toBe('no_ranges');
     expect(errorCode(() => read(snapshot, 0, 100))).toBe('no_ranges');
@@ -223,7 +223,7 @@ describe('a snapshot that is read in parts', () => {
       const [, from, last] = /(\d+)-(\d+)/.exec(headers.Range!)!.map(Number) as [number, number, number];
       const responseHeaders: Record<string, string> = { 'content-range': `bytes ${from}-${last}/${file.length}`, 'last-modified': changed };
       return { status: 206, header: (name) => responseHeaders[name] ?? null, body: file.slice(from, last + 1) };
-    }, { cacheBytes: 1, wholeBytes: 1, etagIsHash: false, sameOrigin: false });
+    }, { cacheBytes: 1, maxDownloadBytes: 1, etagIsHash: false, sameOrigin: false });
     expectSame(read(snapshot, 0, 10), file.slice(0, 10));
     expectSame(read(snapshot, 200_000, 10), file.slice(200_000, 200_010));
     changed = 'Tue, 02 Jan 2024 00:00:00 GMT';
@@ -366,7 +366,7 @@ describe('a snapshot beyond 4 GiB', () => {
       const headers: Record<string, string> = { 'content-range': `bytes ${from}-${last}/${size}`, etag: '"h"' };
       const body = new Uint8Array(last + 1 - from).map((_byte, place) => at(from + place - (from + place) % PAGE));
       return { status: 206, body, header: (name) => headers[name] ?? null };
-    }, { cacheBytes: 1 << 20, wholeBytes: 1 << 20, etagIsHash: true, sameOrigin: true });
+    }, { cacheBytes: 1 << 20, maxDownloadBytes: 1 << 20, etagIsHash: true, sameOrigin: true });
     for (let offset = size - PAGE; offset > 0; offset -= 100_003 * PAGE) {
       const page = read(reader, offset, PAGE);
       expect(page.every((byte) => byte === at(offset))).toBe(true);

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import type { Left, Store, UndoManager, UndoOptions } from '../../src/api.js';
+import type { SkippedPath, Store, UndoManager, UndoOptions } from '../../src/api.js';
 import { createUndoManager } from '../../src/undo/undo.js';
 import { ENGINES } from '../engines.js';
 import { SCENE } from '../fake/contract.js';
@@ -9,7 +9,7 @@ import { waitForIdle, connectStore } from '../fake/store.js';
 const X = 'annotation/a1/x';
 
 describe.each(ENGINES)('undo on $name', (engine) => {
-  async function setUp(options: UndoOptions = {}): Promise<{ server: FakeServer; store: Store; undo: UndoManager; late: Left[] }> {
+  async function setUp(options: UndoOptions = {}): Promise<{ server: FakeServer; store: Store; undo: UndoManager; late: SkippedPath[] }> {
     const server = new FakeServer(engine, SCENE);
     server.commit([
       ['i', 'annotation', ['a1'], { name: 'One', order: 'a0' }],
@@ -17,8 +17,8 @@ describe.each(ENGINES)('undo on $name', (engine) => {
     ]);
     const store = await connectStore(server);
     const undo = createUndoManager(store, options);
-    const late: Left[] = [];
-    undo.subscribe((left) => void late.push(...left));
+    const late: SkippedPath[] = [];
+    undo.subscribe((skipped) => void late.push(...skipped));
     return { server, store, undo, late };
   }
 
@@ -29,7 +29,7 @@ describe.each(ENGINES)('undo on $name', (engine) => {
     await waitForIdle();
     expect([undo.canUndo, undo.canRedo, undo.undoTag]).toEqual([true, false, 'drag']);
     const undone = undo.undo();
-    expect(undone).toMatchObject({ done: true, tag: 'drag', paths: [X], left: [] });
+    expect(undone).toMatchObject({ done: true, tag: 'drag', paths: [X], skipped: [] });
     expect([store.get(X), store.get('annotation/a1/count'), undo.redoTag]).toEqual([0, 3, 'drag']);
     expect(await undone.sent!.confirmed).toMatchObject({ kind: 'committed' });
     expect(server.pushes.at(-1)).toMatchObject({ changes: [['u', 'annotation', ['a1'], { x: null }]], missing: 'skip', tag: 'drag' });
@@ -37,7 +37,7 @@ describe.each(ENGINES)('undo on $name', (engine) => {
     expect([store.get(X), undo.canRedo]).toEqual([50, false]);
     undo.undo();
     undo.undo();
-    expect([store.get(X), store.get('annotation/a1/count'), undo.undo()]).toEqual([0, undefined, { done: false, paths: [], left: [] }]);
+    expect([store.get(X), store.get('annotation/a1/count'), undo.undo()]).toEqual([0, undefined, { done: false, paths: [], skipped: [] }]);
   });
 
   it('separates steps by tag, pause and mark, and joins those of a group (U1)', async () => {
@@ -87,13 +87,13 @@ describe.each(ENGINES)('undo on $name', (engine) => {
     await waitForIdle();
     server.commit([['u', 'annotation', ['a1'], { x: 8 }]]);
     await waitForIdle();
-    expect(undo.undo()).toMatchObject({ done: true, paths: ['annotation/a1/note', 'annotation/a1/count'], left: [{ path: X, reason: 'changed' }] });
+    expect(undo.undo()).toMatchObject({ done: true, paths: ['annotation/a1/note', 'annotation/a1/count'], skipped: [{ path: X, reason: 'changed' }] });
     expect([store.get(X), store.get('annotation/a1/count')]).toEqual([8, undefined]);
     undo.redo();
     expect([store.get(X), store.get('annotation/a1/count')]).toEqual([8, 1]);
     server.commit([['d', 'annotation', ['a1']]]);
     await waitForIdle();
-    expect(undo.undo()).toMatchObject({ done: false, left: [{ reason: 'gone' }, { reason: 'gone' }] });
+    expect(undo.undo()).toMatchObject({ done: false, skipped: [{ reason: 'not_found' }, { reason: 'not_found' }] });
     expect(undo.canUndo).toBe(false);
   });
 
@@ -104,7 +104,7 @@ describe.each(ENGINES)('undo on $name', (engine) => {
     server.commit([['d', 'annotation', ['a1']]]);
     server.commit([['i', 'annotation', ['a1'], { name: row[0], order: row[1], x: row[2] }]]);
     await waitForIdle();
-    expect(undo.undo()).toMatchObject({ done: true, left: [] });
+    expect(undo.undo()).toMatchObject({ done: true, skipped: [] });
     expect(store.get('annotation/a1/x')).toBe(0);
   });
 
@@ -116,11 +116,11 @@ describe.each(ENGINES)('undo on $name', (engine) => {
     store.transact((t) => t.delete('annotation/a1'));
     const before = JSON.stringify(store.get('annotation'));
     await waitForIdle();
-    for (let i = 0; i < 4; i++) expect(undo.undo().left).toEqual([]);
+    for (let i = 0; i < 4; i++) expect(undo.undo().skipped).toEqual([]);
     server.commit([['u', 'scene', [1], { title: 'Theirs' }]]);
     await waitForIdle();
     expect(JSON.stringify(store.get('annotation'))).toBe(JSON.stringify([store.get('annotation/a1')]));
-    for (let i = 0; i < 4; i++) expect(undo.redo().left).toEqual([]);
+    for (let i = 0; i < 4; i++) expect(undo.redo().skipped).toEqual([]);
     await waitForIdle();
     expect(JSON.stringify(store.get('annotation'))).toBe(before);
     expect(store.get('scene/title')).toBe('Theirs');
@@ -132,7 +132,7 @@ describe.each(ENGINES)('undo on $name', (engine) => {
     await waitForIdle();
     server.paused = true;
     server.commit([['u', 'annotation', ['a1'], { x: 8 }]]);
-    expect(undo.undo()).toMatchObject({ done: true, left: [] });
+    expect(undo.undo()).toMatchObject({ done: true, skipped: [] });
     server.paused = false;
     server.flush();
     await waitForIdle();
@@ -150,13 +150,13 @@ describe.each(ENGINES)('undo on $name', (engine) => {
     await waitForIdle();
     server.commit([['i', 'annotation.points', ['a3', 'theirs'], { _order: 'a0' }]]);
     await waitForIdle();
-    expect(undo.undo()).toMatchObject({ done: false, left: [{ path: 'annotation/a3', reason: 'used' }] });
-    expect(undo.undo()).toMatchObject({ done: true, left: [] });
+    expect(undo.undo()).toMatchObject({ done: false, skipped: [{ path: 'annotation/a3', reason: 'referenced' }] });
+    expect(undo.undo()).toMatchObject({ done: true, skipped: [] });
     undo.redo();
     await waitForIdle();
     server.commit([['u', 'annotation.points', ['a2', 'q'], { x: 9 }]]);
     await waitForIdle();
-    expect(undo.undo().left).toEqual([{ path: 'annotation/a2/points/q', reason: 'changed' }, { path: 'annotation/a2', reason: 'used' }]);
+    expect(undo.undo().skipped).toEqual([{ path: 'annotation/a2/points/q', reason: 'changed' }, { path: 'annotation/a2', reason: 'referenced' }]);
     expect(store.get('annotation/a2/points/q/x')).toBe(9);
   });
 
@@ -171,7 +171,7 @@ describe.each(ENGINES)('undo on $name', (engine) => {
     await waitForIdle();
     server.commit([['i', 'annotation', ['a1'], { name: 'Another' }]]);
     await waitForIdle();
-    expect(undo.undo()).toMatchObject({ done: true, left: [{ path: 'annotation/a1', reason: 'there' }] });
+    expect(undo.undo()).toMatchObject({ done: true, skipped: [{ path: 'annotation/a1', reason: 'exists' }] });
     expect(store.get('annotation/a1/name')).toBe('Another');
   });
 
@@ -210,8 +210,8 @@ describe.each(ENGINES)('undo on $name', (engine) => {
     server.commit(Array.from({ length: 9 }, (_, i) => ['i', 'annotation.points', ['a1', `n${i}`], { _order: `b${i}` }] as never));
     await waitForIdle();
     const undone = undo.undo();
-    expect(undone).toMatchObject({ done: true, paths: ['annotation/a1/name'], left: [{ path: 'annotation/a1/points/p1', reason: 'rejected' }] });
-    expect(undone.left[0]!.message).toContain('at most 9');
+    expect(undone).toMatchObject({ done: true, paths: ['annotation/a1/name'], skipped: [{ path: 'annotation/a1/points/p1', reason: 'rejected' }] });
+    expect(undone.skipped[0]!.message).toContain('at most 9');
     expect(store.get('annotation/a1/name')).toBe('One');
   });
 
@@ -226,7 +226,7 @@ describe.each(ENGINES)('undo on $name', (engine) => {
     const steps = ['DROP TABLE todo', 'CREATE TABLE todo(site TEXT NOT NULL, id INTEGER NOT NULL, PRIMARY KEY(site, id)) STRICT'];
     server.append([], { kind: 'schema', contract, contract_hash: 'hash-2', steps });
     await waitForIdle();
-    expect(undo.undo()).toMatchObject({ done: false, left: [{ reason: 'unknown' }] });
+    expect(undo.undo()).toMatchObject({ done: false, skipped: [{ reason: 'unknown' }] });
     expect([undo.undo().paths, store.get('scene/title')]).toEqual([['scene/title'], 'A scene']);
   });
 
@@ -276,7 +276,7 @@ describe('a rollback by this user', () => {
     expect(await history.adopt(version)).toBe(true);
     server.commit([['u', 'annotation', ['a1'], { note: 'theirs' }], ['u', 'annotation', ['a2'], { name: 'theirs' }]]);
     await waitForIdle();
-    expect(history.undo()).toMatchObject({ done: true, tag: 'rollback', left: [] });
+    expect(history.undo()).toMatchObject({ done: true, tag: 'rollback', skipped: [] });
     expect(store.get('annotation')).toMatchObject([{ name: 'Harbour', note: 'theirs' }, { name: 'theirs' }]);
   });
 

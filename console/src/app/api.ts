@@ -27,7 +27,7 @@ export interface ProjectInfo {
   users: string[];
   problem: string | null;
   follows: boolean;
-  filtered_copy: { of: string } | null;
+  filtered_copy: { origin: string } | null;
   version: number | null;
   size: number | null;
   updated: number | null;

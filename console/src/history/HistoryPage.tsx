@@ -1,6 +1,6 @@
 import { useInfiniteQuery, useQuery } from '@tanstack/react-query';
 import { useEffect, useState } from 'react';
-import type { MergeOptions, NamedVersion, RolledBack } from 'sharelite';
+import type { MergeOptions, NamedVersion, RollbackResult } from 'sharelite';
 import { download, queries, usePolled, useProjects, useUser } from '../app/api';
 import { href, route, setQuery } from '../app/route';
 import { formatList, t } from '../app/text';
@@ -64,7 +64,7 @@ function Version({ version, from, newest, names }: { version: number; from: numb
         {names.map((name) => (
           <span key={name.id} className="chip">
             {name.name}
-            {isEditor && <ActionButton className="plain square" title={t('Remove this name')} action={() => history.forget(name).then(() => queries.invalidateQueries())}><Icon name="close" /></ActionButton>}
+            {isEditor && <ActionButton className="plain square" title={t('Remove this name')} action={() => history.removeName(name).then(() => queries.invalidateQueries())}><Icon name="close" /></ActionButton>}
           </span>
         ))}
         <span className="grow" />
@@ -83,7 +83,7 @@ function Version({ version, from, newest, names }: { version: number; from: numb
   );
 }
 
-function rowCounts({ rows }: Pick<RolledBack, 'rows'>): string {
+function rowCounts({ rows }: Pick<RollbackResult, 'rows'>): string {
   const kinds = ['inserted', 'updated', 'deleted'] as const;
   return Object.entries(rows).map(([table, counts]) => `${table}: ${formatList(kinds.filter((kind) => counts[kind] > 0).map((kind) => t(`{n} ${kind}`, { n: counts[kind] })))}`).join('; ');
 }
@@ -131,8 +131,8 @@ function Merge() {
         <label>{t('Properties that both changed')}
           <select required value={prefer ?? ''} onChange={({ target }) => setChoice({ from, prefer: (target.value || undefined) as MergeOptions['prefer'] })}>
             <option value="">{t('Choose which values to keep')}</option>
-            <option value="here">{t('Keep the values of this project')}</option>
-            <option value="there">{t('Take the values of the other project')}</option>
+            <option value="ours">{t('Keep the values of this project')}</option>
+            <option value="theirs">{t('Take the values of the other project')}</option>
           </select>
         </label>
       )}

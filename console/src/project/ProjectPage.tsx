@@ -89,12 +89,12 @@ function UndoButtons({ partial }: { partial: PartialStore }) {
   const isOnline = useStatus().connection === 'online';
   const canWrite = partial.store.canWrite();
   const { canUndo, canRedo, manager } = useUndo();
-  const report = (left: { path: string }[]) => {
-    if (left.length > 0) notify(t('Kept because of later changes: {paths}', { paths: left.slice(0, 5).map(({ path }) => path).join(', ') }));
+  const report = (skipped: { path: string }[]) => {
+    if (skipped.length > 0) notify(t('Kept because of later changes: {paths}', { paths: skipped.slice(0, 5).map(({ path }) => path).join(', ') }));
   };
   const run = (step: 'undo' | 'redo') => isOnline && attempt(async () => {
     await partial.prepareUndo();
-    report(manager[step]().left);
+    report(manager[step]().skipped);
   });
   useEffect(() => manager.subscribe(report), [manager]);
   useEffect(() => {

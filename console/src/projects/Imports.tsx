@@ -66,12 +66,12 @@ export function Imports() {
         <span className="soft grow" role="status">{report ? summary(report) : !error && t(progress && progress.phase !== 'sending' ? 'Importing…' : 'Uploading…')}</span>
         <button onClick={cancel}>{t(report || error ? 'Close' : 'Cancel')}</button>
       </div>
-      {!report && !error && <progress aria-label={name} value={progress?.of ? progress.done / progress.of : undefined} />}
+      {!report && !error && <progress aria-label={name} value={progress?.total ? progress.done / progress.total : undefined} />}
       <ErrorMessage error={error} />
-      {report && report.left.length > 0 && (
+      {report && report.skipped.length > 0 && (
         <details>
-          <summary>{t('{n} not imported exactly', { n: report.left.length })}</summary>
-          <ul>{report.left.map((item, index) => <li key={index}>{item.kind} {item.name}: {item.reason}</li>)}</ul>
+          <summary>{t('{n} not imported exactly', { n: report.skipped.length })}</summary>
+          <ul>{report.skipped.map((item, index) => <li key={index}>{item.kind} {item.name}: {item.reason}</li>)}</ul>
         </details>
       )}
     </section>

@@ -47,7 +47,7 @@ export function ProjectList() {
       {projects.length > 0 && (
         <div className="card"><table className="list projects" aria-label={t('Projects')}>
           <thead><tr><th>{t('Name')}</th><th>{t('Online')}</th><th className="number wide-only">{t('Version')}</th><th className="number">{t('Size')}</th><th className="number wide-only">{t('Last change')}</th></tr></thead>
-          <tbody>{matches.slice(0, limit).map((project) => <ProjectRow key={project.id} project={project} origin={projects.find(({ id }) => id === project.filtered_copy?.of)} />)}</tbody>
+          <tbody>{matches.slice(0, limit).map((project) => <ProjectRow key={project.id} project={project} origin={projects.find(({ id }) => id === project.filtered_copy?.origin)} />)}</tbody>
         </table></div>
       )}
       {matches.length > limit && <button className="more" onClick={() => setLimit(limit + PAGE_SIZE)}>{t('Show more')}</button>}

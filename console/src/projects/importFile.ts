@@ -6,9 +6,9 @@ const MAGIC = 'SQLite format 3\0';
 
 /** Sends a request. Rejects with an error that has the HTTP `status`. */
 export type Send = (method: string, path: string, body?: unknown) => Promise<Response>;
-/** `of` is 0 if the total is unknown. */
-export interface Progress { phase: string; done: number; of: number }
-export interface Report { rows: Record<string, number>; left: { kind: string; name: string; reason: string }[] }
+/** `total` is 0 if it is unknown. */
+export interface Progress { phase: string; done: number; total: number }
+export interface Report { rows: Record<string, number>; skipped: { kind: string; name: string; reason: string }[] }
 interface Import { id: string; name: string; state: string; size: number; piece: number; received: number; progress?: Progress; problem?: string; report: Report }
 
 export async function isDatabase(file: Blob): Promise<boolean> {
@@ -29,7 +29,7 @@ export async function importFile(file: Blob, name: string, send: Send, onProgres
   signal.addEventListener('abort', cancel, { once: true });
   for (let failures = 0; current.received < current.size; ) {
     signal.throwIfAborted();
-    onProgress({ phase: 'sending', done: current.received, of: current.size });
+    onProgress({ phase: 'sending', done: current.received, total: current.size });
     try {
       current = await json(send('PUT', `${path}?offset=${current.received}`, file.slice(current.received, current.received + current.piece)));
       failures = 0;
@@ -40,7 +40,7 @@ export async function importFile(file: Blob, name: string, send: Send, onProgres
   }
   current = await json(send('POST', `${path}/finish`, { hash }));
   while (current.state === 'working') {
-    onProgress(current.progress ?? { phase: 'working', done: 0, of: 0 });
+    onProgress(current.progress ?? { phase: 'working', done: 0, total: 0 });
     await wait(POLL_MS);
     signal.throwIfAborted();
     current = await readState(path, send);

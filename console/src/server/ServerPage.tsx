@@ -4,7 +4,7 @@ import { t } from '../app/text';
 import { ErrorMessage, Loading } from '../ui/messages';
 
 interface Member { node: string; role: 'leader' | 'follower'; connected: boolean; behind: number | null; url: string | null }
-interface ClusterStatus { node: string; leads: string | null; term: number; nodes: Member[]; problems: string[] }
+interface ClusterStatus { node: string; leader: string | null; term: number; nodes: Member[]; problems: string[] }
 interface BackupStatus {
   address: string;
   behind_seconds: number;

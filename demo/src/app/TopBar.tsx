@@ -71,13 +71,13 @@ export function StatusPill(): ReactElement {
   const status = useStatus();
   const words = useWords();
   return (
-    <span className="status" data-testid="status" data-connection={status.connection} data-version={status.version} data-pending={status.pending} data-engine={status.engine} data-kept={status.kept}
+    <span className="status" data-testid="status" data-connection={status.connection} data-version={status.version} data-pending={status.pending} data-engine={status.engine} data-storage={status.storage}
       title={status.error ? status.error.message : `${status.engine}, ${status.role ?? 'editor'}`}>
       <i /><b>{words.connection[status.connection]}</b>
       <span>v{status.version.toLocaleString(words.language)}</span>
       {status.pending > 0 && <em>{words.waiting(status.pending)}</em>}
-      {status.kept === 'session' && status.pending > 0 && <em>{words.forSession}</em>}
-      {status.kept === 'memory' && <em title={words.inMemoryHint} data-testid="in-memory">{words.inMemory}</em>}
+      {status.storage === 'session' && status.pending > 0 && <em>{words.forSession}</em>}
+      {status.storage === 'memory' && <em title={words.inMemoryHint} data-testid="in-memory">{words.inMemory}</em>}
     </span>
   );
 }

@@ -1,5 +1,5 @@
 /** Removes selected objects, and shows the results of undo. */
-import type { Left, Undone } from 'sharelite';
+import type { SkippedPath, UndoResult } from 'sharelite';
 import { idIn, rowOf } from '../scene/paths';
 import type { PanelServices } from './context';
 import type { Words } from './words';
@@ -28,12 +28,12 @@ export function offerUndo(panel: PanelServices, words: Words, message: string, t
 }
 
 /** Shows what could not be undone, and why. */
-export function reportSkipped({ notify }: PanelServices, words: Words, { left }: Undone): void {
-  if (left.length > 0) notify(describeSkipped(words, left), 'problem');
+export function reportSkipped({ notify }: PanelServices, words: Words, { skipped }: UndoResult): void {
+  if (skipped.length > 0) notify(describeSkipped(words, skipped), 'problem');
 }
 
-export function describeSkipped(words: Words, left: readonly Left[]): string {
-  const [{ path, reason }] = left as [Left];
-  const more = left.length > 1 ? ` ${words.andMore(left.length - 1)}` : '';
+export function describeSkipped(words: Words, skipped: readonly SkippedPath[]): string {
+  const [{ path, reason }] = skipped as [SkippedPath];
+  const more = skipped.length > 1 ? ` ${words.andMore(skipped.length - 1)}` : '';
   return `${words.notUndone(idIn(path) ?? path)} ${words.why[reason]}${more}`;
 }

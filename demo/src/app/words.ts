@@ -125,7 +125,7 @@ const en = {
   redo: 'Redo',
   notUndone: (what: string) => `${what} was not undone:`,
   why: {
-    changed: 'another user has changed it since.', gone: 'it was removed.', there: 'an object with this name exists again.', used: 'other objects depend on it.',
+    changed: 'another user has changed it since.', not_found: 'it was removed.', exists: 'an object with this name exists again.', referenced: 'other objects depend on it.',
     unknown: 'the contract no longer has this property.', rejected: 'the result would be invalid.',
   },
   andMore: (count: number) => `(and ${count} more)`,
@@ -304,7 +304,7 @@ const zh: Words = {
   redo: '重做',
   notUndone: (what) => `${what} 未能撤销：`,
   why: {
-    changed: '之后已被他人修改。', gone: '对象已被删除。', there: '已存在同名对象。', used: '有其他对象依赖它。',
+    changed: '之后已被他人修改。', not_found: '对象已被删除。', exists: '已存在同名对象。', referenced: '有其他对象依赖它。',
     unknown: '数据契约中已没有该属性。', rejected: '结果将无效。',
   },
   andMore: (count) => `（另有 ${count} 项）`,
@@ -362,7 +362,7 @@ const zh: Words = {
 };
 
 const LANGUAGES: Record<string, Words> = { en, zh };
-const KEPT = 'sharelite language';
+const LANGUAGE_KEY = 'sharelite language';
 
 export const wordsCell = new Cell<Words>(LANGUAGES[first()]!);
 wordsCell.watch(({ language }) => keep(language));
@@ -378,11 +378,11 @@ export function otherLanguage(): void {
 
 /** The language from the URL, the last choice or the browser. */
 function first(): string {
-  const asked = new URLSearchParams(location.search).get('lang') ?? readStored(KEPT) ?? navigator.language;
+  const asked = new URLSearchParams(location.search).get('lang') ?? readStored(LANGUAGE_KEY) ?? navigator.language;
   return asked.startsWith('zh') ? 'zh' : 'en';
 }
 
 function keep(language: string): void {
   document.documentElement.lang = language;
-  writeStored(KEPT, language);
+  writeStored(LANGUAGE_KEY, language);
 }

@@ -31,11 +31,11 @@ class ClusterMember(Struct):
 
 
 class ClusterStatus(Struct):
-    """`node`: the node that answers; `leads`: the leader; `problems`: what keeps that node from being ready."""
+    """`node`: the node that answers; `problems`: what keeps that node from being ready."""
 
     cluster: str
     node: str
-    leads: str | None
+    leader: str | None
     term: int
     nodes: list[ClusterMember]
     problems: list[str]

@@ -28,7 +28,7 @@ STATUS = {
     "backup_conflict": 409,
     "conflict": 409,
     "contract_changed": 409,
-    "contract_given": 409,
+    "contract_explicit": 409,
     "destructive": 409,
     "exists": 409,
     "id_reused": 409,

@@ -42,7 +42,7 @@ async def export(request: Request) -> Response:
     """Export a project as a SQLite database, SQL text, a JSON tree, CSV, or its log with one commit per line.
 
     CSV of several tables is a ZIP archive. The response header Sharelite-Version has the exported version, and
-    Sharelite-Left-Out the triggers that are not exported, as JSON with the reason.
+    Sharelite-Skipped the triggers that are not exported, as JSON with the reason.
     """
     server = backend(request)
     record, _, _ = await server.authorize(request, "reader")
@@ -55,7 +55,7 @@ async def export(request: Request) -> Response:
         extension, media_type = FORMATS[form]
         if at is not None:
             await project.history.resolve_version(at)
-        left_out: dict[str, str] = {}
+        skipped_header: dict[str, str] = {}
         if form == "ndjson":
             version = at or project.version
             if project.oldest_version:
@@ -64,17 +64,19 @@ async def export(request: Request) -> Response:
         else:
             result = await server.exports.export(project, form, at)
             version, content = result.version, await prefetch_first(result.content)
-            left_out = _left_out_header(result.skipped)
+            skipped_header = _skipped_header(result.skipped)
         name = f"{quote(record.name, safe='')}-{version}{extension}"
         headers = {
             "sharelite-version": str(version),
             "sharelite-epoch": project.epoch,
             "content-disposition": f"attachment; filename*=UTF-8''{name}",
         }
-        return Stream(content, media_type, stack, {**STREAMING_HEADERS, **headers, **left_out})
+        return Stream(content, media_type, stack, {**STREAMING_HEADERS, **headers, **skipped_header})
 
 
-def _left_out_header(left: Mapping[str, str]) -> dict[str, str]:
+def _skipped_header(skipped: Mapping[str, str]) -> dict[str, str]:
     """The triggers that are not exported, as an ASCII header of limited size."""
-    entries = [{"trigger": name[:MAX_NAME_LENGTH], "reason": reason[:MAX_NAME_LENGTH]} for name, reason in left.items()]
-    return {"sharelite-left-out": json.dumps(entries[:MAX_LISTED]).replace("\x7f", "\\u007f")} if entries else {}
+    entries = [
+        {"trigger": name[:MAX_NAME_LENGTH], "reason": reason[:MAX_NAME_LENGTH]} for name, reason in skipped.items()
+    ]
+    return {"sharelite-skipped": json.dumps(entries[:MAX_LISTED]).replace("\x7f", "\\u007f")} if entries else {}

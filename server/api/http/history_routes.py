@@ -58,7 +58,7 @@ class RollbackRequest(Struct, forbid_unknown_fields=True):
 
 
 class MergeRequest(Struct, forbid_unknown_fields=True):
-    """`from`: the other project. `prefer`: which value wins if both sides changed a property, `here` or `there`."""
+    """`from`: the other project. `prefer`: which value wins if both sides changed a property, `ours` or `theirs`."""
 
     origin: str = field(name="from")
     prefer: Prefer | None = None
@@ -78,23 +78,23 @@ class CommitResult(Struct, kw_only=True):
 
 
 class RollbackInfo(CommitResult, kw_only=True):
-    """`left`: rows that cannot be restored."""
+    """`skipped`: rows that cannot be restored."""
 
     restored: int
-    left: tuple[ValidationError, ...]
+    skipped: tuple[ValidationError, ...]
 
 
 class ConflictInfo(Struct, kw_only=True):
-    """A property that both projects changed differently, with its common value (`was`) and the two new ones. Without
+    """A property that both projects changed differently, with its common value (`base`) and the two new ones. Without
     `property`, the conflict is about the whole row."""
 
     table: str
     key: list[Any]
     property: str | None
     message: str
-    was: Any = msgspec.UNSET
-    here: Any = msgspec.UNSET
-    there: Any = msgspec.UNSET
+    base: Any = msgspec.UNSET
+    ours: Any = msgspec.UNSET
+    theirs: Any = msgspec.UNSET
 
 
 class MergeInfo(CommitResult, kw_only=True):
@@ -191,7 +191,7 @@ async def rollback(call: ProjectCall, body: RollbackRequest) -> RollbackInfo:
     if done.outcome.kind == "committed":
         extra = {"project": call.record.id, "user": call.user, "version": done.outcome.version}
         logger.info("rolled back to version %d", done.restored, extra=extra)
-    return RollbackInfo(**result, restored=done.restored, left=done.skipped)
+    return RollbackInfo(**result, restored=done.restored, skipped=done.skipped)
 
 
 async def merge(call: ProjectCall, body: MergeRequest) -> MergeInfo:
@@ -245,9 +245,9 @@ def _conflict(conflict: MergeConflict, types: Mapping[str, Mapping[str, str]]) -
     info = ConflictInfo(table=change.table, key=encode_key(change.key), property=column, message=str(conflict))
     if column is not None:
         untyped = types[change.table][column] == "ANY"
-        info.was = encode_value(conflict.was, untyped)
-        info.here = encode_value(conflict.here, untyped)
-        info.there = encode_value(conflict.there, untyped)
+        info.base = encode_value(conflict.base, untyped)
+        info.ours = encode_value(conflict.ours, untyped)
+        info.theirs = encode_value(conflict.theirs, untyped)
     return info
 
 

@@ -35,11 +35,11 @@ class PieceQuery(Struct):
 
 
 class ImportProgress(Struct):
-    """`of`: the total, 0 if it is unknown."""
+    """`total` is 0 if it is unknown."""
 
     phase: str
     done: int
-    of: int
+    total: int
 
 
 class ImportStatus(Struct):

@@ -307,7 +307,7 @@ async def _info(server: Backend, record: ProjectRecord, identity: Identity) -> P
     """A project as the caller sees it. If its files are unreadable, it is listed with the problem."""
     users = server.sockets.connected_users(record.id)
     copy, problem = record.filtered_copy, server.filtered_copies.problems.get(record.id)
-    origin = None if copy is None else server.catalog.projects.get_any(copy.of)
+    origin = None if copy is None else server.catalog.projects.get_any(copy.origin)
     if origin is None or server.authorizer.role(identity, origin) is None:
         copy = None
         if problem is not None:  # its details may reveal filtered data

@@ -87,7 +87,7 @@ def all_routes() -> list[BaseRoute]:
         post(PROJECT + "/merge", history_routes.merge, "editor"),
         get(PROJECT + "/diff", history_routes.diff, "reader"),
         get(PROJECT + "/history", history_routes.list_history, "reader"),
-        post(PROJECT + "/transactions", sql_routes.begin, body=BeginTransaction, response=wire_types.BegunTransaction),
+        post(PROJECT + "/transactions", sql_routes.begin, body=BeginTransaction, response=wire_types.TransactionInfo),
         delete(TRANSACTION, sql_routes.rollback),
         post(
             TRANSACTION + "/sql",

@@ -23,7 +23,7 @@ class SearchParameters(Struct):
     limit: Annotated[int, Meta(ge=0, le=10_000)] = 100
 
 
-class FoundRow(Struct):
+class SearchHitInfo(Struct):
     """`path`: of the row in the document tree. Only for text: `score`, which is higher for better matches, and
     `snippet`, a passage in pieces of which every second one is a match."""
 
@@ -38,7 +38,7 @@ class SearchResult(Struct):
     """`more`: whether other rows match, too."""
 
     version: int
-    rows: list[FoundRow]
+    rows: list[SearchHitInfo]
     more: bool
 
 
@@ -53,7 +53,7 @@ async def search(call: ProjectCall, query: SearchParameters) -> SearchResult:
 
 
 def _result(hits: Hits) -> SearchResult:
-    rows = [FoundRow(hit.path, hit.table, encode_key(hit.key)) for hit in hits.rows]
+    rows = [SearchHitInfo(hit.path, hit.table, encode_key(hit.key)) for hit in hits.rows]
     for row, hit in zip(rows, hits.rows, strict=True):
         if hit.score is not None:
             row.score, row.snippet = float(f"{hit.score:.3g}"), hit.snippet

@@ -85,7 +85,7 @@ class SqlResults(Struct):
     results: list[SqlResult]
 
 
-class BegunTransaction(Struct):
+class TransactionInfo(Struct):
     """`idle`, `total`: after how many seconds a transaction that has written is rolled back."""
 
     transaction: str

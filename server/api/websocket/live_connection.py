@@ -85,7 +85,7 @@ class LiveConnection:
         if self.session.state == "closing":
             self.wake()
         if self._sending_since and now - self._sending_since > self._sockets.settings.limits.slow_seconds:
-            self._sockets.metrics.goodbyes.labels("slow").inc()
+            self._sockets.metrics.sockets_closed.labels("slow").inc()
             self.drop()
 
     def drop(self) -> None:
@@ -259,7 +259,7 @@ class LiveConnection:
             elif type(item) is ReadLog:
                 await self._read_log(item.after)
             elif type(item) is CloseSession:
-                self._sockets.metrics.goodbyes.labels(item.reason).inc()
+                self._sockets.metrics.sockets_closed.labels(item.reason).inc()
                 await websocket.close(item.code, item.reason)
                 return
 

@@ -98,7 +98,7 @@ class SqlSockets:
 
     def enter(self, client: str) -> None:
         """Count a connection. Raises RateLimited if the client has too many."""
-        if self._clients.get(client, 0) >= self.settings.limits.sockets_of_user:
+        if self._clients.get(client, 0) >= self.settings.limits.sockets_per_user:
             raise RateLimited("sockets", 30.0)
         self._clients[client] = self._clients.get(client, 0) + 1
 
@@ -236,7 +236,7 @@ class SqlConnection:
                     await self._sql(message, text)
                 case "prepare":
                     await self._prepare(message)
-                case "forget":
+                case "finalize":
                     self._prepared.pop(message.prepared, None)
                     await self._send_message("answer", n=message.n)
                 case "begin":
@@ -316,7 +316,7 @@ class SqlConnection:
     async def _prepare(self, message: _SqlMessage) -> None:
         size = sum(map(len, self._prepared.values())) + len(message.sql)
         if len(self._prepared) >= MAX_PREPARED or size > MAX_PREPARED_TEXT:
-            raise RateLimited("prepared statements", 1.0, "release some with `forget`")
+            raise RateLimited("prepared statements", 1.0, "release some with `finalize`")
         more: dict[str, Any] = {"columns": [], "types": [], "parameters": 0, "names": None, "reads": False}
         if statement_kind.kind(message.sql) in ("read", "write"):
             project = await self._project()

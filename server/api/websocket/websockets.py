@@ -108,8 +108,8 @@ class WebSockets:
         if room is None:
             forwarder = None if self._relay is None else self._relay.forwarder(project.id)
             room = self._rooms[project.id] = ProjectRoom(project, self.metrics, limits, forwarder)
-            self.metrics.watched.inc()
-        if self._clients.get(client, 0) >= limits.sockets_of_user or len(room.connections) >= limits.sockets:
+            self.metrics.connected_projects.inc()
+        if self._clients.get(client, 0) >= limits.sockets_per_user or len(room.connections) >= limits.sockets:
             self._close_if_empty(room)
             raise RateLimited("sockets", 30.0)
         try:
@@ -181,7 +181,7 @@ class WebSockets:
     def _close_room(self, room: ProjectRoom) -> None:
         del self._rooms[room.project.id]
         room.close()
-        self.metrics.watched.dec()
+        self.metrics.connected_projects.dec()
 
     async def _tick(self) -> None:
         loop = asyncio.get_running_loop()

@@ -86,10 +86,10 @@ class RoleTracker:
 
     def _current_role(self) -> RaftRole:
         node = self._node
-        leads = node.is_established_leader() and self._delivery.cursor >= self._required_index()
-        leader = node.me.id if leads else node.active_leader()
+        is_leader = node.is_established_leader() and self._delivery.cursor >= self._required_index()
+        leader = node.me.id if is_leader else node.active_leader()
         return RaftRole(
-            leads, node.term, leader.rpartition(".")[0] if leader and (leads or not node._isLeader()) else None
+            is_leader, node.term, leader.rpartition(".")[0] if leader and (is_leader or not node._isLeader()) else None
         )
 
     def _required_index(self) -> int:
@@ -132,14 +132,14 @@ class ReadBarriers:
         node = self._node
         if not self._waiting:
             return
-        leads, confirmed_at, now = (
+        is_leader, confirmed_at, now = (
             node.is_established_leader(),
             node.guard.quorum_confirmed_at(),
             pysyncobj_engine.now(),
         )
         while self._waiting:
             oldest = self._waiting[0]
-            if not leads or oldest.term != node.term or now - oldest.requested_at > self._timeout:
+            if not is_leader or oldest.term != node.term or now - oldest.requested_at > self._timeout:
                 self._waiting.popleft().resolve(None)
             elif confirmed_at > oldest.requested_at:
                 self._waiting.popleft().resolve(oldest.index)

@@ -271,10 +271,10 @@ class ClusterNode:
             found: dict[str, Any] = await self.ask_leader("status", None, STATUS_SECONDS)
         except (NotLeading, MutationOutcomeUnknown, RemoteError):
             found = await self._handle_status("", None)
-        leads = found["leads"] or self.cluster.role.leader_node
+        leader = found["leader"] or self.cluster.role.leader_node
         for node in found["nodes"]:
-            node["role"] = "leader" if node["node"] == leads else "follower"
-        return {**found, "leads": leads, "node": self.links.me, "problems": self.problems()}
+            node["role"] = "leader" if node["node"] == leader else "follower"
+        return {**found, "leader": leader, "node": self.links.me, "problems": self.problems()}
 
     async def _handle_status(self, node: str, content: Any) -> dict[str, Any]:
         status = await asyncio.wrap_future(self.cluster.port.status())
@@ -289,7 +289,7 @@ class ClusterNode:
             for member in status.members
         ]
         role = self.cluster.role
-        return {"cluster": self.config.cluster, "leads": role.leader_node, "term": role.term, "nodes": nodes}
+        return {"cluster": self.config.cluster, "leader": role.leader_node, "term": role.term, "nodes": nodes}
 
     def _url(self, node: str) -> str | None:
         address = self.catalog.nodes.get(node) or self.config.nodes.get(node)

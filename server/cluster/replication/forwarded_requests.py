@@ -20,7 +20,7 @@ if TYPE_CHECKING:
 
 Header = tuple[bytes, bytes]
 #: Header set by nodes only, never copied from a client: the request belongs to an SQL websocket.
-FROM_WEBSOCKET = "sharelite-of-socket"
+FROM_WEBSOCKET = "sharelite-from-websocket"
 JSON: Header = (b"content-type", b"application/json")
 
 

@@ -13,7 +13,7 @@ from typing import Any, NamedTuple
 
 import apsw
 
-from ...imported_schema import LeftOut, Storage, Survey, SurveyedColumn, SurveyedReference, SurveyedTable, affinity
+from ...imported_schema import SkippedItem, Storage, Survey, SurveyedColumn, SurveyedReference, SurveyedTable, affinity
 from ...sql_syntax import quoted
 from .foreign_database import STEPS_PER_CHECK, Clock
 
@@ -61,32 +61,34 @@ QUOTED = re.compile(r"""'(?:[^']|'')*'|"(?:[^"]|"")*"|`(?:[^`]|``)*`|\[[^\]]*\]|
 
 def survey(connection: apsw.Connection, clock: Clock) -> Survey:
     """Collect everything needed to infer a contract. Raises FileRejected and apsw errors."""
-    words, left = _listed(connection)
+    words, skipped = _listed(connection)
     encoding = connection.pragma("encoding")
     if encoding != "UTF-8":
-        left.append(LeftOut("encoding", "the file", f"its text is converted from {encoding} to UTF-8"))
-    found = [_table(connection, clock, name, unquoted, left) for name, unquoted in words.items()]
-    return Survey(tuple(table for table in found if table is not None), tuple(left))
+        skipped.append(SkippedItem("encoding", "the file", f"its text is converted from {encoding} to UTF-8"))
+    found = [_table(connection, clock, name, unquoted, skipped) for name, unquoted in words.items()]
+    return Survey(tuple(table for table in found if table is not None), tuple(skipped))
 
 
-def _listed(connection: apsw.Connection) -> tuple[dict[str, set[str]], list[LeftOut]]:
+def _listed(connection: apsw.Connection) -> tuple[dict[str, set[str]], list[SkippedItem]]:
     """The unquoted words of each table's CREATE statement, in upper case, and what is not imported."""
     rows: list[Any] = connection.execute(SCHEMA).fetchall()
     virtual = {name: match[1].lower() for kind, name, _, sql in rows if (match := VIRTUAL.match(sql or ""))}
     shadows = {f"{name}_{end}".lower() for name, module in virtual.items() for end in SHADOWS.get(module, "").split()}
     words: dict[str, set[str]] = {}
-    left = []
+    skipped = []
     for kind, name, _, sql in rows:
         if name in virtual:
-            left.append(LeftOut("virtual table", name, f"tables of the module {virtual[name]} are not copied"))
+            skipped.append(SkippedItem("virtual table", name, f"tables of the module {virtual[name]} are not copied"))
         elif kind in ("view", "trigger"):
-            left.append(LeftOut(kind, name, REASONS[kind]))
+            skipped.append(SkippedItem(kind, name, REASONS[kind]))
         elif kind == "table" and name.lower() in shadows:
-            left.append(LeftOut("shadow table", name, "it belongs to a virtual table"))
+            skipped.append(SkippedItem("shadow table", name, "it belongs to a virtual table"))
         elif kind == "table" and not name.lower().startswith("sqlite_") and name != "_sharelite":
             words[name] = set(re.findall(r"\w+", QUOTED.sub(" ", sql or "").upper()))
-            left += [LeftOut(word.lower(), name, why) for word, why in UNSUPPORTED.items() if word in words[name]]
-    return words, left
+            skipped += [
+                SkippedItem(word.lower(), name, why) for word, why in UNSUPPORTED.items() if word in words[name]
+            ]
+    return words, skipped
 
 
 class _Declared(NamedTuple):
@@ -99,7 +101,7 @@ class _Declared(NamedTuple):
 
 
 def _table(
-    connection: apsw.Connection, clock: Clock, name: str, words: Collection[str], left: list[LeftOut]
+    connection: apsw.Connection, clock: Clock, name: str, words: Collection[str], skipped: list[SkippedItem]
 ) -> SurveyedTable | None:
     rows: list[Any] = connection.execute(COLUMNS, (name,)).fetchall()
     options: Any = connection.execute(OPTIONS, (name,)).fetchone()
@@ -112,14 +114,14 @@ def _table(
         if hidden != 1
     ]
     if not columns:
-        left.append(LeftOut("table", name, "SQLite cannot read its columns"))
+        skipped.append(SkippedItem("table", name, "SQLite cannot read its columns"))
         return None
-    columns = [column for column in columns if _readable(connection, clock, name, column, left)]
+    columns = [column for column in columns if _readable(connection, clock, name, column, skipped)]
     count, held = _value_types(connection, name, columns)
     key = tuple(
         column.name for column in sorted(columns, key=lambda column: column.key_position) if column.key_position
     )
-    unique, indexes, names = _indexes(connection, name, left)
+    unique, indexes, names = _indexes(connection, name, skipped)
     declared = ", ".join(word for word, is_set in (("STRICT", strict), ("WITHOUT ROWID", without)) if is_set)
     return SurveyedTable(
         name, held, count, key, _rowid(connection, name, columns), unique, indexes,
@@ -127,7 +129,9 @@ def _table(
     )  # fmt: skip
 
 
-def _readable(connection: apsw.Connection, clock: Clock, name: str, column: _Declared, left: list[LeftOut]) -> bool:
+def _readable(
+    connection: apsw.Connection, clock: Clock, name: str, column: _Declared, skipped: list[SkippedItem]
+) -> bool:
     """Whether a column can be read. A generated column has an expression from the file: its values are imported if it
     runs."""
     if not column.generated:
@@ -137,11 +141,13 @@ def _readable(connection: apsw.Connection, clock: Clock, name: str, column: _Dec
     except (apsw.SQLError, apsw.ConstraintError, apsw.TooBigError) as problem:
         if clock.passed():
             raise
-        left.append(
-            LeftOut("generated column", f"{name}.{column.name}", f"its expression cannot be run here: {problem}")
+        skipped.append(
+            SkippedItem("generated column", f"{name}.{column.name}", f"its expression cannot be run here: {problem}")
         )
         return False
-    left.append(LeftOut("generated column", f"{name}.{column.name}", "its values are imported, but not its expression"))
+    skipped.append(
+        SkippedItem("generated column", f"{name}.{column.name}", "its values are imported, but not its expression")
+    )
     return True
 
 
@@ -243,7 +249,7 @@ Columns = tuple[str, ...]
 
 
 def _indexes(
-    connection: apsw.Connection, table: str, left: list[LeftOut]
+    connection: apsw.Connection, table: str, skipped: list[SkippedItem]
 ) -> tuple[tuple[Columns, ...], tuple[Columns, ...], tuple[tuple[Columns, str], ...]]:
     """Unique sets, other indexes, and the names of indexes made by CREATE INDEX."""
     unique: list[Columns] = []
@@ -254,14 +260,16 @@ def _indexes(
         indexed: list[Any] = connection.execute(INDEXED, (name,)).fetchall()
         if partial or any(cid < 0 for cid, _, _ in indexed):
             reason = "it is partial" if partial else "it uses an expression"
-            left.append(LeftOut("index", name, f"{reason}; only indexes on whole columns are supported"))
+            skipped.append(SkippedItem("index", name, f"{reason}; only indexes on whole columns are supported"))
         elif origin != "pk":
             columns = tuple(column for _, column, _ in indexed)
             (unique if is_unique else plain).append(columns)
             if origin == "c":
                 names.setdefault(columns, name)
                 if any(ordered for _, _, ordered in indexed):
-                    left.append(LeftOut("index", name, "it is imported in ascending order, without its collation"))
+                    skipped.append(
+                        SkippedItem("index", name, "it is imported in ascending order, without its collation")
+                    )
     return tuple(dict.fromkeys(unique)), tuple(dict.fromkeys(plain)), tuple(names.items())
 
 

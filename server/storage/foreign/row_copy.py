@@ -8,7 +8,7 @@ from typing import Any
 import apsw
 
 from ...errors import FileRejected
-from ...imported_schema import ColumnPlan, LeftOut, TablePlan
+from ...imported_schema import ColumnPlan, SkippedItem, TablePlan
 from ...model import Value
 from ...sql_syntax import quoted
 from .file_survey import LARGEST
@@ -28,7 +28,7 @@ _Row = Sequence[Value]
 
 def copy(
     source: apsw.Connection, target: apsw.Connection, plan: TablePlan, insert: str, progress: Progress
-) -> list[LeftOut]:
+) -> list[SkippedItem]:
     """Copy a table and return what could not be copied unchanged. If the plan hides the key, `insert` takes `_rowid_`
     first.
 
@@ -52,7 +52,7 @@ def continue_sequence(source: apsw.Connection, target: apsw.Connection, plan: Ta
 
 def _copied(
     source: apsw.Connection, target: apsw.Connection, plan: TablePlan, insert: str, progress: Progress, reader: _Plain
-) -> list[LeftOut]:
+) -> list[SkippedItem]:
     rows = _with_progress(source.execute(reader.select()), progress)
     numbered: Iterator[_Row] = reader.read(rows)
     if plan.hidden and plan.rowid is None:
@@ -61,7 +61,7 @@ def _copied(
         target.executemany(insert, numbered)
     except apsw.ConstraintError as problem:
         raise FileRejected(f"table {plan.source!r} has rows that contradict its own keys: {problem}") from None
-    return reader.left()
+    return reader.skipped()
 
 
 def _with_progress(rows: Any, progress: Progress) -> Iterator[_Row]:
@@ -84,7 +84,7 @@ class _Plain:
     def read(self, rows: Iterator[_Row]) -> Iterator[_Row]:
         return rows
 
-    def left(self) -> list[LeftOut]:
+    def skipped(self) -> list[SkippedItem]:
         return []
 
     def _hidden(self) -> list[str]:
@@ -121,9 +121,9 @@ class _Tolerant(_Plain):
             self._bad[index] += 1
             return value.decode(errors="replace")
 
-    def left(self) -> list[LeftOut]:
+    def skipped(self) -> list[SkippedItem]:
         return [
-            LeftOut(
+            SkippedItem(
                 "text",
                 f"{self._plan.source}.{column.source}",
                 f"{bad:,} values are not valid UTF-8; invalid bytes become U+FFFD",

@@ -54,7 +54,7 @@ class DirtyPages:
         self._begins, self._checksum = False, checksum
         self.pages.update(new)
 
-    def forget(self) -> None:
+    def invalidate(self) -> None:
         """Discard everything, because the database file was replaced."""
         self.base, self.pages, self._begins = None, set(), False
         self._files.remove(self._path)

@@ -33,12 +33,12 @@ def retired(
     for snapshot, successor in zip(snapshots, snapshots[1:], strict=False):
         replaced = max(successor.at, snapshot.at)  # a snapshot of a past version may be newer than its successor
         if snapshot.read is None:
-            free = max(replaced, started) + policy.unread
+            free = max(replaced, started) + policy.keep_unread_seconds
         else:
-            free = max(replaced, snapshot.read) + policy.read
+            free = max(replaced, snapshot.read) + policy.keep_read_seconds
         if now >= free and snapshot.name.version not in named:
             gone.append(snapshot.name)
-    surplus = len(snapshots) - len(gone) - policy.most
+    surplus = len(snapshots) - len(gone) - policy.max_snapshots
     for snapshot in snapshots[:-1]:
         if snapshot.name.version in named:
             continue

@@ -353,8 +353,8 @@ class SnapshotStores:
                 )
             return snapshots
 
-    def forget(self, project: str) -> None:
-        """Forget a deleted project."""
+    def remove(self, project: str) -> None:
+        """Remove the store of a deleted project."""
         with self._lock:
             self._projects.pop(project, None)
             self.has_garbage = True

@@ -35,7 +35,7 @@ from sharelite.sync.log_entry import PART_BYTES, LogEntry, Published, RecordedOu
 from tests.support.backup_stores import wait_for_backup
 from tests.support.server_thread import ServerThread
 
-FAST_BACKUP = BackupPolicy(quiet=0.05, every=1.0)
+FAST_BACKUP = BackupPolicy(quiet_seconds=0.05, max_lag_seconds=1.0)
 NOW = 1_790_000_000_000
 
 
@@ -106,8 +106,8 @@ def test_older_snapshots_are_thinned_out() -> None:  # A9
     ages = [(NOW - snapshot.at) / DAY for snapshot in left]
     assert (len([a for a in ages if a > 1]), max(ages) <= 30) == (29, True) and 24 <= len(left) - 29 <= 30
     assert left[-1] == snapshots[-1]
-    assert len(snapshots) - len(expired_snapshots(snapshots, BackupPolicy(snapshots=5), NOW)) == 5
-    assert expired_snapshots(snapshots[:1], BackupPolicy(snapshots=0), NOW) == []
+    assert len(snapshots) - len(expired_snapshots(snapshots, BackupPolicy(max_snapshots=5), NOW)) == 5
+    assert expired_snapshots(snapshots[:1], BackupPolicy(max_snapshots=0), NOW) == []
 
 
 @pytest.fixture(scope="module")
@@ -117,7 +117,7 @@ def kept(tmp_path_factory: pytest.TempPathFactory) -> Iterator[tuple[Path, str, 
     options: dict[str, Any] = {
         "backup": str(folder / "kept"),
         "backup_policy": FAST_BACKUP,
-        "snapshots": SnapshotPolicy(quiet=0.05, every=0.0),
+        "snapshots": SnapshotPolicy(quiet_seconds=0.05, min_interval_seconds=0.0),
     }
     with ServerThread(folder / "data", **options) as server:
         project = server.project("Plan")
@@ -131,7 +131,7 @@ def kept(tmp_path_factory: pytest.TempPathFactory) -> Iterator[tuple[Path, str, 
 
 def test_unreferenced_objects_are_deleted_after_a_day(kept: tuple[Path, str, BackupIndex]) -> None:  # A10
     folder, _, _ = kept
-    backup, policy = open_backup(str(folder)), BackupPolicy(sweep=0.0)
+    backup, policy = open_backup(str(folder)), BackupPolicy(sweep_seconds=0.0)
     before = {each.name for each in backup.names("")}
     chunk, about = "chunks/ab/" + "ab" * 32, {"sharelite.json", "garbage.json"}
     backup.put(chunk, b"of a killed upload")
@@ -173,7 +173,7 @@ def test_backups_can_be_listed(kept: tuple[Path, str, BackupIndex]) -> None:  # 
 
 
 def test_a_deleted_project_is_kept_for_days_by_the_clock_of_the_storage(tmp_path: Path) -> None:  # A10
-    backup, name, policy = FolderStore(tmp_path), index_key("a"), BackupPolicy(grace=0.0)
+    backup, name, policy = FolderStore(tmp_path), index_key("a"), BackupPolicy(grace_seconds=0.0)
     backup.put(name, document(BackupIndex(1, "a", "Plan", "e", deleted=1)))  # 1970 by the clock of the server
     assert [sweep(backup, policy) for _ in range(3)] == [0, 0, 0]
     os.utime(tmp_path / name, (0, 0))

@@ -425,7 +425,7 @@ def test_the_server_sets_the_sender_of_a_message() -> None:  # W230
 
 
 def test_readers_share_a_rate_limit_that_does_not_affect_editors() -> None:  # W231
-    room = Room(readers_bytes=100)
+    room = Room(reader_presence_bytes=100)
     bob = room.join(BOB)
     received(bob)
     readers = [room.join(f"{number:032x}", role="reader") for number in range(20)]
@@ -437,7 +437,7 @@ def test_readers_share_a_rate_limit_that_does_not_affect_editors() -> None:  # W
 
 
 def test_a_limited_number_of_readers_is_shown() -> None:  # W231
-    room = Room(readers_shown=2)
+    room = Room(visible_readers=2)
     bob = room.join(BOB)
     received(bob)
     readers = [room.join(f"{number:032x}", role="reader") for number in range(3)]

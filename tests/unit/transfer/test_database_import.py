@@ -111,7 +111,7 @@ def test_imported_infinities_become_null_and_are_reported(tmp_path: Path) -> Non
         tmp_path, "CREATE TABLE t(a REAL NOT NULL); INSERT INTO t VALUES(9e999),(-9e999),(-0.0),(1)"
     )
     assert rows(base, "SELECT a, printf('%g', a) FROM t") == [(None, "0"), (None, "0"), (0.0, "0"), (1.0, "1")]
-    assert ("infinity", "t.a") in {(left.kind, left.name) for left in found.left}
+    assert ("infinity", "t.a") in {(item.kind, item.name) for item in found.skipped}
 
 
 def test_invalid_utf8_is_replaced_and_reported(tmp_path: Path) -> None:  # J5
@@ -119,7 +119,7 @@ def test_invalid_utf8_is_replaced_and_reported(tmp_path: Path) -> None:  # J5
         tmp_path, "CREATE TABLE t(a TEXT, b); INSERT INTO t VALUES(CAST(x'41ff42' AS TEXT), x'ff'),('ü',1)"
     )
     assert rows(base, "SELECT a, b FROM t") == [("A\ufffdB", b"\xff"), ("ü", 1)]
-    assert [left.name for left in found.left if left.kind == "text"] == ["t.a"]
+    assert [item.name for item in found.skipped if item.kind == "text"] == ["t.a"]
 
 
 OMISSION_REASONS = {
@@ -135,7 +135,7 @@ def test_a_default_is_imported_or_listed_as_omitted(tmp_path: Path) -> None:  # 
     )
     initial = [column.initial for column in Contract.parse(found.contract).tables["t"].columns.values()]
     assert initial == [None, *OMISSION_REASONS.values(), None]
-    assert [left.name for left in found.left if left.kind == "default"] == ["t.c0", "t.c1", "t.c2", "t.big"]
+    assert [item.name for item in found.skipped if item.kind == "default"] == ["t.c0", "t.c1", "t.c2", "t.big"]
 
 
 def test_not_null_is_kept_if_the_default_can_be_imported(tmp_path: Path) -> None:  # J5, Q18
@@ -144,7 +144,7 @@ def test_not_null_is_kept_if_the_default_can_be_imported(tmp_path: Path) -> None
         up NOT NULL DEFAULT 0 REFERENCES t(id) ON DELETE SET NULL)""")  # fmt: skip
     columns = Contract.parse(found.contract).tables["t"].columns.values()
     assert [column.name for column in columns if column.required] == ["id", "price", "empty", "up"]
-    reasons = {left.name: left.reason for left in found.left}
+    reasons = {item.name: item.reason for item in found.skipped}
     assert reasons["t.computed"] == "a contract cannot express 1+1, so the column may be NULL"
 
 
@@ -176,12 +176,12 @@ def test_invalid_names_are_changed_and_the_originals_recorded(tmp_path: Path) ->
 
 
 def test_omitted_parts_are_listed_with_a_reason(tmp_path: Path) -> None:  # J5
-    left = {(each.kind, each.name) for each in import_sql(tmp_path, SAMPLE)[0].left}
+    skipped = {(each.kind, each.name) for each in import_sql(tmp_path, SAMPLE)[0].skipped}
     assert {
         ("view", "names"), ("trigger", "loud"), ("virtual table", "search"), ("shadow table", "search_content"),
         ("index", "partial"), ("index", "computed"), ("generated column", "money_full.twice"), ("key", "shape.v2"),
         ("reference", "broken (layer) to layer"),
-    } <= left  # fmt: skip
+    } <= skipped  # fmt: skip
 
 
 #: What GDAL writes for one layer of points: https://www.geopackage.org/spec131.
@@ -208,8 +208,8 @@ def test_a_geopackage_is_imported_with_its_layers_and_without_its_index(tmp_path
     assert found.rows == {"gpkg_spatial_ref_sys": 1, "gpkg_contents": 1, "wells": 1}
     ((name, depth, geometry),) = rows(base, "SELECT name, depth, geom FROM wells")
     assert (name, depth, geometry[:2], len(geometry)) == ("north", 12, b"GP", 29)
-    left = {(each.kind, each.name) for each in found.left}
-    assert {("virtual table", "rtree_wells_geom"), ("trigger", "rtree_wells_geom_insert")} <= left
+    skipped = {(each.kind, each.name) for each in found.skipped}
+    assert {("virtual table", "rtree_wells_geom"), ("trigger", "rtree_wells_geom_insert")} <= skipped
 
 
 def test_a_generated_column_that_cannot_be_run_here_is_left_out(tmp_path: Path) -> None:  # J5
@@ -220,7 +220,7 @@ def test_a_generated_column_that_cannot_be_run_here_is_left_out(tmp_path: Path) 
     connection.close()
     found, base = import_path(path)
     assert rows(base, "SELECT rowid, * FROM t") == [(1, 1)]
-    assert [left.name for left in found.left] == ["t.b"]
+    assert [item.name for item in found.skipped] == ["t.b"]
 
 
 def test_valid_references_are_imported_with_their_actions(tmp_path: Path) -> None:  # J6
@@ -241,7 +241,7 @@ def test_a_reference_that_holds_only_without_regard_to_case_is_dropped(tmp_path:
         CREATE TABLE c(a TEXT REFERENCES p(a)); INSERT INTO c VALUES('rome')"""
     found, base = import_sql(tmp_path, sql)
     assert not Contract.parse(found.contract).tables["c"].foreign_keys
-    assert ("reference", "c (a) to p") in {(left.kind, left.name) for left in found.left}
+    assert ("reference", "c (a) to p") in {(item.kind, item.name) for item in found.skipped}
     assert rows(base, "PRAGMA foreign_key_check") == []
 
 

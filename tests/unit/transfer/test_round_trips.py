@@ -150,7 +150,7 @@ def test_a_random_database_is_the_same_after_import_and_export(statements: list[
         for step in (0, 1):
             build(folder / f"{step}.db", folder / "base.db", 60.0, lambda phase, done, of: None)
             with open(folder / f"{step + 1}.db", "wb") as out:
-                write(folder / "base.db", "db", out, lambda left: None)
+                write(folder / "base.db", "db", out, lambda skipped: None)
             (folder / "base.db").unlink()
         assert describe(folder / "1.db") == describe(folder / "0.db")
         schema = "SELECT type, name, sql FROM sqlite_schema"
@@ -182,7 +182,7 @@ def exported(folder: Path) -> tuple[Any, Any]:
     """The content of `base.db`: exported as a database, and exported as SQL and loaded again."""
     for form in ("db", "sql"):
         with open(folder / f"out.{form}", "wb") as out:
-            write(folder / "base.db", form, out, lambda left: None)
+            write(folder / "base.db", form, out, lambda skipped: None)
     back = apsw.Connection(str(folder / "back.db"))  # Python's SQLite may parse some decimals inexactly
     back.execute((folder / "out.sql").read_bytes().decode())
     back.close()
@@ -222,7 +222,7 @@ def test_a_random_file_round_trips_through_csv(given: list[Any]) -> None:  # J11
         created = build(folder / "in.db", folder / "base.db", 60.0, lambda phase, done, of: None)
         contract = Contract.parse(created.contract)
         with open(folder / "out", "wb") as out:
-            write(folder / "base.db", "csv" if len(contract.tables) == 1 else "zip", out, lambda left: None)
+            write(folder / "base.db", "csv" if len(contract.tables) == 1 else "zip", out, lambda skipped: None)
         before = apsw.Connection(str(folder / "base.db"))
         after = from_csv(contract, (folder / "out").read_bytes())
         assert values(after, contract) == values(before, contract)
