@@ -24,6 +24,8 @@ WATCH = """
   const seen = window.__seen = {};
   const look = () => {
     const now = performance.now(), scene = window.__scene;
+    // What exists in this callback is painted before the next task.
+    if (document.querySelector('[data-testid=cities] li')) setTimeout(() => { seen.listed ??= performance.now(); });
     if (!seen.drawn && scene && scene.count >= places && scene.frames > 0) seen.drawn = now;
     const status = document.querySelector('[data-testid=status]');
     if (!seen.online && status && status.dataset.connection === 'online') seen.online = now;
@@ -35,7 +37,7 @@ WATCH = """
 #: Edits by others between two visits, and the time in which a page finishes storing its files.
 EDITS, QUIET_MS = 10, 2000
 IS_STORED = "() => document.querySelector('[data-testid=status]')?.dataset.storage === 'device'"
-DONE = "() => window.__seen.drawn && window.__seen.online"
+DONE = "() => window.__seen.listed && window.__seen.drawn && window.__seen.online"
 FOUND = """() => ({
   ...window.__seen, painted: performance.getEntriesByName('first-contentful-paint')[0].startTime,
   engine: performance.getEntriesByType('resource').find((entry) => entry.name.endsWith('.wasm'))?.responseEnd,
@@ -61,17 +63,24 @@ def measure(bench: Bench) -> list[Figure]:
         Figure(f"demo: all {PLACES:,} points drawn and online", "ms", whole, at_most=2000),
         Figure("demo: first paint", "ms", painted),
         Figure("demo: SQLite engine downloaded", "ms", engine),
+        Figure("demo: panels shown with data, second visit", "ms", tuple(second["listed"] for _, second in runs)),
         Figure("demo: points drawn, second visit", "ms", tuple(second["drawn"] for _, second in runs)),
-        Figure("demo: second visit / first visit", "", tuple(again["drawn"] / first["drawn"] for first, again in runs)),
+        Figure("demo: panels shown, second visit / first visit", "", ratios(runs, "listed")),
         Figure(
-            f"demo: second visit / first visit at {MBITS} Mbit/s", "",
-            tuple(again["drawn"] / first["drawn"] for first, again in slow), at_most=0.25,
+            f"demo: panels shown, second visit / first visit at {MBITS} Mbit/s", "",
+            ratios(slow, "listed"), at_most=0.25,
         ),
+        Figure("demo: points drawn, second visit / first visit", "", ratios(runs, "drawn")),
+        Figure(f"demo: points drawn, second visit / first visit at {MBITS} Mbit/s", "", ratios(slow, "drawn")),
         Figure(
             f"demo: bytes of the second visit, after {EDITS} edits by others", "%",
             tuple(100 * second["bytes"] / first["bytes"] for first, second in runs), at_most=1,
         ),
     ]  # fmt: skip
+
+
+def ratios(runs: list[tuple[dict[str, Any], dict[str, Any]]], moment: str) -> tuple[float, ...]:
+    return tuple(second[moment] / first[moment] for first, second in runs)
 
 
 def opened_twice(

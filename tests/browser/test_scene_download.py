@@ -5,20 +5,22 @@ from __future__ import annotations
 from collections import Counter
 from typing import Any
 
+import pytest
 from playwright.sync_api import Browser
 
 from tests.browser.conftest import TIMEOUT
-from tests.support.scene_editor import Scene
+from tests.support.scene_editor import NEAR, Scene
 from tests.support.server_process import RunningServer
 
 #: Preloaded by the page itself, not by a script.
 EARLY = (".wasm", ".png", ".bin", ".woff2")
 #: Maximum uncompressed bytes until the scene is visible, without the project.
 FIRST_LOAD = 2_775_000
-#: Holds back animation frames until a test releases them. The page loads names after the first frame.
+#: Holds back animation frames while an element with the test id `%s` exists, until a test releases them. The page loads
+#: icons one frame after it has shown the panels, and names one frame after it is ready.
 HELD = """
 const next = window.requestAnimationFrame.bind(window), held = [];
-window.requestAnimationFrame = (act) => held.push(act);
+window.requestAnimationFrame = (act) => (document.querySelector('[data-testid=%s]') ? held.push(act) : next(act));
 window.__frames = () => { window.requestAnimationFrame = next; held.forEach((act) => next(act)); };
 """
 SIZES = "() => performance.getEntriesByType('resource').map((entry) => [entry.name, entry.decodedBodySize])"
@@ -42,6 +44,23 @@ def test_resources_are_preloaded_and_requested_once(chromium: Browser, demo: Run
     page.context.close()
 
 
+def test_the_panels_can_be_used_before_the_scene_is_drawn(chromium: Browser, demo: RunningServer) -> None:  # S418
+    page = chromium.new_context(reduced_motion="reduce").new_page()
+    page.set_default_timeout(TIMEOUT)
+    page.add_init_script(HELD % "sidebar")
+    page.goto(f"{demo.url}/demo/")
+    button = page.get_by_test_id("cities").locator("button").nth(3)
+    city = str(button.get_attribute("data-testid")).removeprefix("city:")
+    button.click()
+    page.get_by_test_id("form").wait_for()
+    assert page.evaluate("() => window.__scene.count") == 0
+
+    page.evaluate("() => window.__frames()")
+    scene = Scene(page)
+    assert scene.evaluate("() => window.__scene.camera().lon") == pytest.approx(scene.drawn(city)["lon"], abs=NEAR)
+    page.context.close()
+
+
 def test_remote_changes_during_startup_are_kept(chromium: Browser, demo: RunningServer) -> None:
     (project,) = (each["id"] for each in demo.request("GET", "/v1/projects")[1]["projects"] if each["name"] == "World")
 
@@ -51,7 +70,7 @@ def test_remote_changes_during_startup_are_kept(chromium: Browser, demo: Running
     city = sql("SELECT id FROM annotation ORDER BY population LIMIT 1")["rows"][0][0]
     page = chromium.new_context(reduced_motion="reduce").new_page()
     page.set_default_timeout(TIMEOUT)
-    page.add_init_script(HELD)
+    page.add_init_script(HELD % "ready")
     page.goto(f"{demo.url}/demo/")
     page.get_by_test_id("ready").wait_for()
     sql(f"""UPDATE annotation SET "icon.size"=21, name='Elsewhere' WHERE id='{city}'""")

@@ -1,5 +1,6 @@
 /** The page: the globe in the background, with panels above it. */
 import { useEffect, useRef, useState, type ReactElement } from 'react';
+import { flushSync } from 'react-dom';
 import { useCell } from '../cell';
 import { showDrafts, createUndoManager, type Store } from 'sharelite';
 import { acceptDrops } from '../drop/drop';
@@ -10,7 +11,7 @@ import { Editing } from '../scene/editing';
 import { People } from '../scene/people';
 import { World } from '../scene/world';
 import { createGlobe, prepare, type Assets } from './globe';
-import { PanelProvider, useApp, type AppServices } from './context';
+import { PanelProvider, type AppServices } from './context';
 import { versionsCell } from './commands';
 import { Dialogs } from './Dialogs';
 import { Keys } from './Keys';
@@ -35,41 +36,45 @@ export function App({ opening: first }: { opening: PendingProject }): ReactEleme
   const host = useRef<HTMLDivElement>(null);
   const [toasts] = useState(() => new ToastList());
   const [app, setApp] = useState<AppServices>();
+  const [hasScene, setHasScene] = useState(false);
   const [failure, setFailure] = useState<unknown>();
   useEffect(() => {
     const cleanups: (() => void)[] = [];
     let open = true;
     const reopen = (next: Opened): void => {
       setApp(undefined);
+      setHasScene(false);
       setOpening({ ...opening, store: Promise.resolve(next) });
     };
-    start(host.current!, opening, toasts, cleanups, reopen).then(
-      (started) => { if (open) setApp(started); }, setFailure);
+    const run = async (): Promise<void> => {
+      const { services, prepared } = await start(host.current!, opening, toasts, cleanups, reopen);
+      // Without a GPU, the first frame blocks the page. So the panels come first, then the icons, then the labels.
+      flushSync(() => setApp(services));
+      await Promise.all([prepared, nextFrame()]);
+      if (!open) return;
+      await services.world.open();
+      setHasScene(true);
+      await nextFrame();
+      if (open) await services.world.annotations.openLabels().catch((error: unknown) => { if (open) toasts.notify(reason(error), 'problem'); });
+    };
+    run().catch((error: unknown) => { setApp(undefined); setFailure(error); });
     return () => { open = false; cleanups.reverse().forEach((cleanup) => cleanup()); };
   }, [opening, toasts]);
   return (
     <>
       <div className="stage" ref={host} />
-      {app && <PanelProvider value={app}><Chrome /></PanelProvider>}
-      {!app && <Waiting failure={failure} />}
+      {app && <PanelProvider value={app}><Chrome hasScene={hasScene} /></PanelProvider>}
+      {!hasScene && <Waiting failure={failure} />}
       <Toasts list={toasts} />
     </>
   );
 }
 
-function Chrome(): ReactElement {
-  const { world, notify } = useApp();
-  useEffect(() => {
-    let isMounted = true;
-    // Without a GPU, the first frame blocks the page, so it is drawn after the panels. Labels follow later.
-    world.stage.open();
-    nextFrame().then(() => (isMounted ? world.annotations.openLabels() : undefined)).catch((error: unknown) => { if (isMounted) notify(reason(error), 'problem'); });
-    return () => { isMounted = false; };
-  }, [world, notify]);
+function Chrome({ hasScene }: { hasScene: boolean }): ReactElement {
   const versions = useCell(versionsCell);
   const theme = useCell(themeCell);
   return (
-    <div className="chrome" data-theme={theme.name} data-testid="ready">
+    <div className="chrome" data-theme={theme.name} aria-busy={!hasScene} data-testid={hasScene ? 'ready' : undefined}>
       <FreeView />
       <TopBar />
       {versions ? <Versions /> : <Sidebar />}
@@ -85,10 +90,15 @@ function Chrome(): ReactElement {
   );
 }
 
+/** `prepared` resolves when the scene can be drawn. */
+interface Started { services: AppServices; prepared: Promise<unknown> }
+
 /** Shows the globe while the project is still loading. Cleanup functions are added to `cleanups`. */
-async function start(host: HTMLElement, opening: PendingProject, toasts: ToastList, cleanups: (() => void)[], reopen: (next: Opened) => void): Promise<AppServices> {
+async function start(host: HTMLElement, opening: PendingProject, toasts: ToastList, cleanups: (() => void)[], reopen: (next: Opened) => void): Promise<Started> {
   const globe = createGlobe(host, themeCell.get());
-  const prepared = prepare(globe, opening.assets);
+  // A download leaves time to prepare the GPU. If the project comes from the device, the panels are shown first.
+  const idle = Promise.race([opening.downloading, opening.store.then(nextFrame)]);
+  const prepared = idle.then(() => prepare(globe, opening.assets));
   prepared.catch(() => undefined); // the error surfaces when it is awaited below
   // Do not leave the page empty during a long download. But if the project is about to arrive, drawing a frame now
   // would only delay it.
@@ -109,8 +119,6 @@ async function start(host: HTMLElement, opening: PendingProject, toasts: ToastLi
   cleanups.push(store.on('rejected', ({ rejection }) => toasts.notify(wordsCell.get().rejected(rejection), 'problem')), expose(world));
   const undo = viewer ? undefined : createUndoManager(store);
   if (undo) cleanups.push(() => undo.close());
-  await Promise.all([fontLoaded, prepared]);
-  await world.open();
   const onJoined = (live: Store): void => {
     history.replaceState(null, '', editAddress());
     reopen({ store: live, project, user: userName() });
@@ -118,7 +126,8 @@ async function start(host: HTMLElement, opening: PendingProject, toasts: ToastLi
   };
   const selection = shareMapSelection(world.selection, store, user);
   cleanups.push(() => selection.stop());
-  return { store, editing, people, world, selection, theme: themeCell, project, address: opening.address, ...(viewer && { viewer }), ...(undo && { history: undo }), onJoined, notify: toasts.notify };
+  const services = { store, editing, people, world, selection, theme: themeCell, project, address: opening.address, ...(viewer && { viewer }), ...(undo && { history: undo }), onJoined, notify: toasts.notify };
+  return { services, prepared: Promise.all([fontLoaded, prepared]) };
 }
 
 /** Resolves after the next frame. */

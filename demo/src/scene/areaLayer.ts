@@ -24,8 +24,9 @@ export class AreaLayer {
 
   constructor(private readonly store: Store, private readonly stage: Stage, private readonly layers: LayerTable) {
     this.stops = [store.subscribe('area', () => this.read()), layers.watch(() => this.areas.forEach((area) => this.build(area)))];
-    this.read();
   }
+
+  open(): void { this.read(); }
 
   close(): void { this.stops.forEach((stop) => stop()); }
 

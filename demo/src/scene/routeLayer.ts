@@ -40,8 +40,9 @@ export class RouteLayer {
       store.subscribe('route', () => this.read()), layers.watch(() => this.redraw()),
       theme.watch(() => this.redraw()), selected.watch(() => this.showHandles()),
     );
-    this.read();
   }
+
+  open(): void { this.read(); }
 
   close(): void { this.stops.forEach((stop) => stop()); }
 

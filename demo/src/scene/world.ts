@@ -38,6 +38,8 @@ export class World implements PointerHandler {
   private grabbed: { path: string; moved: boolean; together?: GroupDrag } | undefined;
   private selectionBox: Frame | undefined;
   private lastPlace: Place | undefined;
+  /** An object that the user chose before the objects had loaded. */
+  private destination: Parameters<World['goTo']> | undefined;
   private frameRequest = 0;
   private readonly stops: (() => void)[] = [];
 
@@ -59,13 +61,17 @@ export class World implements PointerHandler {
     this.restoreView();
   }
 
+  /** Loads the objects and starts drawing. */
   async open(): Promise<void> {
+    this.areas.open();
+    this.routes.open();
     await this.annotations.open();
     const markers = this.markers = new Markers(this.stage, this.people, (path) => this.mark(path), () => ({
       selected: this.selected.get(), group: this.group.rows.get(), hovered: this.hovered.get()?.path, frame: this.selectionBox, accent: this.theme.get().accent,
     }));
     this.annotations.occupied = () => [...this.routes.names, ...markers.tags];
-    this.stage.invalidate();
+    this.stage.open();
+    if (this.destination) this.goTo(...this.destination);
   }
 
   close(): void {
@@ -80,6 +86,7 @@ export class World implements PointerHandler {
 
   /** Moves the map to an object. */
   goTo(path: string, closer = 5): void {
+    this.destination = this.markers ? undefined : [path, closer];
     const place = this.place(path);
     if (place) this.stage.flyTo({ lon: place.lon, lat: place.lat, zoom: Math.max(this.stage.camera.zoom, closer) });
   }
