@@ -6,7 +6,7 @@ import { openViewerOn } from './viewer/open-viewer.js';
 export type * from './api.js';
 export type * from './viewer/viewer-api.js';
 export { StoreError } from './errors.js';
-export { openViewerOn, type ViewerWorld } from './viewer/open-viewer.js';
+export { openViewerOn, type ViewerEnvironment } from './viewer/open-viewer.js';
 
 /** Opens the newest snapshot. Rejects with StoreError if that fails. */
 export const openViewer: OpenViewer = (options) =>

@@ -6,10 +6,10 @@ import { sameCell } from '../capture/capture.js';
 import { encodeValue, row } from '../capture/wire.js';
 import { memo } from '../memo.js';
 import { CannotApply } from './core-errors.js';
-import { idOf, Net, net } from './net-changes.js';
+import { idOf, NetChanges, net } from './net-changes.js';
 import type { Failure } from './operations.js';
 import { merge, touch } from './touched.js';
-import type { Cell, Change, DraftId, Edited, Key, Operation, Rename, Row, TableInfo, Touched } from './core-types.js';
+import type { Cell, Change, DraftId, EditResult, Key, Operation, Rename, Row, TableInfo, TouchedRows } from './core-types.js';
 
 /** An edit of a draft that does not apply to the current rows. It is tried again whenever they change. */
 export interface UnappliedEdit extends Failure {
@@ -31,8 +31,8 @@ export interface CoreConflict {
 const ALL = '*';
 
 export class CoreDraft {
-  readonly net = new Net();
-  touched: Touched = new Map();
+  readonly net = new NetChanges();
+  touched: TouchedRows = new Map();
   unapplied: UnappliedEdit[] = [];
   /** Incremented whenever the draft's content or state may have changed. */
   revision = 0;
@@ -68,7 +68,7 @@ export class CoreDraft {
     return now.every((change, at) => change === changes[at]) ? this : this.replaced(now.map((change) => toUnapplied(change)));
   }
 
-  add(edited: Pick<Edited, 'changes' | 'touched'>): void {
+  add(edited: Pick<EditResult, 'changes' | 'touched'>): void {
     for (const change of edited.changes) {
       this.net.add(change);
       this.addBase(change);
@@ -117,7 +117,7 @@ export class CoreDraft {
     this.revision++;
   }
 
-  /** New edits replace those that were set aside at the same place. */
+  /** New edits replace unapplied ones at the same place. */
   supersede(changes: readonly Change[]): void {
     this.unapplied = this.unapplied.flatMap((unapplied) => {
       const [op, table, key, now] = unapplied.operation;

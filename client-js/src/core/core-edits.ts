@@ -12,7 +12,7 @@ import { type Failure, Operations } from './operations.js';
 import { References } from './references.js';
 import { difference, readRow, areConsistent } from './core-rows.js';
 import { touch } from './touched.js';
-import type { Change, Check, Edited, Operation, Row, TableInfo, Writer } from './core-types.js';
+import type { Change, Check, EditResult, Operation, Row, TableInfo, Writer } from './core-types.js';
 
 export class Edits {
   readonly capture: Capture;
@@ -44,7 +44,7 @@ export class Edits {
   }
 
   /** If it throws, the caller rolls the savepoint back. */
-  run(fn: (writer: Writer) => void, check?: Check): Edited {
+  run(fn: (writer: Writer) => void, check?: Check): EditResult {
     this.ranSql = false;
     fn(this.writer);
     const captured = this.verified(this.capture.drain());

@@ -65,17 +65,17 @@ export type Clients = Pick<ReadonlySet<string>, 'has'>;
  * Rows that an operation may have changed: by table and `keyText(key)`, the columns, or `row` if the row was inserted
  * or deleted.
  */
-export type Touched = Map<string, Map<string, Set<string> | 'row'>>;
+export type TouchedRows = Map<string, Map<string, Set<string> | 'row'>>;
 
 /** The result of an edit: at most one net change per row, empty if nothing differs. */
-export interface Edited {
+export interface EditResult {
   changes: Change[];
-  touched: Touched;
+  touched: TouchedRows;
 }
 
 /** The result of a rebase. */
-export interface Rebased {
-  touched: Touched;
+export interface RebaseResult {
+  touched: TouchedRows;
   /** Tables have changed, so everything must be read again. */
   schema: boolean;
 }
@@ -90,7 +90,7 @@ export interface PendingOptions {
 }
 
 /** Validates an edit while it can still be rolled back. If it throws, the edit is undone; a draft stays open. */
-export type Check = (edited: Edited) => void;
+export type Check = (edited: EditResult) => void;
 
 /** The only way to write during an edit, which ensures that changes are captured from the first write on. */
 export interface Writer {

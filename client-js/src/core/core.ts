@@ -14,7 +14,7 @@ import { readRow } from './core-rows.js';
 import type { References } from './references.js';
 import { type Pending, Stack } from './stack.js';
 import { touch } from './touched.js';
-import type { Change, Check, Clients, ServerCommit, DraftId, Edited, Key, MutationId, Operation, PendingOptions, Rebased, Rename, Row, TableInfo, Touched, Writer } from './core-types.js';
+import type { Change, Check, Clients, ServerCommit, DraftId, EditResult, Key, MutationId, Operation, PendingOptions, RebaseResult, Rename, Row, TableInfo, TouchedRows, Writer } from './core-types.js';
 
 export class Core {
   private readonly confirmed: Confirmed;
@@ -55,7 +55,7 @@ export class Core {
    * Runs `fn` above pending mutations and below drafts. If `fn` or `check` throws, all its changes are rolled back. If
    * it changed anything, call `addPending` next.
    */
-  edit(fn: (writer: Writer) => void, check?: Check): Edited {
+  edit(fn: (writer: Writer) => void, check?: Check): EditResult {
     this.prepareCapture();
     return this.stack.below(0, () => this.stack.attempt(fn, check));
   }
@@ -73,7 +73,7 @@ export class Core {
    * no-ops and rejections. Throws `Diverged`. `own`: the ids of this client. Only commits of others can conflict with
    * drafts.
    */
-  receive(commits: readonly ServerCommit[], answered: readonly MutationId[] = [], own?: Clients): Rebased {
+  receive(commits: readonly ServerCommit[], answered: readonly MutationId[] = [], own?: Clients): RebaseResult {
     const fresh = this.confirmed.fresh(commits);
     for (const { id, changes, by } of fresh) if (own !== undefined && !(id && own.has(id[0]))) for (const draft of this.stack.drafts) draft.receive(changes, by);
     const done = [...answered, ...fresh.flatMap((commit) => (commit.id ? [commit.id] : []))];
@@ -83,7 +83,7 @@ export class Core {
   }
 
   /** Applies mutations of earlier pages and other windows, which stay pending until they are answered. */
-  restore(mutations: readonly Omit<Pending, 'touched' | 'failing'>[]): Rebased {
+  restore(mutations: readonly Omit<Pending, 'touched' | 'failing'>[]): RebaseResult {
     this.prepareCapture();
     return this.stack.rebase(() => {
       for (const mutation of mutations) this.stack.layers.push({ ...mutation, touched: new Map(), failing: false });
@@ -99,7 +99,7 @@ export class Core {
   }
 
   /** Edits a draft. Drafts that were opened later are above it. */
-  editDraft(id: DraftId, fn: (writer: Writer) => void, check?: Check): Edited {
+  editDraft(id: DraftId, fn: (writer: Writer) => void, check?: Check): EditResult {
     const draft = this.stack.draft(id);
     return this.stack.below(this.stack.indexOf(id) + 1, () => {
       const edited = this.stack.attempt(fn, check);
@@ -115,7 +115,7 @@ export class Core {
   }
 
   /** Whether the draft writes to any of the touched rows. */
-  touches(id: DraftId, touched: Touched): boolean {
+  touches(id: DraftId, touched: TouchedRows): boolean {
     for (const [table, rows] of this.stack.draft(id).touched) for (const key of rows.keys()) if (touched.get(table)?.has(key)) return true;
     return false;
   }
@@ -124,7 +124,7 @@ export class Core {
    * Removes these changes from the draft (for an update, only the given columns), and the edits for them that no longer
    * applied.
    */
-  revertDraft(id: DraftId, changes: readonly Change[], isReverted: (operation: Operation) => boolean): Edited {
+  revertDraft(id: DraftId, changes: readonly Change[], isReverted: (operation: Operation) => boolean): EditResult {
     const draft = this.stack.draft(id);
     const edited = this.editDraft(id, (writer) => writer.applyAll(changes.toReversed().map(reversed)));
     for (const change of changes) if (change[0] === 'u') draft.net.release(change, Object.keys(change[3]));
@@ -134,10 +134,10 @@ export class Core {
   }
 
   /**
-   * Creates a draft from these operations, or replaces the content of an open one. Operations that do not apply are set
-   * aside.
+   * Creates a draft from these operations, or replaces the content of an open one. Operations that do not apply are
+   * kept as unapplied edits.
    */
-  restoreDraft(edits: readonly UnappliedEdit[], id = this.openDraft()): { id: DraftId; rebased: Rebased } {
+  restoreDraft(edits: readonly UnappliedEdit[], id = this.openDraft()): { id: DraftId; rebased: RebaseResult } {
     const index = this.stack.indexOf(id);
     const rebased = this.stack.unwind(index);
     this.stack.drafts[index] = this.stack.drafts[index]!.replaced(edits);
@@ -146,7 +146,7 @@ export class Core {
   }
 
   /** Merges a nested draft into its parent. If that fails, the draft stays open. */
-  saveInto(id: DraftId, parent: DraftId): Edited {
+  saveInto(id: DraftId, parent: DraftId): EditResult {
     const into = this.stack.draft(parent);
     const draft = this.stack.draft(id);
     return this.stack.without(draft, () => {
@@ -172,7 +172,7 @@ export class Core {
   }
 
   /** Removes the draft and restores the state without it. */
-  cancelDraft(id: DraftId): Rebased {
+  cancelDraft(id: DraftId): RebaseResult {
     const index = this.stack.indexOf(id);
     const rebased = this.stack.unwind(index);
     this.stack.drafts.splice(index, 1);
@@ -184,13 +184,13 @@ export class Core {
    * Moves the draft's changes into the state above pending mutations and returns them for sending. If there are any,
    * call `addPending` next. If `check` throws, the draft stays open.
    */
-  saveDraft(id: DraftId, check?: Check, draftsBelow = 0): Edited {
+  saveDraft(id: DraftId, check?: Check, draftsBelow = 0): EditResult {
     const draft = this.stack.draft(id);
     return this.stack.without(draft, () => this.stack.attempt((writer) => writer.applyAll(draft.net.changes()), check), draftsBelow);
   }
 
   /** Takes over the pending mutations and drafts of a previous core after its database was reloaded. */
-  adopt(previous: Core): Rebased {
+  adopt(previous: Core): RebaseResult {
     this.stack.layers = previous.stack.layers;
     this.stack.drafts = previous.stack.drafts;
     this.nextDraft = previous.nextDraft;

@@ -15,12 +15,12 @@ interface Entry {
 }
 
 export function net(changes: readonly Change[]): Change[] {
-  const all = new Net();
+  const all = new NetChanges();
   changes.forEach((change) => all.add(change));
   return all.changes();
 }
 
-export class Net {
+export class NetChanges {
   /** By `idOf`. */
   readonly entries = new Map<string, Entry>();
 

@@ -7,7 +7,7 @@ import type { Db } from '../engine/types.js';
 import { splitFailure, type CoreDraft } from './core-draft.js';
 import { Edits } from './core-edits.js';
 import { merge, touch } from './touched.js';
-import type { Check, DraftId, Edited, MutationId, Operation, Rebased, Rename, TableInfo, Touched, Writer } from './core-types.js';
+import type { Check, DraftId, EditResult, MutationId, Operation, RebaseResult, Rename, TableInfo, TouchedRows, Writer } from './core-types.js';
 
 export interface Pending {
   id: MutationId;
@@ -16,7 +16,7 @@ export interface Pending {
   /** Mutations with a higher one are applied later. */
   order: number;
   /** The rows that it currently changes, possibly together with those of the following mutations. */
-  touched: Touched;
+  touched: TouchedRows;
   /** It does not apply to the current rows, but stays until the server answers. */
   failing: boolean;
 }
@@ -68,7 +68,7 @@ export class Stack {
   }
 
   /** Rolls back everything above the confirmed rows, runs `below`, and applies everything again. */
-  rebase(below: () => void, done: readonly MutationId[] = []): Rebased {
+  rebase(below: () => void, done: readonly MutationId[] = []): RebaseResult {
     const rebased = this.takeUnreported();
     for (const layer of [...this.layers, ...this.drafts]) merge(rebased.touched, layer.touched);
     this.db.run('ROLLBACK');
@@ -84,7 +84,7 @@ export class Stack {
     return rebased;
   }
 
-  private reapply(rebased: Rebased, drafts = this.drafts.length): void {
+  private reapply(rebased: RebaseResult, drafts = this.drafts.length): void {
     this.begin();
     this.applied = 0;
     for (let at = 0; at < this.layers.length; ) at += this.reapplyRun(at, rebased);
@@ -95,7 +95,7 @@ export class Stack {
    * Applies the mutations from `at` up to the next failing one: together, or separately if that fails. The rows that
    * they touch are stored with the first one, because they are only needed for all layers at once.
    */
-  private reapplyRun(at: number, rebased: Rebased): number {
+  private reapplyRun(at: number, rebased: RebaseResult): number {
     const end = this.layers.findIndex((layer, i) => i >= at && layer.failing);
     const run = this.layers.slice(at, end < 0 ? undefined : end);
     if (run.length < 2 || !this.reapplyAll(run, rebased)) for (const layer of run) this.reapplyPending(layer, rebased);
@@ -103,7 +103,7 @@ export class Stack {
     return run.length + (end < 0 ? 0 : 1);
   }
 
-  private reapplyAll([first, ...others]: readonly Pending[], rebased: Rebased): boolean {
+  private reapplyAll([first, ...others]: readonly Pending[], rebased: RebaseResult): boolean {
     const done = this.savepoint(() => {
       const effects = this.edits.reapplyEach([first!, ...others]);
       if (effects) first!.touched = touch(new Map(), effects);
@@ -116,7 +116,7 @@ export class Stack {
   }
 
   /** Mutations that do not apply stay pending: the server decides, and its rows may differ from the local ones. */
-  private reapplyPending(layer: Pending, rebased: Rebased): void {
+  private reapplyPending(layer: Pending, rebased: RebaseResult): void {
     layer.touched = new Map();
     layer.failing = !this.savepoint(() => {
       const { failures, effects } = this.edits.reapply(layer.operations, layer.missing);
@@ -126,7 +126,7 @@ export class Stack {
     merge(rebased.touched, layer.touched);
   }
 
-  private reapplyDraft(draft: CoreDraft, rebased: Rebased): void {
+  private reapplyDraft(draft: CoreDraft, rebased: RebaseResult): void {
     this.db.run(draft.begin);
     const whole = this.edits.reapply(draft.net.intents());
     const parts = this.edits.reapply(whole.failures.flatMap(splitFailure));
@@ -138,16 +138,15 @@ export class Stack {
   }
 
   /**
-   * After an edit of the draft itself: replaces the edits that were set aside at the same place, and tries the others
-   * again.
+   * After an edit of the draft itself: replaces unapplied edits at the same place, and retries the others.
    */
-  afterEdit(draft: CoreDraft, edited: Edited): void {
+  afterEdit(draft: CoreDraft, edited: EditResult): void {
     draft.supersede(edited.changes);
     this.retry(draft);
     merge(edited.touched, draft.touched);
   }
 
-  /** Restores edits that were set aside and apply again. */
+  /** Applies the unapplied edits that fit again. */
   private retry(draft: CoreDraft): void {
     if (draft.unapplied.length === 0) return;
     const { failures, effects } = this.edits.reapply(draft.unapplied.map(({ operation }) => operation));
@@ -155,7 +154,7 @@ export class Stack {
   }
 
   /** Runs `action` at `index` without one of the drafts above. If it fails, the draft is restored. */
-  without(draft: CoreDraft, action: () => Edited, index: number): Edited {
+  without(draft: CoreDraft, action: () => EditResult, index: number): EditResult {
     return this.below(index, () => {
       const at = this.drafts.indexOf(draft);
       this.drafts.splice(at, 1);
@@ -169,7 +168,7 @@ export class Stack {
   }
 
   /** Runs `action` below the drafts from `index` on, and applies these again. */
-  below(index: number, action: () => Edited): Edited {
+  below(index: number, action: () => EditResult): EditResult {
     const rebased = this.unwind(index);
     try {
       const edited = action();
@@ -183,7 +182,7 @@ export class Stack {
     }
   }
 
-  unwind(index: number): Rebased {
+  unwind(index: number): RebaseResult {
     const rebased = this.takeUnreported();
     for (const draft of this.drafts.slice(index)) merge(rebased.touched, draft.touched);
     this.drafts[index]?.end.forEach((sql) => this.db.run(sql));
@@ -191,13 +190,13 @@ export class Stack {
     return rebased;
   }
 
-  restore(index: number, rebased: Rebased, end = this.drafts.length): void {
+  restore(index: number, rebased: RebaseResult, end = this.drafts.length): void {
     for (const draft of this.drafts.slice(index, end)) this.reapplyDraft(draft, rebased);
     this.applied = end;
   }
 
-  attempt(fn: (writer: Writer) => void, check?: Check): Edited {
-    let edited: Edited | undefined;
+  attempt(fn: (writer: Writer) => void, check?: Check): EditResult {
+    let edited: EditResult | undefined;
     this.savepoint(() => {
       edited = this.edits.run(fn, check);
       return true;
@@ -228,7 +227,7 @@ export class Stack {
     }
   }
 
-  private takeUnreported(): Rebased {
+  private takeUnreported(): RebaseResult {
     const { unreported } = this;
     this.unreported = emptyRebase();
     return unreported;
@@ -245,6 +244,6 @@ export class Stack {
   }
 }
 
-function emptyRebase(): Rebased {
+function emptyRebase(): RebaseResult {
   return { touched: new Map(), schema: false };
 }

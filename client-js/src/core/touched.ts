@@ -1,9 +1,9 @@
 /** Records which rows and columns an operation may have changed. */
 import { keyText } from '../capture/wire.js';
 import { memo } from '../memo.js';
-import type { Operation, Touched } from './core-types.js';
+import type { Operation, TouchedRows } from './core-types.js';
 
-export function touch(touched: Touched, changes: readonly Operation[]): Touched {
+export function touch(touched: TouchedRows, changes: readonly Operation[]): TouchedRows {
   for (const change of changes) {
     const rows = rowsOf(touched, change[1]);
     const key = keyText(change[2]);
@@ -15,7 +15,7 @@ export function touch(touched: Touched, changes: readonly Operation[]): Touched 
   return touched;
 }
 
-export function merge(touched: Touched, more: Touched): Touched {
+export function merge(touched: TouchedRows, more: TouchedRows): TouchedRows {
   for (const [table, rows] of more) {
     const into = rowsOf(touched, table);
     for (const [key, columns] of rows) {
@@ -27,6 +27,6 @@ export function merge(touched: Touched, more: Touched): Touched {
   return touched;
 }
 
-function rowsOf(touched: Touched, table: string): Map<string, Set<string> | 'row'> {
+function rowsOf(touched: TouchedRows, table: string): Map<string, Set<string> | 'row'> {
   return memo(touched, table, () => new Map<string, Set<string> | 'row'>());
 }

@@ -6,7 +6,7 @@
  */
 import type { MutationId, RejectedEdit } from '../api.js';
 import { isNewer } from '../store/revision.js';
-import type { Who } from '../sync/server-messages.js';
+import type { Identity } from '../sync/server-messages.js';
 import type { StoredPush } from '../sync/outbox.js';
 import type { StoredDraft } from './device-drafts.js';
 
@@ -28,7 +28,7 @@ export interface DraftRecord { type: 'draft'; project: string; draft: StoredDraf
 export type LogRecord =
   | { type: 'project'; project: string }
   | { type: 'snapshot'; snapshot: SnapshotFile }
-  | { type: 'who'; who: Who }
+  | { type: 'who'; who: Identity }
   | { type: 'push'; push: StoredPush }
   | { type: 'answered'; id: MutationId }
   | DraftRecord
@@ -44,7 +44,7 @@ export class Contents {
   /** Id or name, as the project was opened. */
   project: string | undefined;
   snapshot: SnapshotFile | undefined;
-  who: Who | undefined;
+  who: Identity | undefined;
   readonly pushes = new Map<string, StoredPush>();
   /** Mutations that open windows send themselves. */
   readonly others = new Map<string, StoredPush>();

@@ -1,6 +1,6 @@
 /** Messages between a page and the worker that stores its project on this device. */
 import type { RejectedEdit, Status } from '../api.js';
-import type { Who } from '../sync/server-messages.js';
+import type { Identity } from '../sync/server-messages.js';
 import type { StoredPush } from '../sync/outbox.js';
 import type { DraftRecord, SnapshotFile, LogRecord } from './contents.js';
 
@@ -30,7 +30,7 @@ export function recordMessage(record: LogRecord): ToDeviceWorker {
 }
 
 export type FromDeviceWorker =
-  | { type: 'opened'; stored: Stored }
+  | { type: 'opened'; stored: StoredProject }
   | { type: 'storage'; storage: Status['storage'] }
   /** The log has become long: a newer file would make the next opening faster. */
   | { type: 'long' }
@@ -52,12 +52,12 @@ export interface StoredEdits {
 export interface StoredSteps { project: string; text: string }
 
 /** What an opening page gets. */
-export interface Stored {
+export interface StoredProject {
   storage: Status['storage'];
   snapshot?: SnapshotFile & { bytes: Uint8Array<ArrayBuffer> };
   /** Messages of the server with the commits after the snapshot. */
   commits: string[];
-  who?: Who;
+  who?: Identity;
   pushes: StoredPush[];
   /** Unanswered mutations of windows that are open. */
   others: StoredPush[];

@@ -11,7 +11,7 @@ import { report } from '../errors.js';
 import type { Timers } from '../sync/platform.js';
 import { Contents, type SnapshotFile, type LogRecord } from './contents.js';
 import type { Files, Output } from './device-files.js';
-import { FORMAT, type FromDeviceWorker, type Stored, type StoredEdits, type StoredSteps, type ToDeviceWorker } from './device-messages.js';
+import { FORMAT, type FromDeviceWorker, type StoredProject, type StoredEdits, type StoredSteps, type ToDeviceWorker } from './device-messages.js';
 import { crc32, decodeRecords, encodeRecords } from './records.js';
 
 /** What the store needs from its worker. */
@@ -138,7 +138,7 @@ export class DeviceStore {
     }
   }
 
-  private async stored(storage: Status['storage']): Promise<Stored> {
+  private async stored(storage: Status['storage']): Promise<StoredProject> {
     const { snapshot, who, pushes, others, rejected, openDrafts, commitMessages } = this.contents;
     const steps = await this.readSteps();
     const edits = {

@@ -2,18 +2,18 @@
 import type { OpenOptions, Outcome } from '../api.js';
 import type { Engine } from '../engine/types.js';
 import { StoreError, report } from '../errors.js';
-import { Loaded } from '../store/loaded.js';
+import { LoadedProject } from '../store/loaded.js';
 import { idOf, mutationOf } from '../store/rejected.js';
 import type { OpenedProject } from '../store/open-store.js';
 import type { LiveStore } from '../store/store.js';
 import type { Http } from '../sync/http.js';
-import type { Who } from '../sync/server-messages.js';
+import type { Identity } from '../sync/server-messages.js';
 import type { Journal, StoredPush } from '../sync/outbox.js';
 import { within } from '../sync/timeouts.js';
 import type { Platform } from '../sync/platform.js';
 import { subjectOf } from '../sync/token.js';
 import type { LogRecord } from './contents.js';
-import { FORMAT, recordMessage, type FromDeviceWorker, type DeviceWorkerPort, type Stored } from './device-messages.js';
+import { FORMAT, recordMessage, type FromDeviceWorker, type DeviceWorkerPort, type StoredProject } from './device-messages.js';
 import { Windows, type Channel } from './windows.js';
 
 /** Milliseconds after which the project is opened without the device. */
@@ -50,13 +50,13 @@ export const folderOf = (server: string, user: string): string => JSON.stringify
 
 /** Empty without a login. Pages cannot read cookies and API keys, so the server is asked about those. */
 export async function userOf(device: OpenOptions['device'], http: Http): Promise<string> {
-  const user = typeof device === 'object' ? device.user : subjectOf(await http.token()) ?? (await http.request('GET', '/me', (response) => response.json() as Promise<Who>)).user;
+  const user = typeof device === 'object' ? device.user : subjectOf(await http.token()) ?? (await http.request('GET', '/me', (response) => response.json() as Promise<Identity>)).user;
   return !user || WITHOUT_LOGIN.includes(user) ? '' : user;
 }
 
 export class Device implements Journal {
-  readonly opened: Promise<Stored>;
-  stored!: Stored;
+  readonly opened: Promise<StoredProject>;
+  stored!: StoredProject;
   private early: FromDeviceWorker[] = [];
   private receive = (message: FromDeviceWorker): void => void this.early.push(message);
 
@@ -75,12 +75,12 @@ export class Device implements Journal {
   }
 
   /** Whether the copy may be used with a connection of this user (SPEC S372). */
-  accepts({ user = '' }: Who): boolean {
+  accepts({ user = '' }: Identity): boolean {
     return user === this.user || WITHOUT_LOGIN.includes(user);
   }
 
   /** Throws StoreError if the server has answered another user. */
-  mustAccept(who: Who): void {
+  mustAccept(who: Identity): void {
     if (!this.accepts(who)) throw new StoreError('foreign_client', `the copy on the device is not that of ${who.user}, who is logged in; open the project again, with \`device: { user: '${who.user}' }\``);
   }
 
@@ -89,9 +89,9 @@ export class Device implements Journal {
     const { snapshot, commits, who = {} } = this.stored;
     if (snapshot === undefined) return undefined;
     const started = await engine();
-    let loaded: Loaded | undefined;
+    let loaded: LoadedProject | undefined;
     try {
-      loaded = Loaded.load(started, snapshot.bytes, snapshot.project);
+      loaded = LoadedProject.load(started, snapshot.bytes, snapshot.project);
       loaded.catchUp(commits);
       return { loaded, who, continuation: snapshot.loaded };
     } catch (error) {
@@ -138,12 +138,12 @@ export class Device implements Journal {
   }
 
   /** Replaces the stored file. The bytes are transferred and cannot be used any more. */
-  storeFile({ core, project }: Loaded, bytes: Uint8Array<ArrayBuffer>, loaded: string | undefined): void {
+  storeFile({ core, project }: LoadedProject, bytes: Uint8Array<ArrayBuffer>, loaded: string | undefined): void {
     const { epoch, version } = core.position;
     this.port.send({ type: 'snapshot', snapshot: { project, epoch, version, loaded }, bytes }, [bytes.buffer]);
   }
 
-  storeRights(who: Who): void {
+  storeRights(who: Identity): void {
     this.record({ type: 'who', who });
   }
 

@@ -9,7 +9,7 @@ import type { StoredPush } from '../sync/outbox.js';
 import type { Platform } from '../sync/platform.js';
 import type { LogRecord } from './contents.js';
 import { ASK, DRAFTS, followDrafts, type DraftMessage } from './device-drafts.js';
-import { recordMessage, type Stored, type ToDeviceWorker } from './device-messages.js';
+import { recordMessage, type StoredProject, type ToDeviceWorker } from './device-messages.js';
 import { SharedConnection, type ConnectionMessage } from './shared-connection.js';
 import { WindowLocks } from './window-locks.js';
 
@@ -64,7 +64,7 @@ export class Windows {
   }
 
   /** `keep` sends a message to the worker that stores the project. */
-  follow(store: LiveStore, { drafts, steps }: Stored, keep: (message: ToDeviceWorker) => void): void {
+  follow(store: LiveStore, { drafts, steps }: StoredProject, keep: (message: ToDeviceWorker) => void): void {
     const { project, outbox } = store;
     const record = (record: LogRecord): void => keep(recordMessage(record));
     const isHere = (one: { project: string } | undefined): boolean => one?.project === project;

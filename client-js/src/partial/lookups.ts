@@ -5,7 +5,7 @@ import type { Table } from '../contract/model.js';
 import type { Cell, Key, Operation } from '../core/core-types.js';
 import { properties } from '../core/write-statements.js';
 import { memo } from '../memo.js';
-import type { Loaded } from '../store/loaded.js';
+import type { LoadedProject } from '../store/loaded.js';
 
 /** The rows of a table that have these values: the last `limit` of their list. */
 export interface Lookup { table: string; columns: readonly string[]; values: readonly Cell[]; limit: number }
@@ -30,7 +30,7 @@ export function nestedRows(table: Table, key: Key): Lookup[] {
 }
 
 /** The other rows on which it depends whether operations are valid. The store must have their own rows already. */
-export function relatedRows({ contract, core, db }: Loaded, operations: readonly Operation[]): Lookup[] {
+export function relatedRows({ contract, core, db }: LoadedProject, operations: readonly Operation[]): Lookup[] {
   const references = [...core.references.incoming.values()].flat();
   const uniques = new Map<string, string[][]>();
   // At least one of this many rows is not changed by the operations.
@@ -57,7 +57,7 @@ export function relatedRows({ contract, core, db }: Loaded, operations: readonly
 }
 
 /** Statements that return the key and then the properties of each row that is found. */
-export function statementsFor({ contract, core }: Loaded, lookups: readonly Lookup[]): { table: string; sql: string; params: Json[] }[] {
+export function statementsFor({ contract, core }: LoadedProject, lookups: readonly Lookup[]): { table: string; sql: string; params: Json[] }[] {
   const groups = new Map<string, { lookup: Lookup; tuples: Map<string, Json[]> }>();
   for (const lookup of lookups) {
     const values = lookup.values.map((value) => encodeValue(value));

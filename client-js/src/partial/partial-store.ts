@@ -15,7 +15,7 @@ import { insertSql } from '../core/write-statements.js';
 import type { Engine } from '../engine/types.js';
 import { StoreError } from '../errors.js';
 import { internalsOf } from '../store/internals.js';
-import { Loaded } from '../store/loaded.js';
+import { LoadedProject } from '../store/loaded.js';
 import { openStoreOn } from '../store/open-store.js';
 import type { LiveStore } from '../store/store.js';
 import { Http } from '../sync/http.js';
@@ -88,7 +88,7 @@ async function emptyFile(engine: Engine, project: string, server: Server): Promi
 export class PartialStore {
   /** Changes when the store has started again without rows, after a change of the contract, a reset or `MAX_ROWS`. */
   generation = 0;
-  private loaded: Loaded;
+  private loaded: LoadedProject;
   /** The rows that are kept up to date, including those that have been deleted since. */
   private trackedRows = new Set<string>();
   /** The changes that would undo this client's commits. */
@@ -217,13 +217,13 @@ export class PartialStore {
   }
 
   /** Changes the confirmed rows. Like a reload, this keeps pending mutations and drafts, and notifies subscribers. */
-  private rewrite(change: (db: Loaded['db']) => void): void {
+  private rewrite(change: (db: LoadedProject['db']) => void): void {
     const { core, project } = this.loaded;
     const db = this.engine.open(core.exportConfirmed());
     try {
       db.exec('PRAGMA foreign_keys=OFF');
       change(db);
-      this.loaded = Loaded.load(this.engine, db.export(), project);
+      this.loaded = LoadedProject.load(this.engine, db.export(), project);
     } finally {
       db.close();
     }

@@ -17,7 +17,7 @@ import type { TouchedRow, Watch } from './watch.js';
 export interface Observable {
   readonly db: Db;
   /** undefined: the contract has no such place (any more). */
-  look(path: string): Place | undefined;
+  findOrWarn(path: string): Place | undefined;
 }
 
 export type When = SubscribeOptions['when'];
@@ -42,7 +42,7 @@ export class Subscriptions {
 
   /** If the contract has no such place, calls back when an upgrade adds it. */
   path(path: string, callback: PathCallback, when?: When): Unsubscribe {
-    const id = `path ${this.observable().look(path)?.path ?? path}`;
+    const id = `path ${this.observable().findOrWarn(path)?.path ?? path}`;
     return this.subscribe(id, () => this.watchPath(id, path), callback as Callback, when, () => undefined);
   }
 
@@ -55,7 +55,7 @@ export class Subscriptions {
 
   /** Reports changed rows of a list. Throws if the path is something else. */
   rows(path: string, callback: RowsCallback, when?: When): Unsubscribe {
-    const place = this.observable().look(path);
+    const place = this.observable().findOrWarn(path);
     if (place && place.kind !== 'list') throw invalid(`${path} is not a list`);
     const id = `rows ${place?.path ?? path}`;
     return this.subscribe(id, () => this.watchRows(id, path), callback as Callback, when);
@@ -106,7 +106,7 @@ export class Subscriptions {
   }
 
   private watch(id: string, path: string, make: (place: Place) => Watch): Watch {
-    const place = this.observable().look(path);
+    const place = this.observable().findOrWarn(path);
     return place === undefined ? new MissingWatch(id) : make(place);
   }
 }

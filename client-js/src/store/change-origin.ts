@@ -4,13 +4,13 @@
  */
 import type { ChangeInfo } from '../api.js';
 import { keyText, parseKeyText } from '../capture/wire.js';
-import type { Clients, ServerCommit, Touched } from '../core/core-types.js';
+import type { Clients, ServerCommit, TouchedRows } from '../core/core-types.js';
 import { defined } from '../defined.js';
 import type { DescribeChange } from '../reactive/reactive.js';
 import { memo } from '../memo.js';
 import type { TouchedRow } from '../reactive/watch.js';
 
-export function* hitsOf(touched: Touched): Generator<TouchedRow> {
+export function* hitsOf(touched: TouchedRows): Generator<TouchedRow> {
   for (const [table, rows] of touched) for (const [text, columns] of rows) yield { table, key: parseKeyText(text), columns };
 }
 

@@ -8,7 +8,7 @@ import { pointerOf, storeLeaf } from '../contract/trees-to-rows.js';
 import { CannotApply } from '../core/core-errors.js';
 import { toUnapplied } from '../core/core-draft.js';
 import { pick } from '../core/net-changes.js';
-import type { Cell, Change, Check, DraftId, Key, Operation, Rebased, Touched } from '../core/core-types.js';
+import type { Cell, Change, Check, DraftId, Key, Operation, RebaseResult, TouchedRows } from '../core/core-types.js';
 import { defined } from '../defined.js';
 import { StoreError, invalid } from '../errors.js';
 import { withPaths } from '../paths/error-paths.js';
@@ -16,7 +16,7 @@ import { keySegment } from '../paths/key.js';
 import { changedPaths, names, rowPath } from '../paths/build-paths.js';
 import { Callbacks } from './callbacks.js';
 import { LocalDraft, type DraftInternals, type DraftState } from './draft.js';
-import type { Loaded } from './loaded.js';
+import type { LoadedProject } from './loaded.js';
 import { idOf, type Rejected } from './rejected.js';
 import type { Rights } from './rights.js';
 import { closing } from './revision.js';
@@ -25,12 +25,12 @@ import type { WritePath } from './writing.js';
 
 /** What drafts need from their store. */
 export interface DraftHost {
-  readonly loaded: Loaded;
+  readonly loaded: LoadedProject;
   readonly closed: boolean;
   readonly rights: Rights;
   readonly writing: WritePath;
   /** Runs an operation of the core and notifies subscribers of the rows that it touched. */
-  step<T extends Pick<Rebased, 'touched'>>(fn: () => T, origin?: 'draft' | 'remote'): T;
+  step<T extends Pick<RebaseResult, 'touched'>>(fn: () => T, origin?: 'draft' | 'remote'): T;
   readonly rejected: Rejected;
 }
 
@@ -202,7 +202,7 @@ export class Drafts implements DraftInternals {
   }
 
   /** Notifies the drafts that a change to these rows may affect. */
-  update(touched: Touched): void {
+  update(touched: TouchedRows): void {
     let any = false;
     for (const draft of [...this.open]) any = draft.update(this.core.touches(draft.core, touched)) || any;
     if (any) this.changed.emit();
@@ -246,10 +246,10 @@ export class Drafts implements DraftInternals {
     if (scope.length === 0) return;
     const now = scope.map((path) => this.host.loaded.find(path)?.path ?? path);
     const outside = paths.find((path) => !now.some((within) => isWithin(path, within)));
-    if (outside !== undefined) throw invalid(`${outside} is not in this draft, which is of ${now.join(', ')}`);
+    if (outside !== undefined) throw invalid(`${outside} is outside the scope of this draft: ${now.join(', ')}`);
   }
 
-  private get core(): Loaded['core'] {
+  private get core(): LoadedProject['core'] {
     return this.host.loaded.core;
   }
 

@@ -7,7 +7,7 @@ import type { Reactive } from '../reactive/reactive.js';
 import type { StoredPush } from '../sync/outbox.js';
 import type { Timers } from '../sync/platform.js';
 import type { Drafts } from './drafts.js';
-import type { Loaded } from './loaded.js';
+import type { LoadedProject } from './loaded.js';
 import type { LiveStore } from './store.js';
 
 /** A mutation of this store that was just added to the outbox. */
@@ -32,7 +32,7 @@ export interface WindowChannel {
 
 export interface StoreInternals {
   /** The currently loaded project. */
-  readonly loaded: Loaded;
+  readonly loaded: LoadedProject;
   readonly timers: Timers;
   readonly drafts: Drafts;
   readonly reactive: Reactive;

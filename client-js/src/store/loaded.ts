@@ -15,7 +15,7 @@ import { EditRules } from '../validate/edit.js';
 const POSITION = 'SELECT project FROM main."_sharelite" WHERE id=1';
 const CONTRACT = 'SELECT contract_hash, contract FROM main."_sharelite" WHERE id=2';
 
-export class Loaded {
+export class LoadedProject {
   readonly core: Core;
   contract!: Contract;
   paths!: Paths;
@@ -35,13 +35,13 @@ export class Loaded {
   }
 
   /** Throws StoreError if the bytes are not a database of this project. */
-  static load(engine: Engine, bytes: Uint8Array, project: string): Loaded {
+  static load(engine: Engine, bytes: Uint8Array, project: string): LoadedProject {
     let db: Db | undefined;
     try {
       db = engine.open(bytes);
       const [found] = db.get(POSITION) ?? [];
       if (found !== project) throw new StoreError('wrong_project', `the server sent the database of ${String(found)}, not of ${project}`);
-      return new Loaded(db, project);
+      return new LoadedProject(db, project);
     } catch (error) {
       db?.close();
       if (error instanceof StoreError) throw error;
@@ -82,12 +82,12 @@ export class Loaded {
   }
 
   /** Like `find`, but warns in development. For reading. */
-  look(path: string): Place | undefined {
+  findOrWarn(path: string): Place | undefined {
     return attempt(() => this.place(path));
   }
 
   read(path: string): Tree | undefined {
-    const place = this.look(path);
+    const place = this.findOrWarn(path);
     return place && readPlace(this.db, place);
   }
 }

@@ -10,20 +10,20 @@ import type { Engine } from '../engine/types.js';
 import { StoreError, report } from '../errors.js';
 import { Backoff } from '../sync/backoff.js';
 import { Http } from '../sync/http.js';
-import { Link, type Hooks } from '../sync/link.js';
-import type { Who } from '../sync/server-messages.js';
+import { Link, type LinkHooks } from '../sync/link.js';
+import type { Identity } from '../sync/server-messages.js';
 import { Outbox } from '../sync/outbox.js';
 import { ENGINE_WITHIN, within } from '../sync/timeouts.js';
 import { platform as world, type Platform } from '../sync/platform.js';
 import { Servers } from '../sync/servers.js';
 import { tokenOf } from '../sync/token.js';
-import { Loaded } from './loaded.js';
+import { LoadedProject } from './loaded.js';
 import { LiveStore } from './store.js';
 
 /** A project that was downloaded or read from the device. */
 export interface OpenedProject {
-  loaded: Loaded;
-  who: Who;
+  loaded: LoadedProject;
+  who: Identity;
   /** See `Http.loaded`. */
   continuation: string | undefined;
 }
@@ -44,7 +44,7 @@ export async function openStoreOn(options: OpenOptions, overrides: Partial<Platf
     const download = async (id: string): Promise<OpenedProject> => {
       const { bytes, who, loaded: continuation } = await http.file(id);
       device?.mustAccept(who);
-      const loaded = Loaded.load(await engine(), bytes, id);
+      const loaded = LoadedProject.load(await engine(), bytes, id);
       device?.storeRights(who);
       device?.storeFile(loaded, bytes, continuation);
       return { loaded, who, continuation };
@@ -83,7 +83,7 @@ async function startEngine({ engine, wasmUrl }: OpenOptions): Promise<Engine> {
   return sqliteWasm(options);
 }
 
-function hooks(store: LiveStore, reload: Reload, device: Device | undefined): Hooks {
+function hooks(store: LiveStore, reload: Reload, device: Device | undefined): LinkHooks {
   return {
     position: () => store.position(),
     accepts: (who) => device?.accepts(who) ?? true,
@@ -100,7 +100,7 @@ function hooks(store: LiveStore, reload: Reload, device: Device | undefined): Ho
     presence: (peers, users) => store.presence.received(peers, users),
     signal: (topic, data, from, by) => store.signalled(topic, data, from, by),
     state: (connection, error) => store.state(connection, error),
-    distrust: (reason) => void reload.run(reason),
+    reload: (reason) => void reload.run(reason),
   };
 }
 

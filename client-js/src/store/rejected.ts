@@ -3,20 +3,20 @@ import type { Draft, DraftOptions, Expectation, Key, MutationId, Rejection, Reje
 import { decodeChange, decodeKey, encodeChange, type Json, type WireChange } from '../capture/wire.js';
 import type { Contract } from '../contract/model.js';
 import type { UnappliedEdit } from '../core/core-draft.js';
-import type { Check, Edited, Operation } from '../core/core-types.js';
+import type { Check, EditResult, Operation } from '../core/core-types.js';
 import { defined } from '../defined.js';
 import { StoreError, invalid } from '../errors.js';
 import type { Platform } from '../sync/platform.js';
 import { Callbacks } from './callbacks.js';
 import { cellPath, shown, type Drafts } from './drafts.js';
-import type { Loaded } from './loaded.js';
+import type { LoadedProject } from './loaded.js';
 import type { WritePath } from './writing.js';
 
 /** A decoded mutation message without its type and id. */
 export type Mutation = RejectedEdit['mutation'];
 
 export interface RejectedHost {
-  readonly loaded: Loaded;
+  readonly loaded: LoadedProject;
   readonly platform: Platform;
   readonly writing: WritePath;
   readonly localDrafts: Drafts;
@@ -35,7 +35,7 @@ export class Rejected implements RejectedEdits {
     const { changes = [], call, args = {}, missing, expect } = mutation;
     const options: WriteOptions = defined({ tag, missing, expect: expect?.map(expectationOf) });
     const { loaded, writing } = this.host;
-    const edit = (check: Check): Edited => loaded.core.edit((writer) => writer.applyAll(changes.map(operationOf).map(loaded.present)), check);
+    const edit = (check: Check): EditResult => loaded.core.edit((writer) => writer.applyAll(changes.map(operationOf).map(loaded.present)), check);
     const sent = call === undefined ? writing.write('local', options, edit)?.sent ?? writing.noOp() : writing.call(call, args);
     this.drop(id);
     return sent;

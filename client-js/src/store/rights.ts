@@ -10,14 +10,14 @@ import type { Change, Row } from '../core/core-types.js';
 import { StoreError } from '../errors.js';
 import type { Place } from '../paths/place.js';
 import { readRow } from '../paths/read-tree.js';
-import type { Loaded } from './loaded.js';
+import type { LoadedProject } from './loaded.js';
 
-type Who = Pick<Status, 'user' | 'role' | 'edits'>;
+type Identity = Pick<Status, 'user' | 'role' | 'edits'>;
 /** The values of a property before and after a change. */
 type CellValues = (table: Table, key: Key, column: string) => Value[];
 
 export class Rights {
-  constructor(private readonly loaded: Loaded, private readonly who: Who) {}
+  constructor(private readonly loaded: LoadedProject, private readonly who: Identity) {}
 
   /** Whether the user may write anything. */
   get any(): boolean {

@@ -9,14 +9,14 @@ import type {
   Draft, DraftOptions, Outcome, Sender, Sent, Status, Store, SubscribeOptions, Tree, Transaction, Unsubscribe, Value, WriteOptions,
 } from '../api.js';
 import { keyText } from '../capture/wire.js';
-import type { ServerCommit, Rebased } from '../core/core-types.js';
+import type { ServerCommit, RebaseResult } from '../core/core-types.js';
 import { defined } from '../defined.js';
 import { withPaths } from '../paths/error-paths.js';
 import { changedPaths } from '../paths/build-paths.js';
 import type { DescribeChange } from '../reactive/reactive.js';
 import { Subscriptions, type PathCallback, type QueryCallback, type RowsCallback } from '../reactive/subscriptions.js';
 import type { Link } from '../sync/link.js';
-import type { Who } from '../sync/server-messages.js';
+import type { Identity } from '../sync/server-messages.js';
 import type { Outbox, StoredPush } from '../sync/outbox.js';
 import type { Platform } from '../sync/platform.js';
 import { mustFit } from '../sync/text.js';
@@ -24,7 +24,7 @@ import { memo } from '../memo.js';
 import { Callbacks } from './callbacks.js';
 import { INTERNALS, type WindowChannel } from './internals.js';
 import { Drafts } from './drafts.js';
-import type { Loaded } from './loaded.js';
+import type { LoadedProject } from './loaded.js';
 import { StorePresence } from './presence.js';
 import { query, rejectWriting } from './queries.js';
 import { aboutBatch, hitsOf, isOf } from './change-origin.js';
@@ -52,18 +52,18 @@ export class LiveStore implements Store {
   readonly rejected: Rejected;
   /** Actions that wait until the changefeed has reached a version. */
   private waiting: { version: number; act: () => void }[] = [];
-  private reported: Pick<Status, 'connection' | 'error' | 'storage'> & Who;
+  private reported: Pick<Status, 'connection' | 'error' | 'storage'> & Identity;
   /** Set by `open.ts`, which creates both objects. */
   link!: Link;
   /** Set if the project is kept on the device. */
   channel: WindowChannel | undefined;
 
   constructor(
-    public loaded: Loaded,
+    public loaded: LoadedProject,
     private readonly engine: string,
     readonly outbox: Outbox,
     readonly platform: Platform,
-    who: Who,
+    who: Identity,
   ) {
     this.reported = { connection: 'connecting', storage: 'memory', ...who };
     this.subscriptions = new Subscriptions(() => this.loaded, (fn) => platform.frame(fn));
@@ -201,7 +201,7 @@ export class LiveStore implements Store {
     if (this.onStatus.size > 0) this.onStatus.emit(this.status);
   }
 
-  step<T extends Pick<Rebased, 'touched'>>(fn: () => T, origin: 'draft' | 'remote' = 'draft'): T {
+  step<T extends Pick<RebaseResult, 'touched'>>(fn: () => T, origin: 'draft' | 'remote' = 'draft'): T {
     const stepped = this.writing.guarded(fn);
     this.notify(stepped, () => ({ origin }));
     return stepped;
@@ -263,7 +263,7 @@ export class LiveStore implements Store {
     return { cursor, digest, epoch, contract: contract.hash };
   }
 
-  welcome(who: Who): void {
+  welcome(who: Identity): void {
     this.reported = { ...this.reported, ...who };
     this.onStatus.emit(this.status);
     this.presence.welcome();
@@ -325,7 +325,7 @@ export class LiveStore implements Store {
    * Replaces the loaded project after a reload. Pending mutations and drafts are moved to it, and subscribers are told
    * about all differences.
    */
-  replace(fresh: Loaded): void {
+  replace(fresh: LoadedProject): void {
     const before = this.loaded;
     // `adopt` reads the contract again, and translates from this one.
     fresh.contract = before.contract;
@@ -339,7 +339,7 @@ export class LiveStore implements Store {
     this.onStatus.emit(this.status);
   }
 
-  private rebased(rebased: Rebased, about: DescribeChange): void {
+  private rebased(rebased: RebaseResult, about: DescribeChange): void {
     if (!rebased.schema) return this.notify(rebased, about);
     this.subscriptions.renew(about);
     this.localDrafts.update(new Map());
@@ -364,7 +364,7 @@ export class LiveStore implements Store {
     this.rejected.skipped(mutationOf(push), id, (table, key) => this.loaded.core.row(table, key) === undefined);
   }
 
-  notify({ touched }: Pick<Rebased, 'touched'>, about: DescribeChange): void {
+  notify({ touched }: Pick<RebaseResult, 'touched'>, about: DescribeChange): void {
     this.subscriptions.notify(hitsOf(touched), about);
     this.localDrafts.update(touched);
   }

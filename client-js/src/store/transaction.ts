@@ -9,7 +9,7 @@ import { keySegment } from '../paths/key.js';
 import type { Place } from '../paths/place.js';
 import type { Target } from '../paths/target.js';
 import { deletePlace, insertRow, setPlace, keyToJson } from '../paths/write-tree.js';
-import type { Loaded } from './loaded.js';
+import type { LoadedProject } from './loaded.js';
 import { query } from './queries.js';
 
 export class TransactionBody implements Transaction {
@@ -17,7 +17,7 @@ export class TransactionBody implements Transaction {
   private readonly lastOrders: Target['lastOrders'] = new Map();
 
   constructor(
-    private readonly loaded: Loaded,
+    private readonly loaded: LoadedProject,
     private readonly writer: Writer,
     private readonly newId: () => string,
   ) {}

@@ -1,20 +1,20 @@
 /** Does the work in advance that would make a user's first edit slow (SPEC S417). */
 import type { Key } from '../api.js';
 import { quoted } from '../capture/quote-sql.js';
-import type { Check, Edited } from '../core/core-types.js';
+import type { Check, EditResult } from '../core/core-types.js';
 import { attempt, invalid } from '../errors.js';
 import { changedPaths } from '../paths/build-paths.js';
 import { Subscriptions } from '../reactive/subscriptions.js';
 import { Outbox } from '../sync/outbox.js';
 import { hitsOf } from './change-origin.js';
-import type { Loaded } from './loaded.js';
+import type { LoadedProject } from './loaded.js';
 import type { WritePath } from './writing.js';
 
 /**
  * Installs the capture triggers, then changes one text and one number in dry runs. Browsers compile each function of the
  * client and of SQLite at its first call.
  */
-export function warmUp(loaded: Loaded, writing: WritePath): void {
+export function warmUp(loaded: LoadedProject, writing: WritePath): void {
   const { core, db, contract } = loaded;
   core.prepareCapture();
   db.get('SELECT ?', [0.5]); // compiles the code for fractions, in case the row has only integers
@@ -32,10 +32,10 @@ export function warmUp(loaded: Loaded, writing: WritePath): void {
 }
 
 /** Uses subscriptions and an outbox of its own, so that the store notices nothing. Always throws. */
-function dryRun(loaded: Loaded, writing: WritePath, path: string, value: string | number): void {
+function dryRun(loaded: LoadedProject, writing: WritePath, path: string, value: string | number): void {
   const subscriptions = new Subscriptions(() => loaded, () => undefined), outbox = new Outbox('', '');
   subscriptions.path(path, () => undefined);
-  writing.write('local', {}, (check: Check): Edited => loaded.core.edit((writer) => writing.body(writer).run((t) => t.set(path, value)), (edited) => {
+  writing.write('local', {}, (check: Check): EditResult => loaded.core.edit((writer) => writing.body(writer).run((t) => t.set(path, value)), (edited) => {
     check(edited);
     outbox.add('');
     outbox.markSent(outbox.next(1)!.id);

@@ -3,7 +3,7 @@
  * are called.
  */
 import type { Outcome, Sent, WriteOptions } from '../api.js';
-import type { Change, Check, Edited, Writer } from '../core/core-types.js';
+import type { Change, Check, EditResult, Writer } from '../core/core-types.js';
 import { defined } from '../defined.js';
 import { StoreError, invalid } from '../errors.js';
 import { withPaths } from '../paths/error-paths.js';
@@ -13,7 +13,7 @@ import type { Platform } from '../sync/platform.js';
 import { textOf } from '../sync/text.js';
 import { Callbacks } from './callbacks.js';
 import type { AddedMutation } from './internals.js';
-import type { Loaded } from './loaded.js';
+import type { LoadedProject } from './loaded.js';
 import { pushBody, validateOptions } from './push.js';
 import type { Rights } from './rights.js';
 import type { SharedRevision } from './revision.js';
@@ -21,14 +21,14 @@ import { TransactionBody, asStoreError } from './transaction.js';
 
 /** What writing needs from its store. */
 export interface WritingHost {
-  readonly loaded: Loaded;
+  readonly loaded: LoadedProject;
   readonly closed: boolean;
   readonly rights: Rights;
   readonly platform: Pick<Platform, 'randomHex'>;
   /** The outbox has a new mutation to send. */
   added(): void;
   /** Notifies subscribers of an edit. */
-  notify(edited: Edited, about: DescribeChange): void;
+  notify(edited: EditResult, about: DescribeChange): void;
 }
 
 export class WritePath {
@@ -45,7 +45,7 @@ export class WritePath {
    * The message is encoded while the edit can still be rolled back, so a mutation that cannot be sent leaves no
    * changes. `draft`: the one that this closes.
    */
-  write(origin: AddedMutation['origin'], options: WriteOptions, edit: (check: Check) => Edited, draft?: SharedRevision): { sent: Sent; changes: Change[] } | undefined {
+  write(origin: AddedMutation['origin'], options: WriteOptions, edit: (check: Check) => EditResult, draft?: SharedRevision): { sent: Sent; changes: Change[] } | undefined {
     this.mustBeWritable(options);
     const { rights, loaded: { core, contract, rules, db } } = this.host;
     let body: string | undefined;

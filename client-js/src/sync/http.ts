@@ -3,7 +3,7 @@
  */
 import type { OpenOptions } from '../api.js';
 import { StoreError } from '../errors.js';
-import { identity, readRejection, type Who } from './server-messages.js';
+import { identity, readRejection, type Identity } from './server-messages.js';
 import type { Fetch } from './platform.js';
 import type { Servers } from './servers.js';
 
@@ -38,7 +38,7 @@ export class Http {
   }
 
   /** Loads the whole database. The file contains its version; the header only repeats it. */
-  async file(project: string): Promise<{ bytes: Uint8Array<ArrayBuffer>; who: Who; loaded: string | undefined }> {
+  async file(project: string): Promise<{ bytes: Uint8Array<ArrayBuffer>; who: Identity; loaded: string | undefined }> {
     return this.request('GET', `/projects/${encodeURIComponent(project)}/db`, async (response) => {
       const rights = JSON.parse(response.headers.get('sharelite-rights') ?? '{}') as Json;
       const bytes = new Uint8Array(await response.arrayBuffer());

@@ -2,7 +2,7 @@
  * The websocket connection to the server: connects, reconnects and resumes the changefeed.
  *
  * It does not interpret rows. Messages go to `Hooks`. If a hook throws, or a message contradicts earlier ones, the
- * local rows do not match the server's, and `distrust` is called.
+ * local rows do not match the server's, and `reload` is called.
  */
 import type { Connection, Outcome, Sender, Status, Tree } from '../api.js';
 import type { ServerCommit } from '../core/core-types.js';
@@ -11,20 +11,20 @@ import { Alarms } from './alarms.js';
 import { Backoff } from './backoff.js';
 import { IncomingFeed } from './feed.js';
 import type { Http, Token } from './http.js';
-import { readMessage, type FromServer, type Limits, type Welcome, type Who } from './server-messages.js';
+import { readMessage, type FromServer, type Limits, type Welcome, type Identity } from './server-messages.js';
 import type { Outbox } from './outbox.js';
 import type { Platform, Socket } from './platform.js';
 import type { Servers } from './servers.js';
 import { PushSender } from './push-sender.js';
 import { expiryOf } from './token.js';
 
-export interface Hooks {
+export interface LinkHooks {
   /** The position at which the changefeed should continue. */
   position(): { cursor: number; digest: string; epoch: string; contract: string };
   /** Whether the local rows and edits may be used by this user. */
-  accepts(who: Who): boolean;
+  accepts(who: Identity): boolean;
   /** The authenticated user and their rights, after connecting and whenever they change. */
-  welcome(who: Who): void;
+  welcome(who: Identity): void;
   /** `digest`: digest of the server's log after these commits. `text`: the message that contained them. */
   commits(commits: ServerCommit[], digest: string, text: string): void;
   /** A no-op or rejection. Commits are answered by the changefeed. */
@@ -33,7 +33,7 @@ export interface Hooks {
   signal(topic: string, data: unknown, from: string, by: Sender): void;
   state(connection: Connection, problem: Status['error']): void;
   /** The local rows may not match the server's and must be loaded again. The connection is paused. */
-  distrust(reason: Error): void;
+  reload(reason: Error): void;
 }
 
 export interface ProjectAddress {
@@ -78,7 +78,7 @@ export class Link {
     private readonly token: Token,
     private readonly http: Http,
     private readonly outbox: Outbox,
-    private readonly hooks: Hooks,
+    private readonly hooks: LinkHooks,
   ) {
     this.backoff = new Backoff(() => platform.timers.random());
     this.alarms = new Alarms(platform.timers);
@@ -165,7 +165,7 @@ export class Link {
       else throw new StoreError('reset', `expected \`welcome\`, got \`${message.type}\``);
     } catch (error) {
       this.pause();
-      this.hooks.distrust(error as Error);
+      this.hooks.reload(error as Error);
     }
   }
 

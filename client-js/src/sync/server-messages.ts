@@ -14,11 +14,11 @@ export interface Welcome {
   epoch: string;
   version: number;
   limits: Limits;
-  who: Who;
+  who: Identity;
 }
 
 /** The authenticated user and their rights. */
-export type Who = Pick<Status, 'user' | 'role' | 'edits'>;
+export type Identity = Pick<Status, 'user' | 'role' | 'edits'>;
 
 /** The server's limits that the client must respect, in bytes and counts. */
 export interface Limits { frame: number; in_flight: number; presence: number; signal: number }
@@ -29,7 +29,7 @@ export interface Part { type: 'part'; version: number; part: number; of: number;
 
 export type FromServer =
   | Welcome
-  | { type: 'rights'; who: Who }
+  | { type: 'rights'; who: Identity }
   | Part
   | { type: 'commits'; commits: ServerCommit[]; digest: string }
   | { type: 'rejected'; id: MutationId; version: number; rejection: Rejection; retryAfter: number }
@@ -100,7 +100,7 @@ export function readRejection(json: Json): Rejection {
   return { code: text(json, 'code'), message: String(json.message ?? ''), errors: Array.isArray(json.errors) ? (json.errors as ValidationError[]) : [] };
 }
 
-export function identity(json: Json): Who {
+export function identity(json: Json): Identity {
   return {
     ...(typeof json.user === 'string' ? { user: json.user } : {}),
     ...(Array.isArray(json.edits) ? { edits: json.edits.map(String) } : {}),

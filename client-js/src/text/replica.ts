@@ -30,7 +30,7 @@ export class Replica {
 
   /** undefined if the contract has no property at the path. */
   get place(): LeafPlace | undefined {
-    const place = this.internals.loaded.look(this.path);
+    const place = this.internals.loaded.findOrWarn(this.path);
     return place?.kind === 'leaf' ? place : undefined;
   }
 

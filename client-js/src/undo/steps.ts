@@ -8,7 +8,7 @@ import { sameCell } from '../capture/capture.js';
 import { isSameId, keyText } from '../capture/wire.js';
 import type { Contract } from '../contract/model.js';
 import { renamed } from '../contract/renames.js';
-import { idOf, Net, net, reversed } from '../core/net-changes.js';
+import { idOf, NetChanges, net, reversed } from '../core/net-changes.js';
 import type { Change, MutationId } from '../core/core-types.js';
 
 /** One mutation of a step. */
@@ -35,7 +35,7 @@ export function translateWrite(write: StepMutation, contract: Contract): Change[
 
 /** The net changes of a step, at most one for each row, for this contract. */
 export function changesOf(step: Step, contract: Contract): Change[] {
-  const all = new Net();
+  const all = new NetChanges();
   for (const change of step.writes.flatMap((write) => translateWrite(write, contract))) {
     dropOverwritten(all, change);
     all.add(change);
@@ -44,7 +44,7 @@ export function changesOf(step: Step, contract: Contract): Change[] {
 }
 
 /** If another client wrote in between, the value that this change found becomes the old value. */
-function dropOverwritten({ entries }: Net, change: Change): void {
+function dropOverwritten({ entries }: NetChanges, change: Change): void {
   const entry = entries.get(idOf(change));
   if (entry === undefined || entry.whole || change[0] !== 'u') return;
   for (const column of Object.keys(change[3])) {

@@ -2,13 +2,13 @@
 import { decodeChange, encodeChange } from '../capture/wire.js';
 import type { Contract } from '../contract/model.js';
 import type { MutationId } from '../core/core-types.js';
-import type { Loaded } from '../store/loaded.js';
+import type { LoadedProject } from '../store/loaded.js';
 import { changesOf, translateWrite, type Step } from './steps.js';
 
 /** In characters. Older steps are left out. */
 const MAX_LENGTH = 500_000;
 
-type Project = Pick<Loaded, 'core' | 'contract'>;
+type Project = Pick<LoadedProject, 'core' | 'contract'>;
 
 export interface Stacks { undos: Step[]; redos: Step[] }
 

@@ -4,7 +4,7 @@ import { quoted } from '../capture/quote-sql.js';
 import { encodeKey, keyText, parseKeyText } from '../capture/wire.js';
 import type { Contract, Table } from '../contract/model.js';
 import { where } from '../contract/read-statements.js';
-import type { Touched } from '../core/core-types.js';
+import type { TouchedRows } from '../core/core-types.js';
 import { StoreError } from '../errors.js';
 import { readRow, type RowSource } from '../paths/read-tree.js';
 import { RowRules, type WrittenColumns } from './row-validator.js';
@@ -19,7 +19,7 @@ export class EditRules {
   }
 
   /** Throws StoreError `invalid` or `cycle` with all places. */
-  check(db: RowSource, touched: Touched): void {
+  check(db: RowSource, touched: TouchedRows): void {
     const rows: Row[] = [];
     const errors: ValidationError[] = [];
     for (const [name, keys] of touched) {

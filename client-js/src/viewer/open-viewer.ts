@@ -14,7 +14,7 @@ import { FolderSource, ServerSource, type SnapshotSource } from './snapshot-sour
 import { LazyViewer } from './page-viewer.js';
 
 /** What a viewer needs from the page. Tests replace it. */
-export interface ViewerWorld {
+export interface ViewerEnvironment {
   platform: Partial<Platform>;
   /** Creates the connection to the worker. */
   port(options: ViewerOptions): Port;
@@ -34,7 +34,7 @@ const WORKER_TIMEOUT_MS = 60_000;
 /**
  * `openViewer` with your own environment, for tests and Node. Rejects with StoreError if the viewer cannot be opened.
  */
-export async function openViewerOn(options: ViewerOptions, { platform: overrides, port, sign, seen }: ViewerWorld): Promise<Viewer> {
+export async function openViewerOn(options: ViewerOptions, { platform: overrides, port, sign, seen }: ViewerEnvironment): Promise<Viewer> {
   const platform = world(overrides);
   let viewer: LazyViewer | undefined;
   const calls = new WorkerCalls(port(options), (total) => viewer?.updateTraffic(total));

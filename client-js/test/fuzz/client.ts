@@ -2,7 +2,7 @@
 import { keyText } from '../../src/capture/wire.js';
 import { Core } from '../../src/core/core.js';
 import { CannotApply } from '../../src/core/core-errors.js';
-import type { Touched, Writer } from '../../src/core/core-types.js';
+import type { TouchedRows, Writer } from '../../src/core/core-types.js';
 import type { Db, Engine } from '../../src/engine/types.js';
 import type { Push, Server } from './server.js';
 
@@ -79,9 +79,9 @@ export class Client {
   }
 
   /** Every visible change must be reported as touched; a step that fails must change nothing. */
-  private runChecked(step: () => Touched): void {
+  private runChecked(step: () => TouchedRows): void {
     const before = this.cells();
-    let touched: Touched = new Map();
+    let touched: TouchedRows = new Map();
     try {
       touched = step();
     } catch (error) {
@@ -105,7 +105,7 @@ export class Client {
   }
 }
 
-function isTouched(touched: Touched, cell: string): boolean {
+function isTouched(touched: TouchedRows, cell: string): boolean {
   const [table, key, column] = JSON.parse(cell) as [string, string, string];
   const columns = touched.get(table)?.get(key);
   return columns === 'row' || columns?.has(column) === true;

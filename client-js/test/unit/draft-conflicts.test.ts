@@ -271,7 +271,7 @@ describe.each(ENGINES)('a draft with concurrent edits on $name', (engine) => {
     draft.set('scene/grid/step', 5);
     draft.transact((t) => void t.insert('annotation/a1/points', { id: 'p2' }));
     for (const write of [() => draft.set('annotation/a2/x', 1), () => draft.set('scene/title', 'x'), () => draft.transact((t) => t.sql('UPDATE annotation SET x = 7'))])
-      expect(write).toThrow('is not in this draft, which is of annotation/a1, scene/grid');
+      expect(write).toThrow('is outside the scope of this draft: annotation/a1, scene/grid');
     expect([store.get('annotation/a2/x'), draft.changes.length]).toEqual([0, 3]);
     expect(() => store.draft('nowhere/x')).toThrow('nowhere');
   });
