@@ -1,4 +1,4 @@
-# Sets up what is missing, then runs. Every target can be run again at once; nothing asks the network twice.
+# Each target first installs what it needs. Steps that are up to date are skipped, without network access.
 RUN := @sh scripts/python.sh
 
 .PHONY: install develop demo cluster release docs test test-long bench clean
@@ -25,7 +25,7 @@ develop:      ## like install, and all that the tests need: pytest, linters, a b
 test: develop ## every test of every language, after linters and type checkers
 	@.venv/bin/python scripts/test.py
 
-test-long: develop ## the long tests: fuzz, power cuts and kill rounds in full numbers
+test-long: develop ## the long tests: more seeds, every crash point, many killed nodes
 	@.venv/bin/python scripts/test.py --long
 
 bench: develop ## run all benchmarks and compare the results with their gates

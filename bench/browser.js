@@ -1,7 +1,7 @@
 async ([project, engine]) => {
   const { openStore } = await import('/client/sharelite.js');
 
-  /** Resolves when `awaited` callbacks have come since the last `expect`. */
+  /** Resolves after `awaited` more callbacks. */
   let left = 0, done = () => {};
   const called = () => { if (--left === 0) done(); };
   const expect = (awaited) => { left = awaited; return new Promise((resolve) => { done = resolve; }); };
@@ -10,7 +10,7 @@ async ([project, engine]) => {
   const store = await openStore({ project, engine });
   const open = performance.now() - opening;
 
-  /** Milliseconds from each of `times` edits to the last callback that it concerns, queue emptied in between. */
+  /** Makes `times` edits, one at a time. Returns the milliseconds from each edit to its last callback. */
   async function timed(times, awaited, path) {
     const measured = [];
     for (let n = 0; n < times + 20; n++) {
@@ -28,7 +28,7 @@ async ([project, engine]) => {
   const edit = await timed(200, 300, 'node/n7/x');
   stops.forEach((stop) => stop());
 
-  /** 300 rows, 150 lists, 40 counts, 10 joins: a change of x concerns one row and the joins, which all show n7. */
+  /** 300 rows, 150 lists, 40 counts, 10 joins: a change of x affects one row and the joins, which all show n7. */
   const first = [];
   const query = (sql, params, callback) => first.push(new Promise((resolve) => {
     let known = false;

@@ -6,7 +6,7 @@ async ([project, engine, points, sizes]) => {
     return { p50: at(0.5), p99: at(0.99), p95: at(0.95) };
   };
 
-  /** A socket that counts and can hold what goes out, and what comes in. */
+  /** A socket that counts messages and can hold them back in both directions. */
   const wire = { pushes: 0, messages: 0, holding: false, out: [], in: [] };
   const socketOf = (watched) => (url) => {
     const socket = new WebSocket(url);
@@ -37,7 +37,7 @@ async ([project, engine, points, sizes]) => {
     for (const path of paths) { const n = +path.slice(6); buffer[n * 3] = store.get(`${path}/${fields[0]}`) ?? 0; }
   });
 
-  /** 120 updates a second for 2.5 s: what each takes of the main thread, observers and buffer included. */
+  /** 120 updates a second for 2.5 s: measures the main-thread time of each, including observers and buffer. */
   const draft = store.draft('item/k7');
   draft.set(`item/k7/${fields[0]}`, 0.5);
   draft.cancel();

@@ -1,6 +1,6 @@
 /**
- * The build for pages without a bundler: the store in one file, the viewer in another that loads none of it, the workers
- * of both, and beside them the engines' .wasm. The library is built by tsc.
+ * Builds the bundles for pages without a bundler: the store, the viewer (which does not load the store) and their
+ * workers. Copies the engines' .wasm files next to them. tsc builds the library itself.
  */
 import { copyFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
@@ -8,7 +8,7 @@ import { defineConfig, type Plugin } from 'vite';
 
 const here = (path: string): string => fileURLToPath(new URL(path, import.meta.url));
 
-/** By `--mode`. The first one empties the folder. */
+/** The bundle for each `--mode`. `production` runs first and empties the output folder. */
 const FILES: Record<string, { entry: string; file: string }> = {
   production: { entry: 'src/index.ts', file: 'sharelite.js' },
   viewer: { entry: 'src/viewer.ts', file: 'viewer.js' },
@@ -16,12 +16,12 @@ const FILES: Record<string, { entry: string; file: string }> = {
   'device-worker': { entry: 'src/worker/start-device-worker.ts', file: 'device-worker.js' },
 };
 
-/** Files that a script looks for beside itself; left to run time, or they would end up inside as base64. */
-function besideTheScript(): Plugin {
+/** Resolves workers and .wasm files at run time, relative to the script. Vite would inline them as base64. */
+function externalAssets(): Plugin {
   return {
-    name: 'beside-the-script',
+    name: 'external-assets',
     enforce: 'pre',
-    // Who joins needs the store: it is the other file, loaded then.
+    // `viewer.join()` loads the store's bundle on demand.
     resolveId: (source, importer) => (source === '../store/open-store.js' && importer?.endsWith('src/viewer/open-viewer.ts') ? { id: './sharelite.js', external: true } : null),
     transform: (code, id) => {
       if (/sqlite-wasm-browser|src\/engine\/sqljs/.test(id))
@@ -39,7 +39,7 @@ function besideTheScript(): Plugin {
 export default defineConfig(({ mode }) => {
   const { entry, file } = FILES[mode]!;
   return {
-    plugins: [besideTheScript()],
+    plugins: [externalAssets()],
     build: {
       outDir: 'dist/browser',
       emptyOutDir: mode === 'production',

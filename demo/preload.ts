@@ -1,18 +1,17 @@
 /**
- * What the page needs soon is asked for with the page itself, not one after the other as each script finds out: the
- * engine's chunks and its WebAssembly, the page around the project, the land, the borders and the letters. They stand
- * behind the entry, for a browser fetches six things at a time and the entry asks for the project. What is fetched by a
- * script is named `crossorigin`, or the browser would fetch it twice.
+ * Adds preload links, so that the browser requests the engine, the page's scripts, the map data and the fonts in parallel.
+ * The links follow the entry script, which requests the project: browsers load only six files at a time. Without
+ * `crossorigin`, files that a script fetches would be downloaded twice.
  */
 import type { HtmlTagDescriptor, Plugin, Rolldown } from 'vite';
 
 type Bundle = Rolldown.OutputBundle;
 
-/** By the name of its source: the copy on the device, the engine that is loaded if the address names none, and the page. */
-const SOON = /device\/device|engine\/sqlite-wasm-browser|src\/app\/page\./;
+/** Source modules whose chunks are preloaded: the device store, the default engine and the page. */
+const PRELOADED_MODULES = /device\/device|engine\/sqlite-wasm-browser|src\/app\/page\./;
 const FETCHED = /\.wasm$|\.png$|\.bin$/;
-/** Those that names of places are written in, see App.tsx. */
-const LETTERS = /inter-(latin|latin-ext|vietnamese)-wght/;
+/** The font subsets that place names need; see App.tsx. */
+const FONTS = /inter-(latin|latin-ext|vietnamese)-wght/;
 
 export function preload(): Plugin {
   return {
@@ -24,17 +23,17 @@ export function preload(): Plugin {
 function tags(bundle: Bundle): HtmlTagDescriptor[] {
   const fetched = Object.keys(bundle).filter((file) => FETCHED.test(file) && !file.includes('sql-wasm'));
   const engine = fetched.filter((file) => file.endsWith('.wasm')), rest = fetched.filter((file) => !file.endsWith('.wasm'));
-  const letters = Object.keys(bundle).filter((file) => LETTERS.test(file));
+  const fonts = Object.keys(bundle).filter((file) => FONTS.test(file));
   return [
     ...engine.map((href) => link({ rel: 'preload', as: 'fetch', href })),
-    ...soonChunks(bundle).map((href) => link({ rel: 'modulepreload', href })),
+    ...preloadedChunks(bundle).map((href) => link({ rel: 'modulepreload', href })),
     ...rest.map((href) => link({ rel: 'preload', as: 'fetch', href })),
-    ...letters.map((href) => link({ rel: 'preload', as: 'font', type: 'font/woff2', href })),
+    ...fonts.map((href) => link({ rel: 'preload', as: 'font', type: 'font/woff2', href })),
   ];
 }
 
-/** The chunks with these sources in them, and what they import. */
-function soonChunks(bundle: Bundle): string[] {
+/** The chunks that contain the preloaded modules, and their imports. */
+function preloadedChunks(bundle: Bundle): string[] {
   const found = new Set<string>();
   const add = (file: string): void => {
     const chunk = bundle[file];
@@ -42,7 +41,7 @@ function soonChunks(bundle: Bundle): string[] {
     found.add(file);
     chunk.imports.forEach(add);
   };
-  for (const chunk of Object.values(bundle)) if (chunk.type === 'chunk' && chunk.moduleIds.some((id) => SOON.test(id))) add(chunk.fileName);
+  for (const chunk of Object.values(bundle)) if (chunk.type === 'chunk' && chunk.moduleIds.some((id) => PRELOADED_MODULES.test(id))) add(chunk.fileName);
   return [...found];
 }
 

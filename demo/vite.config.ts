@@ -9,7 +9,7 @@ const SERVER = 'http://127.0.0.1:8080';
 
 const CONTRACT = 'annotation.schema.json', WORKER = 'service-worker.js';
 
-/** The contract beside the page, so that a wheel has it. */
+/** Copies the contract next to the page, so that the wheel includes it. */
 function contract(): Plugin {
   const source = (): string => readFileSync(new URL(`../contracts/${CONTRACT}`, import.meta.url), 'utf8');
   return { name: 'contract', generateBundle() { this.emitFile({ type: 'asset', fileName: CONTRACT, source: source() }); } };
@@ -36,11 +36,11 @@ const serviceWorker = (): UserConfig => ({
 });
 
 export default defineConfig(({ mode }) => mode === 'service-worker' ? serviceWorker() : {
-  // Relative: a proxy may show the server below a path.
+  // Relative: a proxy may serve Sharelite below a path.
   base: './',
   plugins: [react(), contract(), preload()],
   build: { outDir: OUT, emptyOutDir: true, target: 'es2022', assetsInlineLimit: 0, chunkSizeWarningLimit: 900 },
-  // The client lies beside the demo with a React of its own for its tests.
+  // The linked client package has its own copy of React for its tests.
   resolve: { dedupe: ['react'] },
   worker: { format: 'es' },
   optimizeDeps: { exclude: ['sharelite', '@sqlite.org/sqlite-wasm'] },

@@ -1,5 +1,5 @@
 #!/bin/sh
-# Runs its arguments with the first Python that is new enough; the only thing here that a machine must have by itself.
+# Runs its arguments with the first Python that is new enough. Python itself must already be installed.
 for python in "${PYTHON:-python3}" python3.14 python3.13 python3.12 python3.11; do
   if "$python" -c 'import sys; sys.exit(sys.version_info < (3, 11))' 2>/dev/null; then
     exec "$python" "$@"

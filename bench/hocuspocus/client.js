@@ -1,5 +1,5 @@
 // A client that writes at a steady rate, and its subscribers: node client.js PORT SUBSCRIBERS RATE SECONDS
-// Prints the milliseconds from each write to each observer, as JSON; a write that a later one overtook is not seen.
+// Prints the milliseconds from each write to each observer, as JSON; writes that a later one replaced are not counted.
 import { HocuspocusProvider, HocuspocusProviderWebsocket } from '@hocuspocus/provider';
 import WebSocket from 'ws';
 import { Doc } from 'yjs';

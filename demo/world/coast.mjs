@@ -1,16 +1,16 @@
 /** Distances to the coast on a grid over the whole world (equirectangular, north up), in pixels; negative at sea. */
 
-/** `rings`: closed lines of [lon, lat] around land, and around water in it. Farther than `reach` is all the same. */
+/** `rings`: closed lines of [lon, lat] around land and lakes. Distances are clamped to `reach`. */
 export function signedDistance(rings, width, height, reach) {
   const distance = new Float32Array(width * height).fill(reach);
   const rows = Array.from({ length: height }, () => []), dateline = [];
   for (const ring of rings) {
-    // No point lies on the date line itself, which has two names.
+    // The offset keeps points off the date line, where -180 and 180 are the same longitude.
     const line = ring.map(([lon, lat]) => [(((lon + 180 + 1e-6) / 360) * width) % width, ((90 - lat) / 180) * height]);
     for (let k = 1; k < line.length; k++) {
       const a = line[k - 1];
       let b = line[k];
-      // The short way, which may lead over the date line.
+      // Take the shorter way, which may cross the date line.
       if (Math.abs(b[0] - a[0]) > width / 2) {
         b = [b[0] + (b[0] < a[0] ? width : -width), b[1]];
         const edge = b[0] < a[0] ? 0 : width;
@@ -22,7 +22,7 @@ export function signedDistance(rings, width, height, reach) {
   }
   rows.forEach((row, y) => {
     row.sort((a, b) => a - b);
-    // From the north pole, which is sea, down the date line, and then along the row: each line is a coast.
+    // Even-odd rule: count the coasts from the North Pole (sea) down the date line, then along the row.
     const before = dateline.filter((at) => at < y + 0.5).length;
     for (let x = 0, k = 0; x < width; x++) {
       while (k < row.length && row[k] <= x + 0.5) k++;
@@ -32,7 +32,7 @@ export function signedDistance(rings, width, height, reach) {
   return distance;
 }
 
-/** Where the side from a to b crosses the middles of rows. */
+/** Records where the edge from a to b crosses the centre line of each row. */
 function cross([ax, ay], [bx, by], rows, width) {
   const [top, bottom] = ay < by ? [ay, by] : [by, ay];
   for (let y = Math.ceil(top - 0.5); y + 0.5 < bottom; y++) rows[y]?.push((ax + ((y + 0.5 - ay) / (by - ay)) * (bx - ax) + width) % width);

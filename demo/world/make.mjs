@@ -1,10 +1,10 @@
 /**
- * Draws the ground of the demo from Natural Earth (public domain), as the package `world-atlas` has it:
+ * Generates the demo's map data from Natural Earth (public domain), as packaged in `world-atlas`:
  *
  *   npm install --no-save world-atlas topojson-client && node world/make.mjs
  *
- * writes src/world/land.png (how far from the coast each place lies, land above the middle: so its edge stays sharp at
- * every zoom) and src/world/borders.bin (lines between countries).
+ * Writes src/world/land.png, a signed distance field that keeps coasts sharp at every zoom (land is brighter than
+ * middle grey), and src/world/borders.bin, the borders between countries.
  */
 import fs from 'node:fs';
 import { createRequire } from 'node:module';
@@ -13,9 +13,9 @@ import { grayPng } from './png.mjs';
 import { signedDistance } from './coast.mjs';
 
 const WIDTH = 4096, HEIGHT = 2048;
-/** Pixels on both sides of the coast in which distances differ, and how many steps there are between. */
+/** The range of the distance field on each side of the coast in pixels, and its number of grey levels. */
 const REACH = 4, STEPS = 64;
-/** Degrees; what differs less from a straight line cannot be seen. */
+/** In degrees. Smaller deviations from a straight line are invisible. */
 const TOLERANCE = 0.04;
 
 const world = JSON.parse(fs.readFileSync(createRequire(import.meta.url).resolve('world-atlas/countries-50m.json'), 'utf8'));
@@ -30,7 +30,7 @@ const lines = mesh(world, countries, (a, b) => a !== b).coordinates.map((line) =
 fs.writeFileSync(new URL('borders.bin', out), encode(lines));
 console.log(`${lines.length} lines of ${lines.flat().length} points`);
 
-/** Douglas and Peucker. */
+/** The Douglas-Peucker algorithm. */
 function simplify(line, tolerance) {
   if (line.length < 3) return line;
   const [a, b] = [line[0], line.at(-1)];
