@@ -53,11 +53,16 @@ export function App({ opening: first }: { opening: PendingProject }): ReactEleme
       await Promise.all([prepared, nextFrame()]);
       if (!open) return;
       await services.world.open();
+      if (!open) return;
       setHasScene(true);
       await nextFrame();
       if (open) await services.world.annotations.openLabels().catch((error: unknown) => { if (open) toasts.notify(reason(error), 'problem'); });
     };
-    run().catch((error: unknown) => { setApp(undefined); setFailure(error); });
+    run().catch((error: unknown) => {
+      if (!open) return; // the user has switched from the viewer to editing, which closes the viewer
+      setApp(undefined);
+      setFailure(error);
+    });
     return () => { open = false; cleanups.reverse().forEach((cleanup) => cleanup()); };
   }, [opening, toasts]);
   return (
