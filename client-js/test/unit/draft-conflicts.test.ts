@@ -278,7 +278,7 @@ describe.each(ENGINES)('a draft with concurrent edits on $name', (engine) => {
 
   it('restricts nested drafts to its scope (S95)', async () => {
     const { draft } = await setUp([A1, 'scene/grid']);
-    expect(() => draft.draft(['annotation/a1/points', 'annotation/a2'])).toThrow('annotation/a2 is not in this draft');
+    expect(() => draft.draft(['annotation/a1/points', 'annotation/a2'])).toThrow('annotation/a2 is outside the scope of this draft');
     expect([draft.draft('annotation/a1/points').scope, draft.draft([]).scope]).toEqual([['annotation/a1/points'], [A1, 'scene/grid']]);
   });
 

@@ -103,7 +103,7 @@ it('a draft with an invalid value cannot be saved and stores nothing of it (S253
   draft.set('sign/s/weight', 'wide');
   draft.revert('sign/s');
   expect([draft.errors, draft.save(), server.pushes]).toEqual([[], undefined, []]);
-  expect(() => store.draft('sign/s').set('sign/t/weight', NaN)).toThrow('is not in this draft');
+  expect(() => store.draft('sign/s').set('sign/t/weight', NaN)).toThrow('is outside the scope of this draft');
 });
 
 describe('the bindings', () => {
