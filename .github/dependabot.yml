@@ -10,7 +10,7 @@ updates:
     ignore:
       - dependency-name: pysyncobj
   - package-ecosystem: npm
-    directories: ["/*"]
+    directories: [/]
     schedule: { interval: weekly }
     cooldown: { default-days: 7 }
     groups:

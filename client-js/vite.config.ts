@@ -30,8 +30,7 @@ function externalAssets(): Plugin {
       return id.endsWith('src/viewer.ts') ? code.replace("'./worker/start-viewer-worker.js'", '/* @vite-ignore */ "./viewer-worker.js"') : null;
     },
     writeBundle: () => {
-      copyFileSync(here('node_modules/@sqlite.org/sqlite-wasm/dist/sqlite3.wasm'), here('dist/browser/sqlite3.wasm'));
-      copyFileSync(here('node_modules/sql.js/dist/sql-wasm-browser.wasm'), here('dist/browser/sql-wasm.wasm'));
+      for (const file of ['sqlite3.wasm', 'sql-wasm.wasm']) copyFileSync(here(`dist/engine/${file}`), here(`dist/browser/${file}`));
     },
   };
 }

@@ -15,9 +15,7 @@ export default defineConfig({
       output: { entryFileNames: ({ name }) => (name === 'import' ? 'import.js' : 'assets/[name]-[hash].js') },
     },
   },
-  // The client has a React of its own for its tests.
-  resolve: { dedupe: ['react'] },
   worker: { format: 'es' },
   optimizeDeps: { exclude: ['sharelite', '@sqlite.org/sqlite-wasm'] },
-  server: { fs: { allow: ['.', '../client-js'] }, proxy: { '^/(v1|readyz|docs|demo|openapi)': { target: 'http://127.0.0.1:8080', ws: true } } },
+  server: { proxy: { '^/(v1|readyz|docs|demo|openapi)': { target: 'http://127.0.0.1:8080', ws: true } } },
 });

@@ -40,8 +40,6 @@ export default defineConfig(({ mode }) => mode === 'service-worker' ? serviceWor
   base: './',
   plugins: [react(), contract(), preload()],
   build: { outDir: OUT, emptyOutDir: true, target: 'es2022', assetsInlineLimit: 0, chunkSizeWarningLimit: 900 },
-  // The linked client package has its own copy of React for its tests.
-  resolve: { dedupe: ['react'] },
   worker: { format: 'es' },
   optimizeDeps: { exclude: ['sharelite', '@sqlite.org/sqlite-wasm'] },
   server: { proxy: { '/v1': { target: SERVER, ws: true }, '/client': SERVER } },

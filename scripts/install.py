@@ -26,7 +26,8 @@ STATIC = ROOT / "server/static"
 #: The locked versions that all tests use; `--newest` regenerates the file.
 CONSTRAINTS = ROOT / "scripts/constraints.txt"
 #: The inputs of a package's build; everything else in its folder is output or a test.
-SOURCES = ("src", "scripts", "index.html", "package.json", "package-lock.json", "*.config.*", "tsconfig*.json")
+SOURCES = ("src", "scripts", "index.html", "package.json", "*.ts", "tsconfig*.json")
+NPM_LOCK = ROOT / "package-lock.json"
 DOCS_SOURCES = (
     *("*.md", "*/*.md", "server/*/*.md", "docs/**/*", "demo/pictures/*"),
     *("contracts/*", "examples/*", "server/**/*.py", "scripts/docs_site/**/*"),
@@ -45,11 +46,10 @@ def main() -> None:
     node, purpose = node_version(), "test" if arguments.for_tests or arguments.newest else "demo"
     with ThreadPoolExecutor(2) as pool:
         python = pool.submit(install_environment, purpose, arguments.newest)
-        install_node_package(ROOT / "client-js", node, with_dev=True)
+        install_workspace(node)
+        build_package(ROOT / "client-js", node)
         python.result()
-        others = [
-            pool.submit(install_node_package, ROOT / name, node, purpose == "test") for name in ("demo", "console")
-        ]
+        others = [pool.submit(build_package, ROOT / name, node) for name in ("demo", "console")]
         others += [
             pool.submit(work)
             for work in ([pack_places] if arguments.without_docs else [build_documentation, pack_places])
@@ -127,27 +127,22 @@ def node_version() -> str:
     return found
 
 
-def install_node_package(folder: Path, node: str, with_dev: bool) -> None:
-    """Install and build a package, and copy the result to where the server finds it. `with_dev`: also its
-    devDependencies, which the demo and the console need only for checks."""
-    name, locks = folder.name, [folder / "package.json", folder / "package-lock.json"]
-    install = [
-        "npm",
-        "ci",
-        "--no-audit",
-        "--no-fund",
-        "--loglevel=error",
-        "--include=dev" if with_dev else "--omit=dev",
-    ]
+def install_workspace(node: str) -> None:
+    """Install the npm packages of client, console and demo."""
+    install = ["npm", "ci", "--no-audit", "--no-fund", "--loglevel=error", "--include=dev"]
     step(
-        f"{name}-packages",
-        digest(locks, f"{node} {platform.machine()} {ROOT}"),
-        [folder / "node_modules/.package-lock.json", *([folder / "node_modules/typescript"] if with_dev else [])],
-        lambda: run(install, f"installing the packages of {name}", folder),
+        "npm",
+        digest([NPM_LOCK, ROOT / "package.json", *ROOT.glob("*/package.json")], f"{node} {platform.machine()} {ROOT}"),
+        [ROOT / "node_modules/.package-lock.json"],
+        lambda: run(install, "installing the npm packages"),
     )
-    target = STATIC / ("client" if name == "client-js" else name)
-    sources = {*source_files(folder), *source_files(ROOT / "client-js")}
-    step(f"{name}-build", digest(sources, node), [target], lambda: build(folder, target))
+
+
+def build_package(folder: Path, node: str) -> None:
+    """Build a package of the workspace, and put the result where the server finds it."""
+    target = STATIC / ("client" if folder.name == "client-js" else folder.name)
+    sources = {NPM_LOCK, *source_files(folder), *source_files(ROOT / "client-js")}
+    step(f"{folder.name}-build", digest(sources, node), [target], lambda: build(folder, target))
 
 
 def build(folder: Path, target: Path) -> None:

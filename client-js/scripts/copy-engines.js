@@ -2,9 +2,9 @@
 import { copyFileSync, readFileSync, readdirSync, writeFileSync } from 'node:fs';
 
 const engines = new URL('../dist/engine/', import.meta.url);
-const official = new URL('../node_modules/@sqlite.org/sqlite-wasm/dist/', import.meta.url);
+const official = new URL('dist/', import.meta.resolve('@sqlite.org/sqlite-wasm/package.json'));
 
-copyFileSync(new URL('../node_modules/sql.js/dist/sql-wasm-browser.wasm', import.meta.url), new URL('sql-wasm.wasm', engines));
+copyFileSync(new URL(import.meta.resolve('sql.js/dist/sql-wasm-browser.wasm')), new URL('sql-wasm.wasm', engines));
 copyFileSync(new URL('sqlite3.wasm', official), new URL('sqlite3.wasm', engines));
 copyFileSync(new URL('LICENSE.md', official), new URL('sqlite-wasm-browser.LICENSE.md', engines));
 

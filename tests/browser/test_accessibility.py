@@ -9,7 +9,7 @@ from tests.browser.conftest import TIMEOUT, Open
 from tests.support.scene_editor import Scene
 from tests.support.server_process import ROOT, RunningServer
 
-AXE = (ROOT / "demo/node_modules/axe-core/axe.min.js").read_text()
+AXE = (ROOT / "node_modules/axe-core/axe.min.js").read_text()
 #: Maximum number of Tab presses from anywhere to anywhere: twice the number of focusable elements.
 MAX_TABS = 600
 

@@ -224,7 +224,7 @@ def test_there_are_no_machine_specific_paths() -> None:
 
 
 def test_lock_files_name_no_registry() -> None:
-    locks = [path for path in ROOT.glob("*/package-lock.json")]
+    locks = [ROOT / "package-lock.json"]
     assert locks
     hosts = {
         entry["resolved"]

@@ -9,7 +9,7 @@ from pathlib import Path
 
 from tests.support.contract_files import CONTRACTS, ROOT, one_table
 
-COMPILER = ROOT / "client-js/node_modules/typescript/bin/tsc"
+COMPILER = ROOT / "node_modules/typescript/bin/tsc"
 EVERYTHING = ROOT / "tests/contracts/good/everything.schema.json"
 
 
