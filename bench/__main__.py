@@ -95,7 +95,8 @@ def main() -> int:
     args = options.parse_args()
     requested = (args.runs, args.seconds, args.history, args.projects, args.megabytes, args.full)
     with tempfile.TemporaryDirectory(prefix="sharelite-bench-") as folder:
-        bench, before = Bench(Path(folder), *requested), relative_speed()
+        bench = Bench(Path(folder), *requested)
+        before = relative_speed()
         results = run(args.benchmarks or BENCHMARKS, bench)
     speed = min(before, relative_speed())
     show(results, speed)

@@ -2,9 +2,17 @@ async ([project, engine]) => {
   const { openStore } = await import('/client/sharelite.js');
 
   /** Resolves after `awaited` more callbacks. */
-  let left = 0, done = () => {};
-  const called = () => { if (--left === 0) done(); };
-  const expect = (awaited) => { left = awaited; return new Promise((resolve) => { done = resolve; }); };
+  let left = 0;
+  let done = () => {};
+  const called = () => {
+    if (--left === 0) done();
+  };
+  const expect = (awaited) => {
+    left = awaited;
+    return new Promise((resolve) => {
+      done = resolve;
+    });
+  };
 
   const opening = performance.now();
   const store = await openStore({ project, engine });
@@ -30,10 +38,17 @@ async ([project, engine]) => {
 
   /** 300 rows, 150 lists, 40 counts, 10 joins: a change of x affects one row and the joins, which all show n7. */
   const first = [];
-  const query = (sql, params, callback) => first.push(new Promise((resolve) => {
-    let known = false;
-    store.subscribe({ sql, params }, () => { if (known) callback(); known = true; resolve(); });
-  }));
+  const query = (sql, params, callback) =>
+    first.push(
+      new Promise((resolve) => {
+        let known = false;
+        store.subscribe({ sql, params }, () => {
+          if (known) callback();
+          known = true;
+          resolve();
+        });
+      }),
+    );
   for (let n = 0; n < 300; n++) store.subscribe(`node/n${n}`, n === 7 ? called : () => {});
   for (let n = 0; n < 150; n++) query('SELECT id, name FROM node WHERE parent = ? ORDER BY name', [`n${n}`], () => {});
   for (let n = 0; n < 40; n++) query('SELECT count(*) AS n FROM node WHERE parent > ?', [`n${n}`], () => {});
@@ -44,4 +59,4 @@ async ([project, engine]) => {
   const served = await timed(100, 11, 'node/n7/x');
   store.close();
   return { open, edit, served };
-}
+};

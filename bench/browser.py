@@ -57,7 +57,8 @@ def measure(bench: Bench) -> list[Figure]:
 
 def nodes(server: RunningServer) -> str:
     """Create a project of 5,000 nodes, 20 under each parent."""
-    project, client = server.create("browser", CONTRACT), new_client()
+    project = server.create("browser", CONTRACT)
+    client = new_client()
     for start in range(0, NODES, BATCH):
         rows = [["i", "node", [f"n{n}"], row(n)] for n in range(start, start + BATCH)]
         body = {"id": [client, start // BATCH + 1], "changes": rows}

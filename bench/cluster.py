@@ -25,17 +25,23 @@ from .raw import BlockingWebSocket, new_client, push
 from .sequential import latencies, medians
 from .throughput import load, open_writers
 
-PROJECTS, IN_FLIGHT = 20, 3
+PROJECTS = 20
+IN_FLIGHT = 3
 WRITES = PROJECTS * IN_FLIGHT
 FAILOVERS = 10
-OFFLINE_SECONDS, PER_SECOND = 20.0, 200
-JOINING_MB, JOINING_MB_FULL, PROJECT_MB = 200, 1000, 20
+OFFLINE_SECONDS = 20.0
+PER_SECOND = 200
+JOINING_MB = 200
+JOINING_MB_FULL = 1000
+PROJECT_MB = 20
 #: Seconds after a load in which each node publishes its snapshots.
-SNAPSHOT_SECONDS, IDLE_SECONDS = 30.0, 10.0
+SNAPSHOT_SECONDS = 30.0
+IDLE_SECONDS = 10.0
 JOINING_SECONDS = 900.0
 BASELINE_SECONDS = 20.0
 ATTEMPTS = 100
-PAUSE, POLL_SECONDS = 0.005, 0.05
+PAUSE = 0.005
+POLL_SECONDS = 0.05
 
 
 def measure(bench: Bench) -> list[Figure]:
@@ -52,9 +58,12 @@ def measure(bench: Bench) -> list[Figure]:
 
 def latency_figures(bench: Bench, cluster: ClusterProcesses, baseline: RunningServer) -> list[Figure]:
     leader = cluster.leader()
-    project, other = common.project(leader, "sequence"), common.project(baseline, "sequence")
+    project = common.project(leader, "sequence")
+    other = common.project(baseline, "sequence")
     follower = follower_with(cluster, project)
-    at_leader, at_follower, single = [], [], []
+    at_leader = []
+    at_follower = []
+    single = []
     for _ in range(bench.runs):
         at_leader.append(latencies(leader, project))
         at_follower.append(latencies(follower, project))
@@ -69,9 +78,13 @@ def latency_figures(bench: Bench, cluster: ClusterProcesses, baseline: RunningSe
 
 def throughput_figures(bench: Bench, cluster: ClusterProcesses, baseline: RunningServer) -> list[Figure]:
     leader = cluster.leader()
-    project, other = common.project(leader, "throughput"), common.project(baseline, "throughput")
+    project = common.project(leader, "throughput")
+    other = common.project(baseline, "throughput")
     several = [common.project(leader, f"throughput {number}") for number in range(PROJECTS)]
-    one, cost, single, many = [], [], [], []
+    one = []
+    cost = []
+    single = []
+    many = []
     for _ in range(bench.runs):
         before = cluster_seconds(cluster)
         one.append(uvloop.run(load(leader, project, bench.seconds))[0])
@@ -180,7 +193,8 @@ def failover_seconds(cluster: ClusterProcesses, project: str) -> float:
 
 def catch_up_seconds(cluster: ClusterProcesses, project: str) -> float:
     """Seconds from the start of a node that was offline until it has everything acknowledged before its start."""
-    leader, follower = cluster.leader(), follower_with(cluster, project)
+    leader = cluster.leader()
+    follower = follower_with(cluster, project)
     with SteadyWriter(leader, project).writing():
         follower.kill()
         time.sleep(OFFLINE_SECONDS)
@@ -192,7 +206,8 @@ def catch_up_seconds(cluster: ClusterProcesses, project: str) -> float:
 
 def wait_for_catch_up(leader: NodeProcess, node: NodeProcess, project: str) -> None:
     """Wait until a node has the leader's current version."""
-    target, deadline = version(leader, project), time.monotonic() + TIMEOUT
+    target = version(leader, project)
+    deadline = time.monotonic() + TIMEOUT
     while version(node, project) < target:
         assert time.monotonic() < deadline, f"node {node.name} did not catch up"
         time.sleep(POLL_SECONDS)  # Polling more often would take much of a core.
@@ -206,7 +221,8 @@ def version(node: NodeProcess, project: str) -> int:
 
 def fill(leader: NodeProcess, name: str, megabytes: int) -> None:
     """Create a project of this many MB, with mutations of 2 MB."""
-    project, client = leader.create(name, NOTES), new_client()
+    project = leader.create(name, NOTES)
+    client = new_client()
     for part in range(megabytes // 2):
         text = f"{part:04}" * 500
         changes = [["i", "note", [f"{part}-{row}"], {"text": text}] for row in range(1000)]

@@ -5,7 +5,8 @@ from __future__ import annotations
 import statistics
 import time
 
-LOOPS, TRIES = 2_000_000, 5
+LOOPS = 2_000_000
+TRIES = 5
 #: The typical duration of the loop when most rows of bench/README.md were measured.
 USUAL_SECONDS = 0.055
 #: On a slower machine, results replace recorded ones only with --write.
@@ -18,7 +19,8 @@ def relative_speed() -> float:
 
 
 def _seconds() -> float:
-    start, total = time.perf_counter(), 0
+    start = time.perf_counter()
+    total = 0
     for number in range(LOOPS):
         total += number
     return time.perf_counter() - start

@@ -16,5 +16,11 @@ async ([project, seconds]) => {
   const written = store.status.version - version;
   store.close();
   late.sort((a, b) => a - b);
-  return { p50: late[Math.floor(late.length / 2)], p95: late[Math.floor(late.length * 0.95)], heard: late.length, people: seen.size, written };
-}
+  return {
+    p50: late[Math.floor(late.length / 2)],
+    p95: late[Math.floor(late.length * 0.95)],
+    heard: late.length,
+    people: seen.size,
+    written,
+  };
+};

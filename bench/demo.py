@@ -35,7 +35,8 @@ WATCH = """
 }
 """
 #: Edits by others between two visits, and the time in which a page finishes storing its files.
-EDITS, QUIET_MS = 10, 2000
+EDITS = 10
+QUIET_MS = 2000
 IS_STORED = "() => document.querySelector('[data-testid=status]')?.dataset.storage === 'device'"
 DONE = "() => window.__seen.listed && window.__seen.drawn && window.__seen.online"
 FOUND = """() => ({

@@ -20,7 +20,8 @@ window.edits = async (count) => {
 
 /** Moves a slider 120 times per second. Each value is the time at which it was written. */
 window.drag = async (updates) => {
-  const draft = store.draft(), start = now();
+  const draft = store.draft();
+  const start = now();
   for (let n = 1; n <= updates; n++) {
     draft.set('node/n7/x', now());
     await sleep(start + (n * 1000) / 120 - now());
@@ -30,7 +31,8 @@ window.drag = async (updates) => {
 
 /** Resolves after the next drag with the age of the value in each frame, in milliseconds. */
 window.watch = async () => {
-  const ages = [], saved = store.get('node/n7/x');
+  const ages = [];
+  const saved = store.get('node/n7/x');
   for (;;) {
     await new Promise(requestAnimationFrame);
     const shown = store.get('node/n7/x');

@@ -15,7 +15,8 @@ from .browser import nodes
 from .figure import Bench, Figure, quantile
 
 SCRIPT = (Path(__file__).parent / "device.js").read_text()
-UPDATES, EDITS = 600, 21
+UPDATES = 600
+EDITS = 21
 FRAME_MS = 1000 / 60
 #: By the key in the results of a run: name, unit and gate.
 FIGURES = {

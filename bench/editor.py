@@ -63,7 +63,8 @@ def measure(bench: Bench) -> list[Figure]:
 
 
 def items(server: RunningServer) -> str:
-    project, client = server.create("editor", CONTRACT), new_client()
+    project = server.create("editor", CONTRACT)
+    client = new_client()
     for start in range(0, ROWS, BATCH):
         rows = [["i", "item", [f"k{n}"], {"p3": n / 2, "p4": n / 4}] for n in range(start, start + BATCH)]
         status, answer = server.request(

@@ -20,12 +20,19 @@ from tests.support.free_ports import free_port
 from .figure import Bench, Figure, quantile
 
 NODES = ("a", "b", "c")
-WRITES, IN_FLIGHT = 2000, 64
+WRITES = 2000
+IN_FLIGHT = 64
 TIMEOUT = 30.0
 VALUE = b"x" * 100
 
-DATA, HEADERS, SETTINGS, PING, WINDOW = 0, 1, 4, 6, 8
-END_STREAM, ACK, END_HEADERS = 1, 1, 4
+DATA = 0
+HEADERS = 1
+SETTINGS = 4
+PING = 6
+WINDOW = 8
+END_STREAM = 1
+ACK = 1
+END_HEADERS = 4
 
 
 def measure(bench: Bench) -> list[Figure]:
@@ -48,12 +55,14 @@ def measure(bench: Bench) -> list[Figure]:
 @contextmanager
 def nodes(program: str, folder: Path) -> Iterator[list[int]]:
     """Run a cluster. Yields the client ports."""
-    clients, peers = [free_port() for _ in NODES], [free_port() for _ in NODES]
+    clients = [free_port() for _ in NODES]
+    peers = [free_port() for _ in NODES]
     cluster = ",".join(f"{name}=http://127.0.0.1:{port}" for name, port in zip(NODES, peers, strict=True))
     folder.mkdir()
     with ExitStack() as running:
         for name, client, peer in zip(NODES, clients, peers, strict=True):
-            here, there = f"http://127.0.0.1:{client}", f"http://127.0.0.1:{peer}"
+            here = f"http://127.0.0.1:{client}"
+            there = f"http://127.0.0.1:{peer}"
             command = [
                 program, "--name", name, "--data-dir", str(folder / name), "--initial-cluster", cluster,
                 "--listen-client-urls", here, "--advertise-client-urls", here,
@@ -89,7 +98,8 @@ def throughput(client: EtcdClient, seconds: float) -> float:
     """Writes per second with `IN_FLIGHT` writes in flight."""
     for number in range(IN_FLIGHT):
         client.put(b"r%d" % number, VALUE)
-    start, done = time.perf_counter(), 0
+    start = time.perf_counter()
+    done = 0
     while time.perf_counter() - start < seconds:
         client.answer()
         done += 1
@@ -106,7 +116,9 @@ class EtcdClient:
     def __init__(self, port: int) -> None:
         self._socket = connect(port)
         self._socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-        self._buffer, self._stream, self._done = b"", -1, deque[int]()
+        self._buffer = b""
+        self._stream = -1
+        self._done = deque[int]()
         self._answered: set[int] = set()
         self._headers = b"\x83\x86" + b"".join(  # POST, http
             name + bytes([len(value)]) + value

@@ -40,10 +40,12 @@ def measure(bench: Bench) -> list[Figure]:
 def latency_ratio(bench: Bench, load: Callable[..., Coroutine[Any, Any, None]]) -> float:
     """The median latency under load, as a multiple of that without load."""
     with RunningServer(bench.data(), "--log-level", "WARNING") as server:
-        busy, quiet = common.project(server, "busy"), common.project(server, "quiet")
+        busy = common.project(server, "busy")
+        quiet = common.project(server, "quiet")
         alone = median_write(server, quiet, bench.seconds)
         context = multiprocessing.get_context("spawn")
-        started, done = context.Event(), context.Event()
+        started = context.Event()
+        done = context.Event()
         writers = context.Process(target=run, args=(load, server.port, busy, started, done))
         writers.start()
         try:
@@ -58,7 +60,9 @@ def latency_ratio(bench: Bench, load: Callable[..., Coroutine[Any, Any, None]]) 
 
 def median_write(server: RunningServer, project: str, seconds: float) -> float:
     client = new_client()
-    ws, mine, latencies = BlockingWebSocket(server.port, project, client), client.encode(), []
+    ws = BlockingWebSocket(server.port, project, client)
+    mine = client.encode()
+    latencies = []
     end = time.perf_counter() + seconds
     for counter in itertools.count(1):
         start = time.perf_counter()
@@ -106,7 +110,8 @@ async def over_http(port: int, project: str) -> None:
 
 
 async def over_websockets(port: int, project: str) -> None:
-    clients, values = [new_client() for _ in range(WRITERS)], itertools.count(1)
+    clients = [new_client() for _ in range(WRITERS)]
+    values = itertools.count(1)
     writers = [Writer(await connect(port, project, client), client, values) for client in clients]
     for writer in writers:
         writer.more(1)

@@ -53,7 +53,9 @@ class Delivered:
 
     def __init__(self, expected: int) -> None:
         self.delays: list[float] = []
-        self.messages, self.growth, self._expected = 0, 0.0, expected
+        self.messages = 0
+        self.growth = 0.0
+        self._expected = expected
         self.complete = asyncio.get_running_loop().create_future()
 
     def received(self, message: bytes) -> None:

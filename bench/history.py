@@ -49,7 +49,8 @@ def _versions(server: RunningServer, project: str) -> tuple[float, float]:
     Returns the bytes per version by which chunks with manifests, and the log, grow.
     """
     rows = PROJECT_MB * 250
-    rng, before = random.Random(1), _disk_usage(server, project)
+    rng = random.Random(1)
+    before = _disk_usage(server, project)
     for number in range(VERSIONS):
         first = rng.randrange(rows - rows // 100)
         changed = [["u", "note", [f"n{n}"], {"text": f"{number} {ROW}"}] for n in range(first, first + rows // 100)]

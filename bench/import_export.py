@@ -74,7 +74,8 @@ def nodes(count: int) -> Iterator[tuple[Any, ...]]:
     rng = random.Random(1)
     for id in range(1, count):
         at = rng.random() * 1000, rng.random() * 1000, rng.random() * 10
-        color, note = f"#{rng.randrange(1 << 24):06x}", "some longer note about this thing " * rng.randrange(4)
+        color = f"#{rng.randrange(1 << 24):06x}"
+        note = "some longer note about this thing " * rng.randrange(4)
         yield (
             id,
             id // 10 or None,
@@ -119,7 +120,8 @@ def create_history(http: httpx.Client) -> str:
 
 def export_rate(http: httpx.Client, project: str, format_name: str) -> float:
     """MB/s of an export, from the request to the last byte. For CSV, the uncompressed size counts."""
-    start, pieces = time.perf_counter(), []
+    start = time.perf_counter()
+    pieces = []
     with http.stream("GET", f"/v1/projects/{project}/export", params={"format": format_name}) as answer:
         for piece in answer.iter_raw():
             pieces.append(piece)
@@ -133,7 +135,8 @@ def export_rate(http: httpx.Client, project: str, format_name: str) -> float:
 
 async def read(source: Path, target: Path) -> tuple[float, float]:
     """Seconds that the reader process takes for a file, and the peak MiB of it and its workers together."""
-    start, peak = time.perf_counter(), 0.0
+    start = time.perf_counter()
+    peak = 0.0
     work = asyncio.create_task(transfer_worker.build(source, target, lambda phase, done, total: None))
     while not work.done():
         peak = max(peak, children_memory())

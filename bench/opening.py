@@ -20,7 +20,8 @@ IN_FLIGHT = 64
 
 def measure(bench: Bench) -> list[Figure]:
     with RunningServer(bench.data()) as server:
-        short, long = common.project(server, "short"), common.project(server, "long")
+        short = common.project(server, "short")
+        long = common.project(server, "long")
         for project, commits in ((short, 10), (long, bench.history)):
             uvloop.run(write(server, project, commits))
         runs = [seconds_after_restart(server, short, long) for _ in range(max(bench.runs, 5))]

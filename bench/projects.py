@@ -16,7 +16,8 @@ PARALLEL = 16
 #: Projects that are used once each before the node is measured.
 USED = 2_000
 IDLE_SECONDS = 1.0
-ROWS, TEXT = 10_000, "x" * 900
+ROWS = 10_000
+TEXT = "x" * 900
 PUSH_ROWS = 500
 
 

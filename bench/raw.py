@@ -63,7 +63,8 @@ class Frames:
 
     def feed(self, data: bytes) -> list[tuple[int, bytes]]:
         buffer = self._buffer + data if self._buffer else data
-        start, found = 0, []
+        start = 0
+        found = []
         if not self._upgraded:
             start = buffer.find(b"\r\n\r\n") + 4
             if start < 4:
@@ -72,11 +73,14 @@ class Frames:
             assert buffer.startswith(b"HTTP/1.1 101"), buffer[:500]
             self._upgraded = True
         while len(buffer) - start >= 2:
-            size, body = buffer[start + 1], start + 2
+            size = buffer[start + 1]
+            body = start + 2
             if size == 126:
-                size, body = int.from_bytes(buffer[start + 2 : start + 4], "big"), start + 4
+                size = int.from_bytes(buffer[start + 2 : start + 4], "big")
+                body = start + 4
             elif size == 127:
-                size, body = int.from_bytes(buffer[start + 2 : start + 10], "big"), start + 10
+                size = int.from_bytes(buffer[start + 2 : start + 10], "big")
+                body = start + 10
             if len(buffer) < body + size:
                 break
             found.append((buffer[start] & 15, buffer[body : body + size]))
@@ -148,7 +152,8 @@ class Poster(asyncio.Protocol):
         self._head = (
             f"POST {path} HTTP/1.1\r\nHost: 127.0.0.1:{port}\r\nContent-Type: application/json\r\nContent-Length"
         )
-        self._body, self._buffer = body, b""
+        self._body = body
+        self._buffer = b""
         self.done = self.rejected = 0
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:

@@ -13,8 +13,10 @@ from tests.support.server_process import RunningServer
 from .figure import Bench, Figure, quantile
 from .raw import BlockingWebSocket, new_client, push
 
-ROWS, BATCH = 100_000, 5_000
-QUERIES, COMMITS = 300, 500
+ROWS = 100_000
+BATCH = 5_000
+QUERIES = 300
+COMMITS = 500
 INSERT = "INSERT INTO place(id, name, note, x, y) VALUES(?, ?, ?, ?, ?)"
 
 
@@ -43,7 +45,8 @@ def measure(bench: Bench) -> list[Figure]:
 
 def create_project(server: RunningServer, sql: dict[str, Any], words: list[str], rng: random.Random) -> str:
     """A project of places with 15 words each."""
-    text, real = {"type": "string"}, {"type": "number"}
+    text = {"type": "string"}
+    real = {"type": "number"}
     properties = {"id": text, "name": text, "note": text, "x": real, "y": real}
     rows = {"type": "object", "required": ["id"], "properties": properties}
     place = {"type": "array", "x-sql": sql, "items": rows}
@@ -63,7 +66,8 @@ def point(rng: random.Random) -> tuple[float, float]:
 
 
 def box(rng: random.Random) -> str:
-    x, y = rng.uniform(-180, 170), rng.uniform(-90, 80)
+    x = rng.uniform(-180, 170)
+    y = rng.uniform(-90, 80)
     return f"within={x},{y},{x + 10},{y + 10}&limit=1000"
 
 
@@ -79,7 +83,8 @@ def search_seconds(connection: HTTPConnection, project: str, query: str) -> floa
 
 def commit_seconds(server: RunningServer, project: str) -> float:
     """Seconds per commit in sequence, p50."""
-    client, measured = new_client(), []
+    client = new_client()
+    measured = []
     connection = BlockingWebSocket(server.port, project, client)
     for counter in range(1, COMMITS + 1):
         frame = push(client, counter, f'[["u","place",["n{counter}"],{{"x":{counter / 7}}}]]')

@@ -29,7 +29,8 @@ def medians(runs: list[list[float]], share: float) -> tuple[float, ...]:
 
 def latencies(server: RunningServer, project: str) -> list[float]:
     """Seconds of each commit of one run."""
-    client, measured = new_client(), []
+    client = new_client()
+    measured = []
     ws = BlockingWebSocket(server.port, project, client)
     for counter in range(1, COMMITS + 1):
         frame = push(client, counter, common.set_value(counter, 3, counter))

@@ -122,7 +122,8 @@ def compare_with_nginx(bench: Bench, server: RunningServer, served: dict[str, An
         file = Path(name) / "snapshot.db"
         with file.open("wb") as out:
             download(server.port, served["url"], out.write)
-        ours, nginx_url = (server.port, served["url"]), (port, "/snapshot.db")
+        ours = (server.port, served["url"])
+        nginx_url = (port, "/snapshot.db")
         order = (ours, nginx_url) * bench.runs
         ranges = [ranges_per_second(where, served["size"], bench.seconds) for where in order]
         downloads = [megabytes_per_second(*where) for where in order]
@@ -191,7 +192,8 @@ def latency_ratio(server: RunningServer, project: str, seconds: float, pause: fl
     windows: tuple[list[tuple[float, float]], ...] = ([], [])
 
     def keep_writing() -> None:
-        number, took = 0, 0.0
+        number = 0
+        took = 0.0
         while not ended.is_set():
             change(server, project, 1000 + number)
             without = number // series % 2
@@ -252,7 +254,8 @@ def client(port: int, url: str, size: int, seconds: float) -> float:
 
     for wire in wires:
         request_range(wire)
-    answers, start = 0, time.perf_counter()
+    answers = 0
+    start = time.perf_counter()
     while time.perf_counter() < start + seconds:
         for wire in wires:
             got = wire.recv(65536)

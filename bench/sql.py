@@ -160,7 +160,8 @@ async def concurrent_inserts(server: RunningServer, project: str) -> tuple[float
     """Inserts per second of 32 connections with one insert in flight each, and the p99 of an editor meanwhile."""
     editor = asyncio.create_task(editor_latency(server, project, stop := asyncio.Event()))
     wires = [SqlClient(await connect(server.port, project, None)) for _ in range(WRITERS)]
-    start, numbers = time.perf_counter(), iter(range(CONCURRENT_INSERTS))
+    start = time.perf_counter()
+    numbers = iter(range(CONCURRENT_INSERTS))
     await asyncio.gather(*[insert(ws, numbers) for ws in wires])
     rate = CONCURRENT_INSERTS / (time.perf_counter() - start)
     stop.set()
@@ -210,7 +211,8 @@ class SqlClient:
 
 async def editor_latency(server: RunningServer, project: str, stop: asyncio.Event) -> float:
     """The p99 in milliseconds of an editor that moves something twenty times a second."""
-    client, times = new_client(), []
+    client = new_client()
+    times = []
     ws = await connect(server.port, project, client)
     mine: asyncio.Queue[None] = asyncio.Queue()
     counter = 0

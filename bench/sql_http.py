@@ -90,9 +90,12 @@ async def _load(address: Address, seconds: float) -> Load:
 
     posters = [await post(address.port, address.path, insert, place) for place in range(CONNECTIONS)]
     await asyncio.sleep(min(1.0, seconds))
-    before, busy, start = sum(each.done for each in posters), cpu_seconds(address.pid), time.perf_counter()
+    before = sum(each.done for each in posters)
+    busy = cpu_seconds(address.pid)
+    start = time.perf_counter()
     await asyncio.sleep(seconds)
-    done, elapsed = sum(each.done for each in posters) - before, time.perf_counter() - start
+    done = sum(each.done for each in posters) - before
+    elapsed = time.perf_counter() - start
     busy = cpu_seconds(address.pid) - busy
     for poster in posters:
         assert not poster.transport.is_closing(), "the connection was lost during the run"

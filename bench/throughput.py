@@ -38,11 +38,13 @@ def runs(bench: Bench, columns: int) -> list[tuple[float, float]]:
 async def load(server: RunningServer, project: str, seconds: float) -> tuple[float, float]:
     """Commits per second, and the share of a core that this process used."""
     writers = await open_writers(server, project, SOCKETS)
-    start, busy = time.perf_counter(), time.process_time()
+    start = time.perf_counter()
+    busy = time.process_time()
     for writer in writers:
         writer.more(IN_FLIGHT)
     await asyncio.sleep(seconds)
-    elapsed, busy = time.perf_counter() - start, time.process_time() - busy
+    elapsed = time.perf_counter() - start
+    busy = time.process_time() - busy
     done = sum(writer.done for writer in writers)
     for writer in writers:
         writer.wire.hang_up()
@@ -51,7 +53,8 @@ async def load(server: RunningServer, project: str, seconds: float) -> tuple[flo
 
 async def open_writers(server: RunningServer, project: str, count: int, first: int = 1) -> list[Writer]:
     """`first`: the smallest value that they write."""
-    clients, values = [new_client() for _ in range(count)], itertools.count(first)
+    clients = [new_client() for _ in range(count)]
+    values = itertools.count(first)
     return [Writer(await connect(server.port, project, client), client, values) for client in clients]
 
 
@@ -62,7 +65,11 @@ class Writer:
     """
 
     def __init__(self, wire: AsyncWebSocket, client: str, values: Iterator[int]) -> None:
-        self.wire, self.client, self.sent, self.done, self._values = wire, client, 0, 0, values
+        self.wire = wire
+        self.client = client
+        self.sent = 0
+        self.done = 0
+        self._values = values
         self._mine = f'"id":["{client}",'.encode()
         wire.on_message = self.received
 

@@ -22,15 +22,25 @@ function externalAssets(): Plugin {
     name: 'external-assets',
     enforce: 'pre',
     // `viewer.join()` loads the store's bundle on demand.
-    resolveId: (source, importer) => (source === '../store/open-store.js' && importer?.endsWith('src/viewer/open-viewer.ts') ? { id: './sharelite.js', external: true } : null),
+    resolveId: (source, importer) =>
+      source === '../store/open-store.js' && importer?.endsWith('src/viewer/open-viewer.ts')
+        ? { id: './sharelite.js', external: true }
+        : null,
     transform: (code, id) => {
       if (/sqlite-wasm-browser|src\/engine\/sqljs/.test(id))
-        return code.replace(/new URL\((["'])(?:\.\/)?([\w-]+\.(?:wasm|m?js))\1, import\.meta\.url\)/g, 'new URL(/* @vite-ignore */ "./$2", import.meta.url)');
-      if (id.endsWith('src/device/device.ts')) return code.replace("'../worker/start-device-worker.js'", '/* @vite-ignore */ "./device-worker.js"');
-      return id.endsWith('src/viewer.ts') ? code.replace("'./worker/start-viewer-worker.js'", '/* @vite-ignore */ "./viewer-worker.js"') : null;
+        return code.replace(
+          /new URL\((["'])(?:\.\/)?([\w-]+\.(?:wasm|m?js))\1, import\.meta\.url\)/g,
+          'new URL(/* @vite-ignore */ "./$2", import.meta.url)',
+        );
+      if (id.endsWith('src/device/device.ts'))
+        return code.replace("'../worker/start-device-worker.js'", '/* @vite-ignore */ "./device-worker.js"');
+      return id.endsWith('src/viewer.ts')
+        ? code.replace("'./worker/start-viewer-worker.js'", '/* @vite-ignore */ "./viewer-worker.js"')
+        : null;
     },
     writeBundle: () => {
-      for (const file of ['sqlite3.wasm', 'sql-wasm.wasm']) copyFileSync(here(`dist/engine/${file}`), here(`dist/browser/${file}`));
+      for (const file of ['sqlite3.wasm', 'sql-wasm.wasm'])
+        copyFileSync(here(`dist/engine/${file}`), here(`dist/browser/${file}`));
     },
   };
 }

@@ -3,9 +3,16 @@ import { defineConfig } from 'vite';
 export default defineConfig({
   // Relative, because a proxy may serve Sharelite below a path. The page is at `/`, its files are at `/console/`.
   base: './',
-  experimental: { renderBuiltUrl: (file, { hostType }) => (hostType === 'html' ? `console/${file}` : { relative: true }) },
+  experimental: {
+    renderBuiltUrl: (file, { hostType }) => (hostType === 'html' ? `console/${file}` : { relative: true }),
+  },
   build: {
-    outDir: '../server/static/console', emptyOutDir: true, target: 'es2022', assetsInlineLimit: 0, chunkSizeWarningLimit: 900, reportCompressedSize: false,
+    outDir: '../server/static/console',
+    emptyOutDir: true,
+    target: 'es2022',
+    assetsInlineLimit: 0,
+    chunkSizeWarningLimit: 900,
+    reportCompressedSize: false,
     rolldownOptions: {
       // The demo loads `import.js` for dropped files.
       input: { index: 'index.html', import: 'src/projects/importFile.ts' },

@@ -7,7 +7,11 @@ import { createInterface } from 'node:readline/promises';
 import { parseArgs } from 'node:util';
 
 const TEMPLATES = ['react', 'vue', 'svelte', 'plain'];
-const OPTIONS = { template: { type: 'string', short: 't' }, 'no-start': { type: 'boolean' }, help: { type: 'boolean', short: 'h' } };
+const OPTIONS = {
+  template: { type: 'string', short: 't' },
+  'no-start': { type: 'boolean' },
+  help: { type: 'boolean', short: 'h' },
+};
 const HELP = `Usage: create-sharelite [FOLDER] [OPTIONS]
 
   Create a collaborative editor in FOLDER, install its packages and start it.
@@ -20,11 +24,16 @@ Options:
 async function main() {
   const { values, positionals } = parseArgs({ options: OPTIONS, allowPositionals: true });
   if (values.help) return console.log(HELP);
-  if (positionals.length > 1) throw new Error(`expected one folder, got ${positionals.join(' and ')}. With npm create, put -- before the options.`);
+  if (positionals.length > 1)
+    throw new Error(
+      `expected one folder, got ${positionals.join(' and ')}. With npm create, put -- before the options.`,
+    );
   const folder = positionals[0] ?? (await ask('Folder', 'my-editor'));
-  if (existsSync(folder) && readdirSync(folder).some((name) => name !== '.git')) throw new Error(`${folder} is not empty. Choose another folder.`);
+  if (existsSync(folder) && readdirSync(folder).some((name) => name !== '.git'))
+    throw new Error(`${folder} is not empty. Choose another folder.`);
   const template = values.template ?? (await ask(`Template (${TEMPLATES.join(', ')})`, 'react'));
-  if (!TEMPLATES.includes(template)) throw new Error(`there is no template '${template}'. Choose one of: ${TEMPLATES.join(', ')}.`);
+  if (!TEMPLATES.includes(template))
+    throw new Error(`there is no template '${template}'. Choose one of: ${TEMPLATES.join(', ')}.`);
 
   create(folder, template);
   console.log(`Created ${resolve(folder)}. To start it later, run npm install and npm run dev there.`);
@@ -48,19 +57,26 @@ async function ask(question, fallback) {
 function create(folder, template) {
   const own = (...path) => join(import.meta.dirname, ...path);
   const manifestOf = (...path) => JSON.parse(readFileSync(own(...path, 'package.json'), 'utf8'));
-  if (!existsSync(own('vendor'))) throw new Error('this copy contains no client and no server. Run make release, and use its tarball.');
+  if (!existsSync(own('vendor')))
+    throw new Error('this copy contains no client and no server. Run make release, and use its tarball.');
   cpSync(own('vendor'), join(folder, 'vendor'), { recursive: true });
   for (const part of ['shared', template]) cpSync(own('templates', part), folder, { recursive: true });
   // npm leaves files named .gitignore out of packages.
   renameSync(join(folder, 'gitignore'), join(folder, '.gitignore'));
 
-  const name = basename(resolve(folder)).toLowerCase().match(/[a-z\d]+/g)?.join('-') ?? 'my-editor';
+  const name =
+    basename(resolve(folder))
+      .toLowerCase()
+      .match(/[a-z\d]+/g)
+      ?.join('-') ?? 'my-editor';
   const manifest = { name, ...manifestOf('templates', 'shared') };
-  for (const [section, entries] of Object.entries(manifestOf('templates', template))) Object.assign(manifest[section], entries);
+  for (const [section, entries] of Object.entries(manifestOf('templates', template)))
+    Object.assign(manifest[section], entries);
   const write = (file, text) => writeFileSync(join(folder, file), text.replaceAll('{{version}}', manifestOf().version));
   write('package.json', `${JSON.stringify(manifest, null, 2)}\n`);
   write('vite.config.ts', readFileSync(join(folder, 'vite.config.ts'), 'utf8'));
-  if (template === 'react') write('index.html', readFileSync(join(folder, 'index.html'), 'utf8').replace('main.ts', 'main.tsx'));
+  if (template === 'react')
+    write('index.html', readFileSync(join(folder, 'index.html'), 'utf8').replace('main.ts', 'main.tsx'));
 }
 
 main().catch((error) => {

@@ -22,7 +22,8 @@ export function preload(): Plugin {
 
 function tags(bundle: Bundle): HtmlTagDescriptor[] {
   const fetched = Object.keys(bundle).filter((file) => FETCHED.test(file) && !file.includes('sql-wasm'));
-  const engine = fetched.filter((file) => file.endsWith('.wasm')), rest = fetched.filter((file) => !file.endsWith('.wasm'));
+  const engine = fetched.filter((file) => file.endsWith('.wasm'));
+  const rest = fetched.filter((file) => !file.endsWith('.wasm'));
   const fonts = Object.keys(bundle).filter((file) => FONTS.test(file));
   return [
     ...engine.map((href) => link({ rel: 'preload', as: 'fetch', href })),
@@ -41,10 +42,13 @@ function preloadedChunks(bundle: Bundle): string[] {
     found.add(file);
     chunk.imports.forEach(add);
   };
-  for (const chunk of Object.values(bundle)) if (chunk.type === 'chunk' && chunk.moduleIds.some((id) => PRELOADED_MODULES.test(id))) add(chunk.fileName);
+  for (const chunk of Object.values(bundle))
+    if (chunk.type === 'chunk' && chunk.moduleIds.some((id) => PRELOADED_MODULES.test(id))) add(chunk.fileName);
   return [...found];
 }
 
 const link = (attrs: Record<string, string>): HtmlTagDescriptor => ({
-  tag: 'link', injectTo: 'head', attrs: { ...attrs, href: `./${attrs['href']}`, crossorigin: '' },
+  tag: 'link',
+  injectTo: 'head',
+  attrs: { ...attrs, href: `./${attrs['href']}`, crossorigin: '' },
 });

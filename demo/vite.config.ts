@@ -7,12 +7,18 @@ import { preload } from './preload';
 
 const SERVER = 'http://127.0.0.1:8080';
 
-const CONTRACT = 'annotation.schema.json', WORKER = 'service-worker.js';
+const CONTRACT = 'annotation.schema.json';
+const WORKER = 'service-worker.js';
 
 /** Copies the contract next to the page, so that the wheel includes it. */
 function contract(): Plugin {
   const source = (): string => readFileSync(new URL(`../contracts/${CONTRACT}`, import.meta.url), 'utf8');
-  return { name: 'contract', generateBundle() { this.emitFile({ type: 'asset', fileName: CONTRACT, source: source() }); } };
+  return {
+    name: 'contract',
+    generateBundle() {
+      this.emitFile({ type: 'asset', fileName: CONTRACT, source: source() });
+    },
+  };
 }
 
 /** The folder that the server serves at /demo. */
@@ -20,27 +26,39 @@ const OUT = '../server/static/demo';
 
 /** The built files for the service worker, which is built after them. `revision`: null if the name has a hash. */
 function builtFiles(): { url: string; revision: string | null }[] {
-  const files = readdirSync(OUT, { recursive: true, withFileTypes: true }).filter((file) => file.isFile() && file.name !== WORKER);
+  const files = readdirSync(OUT, { recursive: true, withFileTypes: true }).filter(
+    (file) => file.isFile() && file.name !== WORKER,
+  );
   return files.map((file) => {
-    const path = join(file.parentPath, file.name), hashed = file.parentPath.endsWith('assets');
-    return { url: relative(OUT, path), revision: hashed ? null : createHash('sha256').update(readFileSync(path)).digest('hex') };
+    const path = join(file.parentPath, file.name);
+    const hashed = file.parentPath.endsWith('assets');
+    return {
+      url: relative(OUT, path),
+      revision: hashed ? null : createHash('sha256').update(readFileSync(path)).digest('hex'),
+    };
   });
 }
 
 const serviceWorker = (): UserConfig => ({
   define: { FILES: JSON.stringify(builtFiles()), 'process.env.NODE_ENV': '"production"' },
   build: {
-    outDir: OUT, emptyOutDir: false, target: 'es2022',
+    outDir: OUT,
+    emptyOutDir: false,
+    target: 'es2022',
     lib: { entry: 'src/serviceWorker.ts', formats: ['iife'], name: 'worker', fileName: () => WORKER },
   },
 });
 
-export default defineConfig(({ mode }) => mode === 'service-worker' ? serviceWorker() : {
-  // Relative: a proxy may serve Sharelite below a path.
-  base: './',
-  plugins: [react(), contract(), preload()],
-  build: { outDir: OUT, emptyOutDir: true, target: 'es2022', assetsInlineLimit: 0, chunkSizeWarningLimit: 900 },
-  worker: { format: 'es' },
-  optimizeDeps: { exclude: ['sharelite', '@sqlite.org/sqlite-wasm'] },
-  server: { proxy: { '/v1': { target: SERVER, ws: true }, '/client': SERVER } },
-});
+export default defineConfig(({ mode }) =>
+  mode === 'service-worker'
+    ? serviceWorker()
+    : {
+        // Relative: a proxy may serve Sharelite below a path.
+        base: './',
+        plugins: [react(), contract(), preload()],
+        build: { outDir: OUT, emptyOutDir: true, target: 'es2022', assetsInlineLimit: 0, chunkSizeWarningLimit: 900 },
+        worker: { format: 'es' },
+        optimizeDeps: { exclude: ['sharelite', '@sqlite.org/sqlite-wasm'] },
+        server: { proxy: { '/v1': { target: SERVER, ws: true }, '/client': SERVER } },
+      },
+);

@@ -4,7 +4,9 @@ import json
 import sys
 from pathlib import Path
 
-folder, name, target = Path(sys.argv[1]), sys.argv[2], Path(sys.argv[3])
+folder = Path(sys.argv[1])
+name = sys.argv[2]
+target = Path(sys.argv[3])
 projects = [json.loads(path.read_text()) for path in folder.glob("projects/*/project.json")]
 snapshots = next(
     each["snapshots"] for each in projects if each["name"] == name and each["snapshots"] and not each["deleted"]

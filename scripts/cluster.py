@@ -98,7 +98,8 @@ def load_demo(port: int) -> None:
         _, found = server.sql(project["id"], f"SELECT 1 FROM scene WHERE title = '{title}'")
         if found["results"][0]["rows"]:
             return
-        client, all_operations = secrets.token_hex(16), list(operations(Cities()))
+        client = secrets.token_hex(16)
+        all_operations = list(operations(Cities()))
         with progress_bar(MofNCompleteColumn()) as bar:
             task = bar.add_task("Loading places", total=len(all_operations))
             for number, part in enumerate(batches(all_operations, BATCH), 1):

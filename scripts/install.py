@@ -43,7 +43,8 @@ def main() -> None:
     arguments = options.parse_args()
     os.chdir(ROOT)
     STAMPS.mkdir(exist_ok=True)
-    node, purpose = node_version(), "test" if arguments.for_tests or arguments.newest else "demo"
+    node = node_version()
+    purpose = "test" if arguments.for_tests or arguments.newest else "demo"
     with ThreadPoolExecutor(2) as pool:
         python = pool.submit(install_environment, purpose, arguments.newest)
         install_workspace(node)
@@ -155,7 +156,8 @@ def build(folder: Path, target: Path) -> None:
 
 def pack_places() -> None:
     """Pack the demo's cities next to its page, so that the wheel contains them."""
-    source, target = ROOT / "server/cli/demo_data.py", STATIC / "places.json.gz"
+    source = ROOT / "server/cli/demo_data.py"
+    target = STATIC / "places.json.gz"
     pack: list[str | Path] = [VENV_PYTHON, "-c", "from sharelite.cli.demo_data import pack; pack()"]
     step("places", digest([source, ROOT / "pyproject.toml"]), [target], lambda: run(pack, "packing the demo's cities"))
 

@@ -25,7 +25,8 @@ from tests.support.web_console import button, follow
 PICTURES = ROOT / "demo/pictures"
 ANIMATION = "together"
 COLORS = 128
-WIDE, LOW = ViewportSize(width=1360, height=820), ViewportSize(width=1100, height=640)
+WIDE = ViewportSize(width=1360, height=820)
+LOW = ViewportSize(width=1100, height=640)
 TIMEOUT = 120_000
 
 
@@ -33,7 +34,8 @@ class Stage:
     """The demo and its windows. Each picture starts with new windows."""
 
     def __init__(self, browser: Browser, url: str) -> None:
-        self.browser, self.url = browser, url
+        self.browser = browser
+        self.url = url
 
     def enter(self, name: str, size: ViewportSize = WIDE, *, theme: str = "dark", lang: str = "en") -> Scene:
         context = self.browser.new_context(viewport=size, reduced_motion="reduce")
@@ -61,14 +63,16 @@ def city(scene: Scene, name: str) -> str:
 
 
 def globe(stage: Stage) -> Page:
-    ada, mira = stage.enter("Ada"), stage.enter("Mira")
+    ada = stage.enter("Ada")
+    mira = stage.enter("Mira")
     mira.page.mouse.move(760, 470)
     ada.wait("() => window.__scene.others().some((other) => other.at)")
     return ada.page
 
 
 def session(stage: Stage) -> Page:
-    ada, mira = stage.enter("Ada"), stage.enter("Mira")
+    ada = stage.enter("Ada")
+    mira = stage.enter("Mira")
     for scene in (ada, mira):
         city(scene, "Istanbul")
     ada.find("edit").click()
@@ -83,7 +87,8 @@ def session(stage: Stage) -> Page:
 
 def several(stage: Stage) -> Page:
     ada = stage.enter("Ada", theme="light", lang="zh")
-    keyboard, mouse = ada.page.keyboard, ada.page.mouse
+    keyboard = ada.page.keyboard
+    mouse = ada.page.mouse
     keyboard.down("Shift")
     mouse.move(440, 460)
     mouse.down()
@@ -161,7 +166,8 @@ def console_history(stage: Stage) -> Page:
 
 def windows(stage: Stage) -> Page:
     """Three windows of Ada, who has changed an icon in a draft, above two windows of Mira."""
-    ada, mira = stage.enter("Ada", LOW), stage.enter("Mira", LOW, theme="light", lang="zh")
+    ada = stage.enter("Ada", LOW)
+    mira = stage.enter("Mira", LOW, theme="light", lang="zh")
     for scene in (ada, mira):
         istanbul = city(scene, "Istanbul")
     pages = [ada.page, panel_of(ada), ada.page.context.new_page(), mira.page, panel_of(mira)]
@@ -204,7 +210,8 @@ def save_screenshot(page: Page, path: Path) -> None:
 def animate(stage: Stage, folder: Path) -> None:
     """Two windows side by side, with one frame for each edit. Without a GPU, a video would stutter."""
     size = ViewportSize(width=1100, height=620)
-    ada, mira = stage.enter("Ada", size), stage.enter("Mira", size, theme="light", lang="zh")
+    ada = stage.enter("Ada", size)
+    mira = stage.enter("Mira", size, theme="light", lang="zh")
     for scene in (ada, mira):
         city(scene, "Istanbul")
         scene.find("slider:icon.size").evaluate("(slider) => slider.scrollIntoView({ block: 'center' })")

@@ -18,7 +18,8 @@ from typing import NamedTuple
 
 ROOT = Path(__file__).resolve().parent.parent
 BIN = ROOT / (".venv/Scripts" if sys.platform == "win32" else ".venv/bin")
-CLIENT, DEMO = ROOT / "client-js", ROOT / "demo"
+CLIENT = ROOT / "client-js"
+DEMO = ROOT / "demo"
 
 
 class Check(NamedTuple):

@@ -16,7 +16,8 @@ FOLDER = STAMPS / "windows"
 PREFIX = FOLDER / "wine"
 INTERPRETER = FOLDER / "python/python.exe"
 VENV = FOLDER / "venv"
-PYTHON, SHARELITE = VENV / "Scripts/python.exe", VENV / "Scripts/sharelite.exe"
+PYTHON = VENV / "Scripts/python.exe"
+SHARELITE = VENV / "Scripts/sharelite.exe"
 #: Wine converts file names with the encoding of the locale.
 ENVIRONMENT = ("env", f"WINEPREFIX={PREFIX}", "WINEDEBUG=-all", "LC_ALL=C.UTF-8")
 WINE = (*ENVIRONMENT, "wine")
@@ -50,7 +51,8 @@ def install_python() -> None:
     (INTERPRETER.parent / "DLLs/_wmi.pyd").unlink()
     (INTERPRETER.parent / "Lib/sitecustomize.py").write_text("import _winapi\ndel _winapi.CopyFile2\n")
     # Wine 8 lacks the function from which Rust gets random numbers. This library forwards it to an older one.
-    exports, library = FOLDER / "random.def", PREFIX / "drive_c/windows/system32/bcryptprimitives.dll"
+    exports = FOLDER / "random.def"
+    library = PREFIX / "drive_c/windows/system32/bcryptprimitives.dll"
     if not library.exists():
         exports.write_text(f"LIBRARY {library.name}\nEXPORTS\nProcessPrng = advapi32.SystemFunction036\n")
         run(["ld", "-m", "i386pep", "--shared", "-e", "0", exports, "-o", library], f"building {library.name}")

@@ -157,7 +157,8 @@ class Sharelite(Starlette):
     """The ASGI application. `running` opens the data directory and closes it at the end."""
 
     def __init__(self, settings: Settings, authenticate: Authenticate, cluster: InCluster | None = None) -> None:
-        self.settings, self.metrics = settings, Metrics()
+        self.settings = settings
+        self.metrics = Metrics()
         self._cluster = cluster
         #: Called with a reason if this cluster node has to stop. The process that runs it decides how.
         self.ended: Callable[[str], None] = lambda why: logger.critical("this node must stop: %s", why)
@@ -241,7 +242,8 @@ class Sharelite(Starlette):
     async def running(self) -> AsyncIterator[None]:
         """Open the data directory, serve, and close it at the end. Raises DirectoryInUse, ClusterIdentity, OSError,
         ContractInvalid."""
-        data, cluster = self.settings.data, self._cluster
+        data = self.settings.data
+        cluster = self._cluster
         async with AsyncExitStack() as stack:
             stack.enter_context(DirectoryLock(data))
             queries = await stack.enter_async_context(QueryProcesses())
@@ -266,7 +268,9 @@ class Sharelite(Starlette):
     async def _start_services(self, parts: _Parts, workers: Workers, stack: AsyncExitStack) -> Backend:
         """Start the services around a catalog. They stop before it is closed."""
         catalog, signer, node = parts
-        settings, files, data = self.settings, Files(), self.settings.data
+        settings = self.settings
+        files = Files()
+        data = self.settings.data
         imports = ImportService(catalog, files, data, workers, settings.limits)
         exports = ExportService(files, data)
         maintenance = SnapshotMaintenance(catalog, settings.snapshots, workers.reads)
@@ -303,7 +307,8 @@ class Sharelite(Starlette):
         return backend
 
     def _backup(self, address: str, catalog: Catalog, filtered_copies: FilteredCopies) -> Backup:
-        data, policy = self.settings.data, self.settings.backup_policy
+        data = self.settings.data
+        policy = self.settings.backup_policy
         worker = BackupWorker(address, data, policy)
         scheduler = BackupScheduler(catalog, worker, data, policy)
 
@@ -322,7 +327,8 @@ class Sharelite(Starlette):
         if in_cluster(self.settings.data):
             raise ClusterIdentity(self.settings.data)
         logger.info("node", extra={"node": identity(files, self.settings.data).node})
-        data, limits = self.settings.data, self.settings.limits
+        data = self.settings.data
+        limits = self.settings.limits
         catalog = Catalog(files, data, workers, SingleNode(), self._functions, snapshots, limits=limits)
         try:
             await catalog.start()
@@ -337,7 +343,8 @@ class Sharelite(Starlette):
     async def _node(self, member: InCluster, workers: Workers, snapshots: SnapshotStores) -> AsyncIterator[_Parts]:
         """A cluster node. It hands over leadership before anything is closed."""
         contracts = self._contracts()
-        files, data = Files(in_cluster=True), self.settings.data
+        files = Files(in_cluster=True)
+        data = self.settings.data
         node_identity = identity(files, data, member.config.cluster, member.config.node)
         logger.info("node", extra={"node": node_identity.node, "incarnation": node_identity.incarnation})
         config = member.config
@@ -355,7 +362,8 @@ class Sharelite(Starlette):
             stop_server=lambda why: self.ended(why),
             after_election=lambda catalog: self._put_contracts(catalog, contracts),
         )  # fmt: skip
-        cluster, limits = node.cluster, self.settings.limits
+        cluster = node.cluster
+        limits = self.settings.limits
         catalog = Catalog(files, data, workers, cluster, self._functions, snapshots, cluster, node, limits=limits)
         links.handle("http", forwarded_request_handler(self, self, lambda: cluster.visible_index))
         try:

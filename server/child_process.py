@@ -65,7 +65,8 @@ class SocketWriter:
     """
 
     def __init__(self, sock: socket.socket, waker: socket.socket | None = None) -> None:
-        self._sock, self._waker = sock, waker
+        self._sock = sock
+        self._waker = waker
         self._lock = threading.Lock()
         self._buffer = bytearray()
 
@@ -133,7 +134,9 @@ class ChildProcess:
         for end in (self._socket, self._wake, waker):
             end.setblocking(False)
         self._writer = SocketWriter(self._socket, waker)
-        self._new_session, self._ended, self._lock = new_session, False, threading.Lock()
+        self._new_session = new_session
+        self._ended = False
+        self._lock = threading.Lock()
 
     @property
     def pid(self) -> int:

@@ -6,7 +6,8 @@ from pathlib import Path
 
 from msgspec import Struct
 
-KIB, MIB = 1024, 1024 * 1024
+KIB = 1024
+MIB = 1024 * 1024
 
 
 class Limits(Struct, frozen=True):

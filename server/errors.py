@@ -30,7 +30,9 @@ class Rejected(ShareliteError):
     """The mutation was rejected. Unless the id itself was rejected (SPEC M19, M24), this is its recorded outcome."""
 
     def __init__(self, code: str, message: str, errors: tuple[ValidationError, ...] = ()) -> None:
-        self.code, self.message, self.errors = code, message, errors
+        self.code = code
+        self.message = message
+        self.errors = errors
 
     def at(self, pointer: str) -> Rejected:
         """Return the same rejection with a JSON pointer to one part of the request.
@@ -48,7 +50,8 @@ class Rejected(ShareliteError):
 def _truncate_error(error: ValidationError) -> ValidationError:
     """Shorten the texts, and drop a key that is too long: half a key would name another row."""
     key = error.key if error.key is None or len(repr(error.key)) <= MAX_TEXT_LENGTH else None
-    table, pointer = error.table and _truncate(error.table), error.pointer and _truncate(error.pointer)
+    table = error.table and _truncate(error.table)
+    pointer = error.pointer and _truncate(error.pointer)
     return ValidationError(_truncate(error.message), table, key, pointer)
 
 
@@ -76,7 +79,8 @@ class Unavailable(NotProcessed):
     code = "unavailable"
 
     def __init__(self, why: str, retry_after: float = 1.0) -> None:
-        self.why, self.retry_after = why, retry_after
+        self.why = why
+        self.retry_after = retry_after
         self.message = f"{why}; try again in {retry_after:g} s"
 
 
@@ -145,7 +149,8 @@ class BadRequest(ShareliteError):
     code = "bad_request"
 
     def __init__(self, message: str, errors: tuple[ValidationError, ...] = ()) -> None:
-        self.message, self.errors = message, errors
+        self.message = message
+        self.errors = errors
 
 
 class NotFound(ShareliteError):
@@ -222,7 +227,8 @@ class ContractInvalid(ShareliteError):
     code = "contract_invalid"
 
     def __init__(self, errors: tuple[ValidationError, ...], file: str | None = None) -> None:
-        self.errors, self.file = errors, file
+        self.errors = errors
+        self.file = file
 
     def __str__(self) -> str:
         where = f"{self.file}: " if self.file else ""
@@ -262,7 +268,8 @@ class Damaged(ShareliteError):
     code = "damaged"
 
     def __init__(self, path: str, why: str) -> None:
-        self.path, self.why = path, why
+        self.path = path
+        self.why = why
         self.message = f"{relative_to_data(path)}: {why}"
 
 

@@ -51,7 +51,8 @@ class KeysInvalid(ShareliteError):
     code = "keys_invalid"
 
     def __init__(self, path: Path, why: str) -> None:
-        self.path, self.why = path, why
+        self.path = path
+        self.why = why
 
     def __str__(self) -> str:
         return f"{self.path}: {self.why}"
@@ -84,8 +85,10 @@ class KeySet:
     """The keys of an identity provider, from a JWKS file or URL in the key file."""
 
     def __init__(self, source: Path | str, algorithm: str, audience: str | None, issuer: str | None) -> None:
-        self._source, self._algorithm = source, algorithm
-        self._audience, self._issuer = audience, issuer
+        self._source = source
+        self._algorithm = algorithm
+        self._audience = audience
+        self._issuer = issuer
         self._keys: dict[str, Key] = {}
         #: The times of the last download attempt and of the last success.
         self._requested_at = self._loaded_at = float("-inf")
@@ -134,7 +137,8 @@ class Keyring:
     """All keys of a server. Call it to authenticate a request."""
 
     def __init__(self, keys: Mapping[str, Key], sets: tuple[KeySet, ...] = ()) -> None:
-        self.keys, self._sets = keys, sets
+        self.keys = keys
+        self._sets = sets
 
     async def __call__(self, token: str | None, connection: HTTPConnection | None = None) -> Identity | None:
         return None if token is None else await self.identify(token)
@@ -251,7 +255,8 @@ def _parse_key(entry: Mapping[str, Any], document: Mapping[str, Any]) -> Key:
 
 
 def _parse_key_set(entry: Mapping[str, Any], document: Mapping[str, Any], folder: Path) -> KeySet:
-    source, algorithm = entry["jwks"], entry["alg"]
+    source = entry["jwks"]
+    algorithm = entry["alg"]
     if algorithm not in KEY_SET_ALGORITHMS:
         raise ValueError(f"jwks {source}: alg must be one of {', '.join(KEY_SET_ALGORITHMS)}, not {algorithm!r}")
     address = urlsplit(source)

@@ -53,7 +53,8 @@ class ProcessEnded(Unavailable):
 
     def __init__(self, status: int = 0, cause: str = "") -> None:
         super().__init__("the process that worked on this request ended" + (cause and f": {cause}"))
-        self.status, self.cause = status, cause
+        self.status = status
+        self.cause = cause
 
     @property
     def was_killed(self) -> bool:
@@ -96,12 +97,11 @@ class WorkerProcess:
         """The process is killed after `idle_seconds` without requests, if it works on a cancelled request for more than
         `cancel_seconds`, and if it sends a message longer than `max_message_bytes`. `on_stuck` is called with the
         arguments of such a cancelled request before the process is killed, on any thread."""
-        self._command, self._env = (module, *arguments), env
-        self._idle_seconds, self._cancel_seconds, self._max_message_bytes = (
-            idle_seconds,
-            cancel_seconds,
-            max_message_bytes,
-        )
+        self._command = (module, *arguments)
+        self._env = env
+        self._idle_seconds = idle_seconds
+        self._cancel_seconds = cancel_seconds
+        self._max_message_bytes = max_message_bytes
         self._on_stuck = on_stuck
         self._lock = threading.Lock()
         #: Held by the request that waits for a start; the others would each occupy a thread.
@@ -180,7 +180,8 @@ class WorkerProcess:
     def close(self) -> None:
         """Kill the process without waiting for its work."""
         with self._lock:
-            self._closed, run = True, self._current
+            self._closed = True
+            run = self._current
         if run is not None:
             run.kill()
             run.reader.join()
@@ -192,7 +193,8 @@ class WorkerCall:
     result: Any
 
     def __init__(self, run: _ProcessHandle, method: str, arguments: tuple[Any, ...]) -> None:
-        self._run, self._loop = run, asyncio.get_running_loop()
+        self._run = run
+        self._loop = asyncio.get_running_loop()
         self._answers: asyncio.Queue[tuple[int, Any]] = asyncio.Queue()
         self._continues = False
         self._number = run.request(self._deliver, method, arguments)
@@ -246,14 +248,13 @@ class _ProcessHandle:
         max_message_bytes: int,
         on_stuck: Callable[..., None],
     ) -> None:
-        self.process, self.ended = process, False
+        self.process = process
+        self.ended = False
         #: The arguments of ProcessEnded.
         self._exit = 0, ""
-        self._idle_seconds, self._cancel_seconds, self._max_message_bytes = (
-            idle_seconds,
-            cancel_seconds,
-            max_message_bytes,
-        )
+        self._idle_seconds = idle_seconds
+        self._cancel_seconds = cancel_seconds
+        self._max_message_bytes = max_message_bytes
         self._on_stuck = on_stuck
         self._lock = threading.Lock()
         #: Set when the process can take requests, or has ended.
@@ -305,7 +306,8 @@ class _ProcessHandle:
             self._exit = 0, str(problem)
         with self._lock:
             self.ended = True
-            calls, self._calls = self._calls, {}
+            calls = self._calls
+            self._calls = {}
             for number in list(self._timers):
                 self._stop_timer(number)
         self.ready.set()
@@ -376,7 +378,8 @@ class Request:
     """A request in the child process. Thread-safe."""
 
     def __init__(self, number: int, send: Callable[..., None]) -> None:
-        self.number, self._send = number, send
+        self.number = number
+        self._send = send
         self._window = threading.Semaphore(WINDOW)
         self._lock = threading.Lock()
         self.cancelled = False
@@ -424,8 +427,12 @@ class _Server:
     """Worker threads that take turns reading: one waits for the next request while the others work."""
 
     def __init__(self, service: object, concurrency: int | None) -> None:
-        self._service, self._socket, self._received = service, system.inherited_socket(), bytearray()
-        self._read_lock, self._write_lock, self._idle_lock = threading.Lock(), threading.Lock(), threading.Lock()
+        self._service = service
+        self._socket = system.inherited_socket()
+        self._received = bytearray()
+        self._read_lock = threading.Lock()
+        self._write_lock = threading.Lock()
+        self._idle_lock = threading.Lock()
         self._slots = threading.Semaphore(concurrency or 1 << 30)
         self._requests: dict[int, Request] = {}
         self._idle = 0

@@ -10,8 +10,16 @@ const sleep = (milliseconds) => new Promise((done) => setTimeout(done, milliseco
 const open = () =>
   new Promise((opened) => {
     const document = new Doc();
-    const websocketProvider = new HocuspocusProviderWebsocket({ url: `ws://127.0.0.1:${port}`, WebSocketPolyfill: WebSocket });
-    new HocuspocusProvider({ websocketProvider, name: 'plan', document, onSynced: () => opened(document.getMap('row')) }).attach();
+    const websocketProvider = new HocuspocusProviderWebsocket({
+      url: `ws://127.0.0.1:${port}`,
+      WebSocketPolyfill: WebSocket,
+    });
+    new HocuspocusProvider({
+      websocketProvider,
+      name: 'plan',
+      document,
+      onSynced: () => opened(document.getMap('row')),
+    }).attach();
   });
 
 const row = await open();

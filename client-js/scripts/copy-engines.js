@@ -13,10 +13,14 @@ copyFileSync(new URL('LICENSE.md', official), new URL('sqlite-wasm-browser.LICEN
 const name = readdirSync(official).find((file) => file.startsWith('sqlite3-bundler-friendly'));
 let code = readFileSync(new URL(name, official), 'utf8');
 for (const [pattern, replacement] of [
-  [/const url = new URL\("sqlite3-opfs-async-proxy\.js"[^}]+new Worker\(.+/, 'throw new Error("Sharelite has removed the OPFS worker from this copy of SQLite");'],
+  [
+    /const url = new URL\("sqlite3-opfs-async-proxy\.js"[^}]+new Worker\(.+/,
+    'throw new Error("Sharelite has removed the OPFS worker from this copy of SQLite");',
+  ],
   [/^export \{ (\w+) as \w+ \};$/m, 'export default $1;'],
 ]) {
-  if (!pattern.test(code)) throw new Error(`${name} no longer contains ${pattern}. Adapt scripts/copy-engines.js to this version of SQLite.`);
+  if (!pattern.test(code))
+    throw new Error(`${name} no longer contains ${pattern}. Adapt scripts/copy-engines.js to this version of SQLite.`);
   code = code.replace(pattern, replacement);
 }
 writeFileSync(new URL('sqlite-wasm-browser.js', engines), code);

@@ -63,12 +63,21 @@ export interface ValidationError {
   code?: string;
 }
 /** Why a mutation was rejected: the server's error code, a readable message and all validation errors. */
-export interface Rejection { code: string; message: string; errors: ValidationError[] }
+export interface Rejection {
+  code: string;
+  message: string;
+  errors: ValidationError[];
+}
 /** Identifies a mutation permanently, so it is always safe to send it again. */
 export type MutationId = [client: string, counter: number];
 /** The result of a mutation. */
 export type Outcome =
-  | { kind: 'committed' | 'no_op'; id: MutationId; version: number; /** Rows that no longer existed and were skipped because of `missing: 'skip'`. */ skipped?: string[] }
+  | {
+      kind: 'committed' | 'no_op';
+      id: MutationId;
+      version: number /** Rows that no longer existed and were skipped because of `missing: 'skip'`. */;
+      skipped?: string[];
+    }
   | { kind: 'rejected'; id: MutationId; version: number; rejection: Rejection };
 
 /**
@@ -118,7 +127,10 @@ export type Expectation =
  * A mutation that was sent. `confirmed` resolves with its result, also if it was rejected; it never settles if the
  * store is closed first. A mutation that changes nothing is not sent: it resolves immediately and has counter 0.
  */
-export interface Sent { id: MutationId; confirmed: Promise<Outcome> }
+export interface Sent {
+  id: MutationId;
+  confirmed: Promise<Outcome>;
+}
 
 /**
  * A transaction: the argument of the function that you give to `transact`. Reads include earlier writes of the transaction.
@@ -306,7 +318,15 @@ export interface RejectedEdit {
    */
   changes: { change: 'inserted' | 'updated' | 'deleted'; path: string; values: { [property: string]: Tree } }[];
   /** The mutation as it was sent. `call` and `args` belong to a server function. */
-  mutation: { contract?: string; changes?: WireChange[]; missing?: 'reject' | 'skip'; expect?: Json[][]; tag?: string; call?: string; args?: Record<string, unknown> };
+  mutation: {
+    contract?: string;
+    changes?: WireChange[];
+    missing?: 'reject' | 'skip';
+    expect?: Json[][];
+    tag?: string;
+    call?: string;
+    args?: Record<string, unknown>;
+  };
 }
 
 /** This user's rejected edits (`store.rejected`). They are kept until you retry, edit or drop them. */
@@ -388,18 +408,30 @@ export interface Store<P = Registered> {
    */
   query(sql: string, params?: Value[]): Promise<Record<string, Value>[]>;
   /** Calls back when the value at or below a path changes. Writes that change nothing do not trigger it. */
-  subscribe<K extends string>(path: PathOf<P, K>, callback: (value: ValueAt<P, K> | undefined, info: ChangeInfo) => void, options?: SubscribeOptions): Unsubscribe;
+  subscribe<K extends string>(
+    path: PathOf<P, K>,
+    callback: (value: ValueAt<P, K> | undefined, info: ChangeInfo) => void,
+    options?: SubscribeOptions,
+  ): Unsubscribe;
   /**
    * Calls back with the rows immediately, and again when a change to the columns that the query reads alters its
    * result.
    */
-  subscribe(query: { sql: string; params?: Value[] }, callback: (rows: Record<string, Value>[], info: ChangeInfo) => void, options?: SubscribeOptions): Unsubscribe;
+  subscribe(
+    query: { sql: string; params?: Value[] },
+    callback: (rows: Record<string, Value>[], info: ChangeInfo) => void,
+    options?: SubscribeOptions,
+  ): Unsubscribe;
   /**
    * Calls back with the paths of changed rows in a list, without reading them. Use it for views that keep very many
    * rows in their own data structure. After a rebase, some of the rows may be unchanged. If `paths` has the path of the
    * list itself, any row may have changed.
    */
-  subscribe<K extends string>(list: { rows: PathOf<P, K> }, callback: (value: undefined, info: ChangeInfo) => void, options?: SubscribeOptions): Unsubscribe;
+  subscribe<K extends string>(
+    list: { rows: PathOf<P, K> },
+    callback: (value: undefined, info: ChangeInfo) => void,
+    options?: SubscribeOptions,
+  ): Unsubscribe;
   /**
    * Runs `fn` and sends its changes as one mutation. They are visible immediately, and rebased onto other users'
    * commits until the server answers. Throws if they cannot be applied locally.

@@ -10,11 +10,21 @@ export { openViewerOn, type ViewerEnvironment } from './viewer/open-viewer.js';
 
 /** Opens the newest snapshot. Rejects with StoreError if that fails. */
 export const openViewer: OpenViewer = (options) =>
-  openViewerOn(options, { platform: {}, port: portOf, sign, seen: () => globalThis.document?.visibilityState !== 'hidden' });
+  openViewerOn(options, {
+    platform: {},
+    port: portOf,
+    sign,
+    seen: () => globalThis.document?.visibilityState !== 'hidden',
+  });
 
 function portOf({ worker = defaultWorker }: ViewerOptions): Port {
   const instance = worker();
-  const port: Port = { send: (message) => instance.postMessage(message), onMessage: () => undefined, broken: () => undefined, close: () => instance.terminate() };
+  const port: Port = {
+    send: (message) => instance.postMessage(message),
+    onMessage: () => undefined,
+    broken: () => undefined,
+    close: () => instance.terminate(),
+  };
   instance.onmessage = ({ data }) => port.onMessage(data);
   instance.onerror = (event) => port.broken(event.message || 'its script could not be loaded');
   instance.onmessageerror = () => port.broken('its message could not be deserialized');
@@ -22,7 +32,10 @@ function portOf({ worker = defaultWorker }: ViewerOptions): Port {
 }
 
 function defaultWorker(): Worker {
-  return new Worker(new URL('./worker/start-viewer-worker.js', import.meta.url), { type: 'module', name: 'sharelite viewer' });
+  return new Worker(new URL('./worker/start-viewer-worker.js', import.meta.url), {
+    type: 'module',
+    name: 'sharelite viewer',
+  });
 }
 
 function sign(): { token: string; end(): void } {

@@ -58,8 +58,16 @@ const MESSAGES: [RegExp, string][] = [
 ];
 
 const TYPES: Record<string, string> = {
-  string: '文本', text: '文本', number: '数字', integer: '整数', boolean: '布尔值', array: '列表', list: '列表', object: '对象',
-  null: '空值', Uint8Array: '二进制数据',
+  string: '文本',
+  text: '文本',
+  number: '数字',
+  integer: '整数',
+  boolean: '布尔值',
+  array: '列表',
+  list: '列表',
+  object: '对象',
+  null: '空值',
+  Uint8Array: '二进制数据',
 };
 
 function wrongType(message: string): string | undefined {
@@ -77,5 +85,7 @@ function validationMessage(message: string): string {
 export function errorMessage({ message, code = 'invalid', errors = [] }: ErrorLike): string {
   if (code !== 'invalid') return CODES[code] ?? `操作失败：${message}`;
   if (errors.length === 0) return validationMessage(message);
-  return errors.map((error) => [error.path ?? error.pointer, validationMessage(error.message)].filter(Boolean).join('：')).join('；');
+  return errors
+    .map((error) => [error.path ?? error.pointer, validationMessage(error.message)].filter(Boolean).join('：'))
+    .join('；');
 }

@@ -18,11 +18,17 @@ export const TABLES = [
 /** The same, for schemas without deferred foreign keys. */
 export const TABLES_WITH_IMMEDIATE_KEYS = TABLES.map((sql) => sql.replace(' DEFERRABLE INITIALLY DEFERRED', ''));
 
-export function projectFile(engine: Engine, statements: readonly string[] = [], tables: readonly string[] = TABLES): Uint8Array {
+export function projectFile(
+  engine: Engine,
+  statements: readonly string[] = [],
+  tables: readonly string[] = TABLES,
+): Uint8Array {
   const db = engine.open();
   db.exec(METADATA_TABLE);
   for (const sql of tables) db.exec(sql);
-  db.exec(`INSERT INTO "_sharelite"(id, epoch, version, log_digest) VALUES(1, '${EPOCH}', x'0000000000000001', zeroblob(32)), (2, NULL, NULL, NULL)`);
+  db.exec(
+    `INSERT INTO "_sharelite"(id, epoch, version, log_digest) VALUES(1, '${EPOCH}', x'0000000000000001', zeroblob(32)), (2, NULL, NULL, NULL)`,
+  );
   for (const sql of statements) db.exec(sql);
   const file = new Uint8Array(db.export());
   db.close();
@@ -36,6 +42,8 @@ export function dump(db: Db, tables: Iterable<string>): string {
 
 function rows(db: Db, table: string): string[] {
   const columns = db.columns(`SELECT * FROM "${table}"`);
-  const cells = columns.map(quoted).map((name) => `typeof(${name}) || CASE typeof(${name}) WHEN 'text' THEN hex(${name}) ELSE quote(${name}) END`);
+  const cells = columns
+    .map(quoted)
+    .map((name) => `typeof(${name}) || CASE typeof(${name}) WHEN 'text' THEN hex(${name}) ELSE quote(${name}) END`);
   return db.all(`SELECT ${cells.join(', ')} FROM ${quoted(table)}`).map((row) => row.join(' '));
 }

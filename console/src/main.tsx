@@ -4,4 +4,8 @@ import { queries } from './app/api';
 import { App } from './app/App';
 import './style.css';
 
-createRoot(document.getElementById('root')!, { onCaughtError: (error) => reportError(error) }).render(<QueryClientProvider client={queries}><App /></QueryClientProvider>);
+createRoot(document.getElementById('root')!, { onCaughtError: (error) => reportError(error) }).render(
+  <QueryClientProvider client={queries}>
+    <App />
+  </QueryClientProvider>,
+);

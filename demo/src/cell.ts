@@ -5,7 +5,9 @@ export class Cell<T> {
   private readonly watchers = new Set<(value: T) => void>();
   constructor(private value: T) {}
 
-  get(): T { return this.value; }
+  get(): T {
+    return this.value;
+  }
 
   set(value: T): void {
     if (Object.is(value, this.value)) return;
@@ -15,10 +17,15 @@ export class Cell<T> {
 
   watch(watcher: (value: T) => void): () => void {
     this.watchers.add(watcher);
-    return () => { this.watchers.delete(watcher); };
+    return () => {
+      this.watchers.delete(watcher);
+    };
   }
 }
 
 export function useCell<T>(cell: Cell<T>): T {
-  return useSyncExternalStore((changed) => cell.watch(changed), () => cell.get());
+  return useSyncExternalStore(
+    (changed) => cell.watch(changed),
+    () => cell.get(),
+  );
 }

@@ -1,6 +1,9 @@
 /** Angles on the globe. Modules exchange longitude and latitude in degrees; inside the view, they are radians. */
 
-export interface Place { lon: number; lat: number }
+export interface Place {
+  lon: number;
+  lat: number;
+}
 
 export const RADIANS = Math.PI / 180;
 /** The latitude at which the Mercator map ends. */
@@ -43,7 +46,8 @@ export function greatCircle(a: Place, b: Place, step: number): Place[] {
   if (pieces === 1 || angle > Math.PI - 1e-6) return [a, b];
   const [p, q] = [unit(a), unit(b)];
   return Array.from({ length: pieces + 1 }, (_, k) => {
-    const s = Math.sin(angle * (1 - k / pieces)) / Math.sin(angle), t = Math.sin((angle * k) / pieces) / Math.sin(angle);
+    const s = Math.sin(angle * (1 - k / pieces)) / Math.sin(angle);
+    const t = Math.sin((angle * k) / pieces) / Math.sin(angle);
     const [x, y, z] = [p[0] * s + q[0] * t, p[1] * s + q[1] * t, p[2] * s + q[2] * t];
     return { lon: Math.atan2(y, x) / RADIANS, lat: Math.atan2(z, Math.hypot(x, y)) / RADIANS };
   });
@@ -53,9 +57,12 @@ export function greatCircle(a: Place, b: Place, step: number): Place[] {
 export function insideRing(place: Place, ring: Place[]): boolean {
   let inside = false;
   for (let i = 0, j = ring.length - 1; i < ring.length; j = i++) {
-    const a = ring[i]!, b = ring[j]!;
-    const ax = wrapDegrees(a.lon - place.lon), bx = ax + wrapDegrees(b.lon - a.lon);
-    if (a.lat > place.lat !== b.lat > place.lat && ((bx - ax) * (place.lat - a.lat)) / (b.lat - a.lat) + ax > 0) inside = !inside;
+    const a = ring[i]!;
+    const b = ring[j]!;
+    const ax = wrapDegrees(a.lon - place.lon);
+    const bx = ax + wrapDegrees(b.lon - a.lon);
+    if (a.lat > place.lat !== b.lat > place.lat && ((bx - ax) * (place.lat - a.lat)) / (b.lat - a.lat) + ax > 0)
+      inside = !inside;
   }
   return inside;
 }

@@ -6,11 +6,18 @@ import { deviceOptions } from './signIn';
 import { BROWSER_ID } from './storage';
 
 declare module 'sharelite' {
-  interface Register { project: Project }
+  interface Register {
+    project: Project;
+  }
 }
 
 /** `project`: its displayed name. `viewer`: only in the read-only view. */
-export interface Opened { store: Store; viewer?: Viewer; project: string; user: string }
+export interface Opened {
+  store: Store;
+  viewer?: Viewer;
+  project: string;
+  user: string;
+}
 
 const NAMES = ['Ada', 'Kai', 'Mira', 'Noor', 'Rui', 'Sol', 'Tove', 'Yuki'];
 
@@ -39,12 +46,16 @@ export async function openFromAddress(address: URLSearchParams, onRequested: () 
 const REQUIRED_TABLES = ['scene', 'layer', 'annotation', 'route', 'area'];
 
 export class NotAScene extends Error {
-  constructor(readonly missing: readonly string[]) { super(`the contract of this project lacks ${missing.join(', ')}`); }
+  constructor(readonly missing: readonly string[]) {
+    super(`the contract of this project lacks ${missing.join(', ')}`);
+  }
 }
 
 /** Throws NotAScene for projects with another contract. */
 export function assertScene({ contract }: Pick<Store, 'contract'>): void {
-  const missing = REQUIRED_TABLES.filter((part) => !Object.hasOwn((contract.document.properties ?? {}) as object, part));
+  const missing = REQUIRED_TABLES.filter(
+    (part) => !Object.hasOwn((contract.document.properties ?? {}) as object, part),
+  );
   if (missing.length > 0) throw new NotAScene(missing);
 }
 

@@ -3,7 +3,12 @@
  *
  * The page itself comes from the server whenever it answers, so that users do not work with an old version by accident.
  */
-import { PrecacheFallbackPlugin, cleanupOutdatedCaches, precacheAndRoute, type PrecacheEntry } from 'workbox-precaching';
+import {
+  PrecacheFallbackPlugin,
+  cleanupOutdatedCaches,
+  precacheAndRoute,
+  type PrecacheEntry,
+} from 'workbox-precaching';
 import { NavigationRoute, registerRoute } from 'workbox-routing';
 import { NetworkOnly } from 'workbox-strategies';
 

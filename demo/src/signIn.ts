@@ -38,5 +38,9 @@ export function signOut(): void {
 }
 
 function read(): string | undefined {
-  try { return sessionStorage.getItem(STORAGE_KEY) || undefined; } catch { return undefined; } // without storage, there is no token
+  try {
+    return sessionStorage.getItem(STORAGE_KEY) || undefined;
+  } catch {
+    return undefined;
+  } // without storage, there is no token
 }

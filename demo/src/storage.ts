@@ -6,11 +6,19 @@
 type StorageArea = 'localStorage' | 'sessionStorage';
 
 export function readStored(name: string, area: StorageArea = 'localStorage'): string | null {
-  try { return window[area].getItem(name); } catch { return null; }
+  try {
+    return window[area].getItem(name);
+  } catch {
+    return null;
+  }
 }
 
 export function writeStored(name: string, text: string, area: StorageArea = 'localStorage'): void {
-  try { window[area].setItem(name, text); } catch { return; }
+  try {
+    window[area].setItem(name, text);
+  } catch {
+    return;
+  }
 }
 
 const BROWSER_KEY = 'sharelite demo browser';

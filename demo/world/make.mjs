@@ -12,13 +12,17 @@ import { feature, mesh } from 'topojson-client';
 import { grayPng } from './png.mjs';
 import { signedDistance } from './coast.mjs';
 
-const WIDTH = 4096, HEIGHT = 2048;
+const WIDTH = 4096;
+const HEIGHT = 2048;
 /** The range of the distance field on each side of the coast in pixels, and its number of grey levels. */
-const REACH = 4, STEPS = 64;
+const REACH = 4;
+const STEPS = 64;
 /** In degrees. Smaller deviations from a straight line are invisible. */
 const TOLERANCE = 0.04;
 
-const world = JSON.parse(fs.readFileSync(createRequire(import.meta.url).resolve('world-atlas/countries-50m.json'), 'utf8'));
+const world = JSON.parse(
+  fs.readFileSync(createRequire(import.meta.url).resolve('world-atlas/countries-50m.json'), 'utf8'),
+);
 const { land, countries } = world.objects;
 const out = new URL('../src/world/', import.meta.url);
 
@@ -35,7 +39,8 @@ function simplify(line, tolerance) {
   if (line.length < 3) return line;
   const [a, b] = [line[0], line.at(-1)];
   const length = Math.hypot(b[0] - a[0], b[1] - a[1]) || 1e-9;
-  let worst = 0, at = 0;
+  let worst = 0;
+  let at = 0;
   line.forEach((p, i) => {
     const off = Math.abs((b[0] - a[0]) * (a[1] - p[1]) - (a[0] - p[0]) * (b[1] - a[1])) / length;
     if (off > worst) [worst, at] = [off, i];
@@ -46,6 +51,9 @@ function simplify(line, tolerance) {
 
 /** Little-endian int16: the number of points, then longitude and latitude in hundredths of a degree. */
 function encode(lines) {
-  const numbers = lines.flatMap((line) => [line.length, ...line.flatMap(([x, y]) => [Math.round(x * 100), Math.round(y * 100)])]);
+  const numbers = lines.flatMap((line) => [
+    line.length,
+    ...line.flatMap(([x, y]) => [Math.round(x * 100), Math.round(y * 100)]),
+  ]);
   return Buffer.from(Int16Array.from(numbers).buffer);
 }

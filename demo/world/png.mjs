@@ -32,7 +32,9 @@ export function grayPng(width, height, pixels, shades) {
   header.writeUInt32BE(height, 4);
   header[8] = 8; // bits per pixel
   header[9] = 3; // with a palette
-  const palette = Buffer.from(Array.from({ length: shades }, (_, n) => Array(3).fill(Math.round((n * 255) / (shades - 1)))).flat());
+  const palette = Buffer.from(
+    Array.from({ length: shades }, (_, n) => Array(3).fill(Math.round((n * 255) / (shades - 1)))).flat(),
+  );
   const raw = Buffer.alloc((width + 1) * height);
   for (let y = 0; y < height; y++) {
     raw[y * (width + 1)] = 2;
@@ -43,5 +45,11 @@ export function grayPng(width, height, pixels, shades) {
   }
   const signature = Buffer.from([137, 80, 78, 71, 13, 10, 26, 10]);
   const data = zlib.deflateSync(raw, { level: 9 });
-  return Buffer.concat([signature, chunk('IHDR', header), chunk('PLTE', palette), chunk('IDAT', data), chunk('IEND', Buffer.alloc(0))]);
+  return Buffer.concat([
+    signature,
+    chunk('IHDR', header),
+    chunk('PLTE', palette),
+    chunk('IDAT', data),
+    chunk('IEND', Buffer.alloc(0)),
+  ]);
 }

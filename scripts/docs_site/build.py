@@ -26,7 +26,8 @@ TEMPLATE = Template((HERE / "page.html").read_text("utf-8"))
 GENERATED = {HTTP: http_reference, COMMANDS: command_reference}
 IMAGES = (".gif", ".jpg", ".png", ".svg", ".webp")
 #: From the root of the site to the pages of a language, and back.
-FOLDER, UP = {"en": "", "zh": "zh/"}, {"en": "", "zh": "../"}
+FOLDER = {"en": "", "zh": "zh/"}
+UP = {"en": "", "zh": "../"}
 
 
 def main() -> None:
@@ -116,7 +117,9 @@ def html_page(path: str, document: Document, language: str) -> str:
     for link in set(document.links):
         for start in ('<a href="', '<img src="'):
             body = body.replace(f'{start}{link}"', f'{start}{address(link, path, language)}"')
-    index, name, is_chinese = LANGUAGES.index(language), page_name(path), path.endswith(".zh.md")
+    index = LANGUAGES.index(language)
+    name = page_name(path)
+    is_chinese = path.endswith(".zh.md")
     first, *sections = document.sections
     return TEMPLATE.substitute(
         {key: texts[index] for key, texts in WORDS.items()},

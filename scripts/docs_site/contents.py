@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 #: These pages are generated and have no file in the repository.
-HTTP, COMMANDS = "docs/http.md", "docs/commands.md"
+HTTP = "docs/http.md"
+COMMANDS = "docs/commands.md"
 #: TypeDoc's output.
 CLIENT_REFERENCE = "client-js/reference/"
 

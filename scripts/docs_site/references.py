@@ -93,7 +93,8 @@ def command_reference() -> Iterator[str]:
 
 
 def command_help(context: click.Context) -> Iterator[str]:
-    command, path = context.command, context.command_path
+    command = context.command
+    path = context.command_path
     yield f"{'#' * max(2, len(path.split()))} {path}\n\n```text\n{context.get_help()}\n```"
     if isinstance(command, click.Group):
         for name in command.list_commands(context):

@@ -33,7 +33,9 @@ async def follow(backend: Backend, project: str, after: int | None) -> AsyncGene
     A slow consumer only keeps its cursor, no queue. Raises CursorGone if the version is newer than the project or the
     project was restored, NotFound once it is deleted, Unavailable when the server shuts down.
     """
-    record, cursor, epoch = find_project(backend.catalog, project), after, None
+    record = find_project(backend.catalog, project)
+    cursor = after
+    epoch = None
     while True:
         async with backend.catalog.hold(record.id) as opened, backend.watch(opened) as event:
             if epoch not in (None, opened.epoch):

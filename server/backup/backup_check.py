@@ -30,7 +30,8 @@ class CheckResult(Struct, frozen=True):
 
 def check(backup: ObjectStore) -> Iterator[CheckResult]:
     """Write, find, read, list and delete an object, and compare clocks. Stops at the first failure."""
-    name, content = f"check/{secrets.token_hex(8)}", secrets.token_bytes(100_000)
+    name = f"check/{secrets.token_hex(8)}"
+    content = secrets.token_bytes(100_000)
 
     def require(found: bool, what: str) -> None:
         if not found:
@@ -73,7 +74,8 @@ def verify_restore(
 ) -> list[str]:
     """Restore the newest version of a project to a temporary folder, and check that its older objects exist. Returns
     the problems found."""
-    files, problems = Files(), []
+    files = Files()
+    problems = []
     try:
         found = Restorer(backup, files, index, progress).restore(
             RestorePoint(), folder / index.id, index.id, index.epoch

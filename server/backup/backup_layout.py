@@ -15,8 +15,10 @@ from ..errors import Damaged
 from ..storage.snapshots.manifest import CHUNK, Manifest
 
 FORMAT = 1
-ROOT, GARBAGE = "sharelite.json", "garbage.json"
-CHUNKS, PROJECTS = "chunks/", "projects/"
+ROOT = "sharelite.json"
+GARBAGE = "garbage.json"
+CHUNKS = "chunks/"
+PROJECTS = "projects/"
 
 T = TypeVar("T")
 

@@ -25,7 +25,9 @@ class BackupOperations:
     """The operations that the server can request. All raise ShareliteError."""
 
     def __init__(self, address: str, data: Path, policy: BackupPolicy) -> None:
-        self._address, self._data, self._policy = address, data, policy
+        self._address = address
+        self._data = data
+        self._policy = policy
         self._lock = threading.Lock()
         self._uploader: Uploader | None = None
 

@@ -7,7 +7,9 @@ from collections.abc import Sequence
 from ..config import BackupPolicy
 from .backup_layout import FormerLog, StoredSnapshot
 
-TEN_MINUTES, HOUR, DAY = 600_000, 3600_000, 86_400_000
+TEN_MINUTES = 600_000
+HOUR = 3600_000
+DAY = 86_400_000
 
 
 def expired_snapshots(snapshots: Sequence[StoredSnapshot], policy: BackupPolicy, now: int) -> list[StoredSnapshot]:

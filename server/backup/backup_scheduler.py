@@ -33,12 +33,15 @@ TICK_SECONDS = 0.5
 LIST_SECONDS = 2.0
 #: Parallel uploads.
 CONCURRENCY = 4
-FIRST_PAUSE, MAX_PAUSE = 1.0, 300.0
+FIRST_PAUSE = 1.0
+MAX_PAUSE = 300.0
 #: Seconds between garbage collection attempts, and from the start to the first one.
-SWEEP_SECONDS, FIRST_SWEEP_SECONDS = 3600.0, 600.0
+SWEEP_SECONDS = 3600.0
+FIRST_SWEEP_SECONDS = 600.0
 SWEEPING = "sweeping"
 #: Seconds between checks for unused projects.
-IDLE_SECONDS, DAY_SECONDS = 3600.0, 86_400.0
+IDLE_SECONDS = 3600.0
+DAY_SECONDS = 86_400.0
 EVICTING = "evicting"
 #: Time limit for the final uploads when the server stops.
 SHUTDOWN_SECONDS = 5.0
@@ -68,7 +71,10 @@ class BackupScheduler:
     """Runs while the server does. `data` is the data directory."""
 
     def __init__(self, catalog: Catalog, worker: BackupWorker, data: Path, policy: BackupPolicy) -> None:
-        self._catalog, self._worker, self._data, self._policy = catalog, worker, data, policy
+        self._catalog = catalog
+        self._worker = worker
+        self._data = data
+        self._policy = policy
         self.address = worker.address
         self._pending: dict[str, PendingBackup] = {}
         self._reports: dict[str, UploadReport] = {}
@@ -231,7 +237,8 @@ class BackupScheduler:
 
     async def _sweep(self) -> None:
         """Run garbage collection if the backup says that it is due. Another node may have done it already."""
-        missed, self._may_lack_deletions = self._may_lack_deletions, False
+        missed = self._may_lack_deletions
+        self._may_lack_deletions = False
         try:
             if missed:
                 await self._worker.call("delete_missed")
@@ -273,10 +280,12 @@ class BackupScheduler:
                 self._uploads[project] = asyncio.create_task(self._delete(project))
 
     def _mark_changed(self, project: str, seq: int, now: float) -> None:
-        state, report = self._pending.get(project), self._reports.get(project)
+        state = self._pending.get(project)
+        report = self._reports.get(project)
         if state is not None:
             if state.seq != seq:
-                state.seq, state.changed_at = seq, now
+                state.seq = seq
+                state.changed_at = now
         elif report is None or report.seq < seq or self._is_snapshot_due(project, report, now):
             self._pending[project] = PendingBackup(seq, now, now)
 
@@ -303,16 +312,19 @@ class BackupScheduler:
 
     async def _upload(self, project: str, state: PendingBackup) -> None:
         """Changes that arrive during the upload start the next one."""
-        loop, seq = asyncio.get_running_loop(), state.seq
+        loop = asyncio.get_running_loop()
+        seq = state.seq
         started = loop.time()
         try:
             self._reports[project] = report = await self._upload_files(project, started)
-            self._failures, self.problem = 0, None
+            self._failures = 0
+            self.problem = None
             self.problems.pop(project, None)
             if state.seq in (seq, -1) or report.seq >= state.seq:
                 self._pending.pop(project, None)
             else:
-                state.since, state.failures = started, 0
+                state.since = started
+                state.failures = 0
         except ShareliteError as problem:
             self._on_upload_failed(project, state, problem, loop.time())
         finally:
@@ -342,7 +354,8 @@ class BackupScheduler:
             folder = self._data / "catalog"
             task = UploadTask(project, str(folder), "catalog", in_cluster=self._catalog.in_cluster)
             return await self._worker.upload(task)
-        record, snapshots = self._catalog.projects.get(project), self._catalog.snapshot_stores.of(project)
+        record = self._catalog.projects.get(project)
+        snapshots = self._catalog.snapshot_stores.of(project)
         snapshot: Snapshot | None = None
         with ExitStack() as stack:
             if now >= self._next_snapshot.get(project, 0.0):

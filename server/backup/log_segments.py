@@ -56,7 +56,8 @@ def unpack(content: bytes, segment: LogSegment, before: bytes) -> Iterator[LogRo
     for row in _rows(content, segment.name):
         if row.seq != expected or digests.chain(before, row.body) != row.digest:
             raise Damaged(segment.name, f"entry {expected} is damaged")
-        before, expected = row.digest, expected + 1
+        before = row.digest
+        expected = expected + 1
         yield row
     if expected != segment.last + 1 or before.hex() != segment.digest:
         raise Damaged(segment.name, f"does not end with entry {segment.last}")

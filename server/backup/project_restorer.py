@@ -50,7 +50,8 @@ from .restore_point import RestorePoint, records_up_to
 logger = logging.getLogger(__name__)
 
 #: Segments to prefetch, and records to write at a time.
-PREFETCH, ENTRIES_PER_TRANSACTION = 4, 2_000
+PREFETCH = 4
+ENTRIES_PER_TRANSACTION = 2_000
 WAL_PAGES = 4_000
 EPOCH = "SELECT epoch FROM identity"
 SET_IDENTITY = 'UPDATE "_sharelite" SET project=?, epoch=?, log_digest=? WHERE id=1'
@@ -115,7 +116,8 @@ def fetch_rows(backup: ObjectStore, files: Files, project: str, folder: Path) ->
         ((epoch,),) = reader.execute(EPOCH).fetchall()
     if index.epoch != epoch or not index.snapshots:
         raise Unrestorable(f"the backup has no snapshot of this log of project {index.name!r}")
-    snapshot, temporary = index.snapshots[-1], folder / "data.db.part"
+    snapshot = index.snapshots[-1]
+    temporary = folder / "data.db.part"
     try:
         document = decode(backup.get(snapshot.name), ChunkList, snapshot.name)
         Restorer(backup, files, index).assemble(document, temporary, "rows")
@@ -130,7 +132,10 @@ class Restorer:
     """Restores one project."""
 
     def __init__(self, backup: ObjectStore, files: Files, index: BackupIndex, progress: Progress = no_progress) -> None:
-        self._backup, self._files, self._index, self._progress = backup, files, index, progress
+        self._backup = backup
+        self._files = files
+        self._index = index
+        self._progress = progress
 
     def restore(self, point: RestorePoint, folder: Path, id: str, epoch: str) -> RestoreResult:
         """Restore the project to a new folder, with a new `id` and `epoch`. Replaces an existing folder.
@@ -165,7 +170,8 @@ class Restorer:
     def _restore_files(
         self, point: RestorePoint, databases: ProjectDatabases, epoch: str, snapshots: Sequence[StoredSnapshot]
     ) -> RestoreResult:
-        name, folder = self._index.name, databases.log_path.parent
+        name = self._index.name
+        folder = databases.log_path.parent
         log = ProjectLog(databases.log(), databases.project, epoch, str(databases.log_path))
         try:
             self._progress("log", sum(segment.last - segment.first + 1 for segment in self._segments))

@@ -30,7 +30,9 @@ def records_up_to(rows: Iterable[LogRow], point: RestorePoint) -> Iterator[LogRe
         if row.version is None:
             continue
         count = part_count(row.body) if row.kind == "part" else 1
-        dropped, entry, pending = pending[:-count], pending[-count:], []
+        dropped = pending[:-count]
+        entry = pending[-count:]
+        pending = []
         if point.at is not None and entry_time(entry[0].body) > point.at:
             return
         if point.version is not None and row.version > point.version:

@@ -57,8 +57,11 @@ class RestoreService:
         upload_now: Callable[[str], Awaitable[None]],
         on_replaced: Callable[[str], None],
     ) -> None:
-        self._catalog, self._data, self.restore_files = catalog, data, restore_files
-        self._upload_now, self._on_replaced = upload_now, on_replaced
+        self._catalog = catalog
+        self._data = data
+        self.restore_files = restore_files
+        self._upload_now = upload_now
+        self._on_replaced = on_replaced
         #: Projects currently being replaced.
         self._in_progress: set[str] = set()
 
@@ -73,7 +76,8 @@ class RestoreService:
         """
         if name is not None and self._catalog.projects.by_name(valid_project_name(name)) is not None:
             raise AlreadyExists("project", name)
-        id, existing = secrets.token_hex(16), self._catalog.projects.by_name(project)
+        id = secrets.token_hex(16)
+        existing = self._catalog.projects.by_name(project)
         files = await self._restore_files(project if existing is None else existing.id, point, id)
         record = ProjectRecord(id, name or files.name, "creating", 0, by, files.contract, files.public)
         return await self._catalog.create_from_backup(record, self._folder(id)), files.restored

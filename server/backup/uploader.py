@@ -60,7 +60,8 @@ FIRST = "SELECT body FROM entries WHERE seq=1 AND kind='base'"
 CONCURRENCY = 8
 #: Chunks uploaded within this many seconds are not uploaded again, because garbage collection keeps them. The second
 #: value limits how many are remembered.
-REUPLOAD_SECONDS, MAX_REMEMBERED = 3600.0, 200_000
+REUPLOAD_SECONDS = 3600.0
+MAX_REMEMBERED = 200_000
 
 
 class UploadTask(Struct, frozen=True):
@@ -112,7 +113,9 @@ class Uploader:
     """Uploads the projects of a data directory. Threads may upload different projects in parallel."""
 
     def __init__(self, backup: ObjectStore, files: Files, data: Path, policy: BackupPolicy) -> None:
-        self._backup, self._files, self._policy = backup, files, policy
+        self._backup = backup
+        self._files = files
+        self._policy = policy
         self._chunks = ChunkStore(files, data / "chunks")
         #: Last written documents, because a store may return an outdated object.
         self._written: dict[str, BackupIndex] = {}
@@ -256,7 +259,9 @@ class Uploader:
             manifest = None if task.snapshot is None else read_manifest(task.snapshot)
         newest = index.snapshots[-1] if index.snapshots else None
         if manifest is not None and manifest.epoch == index.epoch and (newest is None or newest.seq < manifest.seq):
-            name, document, uploaded = snapshot_key(manifest), chunk_list(manifest), set[str]()
+            name = snapshot_key(manifest)
+            document = chunk_list(manifest)
+            uploaded = set[str]()
             if newest is not None:
                 uploaded.update(decode(self._backup.get(newest.name), ChunkList, newest.name).chunks)
             new = [chunk for chunk in dict.fromkeys(document.chunks) if chunk not in uploaded]
@@ -268,7 +273,8 @@ class Uploader:
         return replace(index, snapshots=tuple(snapshot for snapshot in index.snapshots if snapshot not in old))
 
     def _put_chunk(self, content: bytes) -> str:
-        name, now = sha256(content).hexdigest(), time.monotonic()
+        name = sha256(content).hexdigest()
+        now = time.monotonic()
         if now - self._uploaded_at.get(name, -self._reupload_seconds) >= self._reupload_seconds:
             self._backup.put(chunk_key(name), content)
             if len(self._uploaded_at) >= MAX_REMEMBERED:

@@ -51,8 +51,11 @@ class ContractRegistry:
         mutate: Callable[[Operation, str], Awaitable[None]],
         is_leader: Callable[[], bool],
     ) -> None:
-        self._projects, self._open_projects, self._hold = projects, open_projects, hold
-        self._mutate, self._is_leader = mutate, is_leader
+        self._projects = projects
+        self._open_projects = open_projects
+        self._hold = hold
+        self._mutate = mutate
+        self._is_leader = is_leader
         self._versions: dict[str, list[ContractRecord]] = {}
         self._put_lock = asyncio.Lock()
 

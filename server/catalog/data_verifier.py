@@ -57,7 +57,8 @@ class Verifier:
     """Verifies one data directory. No server may be using it."""
 
     def __init__(self, data: Path, progress: Progress) -> None:
-        self._data, self._progress = data, progress
+        self._data = data
+        self._progress = progress
         self._files = Files()
         self.findings: list[Finding] = []
         #: The snapshots that need each chunk, and the chunk's expected length: (project, version, length).

@@ -28,7 +28,8 @@ from .catalog_records import FilteredCopy, ProjectRecord
 logger = logging.getLogger(__name__)
 
 #: Seconds between two checks, with and without filtered copies.
-TICK_SECONDS, IDLE_SECONDS = 0.1, 1.0
+TICK_SECONDS = 0.1
+IDLE_SECONDS = 1.0
 #: Seconds before a failed update is tried again.
 RETRY_SECONDS = 5.0
 
@@ -106,7 +107,8 @@ class FilteredCopies:
             if record.id in self._updates or now < self._not_before.get(record.id, 0.0):
                 continue
             assert record.filtered_copy is not None
-            copied, origin = self._copied.get(record.id), opened.get(record.filtered_copy.origin)
+            copied = self._copied.get(record.id)
+            origin = opened.get(record.filtered_copy.origin)
             if copied is None:
                 outdated = origin is not None or record.id in opened or record.id in self._replaced
             else:
@@ -134,7 +136,8 @@ class FilteredCopies:
             raise CannotFollowOrigin("the origin was deleted")
         async with self._catalog.hold(definition.origin) as origin, self._catalog.hold(record.id) as copy:
             self._replaced.discard(record.id)
-            copied, contract = self._copied.pop(record.id, None), origin.contract
+            copied = self._copied.pop(record.id, None)
+            contract = origin.contract
             only = current_filters(contract, definition.only)
             since = (
                 copied.version

@@ -23,8 +23,11 @@ class LocalReplicas:
         summaries: ProjectSummaries,
         workers: Workers,
     ) -> None:
-        self._projects, self._open_projects = projects, open_projects
-        self._folders, self._summaries, self._workers = folders, summaries, workers
+        self._projects = projects
+        self._open_projects = open_projects
+        self._folders = folders
+        self._summaries = summaries
+        self._workers = workers
 
     async def open_catalog(self, apply_queue: ApplyQueue) -> Project:
         """Open the catalog's project and apply what the cluster has delivered. Raises FilesNotHere, Damaged."""

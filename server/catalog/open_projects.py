@@ -36,7 +36,9 @@ class HeldProject(AbstractAsyncContextManager[Project]):
     def __init__(
         self, open_projects: OpenProjects, project: str, check: Callable[[str], Awaitable[None]] | None = None
     ) -> None:
-        self._open_projects, self._id, self._check = open_projects, project, check
+        self._open_projects = open_projects
+        self._id = project
+        self._check = check
 
     async def __aenter__(self) -> Project:
         if self._check is not None:
@@ -72,7 +74,9 @@ class OpenProjects:
     ) -> None:
         self._lifecycles = ProjectLifecycles(max_open, idle_seconds, lambda project: self._projects[project].is_busy)
         self._tick_seconds = min(TICK_SECONDS, idle_seconds / 2)
-        self._opener, self._closer, self._release_memory = open, close, release_memory
+        self._opener = open
+        self._closer = close
+        self._release_memory = release_memory
         self._has_freed_memory = False
         self._projects: dict[str, Project] = {}
         #: Waiting clients. Each future resolves to the project and its generation.

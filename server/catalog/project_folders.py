@@ -40,7 +40,9 @@ from .catalog_records import CONTRACT
 CATALOG_ID = "0" * 32
 #: Folder in which restored projects are prepared; suffix of the folder that one replaces; and the file that marks a
 #: restored folder as complete. The file holds the time of the replacement, as Unix time in ms.
-RESTORE_FOLDER, FORMER_SUFFIX, COMPLETE_MARKER = "restored", ".former", "whole"
+RESTORE_FOLDER = "restored"
+FORMER_SUFFIX = ".former"
+COMPLETE_MARKER = "whole"
 #: Marks a project whose files were deleted except for the log.
 LOG_ONLY_MARKER = "log-only"
 #: Marks that the catalog must be fetched again from the cluster.
@@ -84,8 +86,12 @@ class ProjectFolders:
         snapshot_stores: SnapshotStores,
         leader: LeaderAccess | None = None,
     ) -> None:
-        self._files, self._data, self._workers = files, data, workers
-        self._replicator, self._functions, self._leader = replicator, functions, leader
+        self._files = files
+        self._data = data
+        self._workers = workers
+        self._replicator = replicator
+        self._functions = functions
+        self._leader = leader
         self._snapshot_stores = snapshot_stores
         self._accepted: set[str] = set()
 
@@ -181,7 +187,8 @@ class ProjectFolders:
         folder = self._data / RESTORE_FOLDER
         for name in self._files.folders(folder):
             project = name.removesuffix(FORMER_SUFFIX)
-            target, restored = self._data / "projects" / project, folder / project
+            target = self._data / "projects" / project
+            restored = folder / project
             if name.endswith(FORMER_SUFFIX) and not target.exists():
                 self._files.move(restored if (restored / COMPLETE_MARKER).exists() else folder / name, target)
         self._files.remove_folder(folder)

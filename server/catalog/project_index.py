@@ -18,7 +18,8 @@ PROJECTS = "SELECT * FROM project ORDER BY created, id"
 
 def read_projects(catalog: apsw.Connection) -> list[ProjectRecord]:
     """Read all projects from the catalog's database. Columns are matched by name."""
-    found, cursor = [], catalog.execute(PROJECTS)
+    found = []
+    cursor = catalog.execute(PROJECTS)
     for row in cursor:
         names = [name for name, _ in cursor.get_description()]
         found.append(ProjectRecord(**record_fields(dict(zip(names, row, strict=True)))))

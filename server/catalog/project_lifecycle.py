@@ -22,7 +22,8 @@ State = Literal["opening", "open", "closing", "failed"]
 STATES: tuple[State, ...] = ("opening", "open", "closing", "failed")
 
 #: Seconds before a failed project can be opened again. The pause doubles with each failure, up to the maximum.
-FIRST_PAUSE, MAX_PAUSE = 0.25, 30.0
+FIRST_PAUSE = 0.25
+MAX_PAUSE = 30.0
 #: Seconds that the users of a stopped or deleted project have to leave it.
 GRACE_SECONDS = 5.0
 #: Idle projects that are closed at the same time. More would take worker threads from clients that write.
@@ -94,7 +95,9 @@ class ProjectLifecycles:
     """
 
     def __init__(self, max_open: int, idle_seconds: float, is_busy: Callable[[str], bool]) -> None:
-        self._max_open, self._idle_seconds, self._is_busy = max_open, idle_seconds, is_busy
+        self._max_open = max_open
+        self._idle_seconds = idle_seconds
+        self._is_busy = is_busy
         self._lifecycles: dict[str, _Lifecycle] = {}
         #: Open projects without users, and since when. The longest idle one comes first.
         self._idle: dict[str, float] = {}
@@ -107,7 +110,8 @@ class ProjectLifecycles:
 
     def take(self) -> list[Action]:
         """Return the actions to execute, in order."""
-        actions, self._actions = self._actions, []
+        actions = self._actions
+        self._actions = []
         return actions
 
     def state(self, project: str) -> State | None:
@@ -172,8 +176,12 @@ class ProjectLifecycles:
 
     def opened(self, project: str, now: float) -> None:
         lifecycle = self._lifecycles[project]
-        lifecycle.state, lifecycle.failures, lifecycle.problem, lifecycle.failure = "open", 0, None, None
-        lifecycle.holders, lifecycle.waiting = lifecycle.waiting, 0
+        lifecycle.state = "open"
+        lifecycle.failures = 0
+        lifecycle.problem = None
+        lifecycle.failure = None
+        lifecycle.holders = lifecycle.waiting
+        lifecycle.waiting = 0
         if lifecycle.holders:
             self._actions.append(EnterProject(project))
         else:
@@ -185,7 +193,8 @@ class ProjectLifecycles:
         """Opening the project has failed."""
         lifecycle = self._lifecycles[project]
         self._open_count -= 1
-        lifecycle.state, lifecycle.problem = "failed", problem
+        lifecycle.state = "failed"
+        lifecycle.problem = problem
         if isinstance(problem, DiskError):  # reported to operators, and retried automatically
             lifecycle.failure = problem
         # Unavailable errors have their own retry time.
@@ -269,7 +278,8 @@ class ProjectLifecycles:
             self._drain(idle, self._lifecycles[idle], now)
         if lifecycle is None:
             lifecycle = self._lifecycles[project] = _Lifecycle()
-        lifecycle.state, lifecycle.generation = "opening", next(self._generations)
+        lifecycle.state = "opening"
+        lifecycle.generation = next(self._generations)
         self._open_count += 1
         self._actions.append(OpenProject(project))
         return lifecycle
@@ -293,7 +303,9 @@ class ProjectLifecycles:
         if lifecycle.failure is None:
             del self._lifecycles[project]
         else:
-            lifecycle.state, lifecycle.problem, lifecycle.not_before = "failed", None, 0.0
+            lifecycle.state = "failed"
+            lifecycle.problem = None
+            lifecycle.not_before = 0.0
 
     def _remove_retired(self, project: str) -> None:
         del self._lifecycles[project]

@@ -42,7 +42,9 @@ class SnapshotMaintenance:
     """A background task that runs as long as the node. `reads` executes long work."""
 
     def __init__(self, catalog: Catalog, policy: SnapshotPolicy, reads: Executor) -> None:
-        self._catalog, self._policy, self._reads = catalog, policy, reads
+        self._catalog = catalog
+        self._policy = policy
+        self._reads = reads
         self._states: dict[str, SnapshotState] = {}
         self._task: asyncio.Task[None] | None = None
         self._swept_at = self._retired_at = self._retired_everywhere_at = 0.0
@@ -87,11 +89,13 @@ class SnapshotMaintenance:
                 project.version, now, now, now - self._policy.min_interval_seconds
             )
         if state.version != project.version:
-            state.version, state.changed_at = project.version, now
+            state.version = project.version
+            state.changed_at = now
         return is_due(state, self._policy, now)
 
     async def _collect_garbage(self) -> None:
-        loop, snapshot_stores = asyncio.get_running_loop(), self._catalog.snapshot_stores
+        loop = asyncio.get_running_loop()
+        snapshot_stores = self._catalog.snapshot_stores
         now = loop.time()
         if now - self._retired_at >= RETIRE_SECONDS:
             everywhere = now - self._retired_everywhere_at >= self._policy.sweep_seconds

@@ -27,13 +27,17 @@ logger = logging.getLogger(__name__)
 
 MODULE = f"{shared_text.__name__}_process"
 #: The user and the tag of the commits.
-USER, TAG = "sharelite", "text"
+USER = "sharelite"
+TAG = "text"
 TICK_SECONDS = 0.25
 #: A text is compacted after a pause in typing, or when its oldest new update has this age. Each time, the log gets the
 #: whole value.
-PAUSE_SECONDS, MAX_DELAY_SECONDS = 1.0, 10.0
+PAUSE_SECONDS = 1.0
+MAX_DELAY_SECONDS = 10.0
 #: Time limits of the process for one update and for one text, and how long it stays without work.
-UPDATE_SECONDS, TEXT_SECONDS, IDLE_SECONDS = 10.0, 120.0, 60.0
+UPDATE_SECONDS = 10.0
+TEXT_SECONDS = 120.0
+IDLE_SECONDS = 60.0
 #: Seconds before a project is tried again after an error.
 RETRY_SECONDS = 5.0
 #: Unchanged texts that are checked in one tick.
@@ -44,7 +48,9 @@ class ProjectTexts:
     """What remains to be done in one project with one contract."""
 
     def __init__(self, project: Project) -> None:
-        self.project, self.contract, self.version = project, project.contract, project.version
+        self.project = project
+        self.contract = project.contract
+        self.version = project.version
         #: The times of the first and the last change.
         self.changed: dict[TextId, tuple[float, float]] = {}
         #: None until the texts have been listed.
@@ -60,7 +66,8 @@ class ProjectTexts:
         """Read the new commits, and return the texts to compact now. They stay in `changed`."""
         if self.unchecked is None:
             self.unchecked = deque(await self.project.read(partial(shared_text.all_texts, self.contract)))
-        now, end = time.monotonic(), self.project.version
+        now = time.monotonic()
+        end = self.project.version
         while self.version < end:
             commits = await self.project.commits(self.version)
             for text in await asyncio.to_thread(set[TextId], shared_text.changed_texts(self.contract, commits)):
@@ -127,7 +134,8 @@ class TextCompaction:
 
     async def _compact(self, texts: ProjectTexts, text: TextId) -> None:
         """Raises Rejected if the text cannot be compacted as it is."""
-        project, contract = texts.project, texts.contract
+        project = texts.project
+        contract = texts.contract
         stored = await project.readers.query(partial(shared_text.read_text, contract, text))
         if stored is None:
             return
@@ -156,7 +164,8 @@ class TextCompaction:
         reading: str | None = None
         clock = asyncio.get_running_loop().time
         async with self._process_lock:
-            run, end = await self._process.start_async(), clock() + TEXT_SECONDS
+            run = await self._process.start_async()
+            end = clock() + TEXT_SECONDS
             try:
                 with await self._process.request("compact", stored) as call:
                     async with asyncio.timeout(UPDATE_SECONDS) as limit:

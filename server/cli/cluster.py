@@ -246,7 +246,8 @@ def describe_losses(found: list[dict[str, Any]], node: str) -> list[str]:
     replicas = {each["node"]: each["replica"] for each in found if each["replica"] is not None}
     if node not in replicas:
         raise CommandFailed(f"node {node} has no readable copy of the project; choose from {', '.join(replicas)}")
-    chosen, losses = replicas.pop(node), []
+    chosen = replicas.pop(node)
+    losses = []
     for other, replica in replicas.items():
         if replica["version"] > chosen["version"]:
             span = f"{chosen['version'] + 1} to {replica['version']}"

@@ -77,7 +77,8 @@ def push(server: RemoteServer, file: Path, name: str | None, dry_run: bool, yes:
     invalid = [each for each in done["projects"] if each["problem"]]
     failed = {each["id"] for each in invalid}
     valid = [each for each in plan["projects"] if each["summary"] and each["id"] not in failed]
-    lossy, changed = [each for each in valid if each["losses"]], [each for each in valid if not each["losses"]]
+    lossy = [each for each in valid if each["losses"]]
+    changed = [each for each in valid if not each["losses"]]
     if as_json:
         click.echo(json.dumps({**done, "pushed": is_done}, indent=2, ensure_ascii=False))
     else:

@@ -31,7 +31,9 @@ from .http_server import HttpServer, uvicorn_config
 from .progress import progress_bar
 from .serve import PORT, bind_socket, data_directory_errors
 
-PROJECT, CONTRACT, BY = "World", "annotation", "demo"
+PROJECT = "World"
+CONTRACT = "annotation"
+BY = "demo"
 BATCH = 1_000
 #: The contract in a checkout, or next to the built demo in a wheel.
 CONTRACT_FILES = (
@@ -60,7 +62,8 @@ def demo(data: Path, port: int, browser: bool | None) -> None:
     if not (STATIC / "demo" / "index.html").exists():
         raise ClientNotBuilt("the demo")
     logs.set_up("rich" if sys.stderr.isatty() else "json", "WARNING")
-    app, listener = create_app(data), bind_socket("127.0.0.1", port)
+    app = create_app(data)
+    listener = bind_socket("127.0.0.1", port)
     address = f"http://127.0.0.1:{listener.getsockname()[1]}/demo/"
 
     def ready() -> None:

@@ -21,7 +21,8 @@ CITIES = 25_000
 #: Fractional indexes of the first items of a list, in order.
 ORDERS = [f"a{digit}" for digit in "0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz"]
 #: The number of largest cities with a leader line, and with a glow.
-LEADER_LINES, GLOWING = 14, 24
+LEADER_LINES = 14
+GLOWING = 24
 
 City = dict[str, Any]
 

@@ -63,7 +63,8 @@ class HttpProtocol(HttpToolsProtocol):
         self._schedule = schedule
 
     def connection_made(self, transport: asyncio.Transport) -> None:  # type: ignore[override]
-        self._in_head, self._head_bytes = True, 0
+        self._in_head = True
+        self._head_bytes = 0
         #: Data of a request that waits for its project's turn.
         self._deferred = b""
         self._head_timer: asyncio.TimerHandle | None = None
@@ -93,7 +94,8 @@ class HttpProtocol(HttpToolsProtocol):
             self._parse(data)
 
     def _parse_deferred(self) -> None:
-        data, self._deferred = self._deferred, b""
+        data = self._deferred
+        self._deferred = b""
         if data and not self.transport.is_closing():
             self._unset_keepalive_if_required()  # the previous response may have ended while this request waited
             self.transport.resume_reading()
@@ -106,7 +108,8 @@ class HttpProtocol(HttpToolsProtocol):
     def _parse(self, data: bytes) -> None:
         while data and not self.transport.is_closing():
             available = LIMITS.header - self._head_bytes if self._in_head else len(data)
-            piece, data = data[:available], data[available:]
+            piece = data[:available]
+            data = data[available:]
             if self._in_head:
                 self._head_bytes += len(piece)
             try:
@@ -133,7 +136,8 @@ class HttpProtocol(HttpToolsProtocol):
 
     def on_message_complete(self) -> None:
         super().on_message_complete()
-        self._in_head, self._head_bytes = True, 0
+        self._in_head = True
+        self._head_bytes = 0
         self._cancel(self._body_timer)
 
     def on_response_complete(self) -> None:
@@ -200,7 +204,8 @@ class ResponseTransport:
     """Sends the head of a response together with the first part of its body: one system call and one packet less."""
 
     def __init__(self, transport: asyncio.Transport, loop: asyncio.AbstractEventLoop) -> None:
-        self._transport, self._loop = transport, loop
+        self._transport = transport
+        self._loop = loop
         self._head: bytes | None = None
 
     def write(self, data: bytes) -> None:
@@ -208,7 +213,8 @@ class ResponseTransport:
             self._head = data
             self._loop.call_soon(self._flush)  # a streaming response may have no body yet
         else:
-            head, self._head = self._head, b""
+            head = self._head
+            self._head = b""
             self._transport.write(head + data)
 
     def _flush(self) -> None:
@@ -228,7 +234,8 @@ class WebsocketProtocol(WebSocketsSansIOProtocol):
     """Websockets with limits for tiny frames, pings, and clients that do not read."""
 
     _unparsed = b""
-    _pings, _second = 0, 0.0
+    _pings = 0
+    _second = 0.0
 
     def data_received(self, data: bytes) -> None:
         if self._unparsed:
@@ -251,7 +258,8 @@ class WebsocketProtocol(WebSocketsSansIOProtocol):
                 return
 
     def _resume_parsing(self) -> None:
-        data, self._unparsed = self._unparsed, b""
+        data = self._unparsed
+        self._unparsed = b""
         self._parse(data)
 
     def handle_cont(self, event: Frame) -> None:
@@ -263,7 +271,8 @@ class WebsocketProtocol(WebSocketsSansIOProtocol):
     def handle_ping(self) -> None:
         now = self.loop.time()
         if now - self._second > 1.0:
-            self._pings, self._second = 0, now
+            self._pings = 0
+            self._second = now
         self._pings += 1
         if self._pings > MAX_PINGS_PER_SECOND:
             self._fail(1008, "too many pings")
@@ -289,7 +298,8 @@ class HttpServer(uvicorn.Server):
         self, config: uvicorn.Config, ready: Callable[[], None], disconnect_clients: Callable[[], Awaitable[None]]
     ) -> None:
         super().__init__(config)
-        self._ready, self._disconnect_clients = ready, disconnect_clients
+        self._ready = ready
+        self._disconnect_clients = disconnect_clients
 
     async def serve(self, sockets: list[socket.socket] | None = None) -> None:
         """Serve until SIGINT or SIGTERM. Unlike uvicorn, this returns instead of raising the signal again, because the

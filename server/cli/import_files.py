@@ -191,7 +191,8 @@ def _consistent_copy(file: Path) -> Iterator[Path]:
         return
     with tempfile.TemporaryDirectory(prefix="sharelite-") as folder:
         copy = Path(folder) / "copy.db"
-        source, target = sqlite3.connect(f"file:{quote(str(file))}?mode=ro", uri=True), sqlite3.connect(copy)
+        source = sqlite3.connect(f"file:{quote(str(file))}?mode=ro", uri=True)
+        target = sqlite3.connect(copy)
         with source, target:
             source.backup(target)
         source.close()
@@ -231,7 +232,8 @@ def _print_report(found: dict[str, Any], triggers: dict[str, str | None]) -> Non
     """Print the id of the new project to stdout, and a report of what was and was not imported to stderr. `triggers`:
     the requested triggers, with the reason if one was rejected."""
     out = Console(stderr=True, highlight=False, soft_wrap=True)
-    rows, kinds = found["report"]["rows"], Counter[str]()
+    rows = found["report"]["rows"]
+    kinds = Counter[str]()
     names: dict[tuple[str, str], list[str]] = {}
     for each in found["report"]["skipped"]:
         reason = triggers.get(each["name"], each["reason"]) if each["kind"] == "trigger" else each["reason"]

@@ -20,8 +20,10 @@ if TYPE_CHECKING:
     from ..schema.contract_table import Table
     from ..transfer.import_documents import DocumentRow
 
-MAX_CHANGES, MAX_BYTES = 1000, 1 << 20
-MAX_PROJECT_CHANGES, MAX_PROJECT_BYTES = 150_000, 24 << 20
+MAX_CHANGES = 1000
+MAX_BYTES = 1 << 20
+MAX_PROJECT_CHANGES = 150_000
+MAX_PROJECT_BYTES = 24 << 20
 MAX_LISTED = 20
 ROWS = TextColumn("{task.completed:,.0f} rows")
 #: Formats that can hold a whole project.
@@ -66,7 +68,8 @@ def import_rows(
         )
     changes, size = (MAX_PROJECT_CHANGES, MAX_PROJECT_BYTES) if table is None else (MAX_CHANGES, MAX_BYTES)
     if op == "s":
-        changes, size = changes // 2, size // 2  # leaves room for the deleted list items in the same mutation
+        changes = changes // 2  # leaves room for the deleted list items in the same mutation
+        size = size // 2
 
     options = {"triggers": False} if table is None and contract.triggers and not triggers else {}
 
@@ -86,7 +89,11 @@ def _push(
     from ..transfer import import_documents
     from ..transfer.documents import DocumentError
 
-    client, number, done, version, rows = secrets.token_hex(16), 0, 0, 0, sum(map(len, batches))
+    client = secrets.token_hex(16)
+    number = 0
+    done = 0
+    version = 0
+    rows = sum(map(len, batches))
     pending = batches[::-1]
     with progress_bar(ROWS) as progress:
         bar = progress.add_task("writing", total=rows)
@@ -105,7 +112,8 @@ def _push(
                 rest = "nothing was written" if not done else f"{done:,} of {rows:,} rows were written before it"
                 lines = "\n  ".join(map(str, errors[:MAX_LISTED]))
                 raise CommandFailed(f"rejected by the server ({error['code']}); {rest}:\n  {lines}")
-            done, version = done + len(batch), response["version"]
+            done = done + len(batch)
+            version = response["version"]
             progress.update(bar, completed=done)
     click.echo(f"{done:,} rows, version {version}" if done else "the file has no rows")
 

@@ -64,7 +64,8 @@ def publish(project: str, folder: Path, url: str, token: str | None, data: Path 
 
 
 def _from_server(server: RemoteServer, project: str, folder: Path) -> None:
-    found, prefix = server.project(project), urlsplit(server.url).path.rstrip("/")
+    found = server.project(project)
+    prefix = urlsplit(server.url).path.rstrip("/")
 
     def attempt() -> None:
         server.request("HEAD", f"/v1/projects/{found['id']}/db")
@@ -110,10 +111,13 @@ def write(
 ) -> None:
     """Write and verify the database file, then latest.json, which is therefore always valid. Raises Damaged if the
     content does not match its hash."""
-    files, file = files or Files(), f"{snapshot['version']}-{snapshot['hash']}.db"
+    files = files or Files()
+    file = f"{snapshot['version']}-{snapshot['hash']}.db"
     files.make_folder(folder)
-    path, temporary = folder / file, folder / f".{file}.new"
-    digests, size = hashlib.sha256(), 0
+    path = folder / file
+    temporary = folder / f".{file}.new"
+    digests = hashlib.sha256()
+    size = 0
     try:
         with progress_bar() as progress, temporary.open("wb") as out:
             bar = progress.add_task(file[:20], total=snapshot["size"])

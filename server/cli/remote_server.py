@@ -16,14 +16,16 @@ DEFAULT_URL = "http://127.0.0.1:8080"
 #: The nginx setting of docs/operating.md, large enough for the largest mutation.
 NGINX_LIMIT = "client_max_body_size 32m"
 #: Retries of a request, and the delay before the first one, which grows with each.
-RETRIES, RETRY_SECONDS = 6, 1.0
+RETRIES = 6
+RETRY_SECONDS = 1.0
 
 
 class ServerError(CommandFailed):
     """An error response of a server, or a failed connection, which has no `status`."""
 
     def __init__(self, message: str, status: int | None = None) -> None:
-        self.message, self.status = message, status
+        self.message = message
+        self.status = status
 
 
 class Download(NamedTuple):
@@ -38,7 +40,8 @@ class RemoteServer:
 
     def __init__(self, url: str, token: str | None) -> None:
         """Raises ServerError for an invalid address."""
-        self.url, self.token = url, token
+        self.url = url
+        self.token = token
         headers = {"authorization": f"Bearer {token}"} if token else {}
         if not url.startswith(("http://", "https://")):
             raise ServerError(f"--url {url}: not a server address; expected a URL like {DEFAULT_URL}")

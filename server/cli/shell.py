@@ -86,18 +86,26 @@ class Shell:
     ) -> None:
         """`at`: read this version of the project, not the current one."""
         scheme, _, host = url.rstrip("/").partition("://")
-        tls, user = "s" if scheme == "https" else "", f"{quote(token, safe='')}@" if token else ""
+        tls = "s" if scheme == "https" else ""
+        user = f"{quote(token, safe='')}@" if token else ""
         self.url = url.rstrip("/")
         self._address = f"sharelite{tls}://{user}{host}/"
-        self._server, self._show, self._width, self._at = server, show, width, at
-        self.mode, self.timer, self.finished, self.project = mode, False, False, ""
+        self._server = server
+        self._show = show
+        self._width = width
+        self._at = at
+        self.mode = mode
+        self.timer = False
+        self.finished = False
+        self.project = ""
         self._connection: Connection | None = None
 
     def use(self, project: str) -> None:
         """Switch to another project. Raises what `connect` raises; the current project then stays."""
         connection = connect(self._address + quote(project, safe=""), autocommit=True)
         self.close()
-        self._connection, self.project = connection, project
+        self._connection = connection
+        self.project = project
 
     def close(self) -> None:
         if self._connection is not None:
@@ -124,7 +132,8 @@ class Shell:
         if is_command(text):
             self._command(*text.split(maxsplit=1))
         elif (command := HISTORY.fullmatch(text)) is not None:
-            name, path = (command["quoted"] or command["bare"]).replace("''", "'"), self._path()
+            name = (command["quoted"] or command["bare"]).replace("''", "'")
+            path = self._path()
             if command["verb"].lower() == "snapshot":
                 response = self._server.request("POST", f"{path}/versions", {"name": name})
             else:

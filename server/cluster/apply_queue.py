@@ -37,7 +37,8 @@ class ApplyQueue:
     it."""
 
     def __init__(self, project: str, cluster: ClusterReplicator) -> None:
-        self.project, self._cluster = project, cluster
+        self.project = project
+        self._cluster = cluster
         self.wake: Callable[[], None] | None = None
         #: Row digest to state in the next proposal.
         self.rows = b""
@@ -69,7 +70,8 @@ class ApplyQueue:
             self._items.append(delivered)
             if self.first_unsynced is None:
                 self.first_unsynced = index
-            notify, self._waiter = self._waiter or self.wake_project, None
+            notify = self._waiter or self.wake_project
+            self._waiter = None
         notify()
 
     def wake_project(self) -> None:
@@ -175,7 +177,8 @@ class ApplyQueue:
     def wake_waiter(self) -> None:
         """Wake the waiting caller to check its condition again."""
         with self._lock:
-            notify, self._waiter = self._waiter, None
+            notify = self._waiter
+            self._waiter = None
         if notify is not None:
             notify()
 

@@ -39,7 +39,8 @@ class InvalidClusterConfig(ShareliteError):
     code = "cluster_config_invalid"
 
     def __init__(self, path: Path, why: str) -> None:
-        self.path, self.why = path, why
+        self.path = path
+        self.why = why
 
     def __str__(self) -> str:
         return f"{self.path}: {self.why}"
@@ -52,7 +53,8 @@ class CannotListen(ShareliteError):
 
     def __init__(self, what: str, address: str, problem: OSError) -> None:
         number = problem.errno or 0
-        self.what, self.address = what, address
+        self.what = what
+        self.address = address
         self.why = os.strerror(number) if number > 0 else str(problem)
 
     def __str__(self) -> str:
@@ -112,7 +114,8 @@ def read_cluster_config(path: Path, environment: Mapping[str, str] | None = None
         if not NAME.match(name):
             raise InvalidClusterConfig(path, f"nodes.{name}: use at most 32 letters, digits, - and _")
         for member in ("raft", "peer"):
-            field, value = f"nodes.{name}.{member}", getattr(address, member)
+            field = f"nodes.{name}.{member}"
+            value = getattr(address, member)
             host_port = split_address(path, field, value)
             if host_port in fields:
                 raise InvalidClusterConfig(path, f"{field}: {value} is already the address of {fields[host_port]}")
@@ -133,9 +136,11 @@ def split_address(path: Path, where: str, address: str) -> tuple[str, int]:
 
 
 def _read_key(path: Path, file: _ConfigFile, environment: Mapping[str, str]) -> bytes:
-    text, where = environment.get(KEY_VARIABLE), KEY_VARIABLE
+    text = environment.get(KEY_VARIABLE)
+    where = KEY_VARIABLE
     if not text:
-        text, where = file.key, "key"
+        text = file.key
+        where = "key"
     if not text and file.key_file:
         key_file = path.parent / file.key_file
         where = f"key_file {key_file}"

@@ -108,7 +108,8 @@ class ClusterReplicator:
     thread. For `expects_more`, see ProposalBatcher."""
 
     def __init__(self, port: RaftPort, host: ReplicatorHost, expects_more: Callable[[], bool] = lambda: False) -> None:
-        self.port, self.host = port, host
+        self.port = port
+        self.host = host
         self.role = NO_LEADER
         #: Index of the newest record in the apply queues.
         self.delivered = 0
@@ -178,7 +179,8 @@ class ClusterReplicator:
         """
         if not self.role.leader:
             return "not_leader"
-        apply_queue, digest = self.apply_queue(log.project), log.position.digest
+        apply_queue = self.apply_queue(log.project)
+        digest = log.position.digest
         proposals: list[PendingProposal] = []
         for index, record in enumerate(records):
             if index:

@@ -57,7 +57,8 @@ class ForwardedError(NotProcessed):
     """An error reported by the leader, passed on unchanged."""
 
     def __init__(self, error: RemoteError) -> None:
-        self.code, self._message = error.code, str(error)
+        self.code = error.code
+        self._message = str(error)
         self.retry_after = error.retry_after
 
     def __str__(self) -> str:
@@ -73,7 +74,9 @@ class Forwarding:
         links: NodeLinks,
         hold: Callable[[str], AbstractAsyncContextManager[LocalProject]],
     ) -> None:
-        self._cluster, self._links, self._hold = cluster, links, hold
+        self._cluster = cluster
+        self._links = links
+        self._hold = hold
         self._leader: str | None = None
         self._role_change = asyncio.Event()
         self._tasks: set[asyncio.Task[None]] = set()

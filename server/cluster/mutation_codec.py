@@ -15,7 +15,8 @@ from msgspec.structs import fields
 from .. import model
 from ..errors import BadRequest
 
-VALUE, TUPLE = 1, 2
+VALUE = 1
+TUPLE = 2
 #: The types that can be transferred: the structs and named tuples of `model.py`.
 TYPES: dict[str, type[Any]] = {
     name: kind

@@ -46,7 +46,8 @@ PING_SECONDS = 2.0
 DEAD_SECONDS = 4
 CLOSE_SECONDS = 0.5
 #: First and longest pause between connection attempts, in seconds.
-MIN_RETRY_SECONDS, MAX_RETRY_SECONDS = 0.05, 1.0
+MIN_RETRY_SECONDS = 0.05
+MAX_RETRY_SECONDS = 1.0
 REQUEST, ANSWER, ERROR, NOTIFICATION = range(4)
 #: Minimum seconds between log lines about unauthenticated connections, so that they cannot fill the disk.
 REPORT_SECONDS = 10.0
@@ -68,7 +69,8 @@ class Unreachable(NotProcessed):
     code = "unreachable"
 
     def __init__(self, node: str, was_sent: bool) -> None:
-        self.node, self.was_sent = node, was_sent
+        self.node = node
+        self.was_sent = was_sent
 
     def __str__(self) -> str:
         return f"node {self.node} {'did not answer' if self.was_sent else 'cannot be reached'}"
@@ -87,7 +89,9 @@ class RemoteError(ShareliteError):
     """An error reported by another node."""
 
     def __init__(self, code: str, message: str, retry_after: float | None = None) -> None:
-        self.code, self.message, self.retry_after = code, message, retry_after
+        self.code = code
+        self.message = message
+        self.retry_after = retry_after
 
     def __str__(self) -> str:
         return self.message
@@ -117,7 +121,8 @@ class LinkConnection:
     async def request(self, name: str, content: Any, seconds: float, answer_seconds: float | None = None) -> Any:
         """Send a request and return its answer. Once it is sent, `answer_seconds` replaces the timeout `seconds`.
         Raises Unreachable, RemoteError, and TooLarge if the request cannot be sent."""
-        was_sent, loop = False, asyncio.get_running_loop()
+        was_sent = False
+        loop = asyncio.get_running_loop()
         try:
             async with asyncio.timeout(seconds) as timeout:
                 if not self.up:
@@ -145,7 +150,8 @@ class LinkConnection:
 
     def abandon(self) -> None:
         """Fail all pending requests with Unreachable."""
-        lost, self._pending = self._pending, {}
+        lost = self._pending
+        self._pending = {}
         for was_sent, futures in ((True, list(lost.values())), (False, self._connect_waiters)):
             for future in futures:
                 if not future.done():
@@ -166,7 +172,8 @@ class LinkConnection:
                     enable_keepalive(socket.transport.get_extra_info("socket"), DEAD_SECONDS)
                     async with asyncio.timeout(HANDSHAKE_SECONDS):
                         session = await _authenticate(socket, self._secrets, self.node)
-                    pause, self.rejected = MIN_RETRY_SECONDS, False
+                    pause = MIN_RETRY_SECONDS
+                    self.rejected = False
                     await self._exchange(socket, session)
             except ConnectionRejected:
                 if not self.rejected:
@@ -181,7 +188,8 @@ class LinkConnection:
 
     async def _exchange(self, socket: ClientConnection, session: Session) -> None:
         self._outgoing = asyncio.Queue()
-        self.up, self.since = True, time.monotonic()
+        self.up = True
+        self.since = time.monotonic()
         for caller in self._connect_waiters:
             if not caller.done():
                 caller.set_result(None)
@@ -198,7 +206,8 @@ class LinkConnection:
                     else:
                         future.set_exception(RemoteError(*content))
         finally:
-            self.up, self.since = False, time.monotonic()
+            self.up = False
+            self.since = time.monotonic()
             sender.cancel()
             self.abandon()
 
@@ -213,7 +222,8 @@ class NodeLinks:
         self._handlers: dict[str, Handler] = {}
         self._links: dict[str, LinkConnection] = {}
         self._server: Server | None = None
-        self._rejected_count, self._reported_at = 0, -REPORT_SECONDS
+        self._rejected_count = 0
+        self._reported_at = -REPORT_SECONDS
         self._unauthenticated: dict[ServerConnection, None] = {}
         self.on_disconnect: list[Callable[[str], None]] = []
         self.on_connect: list[Callable[[str], None]] = []
@@ -290,7 +300,8 @@ class NodeLinks:
             link.notify(name, content)
 
     async def close(self) -> None:
-        links, self._links = list(self._links.values()), {}
+        links = list(self._links.values())
+        self._links = {}
         for link in links:
             await link.close()
         if self._server is not None:
@@ -313,7 +324,8 @@ class NodeLinks:
                     "connections rejected because they did not authenticate: %d, most recently from %s",
                     self._rejected_count, (socket.remote_address or ("?",))[0],
                 )  # fmt: skip
-                self._reported_at, self._rejected_count = now, 0
+                self._reported_at = now
+                self._rejected_count = 0
             return
         assert responder.peer is not None
         node = responder.peer.node

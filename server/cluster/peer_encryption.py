@@ -68,7 +68,9 @@ class Session:
     """Encrypts and decrypts messages, with one key for each direction."""
 
     def __init__(self, sending: bytes, receiving: bytes, limit: int) -> None:
-        self._sending, self._receiving, self._limit = AESGCM(sending), AESGCM(receiving), limit
+        self._sending = AESGCM(sending)
+        self._receiving = AESGCM(receiving)
+        self._limit = limit
         self._sent = self._received = 0
 
     def seal(self, plain: bytes) -> bytes:
@@ -86,7 +88,8 @@ class Session:
             raise ConnectionRejected(f"a frame has {length:,} bytes")
         if len(buffer) < LENGTH_BYTES + length:
             return None
-        head, sealed = bytes(buffer[:LENGTH_BYTES]), bytes(buffer[LENGTH_BYTES : LENGTH_BYTES + length])
+        head = bytes(buffer[:LENGTH_BYTES])
+        sealed = bytes(buffer[LENGTH_BYTES : LENGTH_BYTES + length])
         try:
             plain = self._receiving.decrypt(self._received.to_bytes(12, "big"), sealed, head)
         except InvalidTag:
@@ -100,7 +103,8 @@ class Initiator:
     """The connecting end of the handshake. Send `hello` first, then pass received data to `feed`."""
 
     def __init__(self, credentials: Secrets, peer_id: str) -> None:
-        self._credentials, self._peer_id = credentials, peer_id
+        self._credentials = credentials
+        self._peer_id = peer_id
         self._random = secrets.token_bytes(RANDOM_BYTES)
         self._salt = b""
         self._handshake: Session | None = None
@@ -110,7 +114,8 @@ class Initiator:
     def feed(self, buffer: bytearray) -> bytes:
         """Process received data; return the answer. Sets `session` when the other end is authenticated. Raises
         ConnectionRejected."""
-        answer, me = b"", self._credentials.me
+        answer = b""
+        me = self._credentials.me
         if self._handshake is None:
             peer_random = _read_hello(buffer)
             if peer_random is None:

@@ -34,7 +34,8 @@ class PendingProposal:
     __slots__ = ("item", "notify", "status")
 
     def __init__(self, item: ProposedEntry, notify: Callable[[], None]) -> None:
-        self.item, self.notify = item, notify
+        self.item = item
+        self.notify = notify
         self.status: ProposalStatus = "open"
 
 
@@ -43,7 +44,8 @@ class ProposalBatcher:
 
     def __init__(self, port: RaftPort, expects_more: Callable[[], bool] = lambda: False) -> None:
         """`expects_more`: whether other callers are about to add entries and will call `send` afterwards."""
-        self._port, self._expects_more = port, expects_more
+        self._port = port
+        self._expects_more = expects_more
         self._lock = threading.Lock()
         self._waiting: deque[PendingProposal] = deque()
         self._bytes = 0

@@ -42,15 +42,17 @@ paramstyle: Literal["qmark"] = "qmark"
 sqlite_version_info = (3, 54, 1)
 sqlite_version = ".".join(map(str, sqlite_version_info))
 
-Date, Time, Timestamp = datetime.date, datetime.time, datetime.datetime
-DateFromTicks, TimestampFromTicks = datetime.date.fromtimestamp, datetime.datetime.fromtimestamp
+Date = datetime.date
+Time = datetime.time
+Timestamp = datetime.datetime
+DateFromTicks = datetime.date.fromtimestamp
+TimestampFromTicks = datetime.datetime.fromtimestamp
 Binary = memoryview
-STRING, BINARY, DATETIME = (
-    TypeObject("TEXT"),
-    TypeObject("BLOB"),
-    TypeObject("DATE", "TIME", "DATETIME", "TIMESTAMP"),
-)
-NUMBER, ROWID = TypeObject("INTEGER", "REAL", "NUMERIC"), TypeObject("INTEGER")
+STRING = TypeObject("TEXT")
+BINARY = TypeObject("BLOB")
+DATETIME = TypeObject("DATE", "TIME", "DATETIME", "TIMESTAMP")
+NUMBER = TypeObject("INTEGER", "REAL", "NUMERIC")
+ROWID = TypeObject("INTEGER")
 
 
 def TimeFromTicks(ticks: float) -> datetime.time:

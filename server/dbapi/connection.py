@@ -34,7 +34,8 @@ T = TypeVar("T")
 #: As in `sqlite3`: the first write begins a transaction, reads do not.
 LEGACY_TRANSACTION_CONTROL = -1
 #: Maximum number of parameter sets and of bytes in one message of `executemany`.
-MAX_SETS, MAX_MESSAGE_BYTES = 1000, 1 << 20
+MAX_SETS = 1000
+MAX_MESSAGE_BYTES = 1 << 20
 #: Bytes reserved in a message for everything except the parameters.
 OVERHEAD_BYTES = 1024
 LEVELS = {"": "deferred", "DEFERRED": "deferred", "IMMEDIATE": "immediate", "EXCLUSIVE": "immediate"}
@@ -45,15 +46,15 @@ Isolation = Literal["", "DEFERRED", "IMMEDIATE", "EXCLUSIVE"] | None
 class Connection:
     """A connection to one project. Use `connect` to create it."""
 
-    Warning, Error, InterfaceError, DatabaseError = (
-        exceptions.Warning, exceptions.Error, exceptions.InterfaceError, exceptions.DatabaseError,
-    )  # fmt: skip
-    DataError, OperationalError, IntegrityError = (
-        exceptions.DataError,
-        exceptions.OperationalError,
-        exceptions.IntegrityError,
-    )
-    InternalError, ProgrammingError = exceptions.InternalError, exceptions.ProgrammingError
+    Warning = exceptions.Warning
+    Error = exceptions.Error
+    InterfaceError = exceptions.InterfaceError
+    DatabaseError = exceptions.DatabaseError
+    DataError = exceptions.DataError
+    OperationalError = exceptions.OperationalError
+    IntegrityError = exceptions.IntegrityError
+    InternalError = exceptions.InternalError
+    ProgrammingError = exceptions.ProgrammingError
     NotSupportedError = exceptions.NotSupportedError
 
     def __init__(self, failover: FailoverConnection, autocommit: bool | int, isolation_level: Isolation) -> None:
@@ -61,14 +62,16 @@ class Connection:
         #: in use.
         self._default = self._failover = failover
         self._failovers: dict[str, FailoverConnection] = {failover.address.project: failover}
-        self._lock, self._closed = threading.RLock(), False
+        self._lock = threading.RLock()
+        self._closed = False
         #: The number of the open transaction, and its socket.
         self._transaction: tuple[str, SqlSocket] | None = None
         #: Whether the transaction may have written.
         self._wrote = False
         #: Why the server ended the transaction; set until the program rolls it back.
         self._abort_reason: str | None = None
-        self._autocommit, self._isolation_level = autocommit, isolation_level
+        self._autocommit = autocommit
+        self._isolation_level = isolation_level
         self.row_factory: Callable[[Cursor, tuple[Any, ...]], Any] | None = None
         #: How transactions begin if autocommit is off: `deferred`, `immediate` or `read_only`.
         self.mode = "deferred"
@@ -162,7 +165,8 @@ class Connection:
                 return socket, socket.request("begin", mode=mode, version=self.version)
 
             socket, begun = self._failover.retry(send)
-            self._transaction, self._wrote = (begun["transaction"], socket), False
+            self._transaction = (begun["transaction"], socket)
+            self._wrote = False
             self.version = begun["version"]
 
     def commit(self) -> None:
@@ -197,9 +201,12 @@ class Connection:
         """Roll back the open transaction, if there is one."""
         with self._lock:
             self._check_open()
-            transaction, self._transaction = self._transaction, None
-            socket, abort_reason = (transaction[1] if transaction else self._failover.socket), self._abort_reason
-            self._abort_reason, self._failover = None, self._default
+            transaction = self._transaction
+            self._transaction = None
+            socket = transaction[1] if transaction else self._failover.socket
+            abort_reason = self._abort_reason
+            self._abort_reason = None
+            self._failover = self._default
             if (transaction is None and abort_reason is None) or socket is None or not socket.alive:
                 return
             try:
@@ -401,7 +408,8 @@ class Connection:
             raise
 
     def _abort(self, why: str) -> None:
-        self._transaction, self._abort_reason = None, why
+        self._transaction = None
+        self._abort_reason = why
 
     def _record_result(self, answer: Answer) -> Answer:
         self.version = answer["version"]
@@ -438,7 +446,8 @@ def _messages(parameters: Iterable[Params], prepared: Prepared, max_bytes: int) 
         encoded, length = encode_with_size(bind_parameters(params, prepared.parameters, prepared.names))
         if batch and (len(batch) == MAX_SETS or batch_bytes + length > max_bytes):
             yield batch
-            batch, batch_bytes = [], 0
+            batch = []
+            batch_bytes = 0
         batch.append(encoded)
         batch_bytes += length + 1
     if batch:

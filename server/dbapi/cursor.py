@@ -117,7 +117,9 @@ class Cursor:
 
     def _reset(self) -> None:
         self._check_open()
-        self._rows, self.description, self.rowcount = iter(()), None, -1
+        self._rows = iter(())
+        self.description = None
+        self.rowcount = -1
 
     def _add_rowcount(self, result: dict[str, Any]) -> None:
         self.rowcount = -1 if result["affected"] < 0 or self.rowcount < 0 else self.rowcount + result["affected"]

@@ -45,7 +45,8 @@ def parse_ha(sql: str) -> HaCommand | None:
     found = _HA.fullmatch(sql, start.end() if start else 0)
     if found is None:
         return None
-    quoted, double = found["quoted"], found["double"]
+    quoted = found["quoted"]
+    double = found["double"]
     name = quoted.replace("''", "'") if quoted else double.replace('""', '"') if double else found["bare"]
     rest = found["rest"] or ""
     return HaCommand("create" if found["create"] else "use", name, "" if is_blank(rest) else rest)

@@ -25,7 +25,9 @@ class Error(Exception):
         self, message: str, code: str = "", errors: Sequence[Mapping[str, Any]] = (), version: int | None = None
     ) -> None:
         super().__init__(message)
-        self.code, self.errors, self.version = code, tuple(errors), version
+        self.code = code
+        self.errors = tuple(errors)
+        self.version = version
         first = {name: value for each in reversed(errors) for name, value in each.items() if value is not None}
         self.table: str | None = first.get("table")
         self.key: list[Any] | None = first.get("key")

@@ -22,7 +22,8 @@ T = TypeVar("T")
 #: TRANSIENT_CODES adds `unknown`, after which only requests that have one effect however often they run can be retried.
 NOT_PROCESSED_CODES = frozenset({"unavailable", "rate_limited"})
 TRANSIENT_CODES = NOT_PROCESSED_CODES | {"unknown"}
-MIN_RETRY_SECONDS, MAX_RETRY_SECONDS = 0.02, 0.5
+MIN_RETRY_SECONDS = 0.02
+MAX_RETRY_SECONDS = 0.5
 
 
 #: Returns the current token. Called for every new connection, and when the server reports that a token has expired.
@@ -33,7 +34,10 @@ class FailoverConnection:
     """Manages at most one open websocket. Callers hold a lock. `timeout`: seconds of retries after a request failed."""
 
     def __init__(self, address: ProjectUrl, timeout: float, cached_statements: int, renew: Renew | None = None) -> None:
-        self.address, self.timeout, self._cached_statements, self._renew = address, timeout, cached_statements, renew
+        self.address = address
+        self.timeout = timeout
+        self._cached_statements = cached_statements
+        self._renew = renew
         self._hosts = list(address.hosts)
         self._project: str | None = None
         self._socket: SqlSocket | None = None
@@ -42,7 +46,8 @@ class FailoverConnection:
         #: The newest version seen. Later reads never return an older one.
         self.version = 0
         #: The id of the last write: a random sender id and a counter.
-        self.sender, self.count = secrets.token_hex(16), 0
+        self.sender = secrets.token_hex(16)
+        self.count = 0
         #: The log epoch that `version` belongs to. It changes when the project is restored.
         self._epoch: str | None = None
         self._pid = os.getpid()
@@ -56,8 +61,11 @@ class FailoverConnection:
         """
         if os.getpid() == self._pid:
             return False
-        self._pid, self._parent_socket, self._socket = os.getpid(), self._socket, None
-        self.sender, self.count = secrets.token_hex(16), 0
+        self._pid = os.getpid()
+        self._parent_socket = self._socket
+        self._socket = None
+        self.sender = secrets.token_hex(16)
+        self.count = 0
         return True
 
     @property
@@ -98,7 +106,8 @@ class FailoverConnection:
                 failure = f"the connection broke: {lost}"
                 self._hosts.append(self._hosts.pop(0))
             except ConnectionLost as lost:
-                failure, last_error = failure and f"{failure}; {lost}", lost
+                failure = failure and f"{failure}; {lost}"
+                last_error = lost
                 break
             except DatabaseError as problem:
                 if problem.code == "unauthenticated" and not renewed:
@@ -178,10 +187,12 @@ class FailoverConnection:
         address = self._current_address()
         if self._project is None:
             self._project = project_id(address, host, seconds)
-        url, context = address.sql(host, self._project), address.context()
+        url = address.sql(host, self._project)
+        context = address.context()
         socket = SqlSocket(host, url, address.token, seconds, self._cached_statements, context)
         if socket.welcome["epoch"] != self._epoch:  # versions from before a restore are not comparable
-            self._epoch, self.version = socket.welcome["epoch"], 0
+            self._epoch = socket.welcome["epoch"]
+            self.version = 0
         return socket
 
     def _current_address(self) -> ProjectUrl:
@@ -189,7 +200,8 @@ class FailoverConnection:
 
     def _attempts(self) -> Iterator[float]:
         """Yield the remaining seconds before each attempt. Always allows one; pauses grow between the others."""
-        end, pause = time.monotonic() + self.timeout, MIN_RETRY_SECONDS
+        end = time.monotonic() + self.timeout
+        pause = MIN_RETRY_SECONDS
         yield self.timeout
         while (remaining := end - time.monotonic()) > 0:
             time.sleep(min(pause, remaining))

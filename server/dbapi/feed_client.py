@@ -37,7 +37,10 @@ async def follow(
     load the project again in that case. Also raises ProgrammingError if the project does not exist, OperationalError
     if the token is invalid or has expired, and Untrusted if a host fails the TLS check.
     """
-    (address, renew), cursor, pause, host_number = with_token(parse(url), token), after, MIN_RETRY_SECONDS, 0
+    (address, renew) = with_token(parse(url), token)
+    cursor = after
+    pause = MIN_RETRY_SECONDS
+    host_number = 0
     limits = httpx.Timeout(timeout, read=TIMEOUT_SECONDS)
     project: str | None = None
     async with httpx.AsyncClient(timeout=limits, verify=address.context() or True) as http:
@@ -55,7 +58,8 @@ async def follow(
                     cursor = int(response.json()["version"])
                 async with aclosing(_events(http, address, host, project, cursor)) as events:
                     async for commit in events:
-                        cursor, pause = commit.cursor, MIN_RETRY_SECONDS
+                        cursor = commit.cursor
+                        pause = MIN_RETRY_SECONDS
                         yield commit
             except (SocketLost, httpx.TransportError) as problem:
                 if (final := untrusted(host, problem)) is not None:
@@ -84,7 +88,8 @@ async def _events(
             elif line.startswith("event: "):
                 event = line.removeprefix("event: ")
             elif line.startswith("data: ") and event == "goodbye":
-                code, version = line.removeprefix("data: "), str(cursor).partition("@")[0]
+                code = line.removeprefix("data: ")
+                version = str(cursor).partition("@")[0]
                 if code == "reset":
                     raise OperationalError(
                         f"the feed cannot continue from version {version}; load the project again", code

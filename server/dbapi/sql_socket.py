@@ -58,14 +58,16 @@ class SqlSocket:
 
         `timeout`: seconds for each of the two steps. `cached_statements`: maximum number of prepared statements.
         """
-        self.host, self._stack = host, ExitStack()
+        self.host = host
+        self._stack = ExitStack()
         try:
             opened = connect(url, open_timeout=timeout, compression=None, max_size=None, close_timeout=1, ssl=context)
             self._socket = self._stack.enter_context(opened)
             enable_keepalive(self._socket.socket, SILENT_SECONDS)
         except (OSError, InvalidHandshake, ConnectionClosed) as problem:
             raise untrusted(host, problem) or SocketLost(str(problem)) from problem
-        self._cached_statements, self._n = cached_statements, 0
+        self._cached_statements = cached_statements
+        self._n = 0
         self._prepared: OrderedDict[str, Prepared] = OrderedDict()
         self._closed = False
         hello = {"type": "hello", "protocol": PROTOCOL} | ({} if token is None else {"token": token})

@@ -48,7 +48,8 @@ class BeginMode(ConnectionCharacteristic):
 class ShareliteDialect(_SQLite):  # type: ignore[misc]
     """`begin`: how transactions begin by default: `deferred`, `immediate` or `read_only`."""
 
-    name, driver = "sharelite", "sharelite"
+    name = "sharelite"
+    driver = "sharelite"
     supports_statement_cache = True
     default_isolation_level = "SERIALIZABLE"
     connection_characteristics = DefaultDialect.connection_characteristics.union({"sharelite_begin": BeginMode()})

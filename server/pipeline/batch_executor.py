@@ -40,7 +40,10 @@ class BatchExecutor:
         functions: Mapping[str, ServerFunction],
         translations: Translations,
     ) -> None:
-        self._databases, self.log, self._functions, self._translations = databases, log, functions, translations
+        self._databases = databases
+        self.log = log
+        self._functions = functions
+        self._translations = translations
         self.recent = RecentChanges(self._read_commits)
         self._translators: dict[str, Callable[[Edit], Edit] | None] = {}
         self.contract: Contract | None = None
@@ -50,7 +53,8 @@ class BatchExecutor:
     def set_contract(self, contract: Contract) -> None:
         """Use this contract from now on."""
         self.close()
-        self.contract, self._types = contract, _types(contract)
+        self.contract = contract
+        self._types = _types(contract)
         self._translators.clear()
 
     @property
@@ -73,7 +77,8 @@ class BatchExecutor:
         self.recent.trim()
         body = mutations[0].body
         results = [self._prepared_result(body)] if isinstance(body, PreparedChanges) else self.dry_runner.run(mutations)
-        at, version = now(), self.log.position.version
+        at = now()
+        version = self.log.position.version
         commits: list[Commit] = []
         outcomes: list[Outcome] = []
         for mutation, result in zip(mutations, results, strict=True):
@@ -97,7 +102,8 @@ class BatchExecutor:
         self, at: int, commits: Sequence[Commit], contract: Contract, recorded: Sequence[RecordedOutcome] = ()
     ) -> PreparedEntry:
         """Build the next log entry. `contract` encodes its commits."""
-        position, types = self.log.position, self._types if contract is self.contract else _types(contract)
+        position = self.log.position
+        types = self._types if contract is self.contract else _types(contract)
         encoded = tuple([wire_format.encode_commit(commit, types) for commit in commits])
         entry = LogEntry(position.seq + 1, position.version, at, encoded, tuple(recorded))
         return PreparedEntry(entry, tuple(encode(entry)), tuple(commits))

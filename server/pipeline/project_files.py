@@ -33,7 +33,9 @@ class ProjectFiles:
     def __init__(
         self, databases: ProjectDatabases, log: ProjectLog, inbox: Inbox | None, close_others: Callable[[], None]
     ) -> None:
-        self._databases, self._inbox, self._close_others = databases, inbox, close_others
+        self._databases = databases
+        self._inbox = inbox
+        self._close_others = close_others
         self.log = log
         self.database = catch_up_with_log(databases, log, ahead=inbox is not None)
         #: Whether data.db is missing logged changes that readers need, because the disk is full. On a single node they

@@ -51,8 +51,11 @@ class ReplicaApplier:
         parse: Callable[[dict[str, Any]], Contract] | None,
         clear_id_cache: Callable[[], None],
     ) -> None:
-        self._inbox, self._files, self._executor = inbox, files, executor
-        self._parse, self._clear_id_cache = parse, clear_id_cache
+        self._inbox = inbox
+        self._files = files
+        self._executor = executor
+        self._parse = parse
+        self._clear_id_cache = clear_id_cache
         #: Called on the worker thread after an entry of another node that requests a snapshot or reports a published
         #: one.
         self.on_snapshot_entry: list[Callable[[LogEntry], None]] = []
@@ -65,7 +68,8 @@ class ReplicaApplier:
         Skip those made for another log position: they are already here or were superseded. Raises apsw.FullError; the
         remaining records then stay in the inbox.
         """
-        inbox, files = self._inbox, self._files
+        inbox = self._inbox
+        files = self._files
         if inbox is None or inbox.peek() is None:
             return
         files.update_data()
@@ -83,7 +87,8 @@ class ReplicaApplier:
     def _apply_batch(self, inbox: Inbox, delivered: Delivered) -> bool:
         """Apply several records in one transaction. Returns False if they must be applied one by one."""
         files = self._files
-        records, reached = inbox.peek_many(MAX_RECORDS), files.log.position
+        records = inbox.peek_many(MAX_RECORDS)
+        reached = files.log.position
         if len(records) < 2 or files.database.position != reached or not records[0].fits(reached):
             return False
         files.update_data()
@@ -130,7 +135,8 @@ class ReplicaApplier:
     def _apply_to_data(self, entry: LogEntry | None, commits: tuple[Commit, ...]) -> None:
         """Bring data.db to the position of the log. After a power cut it may already be there, or ahead."""
         files = self._files
-        position, applied = files.log.position, files.database.position
+        position = files.log.position
+        applied = files.database.position
         if entry is not None and entry.kind == "base":
             files.reopen_from_base(ahead=True)
         elif applied.seq < position.seq and entry is None:

@@ -74,7 +74,8 @@ def _check_triggers(statements: StatementRunner) -> None:
     for (table,) in triggered:
         if table not in tables:
             raise Rejected("invalid", f"a trigger refers to {table}, which is not a table")
-        name, columns = quoted(table), (*tables[table].key, *tables[table].columns)
+        name = quoted(table)
+        columns = (*tables[table].key, *tables[table].columns)
         sets = ", ".join(f"{quoted(column)}={quoted(column)}" for column in columns)
         for text in (f"INSERT INTO {name} DEFAULT VALUES", f"UPDATE {name} SET {sets}", f"DELETE FROM {name}"):
             statements.describe(text)
@@ -86,7 +87,8 @@ def _duplicates(connection: apsw.Connection, contract: Contract, steps: Collecti
     for table in contract.tables.values():
         for index in table.indexes:
             if index.unique and create_index(table, index) in steps:
-                columns, name = row_sql.column_list(index.columns), f"main.{quoted(table.name)}"
+                columns = row_sql.column_list(index.columns)
+                name = f"main.{quoted(table.name)}"
                 not_null = " AND ".join(f"{quoted(column)} IS NOT NULL" for column in index.columns)
                 equal = f"SELECT {columns} FROM {name} WHERE {not_null} GROUP BY {columns} HAVING count(*)>1"
                 keys = row_sql.column_list(table.key)

@@ -66,7 +66,9 @@ class WritePipeline:
         parse: Callable[[dict[str, Any]], Contract] | None = None,
     ) -> None:
         """`inbox` holds the entries delivered by the cluster; `parse` parses a contract document."""
-        self._databases, self._replicator, self._inbox = databases, replicator, inbox
+        self._databases = databases
+        self._replicator = replicator
+        self._inbox = inbox
         self._log = log = ProjectLog(databases.log(), databases.project, epoch, str(databases.log_path))
         self._executor = BatchExecutor(databases, log, functions, translations)
         self._files = ProjectFiles(databases, log, inbox, self._executor.close)

@@ -25,7 +25,8 @@ PIECE = 1 << 20
 #: Errors that mean that two files cannot share blocks. The data is then copied through memory.
 NOT_SHARED = frozenset({errno.EXDEV, errno.ENOSYS, errno.EOPNOTSUPP, errno.EINVAL, errno.EPERM})
 #: Flags of sync_file_range(2): wait for writes in progress; start writing the rest without waiting.
-WAIT, WRITE = 1, 2
+WAIT = 1
+WRITE = 2
 #: macOS may reject a higher limit of open files, even below the hard limit (setrlimit(2)). Its default is 256.
 MACOS_OPEN_MAX = 10_240
 #: Parameter of mallopt(3).

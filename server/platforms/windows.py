@@ -32,18 +32,24 @@ LOCK_OFFSET = 1 << 30
 #: An empty file beside the paths of `using` and `replacing`. Each name locks one of its bytes.
 LOCKS = ".locks"
 LOCKFILE_EXCLUSIVE_LOCK = 2
-GENERIC_READ, GENERIC_WRITE = 0x80000000, 0x40000000
+GENERIC_READ = 0x80000000
+GENERIC_WRITE = 0x40000000
 FILE_SHARE_ALL = 7
-OPEN_EXISTING, OPEN_ALWAYS = 3, 4
+OPEN_EXISTING = 3
+OPEN_ALWAYS = 4
 FILE_FLAG_BACKUP_SEMANTICS = 0x02000000
-ERROR_LOCK_VIOLATION, ERROR_HANDLE_EOF, ERROR_NOT_ENOUGH_QUOTA = 33, 38, 1816
+ERROR_LOCK_VIOLATION = 33
+ERROR_HANDLE_EOF = 38
+ERROR_NOT_ENOUGH_QUOTA = 1816
 #: The lowest NTSTATUS with the severity "error", such as STATUS_QUOTA_EXCEEDED or STATUS_ACCESS_VIOLATION.
 NTSTATUS_ERROR = 0xC0000000
 #: ERROR_UNEXP_NET_ERR, ERROR_NETNAME_DELETED, ERROR_CONNECTION_ABORTED, WSAECONNABORTED, WSAECONNRESET, WSAENOTCONN.
 CLIENT_GONE = (59, 64, 1236, 10053, 10054, 10057)
 BELOW_NORMAL_PRIORITY_CLASS = 0x4000
 JOB_OBJECT_EXTENDED_LIMIT_INFORMATION = 9
-JOB_OBJECT_LIMIT_PROCESS_TIME, JOB_OBJECT_LIMIT_PROCESS_MEMORY, JOB_OBJECT_LIMIT_KILL_ON_JOB_CLOSE = 0x2, 0x100, 0x2000
+JOB_OBJECT_LIMIT_PROCESS_TIME = 0x2
+JOB_OBJECT_LIMIT_PROCESS_MEMORY = 0x100
+JOB_OBJECT_LIMIT_KILL_ON_JOB_CLOSE = 0x2000
 
 
 class Overlapped(ctypes.Structure):
@@ -109,7 +115,8 @@ def open_file(path: str | Path, *, write: bool = False) -> int:
 
 
 def read_at(handle: int, size: int, offset: int) -> bytes:
-    buffer, done = ctypes.create_string_buffer(size), wintypes.DWORD()
+    buffer = ctypes.create_string_buffer(size)
+    done = wintypes.DWORD()
     at = Overlapped(offset=offset)
     if not _kernel.ReadFile(msvcrt.get_osfhandle(handle), buffer, size, ctypes.byref(done), ctypes.byref(at)):
         if ctypes.get_last_error() != ERROR_HANDLE_EOF:
@@ -118,7 +125,8 @@ def read_at(handle: int, size: int, offset: int) -> bytes:
 
 
 def write_at(handle: int, data: bytes | memoryview, offset: int) -> int:
-    content, done = bytes(data), wintypes.DWORD()
+    content = bytes(data)
+    done = wintypes.DWORD()
     at = Overlapped(offset=offset)
     if not _kernel.WriteFile(msvcrt.get_osfhandle(handle), content, len(content), ctypes.byref(done), ctypes.byref(at)):
         raise _last_error()
@@ -149,7 +157,8 @@ def replacing(path: str | Path) -> AbstractContextManager[None]:
 def _locked(path: str | Path, flags: int) -> Iterator[None]:
     """Unlike a rename with POSIX semantics, this also works for SQLite's files, for folders and on network shares."""
     folder, name = os.path.split(path)
-    handle, byte = None, zlib.crc32(name.encode())
+    handle = None
+    byte = zlib.crc32(name.encode())
     with suppress(FileNotFoundError, PermissionError):  # a missing or read-only folder, in which nothing is replaced
         handle = _create(os.path.join(folder, LOCKS), GENERIC_READ, OPEN_ALWAYS)
     with ExitStack() as stack:

@@ -16,9 +16,13 @@ from pathlib import Path
 assert sys.platform == "win32"
 
 SERVICE_WIN32_OWN_PROCESS = 0x10
-STOPPED, STOP_PENDING, RUNNING = 1, 3, 4
-CONTROL_STOP, CONTROL_SHUTDOWN = 1, 5
-ACCEPT_STOP, ACCEPT_SHUTDOWN = 1, 4
+STOPPED = 1
+STOP_PENDING = 3
+RUNNING = 4
+CONTROL_STOP = 1
+CONTROL_SHUTDOWN = 5
+ACCEPT_STOP = 1
+ACCEPT_SHUTDOWN = 4
 STOP_MILLISECONDS = 60_000
 
 ServiceMain = ctypes.WINFUNCTYPE(None, wintypes.DWORD, wintypes.LPVOID)
@@ -70,7 +74,9 @@ def running(log: Path) -> Iterator[None]:
         if not _advapi.StartServiceCtrlDispatcherW((ServiceEntry * 2)(ServiceEntry("", main))):
             handle.set_exception(ctypes.WinError(ctypes.get_last_error()))
 
-    handler, main = ControlHandler(control), ServiceMain(register)  # Windows keeps no references to them
+    # Windows keeps no references to these callbacks.
+    handler = ControlHandler(control)
+    main = ServiceMain(register)
     threading.Thread(target=dispatch, name="service", daemon=True).start()
     handle.result()
     sys.stdout = sys.stderr = log.open("a", buffering=1, encoding="utf-8", errors="backslashreplace")

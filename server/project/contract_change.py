@@ -80,12 +80,14 @@ async def upgrade_contract(
 
 def lost_values(connection: apsw.Connection, losses: Iterable[Loss]) -> tuple[list[str], list[ValidationError]]:
     """Find the values that an upgrade would delete: their number for each property, and the first of them."""
-    reasons, errors = list[str](), list[ValidationError]()
+    reasons = list[str]()
+    errors = list[ValidationError]()
     for loss in losses:
         rows: list[Any] = connection.execute(f"{loss.query} LIMIT {MAX_ERRORS}").fetchall()
         if not rows:
             continue
-        count, column = rows[0][0], loss.column
+        count = rows[0][0]
+        column = loss.column
         name = loss.table if column is None else f"{loss.table}.{column.name}"
         reasons.append(f"{name}: {count:,} {'row' if column is None else 'value'}{'s' * (count > 1)} {loss.why}")
         for _, value, *key in rows:

@@ -26,8 +26,10 @@ from ..sync.wire_format import decode_commit
 from .project import Project
 
 #: Limits of the changes found by one comparison, and of the operations in one mutation.
-MAX_CHANGES, MAX_CHANGES_BYTES = 50_000, 64 << 20
-MAX_OPERATIONS, MAX_BYTES = 5000, 4 << 20
+MAX_CHANGES = 50_000
+MAX_CHANGES_BYTES = 64 << 20
+MAX_OPERATIONS = 5000
+MAX_BYTES = 4 << 20
 #: Time limit of one comparison.
 TIMEOUT_SECONDS = 600.0
 
@@ -150,7 +152,8 @@ class _Comparison:
     """One comparison of a filtered copy with its origin."""
 
     def __init__(self, connection: apsw.Connection, filtered_tables: Sequence[FilteredTable]) -> None:
-        self._connection, self._filtered_tables = connection, filtered_tables
+        self._connection = connection
+        self._filtered_tables = filtered_tables
 
     def compare_all(self) -> Iterator[Operation]:
         for source in self._filtered_tables:
@@ -210,7 +213,8 @@ def _split_operations(operations: Sequence[Operation]) -> Iterator[tuple[Operati
         piece.append(operation)
         if len(piece) == MAX_OPERATIONS or size > MAX_BYTES:
             yield tuple(piece)
-            piece, size = [], 0
+            piece = []
+            size = 0
     if piece:
         yield tuple(piece)
 

@@ -46,7 +46,8 @@ class InteractiveTransaction:
         self.user = user
         self.project = project.id
         self.ended: ShareliteError | None = None
-        self._project, self._mode = project, mode
+        self._project = project
+        self._mode = mode
         self._loop = asyncio.get_running_loop()
         self._lease = Lease(self._loop.time(), READING)
         self._lock = asyncio.Lock()
@@ -187,7 +188,8 @@ class InteractiveTransaction:
         """Run a read. The search indexes exist for the current version only. Raises Rejected, LeaseExpired."""
         previous_session = self._session
         if previous_session is None or (searches and not self._has_search_indexes):
-            self._session, self._has_search_indexes = secrets.token_hex(8), searches
+            self._session = secrets.token_hex(8)
+            self._has_search_indexes = searches
         readers = self._project.readers
         self._read_task = asyncio.ensure_future(
             readers.query_in_process(
@@ -205,7 +207,8 @@ class InteractiveTransaction:
         except VersionGone as gone:
             if searches and previous_session != self._session:
                 await readers.end_session(str(self._session))
-                self._session, self._has_search_indexes = previous_session, False
+                self._session = previous_session
+                self._has_search_indexes = False
                 raise Rejected(
                     "conflict",
                     f"it reads version {gone.requested}, but the search indexes are at {gone.current}; begin again",
@@ -297,7 +300,8 @@ class InteractiveTransaction:
         self.ended = why
         if self._timer is not None:
             self._timer.cancel()
-        transaction, self._transaction = self._transaction, None
+        transaction = self._transaction
+        self._transaction = None
         try:
             if transaction is not None:
                 await self._project.run_exclusive(transaction.dry_run.end)
@@ -308,7 +312,8 @@ class InteractiveTransaction:
             self._project.holders.discard(self)
 
     async def _end_reads(self) -> None:
-        session, self._session = self._session, None
+        session = self._session
+        self._session = None
         if session is not None:
             await self._project.readers.end_session(session)
 

@@ -26,7 +26,8 @@ from ..worker_process import Cancelled, NoProgress, ProcessEnded, WorkerProcess
 from .past_snapshot_process import PastSnapshot, PastSnapshotTask
 
 #: Limit of processor seconds for one snapshot, and the factor that gives the wall-clock limit.
-CPU_SECONDS, WALL_CLOCK_FACTOR = 120, 4
+CPU_SECONDS = 120
+WALL_CLOCK_FACTOR = 4
 
 
 class PastSnapshots:
@@ -41,7 +42,10 @@ class PastSnapshots:
         cancelled: threading.Event,
     ) -> None:
         """`cancelled` is set when the project closes."""
-        self._databases, self._snapshots, self._chunks, self._epoch = databases, snapshots, chunks, epoch
+        self._databases = databases
+        self._snapshots = snapshots
+        self._chunks = chunks
+        self._epoch = epoch
         self._cancelled = cancelled
 
     def snapshot(self, version: int) -> Snapshot:
@@ -56,7 +60,8 @@ class PastSnapshots:
         file = CopyOnWrite(SnapshotVfsFile(snapshot.manifest, self._chunks), self._chunks.folder.parent)
         try:
             with altered(Files(), file) as connection:
-                rows, contract = detach_base(connection), read_contract(connection)
+                rows = detach_base(connection)
+                contract = read_contract(connection)
             with self._chunks.batch() as batch:
                 hashes = file.chunks(0, snapshot.manifest, batch)
         finally:
@@ -67,14 +72,16 @@ class PastSnapshots:
     def _build(self, version: int) -> Snapshot:
         log = self._databases.log_reader()
         try:
-            state, base = find_state(log, version), read_base(log)
+            state = find_state(log, version)
+            base = read_base(log)
         finally:
             log.close()
         earlier = [name for name in self._snapshots.names() if name.seq <= state.seq and name.version <= version]
         start = self._snapshots.load(earlier[-1]) if earlier else None
         source = None if start is None else self._snapshots.path(start)
         if source is None and base is not None and self._databases.base_snapshot(base.hash).exists():
-            source, base = self._databases.base_snapshot(base.hash), None
+            source = self._databases.base_snapshot(base.hash)
+            base = None
         task = PastSnapshotTask(
             self._databases.project,
             self._epoch,

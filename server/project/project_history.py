@@ -85,7 +85,10 @@ class History:
         self, project: Project, pipeline: WritePipeline, publisher: Publisher, build_limit: asyncio.Semaphore
     ) -> None:
         """`build_limit`: limits how many past snapshots the node builds at the same time."""
-        self._project, self._pipeline, self._publisher, self._build_limit = project, pipeline, publisher, build_limit
+        self._project = project
+        self._pipeline = pipeline
+        self._publisher = publisher
+        self._build_limit = build_limit
         self._snapshot_lock = asyncio.Lock()
         #: Held during a merge with a project whose id is greater. Merges in both directions share this lock.
         self.merge_lock = asyncio.Lock()
@@ -251,7 +254,8 @@ class History:
         if isinstance(to, int):
             return RollbackResult(outcome, await self.resolve_version(to), (), ())
         # The rows were already those of a version: the named one, if it still has the same rows.
-        found, version = _find_by_name(await self.named_versions(), to), outcome.version
+        found = _find_by_name(await self.named_versions(), to)
+        version = outcome.version
         if found is None or found.version > version:
             return RollbackResult(outcome, version, (), ())
         if await self._project.readers.run(any, await self.diff(found.version, version)):

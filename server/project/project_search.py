@@ -15,11 +15,14 @@ from ..sql import reads
 from ..sql_syntax import quoted
 from .project import Project
 
-MAX_WORDS, MAX_QUERY_LENGTH = 32, 1000
+MAX_WORDS = 32
+MAX_QUERY_LENGTH = 1000
 #: Words of context in a snippet, and its maximum characters, because a single word can be as long as its row.
-SNIPPET_WORDS, MAX_SNIPPET_LENGTH = 16, 1000
+SNIPPET_WORDS = 16
+MAX_SNIPPET_LENGTH = 1000
 #: Mark each match in the snippets that SQLite returns. They are removed from the response.
-MATCH_START, MATCH_END = "\x02", "\x03"
+MATCH_START = "\x02"
+MATCH_END = "\x03"
 #: Operator that compares a bound of the row with the opposite bound of the box.
 COMPARISONS = {"min": "<=", "max": ">="}
 MARKED_MATCH = re.compile(f"{MATCH_START}([^{MATCH_START}{MATCH_END}]*)(?:{MATCH_END}|\\Z)")
@@ -34,7 +37,8 @@ def row_path(tables: Mapping[str, Table], name: str, key: Key) -> str:
     table = tables[name]
     if table.singleton:
         return name
-    outer, own = key[: -len(table.own_key)], key[-len(table.own_key) :]
+    outer = key[: -len(table.own_key)]
+    own = key[-len(table.own_key) :]
     list_path = name
     if table.parent is not None:
         steps = name[len(table.parent) + 1 :].replace("%", "%25").replace("/", "%2F").split(".")
@@ -78,7 +82,8 @@ async def find(project: Project, search: SearchQuery) -> Hits:
     queries = [(index.table, _build_query(index, search)) for index in _select_indexes(project, search)]
 
     def hit(table: Table, row: Sequence[Any]) -> Hit:
-        key, more = tuple(row[: len(table.key)]), row[len(table.key) :]
+        key = tuple(row[: len(table.key)])
+        more = row[len(table.key) :]
         row = row_path(tables, table.name, key), table.name, key
         return Hit(*row, more[0], tuple(MARKED_MATCH.split(more[1]))) if more else Hit(*row)
 

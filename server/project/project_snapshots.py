@@ -35,8 +35,10 @@ class ProjectSnapshots:
         agreement: SnapshotAgreement | None = None,
         leader: LeaderAccess | None = None,
     ) -> None:
-        self._project, self._publisher = project, publisher
-        self._agreement, self._leader = agreement, leader
+        self._project = project
+        self._publisher = publisher
+        self._agreement = agreement
+        self._leader = leader
         self._build_lock = asyncio.Lock()
         self._build_task: asyncio.Task[None] | None = None
         self._confirm_task: asyncio.Task[None] | None = None
@@ -99,7 +101,8 @@ class ProjectSnapshots:
             self._agreement.release_all()
 
     async def _publish(self) -> Snapshot:
-        project, is_leader = self._project, True
+        project = self._project
+        is_leader = True
         pinned = await project.readers.run(self._publisher.prepare)
         try:
             async with project.exclusive():

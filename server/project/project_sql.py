@@ -44,7 +44,9 @@ class StatementRejected(ShareliteError):
     def __init__(self, outcome: Outcome) -> None:
         rejection = outcome.rejection
         assert rejection is not None
-        self.code, self.message, self.errors = rejection.code, rejection.message, rejection.errors
+        self.code = rejection.code
+        self.message = rejection.message
+        self.errors = rejection.errors
         self.version = outcome.version
 
 
@@ -138,7 +140,8 @@ async def _read_in_process(
 ) -> bytes:
     """Read the requested version: from its snapshot, or from data.db if it is the current one. `on_rows` receives the
     rows of a long result early. Raises Rejected, VersionGone."""
-    statements, searches = request.statements, await uses_search_index(project, request.statements)
+    statements = request.statements
+    searches = await uses_search_index(project, request.statements)
     ask = partial(
         project.readers.query_in_process,
         function,
@@ -273,7 +276,8 @@ async def _run_separately(project: Project, request: SqlRequest, user: str) -> b
     for index, statement in enumerate(request.statements):
         try:
             if kind(statement.sql) == "read":
-                searches, seconds = await uses_search_index(project, (statement,)), timeout_for((statement,))
+                searches = await uses_search_index(project, (statement,))
+                seconds = timeout_for((statement,))
                 encoded_results.append(
                     await project.readers.query_in_process(
                         reads.read_one, statement, index, searches=searches, seconds=seconds
@@ -296,8 +300,10 @@ async def _run_separately(project: Project, request: SqlRequest, user: str) -> b
                         )
                     )
                 results += outcome.results or ()
-            first, rows = results[0], [row for result in results for row in result.rows]
-            affected, seconds = sum(result.affected for result in results), sum(result.seconds for result in results)
+            first = results[0]
+            rows = [row for result in results for row in result.rows]
+            affected = sum(result.affected for result in results)
+            seconds = sum(result.seconds for result in results)
             joined = Result(first.columns, first.types, rows, affected, results[-1].last_id, seconds)
             encoded_results += await encode_results([joined])
         except ShareliteError as problem:

@@ -55,7 +55,8 @@ class QueryProcesses:
         processes = [
             WorkerProcess(MODULE, cancel_seconds=CANCEL_SECONDS, on_stuck=self._isolate) for _ in range(PROCESSES + 1)
         ]
-        self._processes, self._isolated_process = processes[:PROCESSES], processes[PROCESSES]
+        self._processes = processes[:PROCESSES]
+        self._isolated_process = processes[PROCESSES]
         #: Projects whose statements had a process killed. They share another process until they are closed, so that
         #: repeating such a statement does not end the reads of all others.
         self._isolated: set[str] = set()

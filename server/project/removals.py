@@ -11,7 +11,8 @@ from ..sync.project_log import read_commits
 #: removal is missed. A false match only shortens the readable history.
 REMOVAL_MARKERS = (b'["d",', b'"kind":"schema"')
 #: How much of the log is searched. Older commits are assumed to have removed something.
-MAX_COMMITS, MAX_BYTES = 1000, 4 << 20
+MAX_COMMITS = 1000
+MAX_BYTES = 4 << 20
 
 
 def may_remove_data(commit: EncodedCommit) -> bool:

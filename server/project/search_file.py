@@ -98,7 +98,8 @@ class SearchFile:
     def report_damage(self, number: int) -> bool:
         """Report damage found while reading this file. Returns whether to blame and rebuild it: not if the previous
         file was damaged too. Any thread."""
-        again, self._damaged_number = number == self._damaged_number + 1, number
+        again = number == self._damaged_number + 1
+        self._damaged_number = number
         return not again
 
     def delete(self) -> None:
@@ -133,9 +134,11 @@ class SearchFile:
 
     def _catch_up(self, reader: apsw.Connection) -> bool:
         """Update the indexes to the version that the reader sees, row by row. Returns False if they must be rebuilt."""
-        writer, log = self._writer, self._log
+        writer = self._writer
+        log = self._log
         assert writer is not None and log is not None, "open() comes first"
-        current, row = self._read_state(reader, "main"), cast(Any, writer.execute(SELECT_STAMP).fetchone())
+        current = self._read_state(reader, "main")
+        row = cast(Any, writer.execute(SELECT_STAMP).fetchone())
         indexed = IndexState(*row)
         if indexed == current:
             return True

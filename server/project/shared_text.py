@@ -22,7 +22,8 @@ from ..sync import row_sql
 from ..sync.wire_format import decode_commit
 
 #: Limit for all updates of one text, and what each of them counts in addition to its size.
-MAX_BYTES, ROW_BYTES = 16 << 20, 100
+MAX_BYTES = 16 << 20
+ROW_BYTES = 100
 
 
 class TextId(NamedTuple):

@@ -32,7 +32,8 @@ def compact(stored: StoredText, on_read: Callable[[str | None], None]) -> Compac
     doc = loader.doc
     content = RichContent(doc) if stored.is_rich else PlainContent(doc)
     old = loader.apply([row for row in stored.updates if row.compacted])
-    before, is_replaced = doc.get_state(), content.read() != stored.value
+    before = doc.get_state()
+    is_replaced = content.read() != stored.value
     if is_replaced and not old:
         loader.apply([TextUpdate("", _first_update(stored), True)])
     elif is_replaced:
@@ -59,7 +60,8 @@ class UpdateLoader:
     def __init__(self, on_read: Callable[[str | None], None]) -> None:
         self.doc: Doc[Any] = Doc()
         self.invalid: list[str] = []
-        self._on_read, self._clocks = on_read, Clocks(int)
+        self._on_read = on_read
+        self._clocks = Clocks(int)
         self._waiting: list[tuple[YjsUpdate, TextUpdate]] = []
 
     def apply(self, rows: Sequence[TextUpdate]) -> list[str]:
@@ -71,7 +73,8 @@ class UpdateLoader:
                 self.invalid.append(row.id)
         applied: list[str] = []
         while True:
-            waiting, self._waiting = sorted(self._waiting, key=lambda each: each[0].start), []
+            waiting = sorted(self._waiting, key=lambda each: each[0].start)
+            self._waiting = []
             for update, row in waiting:
                 if any(clock > self._clocks[author] for author, clock in update.needs.items()):
                     self._waiting.append((update, row))
@@ -111,8 +114,10 @@ class RichContent:
 
     def write(self, value: str) -> None:
         """Replace the blocks from the first to the last difference by paragraphs."""
-        blocks, lines = [_plain_text(block).split("\n") for block in self._blocks], value.split("\n")
-        start, end = 0, len(blocks)
+        blocks = [_plain_text(block).split("\n") for block in self._blocks]
+        lines = value.split("\n")
+        start = 0
+        end = len(blocks)
         while start < end and lines[: len(blocks[start])] == blocks[start]:
             del lines[: len(blocks[start])]
             start += 1

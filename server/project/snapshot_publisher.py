@@ -68,7 +68,8 @@ class PinnedVersion:
     overlay: WalOverlay
 
     def __init__(self, databases: ProjectDatabases) -> None:
-        self._databases, self._generation = databases, databases.generation
+        self._databases = databases
+        self._generation = databases.generation
         self._stack = ExitStack()
         self._reader = databases.data("read")
         self._stack.callback(self._reader.close)
@@ -82,7 +83,8 @@ class PinnedVersion:
         self.seq, self.version = (int.from_bytes(number, "big") for number in position)
         if self.seq != seq or not self.is_same_file:
             raise Unavailable("data.db is behind its log", 5.0)
-        self.overlay, self.at = self._stack.enter_context(self._databases.overlay(seq)), at
+        self.overlay = self._stack.enter_context(self._databases.overlay(seq))
+        self.at = at
 
     @property
     def is_same_file(self) -> bool:
@@ -106,8 +108,12 @@ class Publisher:
         in_cluster: bool = False,
     ) -> None:
         """`in_cluster`: the log entry about a staged snapshot may still arrive."""
-        self.snapshots, self._in_cluster = snapshots, in_cluster
-        self._pipeline, self._databases, self.chunks, self.chunk_maker = pipeline, databases, chunks, chunk_maker
+        self.snapshots = snapshots
+        self._in_cluster = in_cluster
+        self._pipeline = pipeline
+        self._databases = databases
+        self.chunks = chunks
+        self.chunk_maker = chunk_maker
         #: Identifies the SQLite build: another one may store the same rows in different bytes.
         self.sqlite_build = hashlib.sha256(apsw.sqlite3_sourceid().encode()).digest()[:BUILD_BYTES]
         #: Set when the project closes, to abort running work.
@@ -214,7 +220,9 @@ class Publisher:
         """Hash and store the changed chunks, and stage the manifest. Reader thread. Raises NotPublished, and Mismatch
         if a page of data.db differs from what was written."""
         try:
-            project, epoch, (size, chunks) = self._databases.project, self._pipeline.epoch, self._hash_chunks(pinned)
+            project = self._databases.project
+            epoch = self._pipeline.epoch
+            (size, chunks) = self._hash_chunks(pinned)
             return self.snapshots.stage(
                 Manifest(FORMAT, project, epoch, pinned.version, pinned.seq, pinned.at, size, PAGE_SIZE, chunks)
             )
@@ -246,7 +254,8 @@ class Publisher:
     def _hash_chunks(self, pinned: PinnedVersion) -> tuple[int, bytes]:
         """The size of the database and the hashes of all chunks. Only chunks that may have changed since the previous
         snapshot are hashed."""
-        mark, previous = pinned.overlay.mark, self.newest()
+        mark = pinned.overlay.mark
+        previous = self.newest()
         since = None
         if previous is not None and not self.snapshots.is_damaged:
             since = self._databases.changes_since(previous.manifest.seq, previous.manifest.size)
@@ -269,7 +278,8 @@ class SnapshotAgreement:
     """
 
     def __init__(self, publisher: Publisher, inbox: Inbox) -> None:
-        self._publisher, self._inbox = publisher, inbox
+        self._publisher = publisher
+        self._inbox = inbox
         self._pending: deque[PinnedVersion] = deque()
         #: Log entry of the newest snapshot that is pending or in progress.
         self._requested_seq = 0
@@ -333,7 +343,8 @@ class SnapshotAgreement:
             self._requested_seq = 0
 
     def _compare(self) -> None:
-        expected, local = self._expected, self._local
+        expected = self._expected
+        local = self._local
         if expected is None or expected.seq == self._requested_seq:
             return
         self._expected = None

@@ -162,7 +162,11 @@ class _ContractEditor:
         columns: dict[str, list[str]],
         sql: str,
     ) -> None:
-        self._contract, self._scratch, self._before, self._columns, self._sql = contract, scratch, before, columns, sql
+        self._contract = contract
+        self._scratch = scratch
+        self._before = before
+        self._columns = columns
+        self._sql = sql
         self._new: Document = copy.deepcopy(contract.document)
         self._parts: Document = self._new["properties"]
 
@@ -234,7 +238,8 @@ class _ContractEditor:
         """Keep the index name of `CONSTRAINT name UNIQUE (...)`, unless it is taken."""
         taken = {item.name.lower() for item in _items(self._scratch).values()}
         for found in _UNIQUE.finditer(self._sql):
-            name, columns = unquoted(found["name"]), [unquoted(each) for each in _NAME.findall(found["columns"])]
+            name = unquoted(found["name"])
+            columns = [unquoted(each) for each in _NAME.findall(found["columns"])]
             fits = not name.startswith("_") and not name.lower().startswith("sqlite_") and name.lower() not in taken
             for number, group in enumerate(sql.get("unique", [])):
                 if fits and isinstance(group, list) and [each.lower() for each in columns] == [*map(str.lower, group)]:
@@ -255,7 +260,8 @@ class _ContractEditor:
             column["x-sql"] = {**column.get("x-sql", {}), "initial": value}
 
     def _alter(self, table: str, before: list[str], after: list[str]) -> None:
-        dropped, added = set(before) - set(after), [name for name in after if name not in before]
+        dropped = set(before) - set(after)
+        added = [name for name in after if name not in before]
         if not dropped and not added:
             return
         if dropped and added:

@@ -97,7 +97,9 @@ class WorkerPool:
     """
 
     def __init__(self, pool: Executor, max_threads: int, core_threads: int | None = None) -> None:
-        self._pool, self._max_threads, self._core_threads = pool, max_threads, core_threads or max_threads
+        self._pool = pool
+        self._max_threads = max_threads
+        self._core_threads = core_threads or max_threads
         self._lock = threading.Lock()
         self._waiting: deque[_Job] = deque()
         #: Suspended jobs that can continue. They go before new ones.
@@ -145,7 +147,9 @@ class WorkerPool:
             try:
                 wait, result, problem = *self._step(job), None
             except BaseException as raised:
-                wait, result, problem = None, None, raised
+                wait = None
+                result = None
+                problem = raised
             with self._lock:
                 self._running.discard(job)
                 self._stuck.discard(job)
@@ -237,7 +241,8 @@ class WorkerPool:
 
     def _report(self) -> None:
         with self._lock:
-            finished, self._finished = self._finished, []
+            finished = self._finished
+            self._finished = []
         for job, result, problem in finished:
             try:
                 job.callback(result, problem)

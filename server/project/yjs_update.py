@@ -11,11 +11,26 @@ from io import BytesIO
 #: Each author numbers their insertions. This maps authors to a number of insertions.
 Clocks = defaultdict[int, int]
 
-COLLECTED, DELETED, BINARY, STRING, EMBED, FORMAT, TYPE, VALUES = 0, 1, 3, 4, 5, 6, 7, 8
-HAS_LEFT, HAS_RIGHT, HAS_KEY, KIND = 0x80, 0x40, 0x20, 0x1F
-XML_ELEMENT, XML_HOOK = 3, 5
+COLLECTED = 0
+DELETED = 1
+BINARY = 3
+STRING = 4
+EMBED = 5
+FORMAT = 6
+TYPE = 7
+VALUES = 8
+HAS_LEFT = 0x80
+HAS_RIGHT = 0x40
+HAS_KEY = 0x20
+KIND = 0x1F
+XML_ELEMENT = 3
+XML_HOOK = 5
 #: Tags of values (`writeAny` of lib0), and the sizes of those that have a fixed one.
-BYTES, ARRAY, OBJECT, TEXT, INTEGER = 116, 117, 118, 119, 125
+BYTES = 116
+ARRAY = 117
+OBJECT = 118
+TEXT = 119
+INTEGER = 125
 SIZES = {120: 0, 121: 0, 122: 8, 123: 8, 124: 4, 126: 0, 127: 0}
 
 
@@ -24,10 +39,15 @@ class YjsUpdate:
 
     def __init__(self, data: bytes) -> None:
         self._data = BytesIO(data)
-        self.needs, self.adds, self._used = Clocks(int), Clocks(int), Clocks(int)
+        self.needs = Clocks(int)
+        self.adds = Clocks(int)
+        self._used = Clocks(int)
         for _ in range(self._number()):
-            count, author, start = self._number(), self._number(), self._number()
-            self.needs[author], self.adds[author] = start, start + sum(self._item() for _ in range(count))
+            count = self._number()
+            author = self._number()
+            start = self._number()
+            self.needs[author] = start
+            self.adds[author] = start + sum(self._item() for _ in range(count))
         #: Sorts the updates of one author.
         self.start = sum(self.needs.values())
         for _ in range(self._number()):  # deletions
@@ -42,7 +62,8 @@ class YjsUpdate:
     def _item(self) -> int:
         """Read an insertion and return its length."""
         (info,) = self._bytes(1)
-        kind, neighbours = info & KIND, (info & (HAS_LEFT | HAS_RIGHT)).bit_count()
+        kind = info & KIND
+        neighbours = (info & (HAS_LEFT | HAS_RIGHT)).bit_count()
         if kind == COLLECTED:
             return self._number()
         if not neighbours and self._number() == 1:

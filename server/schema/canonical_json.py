@@ -48,7 +48,8 @@ def number(value: float) -> str:
     whole, _, fraction = mantissa.partition(".")
     digits = (whole + fraction).lstrip("0")
     point = len(whole) + int(exponent or 0) - (len(whole + fraction) - len(digits))
-    digits, sign = digits.rstrip("0"), "-" if value < 0 else ""
+    digits = digits.rstrip("0")
+    sign = "-" if value < 0 else ""
     # The decimal point comes after the first `point` digits (ECMA-262 section 6.1.6.1.20).
     count = len(digits)
     if count <= point <= 21:

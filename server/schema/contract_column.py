@@ -20,7 +20,8 @@ Form = Literal["plain", "boolean", "json", "base64", "any"]
 
 SCALARS = frozenset({"string", "integer", "number", "boolean"})
 _TYPES: dict[str, ColumnType] = {"string": "TEXT", "integer": "INTEGER", "number": "REAL", "boolean": "INTEGER"}
-INT_MIN, INT_MAX = -(2**63), 2**63 - 1
+INT_MIN = -(2**63)
+INT_MAX = 2**63 - 1
 
 
 @dataclass(frozen=True, slots=True)

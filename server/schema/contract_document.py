@@ -25,7 +25,8 @@ class Document:
     """A contract document within the size and depth limits."""
 
     def __init__(self, value: Schema, text: str) -> None:
-        self.value, self.text = value, text
+        self.value = value
+        self.text = text
 
     @classmethod
     def from_value(cls, value: Any) -> Document:
@@ -93,7 +94,8 @@ class Document:
 
 def _merge_schemas(inner: Schema, outer: Schema, pointer: str, errors: ContractErrors) -> Schema:
     """Combine two schemas into one that requires both. Annotations of the outer schema win."""
-    merged, extra = dict(inner), {}
+    merged = dict(inner)
+    extra = {}
     for name, value in outer.items():
         if name == "x-sql" and name in inner:
             merged[name] = {**inner[name], **value}

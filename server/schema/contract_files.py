@@ -40,7 +40,8 @@ def read(path: Path | str) -> Contract:
 
 class _Bundle:
     def __init__(self, path: Path) -> None:
-        self._path, self._folder = path, _real_path(path.parent)
+        self._path = path
+        self._folder = _real_path(path.parent)
         self._names: dict[Path, str] = {}
         #: The `$id` of each file read. References in the file resolve against it.
         self._bases: dict[Path, str] = {}

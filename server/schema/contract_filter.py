@@ -89,7 +89,8 @@ def source_queries(contract: Contract, only: TableFilters) -> list[FilteredTable
         root = table
         while root.parent is not None:
             root = contract.tables[root.parent]
-        where, condition = only[root.name].where, "1"
+        where = only[root.name].where
+        condition = "1"
         if where is not None:
             pairs = zip(root.key, table.key, strict=False)
             same = " AND ".join(f"_seen.{quoted(outer)}=_row.{quoted(inner)}" for outer, inner in pairs)

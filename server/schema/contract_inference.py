@@ -101,7 +101,8 @@ class _InferredTable:
 
     def __init__(self, source: SurveyedTable, name: str, taken: Collection[str]) -> None:
         """`taken`: names that indexes must not use."""
-        self.source, self.name = source, name
+        self.source = source
+        self.name = name
         self._indexes = {
             columns: index
             for columns, index in source.names
@@ -230,7 +231,8 @@ def _infer_kind(column: SurveyedColumn) -> Kind:
 
     A column without a type accepts every value, and so does a BLOB column that holds other values.
     """
-    held, declared = column.held, affinity(column.declared)
+    held = column.held
+    declared = affinity(column.declared)
     if not held:
         return _kind_from_declared(column.declared)
     if declared == "BLOB" and not column.generated and (not column.declared or held != {"blob"}):
@@ -341,7 +343,8 @@ def _widen(
 def _unify_types(
     table: _InferredTable, column: str, target: _InferredTable, other: str
 ) -> Literal["same", "changed", "never"]:
-    kind, needed = table.kinds[column], target.kinds[other]
+    kind = table.kinds[column]
+    needed = target.kinds[other]
     if DECLARED_TYPES[kind] == DECLARED_TYPES[needed]:
         return "same"
     if not table.columns[column].held:
@@ -352,7 +355,8 @@ def _unify_types(
         kind = needed = "number"
     if DECLARED_TYPES[kind] != DECLARED_TYPES[needed]:
         return "never"
-    table.kinds[column], target.kinds[other] = kind, needed
+    table.kinds[column] = kind
+    target.kinds[other] = needed
     return "changed"
 
 
@@ -393,9 +397,11 @@ def _map_names(names: Sequence[str], sanitize: Any) -> dict[str, str]:
     for name in sorted(names, key=lambda name: (sanitized[name] != name, names.index(name))):
         if len(name) > MAX_NAME:
             raise FileRejected(f"the name {name[:40]!r}... has more than {MAX_NAME} characters")
-        chosen, number = sanitized[name], 2
+        chosen = sanitized[name]
+        number = 2
         while chosen.lower() in taken:
-            chosen, number = f"{sanitized[name]}_{number}", number + 1
+            chosen = f"{sanitized[name]}_{number}"
+            number = number + 1
         taken.add(chosen.lower())
         out[name] = chosen
     return {name: out[name] for name in names}

@@ -77,7 +77,8 @@ def summary(old: Contract, new: Contract) -> Iterator[str]:
         if name not in renames.tables:
             yield f"remove table {name}"
             continue
-        after, names = new.tables[renames.tables[name]], renames.columns[name]
+        after = new.tables[renames.tables[name]]
+        names = renames.columns[name]
         if after.name != name:
             yield f"rename table {name} to {after.name}"
         for column in table.properties:
@@ -107,7 +108,8 @@ def earlier_tables(old: Contract, new: Contract) -> dict[str, EarlierTable | Non
     renames = Renames(old.tables, new.tables)
     found: dict[str, EarlierTable | None] = {}
     for before, name in renames.tables.items():
-        stored, table = old.tables[before], new.tables[name]
+        stored = old.tables[before]
+        table = new.tables[name]
         names = {after: one for one, after in renames.columns[before].items()}
         is_same = renames.earlier[name].key == table.key and stored.singleton == table.singleton
         values = {
@@ -122,7 +124,9 @@ class _TablePlan:
     table; `old` is the same after renaming it and its columns."""
 
     def __init__(self, stored: Table, old: Table, new: Table) -> None:
-        self.stored, self.old, self.new = stored, old, new
+        self.stored = stored
+        self.old = old
+        self.new = new
         self.recreated = not can_rebuild(old, new)
         self.added = [column for name, column in new.columns.items() if name not in old.columns]
         self.removed = [name for name in old.columns if name not in new.columns]
@@ -139,7 +143,8 @@ class _TablePlan:
         self.recreates_view = shape or create_view(stored) != create_view(new)
 
     def _must_rebuild(self) -> bool:
-        old, new = self.old, self.new
+        old = self.old
+        new = self.new
         kept = [link for link in new.foreign_keys if link not in self._new_foreign_keys]
         removed = set(old.foreign_keys) - set(kept)
         constrained = {name for link in old.foreign_keys for name in link.columns} | set(old.key)

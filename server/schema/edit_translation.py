@@ -34,7 +34,8 @@ class Translation:
     """
 
     def __init__(self, old: Contract, new: Contract) -> None:
-        self._old, self._new = old, new
+        self._old = old
+        self._new = new
         self._renames = Renames(old.tables, new.tables)
         self._table = cache(self._compare_table)
 
@@ -87,7 +88,9 @@ class TableChanges:
     """
 
     def __init__(self, old: Table, new: Table | None, names: Mapping[str, str]) -> None:
-        self.new, self.name, self._names = new, old.name, names
+        self.new = new
+        self.name = old.name
+        self._names = names
         self.error: ValidationError | None = None
         self.dropped: dict[str, Column] = {}
         self.retyped: dict[str, tuple[Column, Column]] = {}
@@ -125,7 +128,8 @@ class TableChanges:
                 errors.append(self._error(source, self.dropped[name], f"{self.name} no longer has the property {name}"))
         for name in self.retyped.keys() & values.keys():
             old, new = self.retyped[name]
-            value, values[name] = values[name], _converted(values[name], old, new)
+            value = values[name]
+            values[name] = _converted(values[name], old, new)
             if value is not None and values[name] is None:
                 changed = f"{name} of {self.name} has changed from {old.type_name} to {new.type_name}"
                 errors.append(self._error(source, old, f"{changed}, which cannot hold {describe_value(value)}"))

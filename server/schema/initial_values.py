@@ -67,7 +67,8 @@ def _number(text: str) -> int | float:
 
 def _apply_affinity(value: Any, column: Schema) -> Any:
     """Convert a literal as the column's type affinity would: `DEFAULT '10'` on an INTEGER column is a number."""
-    declared, kind = column.get("x-sql", {}).get("declared", ""), column.get("type")
+    declared = column.get("x-sql", {}).get("declared", "")
+    kind = column.get("type")
     numeric = bool(declared) and affinity(declared) == "NUMERIC"
     if isinstance(value, str) and (numeric or kind in ("integer", "number")) and NUMBER.fullmatch(value.strip()):
         value = _number(value.strip())

@@ -79,7 +79,8 @@ class _PatternParser:
     """Parses a pattern into a syntax tree and the equivalent text for the server's engine."""
 
     def __init__(self, pattern: str) -> None:
-        self._pattern, self._position = pattern, 0
+        self._pattern = pattern
+        self._position = 0
         self._names: set[str] = set()
 
     def read(self) -> tuple[Node, str]:
@@ -102,7 +103,8 @@ class _PatternParser:
         return found
 
     def _alternatives(self) -> tuple[Node, str]:
-        nodes, texts = [], []
+        nodes = []
+        texts = []
         while True:
             node, text = self._sequence()
             nodes.append(node)
@@ -111,7 +113,8 @@ class _PatternParser:
                 return (nodes[0], texts[0]) if len(nodes) == 1 else (Alternation(tuple(nodes)), "|".join(texts))
 
     def _sequence(self) -> tuple[Node, str]:
-        nodes, texts = [], []
+        nodes = []
+        texts = []
         while self._position < len(self._pattern) and not (self._peek("|") or self._peek(")")):
             node, text = self._quantified()
             nodes.append(node)
@@ -139,7 +142,8 @@ class _PatternParser:
         if found is None:
             return None
         self._position = found.end()
-        low, upper = int(found[1]), found[3]
+        low = int(found[1])
+        upper = found[3]
         maximum = low if found[2] is None else int(upper) if upper else None
         if max(low, maximum or 0) > MAX_REPEAT or (maximum is not None and maximum < low):
             self._reject(f"a count that is out of order or beyond {MAX_REPEAT:,}")
@@ -200,7 +204,8 @@ class _PatternParser:
             return first, text
         self._position += 1
         last, _ = self._class_atom()
-        (low, end), (start, high) = first[0], last[-1]
+        (low, end) = first[0]
+        (start, high) = last[-1]
         if len(first) > 1 or len(last) > 1 or low != end or start != high or high < low:
             self._reject("a range that does not go from one character up to another")
         return ((low, high),), _format_ranges(((low, high),))
@@ -261,7 +266,8 @@ def _characters(name: str) -> Ranges:
 
 
 def _negated(ranges: Ranges) -> Ranges:
-    found, start = [], 0
+    found = []
+    start = 0
     for low, high in ranges:
         if start < low:
             found.append((start, low - 1))

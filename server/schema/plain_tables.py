@@ -125,7 +125,8 @@ def _plain_table(table: Table, number: int, taken: Collection[str]) -> PlainTabl
     converts = any(column.type == "REAL" and _affinity(column) in TO_INTEGERS for column in exported)
     columns = []
     for column in exported:
-        value, altered = value_with_default(table, column), CHANGED_BY_AFFINITY[_affinity(column)].get(column.type, "")
+        value = value_with_default(table, column)
+        altered = CHANGED_BY_AFFINITY[_affinity(column)].get(column.type, "")
         columns.append(PlainColumn(column.original_name, column.type, value, altered.format(value)))
     order = "" if "WITHOUT ROWID" in _options(table) else " ORDER BY _rowid_"
     keeps_rowid = (

@@ -81,11 +81,14 @@ class _Visits(NamedTuple):
 
     @classmethod
     def from_edges(cls, edges: list[Edge], here: dict[str, _Visits], below: dict[str, int]) -> _Visits:
-        visits, named, anything = 1, dict[str, int](), 0
+        visits = 1
+        named = dict[str, int]()
+        anything = 0
         for edge in edges:
             if edge.down is None:
                 inner = here[edge.target]
-                visits, anything = visits + inner.here, anything + inner.any
+                visits = visits + inner.here
+                anything = anything + inner.any
                 for name, count in inner.named.items():
                     named[name] = min(named.get(name, 0) + count, MAX_VISITS + 1)
             elif edge.down == "*":

@@ -25,7 +25,8 @@ class Renames:
     """
 
     def __init__(self, old: Tables, new: Tables) -> None:
-        self._old, self._new = old, new
+        self._old = old
+        self._new = new
         self.tables: dict[str, str] = {}
         self.columns: dict[str, dict[str, str]] = {}
         for before, after in _pairs(_top_level_names(old), _top_level_names(new)):
@@ -51,7 +52,8 @@ class Renames:
     def _match(self, old: Table, new: Table) -> None:
         above = self.columns[old.parent] if old.parent else {}
         names = {f"_parent.{before}": f"_parent.{after}" for before, after in above.items()}
-        self.tables[old.name], self.columns[old.name] = new.name, names
+        self.tables[old.name] = new.name
+        self.columns[old.name] = names
         for one, other in list(self._match_members(old.root, new.root, names)):  # they need all names of this table
             self._match(self._old[one.table], self._new[other.table])
         for column in old.properties:
@@ -112,7 +114,8 @@ class Renames:
 def current_path(tables: Tables, path: Sequence[str]) -> list[str]:
     """Replace the former names in the path of a table or property. Unknown names stay."""
     found: list[str] = []
-    names, group = _top_level_names(tables), None
+    names = _top_level_names(tables)
+    group = None
     for step in path:
         name = next((name for name, former in names.items() if step == name or step in former), step)
         member = tables.get(name) if group is None else group.members.get(name)

@@ -27,7 +27,8 @@ def check_conditions(root: ObjectLayout, document: Document, errors: ContractErr
 
 class _ConditionChecker:
     def __init__(self, document: Document, errors: ContractErrors) -> None:
-        self._document, self._errors = document, errors
+        self._document = document
+        self._errors = errors
         self._seen: set[tuple[str, tuple[str, ...]]] = set()
 
     def visit(self, schema: Any, group: ObjectLayout, location: str) -> None:

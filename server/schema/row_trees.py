@@ -108,7 +108,10 @@ class _Flattener:
         errors: list[ValidationError],
         patch: bool,
     ) -> None:
-        self._tables, self._rows, self._errors, self._patch = tables, found, errors, patch
+        self._tables = tables
+        self._rows = found
+        self._errors = errors
+        self._patch = patch
         self._key_factories = {"_id": new_id, "_rowid_": new_key}
 
     def row(self, table: Table, tree: Any, start: Row, pointer: str) -> None:
@@ -119,7 +122,8 @@ class _Flattener:
         row = dict(start)
         if table.hidden_key:
             hidden = table.own_key[0]
-            own_id, new = tree.get(hidden), self._key_factories[hidden]
+            own_id = tree.get(hidden)
+            new = self._key_factories[hidden]
             if type(own_id) is (str if hidden == "_id" else int) and own_id != "":
                 row[hidden] = own_id
             elif new is not None:
@@ -188,14 +192,17 @@ def first_orders(count: int) -> list[str]:
     """Fractional indexes for a new list: a0, a1, ..., az, b00, ..., as the npm package fractional-indexing generates
     them."""
     orders = []
-    width, number = 1, 0
+    width = 1
+    number = 0
     for _ in range(count):
-        digits, rest = "", number
+        digits = ""
+        rest = number
         for _ in range(width):
             rest, digit = divmod(rest, 62)
             digits = _DIGITS[digit] + digits
         orders.append(chr(ord("a") + width - 1) + digits)
         number += 1
         if number == 62**width:
-            width, number = width + 1, 0
+            width = width + 1
+            number = 0
     return orders

@@ -28,7 +28,11 @@ class RowRules:
     def __init__(
         self, table: str, key: tuple[str, ...], columns: Mapping[str, Column], root: ObjectLayout, document: Schema
     ) -> None:
-        self._table, self._key, self._columns, self._root, self._document = table, key, columns, root, document
+        self._table = table
+        self._key = key
+        self._columns = columns
+        self._root = root
+        self._document = document
         self._converters = {name: _converter(column) for name, column in columns.items() if name not in key}
         checked = [column for column in columns.values() if column.path or column.schema]
         self._validators = {column.name: SchemaValidator(column.schema, document) for column in checked}
@@ -61,7 +65,8 @@ class RowRules:
                 f"the key of {self._table} must have {len(self._key)} values ({', '.join(self._key)}), not {len(key)}"
             )
             raise self._rejected((ValidationError(text, self._table, _short_key(key)),))
-        stored, errors = [], []
+        stored = []
+        errors = []
         for name, value in zip(self._key, key, strict=True):
             try:
                 stored.append(_key_value(self._columns[name], value))
@@ -116,7 +121,8 @@ class RowRules:
         """Validate a stored row, including its key columns. `changed` lists the changed columns (None: all)."""
         if changed is None:
             return self._check_row(row)
-        independent, get = self._independent, row.get
+        independent = self._independent
+        get = row.get
         for name in changed:
             test = independent.get(name)
             if test is None:
@@ -229,7 +235,9 @@ def _required_columns(
 
 def _converter(column: Column) -> Callable[[Any], Value]:
     """`Column.to_stored`, but with the default value stored as NULL."""
-    default, kind, stored = column.default, type(column.default), column.to_stored
+    default = column.default
+    kind = type(column.default)
+    stored = column.to_stored
 
     def convert(value: Any) -> Value:
         cell = stored(value)

@@ -73,7 +73,8 @@ class SearchIndex:
 
     def parts(self, schema: str, where: str = "1") -> list[IndexPart]:
         """Statements that index the rows matching a condition on the table's own columns."""
-        source, texts = self._source(schema, where), self.table.fulltext
+        source = self._source(schema, where)
+        texts = self.table.fulltext
         keys = ", ".join(_numbered("k", self.table.key))
         into = f"INSERT INTO {quoted(self.rowids)}(row, {keys})"
         parts = [IndexPart(into, f"SELECT row, {keys} FROM ({source})", 1 + len(self.table.key))]
@@ -103,7 +104,8 @@ class SearchIndex:
 
     def boxes(self, schema: str, where: str) -> str:
         """Query for the rowid and exact bounds of each row that has a location."""
-        source, space = self._source(schema, where), _numbered("s", self.table.spatial)
+        source = self._source(schema, where)
+        space = _numbered("s", self.table.spatial)
         if len(space) == 1:
             boxes = f"SELECT row, {GEOMETRY} FROM ({source}), {_json_tree('s0')} WHERE {POSITIONS} GROUP BY row"
             return f"SELECT * FROM ({boxes}) WHERE minx IS NOT NULL AND miny IS NOT NULL"

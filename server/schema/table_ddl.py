@@ -76,7 +76,8 @@ def create_view(table: Table) -> str:
     """View `<table>_full`: rows with defaults filled in. Defaults inside an absent object stay NULL."""
     columns = []
     for column in table.columns.values():
-        value, name = value_with_default(table, column), quoted(column.name)
+        value = value_with_default(table, column)
+        name = quoted(column.name)
         columns.append(name if value == name and column.name != ROWID else f"{value} AS {name}")
     return f"CREATE VIEW {quoted(table.name + '_full')} AS SELECT {', '.join(columns)} FROM {quoted(table.name)}"
 

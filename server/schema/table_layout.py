@@ -130,7 +130,9 @@ class TableLayout:
     """Maps a contract document to tables. `used` holds the locations of all `x-sql` keywords that were applied."""
 
     def __init__(self, document: Document, graph: ReferenceGraph, errors: ContractErrors) -> None:
-        self._document, self._graph, self._errors = document, graph, errors
+        self._document = document
+        self._graph = graph
+        self._errors = errors
         self.used: set[str] = set()
         self._properties_left = MAX_PROPERTIES
 
@@ -155,7 +157,8 @@ class TableLayout:
 
     def _resolve(self, schema: Any, location: str) -> tuple[Schema, str]:
         """Resolve the references of a schema, and mark the `x-sql` keywords on the way as used."""
-        current, pointer = schema, location
+        current = schema
+        pointer = location
         while isinstance(current, dict):
             self.used.add(join(pointer, "x-sql"))
             if "$ref" not in current:
@@ -251,7 +254,8 @@ class TableLayout:
         form = column_type(kinds - {"null"}, schema)
         plain = kinds - {"null"} if kinds - {"null"} <= SCALARS else frozenset({"json"})
         column = Column(".".join(path), path, *form, plain, schema, location, "null" in kinds, required)
-        default, where = schema.get("default"), join(location, "default")
+        default = schema.get("default")
+        where = join(location, "default")
         if "default" not in schema or (default is None and column.nullable):
             return column
         if column.nullable:

@@ -32,7 +32,8 @@ class TableBuilder:
     """Builds the tables of a contract from their row layouts, given parents first."""
 
     def __init__(self, document: Schema, errors: ContractErrors) -> None:
-        self._document, self._errors = document, errors
+        self._document = document
+        self._errors = errors
         self.tables: dict[str, Table] = {}
         self._foreign_keys: list[tuple[Table, ForeignKey, str]] = []
         self._sql: dict[str, Schema] = {}
@@ -162,7 +163,8 @@ class TableBuilder:
     def _tree(self, rows: RowLayout, own: tuple[str, ...], leaves: Mapping[str, Column]) -> str | None:
         if "tree" not in rows.sql:
             return None
-        name, where = rows.sql["tree"], self._option_pointer(rows, "tree")
+        name = rows.sql["tree"]
+        where = self._option_pointer(rows, "tree")
         if name not in leaves or len(own) != 1 or rows.parent or rows.singleton:
             self._errors.add(
                 where, "`tree` must name a property that refers to its own table, and requires a key of one column"
@@ -176,7 +178,8 @@ class TableBuilder:
     ) -> Iterable[Column]:
         for column in parent.key_columns if parent else ():
             yield replace(column, name=f"_parent.{column.name}", path=(), schema={})
-        integer, string = frozenset({"integer"}), frozenset({"string"})
+        integer = frozenset({"integer"})
+        string = frozenset({"string"})
         if own == ("_id",) and rows.singleton:
             yield Column("_id", (), "INTEGER", "plain", integer, {"const": 1}, rows.location)
         elif own == ("_id",):
@@ -216,7 +219,8 @@ class TableBuilder:
                 ((column.name,), keyword == "unique") for keyword in ("unique", "index") if sql.get(keyword) is True
             ]
         for group in rows.root.groups[1:]:
-            sql, where = group.schema.get("x-sql", {}), join(group.location, "x-sql")
+            sql = group.schema.get("x-sql", {})
+            where = join(group.location, "x-sql")
             for keyword in sorted(sql.keys() - OBJECT_OPTIONS.keys()):
                 self._errors.add_unknown(join(where, keyword), keyword, OBJECT_OPTIONS, "an x-sql option of an object")
             self._former_names(sql, join(where, "renamedFrom"))
@@ -330,7 +334,8 @@ class TableBuilder:
 
     def _check_foreign_key(self, table: Table, foreign_key: ForeignKey, rows: RowLayout) -> bool:
         where = next((where for _, found, where in self._foreign_keys if found is foreign_key), rows.location)
-        target, columns = self.tables[foreign_key.table], [table.columns.get(name) for name in foreign_key.columns]
+        target = self.tables[foreign_key.table]
+        columns = [table.columns.get(name) for name in foreign_key.columns]
         if foreign_key.target == (ROWID,):
             self._errors.add(where, f"{foreign_key.table} has no key to refer to; add one")
             return False

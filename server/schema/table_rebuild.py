@@ -92,7 +92,8 @@ def can_rebuild(old: Table, new: Table) -> bool:
 
 
 def rebuild(old: Table, new: Table) -> list[str]:
-    target, name = quoted(_PREFIX + new.name), quoted(new.name)
+    target = quoted(_PREFIX + new.name)
+    name = quoted(new.name)
     values = upgraded_values(old, new, {})
     columns = ", ".join(map(quoted, values))
     order = ", ".join(map(quoted, old.key))

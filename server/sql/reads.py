@@ -26,7 +26,8 @@ POSITION = 'SELECT version FROM main."_sharelite" WHERE id=1'
 TIMEOUT_SECONDS = 30.0
 #: Limits of `read_quickly`: steps of SQLite's virtual machine per statement (about a millisecond), and bytes of rows
 #: per request.
-QUICK_STEPS, QUICK_BYTES = 20_000, 256 << 10
+QUICK_STEPS = 20_000
+QUICK_BYTES = 256 << 10
 #: Functions whose run time does not depend on their arguments. `IN` is not a function, but looks like one.
 _CHEAP = re.compile(r"\b(?:in|count|sum|min|max|avg|total|coalesce|ifnull|nullif)\s*\(", re.IGNORECASE)
 _NOT_QUICK = re.compile(r"\w\s*\(|[\"'`\]/]\s*\(|\|\||->|\b(?:like|glob|match|regexp|pragma|explain)\b", re.IGNORECASE)
@@ -38,7 +39,9 @@ class VersionGone(ShareliteError):
     code = "version_gone"
 
     def __init__(self, requested: int, current: int, oldest: int = 0) -> None:
-        self.requested, self.current, self.oldest = requested, current, oldest
+        self.requested = requested
+        self.current = current
+        self.oldest = oldest
         first = f"its oldest readable version is {oldest or 1}"
         if oldest:
             first += ", the last one that removed data from this filtered copy"
@@ -149,7 +152,8 @@ def may_be_quick(statement: Statement) -> bool:
 
 def read_quickly(runner: StatementRunner, statements: Sequence[Statement]) -> bytes | None:
     """Like `read`, for statements that are `may_be_quick`. Returns None if they exceed the limits for quick reads."""
-    connection, size = runner.connection, 0
+    connection = runner.connection
+    size = 0
 
     def take(index: int) -> Callable[[Rows, int], None]:
         def collect(rows: Rows, chunk_size: int) -> None:

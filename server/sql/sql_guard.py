@@ -84,7 +84,8 @@ class SqlGuard(AbstractContextManager["SqlGuard"]):
 
     def __init__(self, connection: apsw.Connection, killable: bool = False, watchdog: Watchdog | None = None) -> None:
         """`killable`: this process can be killed if a function takes too long."""
-        self.connection, self._killable = connection, killable
+        self.connection = connection
+        self._killable = killable
         self.denied: str | None = None
         self.exceeded: str | None = None
         self.seconds = WRITE_SECONDS
@@ -104,7 +105,8 @@ class SqlGuard(AbstractContextManager["SqlGuard"]):
         return self
 
     def __enter__(self) -> SqlGuard:
-        self.denied, self.exceeded = None, self._ended
+        self.denied = None
+        self.exceeded = self._ended
         self._deadline = time.monotonic() + self.seconds
         self.memory_used = 0.0
         self._watchdog.add(self)
@@ -224,7 +226,8 @@ class Watchdog:
         """Check once. Requires the lock. `used`: bytes that SQLite has allocated in the whole process."""
         if not self._running:
             return
-        growth, self._used = (used - self._used) / len(self._running), used
+        growth = (used - self._used) / len(self._running)
+        self._used = used
         for guard in self._running:
             guard.check_limits(now, growth)
         largest = max(self._running, key=lambda guard: guard.memory_used)

@@ -43,7 +43,8 @@ class ResponsePieces:
     """Encodes the rows of one statement as they arrive. Full parts go to `put`; `rest` returns the last one."""
 
     def __init__(self, index: int, put: Callable[[bytes], None]) -> None:
-        self._index, self._put = index, put
+        self._index = index
+        self._put = put
         self._buffer: list[bytes] = []
         self._size = 0
 
@@ -51,7 +52,8 @@ class ResponsePieces:
         encoded = rows(chunk)
         if self._size + len(encoded) > PIECE_BYTES and self._buffer:
             self._put(b'"statement":%d,"rows":[%b]' % (self._index, b",".join(self._buffer)))
-            self._buffer, self._size = [], 0
+            self._buffer = []
+            self._size = 0
         self._buffer.append(encoded)
         self._size += len(encoded)
 
@@ -63,7 +65,9 @@ class ResponseLines:
     """Encodes the rows of one statement as JSON lines, after a header line with the columns."""
 
     def __init__(self, index: int, version: int, put: Callable[[bytes], None]) -> None:
-        self._index, self._version, self._put = index, version, put
+        self._index = index
+        self._version = version
+        self._put = put
         self.count = 0
 
     def head(self, columns: tuple[str, ...], types: tuple[str | None, ...]) -> None:

@@ -120,7 +120,8 @@ class StatementRunner:
         result, up to the size limit of a response. Raises Rejected."""
         start = time.perf_counter()
         self._set_text(statement.sql)
-        self._began, self._reads = False, True
+        self._began = False
+        self._reads = True
         self._columns = self._types = ()
         self._inserted.begin_statement()
         collector = _RowCollector()
@@ -161,7 +162,8 @@ class StatementRunner:
         rights. It also prevents reusing one after a schema change, when it would report the old columns.
         """
         check_text(sql)
-        self._text, self._excerpt = f"/*{self.connection.execute(SCHEMA_VERSION).get}*/{sql}", sql[:200]
+        self._text = f"/*{self.connection.execute(SCHEMA_VERSION).get}*/{sql}"
+        self._excerpt = sql[:200]
 
     def _new_cursor(self) -> apsw.Cursor:
         cursor = self.connection.cursor()
@@ -172,7 +174,8 @@ class StatementRunner:
         """Describe a statement without running it. Call it in a transaction that has read, so that the tables are
         current. Raises Rejected."""
         self._set_text(sql)
-        self.guard.denied, self.guard.strict = None, True
+        self.guard.denied = None
+        self.guard.strict = True
         try:
             info = query_info(self.connection, self._text)
         except apsw.Error as problem:

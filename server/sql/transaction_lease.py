@@ -37,7 +37,9 @@ class Lease:
 
     def begin(self, now: float, terms: LeaseTerms) -> None:
         """Restart with new limits."""
-        self.terms, self._end, self._active_at = terms, now + terms.total, now
+        self.terms = terms
+        self._end = now + terms.total
+        self._active_at = now
 
     def touch(self, now: float) -> None:
         """Reset the idle time, because a statement starts or ends."""

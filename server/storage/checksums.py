@@ -21,13 +21,15 @@ PAYLOAD_BYTES = PAGE_SIZE - RESERVED
 
 _MASK = 0xFFFFFFFF
 #: Byte order of a checksum in a page and in the write-ahead log.
-_IN_PAGE, _IN_LOG = struct.Struct("<II"), struct.Struct(">II")
+_IN_PAGE = struct.Struct("<II")
+_IN_LOG = struct.Struct(">II")
 _thread_local = threading.local()
 
 
 def _register_vfs() -> str:
     """Register the checksum VFS and return its name. Databases opened without it have no checksums."""
-    name, default = "cksmvfs", apsw.vfs_names()[0]
+    name = "cksmvfs"
+    default = apsw.vfs_names()[0]
     if name not in apsw.vfs_names():
         connection = apsw.Connection(":memory:")
         try:
@@ -77,7 +79,8 @@ def page_from_frame(frame: bytes, before: bytes) -> bytes | None:
 
 def _power() -> tuple[int, int, int]:
     """The matrix ((1, 1), (1, 2)) to the power of the word pairs in a page. Its elements are Fibonacci numbers."""
-    one, other = 1, 0
+    one = 1
+    other = 0
     for _ in range(PAYLOAD_BYTES // 4):
         one, other = other, one + other
     return one & _MASK, other & _MASK, (one + other) & _MASK

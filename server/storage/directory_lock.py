@@ -13,7 +13,8 @@ class DirectoryInUse(ShareliteError):
     code = "directory_in_use"
 
     def __init__(self, path: Path, owner: str) -> None:
-        self.path, self.owner = path, owner
+        self.path = path
+        self.owner = owner
 
     def __str__(self) -> str:
         by = f" (process {self.owner})" if self.owner else ""

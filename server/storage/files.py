@@ -55,7 +55,8 @@ class MainFile:
 
     def __init__(self, vfs: str, path: Path) -> None:
         flags = [apsw.SQLITE_OPEN_MAIN_DB | apsw.SQLITE_OPEN_READONLY, 0]
-        self._path, self._file = path, apsw.VFSFile(vfs, str(path), flags)
+        self._path = path
+        self._file = apsw.VFSFile(vfs, str(path), flags)
         self._file.xRead(100, 0)  # the VFS learns from the header that the file has checksums
 
     def page(self, number: int) -> bytes:

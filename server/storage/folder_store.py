@@ -15,7 +15,8 @@ from .object_store import ObjectNotFound, ObjectStore, ObjectStoreError, StoredO
 
 NAME = re.compile(r"[A-Za-z0-9][\w.-]*(/[A-Za-z0-9][\w.-]*)*\Z", re.ASCII)
 #: Folder for incomplete writes, and the age in seconds at which leftovers of killed processes are removed.
-UNFINISHED, UNFINISHED_SECONDS = ".unfinished", 86_400.0
+UNFINISHED = ".unfinished"
+UNFINISHED_SECONDS = 86_400.0
 
 
 def open_backup(address: str) -> ObjectStore:
@@ -32,7 +33,8 @@ class FolderStore:
     """A backup in a folder, which should be on a different disk."""
 
     def __init__(self, folder: Path) -> None:
-        self._folder, self._files = folder, Files()
+        self._folder = folder
+        self._files = Files()
         self.address = str(folder)
 
     def get(self, name: str) -> bytes:
@@ -45,7 +47,8 @@ class FolderStore:
             raise self._error(problem) from problem
 
     def put(self, name: str, content: bytes) -> None:
-        path, temporary = self._path(name), self._folder / UNFINISHED / secrets.token_hex(16)
+        path = self._path(name)
+        temporary = self._folder / UNFINISHED / secrets.token_hex(16)
         try:
             self._files.make_folder(path.parent)
             self._files.make_folder(temporary.parent)

@@ -14,7 +14,8 @@ from .files import Files
 #: Increase it when older data directories can no longer be opened.
 FORMAT = 3
 #: Folders of a cluster node: its Raft journal, and the Raft journal of a cluster that it has left, while being removed.
-JOURNAL, LEFT_JOURNAL = "raft", "raft.left"
+JOURNAL = "raft"
+LEFT_JOURNAL = "raft.left"
 
 
 class ClusterIdentity(ShareliteError):

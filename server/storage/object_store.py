@@ -28,7 +28,9 @@ class ObjectStoreError(ShareliteError):
     code = "backup"
 
     def __init__(self, where: str, why: str, advice: str = "") -> None:
-        self.where, self.why, self.advice = where, why, advice
+        self.where = where
+        self.why = why
+        self.advice = advice
 
     def __str__(self) -> str:
         return f"the backup {self.where}: {self.why}" + (f"; {self.advice}" if self.advice else "")

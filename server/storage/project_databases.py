@@ -43,7 +43,8 @@ class ProjectDatabases:
 
     def __init__(self, files: Files, folder: Path, project: str, chunks: ChunkStore | None = None) -> None:
         """`chunks` is the node's chunk store, needed for a fork whose log is based on a snapshot."""
-        self._files, self._chunks = files, chunks
+        self._files = files
+        self._chunks = chunks
         self.project = project
         self.data_path = folder / "data.db"
         self.log_path = folder / "log.db"
@@ -87,7 +88,8 @@ class ProjectDatabases:
             self._files.remove(self.damage_marker)
         connection = self._files.data(self.data_path, "apply")
         self._data_wal.attach(connection)
-        self._writer, self._wal_scan = connection, WalScan()
+        self._writer = connection
+        self._wal_scan = WalScan()
         return connection
 
     def log(self) -> apsw.Connection:
@@ -103,7 +105,8 @@ class ProjectDatabases:
 
         Raises Damaged if the old one still has a write-ahead log.
         """
-        new, wal = self.log_path.with_name("log.db.new"), self.log_path.with_name("log.db-wal")
+        new = self.log_path.with_name("log.db.new")
+        wal = self.log_path.with_name("log.db-wal")
         if wal.exists() and wal.stat().st_size:
             raise Damaged(str(wal), "has commits that are not in log.db")
         for path in (new, new.with_name("log.db.new-wal"), new.with_name("log.db.new-shm")):
@@ -285,7 +288,9 @@ class ProjectDatabases:
         with ExitStack() as stack:
             for connection in [*self._open, *([self._writer] if self._writer else [])]:
                 stack.callback(connection.close)
-            self._open, self._writer, self._log = [], None, None
+            self._open = []
+            self._writer = None
+            self._log = None
 
     def _close_writer(self) -> None:
         if self._writer is not None:

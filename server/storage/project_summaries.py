@@ -44,7 +44,8 @@ class ProjectSummaries:
     """Thread-safe. Each change is one synced write and raises DiskFull or NotWritable."""
 
     def __init__(self, files: Files, path: Path) -> None:
-        self._files, self._path = files, path
+        self._files = files
+        self._path = path
         self._lock = threading.Lock()
         self._summaries: dict[str, ProjectSummary] = {}
         self._connection: apsw.Connection | None = None

@@ -30,8 +30,11 @@ from .object_store import CONCURRENCY, ObjectNotFound, ObjectStoreError, StoreAd
 T = TypeVar("T")
 
 #: boto3 retries until it has the response headers. A body that breaks off must be retried here.
-ATTEMPTS, BODY_ATTEMPTS, PAUSE = 3, 4, 0.2
-CONNECT_SECONDS, READ_SECONDS = 10, 30
+ATTEMPTS = 3
+BODY_ATTEMPTS = 4
+PAUSE = 0.2
+CONNECT_SECONDS = 10
+READ_SECONDS = 30
 INTERRUPTED_ERRORS = (IncompleteReadError, ResponseStreamingError, ReadTimeoutError, HTTPClientError)
 NOT_FOUND_CODES = {"NoSuchKey", "404", "NotFound"}
 #: Advice by S3 error code.
@@ -60,7 +63,8 @@ class S3Store:
         self.address = location.address
         #: Names per LIST response.
         self.page = 1000
-        self._bucket, self._prefix = location.bucket, location.prefix
+        self._bucket = location.bucket
+        self._prefix = location.prefix
         config = Config(
             request_checksum_calculation="when_required",
             response_checksum_validation="when_required",

@@ -33,7 +33,8 @@ class WalPreallocator:
 
     def __init__(self, files: Files, path: Path, *, synced: bool) -> None:
         """`path` is the database. `synced` means that each commit is synced."""
-        self._files, self._path = files, path.with_name(path.name + "-wal")
+        self._files = files
+        self._path = path.with_name(path.name + "-wal")
         self._synced = synced
         #: Frames since the log was created or restarted.
         self.frames = 0

@@ -121,7 +121,8 @@ class DatabaseWriter:
     @contextmanager
     def batch(self) -> Iterator[None]:
         """Apply several entries in one transaction. The resulting file is the same as with one transaction each."""
-        position, rows = self.position, self.row_digest
+        position = self.position
+        rows = self.row_digest
         try:
             with errors_as_mismatch("entries cannot be applied"), transaction(self._connection):
                 self._in_batch = True
@@ -129,7 +130,8 @@ class DatabaseWriter:
                 if self.position != position:
                     self._write_position(self.position, self.row_digest)
         except BaseException:
-            self.position, self.row_digest = position, rows
+            self.position = position
+            self.row_digest = rows
             self._writer.clear_cache()
             raise
         finally:
@@ -149,7 +151,8 @@ class DatabaseWriter:
         total = digests.database_digest(self._connection, read_tables(self._connection).values())
         with self._transaction():
             self._advance(to, total)
-        self.position, self.row_digest = to, total
+        self.position = to
+        self.row_digest = total
 
     def apply(self, entry: LogEntry, commits: Iterable[Commit], to: LogPosition) -> None:
         """Apply one entry in one transaction. `commits` are its decoded commits.
@@ -175,19 +178,23 @@ class DatabaseWriter:
         except Exception as problem:
             self._writer.clear_cache()
             raise Mismatch(f"entry {to.seq} cannot be applied: {type(problem).__name__}: {problem}") from problem
-        self.position, self.row_digest = to, total
+        self.position = to
+        self.row_digest = total
 
     def apply_partial(self, commits: Iterable[Commit]) -> None:
         """Apply only the first commits of an entry, to show a version inside it.
 
         The log cannot be continued from this state.
         """
-        total, version = self.row_digest, self.position.version
+        total = self.row_digest
+        version = self.position.version
         with errors_as_mismatch("commits cannot be applied"), self._transaction():
             for commit in commits:
-                total, version = self._commit(commit, total), commit.version
+                total = self._commit(commit, total)
+                version = commit.version
             self._advance(self.position._replace(version=version), total % digests.MODULUS)
-        self.position, self.row_digest = self.position._replace(version=version), total % digests.MODULUS
+        self.position = self.position._replace(version=version)
+        self.row_digest = total % digests.MODULUS
 
     def _commit(self, commit: Commit, total: int) -> int:
         if commit.base is not None:

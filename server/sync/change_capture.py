@@ -34,7 +34,8 @@ class ChangeCapture:
         max_key_columns: int,
         numeric: Mapping[str, Iterable[str]] = MappingProxyType({}),
     ) -> None:
-        self._connection, self._numeric = connection, numeric
+        self._connection = connection
+        self._numeric = numeric
         self._keys = [f"k{i}" for i in range(max(max_key_columns, 1))]
         self._watched: set[str] = set()
         columns = ", ".join(self._keys)
@@ -81,7 +82,8 @@ def group_changes(rows: Iterable[tuple[Any, ...]]) -> list[Change]:
         _, table, _, column, old, new, *keys = row
         key = _key(keys)
         if op == "U" and head == ("U", table, key) and column not in cells:
-            cells[column], before[column] = new, old
+            cells[column] = new
+            before[column] = old
             continue
         if head is not None:
             changes.append(_change(head, cells, before))

@@ -14,7 +14,8 @@ from ..model import Key
 from .project_log import read_commits
 from .schema_steps import rewrites_rows
 
-PAGE, PAGE_BYTES = 1000, 4 << 20
+PAGE = 1000
+PAGE_BYTES = 4 << 20
 #: Maximum number of commits or rows. Beyond this, everything counts as changed.
 MAX_TRACKED = 100_000
 
@@ -46,7 +47,8 @@ def changed_keys(log: apsw.Connection, after: int, version: int, tables: Collect
         if not page:
             return None
         for encoded in page:
-            commit, after = _decode_commit(encoded.json), encoded.version
+            commit = _decode_commit(encoded.json)
+            after = encoded.version
             if commit.base is not None or rewrites_rows(commit.steps):
                 return None
             for _, table, key, *_ in commit.changes:

@@ -50,7 +50,8 @@ class Subscription:
     __slots__ = ("_feed", "wake")
 
     def __init__(self, feed: Changefeed, wake: Wake) -> None:
-        self._feed, self.wake = feed, wake
+        self._feed = feed
+        self.wake = wake
 
     def close(self) -> None:
         self._feed.unsubscribe(self)
@@ -63,7 +64,8 @@ class Changefeed:
         self, version: int, digest: str = "", tail_bytes: int = TAIL_BYTES, tail_commits: int = TAIL_COMMITS
     ) -> None:
         #: Version and log digest of the last commit.
-        self.version, self.digest = version, digest
+        self.version = version
+        self.digest = digest
         self._tail: dict[int, EncodedCommit] = {}
         self._oldest = version + 1
         self._bytes = 0
@@ -80,7 +82,8 @@ class Changefeed:
         """Add the commits that follow `version`, which must be durable and applied, and wake all subscribers."""
         for commit in commits:
             assert commit.version == self.version + 1, f"version {commit.version} announced after {self.version}"
-            self.version, self.digest = commit.version, commit.digest
+            self.version = commit.version
+            self.digest = commit.digest
             self._tail[commit.version] = commit
             self._bytes += len(commit.json)
         max_bytes, max_commits = self._limits
@@ -139,7 +142,9 @@ def build_frame(commits: Iterable[EncodedCommit], cursor: int) -> FeedMessage:
 
 def _parts(commit: EncodedCommit) -> tuple[str, ...]:
     """Split one large commit into several messages. Their `data` fields join to the commit's JSON text."""
-    version, json, digest = commit.version, commit.json, commit.digest
+    version = commit.version
+    json = commit.json
+    digest = commit.digest
     if len(json) > COMMIT_BYTES:
         raise CursorGone(f"the commit of version {version} is too large for the feed")
     text = json.decode()

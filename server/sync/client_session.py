@@ -129,7 +129,8 @@ class ClientSession:
                     raise WrongProtocol(f"{supported}, not {message.protocol}")
                 if not CLIENT_ID.match(message.client):
                     raise BadRequest("client: must be 32 hexadecimal digits")
-                self._hello, self.client = message, message.client
+                self._hello = message
+                self.client = message.client
                 return Authenticate(message.token, after_hello=True)
             case session_messages.Presence():
                 state = session_messages.normalized_json(message.state)
@@ -166,10 +167,14 @@ class ClientSession:
             self.goodbye(OtherUser())
         if self.state in ("closing", "closed"):
             return
-        self.user, self.role, self.edits = greeting.user, greeting.role, greeting.edits
+        self.user = greeting.user
+        self.role = greeting.role
+        self.edits = greeting.edits
         self._expires = greeting.expires
-        self._feed, self._presence = greeting.feed, greeting.presence
-        self.state, self.presence_stamp = "live", 0
+        self._feed = greeting.feed
+        self._presence = greeting.presence
+        self.state = "live"
+        self.presence_stamp = 0
         self.cursor = self._start = greeting.feed.version if hello.cursor is None else hello.cursor
         self._outbox.append(self._welcome(greeting))
         if hello.epoch not in (None, greeting.epoch):
@@ -241,7 +246,8 @@ class ClientSession:
     def set_rights(self, role: str, edits: tuple[str, ...]) -> None:
         """Set the rights of the user. Tells the client if they changed."""
         if (role, edits) != (self.role, self.edits):
-            self.role, self.edits = role, edits
+            self.role = role
+            self.edits = edits
             self._outbox.append(session_messages.rights(role, edits))
             if self._presence is not None:
                 self._presence.update_rights(self)

@@ -18,7 +18,8 @@ from .stored_tables import StoredTable, read_tables
 from .version_diff import row_change, without_nulls
 
 #: Time limit in seconds, and the number of rows between two checks of the clock.
-TIMEOUT_SECONDS, CHECK_INTERVAL = 30.0, 1000
+TIMEOUT_SECONDS = 30.0
+CHECK_INTERVAL = 1000
 
 
 def changes_back_to(
@@ -31,7 +32,8 @@ def changes_back_to(
     """
     deadline = time.monotonic() + TIMEOUT_SECONDS
     for name, shape in read_tables(now).items():
-        present, old = _stored(shape), before.get(name)
+        present = _stored(shape)
+        old = before.get(name)
         if old is None:
             if name not in before:
                 yield from (_deletion(name, row) for row in _rows(now, present, deadline))

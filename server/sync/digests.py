@@ -32,7 +32,9 @@ def row_prefix(table: str, key: Key) -> bytes:
 def cells_digest(start: bytes, columns: Iterable[str], values: Iterable[Value]) -> int:
     """Return the digest of these cells of the row with the prefix `start`, including key columns if given. NULL cells
     are skipped."""
-    sha256, integer, total = hashlib.sha256, int.from_bytes, 0
+    sha256 = hashlib.sha256
+    integer = int.from_bytes
+    total = 0
     for column, value in zip(columns, values, strict=True):
         if value is not None:
             total += integer(sha256(start + _pack_name(column) + _pack(value)).digest()[:16], "big")
@@ -53,7 +55,9 @@ def table_digest(
     column_list = ", ".join(map(quoted, names))
     head = b"\x94" + _pack(shape.table)  # the same array of four as in `row_prefix`
     columns = [_pack(name) for name in names]
-    sha256, integer, total = hashlib.sha256, int.from_bytes, 0
+    sha256 = hashlib.sha256
+    integer = int.from_bytes
+    total = 0
     for row in connection.execute(f"SELECT {column_list} FROM main.{quoted(shape.table)} {condition}", values):
         start = head + _pack(row[:width])
         for column, value in zip(columns, row, strict=True):

@@ -257,8 +257,10 @@ class DryRun:
         if self._has_triggers or not isinstance(mutation.body, Edit):
             self._runner.begin()
         self._connection.execute("SAVEPOINT mutation")
-        start, self._changes = self._seq, []
-        body, is_current = mutation.body, mutation.contract in (None, self._contract.hash)
+        start = self._seq
+        self._changes = []
+        body = mutation.body
+        is_current = mutation.contract in (None, self._contract.hash)
         try:
             if isinstance(body, Edit) and not is_current:
                 body = self._translate(str(mutation.contract), body)
@@ -384,4 +386,5 @@ def _as_rejected(problem: Rejected | UnicodeDecodeError) -> Rejected:
 
 class _RolledBack(Exception):
     def __init__(self, index: int, rejection: Rejection) -> None:
-        self.index, self.rejection = index, rejection
+        self.index = index
+        self.rejection = rejection

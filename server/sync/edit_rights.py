@@ -101,7 +101,8 @@ class _Owners:
     """Finds the owners of rows before and after the mutation."""
 
     def __init__(self, net: Iterable[Change], tables: Mapping[str, Table], read_row: ReadRow) -> None:
-        self._tables, self._read_row = tables, read_row
+        self._tables = tables
+        self._read_row = read_row
         self._changes = {(change.table, change.key): change for change in net}
         self._cache: dict[tuple[str, Key, str], set[Value]] = {}
 

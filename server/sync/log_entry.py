@@ -118,7 +118,8 @@ def encode(entry: LogEntry) -> list[LogRecord]:
     count = -(-len(body) // PART_BYTES)
     records = []
     for part in range(count):
-        seq, piece = entry.seq + part, body[part * PART_BYTES : (part + 1) * PART_BYTES]
+        seq = entry.seq + part
+        piece = body[part * PART_BYTES : (part + 1) * PART_BYTES]
         version = entry.version if part == count - 1 else None
         records.append(LogRecord(seq, "part", version, msgpack.packb([FORMAT, "part", seq, part + 1, count, piece])))
     return records

@@ -36,7 +36,8 @@ class OpenTransaction:
     """One interactive transaction, based on version `base`. Worker thread only."""
 
     def __init__(self, dry_run: DryRun, base: int) -> None:
-        self.dry_run, self.base = dry_run, base
+        self.dry_run = dry_run
+        self.base = base
         self._savepoints: list[tuple[str, DryRunMark]] = []
         dry_run.begin_interactive()
 

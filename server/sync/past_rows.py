@@ -44,7 +44,8 @@ def apply_until(writer: DatabaseWriter, log: apsw.Connection, target: PastState)
 
     Raises Mismatch, Damaged, and Rejected `version_gone` if the log does not continue from the current position.
     """
-    at, entries = 0, entries_after(log, writer.position.seq, log.filename)
+    at = 0
+    entries = entries_after(log, writer.position.seq, log.filename)
     while (remaining := target.seq - writer.position.seq) > 0:
         before = writer.position.seq
         with writer.batch():

@@ -65,7 +65,8 @@ class PresenceFeed:
 
     def __init__(self, limits: Limits, forwarder: PresenceForwarder | None = None) -> None:
         self._forwarder = forwarder
-        self._readers, self._max_readers = 0, limits.visible_readers
+        self._readers = 0
+        self._max_readers = limits.visible_readers
         self._reader_rate = TokenBucket(limits.reader_presence_bytes, limits.reader_presence_bytes * READERS_BURST, 0.0)
         self._listeners: dict[str, Listener] = {}
         #: Ordered by stamp.
@@ -172,7 +173,8 @@ class PresenceFeed:
 
     def take_updates(self, listener: Listener) -> str | None:
         """Return the updates that a session has not received yet as one message, or None."""
-        since, listener.presence_stamp = listener.presence_stamp, self._stamp
+        since = listener.presence_stamp
+        listener.presence_stamp = self._stamp
         if since == self._stamp:
             return None
         own = self._updates.get(listener.client)

@@ -148,13 +148,15 @@ class ProjectLog:
     @contextmanager
     def batch(self) -> Iterator[None]:
         """Append several entries in one transaction."""
-        position, updated = self.position, self.updated
+        position = self.position
+        updated = self.updated
         self._in_batch = True
         try:
             with transaction(self._connection):
                 yield
         except BaseException:
-            self.position, self.updated = position, updated
+            self.position = position
+            self.updated = updated
             raise
         finally:
             self._in_batch = False
@@ -204,9 +206,12 @@ class ProjectLog:
 
     def _index_entry(self, entry: LogEntry) -> None:
         """Store the outcomes of an entry, its contract and its named version."""
-        at, outcomes, clients = entry.at, [], {}
+        at = entry.at
+        outcomes = []
+        clients = {}
         for recorded in entry.outcomes:
-            (client, counter), outcome = recorded.id, recorded.outcome
+            (client, counter) = recorded.id
+            outcome = recorded.outcome
             rejection = None if outcome.rejection is None else msgspec.json.encode(outcome.rejection)
             kind = OUTCOME_KINDS.index(outcome.kind)
             outcomes.append((client, counter, recorded.body_hash, kind, outcome.version, rejection, at))

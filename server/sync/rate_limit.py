@@ -9,7 +9,10 @@ class TokenBucket:
     __slots__ = ("_burst", "_tokens", "_rate", "_updated_at")
 
     def __init__(self, rate: int, burst: int, now: float) -> None:
-        self._rate, self._burst, self._tokens, self._updated_at = rate, float(burst), float(burst), now
+        self._rate = rate
+        self._burst = float(burst)
+        self._tokens = float(burst)
+        self._updated_at = now
 
     def take(self, now: float) -> bool:
         self._tokens = min(self._burst, self._tokens + (now - self._updated_at) * self._rate) - 1.0
@@ -37,7 +40,8 @@ class RateLimiter:
     """The same rate limit for each of many clients."""
 
     def __init__(self, rate: int, burst: int) -> None:
-        self._rate, self._burst = rate, burst
+        self._rate = rate
+        self._burst = burst
         self._buckets: dict[str, TokenBucket] = {}
         self._prune_at = 0.0
 

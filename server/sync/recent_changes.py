@@ -31,7 +31,9 @@ class RecentChanges:
         if since < max(version - MAX_VERSIONS, self._horizon):
             return True
         if not self._changed_at or since < self._from:
-            self._changed_at, self._from, self._to = {}, since, since
+            self._changed_at = {}
+            self._from = since
+            self._to = since
         return not self._catch_up(version) or self._changed_at.get((table, key), 0) > since
 
     def trim(self) -> None:
@@ -49,6 +51,7 @@ class RecentChanges:
             self._to = found[-1].version
             size += sum(len(commit.json) for commit in found)
             if size > MAX_BYTES:
-                self._changed_at, self._horizon = {}, self._to
+                self._changed_at = {}
+                self._horizon = self._to
                 return False
         return True

@@ -31,7 +31,8 @@ class TreeCheck:
 
     def __init__(self, connection: apsw.Connection, table: str, key: str, parent: str) -> None:
         self._connection = connection
-        self._table, self._parent = table, parent
+        self._table = table
+        self._parent = parent
         self._select = row_sql.select(table, (key,), (parent,))
         self._depths: dict[Value, int] = {None: 0}
 
@@ -126,7 +127,8 @@ class RowChecks:
 
         Returns False if the contract needs other columns of the row for its checks.
         """
-        new, table = change.new or {}, self._contract.tables.get(change.table)
+        new = change.new or {}
+        table = self._contract.tables.get(change.table)
         needed = None if table is None else table.rules.columns_needed(new)
         if table is None or needed is None or not new.keys() >= set(needed):
             return False

@@ -16,7 +16,8 @@ from .project_log import read_commits
 from .wire_format import encode_json, encode_key
 
 #: Commits read at once, and their size in bytes.
-PAGE, PAGE_BYTES = 200, 4 << 20
+PAGE = 200
+PAGE_BYTES = 4 << 20
 #: Time limit for one page. The client requests the next page to continue.
 PAGE_SECONDS = 0.5
 

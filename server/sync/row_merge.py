@@ -83,7 +83,8 @@ def merge_changes(
 def _merge_properties(change: Change, current: Row, prefer: Prefer | None, result: MergeResult) -> None:
     new: Row = {}
     for column, value in (change.new or {}).items():
-        base, now = (change.old or {}).get(column), current[column]
+        base = (change.old or {}).get(column)
+        now = current[column]
         if same_value(now, value):
             continue
         if not same_value(now, base):

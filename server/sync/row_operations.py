@@ -46,10 +46,8 @@ class RowOperations:
                 if len(remaining) == len(collided) and not any(cleared):
                     raise remaining[0][1]
                 collect_changes()
-                before, remaining = (
-                    remaining,
-                    self._run_pass([each for each, _ in remaining], edit.missing, skipped, collect_changes),
-                )
+                before = remaining
+                remaining = self._run_pass([each for each, _ in remaining], edit.missing, skipped, collect_changes)
                 if len(remaining) == len(before) == len(collided):
                     raise remaining[0][1]
             collided = remaining

@@ -46,7 +46,8 @@ def rewrites_rows(steps: Iterable[str]) -> bool:
 
 @contextmanager
 def _with_authorizer(connection: apsw.Connection) -> Iterator[None]:
-    before, connection.authorizer = connection.authorizer, _authorize
+    before = connection.authorizer
+    connection.authorizer = _authorize
     try:
         yield
     finally:

@@ -27,7 +27,8 @@ Function = Callable[[Transaction, Mapping[str, Any]], None]
 #: Default time limit in seconds.
 DEFAULT_TIMEOUT_SECONDS = 5.0
 #: Number of attempts to stop a function after its time limit, and seconds between them. It may catch the exception.
-STOP_ATTEMPTS, STOP_SECONDS = 10, 0.05
+STOP_ATTEMPTS = 10
+STOP_SECONDS = 0.05
 #: Errors of the project's files, not of the function.
 FILE_ERRORS = (apsw.IOError, apsw.FullError, apsw.CorruptError)
 ADVICE = "use a plain `def`; to await something, do it before the call and pass the result as an argument"
@@ -97,7 +98,9 @@ class _FunctionThread(threading.Thread):
 
     def __init__(self, called: ServerFunction, transaction: Transaction, args: Mapping[str, Any]) -> None:
         super().__init__(name=f"function {called.name}", daemon=True)
-        self._called, self._transaction, self._args = called, transaction, args
+        self._called = called
+        self._transaction = transaction
+        self._args = args
         self.result: object = None
         self.problem: BaseException | None = None
 

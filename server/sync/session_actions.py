@@ -12,7 +12,12 @@ from .changefeed import Changefeed
 from .presence import PresenceFeed
 
 #: Websocket close codes (RFC 6455 section 7.4.1, IANA).
-UNSUPPORTED, POLICY, TOO_BIG, INTERNAL, RESTART, TRY_LATER = 1003, 1008, 1009, 1011, 1012, 1013
+UNSUPPORTED = 1003
+POLICY = 1008
+TOO_BIG = 1009
+INTERNAL = 1011
+RESTART = 1012
+TRY_LATER = 1013
 CLOSE_CODES = {
     "too_large": TOO_BIG,
     "not_text": UNSUPPORTED,

@@ -29,10 +29,14 @@ class TouchedRow:
         """Add a change. `consistent` becomes False if it contradicts an earlier one."""
         if change.op == "i":
             self.consistent = self.consistent and self.row is None
-            self.row, self.is_complete, self.columns = dict(change.new or {}), True, None
+            self.row = dict(change.new or {})
+            self.is_complete = True
+            self.columns = None
         elif change.op == "d":
             self.consistent = self.consistent and self._matches(change.old or {}, exact=True)
-            self.row, self.is_complete, self.columns = None, False, None
+            self.row = None
+            self.is_complete = False
+            self.columns = None
         else:
             self.consistent = self.consistent and self._matches(change.old or {}, exact=False)
             if self.row is not None:
@@ -57,7 +61,8 @@ class TouchedRow:
         if found is None or self.row is None:
             return True
         names: Iterable[str] = columns if self.is_complete else self.row
-        stored, expected = list(map(found.get, names)), list(map(self.row.get, names))
+        stored = list(map(found.get, names))
+        expected = list(map(self.row.get, names))
         return stored == expected and list(map(type, stored)) == list(map(type, expected))
 
 

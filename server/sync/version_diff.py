@@ -19,7 +19,8 @@ from .schema_steps import rewrites_rows
 from .wire_format import decode_commit
 
 #: Commits read at once, and their size in bytes.
-PAGE, PAGE_BYTES = 1000, 4 << 20
+PAGE = 1000
+PAGE_BYTES = 4 << 20
 #: Maximum size of the rows kept in memory, and the estimated overhead per cell.
 MAX_BYTES = 128 << 20
 OVERHEAD = 64
@@ -43,7 +44,8 @@ class RowDiff:
 
     def add(self, change: Change, version: int) -> int:
         """Add a change. Returns the approximate number of bytes that this adds to memory."""
-        new, old = change.new or {}, change.old or {}
+        new = change.new or {}
+        old = change.old or {}
         first: Row = {}
         if self.old is not None and not self.is_complete:
             first = {column: old[column] for column in old.keys() - self.old.keys()}

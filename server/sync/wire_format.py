@@ -83,7 +83,8 @@ def decode_push(raw: bytes | str, user: str) -> Mutation:
         push = _decode_push(raw)
     except (msgspec.DecodeError, UnicodeError, RecursionError) as problem:
         return _reject_malformed(raw, user, f"the message is not a push: {problem}")
-    id, acked = mutation_id(push.id), push.acked
+    id = mutation_id(push.id)
+    acked = push.acked
     body_hash = _body_hash(push)
     try:
         if push.tag is not None and len(push.tag) > 256:

@@ -100,12 +100,11 @@ def _finish(connection: apsw.Connection, contract: Contract, tables: list[PlainT
 
 def _copy_rows(connection: apsw.Connection, table: PlainTable) -> None:
     if table.keeps_rowid:
-        columns, rows = (
-            f"(_rowid_, {_column_list(table)})",
-            _select_rows(table).replace("SELECT ", "SELECT _rowid_, ", 1),
-        )
+        columns = f"(_rowid_, {_column_list(table)})"
+        rows = _select_rows(table).replace("SELECT ", "SELECT _rowid_, ", 1)
     else:
-        columns, rows = "", _select_rows(table)
+        columns = ""
+        rows = _select_rows(table)
     connection.execute(f"INSERT INTO main.{quoted(table.name)}{columns} {rows} ORDER BY _rowid_")
 
 
@@ -120,11 +119,9 @@ def _column_list(table: PlainTable) -> str:
 def _compile_triggers(connection: apsw.Connection, found: Any) -> None:
     """Compile statements that fire the triggers of a table. Raises apsw errors."""
     columns = [quoted(str(name)) for (name,) in connection.execute(COLUMNS, (found[0],)).fetchall()]
-    table, column_list, assignments = (
-        quoted(found[0]),
-        ", ".join(columns),
-        ", ".join(f"{column}={column}" for column in columns),
-    )
+    table = quoted(found[0])
+    column_list = ", ".join(columns)
+    assignments = ", ".join(f"{column}={column}" for column in columns)
     for statement in (
         f"INSERT INTO main.{table}({column_list}) SELECT {column_list} FROM main.{table}",
         f"UPDATE main.{table} SET {assignments}",

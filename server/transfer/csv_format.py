@@ -18,11 +18,14 @@ from ..sql_syntax import quoted
 from .sql_lines import concat_sql
 
 #: Bytes to collect before writing, and before scanning for special characters.
-PIECE, SCAN_BYTES = 1 << 20, 1 << 13
+PIECE = 1 << 20
+SCAN_BYTES = 1 << 13
 CELL = re.compile(r'(?:"((?:[^"]++|"")*+)"|([^",\r\n][^,\r\n]*+|))(,|\r\n|\r|\n|\Z)')
 #: Placeholders for separators, until a piece is written. These bytes never occur in UTF-8, so a single scan of many
 #: rows shows whether any text needs quotes.
-COMMA, QUOTE, END = b"\xff", b"\xfe", b"\xfd"
+COMMA = b"\xff"
+QUOTE = b"\xfe"
+END = b"\xfd"
 BREAK = re.compile(r"\r\n|\r|\n")
 
 
@@ -37,7 +40,8 @@ class InvalidCsv(ShareliteError):
     """The text is not valid CSV from this line on."""
 
     def __init__(self, line: int, message: str) -> None:
-        self.line, self.message = line, message
+        self.line = line
+        self.message = message
 
     def __str__(self) -> str:
         return f"line {self.line}: {self.message}"
@@ -79,7 +83,8 @@ def _batches(rows: Iterable[Any]) -> Iterator[list[bytes]]:
         size += len(line)
         if size > SCAN_BYTES:
             yield batch
-            batch, size = [], 0
+            batch = []
+            size = 0
     if batch:
         yield batch
 
@@ -104,7 +109,8 @@ def _quote_texts(line: bytes, texts: Sequence[int]) -> bytes:
 def read(text: str) -> Iterator[tuple[int, list[CsvCell]]]:
     """Yield the rows of a CSV text with their line numbers. An empty line is a row with one empty cell. Raises
     InvalidCsv."""
-    position, line = 0, 1
+    position = 0
+    line = 1
     row: list[CsvCell] = []
     start = 1
     while position < len(text) or row:
@@ -117,7 +123,8 @@ def read(text: str) -> Iterator[tuple[int, list[CsvCell]]]:
         position = match.end()
         if end != ",":
             yield start, row
-            row, line = [], line + 1
+            row = []
+            line = line + 1
             start = line
 
 
@@ -127,9 +134,11 @@ def file_names(names: Iterable[str]) -> list[str]:
     out = []
     for name in names:
         plain = "".join(letter if letter.isalnum() or letter in " -_." else "_" for letter in name).strip(". ") or "_"
-        chosen, number = plain, 2
+        chosen = plain
+        number = 2
         while chosen.casefold() in taken:
-            chosen, number = f"{plain}_{number}", number + 1
+            chosen = f"{plain}_{number}"
+            number = number + 1
         taken.add(chosen.casefold())
         out.append(f"{chosen}.csv")
     return out
@@ -150,7 +159,8 @@ def _header_cell(heading: CsvHeading) -> str:
 
 def _cell_sql(heading: CsvHeading) -> str:
     """SQL expression that formats a cell. Cells of text columns are quoted later, if necessary."""
-    name, quote = quoted(heading.name), _literal(QUOTE)
+    name = quoted(heading.name)
+    quote = _literal(QUOTE)
     in_quotes = f"""concat({quote},replace({name},'"',{_literal(QUOTE * 2)}),{quote})"""
     match heading.type:
         case "INTEGER":

@@ -32,7 +32,8 @@ def write(source: Path, form: str, out: IO[bytes], report_progress: Callable[[Sk
     """
     copy = apsw.Connection(str(source), flags=apsw.SQLITE_OPEN_READONLY)
     row: Any = copy.execute(CONTRACT).fetchone()
-    contract, clean = Contract.parse(json.loads(row[0])), source.with_name("clean.db")
+    contract = Contract.parse(json.loads(row[0]))
+    clean = source.with_name("clean.db")
     if form == "json":
         report_progress({})
         json_tree.write(copy, contract, out)
@@ -47,7 +48,8 @@ def write(source: Path, form: str, out: IO[bytes], report_progress: Callable[[Sk
         sql_text.write(connection, plain_tables(contract), skipped, out)
     else:
         report_progress({})
-        connection, tables = open_with_views(source, clean, contract)[0], list(contract.tables.values())
+        connection = open_with_views(source, clean, contract)[0]
+        tables = list(contract.tables.values())
         if form == "zip":
             _zip(connection, tables, out)
         else:

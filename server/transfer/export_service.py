@@ -55,8 +55,10 @@ class ExportService:
     """Use on the event loop's thread."""
 
     def __init__(self, files: Files, data: Path) -> None:
-        self._files, self._folder = files, data / "exports"
-        self._open, self._working = asyncio.Semaphore(MAX_OPEN), asyncio.Semaphore(MAX_WORKING)
+        self._files = files
+        self._folder = data / "exports"
+        self._open = asyncio.Semaphore(MAX_OPEN)
+        self._working = asyncio.Semaphore(MAX_WORKING)
         self._cleanups: set[asyncio.Task[None]] = set()
 
     def start(self) -> None:

@@ -101,7 +101,10 @@ class _DocumentReader:
     """Reads the rows of a document and adds what is wrong with them to `errors`."""
 
     def __init__(self, contract: Contract, op: str, keys: KeyFactory, errors: list[DocumentError]) -> None:
-        self._contract, self._op, self._keys, self._errors = contract, op, keys, errors
+        self._contract = contract
+        self._op = op
+        self._keys = keys
+        self._errors = errors
 
     def table(self, content: bytes, form: Form, name: str) -> Iterator[DocumentRow]:
         """Read the rows of one table. Only CSV can import into a nested list, because it has columns for the parent's
@@ -122,7 +125,8 @@ class _DocumentReader:
         for name in document.keys() - {table.name for table in tables}:
             self._error(f"/{name}", "the contract has no such table")
         for table in tables:
-            value, location = document.get(table.name), f"/{table.name}"
+            value = document.get(table.name)
+            location = f"/{table.name}"
             if value is None:
                 continue
             if table.singleton:
@@ -155,7 +159,8 @@ class _DocumentReader:
 
     def _items(self, table: Table, rows: Iterable[tuple[str, Any]]) -> Iterator[DocumentRow]:
         """Convert and validate rows. A singleton is always updated, because its row exists."""
-        op, tables = "s" if table.singleton else self._op, self._contract.tables
+        op = "s" if table.singleton else self._op
+        tables = self._contract.tables
         for location, tree in rows:
             start = _pop_hidden(table, tree)
             try:
@@ -164,7 +169,8 @@ class _DocumentReader:
                 for error in rejected.errors:
                     self._error(_join_location(location, error.pointer), error.message)
                 continue
-            before, changes = len(self._errors), []
+            before = len(self._errors)
+            changes = []
             for name, batch in found.items():
                 for row in batch:
                     for error in _row_errors(tables[name], row, op == "s" and name == table.name):
@@ -277,9 +283,12 @@ def batches(found: Sequence[DocumentRow], max_changes: int, max_bytes: int) -> I
     for item in found:
         if batch and (changes + len(item.changes) > max_changes or size + item.size > max_bytes):
             yield batch
-            batch, changes, size = [], 0, 0
+            batch = []
+            changes = 0
+            size = 0
         batch.append(item)
-        changes, size = changes + len(item.changes), size + item.size
+        changes = changes + len(item.changes)
+        size = size + item.size
     if batch:
         yield batch
 

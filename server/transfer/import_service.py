@@ -95,7 +95,10 @@ class ImportService:
     """Use on the event loop's thread."""
 
     def __init__(self, catalog: Catalog, files: Files, data: Path, workers: Workers, limits: Limits) -> None:
-        self._catalog, self._files, self._workers, self._limits = catalog, files, workers, limits
+        self._catalog = catalog
+        self._files = files
+        self._workers = workers
+        self._limits = limits
         self._folder = data / "imports"
         self._imports: dict[str, Import] = {}
         self._locks: dict[str, asyncio.Lock] = {}
@@ -118,7 +121,8 @@ class ImportService:
 
     async def close(self) -> None:
         """Stop running imports. They can be resumed after the next start."""
-        tasks, self._tasks = list(self._tasks.values()), {}
+        tasks = list(self._tasks.values())
+        self._tasks = {}
         for task in tasks:
             task.cancel()
         await asyncio.gather(*tasks, return_exceptions=True)
@@ -182,7 +186,10 @@ class ImportService:
             await self._in_thread(
                 self._write, msgspec.structs.replace(job, state="working", problem=None, project=project)
             )
-            job.state, job.problem, job.progress, job.project = "working", None, ("waiting", 0, 0), project
+            job.state = "working"
+            job.problem = None
+            job.progress = ("waiting", 0, 0)
+            job.project = project
             self._tasks[name] = asyncio.create_task(self._run(job, digest))
         return job
 
@@ -201,17 +208,26 @@ class ImportService:
         try:
             async with self._slots:
                 await self._create_project(job, digest)
-            job.state, job.progress = "ready", None
+            job.state = "ready"
+            job.progress = None
         except asyncio.CancelledError:
-            job.state, job.progress = "receiving", None
+            job.state = "receiving"
+            job.progress = None
             raise
         except FileRejected as rejected:
-            job.state, job.problem, job.progress, job.received = "failed", str(rejected), None, 0
+            job.state = "failed"
+            job.problem = str(rejected)
+            job.progress = None
+            job.received = 0
         except ShareliteError as problem:
-            job.state, job.problem, job.progress = "failed", str(problem), None
+            job.state = "failed"
+            job.problem = str(problem)
+            job.progress = None
         except Exception:
             logger.exception("import failed", extra={"import": job.id})
-            job.state, job.problem, job.progress = "failed", "the server failed; see its log", None
+            job.state = "failed"
+            job.problem = "the server failed; see its log"
+            job.progress = None
         finally:
             self._tasks.pop(job.id, None)
         logger.info("import %s", job.state, extra={"import": job.id, "project": job.project, "user": job.user})

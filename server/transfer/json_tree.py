@@ -66,7 +66,8 @@ class _TableReader:
     def trees(self) -> Iterator[dict[str, Any]]:
         """All rows of a top-level table."""
         if not self._lists:
-            names, tree = self._names, self._tree
+            names = self._names
+            tree = self._tree
             for row in self._rows:
                 yield tree(dict(zip(names, row, strict=True)))
             return

@@ -19,7 +19,9 @@ if TYPE_CHECKING:
     from .transfer_process import InferredContract
 
 #: CPU time limit in seconds: base value, and addition per MiB. The wall clock limit is larger by the last factor.
-SECONDS, SECONDS_PER_MIB, WALL_TIME_FACTOR = 10.0, 0.5, 6.0
+SECONDS = 10.0
+SECONDS_PER_MIB = 0.5
+WALL_TIME_FACTOR = 6.0
 #: Maximum bytes of a message from the process. Contracts, reports and pieces of exports are much smaller.
 MAX_ANSWER_BYTES = 16 << 20
 TOO_LONG = "reading it took longer than the limit for a file of this size"
@@ -42,7 +44,8 @@ async def build(source: Path, target: Path, report_progress: ReportProgress) -> 
 
     Cancelling the call ends the process. Raises FileRejected, and Unavailable if there is no disk space.
     """
-    seconds, process = _cpu_seconds(source), transfer_process(target.parent)
+    seconds = _cpu_seconds(source)
+    process = transfer_process(target.parent)
 
     async def receive(progress: tuple[str, int, int]) -> None:
         report_progress(*progress)

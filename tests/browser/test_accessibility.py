@@ -101,7 +101,8 @@ def test_search_edit_save_and_undo_work_with_the_keyboard(demo: RunningServer, o
     tab_to(page, f"city:{city}")
     page.keyboard.press("Enter")
     expect(scene.find("panel")).to_have_attribute("data-row", f"annotation/{city}")
-    size, version = scene.drawn(city)["size"], scene.version
+    size = scene.drawn(city)["size"]
+    version = scene.version
     tab_to(page, "edit")
     page.keyboard.press("Enter")
     tab_to(page, "slider:icon.size")

@@ -345,7 +345,8 @@ def test_binary_values_are_uploaded_and_downloaded(server: ServerThread, open_wi
     books = table("id", id=TEXT, cover={**TEXT, "contentEncoding": "base64"})
     project = Project(server, open_window, server.project(contract={"type": "object", "properties": {"book": books}}))
     project.sql("INSERT INTO book(id, cover) VALUES ('a', zeroblob(100000))")
-    page, picture = project.open(), b"\x89PNG" + bytes(range(256))
+    page = project.open()
+    picture = b"\x89PNG" + bytes(range(256))
 
     def upload(within: Locator) -> None:
         with page.expect_file_chooser() as choosing:
@@ -442,7 +443,8 @@ def test_pages_are_accessible_and_fit(
 
 
 def test_the_routes_of_the_console_respect_access(library: Project) -> None:  # N9
-    http, path = library.server.http, f"/v1/projects/{library.id}"
+    http = library.server.http
+    path = f"/v1/projects/{library.id}"
     assert http.get("/v1/me").json() == {"user": "olga", "role": "owner", "can_create": True}
     assert httpx.get(f"{library.server.url}/v1/me").json() == {"user": None, "role": None, "can_create": False}
     references = [{"columns": ["author"], "table": "author", "target": ["id"]}]

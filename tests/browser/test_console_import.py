@@ -57,7 +57,8 @@ def test_proj_db_is_imported_edited_in_two_windows_and_exported(
     server: RunningServer, open_window: Open, tmp_path: Path
 ) -> None:  # J12, J19
     expect.set_options(timeout=TIMEOUT)
-    ada, bob = open_window(server.url), open_window(server.url)
+    ada = open_window(server.url)
+    bob = open_window(server.url)
     ada.locator("[type=file]").set_input_files(PROJ)
     expect(ada.locator(".import [role=status]")).to_contain_text("37 tables · 74,568 rows")
     expect(ada.locator(".import summary")).to_contain_text("not imported exactly")
@@ -77,7 +78,8 @@ def test_proj_db_is_imported_edited_in_two_windows_and_exported(
         button(ada, "Plain SQLite file").click()
     assert downloading.value.suggested_filename == "proj-3.db"
     downloading.value.save_as(tmp_path / "out.db")
-    original, edited = content(PROJ), content(tmp_path / "out.db")
+    original = content(PROJ)
+    edited = content(tmp_path / "out.db")
     changed = {name for name in original if original[name] != edited[name]}
     assert changed == {"unit_of_measure", "usage"} and original.keys() == edited.keys()
     assert [len(set(original[name]) ^ set(edited[name])) for name in sorted(changed)] == [2, 2]

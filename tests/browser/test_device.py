@@ -34,7 +34,9 @@ class Device:
     """A browser whose profile stays when it ends."""
 
     def __init__(self, playwright: Playwright, profile: Path, origin: str) -> None:
-        self._playwright, self._profile, self.origin = playwright, profile, origin
+        self._playwright = playwright
+        self._profile = profile
+        self.origin = origin
         self._address = f"{origin}/app/index.html"
 
     @contextmanager

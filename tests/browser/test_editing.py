@@ -38,8 +38,11 @@ def remote_edit(demo: RunningServer, *changes: list[Any]) -> int:
 def test_escape_cancels_a_slider_drag(ada: Scene) -> None:
     city = ada.city(6)
     ada.select(f"city:{city}")
-    slider, mouse = ada.find("slider:icon.size"), ada.page.mouse
-    before, version, box = ada.drawn(city)["size"], ada.version, slider.bounding_box()
+    slider = ada.find("slider:icon.size")
+    mouse = ada.page.mouse
+    before = ada.drawn(city)["size"]
+    version = ada.version
+    box = slider.bounding_box()
     assert box
     middle = box["y"] + box["height"] / 2
     mouse.move(box["x"] + 20, middle)
@@ -71,7 +74,8 @@ def test_removing_a_point_selects_its_route_and_offers_undo(ada: Scene) -> None:
 def test_a_draft_that_cannot_be_saved_is_kept(ada: Scene, demo: RunningServer) -> None:  # S12
     ada.wait_for_version(remote_edit(demo, ["i", "layer", ["brief"], {"title": "Brief"}]))
     ada.select("route:silk")
-    before, chosen = ada.find("select:layer").input_value(), ada.find("select:layer")
+    before = ada.find("select:layer").input_value()
+    chosen = ada.find("select:layer")
     ada.find("edit").click()
     chosen.select_option("brief")
     ada.wait_for_version(remote_edit(demo, ["d", "layer", ["brief"]]))
@@ -108,7 +112,8 @@ def test_a_window_warns_before_closing_with_unsaved_changes(ada: Scene) -> None:
 def test_a_draft_survives_a_reload(ada: Scene) -> None:  # S36
     city = ada.city(7)
     ada.select(f"city:{city}")
-    size, version = ada.drawn(city)["size"], ada.version
+    size = ada.drawn(city)["size"]
+    version = ada.version
     ada.find("edit").click()
     ada.slide("icon.size", 34 if size != 34 else 35)
     changed = ada.drawn(city)["size"]

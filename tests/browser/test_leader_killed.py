@@ -34,7 +34,8 @@ def test_a_window_keeps_editing_while_the_leader_is_killed_and_no_edit_is_lost(
     leader = cluster.leader()
     here, there = (node for node in cluster.nodes.values() if node is not leader)
     ada, bob = (Scene(open_window(f"{node.url}/demo/?user={name}")) for node, name in ((here, "Ada"), (there, "Bob")))
-    city, version = ada.city(5), ada.version
+    city = ada.city(5)
+    version = ada.version
     ada.select(f"city:{city}")
     before = int(ada.drawn(city)["size"])
     sizes = range(before + 1, before + 21)

@@ -22,7 +22,8 @@ def window(chromium: Browser, demo: RunningServer) -> Iterator[Scene]:
 
 def frame(scene: Scene, left: float, top: float, right: float, bottom: float) -> int:
     """Drag a selection frame with Shift held. Returns the number of selected annotations."""
-    mouse, keyboard = scene.page.mouse, scene.page.keyboard
+    mouse = scene.page.mouse
+    keyboard = scene.page.keyboard
     keyboard.down("Shift")
     mouse.move(left, top)
     mouse.down()
@@ -43,7 +44,8 @@ def places(scene: Scene) -> dict[str, tuple[float, float]]:
 
 def test_hundreds_of_selected_places_are_dragged_and_undone_as_one_step(window: Scene) -> None:
     assert frame(window, 450, 180, 700, 420) > 100
-    before, version = places(window), window.version
+    before = places(window)
+    version = window.version
     x, y = window.evaluate("() => { const p = window.__scene.group().at(-1); return [p.x, p.y]; }")
     box = window.page.locator(".stage-overlay").bounding_box()
     assert box

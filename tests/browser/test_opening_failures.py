@@ -90,7 +90,9 @@ def test_the_demo_sends_a_token_to_a_server_with_keys(tmp_path: Path, open_windo
         command += ["--project", "*", "--role", role, "--expires", expires]
         return subprocess.run(command, capture_output=True, text=True, check=True).stdout.strip()
 
-    owner, reader, expired = token("owner"), token("reader"), token("owner", "1s")
+    owner = token("owner")
+    reader = token("reader")
+    expired = token("owner", "1s")
     with RunningServer(tmp_path / "data", "--keys", str(keys), "--contracts", str(ROOT / "contracts")) as server:
         headers = {"authorization": f"Bearer {owner}"}
         status, made = server.request("POST", "/v1/projects", {"name": "Scene", "contract": "annotation"}, headers)

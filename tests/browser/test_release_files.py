@@ -223,7 +223,8 @@ def test_creating_an_editor_overwrites_nothing(downloads: Path) -> None:  # S501
 
 
 def test_the_development_server_follows_the_contract(downloads: Path, chromium: Browser) -> None:  # S502
-    editor, log = downloads / "my-editor", downloads / "serving.log"
+    editor = downloads / "my-editor"
+    log = downloads / "serving.log"
     contract = editor / "contracts/board.schema.json"
     evaluate = "import('/src/store.ts').then(({{ store }}) => {})".format
     with (
@@ -232,7 +233,8 @@ def test_the_development_server_follows_the_contract(downloads: Path, chromium: 
     ):
         (editor / "vite.config.ts").touch()
         wait_for(lambda: "server restarted" in log.read_text())
-        page, original = open_window(url), contract.read_text()
+        page = open_window(url)
+        original = contract.read_text()
         expect(page.get_by_role("status")).to_have_text("Online")
 
         contract.write_text(original.replace('"text":', '"votes": {"type": "integer", "default": 7}, "text":'))

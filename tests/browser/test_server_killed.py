@@ -10,7 +10,8 @@ def test_a_window_keeps_editing_while_the_server_is_killed_and_restarted(
     demo: RunningServer, windows: tuple[Scene, Scene]
 ) -> None:
     ada, bob = windows
-    city, version = ada.city(5), ada.version
+    city = ada.city(5)
+    version = ada.version
     ada.select(f"city:{city}")
     before = int(ada.drawn(city)["size"])
     sizes = range(before + 1, before + 31)

@@ -80,7 +80,8 @@ def test_tiptap_and_prosemirror_share_a_rich_text_and_follow_a_rollback(
     pages: list[Page], plan: HttpProject
 ) -> None:  # Y6
     ada, bob = pages
-    tiptap, prosemirror = ada.locator("#tiptap > div"), bob.locator("#prosemirror > div")
+    tiptap = ada.locator("#tiptap > div")
+    prosemirror = bob.locator("#prosemirror > div")
     tiptap.evaluate("({ editor }) => { editor.commands.setTextSelection(6); editor.view.focus(); }")
     for key in ("Enter", "Control+b", *"bold"):
         ada.keyboard.press(key)

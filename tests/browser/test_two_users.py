@@ -56,7 +56,8 @@ def pair(request: pytest.FixtureRequest, chromium: Browser, server: RunningServe
             other = page.context.new_page()
             other.set_default_timeout(TIMEOUT)
             other.goto(address)
-            world, second = Scene(page), Scene(other)
+            world = Scene(page)
+            second = Scene(other)
             world.select(f"city:{world.city(0)}")
             with page.expect_popup() as opened:
                 world.find("own-window").click()

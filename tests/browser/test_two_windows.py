@@ -82,7 +82,8 @@ def test_cancelling_a_draft_undoes_it_and_saving_it_makes_one_commit(windows: tu
     ada, bob = windows
     city = ada.city(2)
     ada.select(f"city:{city}")
-    before, version = ada.drawn(city), ada.version
+    before = ada.drawn(city)
+    version = ada.version
     for end in ("cancel", "save"):
         ada.find("edit").click()
         for size in (21, 22, 23):
@@ -120,7 +121,8 @@ def test_a_shared_draft_is_shown_to_the_other_user_before_it_is_saved(windows: t
     ada, bob = windows
     city = ada.city(4)
     ada.select(f"city:{city}")
-    before, version = ada.drawn(city)["size"], ada.version
+    before = ada.drawn(city)["size"]
+    version = ada.version
     for end, change in (("cancel", 5), ("save", 7)):
         ada.find("edit").click()
         ada.slide("icon.size", before + change)

@@ -37,7 +37,8 @@ CONTRACT = {
         }
     },
 }  # fmt: skip
-MESH, BATCH = 30_000, 900
+MESH = 30_000
+BATCH = 900
 OPEN = """async ([project, options]) => {
   const { openViewer } = await import('/client/viewer.js');
   window.viewer = await openViewer({ project, pollSeconds: 0, ...options });

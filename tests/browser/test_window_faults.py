@@ -63,7 +63,9 @@ class User:
     """Ada, her windows and the faults that happen to them."""
 
     def __init__(self, browser: BrowserProcess, server: RunningServer, network: CountingProxy, token: str) -> None:
-        self.browser, self.server, self.network = browser, server, network
+        self.browser = browser
+        self.server = server
+        self.network = network
         self.windows: list[Window] = []
         #: The edits that must arrive. Only the very last ones of a killed window may end with it.
         self._made: set[str] = set()
@@ -238,7 +240,8 @@ def test_no_edit_is_lost_if_storage_fails_offline(
 @long
 @in_all_browsers
 def test_builds_with_different_formats_run_side_by_side(user: User) -> None:  # S371, S410
-    old, new = list(user.windows), [user.open("next"), user.open("next")]
+    old = list(user.windows)
+    new = [user.open("next"), user.open("next")]
     with user.network.cut():
         user.everywhere("edit()")
         for windows in (old, new):

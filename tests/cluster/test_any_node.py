@@ -135,7 +135,8 @@ def test_linearizable_reads_are_current_and_reads_of_any_level_never_wait(
     project = cluster.project()
     write(cluster, "a", project, "old")
     assert texts(cluster, "c", project, "?level=linearizable") == ["old"]
-    busy, over = threading.Event(), threading.Event()
+    busy = threading.Event()
+    over = threading.Event()
 
     async def hold() -> None:
         async with cluster.node("c").catalog.hold(project) as opened, opened.exclusive():
@@ -156,7 +157,8 @@ def test_a_client_that_switches_nodes_is_not_reset(cluster: InProcessCluster) ->
     project = cluster.project()
     with cluster["b"].open(project) as ben:
         apply_queue = cluster.node("b").cluster.apply_queue(project)
-        seen, apply_queue.peek = apply_queue.peek, lambda: None  # type: ignore[method-assign]
+        seen = apply_queue.peek
+        apply_queue.peek = lambda: None  # type: ignore[method-assign]
         version = write(cluster, "a", project, "new")
 
         def proceed() -> None:

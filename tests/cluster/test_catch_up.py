@@ -101,10 +101,12 @@ def test_a_lagging_project_prevents_trimming(cluster: InProcessCluster) -> None:
     version = write(cluster, "a", project, "one")
     cluster.node("b").cluster.synced_index -= 1
     level = cluster.node("b").cluster.synced_index
-    waits, apply_queue.is_pending = apply_queue.is_pending, lambda index: False  # type: ignore[method-assign]
+    waits = apply_queue.is_pending
+    apply_queue.is_pending = lambda index: False  # type: ignore[method-assign]
     trim(cluster, "b")
     assert apply_queue.first_unsynced is not None
-    apply_queue.peek, apply_queue.is_pending = first, waits  # type: ignore[method-assign]
+    apply_queue.peek = first  # type: ignore[method-assign]
+    apply_queue.is_pending = waits  # type: ignore[method-assign]
     apply_queue.wake_project()
     assert texts(cluster, "b", project, f"?at_least={version}") == ["one"] and level >= 0
 
@@ -143,7 +145,8 @@ def test_entries_wait_while_the_disk_is_full(
 
 
 def test_a_node_fetches_entries_that_were_trimmed_during_its_absence(cluster: InProcessCluster) -> None:  # K62
-    project, dropped = cluster["a"].project("stays"), cluster["a"].project("goes")
+    project = cluster["a"].project("stays")
+    dropped = cluster["a"].project("goes")
     write(cluster, "a", project, "one")
     take_offline(cluster, "c")
     for number in range(20):
@@ -180,7 +183,8 @@ def test_an_interrupted_deletion_is_completed_at_the_next_start(cluster: InProce
 
 
 def test_a_deletion_delivered_during_startup_is_applied(cluster: InProcessCluster) -> None:  # K55, K62
-    stays, dropped = cluster.project(), cluster.project()
+    stays = cluster.project()
+    dropped = cluster.project()
     take_offline(cluster, "c")
     cluster["b"].http.delete(f"/v1/projects/{dropped}")
     write(cluster, "a", stays, "one")
@@ -206,7 +210,9 @@ def test_entries_delivered_during_startup_are_applied(
     stays = cluster.project()
     take_offline(cluster, "c")
     write(cluster, "a", stays, "one")
-    load, open_project, requests = Catalog.load, ReplicatedCatalog.open_project, dict[str, ReplicatedCatalog]()
+    load = Catalog.load
+    open_project = ReplicatedCatalog.open_project
+    requests = dict[str, ReplicatedCatalog]()
 
     def spy(self: ReplicatedCatalog, project: str) -> None:
         requests[project] = self
@@ -242,7 +248,9 @@ def test_a_wiped_node_recovers_all_data(cluster: InProcessCluster) -> None:  # K
 
 
 def test_a_project_under_constant_writes_can_be_fetched(cluster: InProcessCluster) -> None:  # K62
-    project, answer, requests = cluster.project(), CatchUp._handle_log, 0
+    project = cluster.project()
+    answer = CatchUp._handle_log
+    requests = 0
 
     async def written_before(self: CatchUp, node: str, content: Any) -> Any:
         nonlocal requests
@@ -300,7 +308,8 @@ def assert_same_everywhere(cluster: InProcessCluster, project: str) -> None:
 
 
 def test_a_wiped_node_copies_a_long_project(cluster: InProcessCluster, copied: list[str]) -> None:  # K62
-    project, short = cluster.project(), cluster["a"].project("short")
+    project = cluster.project()
+    short = cluster["a"].project("short")
     created = write_rows(cluster, project)
     write(cluster, "a", short, "one")
     restart_wiped(cluster, "b")
@@ -314,7 +323,8 @@ def test_a_wiped_node_copies_a_long_project(cluster: InProcessCluster, copied: l
 
 def test_a_node_far_behind_copies_files(cluster: InProcessCluster, copied: list[str]) -> None:  # K62
     """It keeps its log, and fetches only the chunks of the rows that differ."""
-    project, near = cluster.project(), cluster["a"].project("near")
+    project = cluster.project()
+    near = cluster["a"].project("near")
     created = write_rows(cluster, project, 12, 9_000)
     write(cluster, "a", near, "one")
     texts(cluster, "b", near, "?level=strict")
@@ -499,7 +509,8 @@ def test_a_wiped_node_fetches_the_base_chunks_of_forks(cluster: InProcessCluster
 
 
 def test_a_broken_replica_is_fetched_again_while_its_node_keeps_running(cluster: InProcessCluster) -> None:  # K60
-    project, other = cluster.project(), cluster.project()
+    project = cluster.project()
+    other = cluster.project()
     write(cluster, "a", project, "one")
     texts(cluster, "c", project, "?level=strict")
     opened = cluster.run("c", open_project(cluster, "c", project))
@@ -520,7 +531,8 @@ def _mismatch(*_: object) -> None:
 def test_files_emptied_by_a_power_loss_count_as_damaged_only_if_the_cluster_has_more(
     tmp_path: Path,
 ) -> None:  # K85
-    project, files = "a" * 32, Files(in_cluster=True)
+    project = "a" * 32
+    files = Files(in_cluster=True)
     (tmp_path / "projects" / project).mkdir(parents=True)
     files.log(tmp_path / "projects" / project / "log.db").close()
     apply_queue = MemoryCluster("a").replicator("a").apply_queue(project)
@@ -542,12 +554,14 @@ def test_a_node_that_failed_to_create_the_catalog_takes_the_epoch_of_the_one_tha
     with ThreadPoolExecutor(2) as pool, MemoryCluster("a", "b", "c").running() as memory:
         nodes = {}
         for name in "abc":
-            replicator, data = memory.replicator(name), tmp_path / name
+            replicator = memory.replicator(name)
+            data = tmp_path / name
             replicator.start()
             stores = SnapshotStores(files, data, InProcessChunkMaker())
             folders = ProjectFolders(files, data, workers_on(pool), replicator, {}, stores)
             nodes[name] = replicator, folders, replicator.apply_queue(CATALOG_ID)
-        (leader, winner, winner_queue), (_, loser, loser_queue) = nodes["a"], nodes["b"]
+        (leader, winner, winner_queue) = nodes["a"]
+        (_, loser, loser_queue) = nodes["b"]
         wait_for(lambda: leader.role.leader)
         with pytest.raises(NotLeading):
             loser.create_catalog(loser_queue)
@@ -576,7 +590,8 @@ def test_a_lagging_node_does_not_call_a_newer_version_gone(cluster: InProcessClu
 def test_a_crash_while_setting_files_aside_loses_no_commit(
     tmp_path: Path, renames: int, monkeypatch: pytest.MonkeyPatch
 ) -> None:  # K289
-    project, files = "a" * 32, Files(in_cluster=True)
+    project = "a" * 32
+    files = Files(in_cluster=True)
     folder = tmp_path / "projects" / project
     log = files.log(tmp_path / "log.db")
     log.execute("CREATE TABLE kept(n); INSERT INTO kept VALUES (1)")
@@ -584,7 +599,8 @@ def test_a_crash_while_setting_files_aside_loses_no_commit(
     for path in tmp_path.glob("log.db*"):  # As after a kill: the commits are in the write-ahead log.
         shutil.copy(path, folder)
     log.close()
-    left, rename = iter(range(renames)), Path.replace
+    left = iter(range(renames))
+    rename = Path.replace
 
     def crashing(path: Path, target: Path) -> Path:
         if next(left, None) is None:

@@ -29,7 +29,8 @@ def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[InProcessClust
 
 
 def test_a_new_leader_continues_the_backup(cluster: InProcessCluster, tmp_path: Path) -> None:  # A14
-    backup, project = open_backup(str(cluster.folder / "kept")), cluster.project()
+    backup = open_backup(str(cluster.folder / "kept"))
+    project = cluster.project()
     leaders = set()
     for counter, name in enumerate(("b", "c"), 1):
         write(cluster, "a", project, f"text {counter}", counter=counter)
@@ -43,7 +44,8 @@ def test_a_new_leader_continues_the_backup(cluster: InProcessCluster, tmp_path: 
 
 
 def test_a_restored_project_exists_on_every_node(cluster: InProcessCluster) -> None:  # A14
-    backup, project = open_backup(str(cluster.folder / "kept")), cluster.project()
+    backup = open_backup(str(cluster.folder / "kept"))
+    project = cluster.project()
     for counter in (1, 2, 3):
         write(cluster, "b", project, f"text {counter}", counter=counter)
     wait_for_backup(backup, project, 4, snapshot=4)

@@ -54,7 +54,8 @@ class GrowingCluster:
 
     @staticmethod
     def ports(node: RunningServer) -> tuple[str, ...]:
-        raft, peer = free_port(), free_port()
+        raft = free_port()
+        peer = free_port()
         return "--raft-port", str(raft), "--peer-port", str(peer), "--http-port", str(node.port)
 
     def status(self, node: str) -> str:
@@ -271,7 +272,8 @@ def test_unauthenticated_connections_use_no_memory(growing: GrowingCluster, port
     owned = growing.folder / "owned"
     payloads = [*HOSTILE_PAYLOADS, f"cos\nsystem\n(S'touch {owned}'\ntR.".encode()]
     send_payloads(host, int(target_port), payloads, 5)
-    before, before_files = [resident_bytes(pid) for pid in pids], files(pids)
+    before = [resident_bytes(pid) for pid in pids]
+    before_files = files(pids)
     send_payloads(host, int(target_port), payloads, 60)
     growth = [resident_bytes(pid) - was for pid, was in zip(pids, before, strict=True)]
     assert max(growth) < 2 << 20, growth
@@ -321,7 +323,8 @@ def test_make_cluster_stops_all_its_nodes(tmp_path: Path) -> None:  # K66
 
 
 def wait_while_running(condition: Callable[[], bool], process: subprocess.Popen[bytes] | None) -> None:
-    deadline, pause = time.monotonic() + 180, threading.Event()
+    deadline = time.monotonic() + 180
+    pause = threading.Event()
     while not condition():
         assert time.monotonic() < deadline and process is not None and process.poll() is None
         pause.wait(0.2)

@@ -56,7 +56,8 @@ def fill(node: NodeProcess) -> Path:
 
 def wait_until_unready(node: NodeProcess) -> None:
     """Wait until a node has exited or is no longer ready."""
-    deadline, pause = time.monotonic() + TIMEOUT, threading.Event()
+    deadline = time.monotonic() + TIMEOUT
+    pause = threading.Event()
     while node.alive and node.request("GET", "/readyz")[0] == 200:
         assert time.monotonic() < deadline
         pause.wait(0.05)

@@ -28,7 +28,8 @@ TABLES = (
     "CREATE TABLE seen(id INTEGER PRIMARY KEY AUTOINCREMENT, mark TEXT, chance INTEGER)",
     "CREATE TRIGGER each_mark AFTER INSERT ON mark BEGIN INSERT INTO seen(mark, chance) VALUES (NEW.id, random()); END",
 )
-ACCOUNTS, INITIAL_BALANCE = 4, 1000
+ACCOUNTS = 4
+INITIAL_BALANCE = 1000
 MARK = "INSERT INTO mark(id, account, chance, at) VALUES (?, ?, random() / 1e18, datetime('now'))"
 #: Error codes after which nothing was committed and the transaction can be retried.
 RETRYABLE_CODES = {"conflict", "lease_expired", "unavailable", "rate_limited", "not_leader"}
@@ -45,7 +46,8 @@ class TransferClient(threading.Thread):
 
     def __init__(self, hosts: list[str], project: str, seed: int, stop: threading.Event) -> None:
         super().__init__(name=f"teller-{seed}")
-        self.rng, self.stop = random.Random(seed), stop
+        self.rng = random.Random(seed)
+        self.stop = stop
         self.rng.shuffle(hosts)
         self.connection = connect(f"sharelite://{','.join(hosts)}/{project}", timeout=TIMEOUT)
         self.outcomes: dict[str, str] = {}
@@ -124,7 +126,9 @@ def rows(cluster: ClusterProcesses, name: str, project: str, sql: str) -> list[A
 
 def run_transfers(cluster: ClusterProcesses, rounds: int, seed: int) -> None:
     hosts = [f"127.0.0.1:{node.port}" for node in cluster.nodes.values()]
-    project, stop, rng = bank(cluster, hosts), threading.Event(), random.Random(seed)
+    project = bank(cluster, hosts)
+    stop = threading.Event()
+    rng = random.Random(seed)
     clients = [TransferClient(list(hosts), project, seed * 100 + number, stop) for number in range(3)]
     for client in clients:
         client.start()
@@ -161,10 +165,8 @@ def check(cluster: ClusterProcesses, project: str, outcomes: dict[str, str]) -> 
         "a transaction that was reported as failed is committed"
     )
     assert sum(outcome == "there" for outcome in outcomes.values()) > 10, outcomes
-    (((total,),), counted) = (
-        rows(cluster, "a", project, "SELECT sum(sum) FROM account"),
-        rows(cluster, "a", project, "SELECT mark FROM seen"),
-    )
+    ((total,),) = rows(cluster, "a", project, "SELECT sum(sum) FROM account")
+    counted = rows(cluster, "a", project, "SELECT mark FROM seen")
     assert total == ACCOUNTS * INITIAL_BALANCE, "a transaction was applied partially"
     assert sorted(row[0] for row in counted) == sorted(stored), "the trigger did not run exactly once per row"
     cluster.stop()
@@ -218,7 +220,8 @@ class LossyProxy:
     """A proxy to a node. From some moment on it drops responses and accepts no new connections."""
 
     def __init__(self, port: int) -> None:
-        self._port, self.cut = port, threading.Event()
+        self._port = port
+        self.cut = threading.Event()
         self._listener = socket.create_server(("127.0.0.1", 0))
         self.port = int(self._listener.getsockname()[1])
         threading.Thread(target=self._serve, daemon=True).start()
@@ -247,7 +250,8 @@ def test_a_replaced_leader_does_not_decide_the_outcome_of_a_lost_response(cluste
     old = cluster.leader()
     node = next(each for each in cluster.running() if each is not old)
     project = node.request("POST", "/v1/projects", {"name": "counter"})[1]["id"]
-    proxy, frozen = LossyProxy(node.port), old.raft_pid()
+    proxy = LossyProxy(node.port)
+    frozen = old.raft_pid()
     hosts = f"127.0.0.1:{proxy.port},127.0.0.1:{old.port}"
     with connect(f"sharelite://{hosts}/{project}", timeout=TIMEOUT, autocommit=True) as connection:
         connection.execute("CREATE TABLE item(id TEXT PRIMARY KEY, n INTEGER)")

@@ -43,7 +43,8 @@ def victims(cluster: ClusterProcesses, kind: str, rng: random.Random) -> list[st
 
 
 def run_rounds(cluster: ClusterProcesses, count: int, seed: int, background: Background = nullcontext) -> None:
-    rng, workload = random.Random(seed), Workload(cluster)
+    rng = random.Random(seed)
+    workload = Workload(cluster)
     with workload.running(), background(workload):
         for number in range(count):
             workload.wait_for_acks(20)
@@ -72,7 +73,8 @@ def test_killed_nodes_lose_no_acknowledged_write(cluster: ClusterProcesses) -> N
 @contextmanager
 def requesting_snapshots(workload: Workload) -> Iterator[None]:
     """Request the current database from one node after the other."""
-    stop, rng = threading.Event(), random.Random(6)
+    stop = threading.Event()
+    rng = random.Random(6)
 
     def request_snapshots() -> None:
         while not stop.wait(0.05):
@@ -117,7 +119,8 @@ def test_wrong_clocks_lose_no_acknowledged_write(tmp_path: Path) -> None:  # K25
 @contextmanager
 def clocks_set(workload: Workload) -> Iterator[None]:
     """Set the time of day of two nodes back and forth every second."""
-    stop, jumps = threading.Event(), product(("+40d", "-40d", "+0s"), "bc")
+    stop = threading.Event()
+    jumps = product(("+40d", "-40d", "+0s"), "bc")
 
     def jump() -> None:
         for how, node in cycle(jumps):
@@ -166,7 +169,8 @@ def test_a_paused_leader_is_replaced_and_serves_no_stale_read(cluster: ClusterPr
 
 def pause_nodes(cluster: ClusterProcesses, rounds: int, most: float, seed: int) -> None:
     """Pause leaders and followers alternately (SIGSTOP), then let them continue."""
-    rng, workload = random.Random(seed), Workload(cluster, timeout=2.0)
+    rng = random.Random(seed)
+    workload = Workload(cluster, timeout=2.0)
     with workload.running():
         for turn in range(rounds):
             (name,) = victims(cluster, ("follower", "leader")[turn % 2], rng)

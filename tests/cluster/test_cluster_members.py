@@ -134,7 +134,9 @@ def assert_removed(cluster: ClusterProcesses, name: str) -> None:
 
 
 def reports_removal(gone: NodeProcess) -> None:
-    deadline, status, pause = time.monotonic() + TIMEOUT, "", threading.Event()
+    deadline = time.monotonic() + TIMEOUT
+    status = ""
+    pause = threading.Event()
     while "removed from its cluster" not in status:
         assert time.monotonic() < deadline, status
         pause.wait(0.1)

@@ -21,7 +21,8 @@ from tests.support.server_process import TIMEOUT
 from tests.support.server_thread import NOTES
 
 #: Seconds that a cut lasts, and seconds within which the cluster must accept writes again (5 on an idle machine).
-SHORT, LONG = 1.0, 20.0
+SHORT = 1.0
+LONG = 20.0
 RECOVERY_SECONDS = 15.0
 FLAP = 0.2
 #: Makes the server of a machine, which listens on loopback, reachable from the others.
@@ -232,7 +233,8 @@ def test_the_driver_continues_at_another_host_if_its_own_loses_the_network(wires
     names = [f"--name={host}" for host in ("127.0.0.1", *map(wires.address, "abc"))]
     with cluster_processes(tmp_path, *names, network=wires) as cluster, ExitStack() as relays:
         leader = cluster.leader()
-        project, (lost, near) = leader.create("plan", NOTES), tuple(others(cluster, leader.name))
+        project = leader.create("plan", NOTES)
+        (lost, near) = tuple(others(cluster, leader.name))
         cluster[lost].wait_for_path(f"/v1/projects/{project}")
         for name in (lost, near):
             relay = subprocess.Popen([*wires.inside(name), sys.executable, "-c", RELAY, wires.address(name)])

@@ -34,7 +34,8 @@ def drop_unsynced_writes(node: NodeProcess, rng: random.Random) -> None:
 
 @pytest.mark.parametrize("seed", range(2))
 def test_acknowledged_writes_survive_a_power_loss_of_all_nodes(cluster: ClusterProcesses, seed: int) -> None:  # K85
-    rng, workload = random.Random(seed), Workload(cluster, timeout=2.0)
+    rng = random.Random(seed)
+    workload = Workload(cluster, timeout=2.0)
     with workload.running():
         for _ in range(2):
             workload.wait_for_acks(15)

@@ -59,7 +59,8 @@ def test_a_signal_reaches_the_clients_of_every_node(cluster: InProcessCluster) -
 
 
 def test_a_user_who_switches_nodes_stays_present(cluster: InProcessCluster) -> None:  # K63
-    audience, cleo = PresenceFeed(Limits()), Sender("cleo", "editor")
+    audience = PresenceFeed(Limits())
+    cleo = Sender("cleo", "editor")
     assert audience.publish_remote("b", "c1", cleo, b"1")
     assert audience.publish_remote("c", "c1", cleo, b"2")
     assert not audience.publish_remote("b", "c1", cleo, None)

@@ -143,7 +143,8 @@ def test_a_connection_keeps_its_statements_and_writes_at_another_node(
 def test_a_feed_delivers_each_commit_once_while_nodes_are_killed(
     cluster: ClusterProcesses, project: str
 ) -> None:  # D10
-    leader, (mine, third) = cluster.leader().name, followers(cluster)
+    leader = cluster.leader().name
+    (mine, third) = followers(cluster)
     ann = connect(url(cluster, project, third), timeout=TIMEOUT, autocommit=True)
     after = ann.version
 

@@ -74,7 +74,8 @@ def test_transactions_at_different_nodes_do_not_see_each_other_and_conflict(
     cluster: InProcessCluster,
 ) -> None:  # Q10, Q21
     project = cluster.project()
-    ann, ben = connect_to(cluster, "b", project), connect_to(cluster, "c", project)
+    ann = connect_to(cluster, "b", project)
+    ben = connect_to(cluster, "c", project)
     ann.begin()
     ben.begin()
     assert ann.execute(ALL).fetchall() == ben.execute(ALL).fetchall() == []
@@ -108,7 +109,8 @@ def test_prepared_statements_of_a_follower_run_in_its_transactions(cluster: InPr
     with connect_to(cluster, "c", cluster.project(), autocommit=False) as ann:
         for number in range(5):
             ann.execute(INSERT, (str(number), "ä\0"))
-            big, blob = 2**63 - 1, bytes(range(256))
+            big = 2**63 - 1
+            blob = bytes(range(256))
             assert ann.execute("SELECT ?, ?, ?", (big, blob, 1.5)).fetchall() == [(big, blob, 1.5)]
         ann.commit()
         assert len(ann.execute(ALL).fetchall()) == 5
@@ -143,7 +145,8 @@ def test_http_statements_run_at_the_node_that_receives_them(cluster: InProcessCl
 
 def test_a_lost_leader_ends_a_transaction_but_not_the_connection(cluster: InProcessCluster) -> None:  # Q13, Q21
     project = cluster.project()
-    ann, ben = connect_to(cluster, "b", project), connect_to(cluster, "c", project, autocommit=True)
+    ann = connect_to(cluster, "b", project)
+    ben = connect_to(cluster, "c", project, autocommit=True)
     ann.begin("immediate")
     ann.execute(INSERT, ("a", "lost"))
     cluster.memory.elect("c")

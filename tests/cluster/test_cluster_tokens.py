@@ -22,7 +22,8 @@ class ClusterWithKeys:
     """A cluster whose nodes share one key file."""
 
     def __init__(self, cluster: InProcessCluster, keys: Any) -> None:
-        self.cluster, self._key = cluster, keys.keys["main"]
+        self.cluster = cluster
+        self._key = keys.keys["main"]
         root = self.make("root", {"*": "owner"})
         self.project = str(self.request("b", root, "POST", "", json={"name": "p", "contract": NOTES}).json()["id"])
         for node in "abc":
@@ -48,7 +49,8 @@ def secured(tmp_path_factory: pytest.TempPathFactory) -> Iterator[ClusterWithKey
 
 def test_followers_require_the_same_rights_as_the_leader(secured: ClusterWithKeys) -> None:  # K75
     project = secured.project
-    reader, outsider = secured.make("rita", {project: "reader"}), secured.make("sam", {"other": "owner"})
+    reader = secured.make("rita", {project: "reader"})
+    outsider = secured.make("sam", {"other": "owner"})
     late = secured.make("ada", {project: "editor"}, seconds=-3600)
     for node in secured.followers:
         for method, path, more in (
@@ -66,7 +68,8 @@ def test_followers_require_the_same_rights_as_the_leader(secured: ClusterWithKey
 
 @pytest.mark.parametrize("node", "abc")
 def test_readers_can_read_but_not_write_in_transactions(secured: ClusterWithKeys, node: str) -> None:  # K75, Q6
-    project, reader = secured.project, secured.make("rita", {secured.project: "reader"})
+    project = secured.project
+    reader = secured.make("rita", {secured.project: "reader"})
     at = f"/{project}/transactions"
     assert secured.request(node, reader, "POST", at, json={"mode": "immediate"}).status_code == 403
     transaction = secured.request(node, reader, "POST", at, json={}).json()["transaction"]
@@ -90,7 +93,8 @@ def test_readers_can_read_but_not_write_in_transactions(secured: ClusterWithKeys
 
 
 def test_a_user_who_loses_write_access_cannot_commit(secured: ClusterWithKeys) -> None:  # K75, Q6
-    at, editor = f"/{secured.project}/transactions", secured.make("eric", {secured.project: "editor"})
+    at = f"/{secured.project}/transactions"
+    editor = secured.make("eric", {secured.project: "editor"})
     reader = secured.make("eric", {secured.project: "reader"})
     for node in "abc":
         transaction = secured.request(node, editor, "POST", at, json={"mode": "immediate"}).json()["transaction"]
@@ -128,7 +132,8 @@ def test_writes_through_a_follower_keep_their_author(secured: ClusterWithKeys) -
 
 
 def test_a_token_is_renewed_at_a_follower(secured: ClusterWithKeys) -> None:  # K75
-    project, node = secured.project, secured.followers[0]
+    project = secured.project
+    node = secured.followers[0]
     with secured.cluster[node].open(project, secured.make("eve", {project: "reader"})) as ws:
         ws.push("e", text="x")
         assert ws.receive()["code"] == "forbidden"

@@ -22,7 +22,9 @@ from tests.support.server_thread import NOTES
 from tests.support.waiting import wait_for
 from tests.support.write_pipelines import row_digest
 
-X, Y, Z = b"x", b"y", b"z"
+X = b"x"
+Y = b"y"
+Z = b"z"
 
 
 def verdict(*digests: dict[int, bytes] | None, members: int = 3, seq: int | None = None) -> str:
@@ -137,7 +139,8 @@ def test_a_log_without_a_synced_entry_is_detected_and_fetched(cluster: InProcess
 
 
 def test_a_project_without_a_majority_is_unavailable_on_every_node(cluster: InProcessCluster) -> None:  # K72
-    project, other = cluster.project(), cluster.project()
+    project = cluster.project()
+    other = cluster.project()
     write(cluster, "a", project, "one")
     for node in "bc":
         texts(cluster, node, project, "?level=strict")

@@ -128,7 +128,8 @@ def test_a_published_snapshot_has_the_same_url_on_every_node(
 
 
 def test_a_follower_with_a_different_byte_fetches_the_project_again(cluster: InProcessCluster) -> None:  # K76, K71
-    project, node = long_row_project(cluster), followers(cluster)[0]
+    project = long_row_project(cluster)
+    node = followers(cluster)[0]
     flip(cluster, node, project)
     write(cluster, "a", project, "one", row="n", counter=2)
     assert publish(cluster, project) == 200
@@ -140,7 +141,8 @@ def test_a_follower_with_a_different_byte_fetches_the_project_again(cluster: InP
 
 
 def test_a_snapshot_reveals_a_damaged_page_of_a_follower(cluster: InProcessCluster) -> None:  # K84, L213
-    project, node = long_row_project(cluster), followers(cluster)[0]
+    project = long_row_project(cluster)
+    node = followers(cluster)[0]
     flip(cluster, node, project)
     path = cluster.folder / node / "projects" / project / "data.db"
     with path.open("r+b") as file:  # without updating the checksum
@@ -156,7 +158,8 @@ def test_a_snapshot_reveals_a_damaged_page_of_a_follower(cluster: InProcessClust
 
 
 def test_a_leader_with_a_different_byte_publishes_no_snapshot(cluster: InProcessCluster) -> None:  # K76, K71
-    project, node = long_row_project(cluster), leader(cluster)
+    project = long_row_project(cluster)
+    node = leader(cluster)
     flip(cluster, node, project)
     write(cluster, "a", project, "one", row="n", counter=2)
     assert publish(cluster, project) == 503
@@ -181,7 +184,8 @@ def test_nodes_rebuild_their_files_if_no_two_are_identical(cluster: InProcessClu
 
 
 def test_snapshots_of_another_sqlite_build_are_not_compared(cluster: InProcessCluster) -> None:  # K77
-    project, node = long_row_project(cluster), followers(cluster)[0]
+    project = long_row_project(cluster)
+    node = followers(cluster)[0]
     flip(cluster, node, project)
     found = cluster.run(node, open_project(cluster, node, project))
     found.snapshots._publisher.sqlite_build = bytes(8)
@@ -195,7 +199,9 @@ def test_snapshots_of_another_sqlite_build_are_not_compared(cluster: InProcessCl
 
 
 def test_snapshots_are_compared_only_between_equal_builds() -> None:  # K77
-    one, two, other = b"build--1" + b"x", b"build--1" + b"y", b"build--2" + b"y"
+    one = b"build--1" + b"x"
+    two = b"build--1" + b"y"
+    other = b"build--2" + b"y"
     rows = {7: b"rows"}
     assert verdict(rows | {-5: one}, rows | {-5: two}, rows | {-5: two}, seq=-5) == "differs"
     assert verdict(rows | {-5: one}, rows | {-5: other}, rows | {-5: two}, seq=-5) == "agrees"
@@ -205,7 +211,8 @@ def test_snapshots_are_compared_only_between_equal_builds() -> None:  # K77
 
 
 def test_the_newest_snapshot_is_compared() -> None:  # K76
-    x, y = b"build--1x", b"build--1y"
+    x = b"build--1x"
+    y = b"build--1y"
     digests = [{9: b"r", -5: y, -7: y}, {9: b"r", -5: x, -7: x}, {9: b"r", -7: x}]
     assert vote("a", dict(zip("abc", digests, strict=True)), 3, -5) == ReplicaVote("differs", frozenset("bc"))
     assert verdict({9: b"r"}, {9: b"r", -7: x}, {9: b"r", -7: x}, seq=-7) == "agrees"

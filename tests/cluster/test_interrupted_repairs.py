@@ -55,7 +55,9 @@ def test_a_node_killed_during_a_repair_never_serves_a_partial_project(
     project = cluster.project()
     for counter, text in enumerate(("one", "x" * PAGE_BYTES, "y" * PAGE_BYTES), 1):
         write(cluster, "a", project, text, row=f"r{counter}", counter=counter)
-    node, folder, killed = followers(cluster)[0], cluster.folder, tmp_path / "killed"
+    node = followers(cluster)[0]
+    folder = cluster.folder
+    killed = tmp_path / "killed"
     texts(cluster, node, project, "?level=strict")
     trim(cluster, *"abc")
     corrupt(cluster, node, project, log=True)

@@ -22,7 +22,8 @@ def test_a_new_leader_is_ready_after_loading_its_contracts(
 ) -> None:  # K78
     (tmp_path / "contracts").mkdir()
     (tmp_path / "contracts" / "notes.schema.json").write_text(json.dumps({"$id": "notes", **NOTES}))
-    proceed, put = threading.Event(), ContractRegistry.put
+    proceed = threading.Event()
+    put = ContractRegistry.put
 
     async def late(self: ContractRegistry, *args: Any) -> Any:
         while not proceed.is_set():
@@ -41,9 +42,13 @@ def test_a_new_leader_is_ready_after_loading_its_contracts(
 
 def test_a_node_reads_its_own_writes_even_with_slow_threads(tmp_path: Path) -> None:  # K56
     with in_process_cluster(tmp_path) as created:
-        project, first, other = created.project(), leader(created), followers(created)[0]
-        put, take = created.node(first).cluster.put, created.node(other).cluster.on_record
-        proceed, arrives = threading.Event(), threading.Event()
+        project = created.project()
+        first = leader(created)
+        other = followers(created)[0]
+        put = created.node(first).cluster.put
+        take = created.node(other).cluster.on_record
+        proceed = threading.Event()
+        arrives = threading.Event()
 
         def put_and_pause(*args: Any, **named: Any) -> None:
             put(*args, **named)

@@ -131,7 +131,8 @@ def test_a_wiped_raft_node_rejoins_as_a_new_member(cluster: RealCluster) -> None
 
 
 def test_a_node_with_rolled_back_files_does_not_participate(cluster: RealCluster) -> None:  # K23
-    node, failure = other(cluster, cluster.leader()), None
+    node = other(cluster, cluster.leader())
+    failure = None
     for attempt in count():  # A new leader may not know what the node had acknowledged.
         owner, lost = start_from_old_files(cluster, node, b"%d" % attempt)
         owner.wait(lambda owner=owner, lost=lost: owner.failure is not None or lost in owner.payloads[-1:])  # type: ignore[misc]
@@ -146,8 +147,10 @@ def start_from_old_files(cluster: RealCluster, node: int, attempt: bytes) -> tup
     """Start a node with files from before a write that it has acknowledged. Returns the owner and that write.
 
     Each attempt needs a unique payload, because a restarted node receives all records again."""
-    folder, older = cluster.folder / cluster.members[node].id, cluster.folder / f"older-{attempt.decode()}"
-    before, after = b"before " + attempt, b"after " + attempt
+    folder = cluster.folder / cluster.members[node].id
+    older = cluster.folder / f"older-{attempt.decode()}"
+    before = b"before " + attempt
+    after = b"after " + attempt
     cluster.write(before)
     cluster.wait_for_record(before, node)
     cluster.handles.pop(node).stop()
@@ -189,7 +192,8 @@ def test_a_leadership_transfer_loses_no_write(cluster: RealCluster) -> None:  # 
 
 def test_status_requests_do_not_disturb_proposals(cluster: RealCluster) -> None:  # K1
     leader = cluster.leader()
-    handle, owner = cluster.handles[leader], cluster.owners[leader]
+    handle = cluster.handles[leader]
+    owner = cluster.owners[leader]
     found: list[list[Future[Proposal]]] = []
 
     def propose(name: int) -> None:
@@ -226,7 +230,8 @@ def test_a_leader_without_a_majority_answers_no_read_barrier(cluster: RealCluste
         if place != leader:
             cluster.kill(place)
     handle = cluster.handles[leader]
-    barrier, write = handle.read_barrier(True), handle.propose(b"never known")
+    barrier = handle.read_barrier(True)
+    write = handle.propose(b"never known")
     with pytest.raises(RaftNotLeader):
         barrier.result(TIMEOUT)
     assert write.result(TIMEOUT) in ("unknown", "not_leader")
@@ -241,7 +246,8 @@ def test_an_owner_that_raises_ends_its_port(tmp_path: Path) -> None:  # K7
     with RealCluster(tmp_path, nodes=1) as cluster:
         cluster.leader()
         cluster.handles[0].stop()
-        handle, owner = RaftClient(cluster.setup(0)), FailingOwner()
+        handle = RaftClient(cluster.setup(0))
+        owner = FailingOwner()
         handle.start(owner)
         owner.wait(lambda: handle.role.leader)
         assert handle.propose(b"x").result(TIMEOUT) == "unknown"
@@ -261,10 +267,8 @@ def test_a_used_port_and_a_damaged_journal_are_reported(tmp_path: Path) -> None:
     with RealCluster(tmp_path, nodes=1) as cluster:
         for _ in range(30):
             cluster.write(b"x" * 100)
-        second, owner = (
-            RaftClient(msgspec.structs.replace(cluster.setup(0), folder=tmp_path / "another")),
-            RecordingOwner(),
-        )
+        second = RaftClient(msgspec.structs.replace(cluster.setup(0), folder=tmp_path / "another"))
+        owner = RecordingOwner()
         second.start(owner)
         owner.wait(lambda: owner.failure is not None)
         assert owner.failure is not None and "in use" in owner.failure
@@ -374,7 +378,8 @@ def test_a_paused_leader_is_replaced_and_notified(tmp_path: Path) -> None:  # K6
         paused = cluster.handles.pop(first)
         assert paused.pid is not None
         os.kill(paused.pid, signal.SIGSTOP)
-        stale, lost = paused.read_barrier(False), paused.propose(b"lost or not")
+        stale = paused.read_barrier(False)
+        lost = paused.propose(b"lost or not")
         cluster.leader()
         cluster.write(b"meanwhile")
         os.kill(paused.pid, signal.SIGCONT)
@@ -390,7 +395,8 @@ class Writer(threading.Thread):
 
     def __init__(self, cluster: RealCluster, name: str) -> None:
         super().__init__(daemon=True)
-        self._cluster, self._prefix = cluster, name.encode()
+        self._cluster = cluster
+        self._prefix = name.encode()
         self.acked: list[bytes] = []
         self.stopping = threading.Event()
 

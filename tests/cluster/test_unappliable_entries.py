@@ -60,7 +60,8 @@ def poison(cluster: InProcessCluster, project: str, body: Callable[[int, int], b
         held = node.catalog.own if project == CATALOG_ID else await open_project(cluster, leader, project)
         assert held is not None
         await held.apply_delivered(lambda: False)
-        position, rows = held.position, PipelineInternals(held).row_digest.to_bytes(16, "big")
+        position = held.position
+        rows = PipelineInternals(held).row_digest.to_bytes(16, "big")
         item = ProposedEntry(
             project, held.epoch, b"t" * 16, position.seq, position.digest[:DIGEST_BYTES], rows, position.seq + 1,
             "commits", position.version + 1, body(position.seq + 1, position.version + 1),
@@ -90,7 +91,8 @@ def assert_quarantined(cluster: InProcessCluster, project: str) -> None:
 
 @pytest.mark.parametrize("what", POISON)
 def test_an_unappliable_entry_quarantines_only_its_project(cluster: InProcessCluster, what: str) -> None:  # K87
-    project, other = cluster.project(), cluster.project()
+    project = cluster.project()
+    other = cluster.project()
     ended = record_exits(cluster)
     write(cluster, "a", project, "one")
     poison(cluster, project, entry(POISON[what]))
@@ -102,7 +104,8 @@ def test_an_unappliable_entry_quarantines_only_its_project(cluster: InProcessClu
 
 @pytest.mark.parametrize("body", [b"", b"\x93\x01", b"\x80\x04K\x01.", msgpack.packb([2, "commits", 3, 2, 1, [], []])])
 def test_an_unreadable_entry_quarantines_only_its_project(cluster: InProcessCluster, body: bytes) -> None:  # K87
-    project, other = cluster.project(), cluster.project()
+    project = cluster.project()
+    other = cluster.project()
     ended = record_exits(cluster)
     write(cluster, "a", project, "one")
     poison(cluster, project, lambda seq, version: body)
@@ -112,7 +115,8 @@ def test_an_unreadable_entry_quarantines_only_its_project(cluster: InProcessClus
 
 
 def test_a_cluster_restarts_despite_an_unappliable_entry(cluster: InProcessCluster) -> None:  # K87
-    project, other = cluster.project(), cluster.project()
+    project = cluster.project()
+    other = cluster.project()
     write(cluster, "a", project, "one")
     write(cluster, "a", other, "one")
     poison(cluster, project, entry(POISON["missing row"]))
@@ -130,7 +134,8 @@ def test_a_cluster_restarts_despite_an_unappliable_entry(cluster: InProcessClust
 
 
 def test_a_node_keeps_running_if_a_fetched_project_cannot_be_opened(cluster: InProcessCluster) -> None:  # K87
-    project, other = cluster.project(), cluster.project()
+    project = cluster.project()
+    other = cluster.project()
     write(cluster, "a", project, "one")
     write(cluster, "a", other, "one")
     poison(cluster, project, entry(POISON["missing row"]))
@@ -164,7 +169,8 @@ def test_a_mutation_that_crashes_its_dry_run_stops_no_node(
             raise KeyError("poison")
         return run(self, mutations, **how)
 
-    project, other = cluster.project(), cluster.project()
+    project = cluster.project()
+    other = cluster.project()
     ended = record_exits(cluster)
     monkeypatch.setattr(DryRun, "run", breaks)
     assert cluster["b"].http.post(f"/v1/projects/{project}/mutations", json=push("poison")).status_code == 503

@@ -78,7 +78,8 @@ def public_names(place: str, connection: Connection) -> set[str]:
 def test_every_name_of_sqlite3_exists_or_is_listed_as_missing(url: str, place: str) -> None:  # D9
     connection = connect(url, timeout=TIMEOUT)
     said = {name.removeprefix(f"{place}.") for name in left_out() if (f"{place}." in name) == bool(place)}
-    ours, newest = public_names(place, connection), set(NEWEST[place].split())
+    ours = public_names(place, connection)
+    newest = set(NEWEST[place].split())
     assert newest - ours == said & newest and not said - newest
     connection.close()
 
@@ -229,7 +230,8 @@ DIFFERENT_ERRORS = {("OperationalError", "ProgrammingError"), ("InterfaceError",
 
 @pytest.mark.parametrize("play", PLAYS)
 def test_the_driver_behaves_like_sqlite3(url: str, play: str) -> None:  # D9
-    theirs, ours = sqlite3.connect(":memory:"), connect(url, timeout=TIMEOUT)
+    theirs = sqlite3.connect(":memory:")
+    ours = connect(url, timeout=TIMEOUT)
     theirs.execute("CREATE TABLE note(id TEXT PRIMARY KEY, text TEXT)")
     try:
         expected = PLAYS[play](sqlite3, theirs)

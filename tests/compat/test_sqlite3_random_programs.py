@@ -111,7 +111,8 @@ class ProgramGenerator:
         return self._run("INSERT INTO c(a, n) VALUES (?, ?)", [self.one((None, 1, 2, 3, 99)), self.one(TEXTS)])
 
     def other(self) -> Step:
-        key, value = self.one(("k", "K", "ü", "")), self.one((1, "1", 2**62, "é"))
+        key = self.one(("k", "K", "ü", ""))
+        value = self.one((1, "1", 2**62, "é"))
         found: Step = self.one((
             self._run('INSERT INTO "ö d" VALUES (?, ?)', [key, value]),
             self._run('SELECT "the value", typeof("the value") FROM "ö d" WHERE k = ? ORDER BY 2, 1', [key]),
@@ -132,7 +133,8 @@ class ProgramGenerator:
                 "id = id",
             )
         )
-        verb, where = self.one(("UPDATE", "UPDATE", "UPDATE OR IGNORE", "UPDATE OR REPLACE")), self.one(CONDITIONS)
+        verb = self.one(("UPDATE", "UPDATE", "UPDATE OR IGNORE", "UPDATE OR REPLACE"))
+        where = self.one(CONDITIONS)
         tail = self.one(("", "", " RETURNING id"))
         sql = f"{verb} a SET {what} WHERE {where}{tail}"
         return self._run(sql, [self.value()] if "?1" in sql else [])
@@ -142,7 +144,8 @@ class ProgramGenerator:
         return self._run(sql + self.one(("", " RETURNING id")))
 
     def select(self) -> Step:
-        where, wanted = self.one(CONDITIONS), ", ".join(self.one(EXPRESSIONS) for _ in range(self.one((1, 2, 3))))
+        where = self.one(CONDITIONS)
+        wanted = ", ".join(self.one(EXPRESSIONS) for _ in range(self.one((1, 2, 3))))
         sql = self.one((
             f"SELECT {wanted} FROM a WHERE {where} ORDER BY id",
             "SELECT a.id, c.n FROM a LEFT JOIN c ON c.a = a.id ORDER BY a.id, c.id",
@@ -210,7 +213,8 @@ def server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[ServerThread]:
 
 def both(server: ServerThread) -> tuple[sqlite3.Connection, Connection]:
     made = server.http.post("/v1/projects", json={"name": secrets.token_hex(8)}).json()["id"]
-    theirs, ours = sqlite3.connect(":memory:"), connect(f"sharelite://127.0.0.1:{server.port}/{made}", timeout=TIMEOUT)
+    theirs = sqlite3.connect(":memory:")
+    ours = connect(f"sharelite://127.0.0.1:{server.port}/{made}", timeout=TIMEOUT)
     theirs.execute("PRAGMA foreign_keys = ON")
     theirs.execute("PRAGMA recursive_triggers = ON")
     for sql in TABLES:

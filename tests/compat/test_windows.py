@@ -64,7 +64,8 @@ def test_two_browsers_continue_after_the_server_was_killed(tmp_path: Path) -> No
     with WindowsServer(tmp_path / "数据", "--contracts", contracts) as server, sync_playwright() as playwright:
         server.create("Hello", "todo")
         browser = playwright.chromium.launch(executable_path=find(), args=list(FLAGS))
-        ada, bob = browser.new_page(), browser.new_page()
+        ada = browser.new_page()
+        bob = browser.new_page()
         for page in (ada, bob):
             page.set_default_timeout(TIMEOUT * 1000)
             page.context.grant_permissions(["local-network-access"])  # a routed page does not count as local
@@ -102,7 +103,8 @@ def power_off() -> None:
 
 
 def test_a_service_starts_at_boot_and_stops_on_request(tmp_path: Path) -> None:  # X4
-    port, log = free_port(), tmp_path / "日志.log"
+    port = free_port()
+    log = tmp_path / "日志.log"
     serve = [windows_path(windows.SHARELITE), "serve", windows_path(tmp_path / "data"), "--port", str(port)]
     command = subprocess.list2cmdline([*serve, "--windows-service", windows_path(log)])
 

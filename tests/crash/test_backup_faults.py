@@ -39,7 +39,9 @@ class FailingStore:
     """A store that fails at the n-th write or deletion."""
 
     def __init__(self, backup: ObjectStore, last: int) -> None:
-        self._backup, self.left, self.address = backup, last, backup.address
+        self._backup = backup
+        self.left = last
+        self.address = backup.address
 
     def _take(self) -> None:
         self.left -= 1
@@ -222,7 +224,8 @@ def test_a_different_log_does_not_overwrite_the_backup(two_versions: TwoVersions
     before = backup.get(index_key(two_versions.project))
     with pytest.raises(BackupConflict, match="is at entry .* is this data directory an older copy"):
         two_versions.upload(backup, 2)
-    uploader, catalog = two_versions.uploader(backup, 3), str(two_versions.folder / "at3" / "catalog")
+    uploader = two_versions.uploader(backup, 3)
+    catalog = str(two_versions.folder / "at3" / "catalog")
     uploader.upload(UploadTask(CATALOG_ID, catalog, "catalog"))
     with pytest.raises(BackupConflict, match="is a different project in the backup"):
         uploader.upload(UploadTask(two_versions.project, catalog, "Plan"))

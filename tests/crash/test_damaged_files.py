@@ -67,7 +67,9 @@ def damage(path: Path, how: Callable[[bytearray], None]) -> None:
 
 def sql_for(server: ServerThread, id: str) -> Sql:
     sql = object.__new__(Sql)
-    sql.server, sql.project, sql.address = server, id, f"/v1/projects/{id}/sql"
+    sql.server = server
+    sql.project = id
+    sql.address = f"/v1/projects/{id}/sql"
     return sql
 
 

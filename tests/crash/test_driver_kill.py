@@ -74,7 +74,8 @@ def start_in_background(killer: threading.Thread, server: RunningServer) -> None
 def test_the_driver_reports_the_true_outcome_if_the_server_is_killed_during_a_commit(
     server: RunningServer, ann: Connection
 ) -> None:  # D6, Q12
-    rng, outcome = random.Random(3), {}
+    rng = random.Random(3)
+    outcome = {}
     for number in range(5):
         name = f"round{number}"
         for phase in ("begin", "write", "savepoint", "many"):

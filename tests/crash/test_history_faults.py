@@ -47,7 +47,8 @@ def history_scenario(steps: Steps, at: int) -> Scenario:
         rome = catalog.projects.by_name("Rome")
         assert rome is not None
         async with catalog.hold(rome.id) as project:
-            steps.count, steps.at = 0, at
+            steps.count = 0
+            steps.at = at
             await project.history.name_version("good", "ann", 2)
             await project.history.rollback(2, "ann")
         await catalog.fork(rome.id, 2, "Bern", "ann")
@@ -86,7 +87,8 @@ def test_forks_and_restores_are_atomic_if_the_process_is_killed(
     before: Path, tmp_path: Path, stride: int
 ) -> None:  # H19
     found: list[list[Any]] = []
-    step, killed = random.randrange(1 - stride, 1), True
+    step = random.randrange(1 - stride, 1)
+    killed = True
     while killed:
         step += stride
         data = tmp_path / str(step)
@@ -108,10 +110,12 @@ def test_forks_and_restores_are_atomic_if_the_process_is_killed(
 
 @pytest.mark.parametrize("stride", [7, pytest.param(1, marks=pytest.mark.long)])
 def test_forks_and_restores_are_atomic_on_a_full_disk(before: Path, tmp_path: Path, stride: int) -> None:  # H19
-    step, hit = random.randrange(1 - stride, 1), True
+    step = random.randrange(1 - stride, 1)
+    hit = True
     while hit:
         step += stride
-        data, steps = tmp_path / f"{step}", Steps(fault="full")
+        data = tmp_path / f"{step}"
+        steps = Steps(fault="full")
         shutil.copytree(before, data)
 
         async def scenario(catalog: Catalog, snapshot_stores: SnapshotStores) -> None:

@@ -104,7 +104,8 @@ def _assert_intact(folder: Path, pipeline: Any) -> None:
 @pytest.mark.parametrize("part", [0, *[pytest.param(part, marks=pytest.mark.long) for part in range(1, 20)]])
 def test_a_power_loss_loses_no_acknowledged_mutation(workload: Workload, part: int, tmp_path: Path) -> None:  # L1
     rng = random.Random(part)
-    remains, done = DiskState(), 0
+    remains = DiskState()
+    done = 0
     for moment in sorted(rng.randint(workload.started, len(workload.disk.steps)) for _ in range(250)):
         remains.take(workload.disk.steps[done:moment])
         done = moment

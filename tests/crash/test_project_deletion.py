@@ -40,7 +40,8 @@ class StepwiseRemoval(FaultyFiles):
 
 def run(folder: Path, scenario: Scenario, custom_files: Files | None = None) -> Any:
     async def main() -> Any:
-        pool, files = ThreadPoolExecutor(4), custom_files or Files()
+        pool = ThreadPoolExecutor(4)
+        files = custom_files or Files()
         snapshot_stores = SnapshotStores(files, folder, InProcessChunkMaker())
         catalog = Catalog(files, folder, workers_on(pool), SingleNode(), {}, snapshot_stores)
         await catalog.start()
@@ -110,7 +111,8 @@ def deleting(steps: Steps, at: int) -> Scenario:
         assert rome is not None
         async with catalog.hold(rome.id):
             pass  # The project is open and idle.
-        steps.count, steps.at = 0, at
+        steps.count = 0
+        steps.at = at
         await catalog.delete(rome.id, "ann")
         snapshot_stores.sweep()
 
@@ -120,7 +122,8 @@ def deleting(steps: Steps, at: int) -> Scenario:
 @pytest.mark.parametrize("stride", [5, pytest.param(1, marks=pytest.mark.long)])
 def test_a_deletion_killed_at_any_step_is_atomic(before: Path, tmp_path: Path, stride: int) -> None:  # L11
     found: list[bool] = []
-    step, killed = random.randrange(1 - stride, 1), True
+    step = random.randrange(1 - stride, 1)
+    killed = True
     while killed:
         step += stride
         data = tmp_path / str(step)
@@ -143,10 +146,12 @@ def test_a_deletion_killed_at_any_step_is_atomic(before: Path, tmp_path: Path, s
 @pytest.mark.parametrize("stride", [5, pytest.param(1, marks=pytest.mark.long)])
 @pytest.mark.parametrize("once", [True, False])
 def test_a_deletion_on_a_full_disk_is_atomic(before: Path, tmp_path: Path, once: bool, stride: int) -> None:  # L11, L25
-    step, hit = random.randrange(1 - stride, 1), True
+    step = random.randrange(1 - stride, 1)
+    hit = True
     while hit:
         step += stride
-        data, steps = tmp_path / f"{step}", Steps(fault="full", once=once)
+        data = tmp_path / f"{step}"
+        steps = Steps(fault="full", once=once)
         shutil.copytree(before, data)
 
         async def scenario(catalog: Catalog, snapshot_stores: SnapshotStores) -> None:
@@ -166,14 +171,17 @@ def test_a_deletion_on_a_full_disk_is_atomic(before: Path, tmp_path: Path, once:
 
 @pytest.mark.parametrize("stride", [5, pytest.param(1, marks=pytest.mark.long)])
 def test_a_creation_on_a_full_disk_does_not_block_the_name(before: Path, tmp_path: Path, stride: int) -> None:  # L25
-    step, hit = random.randrange(1 - stride, 1), True
+    step = random.randrange(1 - stride, 1)
+    hit = True
     while hit:
         step += stride
-        data, steps = tmp_path / f"{step}", Steps(fault="full")
+        data = tmp_path / f"{step}"
+        steps = Steps(fault="full")
         shutil.copytree(before, data)
 
         async def scenario(catalog: Catalog, snapshot_stores: SnapshotStores) -> None:
-            steps.count, steps.at = 0, step  # noqa: B023
+            steps.count = 0  # noqa: B023
+            steps.at = step  # noqa: B023
             try:
                 await catalog.create("Oslo", SCENE, "ann")
             except (ShareliteError, OSError):

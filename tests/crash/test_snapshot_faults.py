@@ -98,14 +98,16 @@ def test_publishing_a_snapshot_is_atomic_if_killed_at_any_step(
 def test_publishing_a_snapshot_recovers_from_a_full_disk(
     edited_project: Path, tmp_path: Path, once: bool, stride: int
 ) -> None:  # I15
-    step, hit = random.randrange(1 - stride, 1), True
+    step = random.randrange(1 - stride, 1)
+    hit = True
     while hit:
         step += stride
         folder = tmp_path / f"{step}-{once}"
         shutil.copytree(edited_project, folder)
         steps = Steps(fault="full", once=once)
         here = reopen(folder, FaultyFiles(steps))
-        steps.count, steps.at = 0, step
+        steps.count = 0
+        steps.at = step
         pinned = None
         try:
             pinned = here.publisher.prepare()
@@ -220,7 +222,8 @@ def test_a_chunk_is_kept_while_any_snapshot_uses_it(tmp_path: Path) -> None:  # 
         first = here.publish()
         here.write(3, 1)
         second = here.publish()
-        chunks, snapshots = here.publisher.chunks, here.publisher.snapshots
+        chunks = here.publisher.chunks
+        snapshots = here.publisher.snapshots
         later = 1e12
         assert chunks.sweep(snapshots.all_chunks(), now=later) == 0
         snapshots.retire(snapshots.names()[0])
@@ -284,10 +287,8 @@ def test_reading_a_snapshot_delays_its_deletion(tmp_path: Path) -> None:  # I11
         first = here.publish()
         here.write(1, 1)
         here.publish()
-        snapshots, strict = (
-            here.publisher.snapshots,
-            SnapshotPolicy(keep_unread_seconds=0.0, keep_read_seconds=0.0, max_snapshots=0),
-        )
+        snapshots = here.publisher.snapshots
+        strict = SnapshotPolicy(keep_unread_seconds=0.0, keep_read_seconds=0.0, max_snapshots=0)
         with snapshots.reading(first):
             assert snapshots.retire_old(strict, 1e12) == []
         assert [name.version for name in snapshots.retire_old(strict, 1e12)] == [2]

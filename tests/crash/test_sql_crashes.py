@@ -128,7 +128,8 @@ def steps(ann: SqlSocket, id: list[Any], name: str) -> Iterator[Callable[[], obj
 def test_a_transaction_is_atomic_if_the_server_or_the_connection_ends(tmp_path: Path, end: str) -> None:  # Q12
     with RunningServer(tmp_path / "data") as server:
         project = server.create("in the middle", SCENE)
-        counter, client = 0, secrets.token_hex(16)
+        counter = 0
+        client = secrets.token_hex(16)
         for phase in range(2, 7):
             for delay in (0.0, 0.002) if phase == 5 else (0.001,):
                 counter += 1

@@ -87,7 +87,8 @@ def test_each_role_has_exactly_its_permissions(
 
 def test_responses_do_not_reveal_whether_a_private_project_exists(secured: ServerWithKeys) -> None:  # P6
     eve = secured.make("eve", {"other": "owner"})
-    there, not_there = secured.project(), "0" * 32
+    there = secured.project()
+    not_there = "0" * 32
     for token in (eve, None):
         headers = {"authorization": f"Bearer {token}"} if token else {}
         answers = {
@@ -144,7 +145,8 @@ def test_a_token_sees_the_contracts_of_projects_that_it_may_read(secured: Server
     for version in (NOTES, {**NOTES, "title": "newer"}):
         assert secured.http.put("/v1/contracts/secret", json=version).status_code == 201
     assert secured.http.post("/v1/projects", json={"name": "shared", "contract": "secret"}).status_code == 201
-    eve, ada = secured.make("eve", {"eve-*": "owner"}), secured.make("ada", {"shared": "reader"})
+    eve = secured.make("eve", {"eve-*": "owner"})
+    ada = secured.make("ada", {"shared": "reader"})
 
     def seen(token: str) -> list[str]:
         answer = httpx.get(f"{secured.url}/v1/contracts", headers={"authorization": f"Bearer {token}"})
@@ -307,7 +309,8 @@ def test_the_client_id_of_a_reader_who_becomes_an_editor_is_reserved(secured: Se
 
 def test_public_projects_are_readable_without_a_token(tmp_path: Path) -> None:  # P9
     with ServerWithKeys(tmp_path, public=["show-*"]) as server:
-        visible, hidden = server.project("show-1"), server.project("hidden")
+        visible = server.project("show-1")
+        hidden = server.project("hidden")
         assert server.status("GET", f"/v1/projects/{visible}/db", None) == 200
         assert server.status("GET", f"/v1/projects/{hidden}/db", None) == 401
         assert server.status("POST", f"/v1/projects/{visible}/mutations", None, **EDIT) == 401
@@ -433,7 +436,8 @@ def test_a_stopped_project_makes_the_server_unready_until_it_reopens(tmp_path: P
                 PipelineInternals(project).break_log()
                 push = {"id": ["a" * 32, 1], "changes": [["i", "note", ["a"], {}]]}
                 written = await http.post(f"/v1/projects/{created}/mutations", json=push)
-                unready, figures = await http.get("/readyz"), await http.get("/metrics")
+                unready = await http.get("/readyz")
+                figures = await http.get("/metrics")
             again = await http.post(f"/v1/projects/{created}/mutations", json=push)
             return [written, unready, figures, again, await http.get("/readyz")]
 

@@ -104,7 +104,8 @@ def test_a_project_is_restored_in_place_and_its_clients_continue(server: ServerT
 def test_a_feed_ends_when_its_project_is_restored(server: ServerThread) -> None:  # W13
     project = server.project()
     write_three_versions(server, project)
-    address, live = f"/v1/projects/{project}/commits", {"accept": "text/event-stream"}
+    address = f"/v1/projects/{project}/commits"
+    live = {"accept": "text/event-stream"}
     url = f"sharelite://127.0.0.1:{server.port}/{project}"
 
     async def follow() -> None:  # D10
@@ -188,7 +189,8 @@ def test_a_project_can_be_restored_as_a_new_one(server: ServerThread) -> None:  
 
 
 def test_restoring_as_a_new_project_does_not_change_the_backup(tmp_path: Path) -> None:  # A5, A6
-    kept, aside = tmp_path / "kept", tmp_path / "aside"
+    kept = tmp_path / "kept"
+    aside = tmp_path / "aside"
     with ServerThread(tmp_path / "data", backup=str(kept), backup_policy=FAST_BACKUP) as server:
         project = server.project("Plan")
         write_three_versions(server, project)

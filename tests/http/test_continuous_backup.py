@@ -90,7 +90,8 @@ def test_a_short_lived_project_leaves_no_pending_backup(
     server: ServerThread, monkeypatch: pytest.MonkeyPatch
 ) -> None:  # A2
     monkeypatch.setattr(backup_scheduler, "LIST_SECONDS", 3600.0)
-    sent, unsent = server.project(), server.project()
+    sent = server.project()
+    unsent = server.project()
     note(server, sent, "one")
     wait_for_backup(backup_of(server), sent, 2)
     note(server, unsent, "one")
@@ -121,7 +122,8 @@ def test_a_missed_deletion_is_found_after_a_restart(tmp_path: Path, monkeypatch:
     monkeypatch.setattr(backup_scheduler, "FIRST_SWEEP_SECONDS", 0.0)
     backup = open_backup(str(tmp_path / "kept"))
     with ServerThread(tmp_path / "data", backup=str(tmp_path / "kept"), backup_policy=FAST_BACKUP) as server:
-        deleted, stays = server.project(), server.project()
+        deleted = server.project()
+        stays = server.project()
         wait_for_backup(backup, deleted, 1)
         wait_for_backup(backup, stays, 1)
     backup.put(index_key("f" * 32), encode(BackupIndex(1, "f" * 32, "of another server", "e")))
@@ -159,8 +161,10 @@ def test_the_rows_of_an_idle_project_are_dropped_and_rebuilt_on_use(
     tmp_path: Path, caplog: pytest.LogCaptureFixture
 ) -> None:  # A16
     caplog.set_level("INFO")
-    policy, limits = BackupPolicy(quiet_seconds=0.05, max_lag_seconds=1.0, idle_days=0.0), Limits(idle_seconds=0.5)
-    place, data = tmp_path / "kept", tmp_path / "data"
+    policy = BackupPolicy(quiet_seconds=0.05, max_lag_seconds=1.0, idle_days=0.0)
+    limits = Limits(idle_seconds=0.5)
+    place = tmp_path / "kept"
+    data = tmp_path / "data"
     with ServerThread(data, backup=str(place), backup_policy=policy, snapshots=SNAPSHOTS, limits=limits) as server:
         project = server.project()
         note(server, project, "one")

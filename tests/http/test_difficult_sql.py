@@ -71,7 +71,8 @@ def shell(server: ServerThread, *args: str, script: str = "") -> str:
 def test_names_cannot_inject_sql(own: Sql, name: str) -> None:  # Q7, Q17, D11
     own.run("CREATE TABLE note(id INTEGER PRIMARY KEY, text TEXT)")
     own.run("INSERT INTO note(text) VALUES ('stays')")
-    table, column = quoted(name), quoted(name + "c")
+    table = quoted(name)
+    column = quoted(name + "c")
     own.run(f"CREATE TABLE {table}({column} INTEGER PRIMARY KEY, b TEXT NOT NULL, UNIQUE(b))")
     assert own.run({"sql": f"INSERT INTO {table}(b) VALUES (?) RETURNING {column}", "params": [name]})[0]["rows"] == [
         [1]

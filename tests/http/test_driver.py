@@ -500,7 +500,8 @@ def test_an_invalid_ha_statement_is_reported(ann: Connection, sql: str, paramete
 
 
 def test_a_prepared_write_retried_at_another_host_is_applied_once(ann: Connection, bob: Connection) -> None:  # D6
-    one, other = socket_of(ann), socket_of(bob)
+    one = socket_of(ann)
+    other = socket_of(bob)
     one.prepare("SELECT 1")
     name = [secrets.token_hex(16), 1]
     numbers = [wire.prepare(INSERT).number for wire in (one, other)]

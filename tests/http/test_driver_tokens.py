@@ -90,7 +90,8 @@ def behind_tls(port: int, pem: Path) -> Iterator[int]:
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
     context.load_cert_chain(pem)
     at: list[int] = []
-    ready, stop = threading.Event(), threading.Event()
+    ready = threading.Event()
+    stop = threading.Event()
 
     async def pipe(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         try:
@@ -160,7 +161,8 @@ def test_the_dialect_takes_the_same_certificate(server: ServerThread, tmp_path: 
 
 
 def test_an_untrusted_certificate_is_rejected_at_once(server: ServerThread, tmp_path: Path) -> None:  # D19
-    mine, other = certificate(tmp_path / "mine.pem"), certificate(tmp_path / "other.pem", "127.0.0.9")
+    mine = certificate(tmp_path / "mine.pem")
+    other = certificate(tmp_path / "other.pem", "127.0.0.9")
     with behind_tls(server.port, mine) as port, behind_tls(server.port, other) as misnamed:
         for address in (
             f"127.0.0.1:{port}/plan",
@@ -214,7 +216,8 @@ def test_a_lost_answer_is_not_replaced_by_the_rejection_of_an_expired_token(tmp_
     owner = issue(load_keys(path).keys["main"], "main", "root", {"*": "owner"}, 600)
     with ServerThread(tmp_path / "data", keys=path, token=owner) as guarded:
         assert guarded.http.post("/v1/projects", json={"name": "plan", "contract": SCENE}).status_code == 201
-        url, tokens = f"sharelite://127.0.0.1:{guarded.port}/plan", [owner]
+        url = f"sharelite://127.0.0.1:{guarded.port}/plan"
+        tokens = [owner]
         ann = sharelite.connect(url, timeout=TIMEOUT, token=lambda: tokens.pop() if tokens else "expired")
         ann.execute(INSERT, ("a", "x"))
         lose_next_response(ann)

@@ -18,7 +18,8 @@ from tests.support.server_thread import ServerThread
 
 #: The client's tests use the same vectors (client-js/test/unit/rights.test.ts).
 KNOWN: dict[str, Any] = json.loads((VECTORS / "edits.json").read_text())
-PLAN, ROWS = KNOWN["contract"], KNOWN["rows"]
+PLAN = KNOWN["contract"]
+ROWS = KNOWN["rows"]
 EDITS: dict[str, list[str]] = {**KNOWN["edits"], "rita": []}
 
 

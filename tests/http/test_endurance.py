@@ -31,7 +31,10 @@ class User:
     """A user with a project of one row, and a SQL connection to it."""
 
     def __init__(self, server: RunningServer, project: str, sql: SqlSocket) -> None:
-        self.server, self.project, self.sql, self.path = server, project, sql, f"/v1/projects/{project}"
+        self.server = server
+        self.project = project
+        self.sql = sql
+        self.path = f"/v1/projects/{project}"
         sql.run("INSERT INTO item(id, text) VALUES ('a', 'first')")
 
     def request(self, method: str, path: str, body: object = None) -> Any:

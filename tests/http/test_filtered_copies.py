@@ -58,7 +58,8 @@ ONLY = {
     "item": {"properties": ["title", "text.font", "any", "points.x"], "where": "public"},
     "scene": {"properties": ["title"]},
 }
-ITEMS, POINTS = "SELECT * FROM item ORDER BY id", 'SELECT * FROM "item.points" ORDER BY 1, 2'
+ITEMS = "SELECT * FROM item ORDER BY id"
+POINTS = 'SELECT * FROM "item.points" ORDER BY 1, 2'
 HIDDEN = "hush-hush"
 
 
@@ -115,7 +116,8 @@ def test_a_filtered_copy_has_the_selected_data_and_follows_its_origin(server: Se
 
 
 def test_a_filtered_copy_matches_its_origin_after_random_edits(server: ServerThread) -> None:  # E2, E5
-    rng, origin = random.Random(5), HttpProject(server, PLAN)
+    rng = random.Random(5)
+    origin = HttpProject(server, PLAN)
     part = create_copy(server, origin)
     source = "FROM item_full WHERE public"
     query = f'SELECT id, title, "text.font", any FROM item WHERE id IN (SELECT id {source}) ORDER BY id'
@@ -217,7 +219,8 @@ def test_a_filtered_copy_is_read_only_but_can_be_renamed_and_deleted(server: Ser
 def test_a_filtered_copy_follows_another_contract(server: ServerThread) -> None:  # E7
     origin = HttpProject(server, PLAN)
     origin.do(["i", "item", ["a"], {"title": "A"}])
-    part, full_copy = create_copy(server, origin), create_copy(server, origin, {"item": {}})
+    part = create_copy(server, origin)
+    full_copy = create_copy(server, origin, {"item": {}})
     more: Any = Contract.parse(PLAN).document | {}
     item = more["properties"]["item"]["items"]
     item = {**item, "properties": {**item["properties"], "size": {"type": "integer"}}}

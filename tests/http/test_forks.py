@@ -57,7 +57,8 @@ def test_a_fork_survives_the_deletion_of_its_origin(
 ) -> None:  # H14
     plan = HttpProject(server)
     plan.do(*[["i", "note", [str(i)], {"text": str(i)}] for i in range(3000)])
-    kept, opened = fork(server, plan), fork(server, plan)
+    kept = fork(server, plan)
+    opened = fork(server, plan)
     opened.rows(NOTES)
     assert plan.http.delete(plan.at).status_code == 204
     monkeypatch.setattr(chunk_store, "YOUNG_SECONDS", -1e9)
@@ -88,7 +89,8 @@ def disk_usage(folder: Path) -> int:
 
 
 def test_a_fork_can_be_backed_up_restored_and_verified(tmp_path: Path) -> None:  # H14
-    data, kept = tmp_path / "data", str(tmp_path / "kept")
+    data = tmp_path / "data"
+    kept = str(tmp_path / "kept")
     with ServerThread(data, backup=kept, backup_policy=BackupPolicy(quiet_seconds=0.05, max_lag_seconds=1.0)) as server:
         plan = HttpProject(server)
         first = plan.do(["i", "note", ["a"], {"text": "one"}])

@@ -114,7 +114,8 @@ def test_a_repeated_rollback_to_a_deleted_version_name_returns_its_first_result(
     plan.do(["i", "note", ["a"], {"text": "one"}])
     named_version = location(plan.http.post(f"{plan.at}/versions", json={"name": "good"}))
     plan.do(["u", "note", ["a"], {"text": "two"}])
-    first, none = plan.rollback("good", id=["c" * 32, 1]), plan.rollback("good", id=["c" * 32, 2])
+    first = plan.rollback("good", id=["c" * 32, 1])
+    none = plan.rollback("good", id=["c" * 32, 2])
     assert (first["changed"], none["changed"]) == (True, False)
     assert plan.rollback("good", id=["c" * 32, 2]) == none
     if since == "forgotten":

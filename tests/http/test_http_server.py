@@ -19,7 +19,8 @@ def test_the_keep_alive_timeout_does_not_end_a_pipelined_request() -> None:
 
 
 async def _send_two_requests() -> None:
-    second_waits, ready = asyncio.Event(), asyncio.Event()
+    second_waits = asyncio.Event()
+    ready = asyncio.Event()
 
     async def app(scope: Any, receive: Any, send: Any) -> None:
         if scope["path"].endswith("first"):

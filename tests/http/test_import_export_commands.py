@@ -52,7 +52,8 @@ def test_import_and_export_keep_the_content(server: ServerThread, sample: Path, 
 
 
 def test_sql_import_and_export_keep_line_breaks(server: ServerThread, tmp_path: Path) -> None:  # J18, J261
-    text, again = tmp_path / "breaks.sql", tmp_path / "again.db"
+    text = tmp_path / "breaks.sql"
+    again = tmp_path / "again.db"
     text.write_bytes(b"CREATE TABLE t(a TEXT);\r\nINSERT INTO t VALUES ('x\r\ny\rz');\r\n")
     run_ok(server, "import", str(text), "--name", "breaks")
     run_ok(server, "export", "breaks", "-o", str(again))
@@ -61,7 +62,8 @@ def test_sql_import_and_export_keep_line_breaks(server: ServerThread, tmp_path: 
 
 def test_csv_can_have_another_encoding(server: ServerThread, tmp_path: Path) -> None:  # J24
     server.http.post("/v1/projects", json={"name": "words", "contract": NOTES}).raise_for_status()
-    file, fill = tmp_path / "rows.csv", ("import", str(tmp_path / "rows.csv"), "--into", "words", "--table", "note")
+    file = tmp_path / "rows.csv"
+    fill = ("import", str(tmp_path / "rows.csv"), "--into", "words", "--table", "note")
     for number, encoding in enumerate(("utf-8", "utf-8-sig", "utf-16", "cp1252")):
         file.write_bytes(f"id,text\r\nn{number},Zürich\r\n".encode(encoding))
         run_ok(server, *fill, *(("--encoding", "cp1252") if encoding == "cp1252" else ()))
@@ -221,7 +223,8 @@ def without_ids(value: Any) -> Any:
 def test_replace_sets_only_the_properties_in_the_document(
     server: ServerThread, tmp_path: Path, named: dict[str, Any], changed: dict[str, Any]
 ) -> None:  # J25
-    name, other = server.new_name(), {**TASK, "id": "b"}
+    name = server.new_name()
+    other = {**TASK, "id": "b"}
     server.http.post("/v1/projects", json={"name": name, "contract": PLAN}).raise_for_status()
     for tasks in ([TASK, other], [{"id": "a", **named}], [{"id": "a", **named}]):
         (tmp_path / "rows.json").write_text(json.dumps(tasks))

@@ -161,7 +161,8 @@ def test_different_rows_with_the_same_generated_key_conflict(server: ServerThrea
 
 def test_two_forks_of_one_version_can_be_merged(server: ServerThread, plan: HttpProject) -> None:  # H21
     version = plan.do(["u", "note", ["a"], {"size": 4}])
-    one, two = fork(server, plan, version), fork(server, plan, version)
+    one = fork(server, plan, version)
+    two = fork(server, plan, version)
     two.do(["u", "note", ["b"], {"text": "two"}])
     merge(one, two)
     assert one.rows(ROWS) == two.rows(ROWS)
@@ -234,7 +235,8 @@ def changes_between(before: dict[str, Row], after: dict[str, Row]) -> list[Chang
     """The changes as the log has them."""
     found = []
     for key in sorted(before | after):
-        old, new = before.get(key), after.get(key)
+        old = before.get(key)
+        new = after.get(key)
         if old is None or new is None:
             op: Any = "d" if new is None else "i"
             found.append(Change(op, "note", (key,), new and without_nulls(new), old and without_nulls(old)))

@@ -39,7 +39,8 @@ def hash_of(content: bytes) -> str:
 
 
 def test_a_snapshot_of_an_old_version_has_its_original_bytes(server: ServerThread) -> None:  # H11
-    plan, published = HttpProject(server), {}
+    plan = HttpProject(server)
+    published = {}
     for number in range(6):
         plan.do(*[["i", "note", [f"{number}-{i}"], {"text": "x" * (i % 20)}] for i in range(300)])
         plan.do(["d", "note", [f"{number}-7"]], ["u", "note", [f"{number}-8"], {"size": 3}])

@@ -33,7 +33,8 @@ def note(server: ServerThread, project: str, *ids: str) -> None:
 def events(server: ServerThread, project: str) -> list[str]:
     """The ids of all events until now."""
     version = server.http.get(f"/v1/projects/{project}").json()["version"]
-    address, headers = f"/v1/projects/{project}/commits", {"accept": "text/event-stream"}
+    address = f"/v1/projects/{project}/commits"
+    headers = {"accept": "text/event-stream"}
     with server.http.stream("GET", address, headers=headers) as stream:
         ids = (line.removeprefix("id: ") for line in stream.iter_lines() if line.startswith("id: "))
         return [next(ids) for _ in range(version)]
@@ -49,7 +50,8 @@ def restored(tmp_path: Path) -> Callable[[Callable[[ServerThread, str], Any]], t
     """Lets a client see two commits, then restores a copy from before them."""
 
     def restore(observe: Callable[[ServerThread, str], Any]) -> tuple[ServerThread, str, Any]:
-        data, copy = tmp_path / "data", tmp_path / "copy"
+        data = tmp_path / "data"
+        copy = tmp_path / "copy"
         with ServerThread(data) as server:
             project = server.project()
             note(server, project, "old")

@@ -38,7 +38,8 @@ def update(data: bytes) -> list[Any]:
 def typed(*words: str) -> list[list[Any]]:
     """One change for each word that a user appends."""
     doc: Doc[Text] = Doc()
-    text, changes = doc.get("text", type=Text), []
+    text = doc.get("text", type=Text)
+    changes = []
     for word in words:
         before = doc.get_state()
         text += word
@@ -153,7 +154,8 @@ def test_typing_in_a_fork_is_merged_and_can_be_continued(server: ServerThread, p
 
 def test_a_text_that_both_projects_changed_is_a_conflict(server: ServerThread, plan: HttpProject) -> None:  # Y11
     other = fork(server, plan)
-    (here, more), there = typed("here", "!"), typed("there")
+    (here, more) = typed("here", "!")
+    there = typed("there")
     plan.do(here)
     other.do(*there)
     wait_for(plan, "here")

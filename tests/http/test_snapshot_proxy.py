@@ -74,7 +74,8 @@ class ProxiedProject:
     """A private project on a server, and the proxy in front."""
 
     def __init__(self, server: ServerThread, proxy: str) -> None:
-        self.server, self.proxy = server, proxy
+        self.server = server
+        self.proxy = proxy
         self.project = server.project()
 
     def publish(self, text: str) -> dict[str, Any]:

@@ -192,7 +192,8 @@ def test_an_unsigned_private_snapshot_requires_a_token(server: ServerThread, pro
 
 
 def test_a_signature_expires_and_belongs_to_one_key() -> None:  # I7
-    signer, now = Signer(b"k" * 32), 1_800_000_000.0
+    signer = Signer(b"k" * 32)
+    now = 1_800_000_000.0
     signature = signer.sign("p", now)
     assert signer.check("p", signature, now + LIFE_SECONDS) > now + LIFE_SECONDS
     assert signer.sign("p", now + 1) == signature
@@ -244,7 +245,8 @@ def test_the_successor_url_of_a_retired_snapshot_does_not_extend_access(
 @pytest.mark.parametrize("damage", ["lost", "flipped", "swapped", "exchanged"])
 def test_a_damaged_chunk_is_rebuilt_and_never_sent(server: ServerThread, project: str, damage: str) -> None:  # I17
     """Both chunks have been read and verified before. `exchanged`: their files are swapped, with unchanged times."""
-    url, database = snapshot(server, project)["url"], f"/v1/projects/{project}/db"
+    url = snapshot(server, project)["url"]
+    database = f"/v1/projects/{project}/db"
     whole = anonymous(server, url).content
     snapshot_stores = server.app.state.backend.snapshot_stores
     newest = snapshot_stores.of(project).newest()
@@ -293,10 +295,8 @@ def test_an_edited_project_is_snapshotted_automatically(tmp_path: Path) -> None:
 
 
 def test_a_snapshot_is_due_after_a_pause_or_a_maximum_delay() -> None:  # I13
-    policy, seen = (
-        SnapshotPolicy(quiet_seconds=10, min_interval_seconds=60, max_lag_seconds=300),
-        SnapshotState(2, outdated_at=1000.0, changed_at=1000.0, attempted_at=0.0),
-    )
+    policy = SnapshotPolicy(quiet_seconds=10, min_interval_seconds=60, max_lag_seconds=300)
+    seen = SnapshotState(2, outdated_at=1000.0, changed_at=1000.0, attempted_at=0.0)
     assert [is_due(seen, policy, 1000.0 + later) for later in (9, 10)] == [False, True]
     busy = SnapshotState(2, outdated_at=1000.0, changed_at=1299.0, attempted_at=900.0)
     assert [is_due(busy, policy, now) for now in (1299.5, 1300.0)] == [False, True]
@@ -307,7 +307,8 @@ def test_a_snapshot_is_due_after_a_pause_or_a_maximum_delay() -> None:  # I13
 def test_snapshots_are_of_one_version_while_others_edit_publish_and_delete(
     server: ServerThread, tmp_path: Path
 ) -> None:  # I16
-    created, problems = server.project(), []
+    created = server.project()
+    problems = []
     write(server, created, 20)
 
     def edit(number: int) -> None:
@@ -353,7 +354,8 @@ def test_pages_that_differ_between_two_snapshots_are_listed(server: ServerThread
 
 def test_changed_pages_are_relative_to_the_requested_snapshot(server: ServerThread, project: str) -> None:  # I200
     now = snapshot(server, project)
-    lost, there = f"{now['version']}-{'0' * 64}", f"{now['version']}-{now['hash']}"
+    lost = f"{now['version']}-{'0' * 64}"
+    there = f"{now['version']}-{now['hash']}"
     assert code(server.http.get(f"/v1/projects/{project}/pages?from={lost}&to={there}")) == (410, "gone")
 
 

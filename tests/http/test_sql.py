@@ -396,7 +396,8 @@ def test_concurrent_heavy_statements_share_a_memory_budget() -> None:  # Q8
     watch = Watchdog()
     watch._thread = threading.current_thread()  # Only this test runs the watch.
     first, second, third = [SqlGuard(apsw.Connection(":memory:"), watchdog=watch) for _ in range(3)]
-    used, now = apsw.memory_used(), time.monotonic()
+    used = apsw.memory_used()
+    now = time.monotonic()
     with first.within(60), second.within(60):
         watch.check_limits(now, used + MAX_MEMORY_BYTES * 3 // 2)
         assert (first.exceeded, second.exceeded) == (None, None)

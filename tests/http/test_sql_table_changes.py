@@ -44,7 +44,9 @@ def contract_after(*statements: str, contract: Contract | None = None) -> Contra
 def test_create_table_works_in_a_project_without_a_contract(server: ServerThread) -> None:  # Q17
     created = server.http.post("/v1/projects", json={"name": "by sql"}).json()
     sql = Sql.__new__(Sql)
-    sql.server, sql.project, sql.address = server, created["id"], f"/v1/projects/{created['id']}/sql"
+    sql.server = server
+    sql.project = created["id"]
+    sql.address = f"/v1/projects/{created['id']}/sql"
     sql.run(PERSON, "CREATE INDEX by_name ON person(name)")
     sql.run({"sql": "INSERT INTO person(name, born) VALUES (?, ?)", "params": ["Ada", "1815-12-10"]})
     assert sql.rows("SELECT id, name, born, score FROM person") == [[1, "Ada", "1815-12-10", 1.5]]

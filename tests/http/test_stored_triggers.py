@@ -9,7 +9,8 @@ import pytest
 from tests.support.server_thread import ServerThread
 
 TABLE = "CREATE TABLE wall(id TEXT PRIMARY KEY, status TEXT)"
-UPDATE, DELETE = ["u", "wall", ["w"], {"status": "b"}], ["d", "wall", ["w"]]
+UPDATE = ["u", "wall", ["w"], {"status": "b"}]
+DELETE = ["d", "wall", ["w"]]
 
 
 @pytest.fixture(scope="module")

@@ -121,7 +121,8 @@ def test_a_push_with_a_lone_surrogate_is_rejected_and_the_next_one_accepted(
         ws.counter = 1
         ws.send("push", id=[ws.client, 1], changes=[], tag="renamed to \ud83d")
         ws.push("next", text="x")
-        rejected, commits = ws.receive(), ws.receive()
+        rejected = ws.receive()
+        commits = ws.receive()
     assert (rejected["type"], rejected["id"][1], rejected["code"]) == ("rejected", 1, "invalid")
     assert commits["commits"][0]["id"][1] == 2
 
@@ -133,7 +134,8 @@ def test_server_stops_reading_from_a_client_that_does_not_read_responses(
     with closing(raw(server)) as wire:
         wire.sendall(upgrade(server.port, project) + hello(client))
         wire.sendall(b"".join(push(client, n, f'[["s","note",["a"],{{"text":"{n}"}}]]') for n in range(1, 3001)))
-        frames, last = Frames(), 0
+        frames = Frames()
+        last = 0
         while last < 3000:
             for _, payload in frames.feed(wire.recv(65536)):
                 message = json.loads(payload)
@@ -355,7 +357,8 @@ def test_a_project_closes_when_its_last_client_has_left(tmp_path: Path) -> None:
 
 def test_projects_above_the_limit_are_unavailable_while_all_open_ones_are_in_use(tmp_path: Path) -> None:  # L20
     with ServerThread(tmp_path / "data", limits=Limits(open_projects=1)) as server:
-        one, two = server.project(), server.project()
+        one = server.project()
+        two = server.project()
         with server.open(one):
             answer = server.http.get(f"/v1/projects/{two}/commits")
             assert answer.status_code == 503 and int(answer.headers["retry-after"]) > 0
@@ -367,8 +370,10 @@ def test_projects_above_the_limit_are_unavailable_while_all_open_ones_are_in_use
 
 def test_a_handshake_begun_before_a_project_stopped_does_not_affect_new_clients(tmp_path: Path) -> None:  # L22
     with ServerThread(tmp_path / "data") as server:
-        project, catalog = server.project(), server.app.state.backend.catalog
-        upgrade, stopped = catalog.upgrade_contract, threading.Event()
+        project = server.project()
+        catalog = server.app.state.backend.catalog
+        upgrade = catalog.upgrade_contract
+        stopped = threading.Event()
 
         async def delayed(opened: Any) -> None:
             catalog.upgrade_contract = upgrade

@@ -79,7 +79,8 @@ class Containers:
 
         def attempt() -> Any:
             assert self.processes[host].poll() is None, f"{host} has exited"
-            url, headers = f"http://{self.addresses[host]}:8080{path}", {"authorization": f"Bearer {token}"}
+            url = f"http://{self.addresses[host]}:8080{path}"
+            headers = {"authorization": f"Bearer {token}"}
             with suppress(httpx.HTTPError):
                 return http.request(method, url, json=body, headers=headers).raise_for_status().json()
 

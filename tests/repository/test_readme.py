@@ -196,7 +196,8 @@ def test_the_shell_session_matches_the_readme(server: RunningServer) -> None:
     with RemoteServer(server.url, None) as http:
         replies: list[str] = []
         prompt = Shell(http, server.url, None, lambda text: replies.extend(text.splitlines()), "table")
-        shown, pending = "", ""
+        shown = ""
+        pending = ""
         for line in talk.splitlines():
             if (typed := re.match(r"([\w ]+\*?|   \.\.\.)> (.*)", line)) is None:
                 assert (
@@ -208,6 +209,7 @@ def test_the_shell_session_matches_the_readme(server: RunningServer) -> None:
             pending += typed[2] + "\n"
             if is_command(pending) or sqlite3.complete_statement(pending):
                 prompt.run(pending.rstrip("\n"))
-                shown, pending = shown + pending, ""
+                shown = shown + pending
+                pending = ""
         assert prompt.finished and "CREATE TABLE" in shown
         prompt.close()

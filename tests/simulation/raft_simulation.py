@@ -160,7 +160,8 @@ class SimLinks:
     """A node's simulated outgoing connections."""
 
     def __init__(self, world: World, me: str) -> None:
-        self._world, self._me = world, me
+        self._world = world
+        self._me = me
         self.up: set[str] = set()
         self.known: dict[str, Member] = {}
         self.on_message: Callable[[str, object], None]
@@ -170,7 +171,9 @@ class SimLinks:
     def attach(
         self, on_message: Callable[[str, object], None], on_up: Callable[[str], None], on_down: Callable[[str], None]
     ) -> None:
-        self.on_message, self.on_up, self.on_down = on_message, on_up, on_down
+        self.on_message = on_message
+        self.on_up = on_up
+        self.on_down = on_down
 
     def send(self, peer: str, message: dict[str, Any]) -> None:
         self._world.observe(self._me, peer, message)
@@ -202,7 +205,8 @@ class World:
     ) -> None:
         self.seed = seed
         self.rng = random.Random(seed)
-        self._drift, self._clocks = drift, random.Random(f"clocks of {seed}")
+        self._drift = drift
+        self._clocks = random.Random(f"clocks of {seed}")
         self.plan = plan or Plan.drawn(self.rng)
         self.now = 100.0
         self._node_class = node_class
@@ -264,14 +268,16 @@ class World:
             machine.disk.fail_at = None
             if machine.running is None and not machine.retired:
                 self.start(machine)
-        deadline, known = self.now + CALM, 0
+        deadline = self.now + CALM
+        known = 0
         while self.now < deadline:
             self._until(self.now + 0.5)
             self._replace_wiped()
             if self._is_converged():
                 return
             if (gone_on := self._appended()) > known:  # Slow links need more time.
-                deadline, known = self.now + CALM, gone_on
+                deadline = self.now + CALM
+                known = gone_on
         state = {name: self._described(machine) for name, machine in self.places.items()}
         self.fail(f"nothing went on for {CALM} s, and not all are level: {state}")
 
@@ -342,7 +348,8 @@ class World:
     @contextmanager
     def _on(self, machine: Machine) -> Iterator[None]:
         """Run the block on this machine, by its clock."""
-        before, self._here = self._here, machine
+        before = self._here
+        self._here = machine
         try:
             yield
         finally:
@@ -376,7 +383,8 @@ class World:
             self._start(machine)
 
     def _start(self, machine: Machine) -> None:
-        member, plan = machine.member, self.plan
+        member = machine.member
+        plan = self.plan
         sizes = JournalSizes(segment=plan.segment, grow=512, cache=2000, keep=plan.segment)
         identity = JournalIdentity("sim", member.node, member.incarnation)
         founders = self._founders if machine.founder else b""
@@ -409,7 +417,8 @@ class World:
 
     def _work(self, machine: Machine, running: NodeProcess) -> None:
         """One wake-up of a process: handle messages, tick once, deliver to the owner."""
-        inbox, running.inbox = running.inbox, []
+        inbox = running.inbox
+        running.inbox = []
         try:
             for sender, message in inbox:
                 running.links.on_message(sender, message)
@@ -486,7 +495,8 @@ class World:
     def _install(self, owner: Owner, event: JournalManifest) -> None:
         upto, _, chain = event.manifest.partition(b":")
         if event.manifest and int(upto) > owner.upto:
-            owner.upto, owner.chain = int(upto), int(chain)
+            owner.upto = int(upto)
+            owner.chain = int(chain)
             self.counts["installed"] += 1
 
     def _kill(self, machine: Machine, power: bool) -> None:

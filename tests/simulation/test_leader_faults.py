@@ -26,7 +26,9 @@ class Chaos:
     """Three nodes and three clients. Each client resends its mutation until it is answered."""
 
     def __init__(self, body: Nodes, memory: MemoryCluster, seed: int) -> None:
-        self.body, self.memory, self.rng = body, memory, random.Random(seed)
+        self.body = body
+        self.memory = memory
+        self.rng = random.Random(seed)
         self.leader = "a"
         self.clients = {name: Client(body.pipeline("a"), name * 32) for name in "def"}
         self.waiting: dict[str, Mutation] = {}
@@ -82,12 +84,14 @@ class Chaos:
         """Of one row, or so large that it is sent in parts."""
         if self.rng.random() < 0.2:
             return self.clients[name].mutation(*[put("note", f"n{row}", any="x" * 50) for row in range(60)])
-        kind, row = self.rng.choice([put, insert, update]), f"n{self.rng.randrange(4)}"
+        kind = self.rng.choice([put, insert, update])
+        row = f"n{self.rng.randrange(4)}"
         return self.clients[name].mutation(kind("note", row, text=f"{self.rng.random():.9f}"))
 
     def check(self, node: str) -> Any:
         """Check that every acknowledged mutation is there and none is pending. Returns the state to compare."""
-        pipeline, cluster = self.body.pipelines[node], self.body.nodes[node]
+        pipeline = self.body.pipelines[node]
+        cluster = self.body.nodes[node]
         wait_for(lambda: cluster.delivered >= self.memory.log.records[-1].index)
         pipeline.catch_up()
         pipeline.update_data()

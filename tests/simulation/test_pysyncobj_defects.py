@@ -38,7 +38,8 @@ pytestmark = pytest.mark.filterwarnings("ignore::pytest.PytestUnraisableExceptio
 
 NAMES = "abcde"
 MEMBERS = [Member(name, 1, f"sim:{place}") for place, name in enumerate(NAMES, 1)]
-B, C = "b.1", "c.1"
+B = "b.1"
+C = "c.1"
 
 
 class Time:
@@ -251,7 +252,8 @@ def test_t4_a_crash_between_snapshot_and_trim_loses_nothing() -> None:  # K12
     stock = StockNode()
     for entry in entries(2, 20, 1, b"\x01"):
         stock.log.add(*entry)
-    tenth, ninth = stock.log[9], stock.log[8]
+    tenth = stock.log[9]
+    ninth = stock.log[8]
     stock._SyncObj__serializer.deserialize = lambda: (None, tenth, ninth, [])
     stock._SyncObj__loadDumpFile(clearJournal=False)
     assert len(stock.log) == 2
@@ -380,7 +382,8 @@ def test_t9_a_follower_rejects_proposals_at_once(time: Time) -> None:  # K2
 
 def chunks(size: int) -> str:
     """Send a large entry in pieces with the plain library. Returns what the receiver reassembles."""
-    leader, follower = StockNode(), StockNode()
+    leader = StockNode()
+    follower = StockNode()
     leader.log.add(b"\x01" + b"x" * size, 2, 0)
     leader._SyncObj__connectedNodes.add(StockPeer("b"))
     leader._SyncObj__raftNextIndex.update({StockPeer("b"): 2, StockPeer("c"): 2})
@@ -418,7 +421,8 @@ def test_t12_a_kill_inside_compaction_leaves_the_old_or_the_new_log(
     journal = pysyncobj.journal.FileJournal(str(tmp_path / "journal"))
     for index in range(1, 1001):
         journal.add(b"\x01", index, 1)
-    plain, left = type(journal).add, [100]
+    plain = type(journal).add
+    left = [100]
 
     def add(self: Any, *entry: Any) -> None:
         left[0] -= 1
@@ -517,14 +521,16 @@ class RecordingPoller(NullPoller):
     """Records what was sent before the node waits for messages."""
 
     def __init__(self, delivered: list[int]) -> None:
-        self._delivered, self.known = delivered, 0
+        self._delivered = delivered
+        self.known = 0
 
     def poll(self, timeout: float) -> None:
         self.known = self._delivered[-1]
 
 
 def test_commits_are_delivered_before_waiting_for_messages(time: Time) -> None:  # K24
-    ours, delivered = OurNode(), [0]
+    ours = OurNode()
+    delivered = [0]
     ours.lead(time)
     ours.node.on_commit.append(lambda: delivered.append(ours.node.commit))
     ours.node._poller = waits = RecordingPoller(delivered)

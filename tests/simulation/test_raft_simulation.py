@@ -12,7 +12,8 @@ from sharelite.cluster.raft.message_guard import Message, MessageGuard, merge_ac
 from sharelite.cluster.raft.raft_node import RaftNode
 from tests.simulation.raft_simulation import DRIFT, Plan, Violation, WatchedJournal, World
 
-SEEDS, PARTS = 200, 4
+SEEDS = 200
+PARTS = 4
 
 
 @pytest.fixture(autouse=True)
@@ -27,7 +28,8 @@ def test_simulated_faults_lose_no_acknowledged_entry(part: int) -> None:  # K12
     acked = crashes = 0
     for seed in range(part * SEEDS // PARTS, (part + 1) * SEEDS // PARTS):
         counts = World(seed).run().counts
-        acked, crashes = acked + counts["acked"], crashes + counts["crashes"]
+        acked = acked + counts["acked"]
+        crashes = crashes + counts["crashes"]
     assert acked > 1000 and crashes > 50
 
 
@@ -45,7 +47,8 @@ def test_a_new_member_catches_up_over_slow_links() -> None:  # K12
 
 def test_a_simulation_is_reproducible() -> None:
     for seed in (3, 17):
-        first, second = World(seed).run(), World(seed).run()
+        first = World(seed).run()
+        second = World(seed).run()
         assert (first.counts, first.records) == (second.counts, second.records)
 
 
@@ -107,7 +110,8 @@ class LeaseWithoutSilence(MessageGuard):
 
 class ForgetsVotes(WatchedJournal):
     def set_vote(self, term: int, vote: str | None) -> None:
-        self.term, self.vote = term, vote
+        self.term = term
+        self.vote = vote
 
 
 CALM: dict[str, Any] = {"crash": 0.0, "power": 0.0, "pause": 0.0, "trim": 0.0, "delay": 0.001}

@@ -26,13 +26,15 @@ class NodeProcess(RunningServer):
     """One node: `sharelite serve DATA --cluster PLAN`. Its Raft process ends with it."""
 
     def __init__(self, folder: Path, config: ClusterConfig, *options: str, network: Network | None = None) -> None:
-        self.name, self._network = config.node, network
+        self.name = config.node
+        self._network = network
         path = folder / f"{config.node}.toml"
         path.write_text(to_toml(config, "cluster.key"))
         super().__init__(folder / config.node, "--cluster", str(path), *options)
         port = int(config.me.url.rsplit(":", 1)[1])
         self.command[self.command.index("--port") + 1] = str(port)
-        self.port, self.url = port, config.me.url
+        self.port = port
+        self.url = config.me.url
         if network is not None:
             self.command = [*network.inside(self.name), *self.command]
 
@@ -110,7 +112,8 @@ class NodeConnection(http.client.HTTPConnection):
 
     def __init__(self, node: NodeProcess, timeout: float) -> None:
         super().__init__("127.0.0.1", node.port, timeout=timeout)
-        self._node, self._seconds = node, timeout
+        self._node = node
+        self._seconds = timeout
 
     def connect(self) -> None:
         self.sock = self._node.dial(self._seconds)
@@ -121,7 +124,9 @@ class ClusterProcesses:
     """Nodes by name, on loopback or each on its own machine of a `Network`."""
 
     def __init__(self, folder: Path, names: str = "abc", *options: str, network: Network | None = None) -> None:
-        self.folder, self.options, self.network = folder, options, network
+        self.folder = folder
+        self.options = options
+        self.network = network
         (folder / "cluster.key").write_text(new_key())
         self.addresses = {name: node_address() if network is None else machine_address(network, name) for name in names}
         self.cluster = "c" * 32

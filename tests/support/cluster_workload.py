@@ -42,8 +42,10 @@ class Writer(threading.Thread):
 
     def __init__(self, workload: Workload, seed: int) -> None:
         super().__init__(name=f"writer-{seed}")
-        self.workload, self.rng = workload, random.Random(seed)
-        self.client, self.counter = secrets.token_hex(16), 0
+        self.workload = workload
+        self.rng = random.Random(seed)
+        self.client = secrets.token_hex(16)
+        self.counter = 0
         self.acked: dict[int, int] = {}
         self.history: list[tuple[str, Operation]] = []
         self.slowest = 0.0
@@ -58,9 +60,11 @@ class Writer(threading.Thread):
 
     def write(self) -> None:
         self.counter += 1
-        value, shared = f"{self.name}-{self.counter}", f"shared-{self.rng.randrange(ROWS)}"
+        value = f"{self.name}-{self.counter}"
+        shared = f"shared-{self.rng.randrange(ROWS)}"
         changes = [["i", "note", [value], {"text": "x"}], ["s", "note", [shared], {"text": value}]]
-        called, version = time.monotonic(), None
+        called = time.monotonic()
+        version = None
         while version is None and not self.workload.aborted.is_set():
             status, answer = self.workload.request(
                 self.rng, "mutations", {"id": [self.client, self.counter], "changes": changes}
@@ -96,7 +100,9 @@ class Listener(threading.Thread):
 
     def __init__(self, workload: Workload, node_name: str) -> None:
         super().__init__(name=f"listener at {node_name}", daemon=True)
-        self.workload, self.node_name, self.version = workload, node_name, 1
+        self.workload = workload
+        self.node_name = node_name
+        self.version = 1
         self.errors: list[str] = []
 
     def run(self) -> None:
@@ -135,11 +141,13 @@ class Workload:
 
     def __init__(self, cluster: ClusterProcesses, writers: int = 4, timeout: float = 20.0) -> None:
         """`timeout`: seconds until a writer gives up on a request and tries a random node again."""
-        self.cluster, self.timeout = cluster, timeout
+        self.cluster = cluster
+        self.timeout = timeout
         self.project = cluster.leader().create(f"story {secrets.token_hex(4)}", NOTES)
         for node in cluster.running():
             node.wait_for_path(f"/v1/projects/{self.project}")
-        self.stopping, self.aborted = threading.Event(), threading.Event()
+        self.stopping = threading.Event()
+        self.aborted = threading.Event()
         #: The version at which listeners are complete; set once it is known.
         self.last: int | None = None
         self.writers = [Writer(self, seed) for seed in range(writers)]
@@ -179,7 +187,8 @@ class Workload:
 
     def wait_for_acks(self, more: int, seconds: float = TIMEOUT) -> float:
         """Wait for this many more acknowledged writes. Returns the seconds that it took."""
-        started, target = time.monotonic(), self.acked() + more
+        started = time.monotonic()
+        target = self.acked() + more
         pause = threading.Event()
         while self.acked() < target:
             assert time.monotonic() - started < seconds, f"no write was acknowledged within {seconds} s"
@@ -260,7 +269,8 @@ def position(data: Path, project: str) -> tuple[Any, ...]:
 
 def wait_until_converged(cluster: ClusterProcesses, seconds: float = TIMEOUT) -> None:
     """Wait until every node runs and follows the same leader."""
-    deadline, pause = time.monotonic() + seconds, threading.Event()
+    deadline = time.monotonic() + seconds
+    pause = threading.Event()
     while time.monotonic() < deadline:
         statuses = [cluster_status(node) for node in cluster.nodes.values()]
         if all(each is not None and each["leader"] is not None and not each["problems"] for each in statuses):

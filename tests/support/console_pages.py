@@ -22,7 +22,8 @@ def run_page(page: str, file: str, folder: Path, monkeypatch: pytest.MonkeyPatch
     Returns the lines that the page shows, and those that the commands print.
     """
     blocks = FENCE.findall((ROOT / page).read_text())
-    path, printed = folder / file, []
+    path = folder / file
+    printed = []
     monkeypatch.chdir(folder)
     with ServerThread(folder / "data") as server:
         monkeypatch.setenv("SHARELITE_URL", server.url)

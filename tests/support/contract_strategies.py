@@ -77,7 +77,8 @@ def defaults(schema: dict[str, Any]) -> list[Any]:
         case {"type": "string", "contentEncoding": _} | {"multipleOf": _}:
             return []
         case {"type": "string"}:
-            low, high = schema.get("minLength", 0), schema.get("maxLength", 9)
+            low = schema.get("minLength", 0)
+            high = schema.get("maxLength", 9)
             return [word for word in WORDS if low <= len(word) <= high and word != "ab"]
         case {"type": "integer" | "number"}:
             return [number for number in NUMBERS if _within(number, schema)]
@@ -135,7 +136,8 @@ def documents() -> st.SearchStrategy[dict[str, Any]]:
 
 def cells(column: Column) -> st.SearchStrategy[Any]:
     """Values that SQL could have stored in a column, valid or not."""
-    words, numbers = st.sampled_from(WORDS), st.sampled_from(NUMBERS)
+    words = st.sampled_from(WORDS)
+    numbers = st.sampled_from(NUMBERS)
     values: st.SearchStrategy[Any] = {
         "TEXT": words,
         "INTEGER": st.one_of(st.sampled_from([0, 1]), numbers),

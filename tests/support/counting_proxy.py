@@ -19,7 +19,8 @@ class CountingProxy:
         self.rate: float | None = None
         self._busy_until = 0.0
         self._is_cut = False
-        self._target, self._loop = port, asyncio.new_event_loop()
+        self._target = port
+        self._loop = asyncio.new_event_loop()
         self._thread = threading.Thread(target=self._loop.run_forever)
 
     def __enter__(self) -> Self:

@@ -18,7 +18,9 @@ from sharelite.transfer.transfer_process import limit_resources
 from tests.support.foreign_databases import mutants
 
 SECONDS = 10.0
-IMPORTED, REJECTED, LEAKED = 0, 1, 3
+IMPORTED = 0
+REJECTED = 1
+LEAKED = 3
 
 
 def main(file: Path, folder: Path, count: int, seed: int) -> None:

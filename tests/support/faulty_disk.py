@@ -21,7 +21,10 @@ class Steps:
     """Counts steps. At step `at` the process is killed, or the disk is full until `recover`."""
 
     def __init__(self, at: int = 0, fault: Fault = "kill", once: bool = False) -> None:
-        self.count, self.at, self._fault, self._once = 0, at, fault, once
+        self.count = 0
+        self.at = at
+        self._fault = fault
+        self._once = once
         self.hit = False
 
     def advance(self, full: Callable[[], Exception]) -> None:
@@ -51,7 +54,8 @@ class FaultyFiles(Files):
     def __init__(self, steps: Steps) -> None:
         name = f"faulty-{id(self)}"
         super().__init__(name)
-        self.steps, self._keep = steps, _Disk(name, steps)
+        self.steps = steps
+        self._keep = _Disk(name, steps)
 
     def create(self, path: Path, content: bytes) -> None:
         self.steps.advance(_no_space)

@@ -10,7 +10,8 @@ from collections import deque
 
 #: Below the ephemeral ranges of Linux, macOS and Windows, so that no outgoing connection takes a port between two
 #: starts. Each worker of a test run has its own range.
-FIRST, RANGE_SIZE = 10_000, 1_000
+FIRST = 10_000
+RANGE_SIZE = 1_000
 WORKER = int(os.environ.get("PYTEST_XDIST_WORKER", "gw0").removeprefix("gw"))
 #: Browsers block this port (Fetch Standard, section 2.9).
 BLOCKED = 10_080

@@ -28,12 +28,15 @@ class HttpProject:
         assert server.http.put(f"/v1/contracts/{self.contract}", json=contract).status_code == 201
         created = server.http.post("/v1/projects", json={"name": self.contract, "contract": self.contract})
         assert created.status_code == 201, created.text
-        self.id, self.at = created.json()["id"], f"/v1/projects/{created.json()['id']}"
+        self.id = created.json()["id"]
+        self.at = f"/v1/projects/{created.json()['id']}"
 
     @classmethod
     def existing(cls, server: ServerThread, id: str) -> HttpProject:
         plan = cls.__new__(cls)
-        plan.http, plan.id, plan.at = server.http, id, f"/v1/projects/{id}"
+        plan.http = server.http
+        plan.id = id
+        plan.at = f"/v1/projects/{id}"
         return plan
 
     def follow(self, contract: Any) -> None:
@@ -72,7 +75,8 @@ class Sql:
         given = {} if contract is None else {"contract": contract}
         answer = server.http.post("/v1/projects", json={"name": secrets.token_hex(8), **given})
         assert answer.status_code == 201, answer.text
-        self.server, self.project = server, answer.json()["id"]
+        self.server = server
+        self.project = answer.json()["id"]
         self.address = f"/v1/projects/{self.project}/sql"
 
     def post(self, *statements: Any, headers: dict[str, str] | None = None, **more: Any) -> httpx.Response:

@@ -24,7 +24,8 @@ class InProcessCluster:
     """Nodes by name. `serving` holds the servers of the latest start."""
 
     def __init__(self, folder: Path, memory: MemoryCluster, names: str = "abc") -> None:
-        self.folder, self.memory = folder, memory
+        self.folder = folder
+        self.memory = memory
         self.addresses = {
             name: NodeAddress("memory", f"127.0.0.1:{free_port()}", f"http://127.0.0.1:{free_port()}") for name in names
         }

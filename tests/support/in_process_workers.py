@@ -41,7 +41,8 @@ class QueryThreads:
     """Runs queries on threads of this process. It cannot kill a statement."""
 
     def __init__(self, pool: Executor) -> None:
-        self._pool, self._queries = pool, Queries()
+        self._pool = pool
+        self._queries = Queries()
 
     async def run(
         self,

@@ -21,7 +21,8 @@ PROJECT = "1a" * 16
 VERSION = 7
 PAGE = 4096
 CHUNK = 65_536
-TEXT, NUMBER = {"type": "string"}, {"type": "number"}
+TEXT = {"type": "string"}
+NUMBER = {"type": "number"}
 
 
 def rows(index: list[list[str]], required: list[str], **properties: object) -> dict[str, Any]:

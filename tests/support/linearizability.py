@@ -25,16 +25,21 @@ def linearizable(history: list[Operation], initial: str | None = None, limit: in
         + [(each.returned, 1, place) for place, each in enumerate(operations) if each.returned < INFINITE]
     )
     head = len(events)
-    after, before = [*range(1, head + 1), 0], [head, *range(head)]
+    after = [*range(1, head + 1), 0]
+    before = [head, *range(head)]
     ends = {place: at for at, (_, end, place) in enumerate(events) if end}
 
     def lift(at: int) -> None:
-        after[before[at]], before[after[at]] = after[at], before[at]
+        after[before[at]] = after[at]
+        before[after[at]] = before[at]
 
     def put_back(at: int) -> None:
         after[before[at]] = before[after[at]] = at
 
-    done, state, left, at = 0, initial, len(ends), after[head]
+    done = 0
+    state = initial
+    left = len(ends)
+    at = after[head]
     seen: set[tuple[int, str | None]] = {(0, initial)}
     stack: list[tuple[int, int, str | None]] = []
     for _ in range(limit):
@@ -47,7 +52,8 @@ def linearizable(history: list[Operation], initial: str | None = None, limit: in
             if result == operation.value and (done | 1 << place, result) not in seen:
                 seen.add((done | 1 << place, result))
                 stack.append((at, done, state))
-                done, state = done | 1 << place, result
+                done = done | 1 << place
+                state = result
                 lift(at)
                 if place in ends:
                     lift(ends[place])

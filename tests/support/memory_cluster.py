@@ -194,7 +194,8 @@ class MemoryPort:
         self._end(why)
 
     def _end(self, why: str) -> None:
-        owner, self._owner = self._owner, None
+        owner = self._owner
+        self._owner = None
         if owner is not None:
             self.post(lambda: owner.on_failure(why))
 
@@ -275,7 +276,8 @@ class MemoryCluster:
         """Commit the held entries."""
         with self.lock:
             self.holding = False
-            held, self.held = self.held, []
+            held = self.held
+            self.held = []
             for one in held:
                 self._commit(one.record, one.node, one.future)
 
@@ -329,7 +331,8 @@ class MemoryCluster:
         members = tuple(sorted(self._ports[node].member for node in self._members))
         first = self.log.records[0].index if self.log.records else self.log.last + 1
         trimmed = self.log.trimmed[0] if self.log.trimmed else 0
-        node, last = port.member.node, self.log.last
+        node = port.member.node
+        last = self.log.last
         matched = {other: self._ports[other].sent for other in self._members - {node}} if self.leader == node else {}
         connected = frozenset(self.reachable()) - {node}
         received = {other.node: other.incarnation for other in members if other.node in connected}
@@ -378,7 +381,8 @@ class MemoryCluster:
         self._notify_roles()
 
     def _step_down(self) -> None:
-        held, self.held = self.held, []
+        held = self.held
+        self.held = []
         for one in held:
             self._ports[one.node].post(_set_later(one.future, "unknown"))
         self.leader = None

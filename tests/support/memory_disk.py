@@ -21,7 +21,8 @@ class Content:
 
 class MemoryFile:
     def __init__(self, disk: MemoryDisk, content: Content) -> None:
-        self._disk, self._content = disk, content
+        self._disk = disk
+        self._content = content
 
     def size(self) -> int:
         return len(self._content.now)
@@ -98,7 +99,8 @@ class MemoryDisk:
                 _survive(content.durable, offset, data, rng, everything)
             content.unsynced.clear()
             content.now = bytearray(content.durable)
-        self.files, self._durable_names = names, dict(names)
+        self.files = names
+        self._durable_names = dict(names)
 
 
 def put(target: bytearray, offset: int, data: bytes) -> None:
@@ -114,6 +116,7 @@ def _survive(durable: bytearray, offset: int, data: bytes, rng: random.Random, e
     elif roll < 0.7:
         end = 0
         while end < len(data):
-            start, end = end, min(len(data), (offset + end) // SECTOR * SECTOR + SECTOR - offset)
+            start = end
+            end = min(len(data), (offset + end) // SECTOR * SECTOR + SECTOR - offset)
             if rng.random() < 0.5:
                 put(durable, offset + start, data[start:end])

@@ -41,7 +41,8 @@ class Network:
         self._in("switch", "link", "set", "switch", "up")
         for name, number in self._numbers.items():
             _run("netns", "add", self._namespace(name))
-            wire, mac_address = f"wire{number}", _mac_address(number)
+            wire = f"wire{number}"
+            mac_address = _mac_address(number)
             self._in(
                 "switch", "link", "add", wire, "type", "veth", "peer", "name", "eth0", "netns", self._namespace(name)
             )

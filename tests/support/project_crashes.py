@@ -40,7 +40,9 @@ from tests.support.in_process_workers import InProcessChunkMaker, workers_on
 from tests.support.pipeline_internals import PipelineInternals
 
 PROJECT = "a" * 32
-DIED, DONE, GAVE_UP = 9, 0, 4
+DIED = 9
+DONE = 0
+GAVE_UP = 4
 STRIDE = 3
 OUTCOMES = {DIED: "died", DONE: "done", GAVE_UP: "gave up"}
 STATES = {0: "there", 1: "gone"}
@@ -51,7 +53,9 @@ class StepCounter:
     """Counts steps. At step n the process exits, or the disk is full until `recovered`."""
 
     def __init__(self, last: int, how: str) -> None:
-        self.remaining, self._how, self.recovered = last, how, False
+        self.remaining = last
+        self._how = how
+        self.recovered = False
 
     def take(self) -> None:
         self.remaining -= 1
@@ -83,7 +87,8 @@ class _File(apsw.VFSFile):
 class Disk(apsw.VFS):
     def __init__(self, step: StepCounter, writes: bool) -> None:
         super().__init__("dying", VFS)
-        self._step, self.writes = step, writes
+        self._step = step
+        self.writes = writes
 
     def take(self, counts: bool) -> None:
         if not counts:
@@ -176,7 +181,8 @@ def check_after_restart(inputs: Inputs) -> int:
             folder = inputs.data / "projects"
             assert not folder.exists() or not list(folder.iterdir()), "the project left files or records behind"
             await inputs.create(catalog, secrets.token_hex(16))
-            known, left = catalog.projects.by_name("Rome"), 1
+            known = catalog.projects.by_name("Rome")
+            left = 1
             assert known is not None
         else:
             left = 0

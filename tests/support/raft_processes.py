@@ -73,7 +73,9 @@ class RealCluster:
     """Nodes 0, 1, 2 ... of one cluster, in one folder."""
 
     def __init__(self, folder: Path, nodes: int = 3, sizes: JournalSizes = SMALL, timing: RaftTiming = STEADY) -> None:
-        self.folder, self._sizes, self._timing = folder, sizes, timing
+        self.folder = folder
+        self._sizes = sizes
+        self._timing = timing
         ports = free_ports(nodes)
         self.founders = tuple(Member(f"n{index}", 1, f"127.0.0.1:{port}") for index, port in enumerate(ports))
         self.members = dict(enumerate(self.founders))

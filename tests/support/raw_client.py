@@ -20,7 +20,8 @@ class RawClient:
     """A connected client. `push` takes changes as Python values or as raw JSON text."""
 
     def __init__(self, server: RunningServer, project: str, token: str = "", client: str = "") -> None:
-        self.client, self.counter = client or secrets.token_hex(16), 0
+        self.client = client or secrets.token_hex(16)
+        self.counter = 0
         address = f"ws://127.0.0.1:{server.port}/v1/projects/{project}/live"
         self._open = ExitStack()
         self.socket = self._open.enter_context(connect(address, max_size=None, compression=None))

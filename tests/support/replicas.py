@@ -93,7 +93,8 @@ def take_offline(cluster: InProcessCluster, node: str) -> None:
 def hold_back(cluster: InProcessCluster, name: str, which: Callable[[Any], bool]) -> Iterator[threading.Event]:
     """Answer requests of this name between nodes only after the block, if `which` is true for their content. The event
     is set when the first one waits."""
-    waits, released = threading.Event(), threading.Event()
+    waits = threading.Event()
+    released = threading.Event()
 
     def slow(answer: Callable[[str, Any], Any]) -> Callable[[str, Any], Any]:
         async def handle(node: str, content: Any) -> Any:

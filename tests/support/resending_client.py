@@ -35,7 +35,8 @@ class Writer:
         self.client = secrets.token_hex(16)
         self.answers: dict[int, tuple[str, int]] = {}
         self.bytes: dict[int, str] = {}
-        self._random, self._answered = random.Random(seed), answered
+        self._random = random.Random(seed)
+        self._answered = answered
         self._cursor: int | None = None
         self._epoch: str | None = None
 

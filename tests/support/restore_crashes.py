@@ -35,7 +35,8 @@ def replace_project(data: Path, backup: str, project: str, last: int) -> int:
     async def closed() -> None: ...
 
     async def scenario(catalog: Catalog) -> int:
-        there, folder = open_backup(backup), data / RESTORE_FOLDER / project
+        there = open_backup(backup)
+        folder = data / RESTORE_FOLDER / project
         async with catalog.hold(project):
             pass
         step.remaining = last

@@ -25,7 +25,8 @@ class RunningServer:
     """`sharelite serve DATA` for the duration of the `with`; `kill` and `start` keep the port and the data."""
 
     def __init__(self, data: Path, *options: str, command: str = "serve", **environment: str) -> None:
-        self.data, self.port = data, free_port()
+        self.data = data
+        self.port = free_port()
         self.url = f"http://127.0.0.1:{self.port}"
         self.log = data.parent / f"{data.name}.log"
         self.command = [*self.python(), "-m", *self.module(command), "--port", str(self.port), *options]

@@ -130,7 +130,9 @@ class LiveSocket:
     """One websocket, message by message."""
 
     def __init__(self, socket: ClientConnection) -> None:
-        self.socket, self.client, self.counter = socket, secrets.token_hex(16), 0
+        self.socket = socket
+        self.client = secrets.token_hex(16)
+        self.counter = 0
         self.welcome: dict[str, Any] = {}
         #: When the last received commit was made; set only by tests that measure latency.
         self.at = 0

@@ -18,7 +18,8 @@ class Rejection(Exception):
 
     def __init__(self, message: dict[str, Any]) -> None:
         super().__init__(message["error"]["code"], message["error"]["message"])
-        self.code, self.message = message["error"]["code"], message["error"]["message"]
+        self.code = message["error"]["code"]
+        self.message = message["error"]["message"]
         self.transaction = message.get("transaction")
         self.errors = message["error"]["errors"]
 
@@ -27,7 +28,8 @@ class SqlSocket:
     """One SQL websocket."""
 
     def __init__(self, socket: ClientConnection) -> None:
-        self.socket, self._n = socket, 0
+        self.socket = socket
+        self._n = 0
         self.welcome: dict[str, Any] = {}
 
     def send(self, type: str, **members: Any) -> None:

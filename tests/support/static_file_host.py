@@ -106,7 +106,8 @@ class FileRequestHandler(BaseHTTPRequestHandler):
         if match is None or host.ignores_range:
             self.head(200, size)
             return self.send(path, 0, size)
-        start, end = int(match[1]), min(int(match[2]) + 1, size)
+        start = int(match[1])
+        end = min(int(match[2]) + 1, size)
         tag = f'"{path.stat().st_mtime_ns:x}-{size:x}"'
         self.head(206, end - start, content_range=f"bytes {start}-{end - 1}/{size}", etag=tag)
         self.send(path, start, end)

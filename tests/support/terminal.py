@@ -24,7 +24,8 @@ class Terminal:
     """The program's output, and its keyboard. `until` searches after the previous match."""
 
     def __init__(self, file: int) -> None:
-        self._file, self._output = file, ""
+        self._file = file
+        self._output = ""
 
     def keys(self, text: str) -> None:
         """Send keys once the program reads them itself; before that, the terminal would process them."""
@@ -51,7 +52,8 @@ class Terminal:
                 piece = b""
             assert piece, f"the program exited without {pattern!r} in {self._output!r}"
             self._output = ESCAPES.sub("", self._output + piece.decode(errors="replace"))
-        before, self._output = self._output[: found.end()], self._output[found.end() :]
+        before = self._output[: found.end()]
+        self._output = self._output[found.end() :]
         return before
 
 

@@ -56,7 +56,8 @@ class Window:
     """A page with the globals `sharelite`, `errors` and `connections()`, and `store` once it is opened."""
 
     def __init__(self, control: ServerConnection, browser: int) -> None:
-        self._control, self._browser = control, browser
+        self._control = control
+        self._browser = browser
 
     def run(self, script: str) -> Any:
         """Evaluate JavaScript and return the awaited result."""
@@ -137,8 +138,11 @@ class BrowserProcess:
     """A browser whose profile stays when it is killed. Its first page has no store and opens the others."""
 
     def __init__(self, name: str, folder: Path, origin: str, control: str, pages: Queue[ServerConnection]) -> None:
-        self.name, self.origin = name, origin
-        self._folder, self._control, self._pages = folder, control, pages
+        self.name = name
+        self.origin = origin
+        self._folder = folder
+        self._control = control
+        self._pages = pages
         self._profile = folder / "profile"
         self._profile.mkdir()
         self._opened = 0

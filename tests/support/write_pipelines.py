@@ -91,7 +91,8 @@ class Client:
 
     def __init__(self, pipeline: WritePipeline, name: str = "b" * 32, user: str = "ann", start: int = 1) -> None:
         self.pipeline = pipeline
-        self.name, self.user = name, user
+        self.name = name
+        self.user = user
         self._counter = itertools.count(start)
 
     def mutation(
@@ -155,7 +156,8 @@ def publisher(
 ) -> Publisher:
     """The snapshot publisher of the only project in a folder."""
     inner_files = files._files
-    snapshots, chunks = Snapshots(inner_files, folder, ManifestCache()), ChunkStore(inner_files, folder / "chunks")
+    snapshots = Snapshots(inner_files, folder, ManifestCache())
+    chunks = ChunkStore(inner_files, folder / "chunks")
     return Publisher(pipeline, files, snapshots, chunks, chunk_maker or InProcessChunkMaker(), in_cluster)
 
 

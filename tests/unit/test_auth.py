@@ -127,7 +127,8 @@ def test_a_withdrawn_key_is_trusted_for_minutes_and_without_the_key_set_for_an_h
 ) -> None:  # P14
     now = time.monotonic()
     monkeypatch.setattr("sharelite.tokens.time.monotonic", lambda: now)
-    keys, token = tmp_path / "login.json", signed({}, {"kid": "r1"}, rsa, "RS256")
+    keys = tmp_path / "login.json"
+    token = signed({}, {"kid": "r1"}, rsa, "RS256")
     keys.write_text(json.dumps(jwks(rsa)))
     ring = keyring(tmp_path, {"alg": "RS256", "jwks": "login.json"})
     assert identify(ring, token).user == "ada"
@@ -171,7 +172,8 @@ def test_a_token_with_wrong_claims_is_rejected(tmp_path: Path, what: str, claims
 
 
 def forged(rsa: RSAPrivateKey) -> dict[str, str]:
-    good, exp = signed({}), int(time.time()) + 600
+    good = signed({})
+    exp = int(time.time()) + 600
     public = rsa.public_key().public_bytes(Encoding.PEM, PublicFormat.SubjectPublicKeyInfo)
     claims = json.dumps({"sub": "ada", "exp": exp, "projects": {"*": "owner"}})
     twins = f'{{"sub":"ada","sub":"root","exp":{exp},"projects":{{"*":"owner"}}}}'
@@ -209,7 +211,8 @@ def test_every_forged_token_gets_the_same_error(tmp_path: Path, rsa: RSAPrivateK
     (tmp_path / "login.json").write_text(json.dumps(jwks(rsa)))
     ring = keyring(tmp_path, HS256, {"alg": "RS256", "jwks": "login.json"})
     assert identify(ring, signed({})).user == "ada"
-    accepted, answers = [], set()
+    accepted = []
+    answers = set()
     for what, token in forged(rsa).items():
         try:
             identify(ring, token)
@@ -231,7 +234,8 @@ def test_a_secret_is_never_used_to_check_a_token_of_an_asymmetric_key(tmp_path: 
 
 
 def test_clocks_can_differ_by_30_seconds(tmp_path: Path) -> None:  # P2
-    ring, now = keyring(tmp_path), int(time.time())
+    ring = keyring(tmp_path)
+    now = int(time.time())
     assert identify(ring, signed({"exp": now - 20, "nbf": now + 20, "iat": now + 20})).user == "ada"
 
 
@@ -359,7 +363,8 @@ def test_a_known_key_does_not_wait_for_a_slow_identity_provider(
 ) -> None:  # P14
     monkeypatch.setattr(tokens, "LIFETIME_SECONDS", 0)
     monkeypatch.setattr(tokens, "REFRESH_SECONDS", 0)
-    ring, token = keyring(tmp_path, {"alg": "RS256", "jwks": login[0]}), signed({}, {"kid": "r1"}, rsa, "RS256")
+    ring = keyring(tmp_path, {"alg": "RS256", "jwks": login[0]})
+    token = signed({}, {"kid": "r1"}, rsa, "RS256")
     assert identify(ring, token).user == "ada"
     address = urlsplit(login[0])
     with socket.create_connection((address.hostname, address.port)):  # the provider serves one connection at a time

@@ -17,7 +17,8 @@ from sharelite import logs
 def untouched() -> Iterator[None]:
     """Restores the logging configuration of this process."""
     root = logging.getLogger()
-    handlers, level = list(root.handlers), root.level
+    handlers = list(root.handlers)
+    level = root.level
     levels = {name: logging.getLogger(name).level for name in ("uvicorn.error", "uvicorn.access", "httpx", "httpcore")}
     yield
     root.handlers[:] = handlers

@@ -225,7 +225,8 @@ def test_requests_that_wait_for_a_start_leave_threads_to_others(worker: WorkerPr
 
 
 def test_the_last_message_of_a_process_arrives_although_it_read_nothing() -> None:  # Q301
-    process, received = ChildProcess("tests.support.failing_process"), list[bytes]()
+    process = ChildProcess("tests.support.failing_process")
+    received = list[bytes]()
     process.send(frame_message(bytes(20 << 20)))
     while b"Z" not in subprocess.check_output(["ps", "-o", "stat=", "-p", str(process.pid)]):
         time.sleep(0.05)

@@ -41,7 +41,8 @@ export function entryAt(store: Store, path: string, write: WriteValue): Entry {
   const read = (): FieldInput => {
     const value = stored.get();
     // Remote changes do not overwrite unfinished input.
-    if (typed !== undefined && !sameTree(value, typed.stored) && (typed.errors.length === 0 || original === undefined)) typed = undefined;
+    if (typed !== undefined && !sameTree(value, typed.stored) && (typed.errors.length === 0 || original === undefined))
+      typed = undefined;
     return typed === undefined ? { value, errors: NONE } : { value: typed.value, errors: typed.errors };
   };
   const onFocusOut = (): void => {
@@ -75,7 +76,8 @@ export function entryAt(store: Store, path: string, write: WriteValue): Entry {
       if (!(error instanceof StoreError)) throw error;
       // Restores the old number while the input is invalid: the beginning of a number ("1" of "12") is a different
       // number.
-      if (numeric && error.code === 'invalid' && !sameTree(stored.get(), original.value)) sent = restore(original.value, options);
+      if (numeric && error.code === 'invalid' && !sameTree(stored.get(), original.value))
+        sent = restore(original.value, options);
       const errors = error.errors.length > 0 ? error.errors : [{ message: error.message }];
       typed = { value: input, errors: errors.map((each) => ({ code: error.code, ...each })), stored: stored.get() };
     } finally {
@@ -111,5 +113,7 @@ export function numberOf(typed: Tree | undefined): Tree | undefined {
   if (text === '') return null;
   if (!NUMBER.test(text)) return typed;
   const number = Number(text);
-  return Number.isInteger(number) && !Number.isSafeInteger(number) && /^[+-]?\d+$/.test(text) ? BigInt(text.replace('+', '')) : number;
+  return Number.isInteger(number) && !Number.isSafeInteger(number) && /^[+-]?\d+$/.test(text)
+    ? BigInt(text.replace('+', ''))
+    : number;
 }

@@ -2,7 +2,20 @@
  * What user interfaces read from a store, in a form that all frameworks can observe: a current value and a callback for
  * changes. Equal values are the same object, so components do not render without a change.
  */
-import type { Conflict, Draft, ValidationError, LostEdit, Presence, RejectedEdit, Status, Store, Tree, UndoManager, Unsubscribe, Value } from '../api.js';
+import type {
+  Conflict,
+  Draft,
+  ValidationError,
+  LostEdit,
+  Presence,
+  RejectedEdit,
+  Status,
+  Store,
+  Tree,
+  UndoManager,
+  Unsubscribe,
+  Value,
+} from '../api.js';
 import { attempt } from '../errors.js';
 import type { QueryRows } from '../reactive/query-watch.js';
 import { createUndoManager } from '../undo/undo.js';
@@ -17,7 +30,11 @@ export interface ObservableValue<T> {
 
 /** The tree at a path; undefined if the contract has no such place or the store is closed. */
 export function pathSource(store: Store, path: string): ObservableValue<Tree | undefined> {
-  return source(() => attempt(() => store.get(path)), (notify) => attempt(() => store.subscribe(path, notify)) ?? (() => undefined), sameTree);
+  return source(
+    () => attempt(() => store.get(path)),
+    (notify) => attempt(() => store.subscribe(path, notify)) ?? (() => undefined),
+    sameTree,
+  );
 }
 
 /**
@@ -28,7 +45,8 @@ export function querySource(store: Store, sql: string, params: Value[]): Observa
   let latest: QueryRows = [];
   const watch = (notify: (rows: QueryRows) => void): Unsubscribe => {
     // Calls back immediately with the rows.
-    const subscribe = (): Unsubscribe | undefined => attempt(() => store.subscribe({ sql, params }, (rows) => notify((latest = rows))));
+    const subscribe = (): Unsubscribe | undefined =>
+      attempt(() => store.subscribe({ sql, params }, (rows) => notify((latest = rows))));
     let unsubscribe = subscribe();
     const stop = store.on('contract', () => void (unsubscribe ??= subscribe()));
     return () => (stop(), unsubscribe?.());
@@ -37,26 +55,47 @@ export function querySource(store: Store, sql: string, params: Value[]): Observa
 }
 
 export function statusSource(store: Store): ObservableValue<Status> {
-  return source(() => store.status, (notify) => store.on('status', notify), sameTree);
+  return source(
+    () => store.status,
+    (notify) => store.on('status', notify),
+    sameTree,
+  );
 }
 
 export function rejectedSource({ rejected }: Store): ObservableValue<readonly RejectedEdit[]> {
-  return source(() => rejected.list, (notify) => rejected.subscribe(() => notify(rejected.list)), Object.is);
+  return source(
+    () => rejected.list,
+    (notify) => rejected.subscribe(() => notify(rejected.list)),
+    Object.is,
+  );
 }
 
 export function peersSource(store: Store): ObservableValue<Presence['peers']> {
-  return source(() => store.presence.peers, (notify) => store.presence.subscribe(notify), Object.is);
+  return source(
+    () => store.presence.peers,
+    (notify) => store.presence.subscribe(notify),
+    Object.is,
+  );
 }
 
 export function contractSource(store: Store): ObservableValue<Store['contract']> {
-  return source(() => store.contract, (notify) => store.on('contract', () => notify(store.contract)), (a, b) => a.hash === b.hash);
+  return source(
+    () => store.contract,
+    (notify) => store.on('contract', () => notify(store.contract)),
+    (a, b) => a.hash === b.hash,
+  );
 }
 
 /** The undo state that buttons show. */
 export type UndoState = Pick<UndoManager, 'canUndo' | 'canRedo' | 'undoTag' | 'redoTag'>;
 
 export function undoSource(undo: UndoManager): ObservableValue<UndoState> {
-  const read = (): UndoState => ({ canUndo: undo.canUndo, canRedo: undo.canRedo, undoTag: undo.undoTag, redoTag: undo.redoTag });
+  const read = (): UndoState => ({
+    canUndo: undo.canUndo,
+    canRedo: undo.canRedo,
+    undoTag: undo.undoTag,
+    redoTag: undo.redoTag,
+  });
   return source(read, (notify) => undo.subscribe(() => notify(read())), sameTree);
 }
 
@@ -69,7 +108,13 @@ export interface DraftSummary {
   errors: readonly ValidationError[];
 }
 
-export const NO_DRAFT: DraftSummary = Object.freeze({ state: 'none', changes: [], conflicts: [], lost: [], errors: [] });
+export const NO_DRAFT: DraftSummary = Object.freeze({
+  state: 'none',
+  changes: [],
+  conflicts: [],
+  lost: [],
+  errors: [],
+});
 
 export function draftSource(draft: Draft | undefined): ObservableValue<DraftSummary> {
   if (draft === undefined) return { get: () => NO_DRAFT, follow: () => () => undefined };
@@ -99,7 +144,11 @@ const GRACE_MS = 2000;
  * Shares one subscription among all subscribers. It starts with the first read, so no change is missed and nothing is
  * read twice.
  */
-export function source<T>(read: () => T, watch: (notify: (value: T) => void) => Unsubscribe, same: (a: T, b: T) => boolean): ObservableValue<T> {
+export function source<T>(
+  read: () => T,
+  watch: (notify: (value: T) => void) => Unsubscribe,
+  same: (a: T, b: T) => boolean,
+): ObservableValue<T> {
   const listeners = new Set<() => void>();
   let cached: { value: T } | undefined;
   let stop: Unsubscribe | undefined;

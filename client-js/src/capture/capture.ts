@@ -53,7 +53,8 @@ export class Capture {
   private changes(lines: readonly Value[][]): Change[] {
     const changes: Change[] = [];
     for (const [t, op, c, oldType, old, newType, now, ...key] of lines) {
-      const table = this.tables[Number(t)]!, column = table.columns[Number(c)]!;
+      const table = this.tables[Number(t)]!;
+      const column = table.columns[Number(c)]!;
       const line = { op: op as LogOp, table, key: key.slice(0, table.key.length) as Key };
       if (op === 'I') changes.push(['i', table.name, line.key, row()]);
       else if (op === 'D') changes.push(['d', table.name, line.key, null, row()]);

@@ -58,7 +58,10 @@ export function triggersSql(table: TableInfo, place: number): string[] {
   return [
     text.trigger('i', 'INSERT', ON, text.rowLines('I', 'NEW')),
     text.trigger('d', 'DELETE', ON, text.rowLines('D', 'OLD')),
-    text.trigger('k', keyUpdate, `${ON} AND ${text.keyDiffers}`, [...text.rowLines('D', 'OLD'), ...text.rowLines('I', 'NEW')]),
+    text.trigger('k', keyUpdate, `${ON} AND ${text.keyDiffers}`, [
+      ...text.rowLines('D', 'OLD'),
+      ...text.rowLines('I', 'NEW'),
+    ]),
     ...properties.map((column) =>
       text.trigger(
         updateName(column),

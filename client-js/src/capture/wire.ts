@@ -41,7 +41,9 @@ export function decodeValue(json: unknown): Cell {
   if (tag === '$i' && typeof inner === 'string') return decodeInteger(inner);
   if (tag === '$r' && typeof inner === 'number') return real(decodeNumber(inner));
   if (tag === '$b' && typeof inner === 'string') return bytesOf(inner);
-  throw new WireError(`a value must be null, a string, a number, {"$i"}, {"$r"} or {"$b"}, not ${JSON.stringify(json)}`);
+  throw new WireError(
+    `a value must be null, a string, a number, {"$i"}, {"$r"} or {"$b"}, not ${JSON.stringify(json)}`,
+  );
 }
 
 /** The key as JSON, exactly as the server writes it. Equal keys have equal text, so it is also used as a Map key. */
@@ -85,10 +87,12 @@ export function decodeCommit(json: unknown): ServerCommit {
   if (!isObject(json)) throw new WireError('a commit must be an object');
   const { v, kind, changes, id, steps, skipped } = json;
   if (!Number.isSafeInteger(v)) throw new WireError('a commit must have a version');
-  if (typeof kind !== 'string' || !KINDS.includes(kind)) throw new WireError(`unknown commit kind ${JSON.stringify(kind)}`);
+  if (typeof kind !== 'string' || !KINDS.includes(kind))
+    throw new WireError(`unknown commit kind ${JSON.stringify(kind)}`);
   if (!Array.isArray(changes)) throw new WireError('a commit must have changes');
   if (steps !== undefined && !isStrings(steps)) throw new WireError('`steps` must be a list of SQL texts');
-  if (id !== undefined && id !== null && !isMutationId(id)) throw new WireError('a mutation id must be a client and a counter');
+  if (id !== undefined && id !== null && !isMutationId(id))
+    throw new WireError('a mutation id must be a client and a counter');
   const commit: ServerCommit = { ...(json as unknown as ServerCommit), changes: changes.map(decodeChange) };
   if (id === null) delete commit.id;
   if (skipped !== undefined) commit.skipped = skippedOf(skipped);

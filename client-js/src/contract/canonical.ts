@@ -25,7 +25,9 @@ export function isPlain(value: unknown): value is Record<string, unknown> {
 }
 
 function encodeObject(value: Record<string, unknown>): string {
-  const names = Object.keys(value).filter((name) => value[name] !== undefined).sort();
+  const names = Object.keys(value)
+    .filter((name) => value[name] !== undefined)
+    .sort();
   return `{${names.map((name) => `${encodeString(name)}:${canonical(value[name])}`).join(',')}}`;
 }
 

@@ -15,7 +15,16 @@ export interface ResolvedSchema {
 
 /** Keywords whose value is a schema, a list of schemas, or schemas by name. */
 export const SCHEMA_KEYWORDS = new Set([
-  'items', 'additionalProperties', 'unevaluatedItems', 'unevaluatedProperties', 'contains', 'propertyNames', 'not', 'if', 'then', 'else',
+  'items',
+  'additionalProperties',
+  'unevaluatedItems',
+  'unevaluatedProperties',
+  'contains',
+  'propertyNames',
+  'not',
+  'if',
+  'then',
+  'else',
 ]);
 export const SCHEMA_LIST_KEYWORDS = new Set(['allOf', 'anyOf', 'oneOf', 'prefixItems']);
 export const SCHEMA_MAP_KEYWORDS = new Set(['$defs', 'properties', 'patternProperties', 'dependentSchemas']);
@@ -52,7 +61,9 @@ export class Document {
     const schema = this.at(from);
     if (typeof schema !== 'object' || schema === null || seen.has(from)) return false;
     seen.add(from);
-    return subschemaPointers(schema as Schema, from).some((pointer) => pointer === goal || this.reaches(pointer, goal, seen));
+    return subschemaPointers(schema as Schema, from).some(
+      (pointer) => pointer === goal || this.reaches(pointer, goal, seen),
+    );
   }
 
   /** Whether this is an object whose properties become columns. */
@@ -73,8 +84,10 @@ function subschemaPointers(schema: Schema, pointer: string): string[] {
   const found = typeof schema.$ref === 'string' ? [pointerOfRef(schema.$ref)] : [];
   for (const [name, value] of Object.entries(schema)) {
     if (SCHEMA_KEYWORDS.has(name)) found.push(`${pointer}/${name}`);
-    else if (SCHEMA_LIST_KEYWORDS.has(name)) found.push(...(value as unknown[]).map((_, at) => `${pointer}/${name}/${at}`));
-    else if (SCHEMA_MAP_KEYWORDS.has(name) && name !== '$defs') found.push(...Object.keys(value as object).map((key) => join(`${pointer}/${name}`, key)));
+    else if (SCHEMA_LIST_KEYWORDS.has(name))
+      found.push(...(value as unknown[]).map((_, at) => `${pointer}/${name}/${at}`));
+    else if (SCHEMA_MAP_KEYWORDS.has(name) && name !== '$defs')
+      found.push(...Object.keys(value as object).map((key) => join(`${pointer}/${name}`, key)));
   }
   return found;
 }
@@ -85,7 +98,10 @@ function pointerOfRef(ref: string): string {
 
 /** The names in a JSON pointer. */
 export function stepsOf(pointer: string): string[] {
-  return pointer.split('/').slice(1).map((step) => step.replaceAll('~1', '/').replaceAll('~0', '~'));
+  return pointer
+    .split('/')
+    .slice(1)
+    .map((step) => step.replaceAll('~1', '/').replaceAll('~0', '~'));
 }
 
 export function join(pointer: string, step: string): string {
@@ -93,7 +109,16 @@ export function join(pointer: string, step: string): string {
 }
 
 const ANNOTATIONS = new Set([
-  'title', 'description', 'default', 'examples', 'deprecated', 'readOnly', 'writeOnly', '$comment', 'format', 'x-sql',
+  'title',
+  'description',
+  'default',
+  'examples',
+  'deprecated',
+  'readOnly',
+  'writeOnly',
+  '$comment',
+  'format',
+  'x-sql',
 ]);
 
 /** Combines two schemas that must both hold. Annotations of the outer one take precedence. */
@@ -102,7 +127,8 @@ function mergeSchemas(inner: Schema, outer: Schema): Schema {
   const conflicting: Schema = {};
   for (const [name, value] of Object.entries(outer)) {
     if (name === 'x-sql' && name in inner) merged[name] = { ...(inner[name] as Schema), ...(value as Schema) };
-    else if (name === 'required') merged[name] = [...new Set([...((inner[name] ?? []) as string[]), ...(value as string[])])];
+    else if (name === 'required')
+      merged[name] = [...new Set([...((inner[name] ?? []) as string[]), ...(value as string[])])];
     else if (!(name in inner) || ANNOTATIONS.has(name) || name.startsWith('x-')) merged[name] = value;
     else conflicting[name] = value;
   }
@@ -128,7 +154,20 @@ export function leafOf(name: string, column: string, schema: Schema, required: b
   const kinds = sqlOf(schema).any ? ANY_KINDS : scalar ? declaredTypes : new Set<string>();
   const [type, form] = typeOf(kinds, schema);
   const value = schema.default === undefined ? undefined : freeze(schema.default as Tree);
-  return { kind: 'leaf', name, column, type, form, kinds, schema, required, nullable, default: value === null ? undefined : value, index: -1, retyped: false };
+  return {
+    kind: 'leaf',
+    name,
+    column,
+    type,
+    form,
+    kinds,
+    schema,
+    required,
+    nullable,
+    default: value === null ? undefined : value,
+    index: -1,
+    retyped: false,
+  };
 }
 
 /** The types that `x-sql.any` allows in a column. */

@@ -15,7 +15,8 @@ export function pinContract<P>(store: Store<P>, document: Record<string, unknown
   const pinned = readContract(document, '');
   for (const { root, key } of pinned.tables.values()) {
     // Paths need every key, also those that do not fit.
-    for (const leaf of root.leaves) if (!key.includes(leaf.column)) leaf.pinned = (value) => freeze(coerce(leaf, value) ?? null) ?? leaf.default;
+    for (const leaf of root.leaves)
+      if (!key.includes(leaf.column)) leaf.pinned = (value) => freeze(coerce(leaf, value) ?? null) ?? leaf.default;
   }
   const internals = internalsOf(store as Store);
   const pin = (): void => acceptFormer(internals.loaded.contract, pinned);

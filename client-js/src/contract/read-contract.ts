@@ -8,13 +8,23 @@ const TEXT_UPDATES: ResolvedSchema = {
   pointer: '',
   schema: {
     'x-sql': { order: 'id' },
-    items: { properties: { id: { type: 'string' }, data: { type: 'string', contentEncoding: 'base64' }, compacted: { type: 'boolean' } } },
+    items: {
+      properties: {
+        id: { type: 'string' },
+        data: { type: 'string', contentEncoding: 'base64' },
+        compacted: { type: 'boolean' },
+      },
+    },
   },
 };
 
 export function readContract(document: Schema, hash: string): Contract {
   const reader = new Reader(new Document(document));
-  const former = new Map([...reader.tables.values()].flatMap((table) => (table.parent ? [] : table.formerNames.map((name) => [name, table] as const))));
+  const former = new Map(
+    [...reader.tables.values()].flatMap((table) =>
+      table.parent ? [] : table.formerNames.map((name) => [name, table] as const),
+    ),
+  );
   return { hash, document, tables: reader.tables, former };
 }
 
@@ -85,7 +95,8 @@ class Reader {
       const place = this.document.follow(inner, join(`${pointer}/properties`, name));
       const node = this.node(table, branch, name, place, required.has(name));
       branch.properties.set(name, node);
-      for (const former of node.kind === 'list' ? node.table.formerNames : formerNamesOf(sqlOf(place.schema))) branch.former.set(former, node);
+      for (const former of node.kind === 'list' ? node.table.formerNames : formerNamesOf(sqlOf(place.schema)))
+        branch.former.set(former, node);
     }
   }
 
@@ -121,14 +132,13 @@ function finishBranch(branch: Branch, columns: string[], root = false): boolean 
   for (const node of branch.properties.values()) {
     if (node.kind === 'branch') {
       const optional = node.sparse;
-      needsValue = finishBranch(node, columns) && !optional || needsValue;
+      needsValue = (finishBranch(node, columns) && !optional) || needsValue;
     }
     if (node.kind === 'leaf') {
       node.index = columns.indexOf(node.column);
       branch.leaves.push(node);
       needsValue ||= node.required && node.default === undefined && !node.nullable;
-    }
-    else if (node.kind === 'list') branch.lists.push(node);
+    } else if (node.kind === 'list') branch.lists.push(node);
     else branch.leaves.push(...node.leaves), branch.lists.push(...node.lists);
   }
   branch.sparse = !root && branch.sparse && needsValue;
@@ -142,11 +152,35 @@ function formerNamesOf({ renamedFrom = [] }: Schema): string[] {
 
 function emptyTable(name: string): Table {
   return {
-    name, singleton: false, key: [], own: [], columns: [], types: new Map(), hidden: false, order: undefined, tree: undefined,
-    root: emptyBranch('', ''), parent: undefined, children: [], minimum: 0, maximum: undefined, formerNames: [],
+    name,
+    singleton: false,
+    key: [],
+    own: [],
+    columns: [],
+    types: new Map(),
+    hidden: false,
+    order: undefined,
+    tree: undefined,
+    root: emptyBranch('', ''),
+    parent: undefined,
+    children: [],
+    minimum: 0,
+    maximum: undefined,
+    formerNames: [],
   };
 }
 
 function emptyBranch(name: string, prefix: string): Branch {
-  return { kind: 'branch', name, prefix, schema: {}, properties: new Map(), former: new Map(), sparse: false, leaves: [], lists: [], blank: undefined };
+  return {
+    kind: 'branch',
+    name,
+    prefix,
+    schema: {},
+    properties: new Map(),
+    former: new Map(),
+    sparse: false,
+    leaves: [],
+    lists: [],
+    blank: undefined,
+  };
 }

@@ -43,7 +43,12 @@ function acceptFormerIn(now: Branch, before: Branch): void {
   now.blank = blankOf(now);
 }
 
-function addRevertedNames<T extends { name: string }>(now: Map<string, T>, former: Map<string, T>, before: Map<string, T>, earlier: Map<string, T>): void {
+function addRevertedNames<T extends { name: string }>(
+  now: Map<string, T>,
+  former: Map<string, T>,
+  before: Map<string, T>,
+  earlier: Map<string, T>,
+): void {
   for (const [name, { name: later }] of earlier) {
     const part = now.get(name);
     if (part && before.has(later) && !now.has(later)) former.set(later, part);
@@ -59,7 +64,12 @@ export function renamed<T extends Operation>(contract: Contract, operation: T, b
   if (table === undefined) return operation;
   const [op, , key, ...rows] = operation;
   const former = before?.tables.get(operation[1]);
-  const now = [op, table.name, key, ...rows.map((cells) => cells && translateRow(table, cells as Row, former))] as unknown as T;
+  const now = [
+    op,
+    table.name,
+    key,
+    ...rows.map((cells) => cells && translateRow(table, cells as Row, former)),
+  ] as unknown as T;
   return table.name === operation[1] && rows.every((cells, at) => cells === now[3 + at]) ? operation : now;
 }
 
@@ -79,7 +89,8 @@ function translateRow(table: Table, cells: Row, former: Table | undefined): Row 
 export function within(branch: Branch, path: readonly string[]): Node | undefined {
   let node: Node | undefined = branch;
   for (const name of path) {
-    const inner: Branch | undefined = node?.kind === 'list' ? node.table.root : node?.kind === 'branch' ? node : undefined;
+    const inner: Branch | undefined =
+      node?.kind === 'list' ? node.table.root : node?.kind === 'branch' ? node : undefined;
     node = inner && propertyOf(inner, name);
   }
   return node;
@@ -91,7 +102,9 @@ function isSameType(one: Leaf, other: Leaf): boolean {
 
 /** Converts a stored value like an upgrade. Returns a value that does not fit unchanged, so that it is reported. */
 function convertCell(leaf: Leaf, oldLeaf: Leaf | undefined, cell: Cell): Cell {
-  const same = oldLeaf ? isSameType(oldLeaf, leaf) : leaf.form !== 'plain' || leaf.type === 'ANY' || (leaf.type === 'TEXT') === (typeof cell === 'string');
+  const same = oldLeaf
+    ? isSameType(oldLeaf, leaf)
+    : leaf.form !== 'plain' || leaf.type === 'ANY' || (leaf.type === 'TEXT') === (typeof cell === 'string');
   if (cell === null || same || leaf.form === 'base64' || oldLeaf?.form === 'base64') return cell;
   const value = oldLeaf ? storedValue(oldLeaf, cell instanceof Real ? cell.value : cell)! : (cell as Value);
   const now = coerce(leaf, value);

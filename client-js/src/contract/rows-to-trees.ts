@@ -53,9 +53,11 @@ export function showBranch(branch: Branch, row: readonly Value[], listsOf: Lists
   const fields: Fields = {};
   for (const [name, node] of branch.properties) {
     const value =
-      node.kind === 'leaf' ? showLeaf(node, row[node.index])
-      : node.kind === 'branch' ? showBranch(node, row, listsOf)
-      : listsOf(node);
+      node.kind === 'leaf'
+        ? showLeaf(node, row[node.index])
+        : node.kind === 'branch'
+          ? showBranch(node, row, listsOf)
+          : listsOf(node);
     if (value !== undefined) put(fields, name, value);
   }
   return freezeBranch(branch, fields);
@@ -75,7 +77,8 @@ export function blankOf(branch: Branch): Tree | undefined {
   if (branch.lists.length > 0) return undefined;
   const fields: Fields = {};
   for (const [name, node] of branch.properties) {
-    const value = node.kind === 'leaf' ? showLeaf(node, null) : node.kind === 'branch' && !node.sparse ? node.blank : undefined;
+    const value =
+      node.kind === 'leaf' ? showLeaf(node, null) : node.kind === 'branch' && !node.sparse ? node.blank : undefined;
     if (value !== undefined) put(fields, name, freeze(value));
   }
   return freezeBranch(branch, fields);
@@ -88,7 +91,8 @@ export function put(fields: Fields, name: string, value: Tree): void {
 }
 
 export function freeze(value: Tree): Tree {
-  if (typeof value !== 'object' || value === null || value instanceof Uint8Array || Object.isFrozen(value)) return value;
+  if (typeof value !== 'object' || value === null || value instanceof Uint8Array || Object.isFrozen(value))
+    return value;
   for (const inner of Object.values(value)) freeze(inner as Tree);
   return Object.freeze(value) as Tree;
 }

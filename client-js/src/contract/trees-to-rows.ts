@@ -25,12 +25,19 @@ export function pointerOf(column: string): string {
 /** Distributes an object over its columns. `replace` resets missing properties, `merge` leaves them unchanged. */
 export function spread(branch: Branch, value: Tree, mode: Mode, into: RowWrite, pointer: string): void {
   if (value === null) return reset(branch, into);
-  if (!isObject(value)) throw invalid(`${pointer || '/'} must be an object${pointer ? '' : '; \`t.delete(path)\` in a `transact` deletes a row'}`, { pointer });
-  const values = new Map(Object.entries(value).map(([name, inner]) => {
-    const node = propertyOf(branch, name);
-    if (node === undefined) throw invalid(`the contract has no property ${name} here`, { pointer: join(pointer, name) });
-    return [node, inner];
-  }));
+  if (!isObject(value))
+    throw invalid(
+      `${pointer || '/'} must be an object${pointer ? '' : '; \`t.delete(path)\` in a `transact` deletes a row'}`,
+      { pointer },
+    );
+  const values = new Map(
+    Object.entries(value).map(([name, inner]) => {
+      const node = propertyOf(branch, name);
+      if (node === undefined)
+        throw invalid(`the contract has no property ${name} here`, { pointer: join(pointer, name) });
+      return [node, inner];
+    }),
+  );
   for (const [name, node] of branch.properties) {
     const provided = values.get(node);
     if (provided === undefined && mode === 'merge') continue;
@@ -62,13 +69,25 @@ export function storeLeaf(leaf: Leaf, value: Tree, pointer: string): Value {
   return isDefault(leaf, cell) ? null : cell;
 }
 
-const BOOLEAN_CONVERSIONS = new Map<Tree, Tree>([[true, 1], [false, 0], [1, true], [0, false], ['1', true], ['0', false]]);
+const BOOLEAN_CONVERSIONS = new Map<Tree, Tree>([
+  [true, 1],
+  [false, 0],
+  [1, true],
+  [0, false],
+  ['1', true],
+  ['0', false],
+]);
 
 /** Converts a value of another type like an upgrade of the contract does. undefined: it does not fit. */
 export function coerce(leaf: Leaf, value: Tree): Tree | undefined {
   if (leaf.form === 'json') return leaf.schema.type === 'array' && !Array.isArray(value) ? [value] : value;
   const single = Array.isArray(value) && value.length === 1 ? value[0]! : value;
-  for (const convert of [() => single, () => JSON.parse(String(single)) as Tree, () => String(single), () => BOOLEAN_CONVERSIONS.get(single)!]) {
+  for (const convert of [
+    () => single,
+    () => JSON.parse(String(single)) as Tree,
+    () => String(single),
+    () => BOOLEAN_CONVERSIONS.get(single)!,
+  ]) {
     if (typeof single === 'object') break;
     try {
       const now = convert();
@@ -83,22 +102,29 @@ export function coerce(leaf: Leaf, value: Tree): Tree | undefined {
 
 /** The stored form of a value, also if it is the default. */
 export function cellOf(leaf: Leaf, value: Tree, pointer: string): Value {
-  return value === null ? null : FORMS[leaf.form](leaf, (leaf.retyped ? coerce(leaf, value) : undefined) ?? value, pointer);
+  return value === null
+    ? null
+    : FORMS[leaf.form](leaf, (leaf.retyped ? coerce(leaf, value) : undefined) ?? value, pointer);
 }
 
 const DEFAULTS = new WeakMap<Leaf, Value>();
 
 function isDefault(leaf: Leaf, cell: Value): boolean {
   if (leaf.default === undefined) return false;
-  return sameCell(memo(DEFAULTS, leaf, () => FORMS[leaf.form](leaf, leaf.default!, '')), cell);
+  return sameCell(
+    memo(DEFAULTS, leaf, () => FORMS[leaf.form](leaf, leaf.default!, '')),
+    cell,
+  );
 }
 
 const FORMS: Record<Leaf['form'], (leaf: Leaf, value: Tree, pointer: string) => Value> = {
   plain: plainCell,
   boolean: (leaf, value, pointer) =>
-    typeof value === 'boolean' ? Number(value)
-    : typeof value === 'string' && leaf.kinds.has('string') ? plainCell(leaf, value, pointer)
-    : throwTypeError(leaf, describeKinds(leaf), pointer),
+    typeof value === 'boolean'
+      ? Number(value)
+      : typeof value === 'string' && leaf.kinds.has('string')
+        ? plainCell(leaf, value, pointer)
+        : throwTypeError(leaf, describeKinds(leaf), pointer),
   json: (leaf, value, pointer) => {
     try {
       return canonical(value);
@@ -129,7 +155,8 @@ function isNumeric(leaf: Leaf): boolean {
 
 function numberCell(leaf: Leaf, value: number, pointer: string): Value {
   if (!Number.isFinite(value)) return throwTypeError(leaf, 'a finite number', pointer);
-  if (!leaf.kinds.has('number') && !Number.isSafeInteger(value)) return throwTypeError(leaf, describeKinds(leaf), pointer);
+  if (!leaf.kinds.has('number') && !Number.isSafeInteger(value))
+    return throwTypeError(leaf, describeKinds(leaf), pointer);
   return value === 0 ? 0 : value;
 }
 
@@ -140,7 +167,11 @@ function bigintCell(leaf: Leaf, value: bigint, pointer: string): Value {
 }
 
 const KINDS: Record<string, string> = {
-  string: 'text', integer: 'an integer (a bigint beyond 2^53)', number: 'a number', boolean: 'true or false', bytes: 'a Uint8Array',
+  string: 'text',
+  integer: 'an integer (a bigint beyond 2^53)',
+  number: 'a number',
+  boolean: 'true or false',
+  bytes: 'a Uint8Array',
 };
 
 function describeKinds(leaf: Leaf): string {

@@ -11,7 +11,12 @@ import { idOf } from './net-changes.js';
 import { deleteSql, holdsSql, insertSql, once, properties, updateSql } from './write-statements.js';
 import type { Change, Key, Row, TableInfo } from './core-types.js';
 
-export function applyConfirmed(db: Db, tables: ReadonlyMap<string, TableInfo>, version: number, changes: readonly Change[]): void {
+export function applyConfirmed(
+  db: Db,
+  tables: ReadonlyMap<string, TableInfo>,
+  version: number,
+  changes: readonly Change[],
+): void {
   for (const change of changes) {
     const table = tables.get(change[1]);
     if (table === undefined) throw new Diverged(version, `there is no table ${change[1]}`);
@@ -47,7 +52,9 @@ function remove(db: Db, table: TableInfo, key: Key, old: Row): number {
 
 /** Values missing in `old` were NULL. */
 function oldValuesCondition(table: TableInfo, columns: readonly string[], old: Row): [where: string, expected: Cell[]] {
-  const where = once(table, `h${columns.join('\0')}`, () => columns.map((column) => ` AND ${holdsSql(table, column)}`).join(''));
+  const where = once(table, `h${columns.join('\0')}`, () =>
+    columns.map((column) => ` AND ${holdsSql(table, column)}`).join(''),
+  );
   const expected = columns.flatMap((column) => {
     const cell = old[column] ?? null;
     return table.types.get(column) === 'ANY' ? [cell, typeName(cell)] : [cell];

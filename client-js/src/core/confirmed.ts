@@ -36,7 +36,8 @@ export class Confirmed {
    * prepare every statement again.
    */
   apply(commits: readonly ServerCommit[], { capture, references, deferred }: Edits): void {
-    const off = !deferred || commits.some((commit) => commit.steps !== undefined || references.mayCascade(commit.changes));
+    const off =
+      !deferred || commits.some((commit) => commit.steps !== undefined || references.mayCascade(commit.changes));
     if (off) this.db.all('PRAGMA foreign_keys=OFF');
     try {
       this.transaction(commits.at(-1)!.v, () => {

@@ -9,7 +9,18 @@ import { CannotApply } from './core-errors.js';
 import { idOf, NetChanges, net } from './net-changes.js';
 import type { Failure } from './operations.js';
 import { merge, touch } from './touched.js';
-import type { Cell, Change, DraftId, EditResult, Key, Operation, Rename, Row, TableInfo, TouchedRows } from './core-types.js';
+import type {
+  Cell,
+  Change,
+  DraftId,
+  EditResult,
+  Key,
+  Operation,
+  Rename,
+  Row,
+  TableInfo,
+  TouchedRows,
+} from './core-types.js';
 
 /** An edit of a draft that does not apply to the current rows. It is tried again whenever they change. */
 export interface UnappliedEdit extends Failure {
@@ -65,7 +76,9 @@ export class CoreDraft {
   renamed(rename: Rename): CoreDraft {
     const changes = this.contents();
     const now = changes.map(rename);
-    return now.every((change, at) => change === changes[at]) ? this : this.replaced(now.map((change) => toUnapplied(change)));
+    return now.every((change, at) => change === changes[at])
+      ? this
+      : this.replaced(now.map((change) => toUnapplied(change)));
   }
 
   add(edited: Pick<EditResult, 'changes' | 'touched'>): void {
@@ -79,7 +92,9 @@ export class CoreDraft {
 
   /** Records a commit of another client. `by` is the user's name. */
   receive(changes: readonly Change[], by: string | undefined): void {
-    for (const change of changes) if (this.net.intent(change) !== undefined) this.addRemote(change, change[0] === 'u' ? Object.keys(change[3]) : [ALL], by);
+    for (const change of changes)
+      if (this.net.intent(change) !== undefined)
+        this.addRemote(change, change[0] === 'u' ? Object.keys(change[3]) : [ALL], by);
   }
 
   /**
@@ -138,7 +153,11 @@ export class CoreDraft {
     this.unapplied = this.unapplied.flatMap(({ operation, base }) => {
       const error = errors.get(operation);
       if (error === undefined) return [];
-      return splitFailure({ operation, error }).map((part) => ({ operation: part, error, base: part[0] === 'u' ? pick(base, Object.keys(part[3])) : base }));
+      return splitFailure({ operation, error }).map((part) => ({
+        operation: part,
+        error,
+        base: part[0] === 'u' ? pick(base, Object.keys(part[3])) : base,
+      }));
     });
     if (applied.length > 0) this.add({ changes: net(effects), touched: touch(new Map(), effects) });
     for (const { operation, base } of applied) {
@@ -146,7 +165,8 @@ export class CoreDraft {
       if (known === undefined) continue;
       Object.assign(known, pick(base, Object.keys(known)));
       const below = this.net.intent(operation)?.[4] ?? row();
-      if (Object.entries(known).some(([column, cell]) => !sameCell(cell, below[column] ?? null))) this.addRemote(operation, [ALL], undefined);
+      if (Object.entries(known).some(([column, cell]) => !sameCell(cell, below[column] ?? null)))
+        this.addRemote(operation, [ALL], undefined);
     }
     return this.unapplied.length > errors.size;
   }
@@ -170,8 +190,17 @@ export class CoreDraft {
       const base = this.bases.get(idOf(intent)) ?? row();
       return intent[0] === 'u' ? ['u', intent[1], intent[2], intent[3], base] : ['d', intent[1], intent[2], null, base];
     });
-    return [...changes, ...this.unapplied.map(({ operation: [op, table, key, now], base }): Change =>
-      op === 'd' ? ['d', table, key, null, base] : op === 'u' ? ['u', table, key, now, base] : ['i', table, key, now])];
+    return [
+      ...changes,
+      ...this.unapplied.map(
+        ({ operation: [op, table, key, now], base }): Change =>
+          op === 'd'
+            ? ['d', table, key, null, base]
+            : op === 'u'
+              ? ['u', table, key, now, base]
+              : ['i', table, key, now],
+      ),
+    ];
   }
 
   conflicts(): CoreConflict[] {
@@ -192,7 +221,8 @@ export class CoreDraft {
   private updateBase(intent: Change | undefined): void {
     const base = intent && this.bases.get(idOf(intent));
     if (base === undefined || intent![0] === 'i') return;
-    for (const column of Object.keys(base)) if (!this.hasRemote(intent!, column)) base[column] = intent![4][column] ?? null;
+    for (const column of Object.keys(base))
+      if (!this.hasRemote(intent!, column)) base[column] = intent![4][column] ?? null;
   }
 
   private addRemote(operation: Operation, columns: readonly string[], by: string | undefined): void {
@@ -210,9 +240,18 @@ export class CoreDraft {
     if (remote === undefined || intent === undefined || intent[0] === 'i') return [];
     const [op, table, key, now, old] = intent;
     const base = this.bases.get(idOf(intent)) ?? row();
-    const differs = (column: string): boolean => this.hasRemote(intent, column) && !sameCell(base[column] ?? null, old[column] ?? null);
-    const conflict = (column: string): Pick<CoreConflict, 'table' | 'key' | 'by'> => ({ table, key, by: remote.get(column) ?? remote.get(ALL) });
-    if (op === 'd') return Object.keys({ ...base, ...old }).filter(differs).slice(0, 1).map((column) => ({ ...conflict(column), theirs: null, mine: null }));
+    const differs = (column: string): boolean =>
+      this.hasRemote(intent, column) && !sameCell(base[column] ?? null, old[column] ?? null);
+    const conflict = (column: string): Pick<CoreConflict, 'table' | 'key' | 'by'> => ({
+      table,
+      key,
+      by: remote.get(column) ?? remote.get(ALL),
+    });
+    if (op === 'd')
+      return Object.keys({ ...base, ...old })
+        .filter(differs)
+        .slice(0, 1)
+        .map((column) => ({ ...conflict(column), theirs: null, mine: null }));
     return Object.keys(now)
       .filter((column) => column in base && differs(column) && !sameCell(now[column]!, old[column] ?? null))
       .map((column) => ({ ...conflict(column), column, theirs: old[column] ?? null, mine: now[column]! }));
@@ -228,7 +267,10 @@ export class CoreDraft {
     const known = this.bases.get(id) ?? row();
     const old = intent[4];
     const columns = intent[0] === 'd' ? Object.keys({ ...known, ...old }) : Object.keys(intent[3]);
-    this.bases.set(id, row(columns.map((column) => [column, (column in known ? known[column] : old[column]) ?? null] as const)));
+    this.bases.set(
+      id,
+      row(columns.map((column) => [column, (column in known ? known[column] : old[column]) ?? null] as const)),
+    );
   }
 
   private dropBases(operation: Operation): void {

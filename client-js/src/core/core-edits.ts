@@ -62,8 +62,11 @@ export class Edits {
   }
 
   /** Applies several mutations in order and returns their effects, or undefined as soon as an operation fails. */
-  reapplyEach(mutations: readonly { operations: readonly Operation[]; missing: 'reject' | 'skip' }[]): Change[] | undefined {
-    for (const { operations, missing } of mutations) if (this.replay.applyAll(operations, missing).length > 0) return undefined;
+  reapplyEach(
+    mutations: readonly { operations: readonly Operation[]; missing: 'reject' | 'skip' }[],
+  ): Change[] | undefined {
+    for (const { operations, missing } of mutations)
+      if (this.replay.applyAll(operations, missing).length > 0) return undefined;
     return this.capture.drain();
   }
 
@@ -94,12 +97,16 @@ export class Edits {
     if (!this.ranSql || areConsistent(this.db, this.tables, captured)) return captured;
     const recapture = this.recapture(captured);
     if (areConsistent(this.db, this.tables, recapture)) return recapture;
-    throw new CannotApply('failed', 'this SQL changes keys and references in a way that cannot be recorded as row changes');
+    throw new CannotApply(
+      'failed',
+      'this SQL changes keys and references in a way that cannot be recorded as row changes',
+    );
   }
 
   private recapture(captured: readonly Change[]): Change[] {
     const places = [...new Map(captured.map((change) => [idOf(change), change])).values()];
-    const read = (): (Row | undefined)[] => places.map(([, table, key]) => readRow(this.db, this.tables.get(table)!, key));
+    const read = (): (Row | undefined)[] =>
+      places.map(([, table, key]) => readRow(this.db, this.tables.get(table)!, key));
     const after = read();
     this.db.run('ROLLBACK TO edit');
     const before = read();

@@ -11,9 +11,14 @@ import type { Change, Key, Row, TableInfo } from './core-types.js';
 export function readRow(db: Db, table: TableInfo, key: Key): Row | undefined {
   const columns = properties(table);
   const cells = columns.flatMap((column) => [`typeof(${quoted(column)})`, quoted(column)]);
-  const found = db.get(`SELECT ${['1', ...cells].join(',')} FROM main.${quoted(table.name)} WHERE ${allEqual(table.key)}`, key);
+  const found = db.get(
+    `SELECT ${['1', ...cells].join(',')} FROM main.${quoted(table.name)} WHERE ${allEqual(table.key)}`,
+    key,
+  );
   if (found === undefined) return undefined;
-  const pairs = columns.map((column, i) => [column, typed(table, column, found[2 * i + 1]!, found[2 * i + 2]!)] as const);
+  const pairs = columns.map(
+    (column, i) => [column, typed(table, column, found[2 * i + 1]!, found[2 * i + 2]!)] as const,
+  );
   return row(pairs.filter(([, cell]) => cell !== null));
 }
 
@@ -51,9 +56,16 @@ function matchRows(db: Db, tables: ReadonlyMap<string, TableInfo>, changes: read
 }
 
 /** The change that turns `before` into `after`. */
-export function difference(table: string, key: Key, before: Row | undefined, after: Row | undefined): Change | undefined {
+export function difference(
+  table: string,
+  key: Key,
+  before: Row | undefined,
+  after: Row | undefined,
+): Change | undefined {
   if (before === undefined) return after && ['i', table, key, after];
   if (after === undefined) return ['d', table, key, null, before];
-  const changed = Object.keys({ ...before, ...after }).filter((column) => !sameCell(before[column] ?? null, after[column] ?? null));
+  const changed = Object.keys({ ...before, ...after }).filter(
+    (column) => !sameCell(before[column] ?? null, after[column] ?? null),
+  );
   return changed.length === 0 ? undefined : ['u', table, key, pick(after, changed), pick(before, changed)];
 }

@@ -23,21 +23,14 @@ export interface Row {
 }
 
 /** A captured change of one row. `i` and `d` leave out NULLs and key columns. */
-export type Change =
-  | ['i', string, Key, Row]
-  | ['u', string, Key, Row, Row]
-  | ['d', string, Key, null, Row];
+export type Change = ['i', string, Key, Row] | ['u', string, Key, Row, Row] | ['d', string, Key, null, Row];
 
 /**
  * A requested change. Every Change is also an Operation, whose old values are ignored. `i` (insert) fails if the key
  * exists, `u` (update) if it does not. `d` (delete) of a missing row has no effect. `s` (set) inserts the row or
  * updates only these columns.
  */
-export type Operation =
-  | Change
-  | ['u', string, Key, Row]
-  | ['d', string, Key]
-  | ['s', string, Key, Row];
+export type Operation = Change | ['u', string, Key, Row] | ['d', string, Key] | ['s', string, Key, Row];
 
 /** Translates an operation to the present names and types. Returns the same object if nothing differs. */
 export type Rename = <T extends Operation>(operation: T) => T;

@@ -14,7 +14,24 @@ import { readRow } from './core-rows.js';
 import type { References } from './references.js';
 import { type Pending, Stack } from './stack.js';
 import { touch } from './touched.js';
-import type { Change, Check, Clients, ServerCommit, DraftId, EditResult, Key, MutationId, Operation, PendingOptions, RebaseResult, Rename, Row, TableInfo, TouchedRows, Writer } from './core-types.js';
+import type {
+  Change,
+  Check,
+  Clients,
+  ServerCommit,
+  DraftId,
+  EditResult,
+  Key,
+  MutationId,
+  Operation,
+  PendingOptions,
+  RebaseResult,
+  Rename,
+  Row,
+  TableInfo,
+  TouchedRows,
+  Writer,
+} from './core-types.js';
 
 export class Core {
   private readonly confirmed: Confirmed;
@@ -64,7 +81,11 @@ export class Core {
    * Records the last edit or saved draft as pending, so that it is applied again after each rebase until it is
    * answered.
    */
-  addPending(id: MutationId, operations: readonly Operation[], { missing = 'reject', order = 0 }: PendingOptions = {}): void {
+  addPending(
+    id: MutationId,
+    operations: readonly Operation[],
+    { missing = 'reject', order = 0 }: PendingOptions = {},
+  ): void {
     this.stack.layers.push({ id, operations, missing, order, touched: touch(new Map(), operations), failing: false });
   }
 
@@ -75,7 +96,9 @@ export class Core {
    */
   receive(commits: readonly ServerCommit[], answered: readonly MutationId[] = [], own?: Clients): RebaseResult {
     const fresh = this.confirmed.fresh(commits);
-    for (const { id, changes, by } of fresh) if (own !== undefined && !(id && own.has(id[0]))) for (const draft of this.stack.drafts) draft.receive(changes, by);
+    for (const { id, changes, by } of fresh)
+      if (own !== undefined && !(id && own.has(id[0])))
+        for (const draft of this.stack.drafts) draft.receive(changes, by);
     const done = [...answered, ...fresh.flatMap((commit) => (commit.id ? [commit.id] : []))];
     const rebased = this.stack.rebase(() => this.confirm(fresh), done);
     for (const commit of fresh) touch(rebased.touched, commit.changes);
@@ -116,7 +139,8 @@ export class Core {
 
   /** Whether the draft writes to any of the touched rows. */
   touches(id: DraftId, touched: TouchedRows): boolean {
-    for (const [table, rows] of this.stack.draft(id).touched) for (const key of rows.keys()) if (touched.get(table)?.has(key)) return true;
+    for (const [table, rows] of this.stack.draft(id).touched)
+      for (const key of rows.keys()) if (touched.get(table)?.has(key)) return true;
     return false;
   }
 
@@ -149,22 +173,30 @@ export class Core {
   saveInto(id: DraftId, parent: DraftId): EditResult {
     const into = this.stack.draft(parent);
     const draft = this.stack.draft(id);
-    return this.stack.without(draft, () => {
-      const edited = this.stack.attempt((writer) => writer.applyAll(draft.net.changes()));
-      into.add(edited);
-      into.unapplied.push(...draft.unapplied);
-      return edited;
-    }, this.stack.indexOf(parent) + 1);
+    return this.stack.without(
+      draft,
+      () => {
+        const edited = this.stack.attempt((writer) => writer.applyAll(draft.net.changes()));
+        into.add(edited);
+        into.unapplied.push(...draft.unapplied);
+        return edited;
+      },
+      this.stack.indexOf(parent) + 1,
+    );
   }
 
   /** Returns the error that `saveDraft` would throw now. Changes nothing. */
   validateDraft(id: DraftId, check: Check, parent?: DraftId): unknown {
     const valid = new Error('it could be saved');
     try {
-      this.saveDraft(id, (edited) => {
-        check(edited);
-        throw valid;
-      }, parent === undefined ? 0 : this.stack.indexOf(parent) + 1);
+      this.saveDraft(
+        id,
+        (edited) => {
+          check(edited);
+          throw valid;
+        },
+        parent === undefined ? 0 : this.stack.indexOf(parent) + 1,
+      );
     } catch (error) {
       if (error !== valid) return error;
     }
@@ -186,7 +218,11 @@ export class Core {
    */
   saveDraft(id: DraftId, check?: Check, draftsBelow = 0): EditResult {
     const draft = this.stack.draft(id);
-    return this.stack.without(draft, () => this.stack.attempt((writer) => writer.applyAll(draft.net.changes()), check), draftsBelow);
+    return this.stack.without(
+      draft,
+      () => this.stack.attempt((writer) => writer.applyAll(draft.net.changes()), check),
+      draftsBelow,
+    );
   }
 
   /** Takes over the pending mutations and drafts of a previous core after its database was reloaded. */
@@ -226,7 +262,8 @@ export class Core {
 
   /** Capture triggers are created on demand, so read-only users do not pay for them. */
   prepareCapture(): void {
-    if (!this.stack.edits.capture.ready) this.stack.unreported = this.stack.rebase(() => this.stack.edits.capture.install());
+    if (!this.stack.edits.capture.ready)
+      this.stack.unreported = this.stack.rebase(() => this.stack.edits.capture.install());
   }
 
   private confirm(commits: readonly ServerCommit[]): void {

@@ -158,7 +158,9 @@ function isNoOp(entry: Entry): boolean {
 }
 
 function changedColumns(entry: Entry): string[] {
-  return Object.keys({ ...entry.old, ...entry.now }).filter((column) => !sameCell(entry.old[column] ?? null, entry.now[column] ?? null));
+  return Object.keys({ ...entry.old, ...entry.now }).filter(
+    (column) => !sameCell(entry.old[column] ?? null, entry.now[column] ?? null),
+  );
 }
 
 function toChange(entry: Entry): Change | undefined {

@@ -44,7 +44,10 @@ export class Operations {
     let failures = this.attemptEach(operations, missing);
     for (let before = Infinity; failures.length > 0 && failures.length < before; ) {
       before = failures.length;
-      failures = this.attemptEach(failures.map((failure) => failure.operation), missing);
+      failures = this.attemptEach(
+        failures.map((failure) => failure.operation),
+        missing,
+      );
     }
     return failures.some(isCollision) ? this.breakCycle(failures, missing) : failures;
   }
@@ -64,11 +67,19 @@ export class Operations {
     const others = failures.filter((failure) => !isCollision(failure));
     const cycle = failures.filter(isCollision).map((failure) => failure.operation);
     this.db.run('SAVEPOINT ring');
-    this.attemptEach(cycle.map(withNulls).filter((operation) => operation !== undefined), missing);
+    this.attemptEach(
+      cycle.map(withNulls).filter((operation) => operation !== undefined),
+      missing,
+    );
     const left = this.attemptEach(cycle, missing);
     if (left.length > 0) this.db.run('ROLLBACK TO ring');
     this.db.run('RELEASE ring');
-    return left.length > 0 ? [...failures] : this.applyAll(others.map((failure) => failure.operation), missing);
+    return left.length > 0
+      ? [...failures]
+      : this.applyAll(
+          others.map((failure) => failure.operation),
+          missing,
+        );
   }
 
   private table(name: string, key: Key): TableInfo {
@@ -79,7 +90,8 @@ export class Operations {
   }
 
   private insert(table: TableInfo, key: Key, now: Row): void {
-    if (this.exists(table, key)) throw new CannotApply('exists', `${table.name} ${keyText(key)} already exists`, table.name, key);
+    if (this.exists(table, key))
+      throw new CannotApply('exists', `${table.name} ${keyText(key)} already exists`, table.name, key);
     const known = this.columnsOf(table, key, now);
     this.references?.checkParents(table.name, key);
     const cells = properties(table).map((column) => (known.includes(column) ? (now[column] ?? null) : null));
@@ -103,10 +115,16 @@ export class Operations {
       const type = table.types.get(column);
       if (type === undefined) throw new CannotApply('invalid', `${table.name} has no ${column}`, table.name, key);
       // SQLite would convert the text, and lose the zeros of a postal code.
-      if (typeof now[column] === 'string' && (type === 'REAL' || type === 'INTEGER')) throw new CannotApply('invalid', `${column} of ${table.name} must be a number`, table.name, key);
+      if (typeof now[column] === 'string' && (type === 'REAL' || type === 'INTEGER'))
+        throw new CannotApply('invalid', `${column} of ${table.name} must be a number`, table.name, key);
       const part = table.key.indexOf(column);
       if (part >= 0 && !sameCell(key[part]!, now[column] ?? null)) {
-        throw new CannotApply('invalid', `${column} of ${table.name} is part of the key, which cannot be changed`, table.name, key);
+        throw new CannotApply(
+          'invalid',
+          `${column} of ${table.name} is part of the key, which cannot be changed`,
+          table.name,
+          key,
+        );
       }
       return part < 0;
     });

@@ -25,7 +25,8 @@ export interface Position {
 
 export function readPosition(db: Db): Position {
   const [epoch, version, digest] = db.get(READ) ?? [];
-  if (!(version instanceof Uint8Array) || version.length !== 8 || !(digest instanceof Uint8Array)) throw new Error('this file is not a project database');
+  if (!(version instanceof Uint8Array) || version.length !== 8 || !(digest instanceof Uint8Array))
+    throw new Error('this file is not a project database');
   return {
     epoch: String(epoch),
     version: Number(new DataView(version.buffer, version.byteOffset).getBigUint64(0)),

@@ -32,7 +32,9 @@ export class References {
   /** Whether the schema defers all references. Otherwise, each transaction must do it. */
   get deferred(): boolean {
     const texts = this.db.all("SELECT sql FROM main.sqlite_schema WHERE type='table' AND sql LIKE '%REFERENCES%'");
-    return texts.every(([sql]) => count(sql, /\bREFERENCES\b/gi) === count(sql, /\bDEFERRABLE\s+INITIALLY\s+DEFERRED\b/gi));
+    return texts.every(
+      ([sql]) => count(sql, /\bREFERENCES\b/gi) === count(sql, /\bDEFERRABLE\s+INITIALLY\s+DEFERRED\b/gi),
+    );
   }
 
   /** Whether these changes could make SQLite change other rows, for example with a cascade. */
@@ -65,8 +67,16 @@ export class References {
   private checkOutgoing([op, name, key, now]: Change, references = this.outgoing.get(name)): void {
     for (const reference of references ?? []) {
       if (op === 'u' && !reference.columns.some((column) => column in now)) continue;
-      const values = op === 'i' ? this.valuesBefore(name, key, now, reference.columns) : this.valuesNow(name, key, reference.columns);
-      if (values.length === 0 || values.includes(null) || this.exists(reference.target, reference.targetColumns, values)) continue;
+      const values =
+        op === 'i'
+          ? this.valuesBefore(name, key, now, reference.columns)
+          : this.valuesNow(name, key, reference.columns);
+      if (
+        values.length === 0 ||
+        values.includes(null) ||
+        this.exists(reference.target, reference.targetColumns, values)
+      )
+        continue;
       const problem = `${reference.columns.join(', ')} names a ${reference.target} that does not exist`;
       throw new CannotApply('reference', `${name} ${keyText(key)}: ${problem}`, name, key);
     }
@@ -78,19 +88,31 @@ export class References {
       const values = this.valuesBefore(name, key, old as Row, reference.targetColumns);
       if (values.includes(null) || !this.exists(reference.table, reference.columns, values)) continue;
       if (this.exists(name, reference.targetColumns, values)) continue;
-      throw new CannotApply('reference', `${name} ${keyText(key)} is still referenced by ${reference.table}`, name, key);
+      throw new CannotApply(
+        'reference',
+        `${name} ${keyText(key)} is still referenced by ${reference.table}`,
+        name,
+        key,
+      );
     }
   }
 
   /** Empty if the row does not exist. */
   private valuesNow(name: string, key: Key, columns: readonly string[]): Cell[] {
-    return this.db.get(`SELECT ${columns.map(quoted).join(',')} FROM main.${quoted(name)} WHERE ${allEqual(this.tables.get(name)!.key)}`, key) ?? [];
+    return (
+      this.db.get(
+        `SELECT ${columns.map(quoted).join(',')} FROM main.${quoted(name)} WHERE ${allEqual(this.tables.get(name)!.key)}`,
+        key,
+      ) ?? []
+    );
   }
 
   /** The values of a row before it is deleted. */
   valuesBefore(name: string, key: Key, old: Row, columns: readonly string[]): Cell[] {
     const keyColumns = this.tables.get(name)!.key;
-    return columns.map((column) => (keyColumns.includes(column) ? key[keyColumns.indexOf(column)]! : (old[column] ?? null)));
+    return columns.map((column) =>
+      keyColumns.includes(column) ? key[keyColumns.indexOf(column)]! : (old[column] ?? null),
+    );
   }
 
   private exists(name: string, columns: readonly string[], values: readonly Cell[]): boolean {
@@ -100,10 +122,16 @@ export class References {
   private read(table: TableInfo): Reference[] {
     const byId = new Map<unknown, Reference>();
     for (const [id, target, from, to] of this.db.all(LIST, [table.name])) {
-      const reference = memo(byId, id, (): Reference => ({ table: table.name, columns: [], target: String(target), targetColumns: [] }));
+      const reference = memo(
+        byId,
+        id,
+        (): Reference => ({ table: table.name, columns: [], target: String(target), targetColumns: [] }),
+      );
       reference.columns.push(String(from));
       // Without column names, a reference is to the key of the target.
-      reference.targetColumns.push(to === null ? (this.tables.get(String(target))?.key[reference.columns.length - 1] ?? '') : String(to));
+      reference.targetColumns.push(
+        to === null ? (this.tables.get(String(target))?.key[reference.columns.length - 1] ?? '') : String(to),
+      );
     }
     return [...byId.values()].filter((reference) => this.tables.has(reference.target));
   }

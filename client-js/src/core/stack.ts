@@ -7,7 +7,18 @@ import type { Db } from '../engine/types.js';
 import { splitFailure, type CoreDraft } from './core-draft.js';
 import { Edits } from './core-edits.js';
 import { merge, touch } from './touched.js';
-import type { Check, DraftId, EditResult, MutationId, Operation, RebaseResult, Rename, TableInfo, TouchedRows, Writer } from './core-types.js';
+import type {
+  Check,
+  DraftId,
+  EditResult,
+  MutationId,
+  Operation,
+  RebaseResult,
+  Rename,
+  TableInfo,
+  TouchedRows,
+  Writer,
+} from './core-types.js';
 
 export interface Pending {
   id: MutationId;

@@ -39,5 +39,9 @@ const texts = new WeakMap<TableInfo, Map<string, string>>();
 
 /** Caches the SQL text, because a rebase needs the same few statements hundreds of times. */
 export function once(table: TableInfo, name: string, make: () => string): string {
-  return memo(memo(texts, table, () => new Map<string, string>()), name, make);
+  return memo(
+    memo(texts, table, () => new Map<string, string>()),
+    name,
+    make,
+  );
 }

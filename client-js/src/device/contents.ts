@@ -22,7 +22,11 @@ export interface SnapshotFile {
 }
 
 /** The newest state of a draft with a name. `project`: the id of the project. */
-export interface DraftRecord { type: 'draft'; project: string; draft: StoredDraft }
+export interface DraftRecord {
+  type: 'draft';
+  project: string;
+  draft: StoredDraft;
+}
 
 /** A record of a log. The server's messages with commits are stored unchanged. */
 export type LogRecord =
@@ -38,7 +42,12 @@ export type LogRecord =
   | { type: 'finished'; ids: string[] }
   | { type: 'commits'; commits: { v: number; id?: MutationId }[] };
 
-interface Commits { epoch: string; first: number; last: number; text: string }
+interface Commits {
+  epoch: string;
+  first: number;
+  last: number;
+  text: string;
+}
 
 export class Contents {
   /** Id or name, as the project was opened. */
@@ -74,23 +83,38 @@ export class Contents {
 
   add(record: LogRecord, text: string, epoch = this.snapshot?.epoch ?? ''): void {
     switch (record.type) {
-      case 'project': this.project = record.project; return;
-      case 'snapshot': return this.addSnapshot(record.snapshot);
-      case 'who': this.who = record.who; return;
-      case 'push': return this.addPush(this.pushes, record.push);
-      case 'draft': return this.addDraft(record);
-      case 'answered': return this.remove(String(record.id));
-      case 'rejected': return this.put(this.rejected, record.edit.id, record.edit);
-      case 'dropped': return this.remove(record.id);
-      case 'finished': return record.ids.forEach((id) => this.remove(id));
-      case 'commits': return this.addCommits(record.commits, text, epoch);
+      case 'project':
+        this.project = record.project;
+        return;
+      case 'snapshot':
+        return this.addSnapshot(record.snapshot);
+      case 'who':
+        this.who = record.who;
+        return;
+      case 'push':
+        return this.addPush(this.pushes, record.push);
+      case 'draft':
+        return this.addDraft(record);
+      case 'answered':
+        return this.remove(String(record.id));
+      case 'rejected':
+        return this.put(this.rejected, record.edit.id, record.edit);
+      case 'dropped':
+        return this.remove(record.id);
+      case 'finished':
+        return record.ids.forEach((id) => this.remove(id));
+      case 'commits':
+        return this.addCommits(record.commits, text, epoch);
     }
   }
 
   /** Each one after the draft in which it is nested. */
   get openDrafts(): DraftRecord[] {
-    const depth = ({ draft: { parent = '' } }: DraftRecord): number => (this.drafts.has(parent) ? 1 + depth(this.drafts.get(parent)!) : 0);
-    return [...this.drafts.values()].filter(({ draft }) => draft.state === 'open').sort((one, other) => depth(one) - depth(other));
+    const depth = ({ draft: { parent = '' } }: DraftRecord): number =>
+      this.drafts.has(parent) ? 1 + depth(this.drafts.get(parent)!) : 0;
+    return [...this.drafts.values()]
+      .filter(({ draft }) => draft.state === 'open')
+      .sort((one, other) => depth(one) - depth(other));
   }
 
   /** Messages of the server with the commits that follow the snapshot. */
@@ -102,11 +126,13 @@ export class Contents {
   private get contiguous(): Commits[] {
     const { epoch, version = 0 } = this.snapshot ?? {};
     let reached = version;
-    return this.commits.sort((a, b) => a.last - b.last).flatMap((one) => {
-      if (one.epoch !== epoch || one.last <= reached || one.first > reached + 1) return [];
-      reached = one.last;
-      return [one];
-    });
+    return this.commits
+      .sort((a, b) => a.last - b.last)
+      .flatMap((one) => {
+        if (one.epoch !== epoch || one.last <= reached || one.first > reached + 1) return [];
+        reached = one.last;
+        return [one];
+      });
   }
 
   /** The records of a new log with these contents. What they do not include is forgotten. */
@@ -114,7 +140,8 @@ export class Contents {
     const { project, snapshot, who } = this;
     this.commits = this.contiguous;
     this.done = new Set([...this.done].filter((id) => this.listed.has(id)));
-    for (const [id, { draft }] of this.drafts) if (draft.state !== 'open' && !this.listed.has(id)) this.drafts.delete(id);
+    for (const [id, { draft }] of this.drafts)
+      if (draft.state !== 'open' && !this.listed.has(id)) this.drafts.delete(id);
     this.listed.clear();
     const records: LogRecord[] = [
       ...(project === undefined ? [] : [{ type: 'project' as const, project }]),
@@ -142,11 +169,13 @@ export class Contents {
 
   private addCommits(commits: { v: number; id?: MutationId }[], text: string, epoch: string): void {
     for (const { id } of commits) if (id !== undefined) this.remove(String(id));
-    if (commits.length > 0 && epoch !== '') this.commits.push({ epoch, first: commits[0]!.v, last: commits.at(-1)!.v, text });
+    if (commits.length > 0 && epoch !== '')
+      this.commits.push({ epoch, first: commits[0]!.v, last: commits.at(-1)!.v, text });
   }
 
   private addPush(to: Map<string, StoredPush>, push: StoredPush): void {
-    if (push.draft) this.addDraft({ type: 'draft', project: push.project, draft: { shared: push.draft, state: 'saved' } });
+    if (push.draft)
+      this.addDraft({ type: 'draft', project: push.project, draft: { shared: push.draft, state: 'saved' } });
     this.put(to, String(push.id), push);
   }
 

@@ -18,7 +18,10 @@ const WORKER_TIMEOUT = 60_000;
  * server. Pass the same `url`, `token` and `device` as to `openStore`, while the user is still logged in. Rejects if
  * the server must be asked who that is and does not answer.
  */
-export async function deviceCopy(options: Partial<Pick<OpenOptions, 'url' | 'token' | 'device' | 'project'>>, overrides: Partial<Platform> = {}): Promise<DeviceCopy> {
+export async function deviceCopy(
+  options: Partial<Pick<OpenOptions, 'url' | 'token' | 'device' | 'project'>>,
+  overrides: Partial<Platform> = {},
+): Promise<DeviceCopy> {
   const platform = world(overrides);
   // Loaded on demand, like in `openStore`.
   const { channelOf, folderOf, ownWorker, userOf } = await import('./device.js');
@@ -33,8 +36,11 @@ export async function deviceCopy(options: Partial<Pick<OpenOptions, 'url' | 'tok
       port.broken = () => resolve({ type: 'failed', message: 'its worker did not start' });
     });
     port.send(message);
-    const reply = await within(WORKER_TIMEOUT, platform.timers, 'the worker for the device', answer).finally(() => port.send({ type: 'close' }));
-    if (reply.type === 'failed') throw new StoreError('unavailable', `the copy on the device cannot be read: ${reply.message}`);
+    const reply = await within(WORKER_TIMEOUT, platform.timers, 'the worker for the device', answer).finally(() =>
+      port.send({ type: 'close' }),
+    );
+    if (reply.type === 'failed')
+      throw new StoreError('unavailable', `the copy on the device cannot be read: ${reply.message}`);
     return reply;
   };
   const find = async (): Promise<StoredEdits[]> => {
@@ -51,7 +57,11 @@ export async function deviceCopy(options: Partial<Pick<OpenOptions, 'url' | 'tok
         channel.close();
       }
       const reply = await ask({ type: 'delete', folder });
-      if (reply.type !== 'deleted' || !reply.complete) throw new StoreError('unavailable', 'another window still uses the copy on the device; close it, then delete the copy again');
+      if (reply.type !== 'deleted' || !reply.complete)
+        throw new StoreError(
+          'unavailable',
+          'another window still uses the copy on the device; close it, then delete the copy again',
+        );
     },
   };
 }
@@ -60,6 +70,8 @@ function unsentOf({ project, pushes, rejected, drafts }: StoredEdits): UnsentEdi
   return [
     ...pushes.map(({ body }) => ({ project, mutation: mutationOf(body) })),
     ...rejected.map(({ mutation, reason }) => ({ project, mutation, reason })),
-    ...drafts.flatMap(({ draft: { changes = [] } }) => (changes.length === 0 ? [] : [{ project, mutation: { changes } }])),
+    ...drafts.flatMap(({ draft: { changes = [] } }) =>
+      changes.length === 0 ? [] : [{ project, mutation: { changes } }],
+    ),
   ];
 }

@@ -36,8 +36,16 @@ export interface DraftMessage extends DraftState {
 export type StoredDraft = Pick<DraftMessage, 'shared' | 'state'> & Partial<DraftMessage>;
 
 /** `stored`: the open drafts on the device. `record` stores a new state. */
-export function followDrafts(store: LiveStore, channel: WindowChannel, stored: readonly DraftMessage[], record: (draft: StoredDraft) => void): void {
-  const { localDrafts: drafts, platform: { timers } } = store;
+export function followDrafts(
+  store: LiveStore,
+  channel: WindowChannel,
+  stored: readonly DraftMessage[],
+  record: (draft: StoredDraft) => void,
+): void {
+  const {
+    localDrafts: drafts,
+    platform: { timers },
+  } = store;
   const own = new WindowDrafts(drafts, timers, channel, store.status.client, record);
   own.restore(stored);
   const stop = on('visibilitychange')(() => own.flush());
@@ -67,7 +75,9 @@ class WindowDrafts {
     private readonly record: (draft: StoredDraft) => void,
   ) {
     this.sending = new Throttle(timers, SEND_EVERY, () => takeAll(this.unsent, (draft) => this.broadcast(draft)));
-    this.storing = new Throttle(timers, STORE_EVERY, () => takeAll(this.unstored, (draft) => isPersistent(draft) && record(this.messageOf(draft))));
+    this.storing = new Throttle(timers, STORE_EVERY, () =>
+      takeAll(this.unstored, (draft) => isPersistent(draft) && record(this.messageOf(draft))),
+    );
     this.showing = new Throttle(timers, 0, () => this.showAll());
     drafts.changed.add(() => this.findNew());
     drafts.edited.add((draft) => {

@@ -46,7 +46,9 @@ export async function privateFiles(path: readonly string[]): Promise<Files> {
     },
     read: async (name) => readFile((await folder.getFileHandle(name)) as SyncFile),
     async create(name) {
-      const file = await ((await folder.getFileHandle(name, { create: true })) as SyncFile).createSyncAccessHandle(SHARED);
+      const file = await ((await folder.getFileHandle(name, { create: true })) as SyncFile).createSyncAccessHandle(
+        SHARED,
+      );
       let at = 0;
       return {
         write: (bytes) => {
@@ -121,7 +123,8 @@ export async function databaseFiles(path: readonly string[]): Promise<Files> {
     },
     async create(file) {
       let number = 0;
-      const write = (bytes: Uint8Array<ArrayBuffer>): Promise<void> => change((parts) => parts.put(bytes, [...folders, file, number++]));
+      const write = (bytes: Uint8Array<ArrayBuffer>): Promise<void> =>
+        change((parts) => parts.put(bytes, [...folders, file, number++]));
       await write(new Uint8Array());
       return { write, flush: () => undefined, close: () => undefined };
     },

@@ -49,7 +49,10 @@ export interface StoredEdits {
 }
 
 /** The undo steps of a project, encoded by `undo/storage.ts`. */
-export interface StoredSteps { project: string; text: string }
+export interface StoredSteps {
+  project: string;
+  text: string;
+}
 
 /** What an opening page gets. */
 export interface StoredProject {

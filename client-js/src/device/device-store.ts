@@ -11,7 +11,14 @@ import { report } from '../errors.js';
 import type { Timers } from '../sync/platform.js';
 import { Contents, type SnapshotFile, type LogRecord } from './contents.js';
 import type { Files, Output } from './device-files.js';
-import { FORMAT, type FromDeviceWorker, type StoredProject, type StoredEdits, type StoredSteps, type ToDeviceWorker } from './device-messages.js';
+import {
+  FORMAT,
+  type FromDeviceWorker,
+  type StoredProject,
+  type StoredEdits,
+  type StoredSteps,
+  type ToDeviceWorker,
+} from './device-messages.js';
 import { crc32, decodeRecords, encodeRecords } from './records.js';
 
 /** What the store needs from its worker. */
@@ -33,7 +40,9 @@ const RETRY_AFTER = 10_000;
 const DELETE_TRIES = 20;
 const DELETE_AGAIN_AFTER = 100;
 /** A name is the kind, an ascending number and the window. */
-const LOG = 'log', SNAPSHOT = 'snapshot', STEPS = 'steps';
+const LOG = 'log';
+const SNAPSHOT = 'snapshot';
+const STEPS = 'steps';
 
 export class DeviceStore {
   private readonly window: string;
@@ -75,14 +84,22 @@ export class DeviceStore {
 
   private async handle(message: Exclude<ToDeviceWorker, { type: 'record' }>): Promise<void> {
     switch (message.type) {
-      case 'open': return this.open(message.folder);
-      case 'snapshot': return this.storeSnapshot(message.snapshot, message.bytes);
-      case 'steps': return this.storeSteps(message.steps);
-      case 'drop rows': return this.makeRoom();
-      case 'delete copy': return this.deleteOwnFiles();
-      case 'find': return this.answer(async () => ({ type: 'found', projects: await this.find(message.folder) }));
-      case 'delete': return this.answer(async () => ({ type: 'deleted', complete: await this.delete(message.folder) }));
-      case 'close': return this.close();
+      case 'open':
+        return this.open(message.folder);
+      case 'snapshot':
+        return this.storeSnapshot(message.snapshot, message.bytes);
+      case 'steps':
+        return this.storeSteps(message.steps);
+      case 'drop rows':
+        return this.makeRoom();
+      case 'delete copy':
+        return this.deleteOwnFiles();
+      case 'find':
+        return this.answer(async () => ({ type: 'found', projects: await this.find(message.folder) }));
+      case 'delete':
+        return this.answer(async () => ({ type: 'deleted', complete: await this.delete(message.folder) }));
+      case 'close':
+        return this.close();
     }
   }
 
@@ -125,7 +142,12 @@ export class DeviceStore {
     const isOpen = new Map<string, boolean>();
     for (const window of new Set(names.filter(isLog).map(windowOf))) isOpen.set(window, await this.isLocked(window));
     try {
-      const logs = await Promise.all(names.filter(isLog).sort().map(async (name) => ({ name, texts: decodeRecords(await files.read(name)) })));
+      const logs = await Promise.all(
+        names
+          .filter(isLog)
+          .sort()
+          .map(async (name) => ({ name, texts: decodeRecords(await files.read(name)) })),
+      );
       for (const { name, texts } of logs) {
         this.contents.addLog(texts, isOpen.get(windowOf(name))!, new Set(names));
         if (!isOpen.get(windowOf(name))) this.combined.add(name);
@@ -142,11 +164,17 @@ export class DeviceStore {
     const { snapshot, who, pushes, others, rejected, openDrafts, commitMessages } = this.contents;
     const steps = await this.readSteps();
     const edits = {
-      storage, pushes: [...pushes.values()], others: [...others.values()], rejected: [...rejected.values()], drafts: openDrafts,
-      ...(who === undefined ? {} : { who }), ...(steps === undefined ? {} : { steps }),
+      storage,
+      pushes: [...pushes.values()],
+      others: [...others.values()],
+      rejected: [...rejected.values()],
+      drafts: openDrafts,
+      ...(who === undefined ? {} : { who }),
+      ...(steps === undefined ? {} : { steps }),
     };
     const bytes = snapshot && (await this.files?.read(snapshot.file).catch(() => undefined));
-    if (snapshot === undefined || bytes === undefined || crc32(bytes) !== snapshot.crc) return { ...edits, commits: [] };
+    if (snapshot === undefined || bytes === undefined || crc32(bytes) !== snapshot.crc)
+      return { ...edits, commits: [] };
     this.snapshotSize = bytes.length;
     return { ...edits, snapshot: { ...snapshot, bytes }, commits: commitMessages };
   }
@@ -163,7 +191,8 @@ export class DeviceStore {
     const records = texts.map((text) => JSON.parse(text) as LogRecord);
     records.forEach((record, at) => this.contents.add(record, texts[at]!));
     if (this.log === undefined) {
-      if (records.some(({ type }) => type === 'push' || type === 'rejected')) await this.compact().catch(() => this.makeRoom());
+      if (records.some(({ type }) => type === 'push' || type === 'rejected'))
+        await this.compact().catch(() => this.makeRoom());
       return;
     }
     try {
@@ -186,7 +215,8 @@ export class DeviceStore {
   private async flushAndCheck(): Promise<void> {
     this.flush();
     // If the user has cleared the site's data, the open file can still be written, but is deleted when it is closed.
-    if (this.log !== undefined && !(await this.files!.names().catch((): string[] => [])).includes(this.logName)) this.stop();
+    if (this.log !== undefined && !(await this.files!.names().catch((): string[] => [])).includes(this.logName))
+      this.stop();
   }
 
   private flush(): void {
@@ -195,7 +225,10 @@ export class DeviceStore {
     this.log?.flush();
   }
 
-  private async storeSnapshot(metadata: Omit<SnapshotFile, 'file' | 'crc'>, bytes: Uint8Array<ArrayBuffer>): Promise<void> {
+  private async storeSnapshot(
+    metadata: Omit<SnapshotFile, 'file' | 'crc'>,
+    bytes: Uint8Array<ArrayBuffer>,
+  ): Promise<void> {
     if (this.files === undefined) return;
     try {
       const file = await this.newName(this.files, SNAPSHOT);
@@ -267,7 +300,9 @@ export class DeviceStore {
   private async clean(files: Files): Promise<void> {
     const { snapshot } = this.contents;
     const isReplaced = (name: string): boolean =>
-      isLog(name) ? this.combined.has(name) || (windowOf(name) === this.window && name !== this.logName) : !isSteps(name) && (snapshot === undefined || name < snapshot.file);
+      isLog(name)
+        ? this.combined.has(name) || (windowOf(name) === this.window && name !== this.logName)
+        : !isSteps(name) && (snapshot === undefined || name < snapshot.file);
     for (const name of (await files.names()).filter(isReplaced).sort()) await files.remove(name);
   }
 
@@ -329,7 +364,13 @@ export class DeviceStore {
         const reader = new DeviceStore(this.host, () => undefined);
         await reader.readAll(await open(path));
         const { project, pushes, others, rejected, openDrafts } = reader.contents;
-        if (project !== undefined) found.push({ project, pushes: [...pushes.values(), ...others.values()], rejected: [...rejected.values()], drafts: openDrafts });
+        if (project !== undefined)
+          found.push({
+            project,
+            pushes: [...pushes.values(), ...others.values()],
+            rejected: [...rejected.values()],
+            drafts: openDrafts,
+          });
       }
     }
     return found;
@@ -337,7 +378,8 @@ export class DeviceStore {
 
   /** Open windows need a moment to close their files. Returns false if they do not. */
   private async delete(folder: readonly string[]): Promise<boolean> {
-    const parent = pathOf(folder), name = parent.pop()!;
+    const parent = pathOf(folder);
+    const name = parent.pop()!;
     for (let tries = 0; tries < DELETE_TRIES; tries++) {
       if (tries > 0) await new Promise<void>((resolve) => this.host.timers.after(DELETE_AGAIN_AFTER, resolve));
       let complete = true;
@@ -369,7 +411,9 @@ export class DeviceStore {
   }
 
   private async isLocked(window: string): Promise<boolean> {
-    return (await this.host.locks?.request(this.lockName(window), { ifAvailable: true }, (lock) => lock === null)) ?? false;
+    return (
+      (await this.host.locks?.request(this.lockName(window), { ifAvailable: true }, (lock) => lock === null)) ?? false
+    );
   }
 
   private lockName(window: string): string {
@@ -390,7 +434,10 @@ export class DeviceStore {
 }
 
 /** Paths of the user's projects, or of one of them. None if the browser denies this place. */
-async function projectsIn(open: DeviceStoreHost['backends'][number]['open'], [user, project]: readonly string[]): Promise<string[][]> {
+async function projectsIn(
+  open: DeviceStoreHost['backends'][number]['open'],
+  [user, project]: readonly string[],
+): Promise<string[][]> {
   const path = pathOf([user!]);
   const names = (await (await open(path).catch(() => undefined))?.names()) ?? [];
   return names.filter((name) => project === undefined || name === nameOf(project)).map((name) => [...path, name]);

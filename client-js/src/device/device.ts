@@ -13,7 +13,13 @@ import { within } from '../sync/timeouts.js';
 import type { Platform } from '../sync/platform.js';
 import { subjectOf } from '../sync/token.js';
 import type { LogRecord } from './contents.js';
-import { FORMAT, recordMessage, type FromDeviceWorker, type DeviceWorkerPort, type StoredProject } from './device-messages.js';
+import {
+  FORMAT,
+  recordMessage,
+  type FromDeviceWorker,
+  type DeviceWorkerPort,
+  type StoredProject,
+} from './device-messages.js';
 import { Windows, type Channel } from './windows.js';
 
 /** Milliseconds after which the project is opened without the device. */
@@ -25,7 +31,12 @@ const MOVED = { code: 'not_found', message: 'this edit belongs to another projec
 const WITHOUT_LOGIN = ['local', 'anonymous'];
 
 /** Opens the copy that belongs to this user. Returns undefined if the browser offers no worker. */
-export async function openDevice({ device, project }: OpenOptions, http: Http, client: string, platform: Platform): Promise<Device | undefined> {
+export async function openDevice(
+  { device, project }: OpenOptions,
+  http: Http,
+  client: string,
+  platform: Platform,
+): Promise<Device | undefined> {
   let copy: Device | undefined;
   const server = http.servers.base;
   // If the user is not known, only data that needs no login can be shown.
@@ -37,7 +48,12 @@ export async function openDevice({ device, project }: OpenOptions, http: Http, c
     const windows = new Windows(channelOf(folder, platform), platform);
     copy = new Device(user, port, windows);
     port.send({ type: 'open', folder });
-    [copy.stored] = await within(OPEN_TIMEOUT, platform.timers, 'the worker for the device', Promise.all([copy.opened, windows.locks.hold(client)]));
+    [copy.stored] = await within(
+      OPEN_TIMEOUT,
+      platform.timers,
+      'the worker for the device',
+      Promise.all([copy.opened, windows.locks.hold(client)]),
+    );
     return copy;
   } catch {
     copy?.close();
@@ -50,7 +66,11 @@ export const folderOf = (server: string, user: string): string => JSON.stringify
 
 /** Empty without a login. Pages cannot read cookies and API keys, so the server is asked about those. */
 export async function userOf(device: OpenOptions['device'], http: Http): Promise<string> {
-  const user = typeof device === 'object' ? device.user : subjectOf(await http.token()) ?? (await http.request('GET', '/me', (response) => response.json() as Promise<Identity>)).user;
+  const user =
+    typeof device === 'object'
+      ? device.user
+      : (subjectOf(await http.token()) ??
+        (await http.request('GET', '/me', (response) => response.json() as Promise<Identity>)).user);
   return !user || WITHOUT_LOGIN.includes(user) ? '' : user;
 }
 
@@ -81,7 +101,11 @@ export class Device implements Journal {
 
   /** Throws StoreError if the server has answered another user. */
   mustAccept(who: Identity): void {
-    if (!this.accepts(who)) throw new StoreError('foreign_client', `the copy on the device is not that of ${who.user}, who is logged in; open the project again, with \`device: { user: '${who.user}' }\``);
+    if (!this.accepts(who))
+      throw new StoreError(
+        'foreign_client',
+        `the copy on the device is not that of ${who.user}, who is logged in; open the project again, with \`device: { user: '${who.user}' }\``,
+      );
   }
 
   /** The stored project with all commits; undefined if there is none that can be used. */
@@ -125,12 +149,14 @@ export class Device implements Journal {
       if (message.type === 'long') refresh().catch(report);
     };
     this.early.splice(0).forEach(this.receive);
-    let isPersistenceRequested = false, denied: typeof store.status.error;
+    let isPersistenceRequested = false;
+    let denied: typeof store.status.error;
     store.on('status', ({ connection, pending, error }) => {
       if (connection === 'closed') this.close();
       if (connection !== 'offline') return;
       // The user may not read the project any more.
-      if (error !== denied && (error?.code === 'forbidden' || error?.code === 'not_found')) this.port.send({ type: 'drop rows' });
+      if (error !== denied && (error?.code === 'forbidden' || error?.code === 'not_found'))
+        this.port.send({ type: 'drop rows' });
       denied = error;
       if (pending > 0 && !isPersistenceRequested) void globalThis.navigator?.storage?.persist?.();
       isPersistenceRequested ||= pending > 0;
@@ -176,13 +202,23 @@ export class Device implements Journal {
 }
 
 /** Connects the windows in which a user has opened a project. */
-export function channelOf(folder: readonly string[], { channel = (name) => new BroadcastChannel(name) }: Platform): Channel {
+export function channelOf(
+  folder: readonly string[],
+  { channel = (name) => new BroadcastChannel(name) }: Platform,
+): Channel {
   return channel([FORMAT, ...folder].join(' '));
 }
 
 export function ownWorker(): DeviceWorkerPort {
-  const worker = new Worker(new URL('../worker/start-device-worker.js', import.meta.url), { type: 'module', name: 'sharelite device' });
-  const port: DeviceWorkerPort = { send: (message, transfer = []) => worker.postMessage(message, transfer), onMessage: () => undefined, broken: () => undefined };
+  const worker = new Worker(new URL('../worker/start-device-worker.js', import.meta.url), {
+    type: 'module',
+    name: 'sharelite device',
+  });
+  const port: DeviceWorkerPort = {
+    send: (message, transfer = []) => worker.postMessage(message, transfer),
+    onMessage: () => undefined,
+    broken: () => undefined,
+  };
   worker.onmessage = ({ data }) => port.onMessage(data as FromDeviceWorker);
   worker.onerror = () => port.broken();
   return port;

@@ -67,15 +67,24 @@ export class SharedConnection {
   ) {
     this.id = this.client = store.outbox.client;
     this.alarms = new Alarms(platform.timers);
-    this.presence = new SharedPresence(platform.timers, () => store.link.limits.presence, (state) => this.forward(JSON.stringify({ type: 'presence', state })));
+    this.presence = new SharedPresence(
+      platform.timers,
+      () => store.link.limits.presence,
+      (state) => this.forward(JSON.stringify({ type: 'presence', state })),
+    );
   }
 
   /** Replaces `Platform.socket`. The store closes each socket before it opens the next one. */
   open(url: string): Socket {
     const direct = this.platform.socket(url);
     const socket: Socket = {
-      onopen: null, onmessage: null, onclose: null, onerror: null,
-      get bufferedAmount() { return direct.bufferedAmount ?? 0; },
+      onopen: null,
+      onmessage: null,
+      onclose: null,
+      onerror: null,
+      get bufferedAmount() {
+        return direct.bufferedAmount ?? 0;
+      },
       send: (text) => this.send(session, text),
       close: () => this.close(session),
     };
@@ -85,7 +94,8 @@ export class SharedConnection {
     direct.onclose = (event) => socket.onclose?.(event);
     direct.onerror = (event) => socket.onerror?.(event);
     // Competing claims are usually settled before the socket is open.
-    if (this.leader === undefined || this.mustLead) this.leader = { id: this.id, counter: ++this.counter, client: this.client };
+    if (this.leader === undefined || this.mustLead)
+      this.leader = { id: this.id, counter: ++this.counter, client: this.client };
     this.mustLead = false;
     this.announce();
     return socket;
@@ -96,9 +106,12 @@ export class SharedConnection {
     const { session, leader, store } = this;
     if (from === leader?.client) this.missed = 0;
     switch (message.type) {
-      case 'heartbeat': return this.announce(message.wantsOffer);
-      case 'leader': return this.receiveClaim(message);
-      case 'presence': return this.presence.set(from, message.state);
+      case 'heartbeat':
+        return this.announce(message.wantsOffer);
+      case 'leader':
+        return this.receiveClaim(message);
+      case 'presence':
+        return this.presence.set(from, message.state);
       case 'signal':
         this.forward(JSON.stringify(message));
         return store.signalled(message.topic, message.data, from, sender(store.status));
@@ -127,16 +140,22 @@ export class SharedConnection {
   /** Equal in windows to which the server would send the same messages from now on. */
   private get state(): string | undefined {
     const { user, role, edits } = this.store.status;
-    return this.session?.isWelcomed && !this.session.isInCommit ? JSON.stringify([this.store.position(), user, role, edits]) : undefined;
+    return this.session?.isWelcomed && !this.session.isInCommit
+      ? JSON.stringify([this.store.position(), user, role, edits])
+      : undefined;
   }
 
   private send(session: Session, text: string): void {
-    const message = JSON.parse(text) as { type: 'hello' | 'push' | 'ping' | 'auth' } | Extract<ConnectionMessage, { type: 'presence' | 'signal' }>;
+    const message = JSON.parse(text) as
+      | { type: 'hello' | 'push' | 'ping' | 'auth' }
+      | Extract<ConnectionMessage, { type: 'presence' | 'signal' }>;
     switch (message.type) {
       case 'hello':
         session.role = this.ownClaim ? 'leader' : 'alone';
         // The id of this window may be the one that the leader uses.
-        return session.direct.send(JSON.stringify({ ...message, client: this.ownClaim?.id ?? this.platform.randomHex(32) }));
+        return session.direct.send(
+          JSON.stringify({ ...message, client: this.ownClaim?.id ?? this.platform.randomHex(32) }),
+        );
       case 'presence':
         this.post(message);
         return this.presence.set(this.client, message.state);
@@ -165,7 +184,8 @@ export class SharedConnection {
       }
       // The tokens and rows of the followers may get another answer, so they ask for themselves.
       if (session.hasFollowers && type === 'rights') return link.reconnect();
-      if (session.hasFollowers && type !== 'goodbye' && type !== 'reset') this.post({ type: 'from server', claim: this.leader!, text });
+      if (session.hasFollowers && type !== 'goodbye' && type !== 'reset')
+        this.post({ type: 'from server', claim: this.leader!, text });
     }
     if ((type === 'rejected' || type === 'no_op') && id && !outbox.isSent(id)) return;
     // Signals of this user's windows have arrived directly.
@@ -198,10 +218,15 @@ export class SharedConnection {
   }
 
   private announce(withOffer = false): void {
-    const claim = this.ownClaim, state = withOffer ? this.state : undefined;
+    const claim = this.ownClaim;
+    const state = withOffer ? this.state : undefined;
     if (claim === undefined) return;
     if (state !== undefined) this.session!.hasFollowers = true;
-    this.post({ type: 'leader', claim, ...(state !== undefined && { offer: { state, peers: this.store.presence.peers } }) });
+    this.post({
+      type: 'leader',
+      claim,
+      ...(state !== undefined && { offer: { state, peers: this.store.presence.peers } }),
+    });
   }
 
   private receiveClaim({ claim, offer }: Extract<ConnectionMessage, { type: 'leader' }>): void {
@@ -235,7 +260,14 @@ function disconnect(socket: Socket): void {
 }
 
 /** The fields that decide which windows get a message of the server. */
-function envelopeOf(text: string): { type?: string; id?: MutationId; from?: string; code?: string; part?: number; of?: number } {
+function envelopeOf(text: string): {
+  type?: string;
+  id?: MutationId;
+  from?: string;
+  code?: string;
+  part?: number;
+  of?: number;
+} {
   try {
     return { ...(JSON.parse(text) as object) };
   } catch {

@@ -16,7 +16,8 @@ export class SharedPresence {
   /** `limit` returns the most bytes that the server accepts. */
   constructor(timers: Timers, limit: () => number, send: (state: Tree) => void) {
     this.pace = new Throttle(timers, MIN_INTERVAL, () => {
-      const states = [...this.states.values()], newest = states.at(-1) ?? null;
+      const states = [...this.states.values()];
+      const newest = states.at(-1) ?? null;
       const merged = isObject(newest) ? (Object.assign({}, ...states.filter(isObject)) as Tree) : newest;
       send(exceedsBytes(JSON.stringify(merged), limit()) ? newest : merged);
     });

@@ -22,7 +22,11 @@ export interface SharedValue<T> {
  * The last `set` wins. A new window has `initial` until another one answers. The value is neither stored nor sent to the
  * server.
  */
-export function createSharedValue<T>({ project, status }: Pick<Store, 'project' | 'status'>, name: string, initial: T): SharedValue<T> {
+export function createSharedValue<T>(
+  { project, status }: Pick<Store, 'project' | 'status'>,
+  name: string,
+  initial: T,
+): SharedValue<T> {
   const client = randomHex(16);
   const callbacks = new Callbacks<[T]>();
   // Until the first `set`, the oldest window has the highest counter.

@@ -59,7 +59,9 @@ export class Windows {
   }
 
   connect(store: LiveStore): Platform['socket'] {
-    this.connection = new SharedConnection(store, this.platform, (message) => this.broadcast({ type: 'connection', message }));
+    this.connection = new SharedConnection(store, this.platform, (message) =>
+      this.broadcast({ type: 'connection', message }),
+    );
     return (url) => this.connection.open(url);
   }
 
@@ -77,7 +79,12 @@ export class Windows {
       steps: isHere(steps) ? steps!.text : undefined,
       keepSteps: (text) => keep({ type: 'steps', steps: { project, text } }),
     };
-    followDrafts(store, store.channel, drafts.filter(isHere).map(({ draft }) => draft as DraftMessage), (draft) => record({ type: 'draft', project, draft }));
+    followDrafts(
+      store,
+      store.channel,
+      drafts.filter(isHere).map(({ draft }) => draft as DraftMessage),
+      (draft) => record({ type: 'draft', project, draft }),
+    );
     this.receive = (message) => {
       // Another project may have got the name by which this one was opened.
       if ((message.project ?? project) !== project) return;
@@ -87,14 +94,20 @@ export class Windows {
         this.locks.watch(client, () => this.connection.windowClosed(client));
       }
       switch (message.type) {
-        case 'connection': return this.connection.handle(message.message, client!);
-        case 'closed': return this.connection.windowClosed(client!);
+        case 'connection':
+          return this.connection.handle(message.message, client!);
+        case 'closed':
+          return this.connection.windowClosed(client!);
         case 'pushes':
           // Stored here too, because the other window may have them only in memory.
           for (const push of store.restore(message.pushes, true)) record({ type: 'push', push });
           break;
-        case 'answered': store.answeredElsewhere(message.id, message.version); break;
-        case 'delete copy': keep(message); break;
+        case 'answered':
+          store.answeredElsewhere(message.id, message.version);
+          break;
+        case 'delete copy':
+          keep(message);
+          break;
         case 'topic':
           this.topics.emit(message.topic, message.data);
           if (message.data !== ASK) break;
@@ -102,7 +115,8 @@ export class Windows {
           this.broadcast({ type: 'pushes', pushes: outbox.stored });
           for (const edit of store.rejected.list) this.broadcast({ type: 'rejected', edit });
           break;
-        default: list(message);
+        default:
+          list(message);
       }
       this.takeOverLater(store);
     };
@@ -133,12 +147,17 @@ export class Windows {
   }
 
   /** Returns a function that takes over a change of another window. */
-  private followRejected({ rejected }: LiveStore, record: (listed: RejectedRecord) => void): (listed: RejectedRecord) => void {
+  private followRejected(
+    { rejected }: LiveStore,
+    record: (listed: RejectedRecord) => void,
+  ): (listed: RejectedRecord) => void {
     let known = new Set(rejected.list.map(({ id }) => id));
     rejected.subscribe(() => {
       const before = known;
       known = new Set(rejected.list.map(({ id }) => id));
-      const added = rejected.list.filter(({ id }) => !before.has(id)).map((edit): RejectedRecord => ({ type: 'rejected', edit }));
+      const added = rejected.list
+        .filter(({ id }) => !before.has(id))
+        .map((edit): RejectedRecord => ({ type: 'rejected', edit }));
       const dropped = [...before].filter((id) => !known.has(id)).map((id): RejectedRecord => ({ type: 'dropped', id }));
       for (const listed of [...added, ...dropped]) {
         record(listed);

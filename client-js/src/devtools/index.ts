@@ -9,7 +9,8 @@ import { Recorder } from './recorder.js';
 import { SimulatedNetwork } from './simulated-network.js';
 
 /** Like `openStore` of `sharelite`. In a page, it also shows the inspector until the store is closed. */
-export const openStore: OpenStore = (options) => (typeof document === 'undefined' ? openStoreOn(options) : openInspected(options));
+export const openStore: OpenStore = (options) =>
+  typeof document === 'undefined' ? openStoreOn(options) : openInspected(options);
 
 async function openInspected(options: OpenOptions): Promise<Store> {
   const network = new SimulatedNetwork();

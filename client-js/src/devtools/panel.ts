@@ -46,24 +46,42 @@ export function showPanel(store: Store, recorder: Recorder, network: SimulatedNe
   const latency = element('select', {}, ...LATENCIES.map((ms) => element('option', { value: String(ms) }, `${ms} ms`)));
   latency.onchange = () => network.set({ latency: Number(latency.value) });
   const content = element('div', { className: 'rows', tabIndex: 0 });
-  const panel = element('section', { hidden: true },
-    element('header', {}, ...tabs,
+  const panel = element(
+    'section',
+    { hidden: true },
+    element(
+      'header',
+      {},
+      ...tabs,
       element('label', {}, offline, texts.offline),
       element('label', {}, texts.latency, latency),
-      element('button', { onclick: () => recorder.clear() }, texts.clear)),
-    content);
+      element('button', { onclick: () => recorder.clear() }, texts.clear),
+    ),
+    content,
+  );
   const badge = element('button', { onclick: () => void (panel.hidden = !panel.hidden) });
 
   const render = (): void => {
     const { connection, version, pending, error } = store.status;
     const { conditions } = network;
-    const parts = ['Sharelite', texts.connection[connection], `v${version}`, pending && texts.waiting(pending), conditions.latency && `+${conditions.latency} ms`];
+    const parts = [
+      'Sharelite',
+      texts.connection[connection],
+      `v${version}`,
+      pending && texts.waiting(pending),
+      conditions.latency && `+${conditions.latency} ms`,
+    ];
     const rows = panel.hidden ? [] : rowsOf(view, store, recorder).slice(0, MAX_ROWS);
     // Drawing the same again would clear the user's text selection.
     const state = JSON.stringify([parts, error, conditions, panel.hidden, view, rows]);
     if (state === renderedState) return;
     renderedState = state;
-    Object.assign(badge, { className: `badge ${connection}`, textContent: parts.filter(Boolean).join(' · '), title: error?.message ?? '', ariaExpanded: String(!panel.hidden) });
+    Object.assign(badge, {
+      className: `badge ${connection}`,
+      textContent: parts.filter(Boolean).join(' · '),
+      title: error?.message ?? '',
+      ariaExpanded: String(!panel.hidden),
+    });
     tabs.forEach((tab, index) => (tab.ariaPressed = String(VIEWS[index] === view)));
     offline.checked = conditions.isOffline;
     if (latency.value !== String(conditions.latency)) latency.value = String(conditions.latency);
@@ -71,7 +89,9 @@ export function showPanel(store: Store, recorder: Recorder, network: SimulatedNe
   };
 
   const host = element('div', {});
-  host.attachShadow({ mode: 'open' }).append(element('style', {}, STYLE), element('aside', { ariaLabel: texts.title, onclick: render }, panel, badge));
+  host
+    .attachShadow({ mode: 'open' })
+    .append(element('style', {}, STYLE), element('aside', { ariaLabel: texts.title, onclick: render }, panel, badge));
   corner().append(host);
   render();
   const timer = setInterval(render, REFRESH_MS);
@@ -89,29 +109,59 @@ function rowsOf(view: View, store: Store, recorder: Recorder): (string | number)
     case 'pending':
       return recorder.pending.map(({ counter, tag, changes }) => [counter, tag, changes]);
     case 'rejected':
-      return store.rejected.list.map(({ at, reason, changes }) => [time(at), reason.code, `${reason.message}\n${summary(changes, ({ path, values }) => `${path} ${preview(values)}`)}`]);
+      return store.rejected.list.map(({ at, reason, changes }) => [
+        time(at),
+        reason.code,
+        `${reason.message}\n${summary(changes, ({ path, values }) => `${path} ${preview(values)}`)}`,
+      ]);
     case 'subscriptions':
-      return recorder.subscriptions.map((one) => [one.subscribers, one.reads, one.readTime.toFixed(1), one.calls, one.callTime.toFixed(1), one.target]);
+      return recorder.subscriptions.map((one) => [
+        one.subscribers,
+        one.reads,
+        one.readTime.toFixed(1),
+        one.calls,
+        one.callTime.toFixed(1),
+        one.target,
+      ]);
     case 'drafts':
       return store.drafts.map(({ name = '', scope, conflicts, changes, errors, lost }) => {
         const values = summary(changes, (path) => `${path}: ${preview(store.get(path))}`);
-        return [name, summary(scope, String), conflicts.length, `${values}\n${summary([...errors, ...lost], ({ message }) => `⚠ ${message}`)}`.trim()];
+        return [
+          name,
+          summary(scope, String),
+          conflicts.length,
+          `${values}\n${summary([...errors, ...lost], ({ message }) => `⚠ ${message}`)}`.trim(),
+        ];
       });
   }
 }
 
 /** The inspectors of all stores of a page are stacked in one corner. */
 function corner(): Element {
-  const style = 'position: fixed; z-index: 2147483647; right: 12px; bottom: 12px; display: grid; gap: 8px; pointer-events: none';
-  return document.querySelector('sharelite-inspector') ?? document.body.appendChild(Object.assign(document.createElement('sharelite-inspector'), { style }));
+  const style =
+    'position: fixed; z-index: 2147483647; right: 12px; bottom: 12px; display: grid; gap: 8px; pointer-events: none';
+  return (
+    document.querySelector('sharelite-inspector') ??
+    document.body.appendChild(Object.assign(document.createElement('sharelite-inspector'), { style }))
+  );
 }
 
 function table(columns: string[], rows: (string | number)[][]): HTMLElement {
-  const line = (tag: 'th' | 'td', cells: (string | number)[]): HTMLElement => element('tr', {}, ...cells.map((cell) => element(tag, {}, String(cell))));
-  return element('table', {}, element('thead', {}, line('th', columns)), element('tbody', {}, ...rows.map((row) => line('td', row))));
+  const line = (tag: 'th' | 'td', cells: (string | number)[]): HTMLElement =>
+    element('tr', {}, ...cells.map((cell) => element(tag, {}, String(cell))));
+  return element(
+    'table',
+    {},
+    element('thead', {}, line('th', columns)),
+    element('tbody', {}, ...rows.map((row) => line('td', row))),
+  );
 }
 
-function element<Tag extends keyof HTMLElementTagNameMap>(tag: Tag, properties: Partial<HTMLElementTagNameMap[Tag]>, ...children: (Node | string)[]): HTMLElementTagNameMap[Tag] {
+function element<Tag extends keyof HTMLElementTagNameMap>(
+  tag: Tag,
+  properties: Partial<HTMLElementTagNameMap[Tag]>,
+  ...children: (Node | string)[]
+): HTMLElementTagNameMap[Tag] {
   const created = Object.assign(document.createElement(tag), properties);
   created.append(...children);
   return created;

@@ -11,9 +11,20 @@ export const MAX_ROWS = 100;
 const MAX_LINES = 12;
 const MAX_VALUE_LENGTH = 80;
 
-interface RecordedCommit { version: number; at: number; by: string; label: string; changes: string }
+interface RecordedCommit {
+  version: number;
+  at: number;
+  by: string;
+  label: string;
+  changes: string;
+}
 /** Times are in milliseconds. */
-interface Cost { reads: number; readTime: number; calls: number; callTime: number }
+interface Cost {
+  reads: number;
+  readTime: number;
+  calls: number;
+  callTime: number;
+}
 
 const NO_COST: Cost = { reads: 0, readTime: 0, calls: 0, callTime: 0 };
 
@@ -26,9 +37,13 @@ export class Recorder {
   constructor(store: Store) {
     const { onCommits, reactive, timers } = (this.internals = internalsOf(store));
     onCommits((commits) => {
-      const fresh = commits.slice(-MAX_ROWS).map(({ v, by = '', tag, kind, changes }) => (
-        { version: v, at: timers.now(), by, label: tag ?? kind, changes: summary(changes, (change) => this.describe(change)) }
-      ));
+      const fresh = commits.slice(-MAX_ROWS).map(({ v, by = '', tag, kind, changes }) => ({
+        version: v,
+        at: timers.now(),
+        by,
+        label: tag ?? kind,
+        changes: summary(changes, (change) => this.describe(change)),
+      }));
       this.commits = [...fresh.reverse(), ...this.commits].slice(0, MAX_ROWS);
     });
     reactive.run = (observed, step, work) => {
@@ -46,16 +61,29 @@ export class Recorder {
 
   /** The oldest unanswered mutations. */
   get pending(): { counter: number; tag: string; changes: string }[] {
-    return this.internals.pending().slice(0, MAX_ROWS).map(({ id, body }) => {
-      const { changes = [], tag = '', call, args } = mutationOf(body);
-      return { counter: id[1], tag, changes: call ? `${call}(${preview(args)})` : summary(changes, (change) => this.describe(operationOf(change))) };
-    });
+    return this.internals
+      .pending()
+      .slice(0, MAX_ROWS)
+      .map(({ id, body }) => {
+        const { changes = [], tag = '', call, args } = mutationOf(body);
+        return {
+          counter: id[1],
+          tag,
+          changes: call
+            ? `${call}(${preview(args)})`
+            : summary(changes, (change) => this.describe(operationOf(change))),
+        };
+      });
   }
 
   /** The most expensive first. */
   get subscriptions(): (Cost & { target: string; subscribers: number })[] {
     return [...this.internals.reactive.observed]
-      .map(([target, observed]) => ({ target, subscribers: observed.subscriptions.size, ...(this.costs.get(observed) ?? NO_COST) }))
+      .map(([target, observed]) => ({
+        target,
+        subscribers: observed.subscriptions.size,
+        ...(this.costs.get(observed) ?? NO_COST),
+      }))
       .sort((a, b) => b.readTime + b.callTime - a.readTime - a.callTime);
   }
 
@@ -72,14 +100,20 @@ export class Recorder {
     if (kind === 'd') return `− ${path}`;
     if (kind !== 'u') return `+ ${path} ${preview(values)}`;
     return Object.entries(values ?? {})
-      .map(([column, value]) => `${[path, ...names(column)].join('/')}: ${old && column in old ? `${preview(old[column])} → ` : ''}${preview(value)}`)
+      .map(
+        ([column, value]) =>
+          `${[path, ...names(column)].join('/')}: ${old && column in old ? `${preview(old[column])} → ` : ''}${preview(value)}`,
+      )
       .join('\n');
   }
 }
 
 /** One line for each of the first items, and the number of the others. */
 export function summary<T>(items: readonly T[], describe: (item: T) => string): string {
-  return [...items.slice(0, MAX_LINES).map(describe), ...(items.length > MAX_LINES ? [`… +${items.length - MAX_LINES}`] : [])].join('\n');
+  return [
+    ...items.slice(0, MAX_LINES).map(describe),
+    ...(items.length > MAX_LINES ? [`… +${items.length - MAX_LINES}`] : []),
+  ].join('\n');
 }
 
 /** The beginning of a value as JSON. */

@@ -69,7 +69,8 @@ export class SimulatedNetwork {
   private socket(url: string): Socket {
     const inner = this.conditions.isOffline ? undefined : this.real.socket(url);
     let isClosed = false;
-    const outgoing = this.delayed(() => isClosed), incoming = this.delayed(() => isClosed);
+    const outgoing = this.delayed(() => isClosed);
+    const incoming = this.delayed(() => isClosed);
     const close = (code?: number, reason?: string): void => {
       isClosed = true;
       stop();
@@ -82,7 +83,9 @@ export class SimulatedNetwork {
     const stop = this.onOffline.add(disconnect);
     const outer: Socket = {
       send: (text) => outgoing(() => inner?.send(text)),
-      get bufferedAmount() { return inner?.bufferedAmount ?? 0; },
+      get bufferedAmount() {
+        return inner?.bufferedAmount ?? 0;
+      },
       close,
       onopen: null,
       onmessage: null,

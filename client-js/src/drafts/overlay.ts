@@ -17,7 +17,10 @@ export function overlay({ host }: Drafts, id: DraftId | undefined, changes: read
   if (id === undefined && changes.length === 0) return undefined;
   host.step(() => {
     if (changes.length === 0) return core.cancelDraft(id!);
-    const restored = core.restoreDraft(changes.map((change) => toUnapplied(change, true)), id);
+    const restored = core.restoreDraft(
+      changes.map((change) => toUnapplied(change, true)),
+      id,
+    );
     overlayId = restored.id;
     return restored.rebased;
   }, 'remote');

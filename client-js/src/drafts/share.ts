@@ -27,7 +27,11 @@ const EXPIRE_MS = 10_000;
  * Without `changes`, the draft is closed. Clients hide it when they have reached `version`, so the saved values appear
  * first. Empty `changes`: the draft is empty or too large for a signal.
  */
-interface Message { draft: number | string; changes?: WireChange[]; version?: number }
+interface Message {
+  draft: number | string;
+  changes?: WireChange[];
+  version?: number;
+}
 
 /**
  * Shares an open draft until it is closed or you call the returned function. If it is being saved then, it is shared
@@ -110,7 +114,8 @@ class RemoteDrafts implements SharedDrafts {
 
   get paths(): ReadonlyMap<string, string[]> {
     const paths = new Map<string, string[]>();
-    for (const { from, changes } of this.layers.values()) paths.set(from, [...(paths.get(from) ?? []), ...changedPaths(this.internals.loaded.contract, changes)]);
+    for (const { from, changes } of this.layers.values())
+      paths.set(from, [...(paths.get(from) ?? []), ...changedPaths(this.internals.loaded.contract, changes)]);
     return paths;
   }
 
@@ -176,17 +181,23 @@ class RemoteDrafts implements SharedDrafts {
   }
 
   private overlay(layer: Layer, covered: Map<string, Set<string> | undefined>): void {
-    layer.id = overlay(this.internals.drafts, layer.id, layer.changes.map((change) => withoutCovered(change, covered)).filter((change) => change !== undefined));
+    layer.id = overlay(
+      this.internals.drafts,
+      layer.id,
+      layer.changes.map((change) => withoutCovered(change, covered)).filter((change) => change !== undefined),
+    );
   }
 
   private onDraftClosed(name: string, version: unknown): void {
     const layer = this.layers.get(name);
-    if (typeof version === 'number' && version > this.store.status.version && layer !== undefined) layer.hideAtVersion = version;
+    if (typeof version === 'number' && version > this.store.status.version && layer !== undefined)
+      layer.hideAtVersion = version;
     else this.removeLayer(name);
   }
 
   private onVersion(version: number): void {
-    for (const [name, { hideAtVersion }] of [...this.layers]) if (hideAtVersion !== undefined && hideAtVersion <= version) this.removeLayer(name);
+    for (const [name, { hideAtVersion }] of [...this.layers])
+      if (hideAtVersion !== undefined && hideAtVersion <= version) this.removeLayer(name);
   }
 
   private removeLayer(name: string): void {
@@ -205,7 +216,8 @@ class RemoteDrafts implements SharedDrafts {
       for (const [op, table, key, now] of this.internals.loaded.core.draft(draft.core).net.intents()) {
         const name = `${table} ${keyText(key)}`;
         if (op !== 'u') covered.set(name, undefined);
-        else if (!covered.has(name) || covered.get(name) !== undefined) covered.set(name, new Set([...(covered.get(name) ?? []), ...Object.keys(now)]));
+        else if (!covered.has(name) || covered.get(name) !== undefined)
+          covered.set(name, new Set([...(covered.get(name) ?? []), ...Object.keys(now)]));
       }
     }
     return covered;

@@ -6,7 +6,12 @@ import type { Value } from '../api.js';
 import type { Db, Reads } from './types.js';
 
 /** A stored table or index. `isMapped`: the bytecode numbers its columns like `columns`. */
-interface Root { table: string; columns: string[]; index: boolean; isMapped: boolean }
+interface Root {
+  table: string;
+  columns: string[];
+  index: boolean;
+  isMapped: boolean;
+}
 
 /** p1 is the cursor, p2 the root page, p3 the database (0: main). */
 const OPENS = new Set<Value>(['OpenRead', 'OpenWrite', 'ReopenIdx']);
@@ -45,9 +50,14 @@ const INDEXED = 'SELECT name FROM pragma_index_info(?)';
 const WITHOUT_ROWID = "SELECT 1 FROM pragma_table_list(?) WHERE schema = 'main' AND wr";
 
 function rootsOf(db: Db): Map<number, Root> {
-  return new Map(db.all(ROOTS).map(([page, index, name, table]) => [
-    page as number, index ? indexOf(db, String(name), String(table)) : tableOf(db, String(table)),
-  ]));
+  return new Map(
+    db
+      .all(ROOTS)
+      .map(([page, index, name, table]) => [
+        page as number,
+        index ? indexOf(db, String(name), String(table)) : tableOf(db, String(table)),
+      ]),
+  );
 }
 
 function indexOf(db: Db, name: string, table: string): Root {

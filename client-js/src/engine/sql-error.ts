@@ -27,7 +27,8 @@ export function toBindable(cell: unknown): Cell {
   if (typeof cell === 'bigint' && BigInt.asIntN(64, cell) !== cell) {
     throw new RangeError(`${cell} does not fit into 64 bits`);
   }
-  if (cell === null || SCALARS.includes(typeof cell) || cell instanceof Uint8Array || cell instanceof Real) return cell as Cell;
+  if (cell === null || SCALARS.includes(typeof cell) || cell instanceof Uint8Array || cell instanceof Real)
+    return cell as Cell;
   throw new RangeError(`${typeof cell} cannot be stored; write null or a value`);
 }
 

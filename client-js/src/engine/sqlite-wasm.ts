@@ -65,7 +65,9 @@ export async function sqliteWasm(options: EngineOptions = {}): Promise<Engine> {
  * Disables SQLite's own browser file systems. They access the page's storage during setup, which throws if the browser
  * blocks it (blocked cookies, sandboxed frames).
  */
-const WITHOUT_STORAGE = { disable: { vfs: { kvvfs: true, opfs: true, 'opfs-vfs': true, 'opfs-wl': true, 'opfs-sahpool': true } } };
+const WITHOUT_STORAGE = {
+  disable: { vfs: { kvvfs: true, opfs: true, 'opfs-vfs': true, 'opfs-wl': true, 'opfs-sahpool': true } },
+};
 
 export async function loadSqlite3({ wasmUrl }: EngineOptions): Promise<Sqlite3> {
   const { default: init } = await import('@sqlite.org/sqlite-wasm');
@@ -185,7 +187,8 @@ class WasmDb implements Db {
     capi.sqlite3_db_config(this.oo1, capi.SQLITE_DBCONFIG_ENABLE_TRIGGER, 0, 0);
     const callback = (_: Pointer, action: number, table: Pointer, column: Pointer): number => {
       if (action === ACTION_READ && this.seen !== undefined) {
-        const name = this.memory.cString(table), read = this.memory.cString(column);
+        const name = this.memory.cString(table);
+        const read = this.memory.cString(column);
         const columns = this.seen.get(name) ?? new Set();
         this.seen.set(name, columns);
         // Empty for `count(*)`.
@@ -223,7 +226,8 @@ class WasmDb implements Db {
 
   private bind(statement: Pointer, params: readonly Cell[], sql: string): void {
     const expected = this.c.sqlite3_bind_parameter_count(statement);
-    if (expected !== params.length) throw new SqlError(`${expected} parameters are required, got ${params.length}`, sql);
+    if (expected !== params.length)
+      throw new SqlError(`${expected} parameters are required, got ${params.length}`, sql);
     params.forEach((cell, index) => {
       const code = this.bindOne(statement, index + 1, toBindable(cell));
       if (code !== OK) throw new SqlError(this.message(), sql);
@@ -308,7 +312,8 @@ class Memory {
     this.reserve(typeof content === 'string' ? content.length * 3 : content.length);
     const { heap, area } = this;
     if (typeof content !== 'string') heap.set(content, area);
-    else if (content.length > SHORT || /[^ -~]/.test(content)) return this.encoder.encodeInto(content, heap.subarray(area)).written;
+    else if (content.length > SHORT || /[^ -~]/.test(content))
+      return this.encoder.encodeInto(content, heap.subarray(area)).written;
     else for (let at = 0; at < content.length; at++) heap[area + at] = content.charCodeAt(at);
     return content.length;
   }
@@ -316,7 +321,8 @@ class Memory {
   text(start: Pointer, bytes: number): string {
     const { heap } = this;
     let text = '';
-    if (bytes <= SHORT) for (let at = start; at < start + bytes && heap[at]! < 0x80; at++) text += String.fromCharCode(heap[at]!);
+    if (bytes <= SHORT)
+      for (let at = start; at < start + bytes && heap[at]! < 0x80; at++) text += String.fromCharCode(heap[at]!);
     return text.length === bytes ? text : this.decoder.decode(heap.subarray(start, start + bytes));
   }
 

@@ -24,7 +24,8 @@ export async function sqljs(options: EngineOptions = {}): Promise<Engine> {
 
 /** In Node, the library finds its .wasm file. In a page, it would look next to the page instead of the script. */
 function defaultWasmUrl(): string | undefined {
-  const inNode = typeof (globalThis as { process?: { versions?: { node?: string } } }).process?.versions?.node === 'string';
+  const inNode =
+    typeof (globalThis as { process?: { versions?: { node?: string } } }).process?.versions?.node === 'string';
   return inNode ? undefined : new URL('./sql-wasm.wasm', import.meta.url).href;
 }
 

@@ -2,7 +2,15 @@
  * Binds a formily form to a row. Input is written to a draft or the store, remote changes update the fields, and
  * validation errors appear at their fields.
  */
-import { createForm, onFieldChange, onFieldInputValueChange, onFieldMount, onFieldValueChange, type Form, type GeneralField } from '@formily/core';
+import {
+  createForm,
+  onFieldChange,
+  onFieldInputValueChange,
+  onFieldMount,
+  onFieldValueChange,
+  type Form,
+  type GeneralField,
+} from '@formily/core';
 import type { Conflict, Draft, DraftOptions, ValidationError, Sent, Store, Tree, WriteOptions } from '../api.js';
 import { holdsNumbers, numberOf } from '../bindings/entry.js';
 import { sameTree } from '../bindings/same.js';
@@ -89,7 +97,9 @@ class FormBinding implements BoundForm {
     form.addEffects(this.id, () => {
       onFieldInputValueChange('*', (field) => this.write(field));
       onFieldValueChange('*', (field) => this.isSyncing || this.write(field));
-      onFieldChange('*', ['active'], (field) => this.focus(this.path(field.address.toString()), (field as { active?: boolean }).active === true));
+      onFieldChange('*', ['active'], (field) =>
+        this.focus(this.path(field.address.toString()), (field as { active?: boolean }).active === true),
+      );
       onFieldMount('*', (field) => this.updateField(field));
     });
     const drafted = draftSource(this.draft);
@@ -151,13 +161,17 @@ class FormBinding implements BoundForm {
 
   private put(address: string, value: unknown): void {
     const { path, whole } = pathOf(this.row, this.node, address, this.form.values);
-    const number = whole === undefined && (typeof value === 'string' || Number.isNaN(value)) && holdsNumbers(this.store, path);
-    const converted = (number ? numberOf(value as Tree) : copy(whole === undefined ? value : (this.form.getValuesIn(whole) as unknown))) as Tree | undefined;
+    const number =
+      whole === undefined && (typeof value === 'string' || Number.isNaN(value)) && holdsNumbers(this.store, path);
+    const converted = (
+      number ? numberOf(value as Tree) : copy(whole === undefined ? value : (this.form.getValuesIn(whole) as unknown))
+    ) as Tree | undefined;
     if (this.draft === undefined) this.showErrors([]);
     this.typingAddress = number ? address : undefined;
     try {
       if (this.draft?.open) this.draft.set(path, converted ?? null);
-      else if (!sameTree(converted, this.store.get(path))) this.sentIds.add(this.store.set(path, converted ?? null).id.join());
+      else if (!sameTree(converted, this.store.get(path)))
+        this.sentIds.add(this.store.set(path, converted ?? null).id.join());
     } finally {
       this.typingAddress = undefined;
     }
@@ -201,7 +215,8 @@ class FormBinding implements BoundForm {
       const address = path === undefined ? undefined : addressOf(this.row, this.node, path, value);
       if (address !== undefined) this.errors.set(address, [...(this.errors.get(address) ?? []), message]);
     }
-    for (const address of before.keys()) if (!this.errors.has(address)) this.form.query(address).take((field) => this.updateField(field));
+    for (const address of before.keys())
+      if (!this.errors.has(address)) this.form.query(address).take((field) => this.updateField(field));
     this.updateFields();
   }
 
@@ -219,8 +234,13 @@ class FormBinding implements BoundForm {
     const address = field.address.toString();
     const path = this.path(address);
     const conflict = conflicts.find((one) => one.path === path);
-    const editors = [...this.store.presence.peers].filter(([, { state, canEdit }]) => canEdit && fieldOf(state) === path);
-    const data: FieldData = { ...(conflict === undefined ? {} : { conflict }), editors: editors.map(([client, { user }]) => (user === undefined ? { client } : { client, user })) };
+    const editors = [...this.store.presence.peers].filter(
+      ([, { state, canEdit }]) => canEdit && fieldOf(state) === path,
+    );
+    const data: FieldData = {
+      ...(conflict === undefined ? {} : { conflict }),
+      editors: editors.map(([client, { user }]) => (user === undefined ? { client } : { client, user })),
+    };
     if (!sameTree(field.data, data)) field.setData(data);
     // Fields that are not in the contract are never locked.
     this.lock(field, address, !this.store.canWrite(path) && nodeAt(this.store, path) !== undefined);
@@ -262,7 +282,11 @@ function fieldOf(state: Tree): unknown {
 }
 
 function valueAt(value: Tree | undefined, address: string): Tree | undefined {
-  return address.split('.').reduce<unknown>((tree, step) => (tree as Record<string, unknown> | undefined | null)?.[step], value) as Tree | undefined;
+  return address
+    .split('.')
+    .reduce<unknown>((tree, step) => (tree as Record<string, unknown> | undefined | null)?.[step], value) as
+    | Tree
+    | undefined;
 }
 
 /**
@@ -271,7 +295,10 @@ function valueAt(value: Tree | undefined, address: string): Tree | undefined {
  */
 function copy(value: unknown): unknown {
   if (Array.isArray(value)) return value.map((item) => copy(item) ?? null);
-  if (isPlain(value)) return Object.fromEntries(Object.entries(value).flatMap(([name, inner]) => (inner === undefined ? [] : [[name, copy(inner)]])));
+  if (isPlain(value))
+    return Object.fromEntries(
+      Object.entries(value).flatMap(([name, inner]) => (inner === undefined ? [] : [[name, copy(inner)]])),
+    );
   const { toJSON } = (value ?? {}) as Partial<Date>;
   return typeof toJSON === 'function' ? copy(toJSON.call(value)) : value;
 }

@@ -17,12 +17,23 @@ export interface SchemaOptions {
 }
 
 /** The schema for a row (`annotation/a1`), an object in it, or a single property. */
-export function formilySchema(document: Record<string, unknown>, path: string, { component = defaultComponent }: SchemaOptions = {}): FormilySchema {
+export function formilySchema(
+  document: Record<string, unknown>,
+  path: string,
+  { component = defaultComponent }: SchemaOptions = {},
+): FormilySchema {
   return schemaOf(fieldsAt(document, path), component);
 }
 
 const TYPES: Record<FieldNode['kind'], string> = {
-  object: 'object', list: 'array', string: 'string', integer: 'number', number: 'number', boolean: 'boolean', bytes: 'string', json: 'object',
+  object: 'object',
+  list: 'array',
+  string: 'string',
+  integer: 'number',
+  number: 'number',
+  boolean: 'boolean',
+  bytes: 'string',
+  json: 'object',
 };
 
 function schemaOf(node: FieldNode, component: NonNullable<SchemaOptions['component']>): FormilySchema {
@@ -45,7 +56,11 @@ function defaultComponent(node: FieldNode): FormilySchema {
   if (node.kind === 'object') return {};
   const { minimum: min, maximum: max, step } = node;
   const props = Object.fromEntries(Object.entries({ min, max, step }).filter(([, value]) => value !== undefined));
-  return { 'x-decorator': 'FormItem', 'x-component': componentName(node), ...(Object.keys(props).length > 0 ? { 'x-component-props': props } : {}) };
+  return {
+    'x-decorator': 'FormItem',
+    'x-component': componentName(node),
+    ...(Object.keys(props).length > 0 ? { 'x-component-props': props } : {}),
+  };
 }
 
 function componentName({ kind, choices, format, minimum, maximum }: FieldNode): string {
@@ -53,6 +68,7 @@ function componentName({ kind, choices, format, minimum, maximum }: FieldNode): 
   if (format === 'color') return 'ColorPicker';
   if (kind === 'boolean') return 'Switch';
   if (kind === 'list') return 'ArrayTable';
-  if (kind === 'integer' || kind === 'number') return minimum !== undefined && maximum !== undefined ? 'Slider' : 'NumberPicker';
+  if (kind === 'integer' || kind === 'number')
+    return minimum !== undefined && maximum !== undefined ? 'Slider' : 'NumberPicker';
   return kind === 'string' ? 'Input' : 'Input.TextArea';
 }

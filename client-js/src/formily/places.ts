@@ -6,7 +6,12 @@ import type { FieldNode } from '../forms/fields.js';
  * The path of an address. `whole` is set if the address is in an item without a key yet: the list at that address must
  * then be written as a whole.
  */
-export function pathOf(row: string, node: FieldNode, address: string, values: unknown): { path: string; whole?: string } {
+export function pathOf(
+  row: string,
+  node: FieldNode,
+  address: string,
+  values: unknown,
+): { path: string; whole?: string } {
   let path = row;
   let at: FieldNode | undefined = node;
   let value: unknown = values;
@@ -15,7 +20,8 @@ export function pathOf(row: string, node: FieldNode, address: string, values: un
     value = (value as Record<string, unknown> | undefined)?.[step];
     if (at?.kind === 'list') {
       const key = (at.key ?? []).map((name) => (value as Record<string, unknown> | undefined)?.[name]);
-      if (key.some((part) => part === undefined || part === null)) return { path, whole: steps.slice(0, index).join('.') };
+      if (key.some((part) => part === undefined || part === null))
+        return { path, whole: steps.slice(0, index).join('.') };
       path += `/${keyOf(at, value)}`;
       at = { ...at, kind: 'object' };
     } else {

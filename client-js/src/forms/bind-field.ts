@@ -2,14 +2,28 @@
  * Binds a form field to a property, without a framework: its value, validation errors, conflicts, other editors and how
  * to write to it. Several fields bound to the same property stay in sync.
  */
-import type { Conflict, Draft, ValidationError, PathOf, Presence, Registered, Store, Tree, Unsubscribe, WriteOptions } from '../api.js';
+import type {
+  Conflict,
+  Draft,
+  ValidationError,
+  PathOf,
+  Presence,
+  Registered,
+  Store,
+  Tree,
+  Unsubscribe,
+  WriteOptions,
+} from '../api.js';
 import { sameTree } from '../bindings/same.js';
 import { entryAt, writeInto, type WriteValue } from '../bindings/entry.js';
 import { draftSource, peersSource, source, statusSource, type ObservableValue } from '../bindings/source.js';
 import type { Entered } from '../typed.js';
 import { fieldsAt, plainPath, type FieldNode } from './fields.js';
 
-export interface Editor { client: string; user?: string }
+export interface Editor {
+  client: string;
+  user?: string;
+}
 
 export interface FieldState<T = Tree> {
   /**
@@ -67,7 +81,11 @@ export interface FieldOptions {
 }
 
 /** Binds a field to the property, object or list at a path (`text/font/size` or `text.font.size`). */
-export function bindField<P = Registered, K extends string = string>(store: Store<P>, path: PathOf<P, K>, options: FieldOptions = {}): Field<Entered<never, P, K>> {
+export function bindField<P = Registered, K extends string = string>(
+  store: Store<P>,
+  path: PathOf<P, K>,
+  options: FieldOptions = {},
+): Field<Entered<never, P, K>> {
   return bind(store as Store, path, options) as never;
 }
 
@@ -84,7 +102,8 @@ function bind(store: Store, place: string, options: FieldOptions): Field {
     const state = drafted.get();
     const { value: shown, errors } = entry.get();
     rejected.clearIfChanged(shown);
-    const isAtPath = (one: { path?: string }): boolean => one.path === path || (one.path?.startsWith(`${path}/`) ?? false);
+    const isAtPath = (one: { path?: string }): boolean =>
+      one.path === path || (one.path?.startsWith(`${path}/`) ?? false);
     return {
       value: shown,
       node,
@@ -99,7 +118,13 @@ function bind(store: Store, place: string, options: FieldOptions): Field {
   const watch = (notify: (state: FieldState) => void): Unsubscribe => {
     const update = (): void => notify(read());
     const cleanup = [entry, drafted, peers, status].map(({ follow }) => follow(update));
-    cleanup.push(rejected.follow(update), store.on('contract', () => { node = nodeAt(store, path); update(); }));
+    cleanup.push(
+      rejected.follow(update),
+      store.on('contract', () => {
+        node = nodeAt(store, path);
+        update();
+      }),
+    );
     node = nodeAt(store, path);
     return () => cleanup.forEach((one) => one());
   };
@@ -127,7 +152,11 @@ class RejectionErrors {
   private id = '';
   private rejectedValue: Tree | undefined;
 
-  constructor(private readonly store: Store, private readonly path: string, private readonly read: () => Tree | undefined) {}
+  constructor(
+    private readonly store: Store,
+    private readonly path: string,
+    private readonly read: () => Tree | undefined,
+  ) {}
 
   track(id: [string, number] | undefined): void {
     this.id = id?.join() ?? '';
@@ -148,7 +177,10 @@ class RejectionErrors {
       const relevant = rejection.errors.filter((each) => (isOwn ? this.touches(each.path) : each.path === this.path));
       if (!isOwn && relevant.length === 0) return;
       this.rejectedValue = this.read();
-      this.errors = (relevant.length > 0 ? relevant : [{ message: rejection.message }]).map((each) => ({ ...each, code: each.code ?? rejection.code }));
+      this.errors = (relevant.length > 0 ? relevant : [{ message: rejection.message }]).map((each) => ({
+        ...each,
+        code: each.code ?? rejection.code,
+      }));
       listener();
     });
   }
@@ -181,7 +213,10 @@ const NO_EDITORS: readonly Editor[] = Object.freeze([]);
 const editorCache = new WeakMap<Presence['peers'], Map<(state: Tree) => string | undefined, Map<string, Editor[]>>>();
 
 /** Who edits which field. Computed once for all fields of a page, because presence changes often. */
-function editorsIn(peers: Presence['peers'], field: (state: Tree) => string | undefined): ReadonlyMap<string, Editor[]> {
+function editorsIn(
+  peers: Presence['peers'],
+  field: (state: Tree) => string | undefined,
+): ReadonlyMap<string, Editor[]> {
   const byReader = editorCache.get(peers) ?? new Map<typeof field, Map<string, Editor[]>>();
   editorCache.set(peers, byReader);
   let byPath = byReader.get(field);
@@ -189,7 +224,8 @@ function editorsIn(peers: Presence['peers'], field: (state: Tree) => string | un
   byReader.set(field, (byPath = new Map<string, Editor[]>()));
   for (const [client, { user, state, canEdit }] of peers) {
     const path = canEdit ? field(state) : undefined;
-    if (path !== undefined) byPath.set(path, [...(byPath.get(path) ?? []), user === undefined ? { client } : { client, user }]);
+    if (path !== undefined)
+      byPath.set(path, [...(byPath.get(path) ?? []), user === undefined ? { client } : { client, user }]);
   }
   return byPath;
 }
@@ -202,5 +238,7 @@ function defaultPresence(store: Store): NonNullable<FieldOptions['presence']> {
 }
 
 function fieldOf(state: Tree): string | undefined {
-  return typeof state === 'object' && state !== null && 'field' in state && typeof state.field === 'string' ? state.field : undefined;
+  return typeof state === 'object' && state !== null && 'field' in state && typeof state.field === 'string'
+    ? state.field
+    : undefined;
 }

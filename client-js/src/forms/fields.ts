@@ -67,23 +67,40 @@ function nodeOf(node: Node): FieldNode {
   return objectNode(node.name, node.schema, node.properties, !node.sparse);
 }
 
-function objectNode(name: string, schema: Record<string, unknown>, properties: Properties, required: boolean): FieldNode {
+function objectNode(
+  name: string,
+  schema: Record<string, unknown>,
+  properties: Properties,
+  required: boolean,
+): FieldNode {
   return { ...labelsOf(name, schema), kind: 'object', required, fields: [...properties.values()].map(nodeOf) };
 }
 
 function listNode(name: string, { root, own }: Table): FieldNode {
-  return { ...labelsOf(name, root.schema), kind: 'list', required: false, fields: [...root.properties.values()].map(nodeOf), key: own };
+  return {
+    ...labelsOf(name, root.schema),
+    kind: 'list',
+    required: false,
+    fields: [...root.properties.values()].map(nodeOf),
+    key: own,
+  };
 }
 
-const KINDS: Record<string, FieldNode['kind']> = { string: 'string', integer: 'integer', number: 'number', boolean: 'boolean' };
+const KINDS: Record<string, FieldNode['kind']> = {
+  string: 'string',
+  integer: 'integer',
+  number: 'number',
+  boolean: 'boolean',
+};
 
 function leafNode(leaf: Leaf): FieldNode {
   const { schema, form, kinds } = leaf;
   const [kind] = kinds;
-  const number = (keyword: string): number | undefined => (typeof schema[keyword] === 'number' ? (schema[keyword] as number) : undefined);
+  const number = (keyword: string): number | undefined =>
+    typeof schema[keyword] === 'number' ? (schema[keyword] as number) : undefined;
   return {
     ...labelsOf(leaf.name, schema),
-    kind: form === 'base64' ? 'bytes' : (kinds.size === 1 ? KINDS[kind!] : undefined) ?? 'json',
+    kind: form === 'base64' ? 'bytes' : ((kinds.size === 1 ? KINDS[kind!] : undefined) ?? 'json'),
     ...omitUndefined({
       default: leaf.default,
       minimum: number('minimum') ?? number('exclusiveMinimum'),
@@ -100,9 +117,14 @@ function leafNode(leaf: Leaf): FieldNode {
   };
 }
 
-function labelsOf(name: string, schema: Record<string, unknown>): Pick<FieldNode, 'name' | 'title' | 'description' | 'readOnly' | 'extra'> {
+function labelsOf(
+  name: string,
+  schema: Record<string, unknown>,
+): Pick<FieldNode, 'name' | 'title' | 'description' | 'readOnly' | 'extra'> {
   const { title, description, readOnly } = schema;
-  const extra = Object.fromEntries(Object.entries(schema).filter(([keyword]) => keyword.startsWith('x-') && keyword !== 'x-sql'));
+  const extra = Object.fromEntries(
+    Object.entries(schema).filter(([keyword]) => keyword.startsWith('x-') && keyword !== 'x-sql'),
+  );
   return {
     name,
     title: typeof title === 'string' ? title : humanize(name),
@@ -118,7 +140,10 @@ function text(value: unknown): string | undefined {
 
 /** Turns `fontSize` and `font_size` into "Font size". */
 function humanize(name: string): string {
-  const words = name.replace(/([\p{Ll}\d])(\p{Lu})/gu, '$1 $2').replace(/[_-]+/g, ' ').toLowerCase();
+  const words = name
+    .replace(/([\p{Ll}\d])(\p{Lu})/gu, '$1 $2')
+    .replace(/[_-]+/g, ' ')
+    .toLowerCase();
   return words.charAt(0).toUpperCase() + words.slice(1);
 }
 

@@ -7,12 +7,29 @@ import { Http, once } from '../sync/http.js';
 import { platform as world, type Platform } from '../sync/platform.js';
 import { Servers } from '../sync/servers.js';
 import { tokenOf } from '../sync/token.js';
-import type { History, HistoryOptions, MergeResult, MergeOptions, Commit, Page, PageOptions, RollbackOptions, RollbackResult, RowDifference, RowCommit, NamedVersion } from './history-api.js';
+import type {
+  History,
+  HistoryOptions,
+  MergeResult,
+  MergeOptions,
+  Commit,
+  Page,
+  PageOptions,
+  RollbackOptions,
+  RollbackResult,
+  RowDifference,
+  RowCommit,
+  NamedVersion,
+} from './history-api.js';
 
 /** Gives access to the history of a project. */
 export function createHistory(options: HistoryOptions, overrides: Partial<Platform> = {}): History {
   const platform = world(overrides);
-  return new ServerHistory(options, new Http(new Servers(options.url), platform.fetch, tokenOf(options.token, platform.timers)), platform);
+  return new ServerHistory(
+    options,
+    new Http(new Servers(options.url), platform.fetch, tokenOf(options.token, platform.timers)),
+    platform,
+  );
 }
 
 type WireCommit = Omit<Commit, 'version'> & { v: number };
@@ -29,8 +46,14 @@ class ServerHistory implements History {
   }
 
   async commits({ from, limit = 50 }: PageOptions = {}): ReturnType<History['commits']> {
-    const page = await this.get<{ commits: (WireCommit & { rows: Record<string, number> })[]; next: number | null }>('history', { before: from, limit });
-    return pageOf(page.commits.map(({ rows, ...commit }) => ({ ...commitOf(commit), rows })), page.next);
+    const page = await this.get<{ commits: (WireCommit & { rows: Record<string, number> })[]; next: number | null }>(
+      'history',
+      { before: from, limit },
+    );
+    return pageOf(
+      page.commits.map(({ rows, ...commit }) => ({ ...commitOf(commit), rows })),
+      page.next,
+    );
   }
 
   async namedVersions(): Promise<NamedVersion[]> {
@@ -51,7 +74,10 @@ class ServerHistory implements History {
 
   async diff(from: number, to?: number, { from: after, limit = 100 }: PageOptions = {}): Promise<Page<RowDifference>> {
     type WireDifference = { change: WireChange; version: number; last: Record<string, number> };
-    const page = await this.get<{ rows: WireDifference[]; commits: Record<string, WireCommit>; next: number | null }>('diff', { from, to, after, limit });
+    const page = await this.get<{ rows: WireDifference[]; commits: Record<string, WireCommit>; next: number | null }>(
+      'diff',
+      { from, to, after, limit },
+    );
     const commitAt = (version: number): Commit => commitOf(page.commits[version]!);
     const rows = page.rows.map(({ change, version, last }) => ({
       ...changeOf(decodeChange(change)),
@@ -61,9 +87,16 @@ class ServerHistory implements History {
     return pageOf(rows, page.next);
   }
 
-  async row(table: string, key: Value[], { from, limit = 20, property }: PageOptions & { property?: string } = {}): Promise<Page<RowCommit>> {
+  async row(
+    table: string,
+    key: Value[],
+    { from, limit = 20, property }: PageOptions & { property?: string } = {},
+  ): Promise<Page<RowCommit>> {
     const query = { table, key: JSON.stringify(encodeKey(key)), property, before: from, limit };
-    const page = await this.get<{ commits: (WireCommit & { changes: WireChange[] })[]; next: number | null }>('history', query);
+    const page = await this.get<{ commits: (WireCommit & { changes: WireChange[] })[]; next: number | null }>(
+      'history',
+      query,
+    );
     const rowChanges = page.commits.flatMap(({ changes, ...commit }) =>
       changes.reverse().map((change) => {
         const { change: kind, old, new: next } = changeOf(decodeChange(change));
@@ -75,7 +108,12 @@ class ServerHistory implements History {
 
   async fork(name: string, version?: number | string): Promise<string> {
     const from = { project: await this.project(), ...(version === undefined ? {} : { version }) };
-    const created = await this.http.request('POST', '/projects', (response) => response.json() as Promise<{ id: string }>, JSON.stringify({ name, from }));
+    const created = await this.http.request(
+      'POST',
+      '/projects',
+      (response) => response.json() as Promise<{ id: string }>,
+      JSON.stringify({ name, from }),
+    );
     return created.id;
   }
 
@@ -102,14 +140,22 @@ class ServerHistory implements History {
   }
 
   private get<T>(path: string, query: Record<string, string | number | undefined> = {}): Promise<T> {
-    const entries = Object.entries(query).flatMap(([name, value]) => (value === undefined ? [] : [[name, String(value)]]));
+    const entries = Object.entries(query).flatMap(([name, value]) =>
+      value === undefined ? [] : [[name, String(value)]],
+    );
     return this.request('GET', entries.length ? `${path}?${new URLSearchParams(entries).toString()}` : path);
   }
 
   private async request<T>(method: string, path: string, body?: unknown): Promise<T> {
     const project = encodeURIComponent(await this.project());
-    const read = (response: Response): Promise<T> => (response.status === 204 ? Promise.resolve(undefined as T) : (response.json() as Promise<T>));
-    return this.http.request(method, `/projects/${project}/${path}`, read, body === undefined ? undefined : JSON.stringify(body));
+    const read = (response: Response): Promise<T> =>
+      response.status === 204 ? Promise.resolve(undefined as T) : (response.json() as Promise<T>);
+    return this.http.request(
+      method,
+      `/projects/${project}/${path}`,
+      read,
+      body === undefined ? undefined : JSON.stringify(body),
+    );
   }
 }
 
@@ -123,7 +169,10 @@ function pageOf<T>(items: T[], next: number | null): Page<T> {
 
 const KINDS = { i: 'inserted', u: 'updated', d: 'deleted' } as const;
 
-function changeOf([op, table, key, next, old]: Change): Pick<RowDifference, 'table' | 'key' | 'change' | 'old' | 'new'> {
+function changeOf([op, table, key, next, old]: Change): Pick<
+  RowDifference,
+  'table' | 'key' | 'change' | 'old' | 'new'
+> {
   return { table, key: key.map(plainValue), change: KINDS[op], old: plainRow(old), new: plainRow(next) };
 }
 

@@ -17,7 +17,10 @@ const REFRESH_DELAY_MS = 300;
  */
 export async function showPastVersion(store: Store, history: History, version: number): Promise<PastVersion> {
   const { drafts, timers } = internalsOf(store);
-  let overlayId: number | undefined, ended = false, baseVersion = -1, cancelTimer: (() => void) | undefined;
+  let overlayId: number | undefined;
+  let ended = false;
+  let baseVersion = -1;
+  let cancelTimer: (() => void) | undefined;
   const showChanges = (changes: Change[]): void => {
     pastOverlays.set(drafts, (overlayId = overlay(drafts, overlayId, changes)));
     drafts.changed.emit();
@@ -32,7 +35,8 @@ export async function showPastVersion(store: Store, history: History, version: n
     scheduleRefresh();
   };
   const scheduleRefresh = (): void => {
-    if (!ended && baseVersion >= 0 && store.status.version !== baseVersion) cancelTimer ??= timers.after(REFRESH_DELAY_MS, () => void show().catch(report));
+    if (!ended && baseVersion >= 0 && store.status.version !== baseVersion)
+      cancelTimer ??= timers.after(REFRESH_DELAY_MS, () => void show().catch(report));
   };
   await show();
   const unsubscribe = store.on('status', scheduleRefresh);
@@ -50,8 +54,11 @@ export async function showPastVersion(store: Store, history: History, version: n
 
 async function fetchChanges(history: History, from: number, to: number): Promise<Change[]> {
   const changes: Change[] = [];
-  for (let next: number | undefined = 0; next !== undefined;) {
-    const page: Awaited<ReturnType<History['diff']>> = await history.diff(from, to, { limit: PAGE_SIZE, ...(next > 0 && { from: next }) });
+  for (let next: number | undefined = 0; next !== undefined; ) {
+    const page: Awaited<ReturnType<History['diff']>> = await history.diff(from, to, {
+      limit: PAGE_SIZE,
+      ...(next > 0 && { from: next }),
+    });
     changes.push(...page.items.map(changeOf));
     next = page.next;
   }

@@ -35,20 +35,30 @@ export interface MoveTarget<P = Registered, K extends string = string> {
   value?: Tree;
 }
 
-interface Sibling { key: Key; order: string | null }
+interface Sibling {
+  key: Key;
+  order: string | null;
+}
 
 /**
  * Moves rows of one list in the given order and returns their paths, which change if they move to another row's list.
  * Call it in a transaction of the store or of a draft. The transaction fails if the move would create a cycle in a
  * tree. With `missing: 'skip'`, rows that another user has deleted are skipped.
  */
-export function move<P, K extends string>(store: Store<P>, t: Transaction<P>, paths: PathOf<P, K> | readonly PathOf<P, K>[], target: MoveTarget<P, K>): string[] {
+export function move<P, K extends string>(
+  store: Store<P>,
+  t: Transaction<P>,
+  paths: PathOf<P, K> | readonly PathOf<P, K>[],
+  target: MoveTarget<P, K>,
+): string[] {
   const { loaded } = internalsOf(store);
   const rows = [paths].flat().map((path) => rowAt(loaded.place(path), path));
   const [first] = rows;
   if (first === undefined) return [];
-  if (rows.some((row) => row.table !== first.table)) throw invalid('rows from different lists cannot be moved together');
-  if (target.list === undefined) return new Mover(t, first.table, (path) => rowAt(loaded.place(path), path)).move(rows, target as never);
+  if (rows.some((row) => row.table !== first.table))
+    throw invalid('rows from different lists cannot be moved together');
+  if (target.list === undefined)
+    return new Mover(t, first.table, (path) => rowAt(loaded.place(path), path)).move(rows, target as never);
   const list = loaded.place(target.list);
   if (list.kind !== 'list' || list.table !== first.table) throw invalid(`${target.list} is not a list of these rows`);
   const { list: _, ...position } = target;
@@ -87,7 +97,8 @@ class Mover {
   /** The property whose equal values form a list within the table. */
   private grouping({ among, under }: MoveTarget): Leaf | undefined {
     const column = among?.replaceAll('/', '.') ?? this.table.tree;
-    if (under !== undefined && this.table.tree === undefined) throw invalid(`${this.table.name} is not a tree; set x-sql.tree in its contract`);
+    if (under !== undefined && this.table.tree === undefined)
+      throw invalid(`${this.table.name} is not a tree; set x-sql.tree in its contract`);
     const by = this.table.root.leaves.find((leaf) => leaf.column === column);
     if (column !== undefined && by === undefined) throw invalid(`${this.table.name} has no property ${column}`);
     return by;
@@ -110,8 +121,15 @@ class Mover {
     const at = this.position(siblings, target);
     // Rows without an order value come first, sorted by key. Those before the insertion point can stay as they are.
     const from = siblings.slice(0, at).findLastIndex((sibling) => sibling.order === null) + 1;
-    const all: Sibling[] = [...siblings.slice(from, at), ...rows.map(({ key }) => ({ key, order: null })), ...siblings.slice(at)];
-    for (const [i, order] of arrange(all.map((one) => one.order), maxOrderLength(this.table)).entries())
+    const all: Sibling[] = [
+      ...siblings.slice(from, at),
+      ...rows.map(({ key }) => ({ key, order: null })),
+      ...siblings.slice(at),
+    ];
+    for (const [i, order] of arrange(
+      all.map((one) => one.order),
+      maxOrderLength(this.table),
+    ).entries())
       if (order !== all[i]!.order) this.write(all[i]!.key, this.table.order!, order);
   }
 
@@ -131,16 +149,28 @@ class Mover {
     const groups = by === undefined ? [] : [group, group ?? cellOf(by, by.default ?? null, '')];
     const within = by === undefined ? '' : ` AND (${quoted(by.column)} IS ? OR ${quoted(by.column)} IS ?)`;
     const sorted = ` ORDER BY ${[table.order!, ...table.own].map(quoted).join(', ')}`;
-    const found = this.select([...table.key, table.order!], `${where(table, parent.length)}${within}${sorted}`, [...parent, ...groups]);
-    return found.map((row) => ({ key: table.key.map((name) => row[name]!), order: row[table.order!] as string | null }));
+    const found = this.select([...table.key, table.order!], `${where(table, parent.length)}${within}${sorted}`, [
+      ...parent,
+      ...groups,
+    ]);
+    return found.map((row) => ({
+      key: table.key.map((name) => row[name]!),
+      order: row[table.order!] as string | null,
+    }));
   }
 
   private select(columns: readonly string[], rest: string, params: Key): Record<string, Value>[] {
-    return this.t.query(`SELECT ${columns.map(quoted).join(', ')} FROM ${quoted(this.table.name)} WHERE ${rest}`, params);
+    return this.t.query(
+      `SELECT ${columns.map(quoted).join(', ')} FROM ${quoted(this.table.name)} WHERE ${rest}`,
+      params,
+    );
   }
 
   private write(key: Key, column: string, value: Value): void {
-    this.t.sql(`UPDATE ${quoted(this.table.name)} SET ${quoted(column)} = ? WHERE ${where(this.table)}`, [value, ...key]);
+    this.t.sql(`UPDATE ${quoted(this.table.name)} SET ${quoted(column)} = ? WHERE ${where(this.table)}`, [
+      value,
+      ...key,
+    ]);
   }
 }
 
@@ -152,5 +182,8 @@ function rowAt(place: { kind: string }, path: string): RowPlace {
 /** Creates a row id: 128 random bits as 22 characters that need no escaping in paths. */
 export function newId(): string {
   const bytes = crypto.getRandomValues(new Uint8Array(16));
-  return btoa(String.fromCharCode(...bytes)).replaceAll('+', '-').replaceAll('/', '_').slice(0, 22);
+  return btoa(String.fromCharCode(...bytes))
+    .replaceAll('+', '-')
+    .replaceAll('/', '_')
+    .slice(0, 22);
 }

@@ -3,7 +3,19 @@
  * functions to read, set, delete and subscribe. Callbacks get the tag of the change. Types come from `sharelite types`:
  * `storeLite<Project, 'panel' | 'scene'>(store)`.
  */
-import type { ChangeInfo, InputAt, Sent, Store, SubscribeOptions, Tag, Tree, Transaction, Unsubscribe, Value, WriteOptions } from '../api.js';
+import type {
+  ChangeInfo,
+  InputAt,
+  Sent,
+  Store,
+  SubscribeOptions,
+  Tag,
+  Tree,
+  Transaction,
+  Unsubscribe,
+  Value,
+  WriteOptions,
+} from '../api.js';
 import { tableOf } from '../contract/renames.js';
 import { StoreError } from '../errors.js';
 import { keySegment } from '../paths/key.js';
@@ -11,7 +23,9 @@ import { internalsOf } from '../store/internals.js';
 import type { Names as TableNames } from '../typed.js';
 import { From } from './where.js';
 
-type Names<P, L extends boolean> = { [K in TableNames<P>]: P[K] extends readonly unknown[] ? (L extends true ? K : never) : L extends true ? never : K }[TableNames<P>];
+type Names<P, L extends boolean> = {
+  [K in TableNames<P>]: P[K] extends readonly unknown[] ? (L extends true ? K : never) : L extends true ? never : K;
+}[TableNames<P>];
 type Item<P, K extends keyof P> = NonNullable<P[K]> extends readonly (infer T)[] ? T : never;
 type Id = string | number | bigint | readonly (string | number | bigint)[];
 
@@ -65,14 +79,24 @@ export class StoreLite<P extends object = Record<string, Tree>, TAG extends stri
 
   /** Sets a property or merges an object into the dictionary. `null` resets to the default. */
   setDictionary<K extends Names<P, false>>(name: K, value: InputAt<P, K>, options?: Options<TAG>): Sent;
-  setDictionary<K extends Names<P, false>, F extends keyof P[K] & string>(name: K, key: F, value: InputAt<P, `${K}/${F}`>, options?: Options<TAG>): Sent;
+  setDictionary<K extends Names<P, false>, F extends keyof P[K] & string>(
+    name: K,
+    key: F,
+    value: InputAt<P, `${K}/${F}`>,
+    options?: Options<TAG>,
+  ): Sent;
   setDictionary(name: string, ...rest: unknown[]): Sent {
-    if (typeof rest[0] === 'string') return this.store.set(propertyPath(name, rest[0]), rest[1] as Tree, rest[2] as WriteOptions);
+    if (typeof rest[0] === 'string')
+      return this.store.set(propertyPath(name, rest[0]), rest[1] as Tree, rest[2] as WriteOptions);
     return this.store.set(name, rest[0] as Tree, rest[1] as WriteOptions);
   }
 
   /** Updates existing items and inserts new ones with one mutation that has only the differences. */
-  setListById<K extends Names<P, true>>(name: K, items: InputAt<P, `${K}/${string}`> | readonly InputAt<P, `${K}/${string}`>[], options?: Options<TAG>): Sent {
+  setListById<K extends Names<P, true>>(
+    name: K,
+    items: InputAt<P, `${K}/${string}`> | readonly InputAt<P, `${K}/${string}`>[],
+    options?: Options<TAG>,
+  ): Sent {
     const all = (Array.isArray(items) ? items : [items]) as { [property: string]: Tree }[];
     return this.store.transact((t) => all.forEach((item) => this.setItem(t, name, item)), options);
   }
@@ -91,27 +115,57 @@ export class StoreLite<P extends object = Record<string, Tree>, TAG extends stri
   }
 
   /** Calls back when the dictionary changes. */
-  subscribeDictionary<K extends Names<P, false>>(name: K, callback: Listener<P[K], TAG>, options?: SubscribeOptions): Unsubscribe;
+  subscribeDictionary<K extends Names<P, false>>(
+    name: K,
+    callback: Listener<P[K], TAG>,
+    options?: SubscribeOptions,
+  ): Unsubscribe;
   /** Calls back when one of its properties changes. */
-  subscribeDictionary<K extends Names<P, false>, F extends keyof P[K] & string>(name: K, key: F, callback: Listener<P[K][F], TAG>, options?: SubscribeOptions): Unsubscribe;
+  subscribeDictionary<K extends Names<P, false>, F extends keyof P[K] & string>(
+    name: K,
+    key: F,
+    callback: Listener<P[K][F], TAG>,
+    options?: SubscribeOptions,
+  ): Unsubscribe;
   subscribeDictionary(name: string, ...rest: unknown[]): Unsubscribe {
-    const [path, callback, options] = typeof rest[0] === 'string' ? [propertyPath(name, rest[0]), rest[1], rest[2]] : [name, rest[0], rest[1]];
+    const [path, callback, options] =
+      typeof rest[0] === 'string' ? [propertyPath(name, rest[0]), rest[1], rest[2]] : [name, rest[0], rest[1]];
     return this.store.subscribe(path, callback as never, options as SubscribeOptions);
   }
 
   /** Calls back with the list when one of its items changes. */
-  subscribeList<K extends Names<P, true>>(name: K, callback: Listener<readonly Item<P, K>[], TAG>, options?: SubscribeOptions): Unsubscribe {
+  subscribeList<K extends Names<P, true>>(
+    name: K,
+    callback: Listener<readonly Item<P, K>[], TAG>,
+    options?: SubscribeOptions,
+  ): Unsubscribe {
     return this.store.subscribe(name, callback as never, options);
   }
 
   /** Calls back with an item when it changes; with undefined when it is deleted. */
-  subscribeListItemById<K extends Names<P, true>>(name: K, id: Id, callback: Listener<Item<P, K> | undefined, TAG>, options?: SubscribeOptions): Unsubscribe {
+  subscribeListItemById<K extends Names<P, true>>(
+    name: K,
+    id: Id,
+    callback: Listener<Item<P, K> | undefined, TAG>,
+    options?: SubscribeOptions,
+  ): Unsubscribe {
     return this.store.subscribe(itemPath(name, id), callback as never, options);
   }
 
   /** Calls back with all of these items that exist when one of them changes. */
-  subscribeListByIds<K extends Names<P, true>>(name: K, ids: readonly Id[], callback: Listener<Item<P, K>[], TAG>, options?: SubscribeOptions): Unsubscribe {
-    const unsubscribe = ids.map((id) => this.store.subscribe(itemPath(name, id), (_, info) => callback(this.readListByIds(name, ids), info as Info<TAG>), options));
+  subscribeListByIds<K extends Names<P, true>>(
+    name: K,
+    ids: readonly Id[],
+    callback: Listener<Item<P, K>[], TAG>,
+    options?: SubscribeOptions,
+  ): Unsubscribe {
+    const unsubscribe = ids.map((id) =>
+      this.store.subscribe(
+        itemPath(name, id),
+        (_, info) => callback(this.readListByIds(name, ids), info as Info<TAG>),
+        options,
+      ),
+    );
     return () => unsubscribe.forEach((one) => one());
   }
 
@@ -119,12 +173,21 @@ export class StoreLite<P extends object = Record<string, Tree>, TAG extends stri
    * Calls back with the rows immediately, and again when they change. The columns that the query depends on are
    * detected automatically.
    */
-  rawSubscribe(sql: string, callback: Listener<Record<string, Value>[], TAG>, params: Value[] = [], options?: SubscribeOptions): Unsubscribe {
+  rawSubscribe(
+    sql: string,
+    callback: Listener<Record<string, Value>[], TAG>,
+    params: Value[] = [],
+    options?: SubscribeOptions,
+  ): Unsubscribe {
     return this.store.subscribe({ sql, params }, callback as never, options);
   }
 
   private setItem(t: Transaction, name: string, item: { [property: string]: Tree }): void {
-    const key = this.key(name).map((column) => column.split('.').reduce<Tree | undefined>((inner, part) => (inner as { [property: string]: Tree } | undefined)?.[part], item));
+    const key = this.key(name).map((column) =>
+      column
+        .split('.')
+        .reduce<Tree | undefined>((inner, part) => (inner as { [property: string]: Tree } | undefined)?.[part], item),
+    );
     if (key.includes(undefined)) return void t.insert(name, item);
     t.set(itemPath(name, key as Id), item);
   }
@@ -137,7 +200,9 @@ export class StoreLite<P extends object = Record<string, Tree>, TAG extends stri
 }
 
 /** Wraps a store that `openStore` opened in this thread. */
-export function storeLite<P extends object = Record<string, Tree>, TAG extends string = Tag>(store: Store): StoreLite<P, TAG> {
+export function storeLite<P extends object = Record<string, Tree>, TAG extends string = Tag>(
+  store: Store,
+): StoreLite<P, TAG> {
   return new StoreLite<P, TAG>(store);
 }
 

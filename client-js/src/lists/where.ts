@@ -17,10 +17,22 @@ import type { RowOf, TableOf } from '../typed.js';
 
 /** The names of the scalar properties of a row, nested ones with dots: `text.font.size`. */
 export type FieldName<T> = T extends object
-  ? { [K in keyof T & string]-?: NonNullable<T[K]> extends readonly unknown[] | string | number | boolean | bigint ? K : NonNullable<T[K]> extends object ? K | `${K}.${FieldName<NonNullable<T[K]>>}` : K }[keyof T & string]
+  ? {
+      [K in keyof T & string]-?: NonNullable<T[K]> extends readonly unknown[] | string | number | boolean | bigint
+        ? K
+        : NonNullable<T[K]> extends object
+          ? K | `${K}.${FieldName<NonNullable<T[K]>>}`
+          : K;
+    }[keyof T & string]
   : string;
 
-type At<T, F> = F extends keyof T ? NonNullable<T[F]> : F extends `${infer K}.${infer R}` ? (K extends keyof T ? At<NonNullable<T[K]>, R> : Tree) : Tree;
+type At<T, F> = F extends keyof T
+  ? NonNullable<T[F]>
+  : F extends `${infer K}.${infer R}`
+    ? K extends keyof T
+      ? At<NonNullable<T[K]>, R>
+      : Tree
+    : Tree;
 
 /** A query under construction. Its methods return the same object. */
 export class From<T = Fields> {
@@ -47,7 +59,10 @@ export class From<T = Fields> {
   /** Filters rows. All conditions must hold, also those of several calls. */
   where(build: (where: Where<T>) => unknown): this {
     const part = conditionOf<T>((field) => this.leaf(field), build, ' AND ');
-    this.condition = { sql: `${this.condition.sql} AND ${part.sql}`, params: [...this.condition.params, ...part.params] };
+    this.condition = {
+      sql: `${this.condition.sql} AND ${part.sql}`,
+      params: [...this.condition.params, ...part.params],
+    };
     return this;
   }
 
@@ -68,7 +83,8 @@ export class From<T = Fields> {
 
   /** Returns at most `count` rows, after skipping `offset` rows. */
   limit(count: number, offset = 0): this {
-    if (![count, offset].every((one) => Number.isSafeInteger(one) && one >= 0)) throw invalid('limit and offset must be integers from 0');
+    if (![count, offset].every((one) => Number.isSafeInteger(one) && one >= 0))
+      throw invalid('limit and offset must be integers from 0');
     this.limitClause = { sql: ' LIMIT ? OFFSET ?', params: [count, offset] };
     return this;
   }
@@ -77,15 +93,22 @@ export class From<T = Fields> {
   get query(): { sql: string; params: Value[] } {
     const table = this.table();
     const selected = this.fields?.map((field) => ({ field, ...column(this.leaf(field)) }));
-    const columns = selected?.map(({ field, sql }) => `${sql} AS ${quoted(field)}`) ?? table.columns.map((name) => quoted(name));
+    const columns =
+      selected?.map(({ field, sql }) => `${sql} AS ${quoted(field)}`) ?? table.columns.map((name) => quoted(name));
     if (this.groups.length > 0) columns.push('count(*) AS count');
     const group = this.groups.length > 0 ? ` GROUP BY ${this.groups.map((_, at) => at + 1).join(', ')}` : '';
-    const natural = this.groups.length > 0 ? [] : [...(table.order === undefined ? [] : [table.order]), ...table.key].map(quoted);
+    const natural =
+      this.groups.length > 0 ? [] : [...(table.order === undefined ? [] : [table.order]), ...table.key].map(quoted);
     const order = this.order.length > 0 ? this.order.map((one) => one.sql) : natural;
     const sorted = order.length > 0 ? ` ORDER BY ${order.join(', ')}` : '';
     return {
       sql: `SELECT ${columns.join(', ')} FROM ${quoted(table.name)} WHERE ${this.condition.sql}${group}${sorted}${this.limitClause.sql}`,
-      params: [...(selected ?? []).flatMap((one) => one.params), ...this.condition.params, ...this.order.flatMap((one) => one.params), ...this.limitClause.params],
+      params: [
+        ...(selected ?? []).flatMap((one) => one.params),
+        ...this.condition.params,
+        ...this.order.flatMap((one) => one.params),
+        ...this.limitClause.params,
+      ],
     };
   }
 
@@ -107,17 +130,31 @@ export class From<T = Fields> {
 
   /** Calls back with the rows immediately, and again when they change. */
   subscribe(callback: (rows: T[], info: ChangeInfo) => void, options?: SubscribeOptions): Unsubscribe {
-    return this.store.subscribe(this.query, (rows, info) => callback(rows.map((row) => this.toTree(row)), info), options);
+    return this.store.subscribe(
+      this.query,
+      (rows, info) =>
+        callback(
+          rows.map((row) => this.toTree(row)),
+          info,
+        ),
+      options,
+    );
   }
 
   private toTree(row: Record<string, Value>): T {
     const { root, columns } = this.table();
-    if (this.fields === undefined) return showBranch(root, columns.map((name) => row[name] ?? null), () => undefined) as T;
+    if (this.fields === undefined)
+      return showBranch(
+        root,
+        columns.map((name) => row[name] ?? null),
+        () => undefined,
+      ) as T;
     const fields: Fields = {};
     for (const field of this.fields) {
       const leaf = this.leaf(field);
       // The query has already replaced missing values with the defaults that apply.
-      const value = row[field] === null ? (leaf.required && leaf.nullable ? null : undefined) : showLeaf(leaf, row[field]);
+      const value =
+        row[field] === null ? (leaf.required && leaf.nullable ? null : undefined) : showLeaf(leaf, row[field]);
       if (value !== undefined) put(fields, field, value);
     }
     if (this.groups.length > 0) fields.count = row.count as number;
@@ -132,7 +169,8 @@ export class From<T = Fields> {
 
   private leaf(field: string): Property {
     const leaf = within(this.table().root, field.split('.'));
-    if (leaf?.kind !== 'leaf' || !this.table().root.leaves.includes(leaf)) throw new StoreError('not_found', `${this.name} has no property ${field} with a single value`);
+    if (leaf?.kind !== 'leaf' || !this.table().root.leaves.includes(leaf))
+      throw new StoreError('not_found', `${this.name} has no property ${field} with a single value`);
     return { ...leaf, optionalParent: optionalParentOf(this.table().root, field) };
   }
 }
@@ -141,11 +179,17 @@ export class From<T = Fields> {
  * Starts a query for a table of the contract. Nested lists have dotted names: `annotation.points`. Throws StoreError if
  * there is no such table.
  */
-export function from<T = never, P = Registered, N extends string = string>(store: Store<P>, table: TableOf<P, N>): From<[T] extends [never] ? RowOf<P, N> : T> {
+export function from<T = never, P = Registered, N extends string = string>(
+  store: Store<P>,
+  table: TableOf<P, N>,
+): From<[T] extends [never] ? RowOf<P, N> : T> {
   return new From(store as Store, table);
 }
 
-interface SqlFragment { sql: string; params: Value[] }
+interface SqlFragment {
+  sql: string;
+  params: Value[];
+}
 /**
  * `optionalParent`: the innermost optional object that contains the property. If the object is missing, the default
  * does not apply.
@@ -186,7 +230,8 @@ export class Where<T = Fields> {
     const leaf = this.leaf(field);
     const cell = cellOf(leaf, value as Tree, '');
     // Written so that SQLite can use an index: values equal to the default are not stored.
-    if (leaf.default === undefined || !sameCell(cell, cellOf(leaf, leaf.default, ''))) return this.add({ sql: `${quoted(leaf.column)} = ?`, params: [cell] });
+    if (leaf.default === undefined || !sameCell(cell, cellOf(leaf, leaf.default, '')))
+      return this.add({ sql: `${quoted(leaf.column)} = ?`, params: [cell] });
     return this.compare(leaf, '=', cell);
   }
 
@@ -285,9 +330,16 @@ export class Where<T = Fields> {
   }
 }
 
-function conditionOf<T>(leaf: (field: string) => Property, build: (where: Where<T>) => unknown, operator: ' AND ' | ' OR '): SqlFragment {
+function conditionOf<T>(
+  leaf: (field: string) => Property,
+  build: (where: Where<T>) => unknown,
+  operator: ' AND ' | ' OR ',
+): SqlFragment {
   const where = new Where<T>(leaf);
   build(where);
   if (where.parts.length === 0) return { sql: operator === ' OR ' ? 'FALSE' : 'TRUE', params: [] };
-  return { sql: `(${where.parts.map((part) => part.sql).join(operator)})`, params: where.parts.flatMap((part) => part.params) };
+  return {
+    sql: `(${where.parts.map((part) => part.sql).join(operator)})`,
+    params: where.parts.flatMap((part) => part.params),
+  };
 }

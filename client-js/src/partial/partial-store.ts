@@ -42,7 +42,10 @@ export async function openPartialStore(options: Options, overrides: Partial<Plat
   const server = serverOf(options, fetch, timers);
   const engine = await (await import('../engine/sqlite-wasm.js')).sqliteWasm();
   // The user's rights arrive with the websocket's `welcome`.
-  const download = async () => new Response(await emptyFile(engine, options.project, server), { headers: { 'sharelite-rights': '{"role":"reader"}' } });
+  const download = async () =>
+    new Response(await emptyFile(engine, options.project, server), {
+      headers: { 'sharelite-rights': '{"role":"reader"}' },
+    });
   const store = await openStoreOn(options, {
     ...overrides,
     fetch: (url, init) => (url.endsWith('/db') ? download() : fetch(url, init)),
@@ -53,20 +56,46 @@ export async function openPartialStore(options: Options, overrides: Partial<Plat
 }
 
 function serverOf({ url, project, token }: Options, fetch: Platform['fetch'], timers: Platform['timers']): Server {
-  const accepting = (type: string) => new Http(new Servers(url), (address, init) => fetch(address, { ...init, headers: { ...init?.headers, Accept: type } }), tokenOf(token, timers));
-  const json = accepting('application/json'), lines = accepting(NDJSON);
+  const accepting = (type: string) =>
+    new Http(
+      new Servers(url),
+      (address, init) => fetch(address, { ...init, headers: { ...init?.headers, Accept: type } }),
+      tokenOf(token, timers),
+    );
+  const json = accepting('application/json');
+  const lines = accepting(NDJSON);
   return {
-    get: (path) => json.request('GET', `/projects/${project}/${path}`, async (response) => ({ body: (await response.json()) as never, headers: response.headers })),
-    read: (statements) => lines.request('POST', `/projects/${project}/sql`, (response) => readSqlLines(response, statements.length), JSON.stringify({ statements })),
+    get: (path) =>
+      json.request('GET', `/projects/${project}/${path}`, async (response) => ({
+        body: (await response.json()) as never,
+        headers: response.headers,
+      })),
+    read: (statements) =>
+      lines.request(
+        'POST',
+        `/projects/${project}/sql`,
+        (response) => readSqlLines(response, statements.length),
+        JSON.stringify({ statements }),
+      ),
   };
 }
 
 /** The project's database without rows, at a current position of its changefeed. */
 async function emptyFile(engine: Engine, project: string, server: Server): Promise<Uint8Array<ArrayBuffer>> {
-  const schema = await server.read([{ sql: "SELECT tbl_name, sql FROM sqlite_schema WHERE type IN ('table', 'index') AND sql NOT NULL ORDER BY type DESC" }]);
+  const schema = await server.read([
+    {
+      sql: "SELECT tbl_name, sql FROM sqlite_schema WHERE type IN ('table', 'index') AND sql NOT NULL ORDER BY type DESC",
+    },
+  ]);
   const contract = await server.get<Store['contract']>('contract');
-  const feed = await server.get<{ commits: Pick<ServerCommit, 'v' | 'kind'>[]; digest: string }>(`commits?after=${schema.version}&limit=1`);
-  const { commits: [next], digest } = feed.body, { document, hash } = contract.body;
+  const feed = await server.get<{ commits: Pick<ServerCommit, 'v' | 'kind'>[]; digest: string }>(
+    `commits?after=${schema.version}&limit=1`,
+  );
+  const {
+    commits: [next],
+    digest,
+  } = feed.body;
+  const { document, hash } = contract.body;
   if (next?.kind === 'schema') return emptyFile(engine, project, server);
   const { tables } = readContract(document, hash);
   const db = engine.open();
@@ -76,7 +105,11 @@ async function emptyFile(engine: Engine, project: string, server: Server): Promi
       // the schema does not defer them.
       if (tables.has(table!) || table === '_sharelite') db.exec(sql!.replaceAll(' DEFERRABLE INITIALLY DEFERRED', ''));
     }
-    db.run('INSERT INTO _sharelite(id, project, epoch, log_digest) VALUES (1, ?, ?, unhex(?))', [project, feed.headers.get('sharelite-epoch'), digest]);
+    db.run('INSERT INTO _sharelite(id, project, epoch, log_digest) VALUES (1, ?, ?, unhex(?))', [
+      project,
+      feed.headers.get('sharelite-epoch'),
+      digest,
+    ]);
     db.run('INSERT INTO _sharelite(id, contract_hash, contract) VALUES (2, ?, ?)', [hash, JSON.stringify(document)]);
     writeVersion(db, next?.v ?? schema.version);
     return new Uint8Array(db.export());
@@ -97,7 +130,11 @@ export class PartialStore {
   private commitsDuringFetch: ServerCommit[] | undefined;
   private queue: Promise<unknown> = Promise.resolve();
 
-  constructor(readonly store: Store, private readonly engine: Engine, private readonly server: Server) {
+  constructor(
+    readonly store: Store,
+    private readonly engine: Engine,
+    private readonly server: Server,
+  ) {
     const internals = internalsOf(store);
     this.loaded = internals.loaded;
     store.on('status', () => {
@@ -146,7 +183,8 @@ export class PartialStore {
       this.commitsDuringFetch?.push(commit);
       const isOwn = commit.id?.[0] === this.store.status.client;
       const changes = commit.changes.filter((change) => {
-        const id = rowId(change[1], change[2]), isKnown = this.trackedRows.has(id);
+        const id = rowId(change[1], change[2]);
+        const isKnown = this.trackedRows.has(id);
         if (!isOwn) return isKnown;
         this.undoable.push(reversed(change));
         if (change[0] !== 'u') this.trackedRows.add(id);
@@ -164,7 +202,8 @@ export class PartialStore {
 
   private enqueue(load: () => Promise<void>): Promise<void> {
     const done = this.queue.then(async () => {
-      if (this.trackedRows.size > MAX_ROWS && this.store.status.pending === 0 && this.store.drafts.length === 0) this.clearRows();
+      if (this.trackedRows.size > MAX_ROWS && this.store.status.pending === 0 && this.store.drafts.length === 0)
+        this.clearRows();
       for (let generation; generation !== this.generation; ) {
         generation = this.generation;
         await load();
@@ -176,16 +215,29 @@ export class PartialStore {
   }
 
   private async fetch(lookups: readonly Lookup[]): Promise<void> {
-    const isKnown = ({ table, columns, values }: Lookup) => String(columns) === String(this.table(table).key) && this.has(table, values as Key);
-    const statements = statementsFor(this.loaded, lookups.filter((lookup) => !isKnown(lookup)));
+    const isKnown = ({ table, columns, values }: Lookup) =>
+      String(columns) === String(this.table(table).key) && this.has(table, values as Key);
+    const statements = statementsFor(
+      this.loaded,
+      lookups.filter((lookup) => !isKnown(lookup)),
+    );
     if (statements.length === 0) return;
-    const { generation } = this, startVersion = this.store.status.version;
+    const { generation } = this;
+    const startVersion = this.store.status.version;
     const commitsDuringFetch: ServerCommit[] = (this.commitsDuringFetch = []);
     try {
       const { version, rows } = await this.server.read(statements.map(({ sql, params }) => ({ sql, params })));
-      if (version < startVersion && generation === this.generation) throw new StoreError('unavailable', `the server answered with version ${version}, behind the ${startVersion} that it sent before; try again`);
+      if (version < startVersion && generation === this.generation)
+        throw new StoreError(
+          'unavailable',
+          `the server answered with version ${version}, behind the ${startVersion} that it sent before; try again`,
+        );
       await this.until(() => this.store.status.version >= version || generation !== this.generation);
-      if (generation === this.generation) this.add(statements.map(({ table }, at) => [table, rows[at]!]), commitsDuringFetch.filter(({ v }) => v > version));
+      if (generation === this.generation)
+        this.add(
+          statements.map(({ table }, at) => [table, rows[at]!]),
+          commitsDuringFetch.filter(({ v }) => v > version),
+        );
     } finally {
       this.commitsDuringFetch = undefined;
     }
@@ -193,19 +245,28 @@ export class PartialStore {
 
   /** Adds the rows that are new here, and applies the commits to them that the store has received since they were read. */
   private add(found: [table: string, rows: Json[][]][], later: readonly ServerCommit[]): void {
-    const { tables } = this.loaded.core, added = new Map<string, [sql: string, row: Json[]]>();
+    const { tables } = this.loaded.core;
+    const added = new Map<string, [sql: string, row: Json[]]>();
     for (const [name, rows] of found) {
-      const table = tables.get(name)!, sql = insertSql(table);
+      const table = tables.get(name)!;
+      const sql = insertSql(table);
       for (const row of rows) {
         const id = rowId(name, decodeKey(row.slice(0, table.key.length)));
         if (!this.trackedRows.has(id)) added.set(id, [sql, row]);
       }
     }
-    if (added.size > 0) this.rewrite((db) => {
-      for (const [sql, row] of added.values()) db.run(sql, row.map(decodeValue));
-      for (const { v, changes } of later) applyConfirmed(db, tables, v, changes.filter(([, table, key]) => added.has(rowId(table, key))));
-      for (const id of added.keys()) this.trackedRows.add(id);
-    });
+    if (added.size > 0)
+      this.rewrite((db) => {
+        for (const [sql, row] of added.values()) db.run(sql, row.map(decodeValue));
+        for (const { v, changes } of later)
+          applyConfirmed(
+            db,
+            tables,
+            v,
+            changes.filter(([, table, key]) => added.has(rowId(table, key))),
+          );
+        for (const id of added.keys()) this.trackedRows.add(id);
+      });
   }
 
   private clearRows(): void {

@@ -5,7 +5,10 @@ import { StoreError } from '../errors.js';
 export const NDJSON = 'application/x-ndjson';
 
 /** `rows`: for each statement. */
-export interface SqlRows { version: number; rows: Json[][][] }
+export interface SqlRows {
+  version: number;
+  rows: Json[][][];
+}
 
 type Line = Json[] | { version?: number; rows?: number; error?: { code: string; message: string } };
 

@@ -25,7 +25,8 @@ export function changedPaths(contract: Contract, changes: readonly Change[]): st
     const path = rowPath(table, change[2]);
     if (change[0] !== 'u') return [path];
     return Object.keys(change[3]).map((column) =>
-      column === '_order' ? listPath(table, change[2].slice(0, -table.own.length)) : [path, ...names(column)].join('/'));
+      column === '_order' ? listPath(table, change[2].slice(0, -table.own.length)) : [path, ...names(column)].join('/'),
+    );
   });
   return [...new Set(paths)];
 }

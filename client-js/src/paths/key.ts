@@ -11,7 +11,9 @@ export function keySegment(own: readonly Value[]): string {
 export function parseKey(table: Table, segment: string, path: string): Key {
   const parts = segment.split(',').map((part) => decodeSegment(part, path));
   if (parts.length !== table.own.length)
-    throw invalid(`${path}: the key of ${table.name} has ${table.own.length} parts (${table.own.join(', ')}), not ${parts.length}`);
+    throw invalid(
+      `${path}: the key of ${table.name} has ${table.own.length} parts (${table.own.join(', ')}), not ${parts.length}`,
+    );
   return parts.map((part, at) => keyPart(table, table.own[at]!, part, path));
 }
 

@@ -11,7 +11,7 @@ import type { Target } from './target.js';
 /** A new row without an order value goes to the end of its list. */
 export function assignOrder(to: Target, table: Table, key: Key, write: RowWrite, order: string | undefined): void {
   const list = table.name + keyText(key.slice(0, key.length - table.own.length));
-  const explicit = order ?? (write.cells.get(table.order!) ?? null);
+  const explicit = order ?? write.cells.get(table.order!) ?? null;
   const text = typeof explicit === 'string' ? explicit : orderAfter(lastOrder(to, table, key));
   write.cells.set(table.order!, text);
   const last = to.lastOrders.get(list);

@@ -41,7 +41,10 @@ export function orderAfter(last: string | null): string {
 /**
  * Gives each row without a value one between its neighbours. `fullGaps`: gaps without room, or only for longer values.
  */
-function fill(texts: readonly (string | null)[], limit: number): { filled: string[]; fullGaps: [from: number, to: number][] } {
+function fill(
+  texts: readonly (string | null)[],
+  limit: number,
+): { filled: string[]; fullGaps: [from: number, to: number][] } {
   const filled: string[] = [];
   const fullGaps: [from: number, to: number][] = [];
   while (filled.length < texts.length) {
@@ -67,9 +70,7 @@ function fill(texts: readonly (string | null)[], limit: number): { filled: strin
 function between(before: string | null, after: string | null): string | undefined {
   const fits = (text: string): boolean => (before === null || before < text) && (after === null || text < after);
   return (
-    candidates(before, 1).find(fits) ??
-    candidates(after, -1).find(fits) ??
-    [FIRST, (before ?? '') + FIRST].find(fits)
+    candidates(before, 1).find(fits) ?? candidates(after, -1).find(fits) ?? [FIRST, (before ?? '') + FIRST].find(fits)
   );
 }
 
@@ -78,7 +79,8 @@ function candidates(text: string | null, by: 1 | -1): string[] {
   const found: string[] = [];
   for (let at = 0; text !== null && at < text.length; ) {
     const integer = text.slice(at, at + lengthOf(text[at]!));
-    const valid = integer.length > 1 && integer.length === lengthOf(integer[0]!) && /^(?!A0{26}|z{27})[^\W_]+$/.test(integer);
+    const valid =
+      integer.length > 1 && integer.length === lengthOf(integer[0]!) && /^(?!A0{26}|z{27})[^\W_]+$/.test(integer);
     if (valid) found.push(text.slice(0, at) + neighbour(integer, by));
     at += valid ? integer.length : 1;
   }

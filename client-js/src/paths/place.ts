@@ -4,13 +4,33 @@ import { SINGLETON, propertyOf, type Branch, type Contract, type Leaf, type Tabl
 import { StoreError, invalid } from '../errors.js';
 import { keySegment, parseKey } from './key.js';
 
-interface InRow { table: Table; key: Key; path: string }
+interface InRow {
+  table: Table;
+  key: Key;
+  path: string;
+}
 /** A table or, with `parent`, the nested list of that row. */
-export interface ListPlace { kind: 'list'; table: Table; parent: Key; path: string }
-export interface RowPlace extends InRow { kind: 'row'; node: Branch }
-export interface BranchPlace extends InRow { kind: 'branch'; node: Branch; sparse: Branch[] }
+export interface ListPlace {
+  kind: 'list';
+  table: Table;
+  parent: Key;
+  path: string;
+}
+export interface RowPlace extends InRow {
+  kind: 'row';
+  node: Branch;
+}
+export interface BranchPlace extends InRow {
+  kind: 'branch';
+  node: Branch;
+  sparse: Branch[];
+}
 /** `sparse`: the optional objects that contain it, outermost first. If one is missing, the default does not apply. */
-export interface LeafPlace extends InRow { kind: 'leaf'; node: Leaf; sparse: Branch[] }
+export interface LeafPlace extends InRow {
+  kind: 'leaf';
+  node: Leaf;
+  sparse: Branch[];
+}
 export type Place = ListPlace | RowPlace | BranchPlace | LeafPlace;
 
 /** The paths of one contract. Parsed paths are cached, because editors use the same ones repeatedly. */
@@ -54,17 +74,21 @@ function inRow(table: Table, key: Key, rest: string[], path: string, at: string)
   const names = rest.flatMap((segment, index) => segment.split('.').map((name) => ({ name: decodeName(name), index })));
   for (const [position, { name }] of names.entries()) {
     const node = propertyOf(branch, name);
-    if (node === undefined) throw new StoreError('not_found', `${path}: ${table.name} has no property ${columnName(branch, name)}`);
+    if (node === undefined)
+      throw new StoreError('not_found', `${path}: ${table.name} has no property ${columnName(branch, name)}`);
     at += `/${encodeName(node.name)}`;
     if (node.kind === 'list') return inList(node.table, key, segmentsAfterList(rest, names, position, path), path, at);
     if (node.kind === 'leaf') {
-      if (position < names.length - 1) throw invalid(`${path}: ${node.column} is a single value and has no nested paths`);
+      if (position < names.length - 1)
+        throw invalid(`${path}: ${node.column} is a single value and has no nested paths`);
       return { kind: 'leaf', table, key, node, sparse, path: at };
     }
     if (node.sparse) sparse.push(node);
     branch = node;
   }
-  return branch === table.root ? { kind: 'row', table, key, node: branch, path: at } : { kind: 'branch', table, key, node: branch, sparse, path: at };
+  return branch === table.root
+    ? { kind: 'row', table, key, node: branch, path: at }
+    : { kind: 'branch', table, key, node: branch, sparse, path: at };
 }
 
 /** The names after a list's name. The key of a row is a segment of its own. */

@@ -55,7 +55,9 @@ function readBranch(db: RowSource, place: BranchPlace): Tree | undefined {
 export function readItems(db: RowSource, table: Table, prefix: Key): Item[] {
   const rows = db.all(rowsSql(table, prefix.length), prefix);
   if (rows.length === 0) return [];
-  const nested = new Map(table.children.map((list) => [list, byParent(readItems(db, list.table, prefix), table.key.length)]));
+  const nested = new Map(
+    table.children.map((list) => [list, byParent(readItems(db, list.table, prefix), table.key.length)]),
+  );
   return rows.map((row) => {
     const key = row.slice(0, table.key.length);
     const lists = (list: List): Tree[] => nested.get(list)!.get(keyText(key)) ?? EMPTY;

@@ -70,24 +70,38 @@ function insert(to: Target, table: Table, key: Key, write: RowWrite, order?: str
 /** If all items have order values, these define the order; otherwise the order of the array does. */
 function insertItems(to: Target, { table }: List, parent: Key, items: Tree[]): void {
   const explicit = items.map((item) => orderIn(table, item));
-  const orders = table.order === undefined || !explicit.includes(null) ? explicit : arrange(explicit, maxOrderLength(table));
+  const orders =
+    table.order === undefined || !explicit.includes(null) ? explicit : arrange(explicit, maxOrderLength(table));
   for (const [at, item] of items.entries()) insertRow(to, table, parent, item, orders[at] ?? undefined);
 }
 
-interface ExistingRow { key: Key; row: Value[]; order: string | null }
+interface ExistingRow {
+  key: Key;
+  row: Value[];
+  order: string | null;
+}
 
 /**
  * Makes the list contain exactly these items. Rows are matched by key, and items without their hidden key by position.
  */
 function replaceList(to: Target, table: Table, parent: Key, items: Tree[]): void {
   const rest = readExisting(to.db, table, parent);
-  const keys = items.map((item) => (table.hidden && hiddenId(table, item) === undefined ? undefined : keyText([...parent, ...ownKey(to, table, item)])));
+  const keys = items.map((item) =>
+    table.hidden && hiddenId(table, item) === undefined ? undefined : keyText([...parent, ...ownKey(to, table, item)]),
+  );
   const named = keys.filter((key) => key !== undefined);
-  if (new Set(named).size < named.length) throw new StoreError('exists', `${table.name}: two items of the list have the same key`);
+  if (new Set(named).size < named.length)
+    throw new StoreError('exists', `${table.name}: two items of the list have the same key`);
   const matched = keys.map((key) => (key === undefined ? undefined : take(rest, key)));
   for (const [at, key] of keys.entries()) if (key === undefined) matched[at] = takeFirst(rest);
   for (const removed of rest.values()) to.apply(['d', table.name, removed.key]);
-  const orders = table.order === undefined ? [] : arrange(items.map((item, at) => orderIn(table, item) ?? matched[at]?.order ?? null), maxOrderLength(table));
+  const orders =
+    table.order === undefined
+      ? []
+      : arrange(
+          items.map((item, at) => orderIn(table, item) ?? matched[at]?.order ?? null),
+          maxOrderLength(table),
+        );
   for (const [at, item] of items.entries()) {
     const row = matched[at];
     if (row === undefined) insertRow(to, table, parent, item, orders[at]);
@@ -98,10 +112,12 @@ function replaceList(to: Target, table: Table, parent: Key, items: Tree[]): void
 function readExisting(db: RowSource, table: Table, parent: Key): Map<string, ExistingRow> {
   const order = table.order === undefined ? undefined : table.columns.indexOf(table.order);
   const rows = db.all(rowsSql(table, parent.length), parent);
-  return new Map(rows.map((row) => {
-    const key = row.slice(0, table.key.length);
-    return [keyText(key), { key, row, order: order === undefined ? null : (row[order] as string | null) }];
-  }));
+  return new Map(
+    rows.map((row) => {
+      const key = row.slice(0, table.key.length);
+      return [keyText(key), { key, row, order: order === undefined ? null : (row[order] as string | null) }];
+    }),
+  );
 }
 
 function take(rest: Map<string, ExistingRow>, key: string): ExistingRow | undefined {
@@ -119,7 +135,9 @@ function replaceRow(to: Target, table: Table, at: ExistingRow, item: Tree, order
   const write = spreadAt(table, at.key, table.root, withoutId(table, item), 'replace', '');
   dropKey(table, at.key, write);
   if (order !== undefined) write.cells.set(table.order!, order);
-  const differing = [...write.cells].filter(([column, cell]) => !sameCell(cell, at.row[table.columns.indexOf(column)]!));
+  const differing = [...write.cells].filter(
+    ([column, cell]) => !sameCell(cell, at.row[table.columns.indexOf(column)]!),
+  );
   if (differing.length > 0) to.apply(['u', table.name, at.key, row(differing)]);
   for (const [list, items] of write.lists) replaceList(to, list.table, at.key, items);
 }
@@ -127,14 +145,17 @@ function replaceRow(to: Target, table: Table, at: ExistingRow, item: Tree, order
 function ownKey(to: Target, table: Table, value: Tree): Key {
   if (table.singleton) return SINGLETON;
   if (!isObject(value)) throw invalid(`an item of ${table.name} must be an object`, { table: table.name, pointer: '' });
-  if (table.hidden) return [hiddenId(table, value) ?? (isText(table) ? to.newId() : parseInt(to.newId().slice(0, 13), 16))];
+  if (table.hidden)
+    return [hiddenId(table, value) ?? (isText(table) ? to.newId() : parseInt(to.newId().slice(0, 13), 16))];
   return table.own.map((column) => {
     const leaf = table.root.leaves.find((candidate) => candidate.column === column)!;
     const explicit = valueAt(value, column);
     const pointer = pointerOf(column);
-    if (explicit === undefined || explicit === null) throw invalid(`${table.name}: the key ${column} is missing`, { table: table.name, pointer });
+    if (explicit === undefined || explicit === null)
+      throw invalid(`${table.name}: the key ${column} is missing`, { table: table.name, pointer });
     const cell = storeLeaf(leaf, explicit, pointer);
-    if (typeof cell === 'string' && cell.includes('\0')) throw invalid(`${table.name}: a key may not contain U+0000`, { table: table.name, pointer });
+    if (typeof cell === 'string' && cell.includes('\0'))
+      throw invalid(`${table.name}: a key may not contain U+0000`, { table: table.name, pointer });
     return cell;
   });
 }
@@ -146,7 +167,9 @@ function isText(table: Table): boolean {
 /** The hidden key in an item, if it has a valid one. */
 function hiddenId(table: Table, value: Tree): Value | undefined {
   const explicit = isObject(value) ? value[table.own[0]!] : undefined;
-  const fits = isText(table) ? typeof explicit === 'string' : Number.isSafeInteger(explicit) || typeof explicit === 'bigint';
+  const fits = isText(table)
+    ? typeof explicit === 'string'
+    : Number.isSafeInteger(explicit) || typeof explicit === 'bigint';
   return fits ? (explicit as Value) : undefined;
 }
 
@@ -167,7 +190,9 @@ function dropKey(table: Table, key: Key, write: RowWrite): void {
 
 function keyChangeError(table: Table, key: Key, column: string): StoreError {
   return invalid(`${table.name}: the key ${column} cannot be changed; delete the row and insert a new one`, {
-    table: table.name, key: keyToJson(key), pointer: pointerOf(column),
+    table: table.name,
+    key: keyToJson(key),
+    pointer: pointerOf(column),
   });
 }
 
@@ -183,8 +208,11 @@ function withRowContext<T>(table: Table, key: Key, fn: () => T): T {
     return fn();
   } catch (error) {
     if (!(error instanceof StoreError)) throw error;
-    throw new StoreError(error.code, `${table.name} ${JSON.stringify(keyToJson(key))}: ${error.message}`,
-      error.errors.map((each) => ({ table: table.name, key: keyToJson(key), ...each })));
+    throw new StoreError(
+      error.code,
+      `${table.name} ${JSON.stringify(keyToJson(key))}: ${error.message}`,
+      error.errors.map((each) => ({ table: table.name, key: keyToJson(key), ...each })),
+    );
   }
 }
 

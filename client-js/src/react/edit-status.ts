@@ -5,7 +5,15 @@
  */
 'use client';
 
-import { createElement as h, useEffect, useRef, useState, type CSSProperties, type HTMLAttributes, type ReactElement } from 'react';
+import {
+  createElement as h,
+  useEffect,
+  useRef,
+  useState,
+  type CSSProperties,
+  type HTMLAttributes,
+  type ReactElement,
+} from 'react';
 import type { RejectedEdit, Status, Tree } from '../api.js';
 import { errorMessage, type ErrorLike } from '../zh.js';
 import { useRejected, useStatus, useStore } from './hooks.js';
@@ -20,7 +28,11 @@ const en = {
   connection: { connecting: 'Connecting', online: 'Online', offline: 'Offline', closed: 'Disconnected' },
   saving: 'Saving',
   waiting: (count: number) => (count === 1 ? '1 edit is not sent yet' : `${count} edits are not sent yet`),
-  storage: { device: 'kept on this device', session: 'kept until you close the browser', memory: 'lost if you close this page' },
+  storage: {
+    device: 'kept on this device',
+    session: 'kept until you close the browser',
+    memory: 'lost if you close this page',
+  },
   rejected: (count: number) => (count === 1 ? '1 edit was not accepted' : `${count} edits were not accepted`),
   reasons: {
     not_found: 'The object was removed. If it is restored, you can try again.',
@@ -45,7 +57,10 @@ const zh: typeof en = {
   storage: { device: '已保存在本机', session: '保留至关闭浏览器', memory: '关闭此页面后将丢失' },
   rejected: (count) => `${count} 项修改未被接受`,
   reasons: {
-    not_found: '对象已被删除；恢复后可以重试。', contract_changed: '应用已更新，这项修改不再适用。', forbidden: '你无权编辑此内容。', conflict: '其他人已先修改。',
+    not_found: '对象已被删除；恢复后可以重试。',
+    contract_changed: '应用已更新，这项修改不再适用。',
+    forbidden: '你无权编辑此内容。',
+    conflict: '其他人已先修改。',
   },
   error: errorMessage,
   change: { inserted: '（新增）', updated: '', deleted: '（删除）' },
@@ -61,10 +76,20 @@ function textsFor(language: EditsProps['language']): typeof en {
   return (language ?? globalThis.document?.documentElement.lang.slice(0, 2)) === 'zh' ? zh : en;
 }
 
-const GOOD = 'var(--sharelite-good, #2e7d32)', WAITING = 'var(--sharelite-waiting, #b26a00)', BAD = 'var(--sharelite-bad, #c62828)';
+const GOOD = 'var(--sharelite-good, #2e7d32)';
+const WAITING = 'var(--sharelite-waiting, #b26a00)';
+const BAD = 'var(--sharelite-bad, #c62828)';
 const LINE = '1px solid var(--sharelite-line, #8888)';
 const ROW: CSSProperties = { display: 'flex', flexWrap: 'wrap', alignItems: 'center', gap: '0.5em' };
-const BUTTON: CSSProperties = { font: 'inherit', color: 'inherit', background: 'none', border: LINE, borderRadius: '0.4em', padding: '0.25em 0.7em', cursor: 'pointer' };
+const BUTTON: CSSProperties = {
+  font: 'inherit',
+  color: 'inherit',
+  background: 'none',
+  border: LINE,
+  borderRadius: '0.4em',
+  padding: '0.25em 0.7em',
+  cursor: 'pointer',
+};
 
 /**
  * The state of the connection, how many edits wait and where they are kept, and how many were rejected. Screen readers
@@ -76,11 +101,17 @@ export function SyncStatus({ language, style, ...attributes }: EditsProps): Reac
   const rejected = groupEdits(useRejected()).length;
   const isSaving = useDelayed(connection === 'online' && pending > 0);
   const isWaiting = pending > 0 && (connection !== 'online' || isSaving);
-  return h('span', { title: error && texts.error(error), ...attributes, style: { ...ROW, display: 'inline-flex', ...style } },
-    h('span', { 'aria-hidden': true, style: { width: '0.6em', height: '0.6em', borderRadius: '50%', background: colorOf(connection, isWaiting) } }),
+  return h(
+    'span',
+    { title: error && texts.error(error), ...attributes, style: { ...ROW, display: 'inline-flex', ...style } },
+    h('span', {
+      'aria-hidden': true,
+      style: { width: '0.6em', height: '0.6em', borderRadius: '50%', background: colorOf(connection, isWaiting) },
+    }),
     h('span', { role: 'status' }, isSaving ? texts.saving : texts.connection[connection]),
     isWaiting && h('span', null, `${texts.waiting(pending)} · ${texts.storage[storage]}`),
-    h('span', { role: 'status' }, rejected > 0 && texts.rejected(rejected)));
+    h('span', { role: 'status' }, rejected > 0 && texts.rejected(rejected)),
+  );
 }
 
 function colorOf(connection: Status['connection'], isWaiting: boolean): string {
@@ -102,7 +133,12 @@ function useDelayed(isActive: boolean): boolean {
 }
 
 /** The user's rejected edits with their content, the reason and what can be done. Renders nothing if there are none. */
-export function RejectedEditList({ language, onEdit, style, ...attributes }: EditsProps & {
+export function RejectedEditList({
+  language,
+  onEdit,
+  style,
+  ...attributes
+}: EditsProps & {
   /** Opens an edit as a draft: `({ id }) => setDraft(store.rejected.edit(id))`. Without it, there is no such button. */
   onEdit?: ((edit: RejectedEdit) => void) | undefined;
 }): ReactElement | null {
@@ -113,9 +149,16 @@ export function RejectedEditList({ language, onEdit, style, ...attributes }: Edi
   const title = texts.rejected(list.length);
   // The button that had the focus disappears together with its edit.
   const done = (): void => section.current?.focus();
-  return h('section', { 'aria-label': title, ...attributes, ref: section, tabIndex: -1, style },
+  return h(
+    'section',
+    { 'aria-label': title, ...attributes, ref: section, tabIndex: -1, style },
     h('strong', null, title),
-    h('ul', { style: { listStyle: 'none', margin: 0, padding: 0 } }, list.map((edits) => h(Edit, { key: edits[0]!.id, edits, texts, onEdit, done }))));
+    h(
+      'ul',
+      { style: { listStyle: 'none', margin: 0, padding: 0 } },
+      list.map((edits) => h(Edit, { key: edits[0]!.id, edits, texts, onEdit, done })),
+    ),
+  );
 }
 
 /** Each keystroke in a field is an edit. Those that only continue a text are shown as one. */
@@ -123,8 +166,10 @@ function groupEdits(list: readonly RejectedEdit[]): RejectedEdit[][] {
   const groups: RejectedEdit[][] = [];
   let before: string | undefined;
   for (const edit of list) {
-    const { changes } = edit, values = changes.flatMap((change) => Object.values(change.values));
-    const text = changes.length === 1 && values.length === 1 && typeof values[0] === 'string' ? textOf(edit, en) : undefined;
+    const { changes } = edit;
+    const values = changes.flatMap((change) => Object.values(change.values));
+    const text =
+      changes.length === 1 && values.length === 1 && typeof values[0] === 'string' ? textOf(edit, en) : undefined;
     if (before !== undefined && text?.startsWith(before)) groups.at(-1)!.push(edit);
     else groups.push([edit]);
     before = text;
@@ -132,12 +177,23 @@ function groupEdits(list: readonly RejectedEdit[]): RejectedEdit[][] {
   return groups;
 }
 
-function Edit({ edits, texts, onEdit, done }: { edits: RejectedEdit[]; texts: typeof en; onEdit: ((edit: RejectedEdit) => void) | undefined; done: () => void }): ReactElement {
+function Edit({
+  edits,
+  texts,
+  onEdit,
+  done,
+}: {
+  edits: RejectedEdit[];
+  texts: typeof en;
+  onEdit: ((edit: RejectedEdit) => void) | undefined;
+  done: () => void;
+}): ReactElement {
   const { rejected } = useStore();
   const [message, setMessage] = useState('');
   const edit = edits.at(-1)!;
   const { id, reason, mutation } = edit;
-  const button = (name: string, action: () => void): ReactElement => h('button', { type: 'button', style: BUTTON, onClick: action }, name);
+  const button = (name: string, action: () => void): ReactElement =>
+    h('button', { type: 'button', style: BUTTON, onClick: action }, name);
   const end = (action: () => void) => (): void => {
     try {
       action();
@@ -149,23 +205,67 @@ function Edit({ edits, texts, onEdit, done }: { edits: RejectedEdit[]; texts: ty
   };
   const copy = (): void => {
     // Pages without HTTPS have no clipboard.
-    Promise.resolve(navigator.clipboard).then((clipboard) => clipboard.writeText(textOf(edit, texts))).then(() => setMessage(texts.copied), () => setMessage(texts.notCopied));
+    Promise.resolve(navigator.clipboard)
+      .then((clipboard) => clipboard.writeText(textOf(edit, texts)))
+      .then(
+        () => setMessage(texts.copied),
+        () => setMessage(texts.notCopied),
+      );
   };
-  return h('li', { style: { borderTop: LINE, marginTop: '0.6em', paddingTop: '0.6em' } },
+  return h(
+    'li',
+    { style: { borderTop: LINE, marginTop: '0.6em', paddingTop: '0.6em' } },
     texts.reasons[reason.code] ?? texts.error(reason),
-    h('pre', { style: { font: 'inherit', margin: '0.5em 0', maxHeight: '10em', overflow: 'auto', whiteSpace: 'pre-wrap', overflowWrap: 'anywhere', userSelect: 'text' }, tabIndex: 0 }, textOf(edit, texts)),
-    h('div', { style: ROW },
-      button(texts.retry, end(() => rejected.retry(id))),
-      onEdit && mutation.changes && button(texts.edit, end(() => onEdit(edit))),
+    h(
+      'pre',
+      {
+        style: {
+          font: 'inherit',
+          margin: '0.5em 0',
+          maxHeight: '10em',
+          overflow: 'auto',
+          whiteSpace: 'pre-wrap',
+          overflowWrap: 'anywhere',
+          userSelect: 'text',
+        },
+        tabIndex: 0,
+      },
+      textOf(edit, texts),
+    ),
+    h(
+      'div',
+      { style: ROW },
+      button(
+        texts.retry,
+        end(() => rejected.retry(id)),
+      ),
+      onEdit &&
+        mutation.changes &&
+        button(
+          texts.edit,
+          end(() => onEdit(edit)),
+        ),
       button(texts.copy, copy),
-      button(texts.drop, end(() => rejected.drop(id))),
-      h('span', { role: 'status' }, message)));
+      button(
+        texts.drop,
+        end(() => rejected.drop(id)),
+      ),
+      h('span', { role: 'status' }, message),
+    ),
+  );
 }
 
 /** The content of an edit, as it is shown and copied. */
 function textOf({ changes, mutation: { call, args = {} } }: RejectedEdit, texts: typeof en): string {
   if (call !== undefined) return `${call} ${JSON.stringify(args)}`;
-  return changes.map(({ change, path, values }) => [path + texts.change[change], ...Object.entries(values).map(([name, value]) => `  ${name}: ${formatValue(value)}`)].join('\n')).join('\n');
+  return changes
+    .map(({ change, path, values }) =>
+      [
+        path + texts.change[change],
+        ...Object.entries(values).map(([name, value]) => `  ${name}: ${formatValue(value)}`),
+      ].join('\n'),
+    )
+    .join('\n');
 }
 
 function formatValue(value: Tree): string {

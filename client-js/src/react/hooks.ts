@@ -12,12 +12,50 @@
  */
 'use client';
 
-import { createContext, createElement, useCallback, useContext, useEffect, useMemo, useRef, useState, useSyncExternalStore, type ReactElement, type ReactNode } from 'react';
-import type { Draft, DraftOptions, ValidationError, PathOf, Presence, Registered, RejectedEdit, Sender, Sent, Status, Store, Tree, UndoManager, Value, WriteOptions } from '../api.js';
+import {
+  createContext,
+  createElement,
+  useCallback,
+  useContext,
+  useEffect,
+  useMemo,
+  useRef,
+  useState,
+  useSyncExternalStore,
+  type ReactElement,
+  type ReactNode,
+} from 'react';
+import type {
+  Draft,
+  DraftOptions,
+  ValidationError,
+  PathOf,
+  Presence,
+  Registered,
+  RejectedEdit,
+  Sender,
+  Sent,
+  Status,
+  Store,
+  Tree,
+  UndoManager,
+  Value,
+  WriteOptions,
+} from '../api.js';
 import { entryAt, writeInto } from '../bindings/entry.js';
 import {
-  contractSource, draftSource, undoManagerOf, pathSource, peersSource, querySource, rejectedSource, statusSource, undoSource,
-  type DraftSummary, type ObservableValue, type UndoState,
+  contractSource,
+  draftSource,
+  undoManagerOf,
+  pathSource,
+  peersSource,
+  querySource,
+  rejectedSource,
+  statusSource,
+  undoSource,
+  type DraftSummary,
+  type ObservableValue,
+  type UndoState,
 } from '../bindings/source.js';
 import type { QueryRows } from '../reactive/query-watch.js';
 import type { Entered, Shown, ShownItem } from '../typed.js';
@@ -56,7 +94,13 @@ export type SetValue<T = Tree> = (value: T | null | undefined, options?: WriteOp
  * The value at a path (undefined if there is none), a setter, and the validation errors of the last input. While the
  * user types, the value is the text as typed, even if it is not valid yet.
  */
-export function useValue<T = never, K extends string = string>(path: PathOf<Registered, K>): [value: Entered<T, Registered, K> | undefined, set: SetValue<Entered<T, Registered, K>>, errors: readonly ValidationError[]] {
+export function useValue<T = never, K extends string = string>(
+  path: PathOf<Registered, K>,
+): [
+  value: Entered<T, Registered, K> | undefined,
+  set: SetValue<Entered<T, Registered, K>>,
+  errors: readonly ValidationError[],
+] {
   const store = useStore();
   const draft = useContext(DraftContext);
   const { get, follow, set } = useMemo(() => entryAt(store, path, writeInto(store, draft)), [store, path, draft]);
@@ -65,13 +109,17 @@ export function useValue<T = never, K extends string = string>(path: PathOf<Regi
 }
 
 /** A row with its nested lists and defaults filled in, or undefined if it does not exist. */
-export function useRow<T = never, K extends string = string>(path: PathOf<Registered, K>): Shown<T, Registered, K, { [property: string]: Tree }> | undefined {
+export function useRow<T = never, K extends string = string>(
+  path: PathOf<Registered, K>,
+): Shown<T, Registered, K, { [property: string]: Tree }> | undefined {
   const store = useStore();
   return useSource(() => pathSource(store, path), [store, path]) as never;
 }
 
 /** The rows of a table or nested list, in order. Unchanged rows are the same objects as before. */
-export function useList<T = never, K extends string = string>(path: PathOf<Registered, K>): readonly ShownItem<T, Registered, K>[] {
+export function useList<T = never, K extends string = string>(
+  path: PathOf<Registered, K>,
+): readonly ShownItem<T, Registered, K>[] {
   return useRow<readonly ShownItem<T, Registered, K>[]>(path) ?? NONE;
 }
 
@@ -95,7 +143,10 @@ export function useRejected(): readonly RejectedEdit[] {
 }
 
 /** The other clients by client id, and a function to publish your own state. */
-export function usePresence<T extends Tree = Tree>(): [peers: ReadonlyMap<string, Sender & { state: T }>, set: (state: T) => void] {
+export function usePresence<T extends Tree = Tree>(): [
+  peers: ReadonlyMap<string, Sender & { state: T }>,
+  set: (state: T) => void,
+] {
   const store = useStore();
   const peers = useSource<Presence['peers']>(() => peersSource(store), [store]);
   const set = useCallback((state: T) => store.presence.set(state), [store]);
@@ -125,24 +176,39 @@ export interface Editing extends DraftSummary {
  * name stays open instead, and is found again when the component mounts. With `device`, this also works after a reload,
  * and components in all windows of the user share the draft of this name.
  */
-export function useDraft<K extends string>(scope?: PathOf<Registered, K> | readonly PathOf<Registered, K>[], { name }: DraftOptions = {}): Editing {
+export function useDraft<K extends string>(
+  scope?: PathOf<Registered, K> | readonly PathOf<Registered, K>[],
+  { name }: DraftOptions = {},
+): Editing {
   const store = useStore();
   // Callers usually pass a new array on each render.
   const scopeKey = JSON.stringify(scope);
-  const find = useCallback(() => (name === undefined ? undefined : store.drafts.find((one) => one.name === name)), [store, name]);
+  const find = useCallback(
+    () => (name === undefined ? undefined : store.drafts.find((one) => one.name === name)),
+    [store, name],
+  );
   const [draft, setDraft] = useState(find);
   const state = useSource(() => draftSource(draft), [draft]);
   const latest = useRef(draft);
   latest.current = draft;
-  useEffect(() => () => {
-    if (name === undefined) latest.current?.cancel();
-  }, [store, scopeKey, name]);
-  useEffect(() => store.on('drafts', () => {
-    if (!latest.current?.open) setDraft((current) => find() ?? current);
-  }), [store, find]);
+  useEffect(
+    () => () => {
+      if (name === undefined) latest.current?.cancel();
+    },
+    [store, scopeKey, name],
+  );
+  useEffect(
+    () =>
+      store.on('drafts', () => {
+        if (!latest.current?.open) setDraft((current) => find() ?? current);
+      }),
+    [store, find],
+  );
   const begin = useCallback((): Draft => {
     if (latest.current?.open) return latest.current;
-    latest.current = find() ?? store.draft(scopeKey && (JSON.parse(scopeKey) as string | string[]), name === undefined ? {} : { name });
+    latest.current =
+      find() ??
+      store.draft(scopeKey && (JSON.parse(scopeKey) as string | string[]), name === undefined ? {} : { name });
     setDraft(latest.current);
     return latest.current;
   }, [store, scopeKey, name, find]);
@@ -171,7 +237,10 @@ export function useDraft<K extends string>(scope?: PathOf<Registered, K> | reado
 export function useUndo(): UndoState & Pick<UndoManager, 'undo' | 'redo'> & { manager: UndoManager } {
   const manager = undoManagerOf(useStore());
   const state = useSource(() => undoSource(manager), [manager]);
-  return useMemo(() => ({ ...state, manager, undo: () => manager.undo(), redo: () => manager.redo() }), [state, manager]);
+  return useMemo(
+    () => ({ ...state, manager, undo: () => manager.undo(), redo: () => manager.redo() }),
+    [state, manager],
+  );
 }
 
 const NONE: readonly never[] = Object.freeze([]);

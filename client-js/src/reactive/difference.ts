@@ -8,9 +8,15 @@ import { encodeName } from '../paths/place.js';
 import { valueAt } from '../paths/list-position.js';
 
 /** Returns the tree to show, which is `before` itself if nothing differs, and adds the path of each difference. */
-export function merge(node: Node | undefined, before: Tree | undefined, now: Tree | undefined, path: string, paths: string[]): Tree | undefined {
+export function merge(
+  node: Node | undefined,
+  before: Tree | undefined,
+  now: Tree | undefined,
+  path: string,
+  paths: string[],
+): Tree | undefined {
   if (before === now) return before;
-  if (before === undefined || now === undefined) return paths.push(path), now;
+  if (before === undefined || now === undefined) return (paths.push(path), now);
   // A contract upgrade may have turned a scalar value into an object or list.
   if (node?.kind === 'branch' && isObject(before)) return mergeBranch(node, before, now as Fields, path, paths);
   if (node?.kind === 'list' && Array.isArray(before)) return mergeList(node.table, before, now as Tree[], path, paths);
@@ -26,7 +32,8 @@ export function mergeBranch(branch: Branch, before: Fields, now: Fields, path: s
   for (const name in { ...now, ...before }) {
     const old = own(before, name);
     const next = own(now, name);
-    const value = old === next ? old : merge(branch.properties.get(name), old, next, `${path}/${encodeName(name)}`, paths);
+    const value =
+      old === next ? old : merge(branch.properties.get(name), old, next, `${path}/${encodeName(name)}`, paths);
     same &&= value === old;
     if (value !== undefined) put(fields, name, value);
   }
@@ -72,10 +79,16 @@ export function sameTree(a: Tree | undefined, b: Tree | undefined): boolean {
   if (a === b) return true;
   if (typeof a !== 'object' || typeof b !== 'object' || a === null || b === null) return false;
   if (a instanceof Uint8Array || b instanceof Uint8Array)
-    return a instanceof Uint8Array && b instanceof Uint8Array && a.length === b.length && a.every((byte, at) => byte === b[at]);
+    return (
+      a instanceof Uint8Array &&
+      b instanceof Uint8Array &&
+      a.length === b.length &&
+      a.every((byte, at) => byte === b[at])
+    );
   if (Array.isArray(a) !== Array.isArray(b)) return false;
   const names = Object.keys(a);
-  return names.length === Object.keys(b).length
-    && names.every((name) => Object.hasOwn(b, name) && sameTree((a as Fields)[name], (b as Fields)[name]));
+  return (
+    names.length === Object.keys(b).length &&
+    names.every((name) => Object.hasOwn(b, name) && sameTree((a as Fields)[name], (b as Fields)[name]))
+  );
 }
-

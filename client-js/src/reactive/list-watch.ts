@@ -23,7 +23,8 @@ export class ListWatch implements Watch {
     private readonly place: ListPlace,
   ) {
     const { table, parent } = place;
-    const parentScope: Scope[] = parent.length === 0 ? [] : [{ table: table.parent!.name, prefix: parent, columns: [] }];
+    const parentScope: Scope[] =
+      parent.length === 0 ? [] : [{ table: table.parent!.name, prefix: parent, columns: [] }];
     this.scopes = [...wholeTable(table, parent), ...parentScope];
     this.value = readPlace(db, place) as Tree[] | undefined;
     this.index(db, this.value);
@@ -37,8 +38,10 @@ export class ListWatch implements Watch {
   poll(db: RowSource, hits: readonly TouchedRow[] | undefined): WatchUpdate | undefined {
     const rows = hits && this.value ? this.rowsOf(hits) : undefined;
     const paths: string[] = [];
-    const now = rows === undefined || rows.size > 16 + this.positions.size * FULL_READ_RATIO
-      ? this.readAll(db, paths) : this.readRows(db, rows, paths);
+    const now =
+      rows === undefined || rows.size > 16 + this.positions.size * FULL_READ_RATIO
+        ? this.readAll(db, paths)
+        : this.readRows(db, rows, paths);
     if (now === this.value) return undefined;
     this.value = now;
     return { value: now, paths };
@@ -52,7 +55,9 @@ export class ListWatch implements Watch {
       if (hit.key.length < table.key.length) return undefined;
       const key = hit.key.slice(0, table.key.length);
       const id = keyText(key);
-      const moved = hit.table === table.name && (hit.columns === 'row' || (table.order !== undefined && hit.columns.has(table.order)));
+      const moved =
+        hit.table === table.name &&
+        (hit.columns === 'row' || (table.order !== undefined && hit.columns.has(table.order)));
       rows.set(id, { key, moved: moved || (rows.get(id)?.moved ?? false) });
     }
     return rows;
@@ -61,7 +66,10 @@ export class ListWatch implements Watch {
   private readAll(db: RowSource, paths: string[]): Tree[] | undefined {
     const now = readPlace(db, this.place) as Tree[] | undefined;
     if (this.value === undefined && now === undefined) return undefined;
-    const merged = this.value === undefined || now === undefined ? now : mergeList(this.place.table, this.value, now, this.place.path, paths);
+    const merged =
+      this.value === undefined || now === undefined
+        ? now
+        : mergeList(this.place.table, this.value, now, this.place.path, paths);
     if (this.value === undefined || now === undefined) paths.push(this.place.path);
     if (merged !== this.value) this.index(db, merged);
     return merged;

@@ -53,5 +53,8 @@ export function below(list: List, prefix: Key): Scope[] {
 }
 
 export function wholeTable(table: Table, prefix: Key): Scope[] {
-  return [{ table: table.name, prefix, columns: undefined }, ...table.children.flatMap((list) => wholeTable(list.table, prefix))];
+  return [
+    { table: table.name, prefix, columns: undefined },
+    ...table.children.flatMap((list) => wholeTable(list.table, prefix)),
+  ];
 }

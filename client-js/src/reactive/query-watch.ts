@@ -21,7 +21,11 @@ export class QueryWatch implements Watch {
     private readonly sql: string,
     private readonly params: Value[],
   ) {
-    this.scopes = [...db.reads(sql)].map(([table, columns]) => ({ table, prefix: [], columns: columns && [...columns] }));
+    this.scopes = [...db.reads(sql)].map(([table, columns]) => ({
+      table,
+      prefix: [],
+      columns: columns && [...columns],
+    }));
     this.names = db.columns(sql);
     this.cells = db.all(sql, params);
     this.value = rowsOf(this.names, this.cells);
@@ -43,7 +47,10 @@ export class QueryWatch implements Watch {
 }
 
 function sameRows(a: Value[][], b: Value[][]): boolean {
-  return a.length === b.length && a.every((row, at) => row.length === b[at]!.length && row.every((cell, column) => sameCell(cell, b[at]![column]!)));
+  return (
+    a.length === b.length &&
+    a.every((row, at) => row.length === b[at]!.length && row.every((cell, column) => sameCell(cell, b[at]![column]!)))
+  );
 }
 
 export function rowsOf(names: readonly string[], cells: Value[][]): QueryRows {

@@ -15,9 +15,20 @@ export type Callback = (value: never, info: ChangeInfo) => void;
 /** Returns the origin of a difference, given the changes that caused it (undefined if everything was read again). */
 export type DescribeChange = (hits: readonly TouchedRow[] | undefined) => Omit<ChangeInfo, 'paths'>;
 
-interface Subscription { callback: Callback; open: boolean }
-interface Observed { watch: Watch; subscriptions: Set<Subscription> }
-interface Notification { observed: Observed; subscriptions: Subscription[]; value: unknown; info: ChangeInfo }
+interface Subscription {
+  callback: Callback;
+  open: boolean;
+}
+interface Observed {
+  watch: Watch;
+  subscriptions: Set<Subscription>;
+}
+interface Notification {
+  observed: Observed;
+  subscriptions: Subscription[];
+  value: unknown;
+  info: ChangeInfo;
+}
 
 export class Reactive {
   /** Reads a value again or calls a subscriber. The inspector replaces it to measure both. */
@@ -71,7 +82,8 @@ export class Reactive {
   }
 
   clear(): void {
-    for (const { subscriptions } of this.observed.values()) for (const subscription of subscriptions) subscription.open = false;
+    for (const { subscriptions } of this.observed.values())
+      for (const subscription of subscriptions) subscription.open = false;
     this.observed.clear();
     this.byWatch.clear();
     this.scopes.clear();
@@ -100,14 +112,20 @@ export class Reactive {
     const update = guarded(() => this.run(observed, 'read', () => watch.poll(db, hits)));
     if (update === undefined) return;
     const subscriptions = [...observed.subscriptions];
-    this.waiting.push({ observed, subscriptions, value: update.value, info: { ...describe(hits), paths: update.paths } });
+    this.waiting.push({
+      observed,
+      subscriptions,
+      value: update.value,
+      info: { ...describe(hits), paths: update.paths },
+    });
   }
 
   private flush(): void {
     if (this.busy) return;
     this.busy = true;
     try {
-      for (let notification = this.waiting.shift(); notification !== undefined; notification = this.waiting.shift()) this.deliver(notification);
+      for (let notification = this.waiting.shift(); notification !== undefined; notification = this.waiting.shift())
+        this.deliver(notification);
     } finally {
       this.busy = false;
     }
@@ -115,7 +133,8 @@ export class Reactive {
 
   private deliver({ observed, subscriptions, value, info }: Notification): void {
     for (const subscription of subscriptions)
-      if (subscription.open) guarded(() => this.run(observed, 'call', () => subscription.callback(value as never, info)));
+      if (subscription.open)
+        guarded(() => this.run(observed, 'call', () => subscription.callback(value as never, info)));
   }
 }
 

@@ -55,7 +55,11 @@ export class Scopes {
   }
 
   private bucket({ table, prefix }: Scope): Bucket {
-    const buckets = memo(memo(this.tables, table, () => new Map() as Lengths), prefix.length, () => new Map<string, Bucket>());
+    const buckets = memo(
+      memo(this.tables, table, () => new Map() as Lengths),
+      prefix.length,
+      () => new Map<string, Bucket>(),
+    );
     return memo(buckets, keyText(prefix), () => ({ all: new Set(), some: new Set(), columns: new Map() }));
   }
 
@@ -78,4 +82,3 @@ function addHit(watch: Watch, hit: TouchedRow, into: Map<Watch, TouchedRow[]>): 
   const hits = memo(into, watch, (): TouchedRow[] => []);
   if (hits.at(-1) !== hit) hits.push(hit);
 }
-

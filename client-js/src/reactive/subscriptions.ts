@@ -43,14 +43,22 @@ export class Subscriptions {
   /** If the contract has no such place, calls back when an upgrade adds it. */
   path(path: string, callback: PathCallback, when?: When): Unsubscribe {
     const id = `path ${this.observable().findOrWarn(path)?.path ?? path}`;
-    return this.subscribe(id, () => this.watchPath(id, path), callback as Callback, when, () => undefined);
+    return this.subscribe(
+      id,
+      () => this.watchPath(id, path),
+      callback as Callback,
+      when,
+      () => undefined,
+    );
   }
 
   /** Also calls back immediately. Throws StoreError if the engine cannot prepare the query. */
   query(sql: string, params: Value[], callback: QueryCallback, when?: When): Unsubscribe {
     const id = `query ${JSON.stringify([sql, encodeKey(params)])}`;
     const make = (): Watch => new QueryWatch(this.observable().db, id, sql, params);
-    return this.subscribe(id, make, callback as Callback, when, (rows) => callback(rows as QueryRows, { origin: 'load', paths: [] }));
+    return this.subscribe(id, make, callback as Callback, when, (rows) =>
+      callback(rows as QueryRows, { origin: 'load', paths: [] }),
+    );
   }
 
   /** Reports changed rows of a list. Throws if the path is something else. */
@@ -81,13 +89,26 @@ export class Subscriptions {
   }
 
   /** `first` is called with the current value. It is missing for subscriptions without a value. */
-  private subscribe(id: string, make: () => Watch, callback: Callback, when?: When, first?: (value: unknown) => void): Unsubscribe {
+  private subscribe(
+    id: string,
+    make: () => Watch,
+    callback: Callback,
+    when?: When,
+    first?: (value: unknown) => void,
+  ): Unsubscribe {
     const deferred = when === 'frame' ? this.frames.paced(callback as never, guarded) : undefined;
-    const onFirst = first && ((value: unknown): void => {
-      first(value);
-      deferred?.first(value);
-    });
-    const unsubscribe = this.reactive.subscribe(id, make, (deferred?.later as Callback | undefined) ?? callback, onFirst);
+    const onFirst =
+      first &&
+      ((value: unknown): void => {
+        first(value);
+        deferred?.first(value);
+      });
+    const unsubscribe = this.reactive.subscribe(
+      id,
+      make,
+      (deferred?.later as Callback | undefined) ?? callback,
+      onFirst,
+    );
     this.makers.set(id, make);
     return () => {
       unsubscribe();
@@ -98,7 +119,9 @@ export class Subscriptions {
 
   private watchPath(id: string, path: string): Watch {
     const { db } = this.observable();
-    return this.watch(id, path, (place) => (place.kind === 'list' ? new ListWatch(db, id, place) : new PathWatch(db, id, place)));
+    return this.watch(id, path, (place) =>
+      place.kind === 'list' ? new ListWatch(db, id, place) : new PathWatch(db, id, place),
+    );
   }
 
   private watchRows(id: string, path: string): Watch {

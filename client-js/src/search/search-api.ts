@@ -31,7 +31,11 @@ export interface Hit {
 }
 
 /** The matches at a version, best first. `more`: there are more than the limit. */
-export interface Hits { version: number; rows: Hit[]; more: boolean }
+export interface Hits {
+  version: number;
+  rows: Hit[];
+  more: boolean;
+}
 
 /**
  * Finds the rows that have, for each word of the text, a word that begins with it (`createSearch`). With an empty text,

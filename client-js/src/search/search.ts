@@ -13,13 +13,17 @@ export function createSearch(where: SearchTarget, overrides: Partial<Platform> =
   const id = once(() => http.project(where));
   return async (text, { table, within, limit, version } = {}) => {
     const query = { text: text || undefined, table, within: within?.join(','), limit, at_least: version };
-    const parameters = Object.entries(query).flatMap(([name, value]) => (value === undefined ? [] : [[name, String(value)]]));
+    const parameters = Object.entries(query).flatMap(([name, value]) =>
+      value === undefined ? [] : [[name, String(value)]],
+    );
     const project = encodeURIComponent(await id());
     return http.request('GET', `/projects/${project}/search?${new URLSearchParams(parameters).toString()}`, read);
   };
 }
 
 async function read(response: Response): Promise<Hits> {
-  const { rows, ...hits } = (await response.json()) as Omit<Hits, 'rows'> & { rows: (Omit<Hit, 'key'> & { key: unknown })[] };
+  const { rows, ...hits } = (await response.json()) as Omit<Hits, 'rows'> & {
+    rows: (Omit<Hit, 'key'> & { key: unknown })[];
+  };
   return { ...hits, rows: rows.map((row) => ({ ...row, key: decodeKey(row.key) })) };
 }

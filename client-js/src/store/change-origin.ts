@@ -11,7 +11,8 @@ import { memo } from '../memo.js';
 import type { TouchedRow } from '../reactive/watch.js';
 
 export function* hitsOf(touched: TouchedRows): Generator<TouchedRow> {
-  for (const [table, rows] of touched) for (const [text, columns] of rows) yield { table, key: parseKeyText(text), columns };
+  for (const [table, rows] of touched)
+    for (const [text, columns] of rows) yield { table, key: parseKeyText(text), columns };
 }
 
 export function aboutBatch(commits: readonly ServerCommit[], own: Clients): DescribeChange {
@@ -21,7 +22,10 @@ export function aboutBatch(commits: readonly ServerCommit[], own: Clients): Desc
     for (const change of commit.changes) {
       const id = change[1] + keyText(change[2]);
       const columns = change[0] === 'u' ? new Set(Object.keys(change[3])) : undefined;
-      memo(foreign, id, (): { commit: ServerCommit; columns: Set<string> | undefined }[] => []).push({ commit, columns });
+      memo(foreign, id, (): { commit: ServerCommit; columns: Set<string> | undefined }[] => []).push({
+        commit,
+        columns,
+      });
     }
   }
   return (hits) => {

@@ -1,5 +1,19 @@
 /** A draft: local edits that other users do not see until they are saved. */
-import type { Conflict, Draft, DraftOptions, ValidationError, LostEdit, MutationId, Outcome, Rejection, Sent, Tree, Transaction, Unsubscribe, WriteOptions } from '../api.js';
+import type {
+  Conflict,
+  Draft,
+  DraftOptions,
+  ValidationError,
+  LostEdit,
+  MutationId,
+  Outcome,
+  Rejection,
+  Sent,
+  Tree,
+  Transaction,
+  Unsubscribe,
+  WriteOptions,
+} from '../api.js';
 import type { WireChange } from '../capture/wire.js';
 import type { DraftId } from '../core/core-types.js';
 import { StoreError, invalid } from '../errors.js';
@@ -176,7 +190,9 @@ export class LocalDraft implements Draft {
   private setValid(places: () => readonly string[]): void {
     if (this.invalid.size === 0) return;
     const paths = places();
-    const gone = [...this.invalid.keys()].filter((known) => paths.some((path) => path === '' || `${known}/`.startsWith(`${path}/`)));
+    const gone = [...this.invalid.keys()].filter((known) =>
+      paths.some((path) => path === '' || `${known}/`.startsWith(`${path}/`)),
+    );
     for (const known of gone) this.invalid.delete(known);
     if (gone.length > 0) this.callbacks.emit();
   }

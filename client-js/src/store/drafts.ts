@@ -1,5 +1,15 @@
 /** The drafts of a store: their content, conflicts with other users' changes, and edits that no longer apply. */
-import type { Conflict, DraftOptions, ValidationError, LostEdit, MutationId, Sent, Tree, Transaction, WriteOptions } from '../api.js';
+import type {
+  Conflict,
+  DraftOptions,
+  ValidationError,
+  LostEdit,
+  MutationId,
+  Sent,
+  Tree,
+  Transaction,
+  WriteOptions,
+} from '../api.js';
 import { decodeChange, encodeChange, encodeKey, type WireChange } from '../capture/wire.js';
 import type { Contract, Table } from '../contract/model.js';
 import { renamed } from '../contract/renames.js';
@@ -84,15 +94,28 @@ export class Drafts implements DraftInternals {
 
   state({ core: id, scope, name, shared }: LocalDraft): DraftState {
     const { core } = this;
-    const changes = core.draft(id).contents().map((change) => encodeChange(change, core.tables.get(change[1])?.types ?? new Map()));
+    const changes = core
+      .draft(id)
+      .contents()
+      .map((change) => encodeChange(change, core.tables.get(change[1])?.types ?? new Map()));
     return { ...defined({ name, shared }), scope: [...scope], changes };
   }
 
   edit(draft: LocalDraft, fn: (t: Transaction) => void): () => string[] {
     this.host.writing.mustBeWritable();
     const { core: id, scope } = draft;
-    const inScope: Check = ({ changes }) => this.rejectOutside(scope, changes.flatMap((change) => this.places(change).map(({ path }) => path)));
-    const { changes } = this.host.step(() => this.core.editDraft(id, (writer) => this.host.writing.body(writer).run(fn), scope.length > 0 ? inScope : undefined));
+    const inScope: Check = ({ changes }) =>
+      this.rejectOutside(
+        scope,
+        changes.flatMap((change) => this.places(change).map(({ path }) => path)),
+      );
+    const { changes } = this.host.step(() =>
+      this.core.editDraft(
+        id,
+        (writer) => this.host.writing.body(writer).run(fn),
+        scope.length > 0 ? inScope : undefined,
+      ),
+    );
     this.edited.emit(draft);
     return () => changedPaths(this.contract, changes);
   }
@@ -107,15 +130,21 @@ export class Drafts implements DraftInternals {
 
   save(draft: LocalDraft, options: WriteOptions): Sent | undefined {
     this.host.writing.mustBeWritable();
-    const { unapplied } = this.core.draft(draft.core), lost = this.lost(draft);
+    const { unapplied } = this.core.draft(draft.core);
+    const lost = this.lost(draft);
     const errors = lost.map(({ path, code, message }) => ({ path, code, message }));
     const [{ code, message } = { code: '', message: '' }] = lost;
     if (lost.length > 0 && options.missing === 'reject') throw new StoreError(code, message, errors);
-    const sent = this.host.writing.write('draft', { missing: 'skip', ...options }, (check) => {
-      const edited = this.core.saveDraft(draft.core, check);
-      this.closed(draft);
-      return edited;
-    }, draft.shared && closing(draft.shared))?.sent;
+    const sent = this.host.writing.write(
+      'draft',
+      { missing: 'skip', ...options },
+      (check) => {
+        const edited = this.core.saveDraft(draft.core, check);
+        this.closed(draft);
+        return edited;
+      },
+      draft.shared && closing(draft.shared),
+    )?.sent;
     if (lost.length > 0) this.host.rejected.lost(unapplied, { code, message, errors });
     this.changed.emit();
     return sent;
@@ -137,33 +166,50 @@ export class Drafts implements DraftInternals {
   }
 
   conflicts({ core: id }: LocalDraft): Conflict[] {
-    return this.core.draft(id).conflicts().map(({ table, key, column, theirs, mine, by }) => {
-      const at = this.contract.tables.get(table)!;
-      const path = cellPath(this.contract, table, key, column);
-      const both = column === undefined ? { theirs: this.host.loaded.read(path), mine: undefined } : { theirs: shown(at, column, theirs), mine: shown(at, column, mine) };
-      return { path, ...both, ...defined({ by }) };
-    });
+    return this.core
+      .draft(id)
+      .conflicts()
+      .map(({ table, key, column, theirs, mine, by }) => {
+        const at = this.contract.tables.get(table)!;
+        const path = cellPath(this.contract, table, key, column);
+        const both =
+          column === undefined
+            ? { theirs: this.host.loaded.read(path), mine: undefined }
+            : { theirs: shown(at, column, theirs), mine: shown(at, column, mine) };
+        return { path, ...both, ...defined({ by }) };
+      });
   }
 
   lost({ core: id }: LocalDraft): LostEdit[] {
-    return this.core.draft(id).unapplied.flatMap(({ operation, error }) => this.places(operation).map(({ path, column }) => ({
-      path,
-      value: column === undefined ? undefined : shown(this.contract.tables.get(operation[1]), column, operation[3]![column]!),
-      code: error instanceof CannotApply ? error.code : 'failed',
-      message: error.message,
-    })));
+    return this.core.draft(id).unapplied.flatMap(({ operation, error }) =>
+      this.places(operation).map(({ path, column }) => ({
+        path,
+        value:
+          column === undefined
+            ? undefined
+            : shown(this.contract.tables.get(operation[1]), column, operation[3]![column]!),
+        code: error instanceof CannotApply ? error.code : 'failed',
+        message: error.message,
+      })),
+    );
   }
 
   /** The validation errors that saving the draft now would cause. */
   errors({ core: id, parent }: LocalDraft): ValidationError[] {
     this.host.writing.mustNotBeWriting();
-    const { rights, loaded: { db, rules } } = this.host;
+    const {
+      rights,
+      loaded: { db, rules },
+    } = this.host;
     const check: Check = ({ changes, touched }) => (rights.check(changes), rules.check(db, touched));
     const error = asStoreError(this.core.validateDraft(id, check, parent?.core));
     if (error === undefined) return [];
     if (!(error instanceof StoreError)) throw error;
     const errors = error.errors.length > 0 ? error.errors : [{ message: error.message }];
-    return withPaths(this.contract, errors.map((each) => ({ ...each, code: error.code })));
+    return withPaths(
+      this.contract,
+      errors.map((each) => ({ ...each, code: error.code })),
+    );
   }
 
   invalid({ scope }: LocalDraft, path: string, value: Tree): (ValidationError & { path: string }) | undefined {
@@ -176,7 +222,14 @@ export class Drafts implements DraftInternals {
       return undefined;
     } catch (error) {
       if (!(error instanceof StoreError)) throw error;
-      return { path: place.path, table: place.table.name, key: encodeKey(place.key), pointer, code: error.code, message: error.message };
+      return {
+        path: place.path,
+        table: place.table.name,
+        key: encodeKey(place.key),
+        pointer,
+        code: error.code,
+        message: error.message,
+      };
     }
   }
 
@@ -184,7 +237,8 @@ export class Drafts implements DraftInternals {
     this.host.writing.mustBeWritable();
     const { core: id } = draft;
     const at = this.normalize(path);
-    const isReverted = (operation: Operation): boolean => this.places(operation).every((place) => isWithin(place.path, at));
+    const isReverted = (operation: Operation): boolean =>
+      this.places(operation).every((place) => isWithin(place.path, at));
     this.host.step(() => this.core.revertDraft(id, this.changesIn(id, at), isReverted));
     this.edited.emit(draft);
     this.changed.emit();
@@ -225,16 +279,26 @@ export class Drafts implements DraftInternals {
 
   /** The places that an operation writes: each property of an update, otherwise the row. */
   private places([op, table, key, now]: Operation): { path: string; column: string | undefined }[] {
-    return (op === 'u' ? Object.keys(now) : [undefined]).map((column) => ({ path: cellPath(this.contract, table, key, column), column }));
+    return (op === 'u' ? Object.keys(now) : [undefined]).map((column) => ({
+      path: cellPath(this.contract, table, key, column),
+      column,
+    }));
   }
 
   /** The draft's changes at and below a path. */
   private changesIn(id: DraftId, above: string): Change[] {
-    return this.core.draft(id).net.intents().flatMap((change): Change[] => {
-      const columns = this.places(change).filter(({ path }) => isWithin(path, above)).map(({ column }) => column!);
-      if (columns.length === 0) return [];
-      return change[0] === 'u' ? [['u', change[1], change[2], pick(change[3], columns), pick(change[4], columns)]] : [change];
-    });
+    return this.core
+      .draft(id)
+      .net.intents()
+      .flatMap((change): Change[] => {
+        const columns = this.places(change)
+          .filter(({ path }) => isWithin(path, above))
+          .map(({ column }) => column!);
+        if (columns.length === 0) return [];
+        return change[0] === 'u'
+          ? [['u', change[1], change[2], pick(change[3], columns), pick(change[4], columns)]]
+          : [change];
+      });
   }
 
   normalize(path: string): string {

@@ -67,10 +67,13 @@ export function leafAt(store: Store, path: string): Leaf | undefined {
 /** Throws StoreError for a store that was not created by this package or runs in another thread. */
 export function internalsOf(store: Store): StoreInternals {
   const live = liveStore(store);
-  if (live === undefined) throw new StoreError('invalid', 'this requires a store that openStore opened in the same thread');
+  if (live === undefined)
+    throw new StoreError('invalid', 'this requires a store that openStore opened in the same thread');
   // Created here instead of in the store, so that bundlers remove it together with its users.
   return {
-    get loaded() { return live.loaded; },
+    get loaded() {
+      return live.loaded;
+    },
     timers: live.platform.timers,
     drafts: live.localDrafts,
     reactive: live.subscriptions.reactive,

@@ -40,7 +40,8 @@ export class LoadedProject {
     try {
       db = engine.open(bytes);
       const [found] = db.get(POSITION) ?? [];
-      if (found !== project) throw new StoreError('wrong_project', `the server sent the database of ${String(found)}, not of ${project}`);
+      if (found !== project)
+        throw new StoreError('wrong_project', `the server sent the database of ${String(found)}, not of ${project}`);
       return new LoadedProject(db, project);
     } catch (error) {
       db?.close();
@@ -54,7 +55,8 @@ export class LoadedProject {
 
   private readContract(): void {
     const [hash, text] = this.db.get(CONTRACT) ?? [];
-    if (typeof hash !== 'string' || typeof text !== 'string') throw new StoreError('bad_file', 'the database has no contract');
+    if (typeof hash !== 'string' || typeof text !== 'string')
+      throw new StoreError('bad_file', 'the database has no contract');
     this.contract = readContract(JSON.parse(text) as Record<string, unknown>, hash);
     this.paths = new Paths(this.contract);
     // Validation needs a model that `pinContract` does not change.

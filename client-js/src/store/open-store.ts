@@ -37,9 +37,12 @@ export async function openStoreOn(options: OpenOptions, overrides: Partial<Platf
   const starting = startEngine(options);
   // Prevents an unhandled rejection while the file is being fetched. The error surfaces when `starting` is awaited.
   starting.catch(() => undefined);
-  const engine = (): Promise<Engine> => within(ENGINE_WITHIN, platform.timers, 'the URL of the database engine', starting);
+  const engine = (): Promise<Engine> =>
+    within(ENGINE_WITHIN, platform.timers, 'the URL of the database engine', starting);
   const client = platform.randomHex(32);
-  const device = options.device ? await (await import('../device/device.js')).openDevice(options, http, client, platform) : undefined;
+  const device = options.device
+    ? await (await import('../device/device.js')).openDevice(options, http, client, platform)
+    : undefined;
   try {
     const download = async (id: string): Promise<OpenedProject> => {
       const { bytes, who, loaded: continuation } = await http.file(id);
@@ -74,7 +77,10 @@ async function checkProjectName(project: string, options: OpenOptions, http: Htt
   const found = await http.project(options).catch(() => project);
   if (found === project || store.closed) return;
   store.link.pause();
-  store.state('offline', { code: 'not_found', message: `the name ${options.project} now belongs to another project; open it again` });
+  store.state('offline', {
+    code: 'not_found',
+    message: `the name ${options.project} now belongs to another project; open it again`,
+  });
 }
 
 async function startEngine({ engine, wasmUrl }: OpenOptions): Promise<Engine> {

@@ -8,7 +8,12 @@ type Tables = ReadonlyMap<string, TableInfo>;
 
 const MAX_TAG_LENGTH = 256;
 
-export function pushBody(contract: string, changes: readonly Change[], tables: Tables, options: WriteOptions): Record<string, unknown> {
+export function pushBody(
+  contract: string,
+  changes: readonly Change[],
+  tables: Tables,
+  options: WriteOptions,
+): Record<string, unknown> {
   const { tag, missing, expect } = options;
   return {
     contract,
@@ -20,8 +25,10 @@ export function pushBody(contract: string, changes: readonly Change[], tables: T
 }
 
 export function validateOptions({ tag, missing }: WriteOptions): void {
-  if (tag !== undefined && (typeof tag !== 'string' || tag.length > MAX_TAG_LENGTH)) throw invalid(`a tag must be a text of at most ${MAX_TAG_LENGTH} characters`);
-  if (missing !== undefined && missing !== 'reject' && missing !== 'skip') throw invalid('`missing` must be reject or skip');
+  if (tag !== undefined && (typeof tag !== 'string' || tag.length > MAX_TAG_LENGTH))
+    throw invalid(`a tag must be a text of at most ${MAX_TAG_LENGTH} characters`);
+  if (missing !== undefined && missing !== 'reject' && missing !== 'skip')
+    throw invalid('`missing` must be reject or skip');
 }
 
 /** Old values are not sent. */

@@ -25,7 +25,10 @@ const checked = new WeakMap<Db, Set<string>>();
 export function rejectWriting(db: Db, sql: string, params: Value[]): void {
   const known = memo(checked, db, () => new Set<string>());
   if (known.has(sql)) return;
-  const reads = READS.test(sql) && (/^\s*explain/i.test(sql) || !db.all(`EXPLAIN ${sql}`, params).some(([, opcode, , p2]) => opcode === 'Transaction' && p2 !== 0));
+  const reads =
+    READS.test(sql) &&
+    (/^\s*explain/i.test(sql) ||
+      !db.all(`EXPLAIN ${sql}`, params).some(([, opcode, , p2]) => opcode === 'Transaction' && p2 !== 0));
   if (!reads) throw new StoreError('invalid', 'a query only reads; write with transact');
   if (known.size > 1000) known.clear();
   known.add(sql);

@@ -1,5 +1,18 @@
 /** Rejected edits with their content, kept until the user retries, edits or drops them. */
-import type { Draft, DraftOptions, Expectation, Key, MutationId, Rejection, RejectedEdit, RejectedEdits, Sent, Tree, Unsubscribe, WriteOptions } from '../api.js';
+import type {
+  Draft,
+  DraftOptions,
+  Expectation,
+  Key,
+  MutationId,
+  Rejection,
+  RejectedEdit,
+  RejectedEdits,
+  Sent,
+  Tree,
+  Unsubscribe,
+  WriteOptions,
+} from '../api.js';
 import { decodeChange, decodeKey, encodeChange, type Json, type WireChange } from '../capture/wire.js';
 import type { Contract } from '../contract/model.js';
 import type { UnappliedEdit } from '../core/core-draft.js';
@@ -35,16 +48,23 @@ export class Rejected implements RejectedEdits {
     const { changes = [], call, args = {}, missing, expect } = mutation;
     const options: WriteOptions = defined({ tag, missing, expect: expect?.map(expectationOf) });
     const { loaded, writing } = this.host;
-    const edit = (check: Check): EditResult => loaded.core.edit((writer) => writer.applyAll(changes.map(operationOf).map(loaded.present)), check);
-    const sent = call === undefined ? writing.write('local', options, edit)?.sent ?? writing.noOp() : writing.call(call, args);
+    const edit = (check: Check): EditResult =>
+      loaded.core.edit((writer) => writer.applyAll(changes.map(operationOf).map(loaded.present)), check);
+    const sent =
+      call === undefined ? (writing.write('local', options, edit)?.sent ?? writing.noOp()) : writing.call(call, args);
     this.drop(id);
     return sent;
   }
 
   edit(id: string, options: DraftOptions = {}): Draft {
-    const { mutation: { changes } } = this.find(id);
+    const {
+      mutation: { changes },
+    } = this.find(id);
     if (changes === undefined) throw invalid('a call of a server function cannot be edited as a draft');
-    const draft = this.host.localDrafts.reopen(changes.map(([op, table, key, now = null]) => [op, table, key, now, {}]), options);
+    const draft = this.host.localDrafts.reopen(
+      changes.map(([op, table, key, now = null]) => [op, table, key, now, {}]),
+      options,
+    );
     this.drop(id);
     return draft;
   }
@@ -71,7 +91,11 @@ export class Rejected implements RejectedEdits {
   add(mutation: Mutation, reason: Rejection, id: string = this.host.platform.randomHex(32)): void {
     const { contract } = this.host.loaded;
     const edit: RejectedEdit = {
-      id, at: this.host.platform.timers.now(), reason, mutation, changes: (mutation.changes ?? []).map((change) => changeOf(contract, operationOf(change))),
+      id,
+      at: this.host.platform.timers.now(),
+      reason,
+      mutation,
+      changes: (mutation.changes ?? []).map((change) => changeOf(contract, operationOf(change))),
       ...defined({ tag: mutation.tag }),
     };
     this.show([...this.list.filter((one) => one.id !== id), plain(edit)]);
@@ -82,13 +106,20 @@ export class Rejected implements RejectedEdits {
     const changes = (mutation.changes ?? []).filter(([op, table, key]) => op === 'u' && isGone(table, decodeKey(key)));
     if (changes.length === 0) return;
     const errors = changes.map(([, table, key]) => ({ message: 'the row was deleted', table, key }));
-    this.add({ ...mutation, changes }, { code: 'not_found', message: 'the row was deleted before this edit arrived', errors }, idOf(id));
+    this.add(
+      { ...mutation, changes },
+      { code: 'not_found', message: 'the row was deleted before this edit arrived', errors },
+      idOf(id),
+    );
   }
 
   /** Records edits that a draft could not send because they no longer applied. */
   lost(edits: readonly UnappliedEdit[], reason: Rejection): void {
     const { core, contract } = this.host.loaded;
-    const changes = edits.map(({ operation }) => encodeChange(operation, core.tables.get(operation[1])?.types ?? new Map()).slice(0, 4) as WireChange);
+    const changes = edits.map(
+      ({ operation }) =>
+        encodeChange(operation, core.tables.get(operation[1])?.types ?? new Map()).slice(0, 4) as WireChange,
+    );
     this.add({ contract: contract.hash, changes }, reason);
   }
 
@@ -105,7 +136,12 @@ export function idOf([client, counter]: MutationId): string {
 }
 
 export function mutationOf(push: string): Mutation {
-  const { type: _type, id: _id, acked: _acked, ...mutation } = JSON.parse(push) as Mutation & { type?: string; id?: MutationId; acked?: number };
+  const {
+    type: _type,
+    id: _id,
+    acked: _acked,
+    ...mutation
+  } = JSON.parse(push) as Mutation & { type?: string; id?: MutationId; acked?: number };
   return mutation;
 }
 
@@ -118,16 +154,29 @@ function expectationOf([kind, table, key, more]: Json[]): Expectation {
   const row = { table: table as string, key: decodeKey(key) };
   if (kind === 'absent') return { kind, ...row };
   if (kind === 'since') return { kind, ...row, version: more as number };
-  return { kind: '=', ...row, cells: decodeChange(['i', table, key, more])[3] as Extract<Expectation, { kind: '=' }>['cells'] };
+  return {
+    kind: '=',
+    ...row,
+    cells: decodeChange(['i', table, key, more])[3] as Extract<Expectation, { kind: '=' }>['cells'],
+  };
 }
 
 function changeOf(contract: Contract, [op, table, key, now]: Operation): RejectedEdit['changes'][number] {
   const at = contract.tables.get(table);
-  const values = Object.entries(now ?? {}).map(([column, cell]): [string, Tree] => [column, shown(at, column, cell) ?? null]);
-  return { change: CHANGES[op as keyof typeof CHANGES], path: cellPath(contract, table, key), values: Object.fromEntries(values) };
+  const values = Object.entries(now ?? {}).map(([column, cell]): [string, Tree] => [
+    column,
+    shown(at, column, cell) ?? null,
+  ]);
+  return {
+    change: CHANGES[op as keyof typeof CHANGES],
+    path: cellPath(contract, table, key),
+    values: Object.fromEntries(values),
+  };
 }
 
 /** Converts the edit to plain JSON. Integers that JSON numbers cannot represent become text. */
 function plain(edit: RejectedEdit): RejectedEdit {
-  return JSON.parse(JSON.stringify(edit, (_, value: unknown) => (typeof value === 'bigint' ? String(value) : value))) as RejectedEdit;
+  return JSON.parse(
+    JSON.stringify(edit, (_, value: unknown) => (typeof value === 'bigint' ? String(value) : value)),
+  ) as RejectedEdit;
 }

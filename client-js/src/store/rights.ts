@@ -17,7 +17,10 @@ type Identity = Pick<Status, 'user' | 'role' | 'edits'>;
 type CellValues = (table: Table, key: Key, column: string) => Value[];
 
 export class Rights {
-  constructor(private readonly loaded: LoadedProject, private readonly who: Identity) {}
+  constructor(
+    private readonly loaded: LoadedProject,
+    private readonly who: Identity,
+  ) {}
 
   /** Whether the user may write anything. */
   get any(): boolean {
@@ -29,21 +32,31 @@ export class Rights {
     if (this.who.role !== 'reader') return true;
     const current: CellValues = (...cell) => this.current(...cell);
     if (place.kind === 'list') return this.allows(place.table, place.parent, undefined, current);
-    return this.allows(place.table, place.key, place.kind === 'leaf' ? place.node.column : place.node.prefix || undefined, current);
+    return this.allows(
+      place.table,
+      place.key,
+      place.kind === 'leaf' ? place.node.column : place.node.prefix || undefined,
+      current,
+    );
   }
 
   /** Throws StoreError `forbidden` with all forbidden places. `changes` has at most one change per row. */
   check(changes: readonly Change[]): void {
     if (this.who.role !== 'reader') return;
     const rows = new Map(changes.map((change) => [idOf(change), change]));
-    const valuesOf: CellValues = (table, key, column) => changedValues(rows.get(idOf(['u', table.name, key])), column) ?? this.current(table, key, column);
-    const errors = changes.flatMap((change) => columnsOf(change).flatMap((column): ValidationError[] => {
-      const [, name, key] = change;
-      const table = this.loaded.contract.tables.get(name);
-      if (table !== undefined && this.allows(table, key, column, valuesOf)) return [];
-      const place = column === undefined ? {} : { pointer: `/${column.replaceAll('.', '/')}` };
-      return [{ message: this.message(column === undefined ? name : `${name}.${column}`), table: name, key, ...place }];
-    }));
+    const valuesOf: CellValues = (table, key, column) =>
+      changedValues(rows.get(idOf(['u', table.name, key])), column) ?? this.current(table, key, column);
+    const errors = changes.flatMap((change) =>
+      columnsOf(change).flatMap((column): ValidationError[] => {
+        const [, name, key] = change;
+        const table = this.loaded.contract.tables.get(name);
+        if (table !== undefined && this.allows(table, key, column, valuesOf)) return [];
+        const place = column === undefined ? {} : { pointer: `/${column.replaceAll('.', '/')}` };
+        return [
+          { message: this.message(column === undefined ? name : `${name}.${column}`), table: name, key, ...place },
+        ];
+      }),
+    );
     if (errors.length > 0) throw new StoreError('forbidden', errors[0]!.message, errors);
   }
 
@@ -59,7 +72,9 @@ export class Rights {
 
   private message(place: string): string {
     const owned = this.edits.find((edit) => isWithin(place, edit.split('@')[0]!));
-    return owned === undefined ? `you may not write ${place} here` : `in ${place} you may write only where ${owned.split('@')[1]} is ${this.who.user}`;
+    return owned === undefined
+      ? `you may not write ${place} here`
+      : `in ${place} you may write only where ${owned.split('@')[1]} is ${this.who.user}`;
   }
 
   private get edits(): readonly string[] {
@@ -72,7 +87,9 @@ export class Rights {
     if (node?.kind !== 'leaf' || node.form !== 'plain') return false;
     if (key.length < table.key.length) return true; // it can still be set when the row is inserted
     const at = table.key.indexOf(owner);
-    return at >= 0 ? key[at] === this.who.user : valuesOf(table, key, owner).every((cell) => showLeaf(node, cell) === this.who.user);
+    return at >= 0
+      ? key[at] === this.who.user
+      : valuesOf(table, key, owner).every((cell) => showLeaf(node, cell) === this.who.user);
   }
 
   /** The table that a path belongs to. */

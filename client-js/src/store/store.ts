@@ -6,7 +6,19 @@
  * outbox before subscribers are called, so mutations that they write come after it.
  */
 import type {
-  Draft, DraftOptions, Outcome, Sender, Sent, Status, Store, SubscribeOptions, Tree, Transaction, Unsubscribe, Value, WriteOptions,
+  Draft,
+  DraftOptions,
+  Outcome,
+  Sender,
+  Sent,
+  Status,
+  Store,
+  SubscribeOptions,
+  Tree,
+  Transaction,
+  Unsubscribe,
+  Value,
+  WriteOptions,
 } from '../api.js';
 import { keyText } from '../capture/wire.js';
 import type { ServerCommit, RebaseResult } from '../core/core-types.js';
@@ -66,7 +78,10 @@ export class LiveStore implements Store {
     who: Identity,
   ) {
     this.reported = { connection: 'connecting', storage: 'memory', ...who };
-    this.subscriptions = new Subscriptions(() => this.loaded, (fn) => platform.frame(fn));
+    this.subscriptions = new Subscriptions(
+      () => this.loaded,
+      (fn) => platform.frame(fn),
+    );
     this.writing = new WritePath(this, outbox);
     this.rejected = new Rejected(this);
     this.localDrafts = new Drafts(this);
@@ -105,7 +120,11 @@ export class LiveStore implements Store {
   subscribe(path: string, callback: PathCallback, options?: SubscribeOptions): Unsubscribe;
   subscribe(query: Query, callback: QueryCallback, options?: SubscribeOptions): Unsubscribe;
   subscribe(list: { rows: string }, callback: RowsCallback, options?: SubscribeOptions): Unsubscribe;
-  subscribe(what: string | Query | { rows: string }, callback: PathCallback | QueryCallback | RowsCallback, { when }: SubscribeOptions = {}): Unsubscribe {
+  subscribe(
+    what: string | Query | { rows: string },
+    callback: PathCallback | QueryCallback | RowsCallback,
+    { when }: SubscribeOptions = {},
+  ): Unsubscribe {
     this.writing.mustNotBeWriting();
     if (typeof what === 'string') return this.subscriptions.path(what, callback as PathCallback, when);
     if ('rows' in what) return this.subscriptions.rows(what.rows, callback as RowsCallback, when);
@@ -119,7 +138,11 @@ export class LiveStore implements Store {
   }
 
   transact(fn: (t: Transaction) => void, options: WriteOptions = {}): Sent {
-    return this.writing.write('local', options, (check) => this.loaded.core.edit((writer) => this.writing.body(writer).run(fn), check))?.sent ?? this.writing.noOp();
+    return (
+      this.writing.write('local', options, (check) =>
+        this.loaded.core.edit((writer) => this.writing.body(writer).run(fn), check),
+      )?.sent ?? this.writing.noOp()
+    );
   }
 
   set(path: string, value: Tree, options: WriteOptions = {}): Sent {
@@ -161,7 +184,8 @@ export class LiveStore implements Store {
   on(event: 'contract', callback: (hash: string) => void): Unsubscribe;
   on(event: 'drafts', callback: (drafts: readonly Draft[]) => void): Unsubscribe;
   on(event: 'status' | 'rejected' | 'contract' | 'drafts', callback: (argument: never) => void): Unsubscribe {
-    if (event === 'drafts') return this.localDrafts.changed.add(() => (callback as (drafts: readonly Draft[]) => void)(this.drafts));
+    if (event === 'drafts')
+      return this.localDrafts.changed.add(() => (callback as (drafts: readonly Draft[]) => void)(this.drafts));
     if (event === 'status') return this.onStatus.add(callback as (status: Status) => void);
     if (event === 'rejected') return this.onRejected.add(callback as (outcome: RejectedOutcome) => void);
     return this.onContract.add(callback as (hash: string) => void);
@@ -182,7 +206,16 @@ export class LiveStore implements Store {
     this.topics.clear();
     this.rejected.clear();
     this.state('closed', undefined);
-    for (const callbacks of [this.onStatus, this.onRejected, this.onContract, this.writing.onWritten, this.onCommits, this.onOwn, this.onRestored]) callbacks.clear();
+    for (const callbacks of [
+      this.onStatus,
+      this.onRejected,
+      this.onContract,
+      this.writing.onWritten,
+      this.onCommits,
+      this.onOwn,
+      this.onRestored,
+    ])
+      callbacks.clear();
     this.loaded.core.close();
   }
 
@@ -287,7 +320,12 @@ export class LiveStore implements Store {
     this.onOwn.emit(commit);
     const rows = commit.skipped ?? [];
     const skipped = rows.flatMap(([table, key]) => changedPaths(this.loaded.contract, [['d', table, key, null, {}]]));
-    const push = this.outbox.answer({ kind: 'committed', id, version: commit.v, ...(skipped.length === 0 ? {} : { skipped }) });
+    const push = this.outbox.answer({
+      kind: 'committed',
+      id,
+      version: commit.v,
+      ...(skipped.length === 0 ? {} : { skipped }),
+    });
     if (push === undefined || push.undo || rows.length === 0) return;
     const gone = new Set(rows.map(([table, key]) => table + keyText(key)));
     this.rejected.skipped(mutationOf(push.body), id, (table, key) => gone.has(table + keyText(key)));
@@ -296,12 +334,15 @@ export class LiveStore implements Store {
   answered(outcome: Outcome): void {
     // A subscriber may have closed the store before this action was due. Other windows report their own rejections.
     if (this.closed || (outcome.kind === 'rejected' && this.outbox.isElsewhere(outcome.id))) return;
-    if (outcome.kind === 'no_op' && outcome.version > this.loaded.core.version) return this.since(outcome.version, () => this.answered(outcome));
-    if (outcome.kind === 'rejected') outcome.rejection.errors = withPaths(this.loaded.contract, outcome.rejection.errors);
+    if (outcome.kind === 'no_op' && outcome.version > this.loaded.core.version)
+      return this.since(outcome.version, () => this.answered(outcome));
+    if (outcome.kind === 'rejected')
+      outcome.rejection.errors = withPaths(this.loaded.contract, outcome.rejection.errors);
     const push = this.outbox.answer(outcome);
     if (push === undefined) return;
     this.rebased(this.loaded.core.receive([], [outcome.id]), () => ({ origin: 'rebase' }));
-    if (!push.undo && outcome.kind === 'rejected') this.rejected.add(mutationOf(push.body), outcome.rejection, idOf(outcome.id));
+    if (!push.undo && outcome.kind === 'rejected')
+      this.rejected.add(mutationOf(push.body), outcome.rejection, idOf(outcome.id));
     if (!push.undo && outcome.kind === 'no_op') this.checkSkipped(push.body, outcome.id);
     if (outcome.kind === 'rejected') this.onRejected.emit(outcome);
     this.onStatus.emit(this.status);

@@ -72,7 +72,12 @@ export class TransactionBody implements Transaction {
   private write<T>(path: string, fn: (to: Target, place: Place) => T): T {
     this.mustBeOpen();
     const operations: Operation[] = [];
-    const to = { db: this.loaded.db, apply: (operation: Operation) => void operations.push(operation), newId: this.newId, lastOrders: this.lastOrders };
+    const to = {
+      db: this.loaded.db,
+      apply: (operation: Operation) => void operations.push(operation),
+      newId: this.newId,
+      lastOrders: this.lastOrders,
+    };
     const result = fn(to, this.loaded.place(path));
     if (operations.length === 1) this.writer.apply(operations[0]!);
     else if (operations.length > 1) this.writer.applyAll(operations);

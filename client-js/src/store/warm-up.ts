@@ -33,13 +33,25 @@ export function warmUp(loaded: LoadedProject, writing: WritePath): void {
 
 /** Uses subscriptions and an outbox of its own, so that the store notices nothing. Always throws. */
 function dryRun(loaded: LoadedProject, writing: WritePath, path: string, value: string | number): void {
-  const subscriptions = new Subscriptions(() => loaded, () => undefined), outbox = new Outbox('', '');
+  const subscriptions = new Subscriptions(
+    () => loaded,
+    () => undefined,
+  );
+  const outbox = new Outbox('', '');
   subscriptions.path(path, () => undefined);
-  writing.write('local', {}, (check: Check): EditResult => loaded.core.edit((writer) => writing.body(writer).run((t) => t.set(path, value)), (edited) => {
-    check(edited);
-    outbox.add('');
-    outbox.markSent(outbox.next(1)!.id);
-    subscriptions.notify(hitsOf(edited.touched), () => ({ origin: 'local' }));
-    throw invalid('rolled back');
-  }));
+  writing.write(
+    'local',
+    {},
+    (check: Check): EditResult =>
+      loaded.core.edit(
+        (writer) => writing.body(writer).run((t) => t.set(path, value)),
+        (edited) => {
+          check(edited);
+          outbox.add('');
+          outbox.markSent(outbox.next(1)!.id);
+          subscriptions.notify(hitsOf(edited.touched), () => ({ origin: 'local' }));
+          throw invalid('rolled back');
+        },
+      ),
+  );
 }

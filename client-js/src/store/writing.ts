@@ -45,15 +45,26 @@ export class WritePath {
    * The message is encoded while the edit can still be rolled back, so a mutation that cannot be sent leaves no
    * changes. `draft`: the one that this closes.
    */
-  write(origin: AddedMutation['origin'], options: WriteOptions, edit: (check: Check) => EditResult, draft?: SharedRevision): { sent: Sent; changes: Change[] } | undefined {
+  write(
+    origin: AddedMutation['origin'],
+    options: WriteOptions,
+    edit: (check: Check) => EditResult,
+    draft?: SharedRevision,
+  ): { sent: Sent; changes: Change[] } | undefined {
     this.mustBeWritable(options);
-    const { rights, loaded: { core, contract, rules, db } } = this.host;
+    const {
+      rights,
+      loaded: { core, contract, rules, db },
+    } = this.host;
     let body: string | undefined;
-    const edited = this.guarded(() => edit(({ changes, touched }) => {
-      rights.check(changes);
-      rules.check(db, touched);
-      if (changes.length > 0 || options.expect?.length) body = textOf(pushBody(contract.hash, changes, core.tables, options));
-    }));
+    const edited = this.guarded(() =>
+      edit(({ changes, touched }) => {
+        rights.check(changes);
+        rules.check(db, touched);
+        if (changes.length > 0 || options.expect?.length)
+          body = textOf(pushBody(contract.hash, changes, core.tables, options));
+      }),
+    );
     const { changes } = edited;
     const source = { origin, ...defined({ tag: options.tag }) };
     const sent = body === undefined ? undefined : this.send(body, changes, options, origin === 'undo', draft);
@@ -106,7 +117,13 @@ export class WritePath {
     if (this.host.closed) throw new StoreError('closed', 'the store is closed');
   }
 
-  private send(body: string, changes: Change[], { missing }: WriteOptions, undo: boolean, draft: SharedRevision | undefined): Sent {
+  private send(
+    body: string,
+    changes: Change[],
+    { missing }: WriteOptions,
+    undo: boolean,
+    draft: SharedRevision | undefined,
+  ): Sent {
     const sent = this.outbox.add(body, undo, draft);
     this.host.loaded.core.addPending(sent.id, changes, { missing, order: this.outbox.order });
     this.host.added();

@@ -6,9 +6,31 @@
  *
  * This module does not import Svelte: any object with `subscribe`, and `set` if it is writable, is a Svelte store.
  */
-import type { Draft, ValidationError, PathOf, Presence, Registered, Status, Store, Tree, UndoManager, Unsubscribe, Value } from '../api.js';
+import type {
+  Draft,
+  ValidationError,
+  PathOf,
+  Presence,
+  Registered,
+  Status,
+  Store,
+  Tree,
+  UndoManager,
+  Unsubscribe,
+  Value,
+} from '../api.js';
 import { entryAt, writeInto } from '../bindings/entry.js';
-import { contractSource, undoManagerOf, pathSource, peersSource, querySource, statusSource, undoSource, type ObservableValue, type UndoState } from '../bindings/source.js';
+import {
+  contractSource,
+  undoManagerOf,
+  pathSource,
+  peersSource,
+  querySource,
+  statusSource,
+  undoSource,
+  type ObservableValue,
+  type UndoState,
+} from '../bindings/source.js';
 import type { Entered, ShownItem } from '../typed.js';
 
 /** A readable Svelte store, used as `$name`. */
@@ -35,20 +57,36 @@ export function value<T = never, P = Registered, K extends string = string>(
   path: PathOf<P, K>,
   draft?: Draft<P>,
 ): Writable<Entered<T, P, K> | undefined> & { errors: Readable<readonly ValidationError[]> } {
-  const { get, follow, set: enter } = entryAt(store as Store, path, writeInto(store as Store, draft as Draft | undefined));
+  const {
+    get,
+    follow,
+    set: enter,
+  } = entryAt(store as Store, path, writeInto(store as Store, draft as Draft | undefined));
   const current = (): Entered<T, P, K> | undefined => get().value as Entered<T, P, K> | undefined;
   const set = (next: Entered<T, P, K> | undefined): void => void enter(next as Tree | undefined);
-  return { ...readable({ get: current, follow }), set, update: (change) => set(change(current())), errors: readable({ get: () => get().errors, follow }) };
+  return {
+    ...readable({ get: current, follow }),
+    set,
+    update: (change) => set(change(current())),
+    errors: readable({ get: () => get().errors, follow }),
+  };
 }
 
 /** The rows of a table or nested list, in order. */
-export function list<T = never, P = Registered, K extends string = string>(store: Store<P>, path: PathOf<P, K>): Readable<readonly ShownItem<T, P, K>[]> {
+export function list<T = never, P = Registered, K extends string = string>(
+  store: Store<P>,
+  path: PathOf<P, K>,
+): Readable<readonly ShownItem<T, P, K>[]> {
   const { get, follow } = pathSource(store as Store, path);
   return readable({ get: () => (get() ?? EMPTY) as readonly ShownItem<T, P, K>[], follow });
 }
 
 /** The rows of a SQL query. It runs again only when columns that it reads have changed. */
-export function query<T = Record<string, Value>>(store: Store, sql: string, params: Value[] = []): Readable<readonly T[]> {
+export function query<T = Record<string, Value>>(
+  store: Store,
+  sql: string,
+  params: Value[] = [],
+): Readable<readonly T[]> {
   return readable(querySource(store, sql, params)) as Readable<unknown> as Readable<readonly T[]>;
 }
 

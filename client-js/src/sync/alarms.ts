@@ -12,10 +12,13 @@ export class Alarms {
 
   set(name: string, ms: number, fn: () => void): void {
     this.cancel(name);
-    this.stops.set(name, this.timers.after(ms, () => {
-      this.stops.delete(name);
-      fn();
-    }));
+    this.stops.set(
+      name,
+      this.timers.after(ms, () => {
+        this.stops.delete(name);
+        fn();
+      }),
+    );
   }
 
   cancel(...names: string[]): void {

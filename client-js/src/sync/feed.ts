@@ -16,7 +16,8 @@ export class IncomingFeed {
 
   /** Returns the commits in order. Throws WireError for gaps or repetitions. */
   commits(commits: ServerCommit[]): ServerCommit[] {
-    if (this.parts !== undefined) throw new WireError(`version ${this.parts.version} is incomplete: got ${this.parts.data.length} parts`);
+    if (this.parts !== undefined)
+      throw new WireError(`version ${this.parts.version} is incomplete: got ${this.parts.data.length} parts`);
     for (const commit of commits) this.advance(commit.v);
     return commits;
   }
@@ -24,7 +25,12 @@ export class IncomingFeed {
   /** Returns the commit, and the message that would have brought it in one piece, when its last part has arrived. */
   part({ version, part, of, data, digest }: Part): { commits: ServerCommit[]; text: string } | undefined {
     const partial = this.parts ?? { version, of, data: [], size: 0 };
-    if (partial.version !== version || partial.of !== of || part !== partial.data.length + 1 || version !== this.cursor + 1)
+    if (
+      partial.version !== version ||
+      partial.of !== of ||
+      part !== partial.data.length + 1 ||
+      version !== this.cursor + 1
+    )
       throw new WireError(`part ${part} of ${of} of version ${version} does not follow`);
     partial.data.push(data);
     partial.size += data.length;
@@ -33,12 +39,14 @@ export class IncomingFeed {
     if (this.parts !== undefined) return undefined;
     const text = `{"type":"commits","digest":${JSON.stringify(digest)},"commits":[${partial.data.join('')}]}`;
     const { commits } = readCommits(text);
-    if (commits[0]?.v !== version) throw new WireError(`the parts of version ${version} contain version ${commits[0]?.v}`);
+    if (commits[0]?.v !== version)
+      throw new WireError(`the parts of version ${version} contain version ${commits[0]?.v}`);
     return { commits: this.commits(commits), text };
   }
 
   private advance(version: number): void {
-    if (version !== this.cursor + 1) throw new WireError(`out of order: expected version ${this.cursor + 1}, got ${version}`);
+    if (version !== this.cursor + 1)
+      throw new WireError(`out of order: expected version ${this.cursor + 1}, got ${version}`);
     this.cursor = version;
   }
 }

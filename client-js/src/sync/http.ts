@@ -33,7 +33,8 @@ export class Http {
     const name = project.slice('name:'.length);
     const found = await this.byName(name);
     if (found !== undefined) return found;
-    if (contract === undefined) throw new StoreError('not_found', `there is no project ${name}; pass \`contract\` to create it`);
+    if (contract === undefined)
+      throw new StoreError('not_found', `there is no project ${name}; pass \`contract\` to create it`);
     return this.create(name, contract);
   }
 
@@ -51,11 +52,15 @@ export class Http {
    * StoreError if the server rejects it.
    */
   async mutate(project: string, push: string): Promise<number> {
-    return Number((await this.request('POST', `/projects/${encodeURIComponent(project)}/mutations`, json, push)).version);
+    return Number(
+      (await this.request('POST', `/projects/${encodeURIComponent(project)}/mutations`, json, push)).version,
+    );
   }
 
   private async byName(name: string): Promise<string | undefined> {
-    const { projects } = (await this.request('GET', `/projects?name=${encodeURIComponent(name)}`, json)) as { projects: { id: string }[] };
+    const { projects } = (await this.request('GET', `/projects?name=${encodeURIComponent(name)}`, json)) as {
+      projects: { id: string }[];
+    };
     return projects[0]?.id;
   }
 
@@ -64,15 +69,25 @@ export class Http {
       return (await this.request('POST', '/projects', json, JSON.stringify({ name, contract }))).id as string;
     } catch (error) {
       // Another client may have created the project in the meantime.
-      const created = error instanceof StoreError && error.code === 'already_exists' ? await this.byName(name) : undefined;
+      const created =
+        error instanceof StoreError && error.code === 'already_exists' ? await this.byName(name) : undefined;
       if (created !== undefined) return created;
-      if (error instanceof StoreError && error.code === 'forbidden') throw new StoreError('not_found', `project ${name} does not exist or you cannot read it, and you cannot create projects`);
+      if (error instanceof StoreError && error.code === 'forbidden')
+        throw new StoreError(
+          'not_found',
+          `project ${name} does not exist or you cannot read it, and you cannot create projects`,
+        );
       throw error;
     }
   }
 
   /** The connection may also break while the response is read. */
-  async request<T>(method: string, path: string, read: (response: Response) => Promise<T>, body: string | null = null): Promise<T> {
+  async request<T>(
+    method: string,
+    path: string,
+    read: (response: Response) => Promise<T>,
+    body: string | null = null,
+  ): Promise<T> {
     const token = await this.token();
     const headers: Record<string, string> = {
       ...(token === undefined ? {} : { Authorization: `Bearer ${token}` }),
@@ -81,11 +96,18 @@ export class Http {
     for (let remaining = this.servers.count; ; remaining--) {
       const url = `${this.servers.base}/v1${path}`;
       try {
-        const response = await this.fetch(url, { method, headers, body }, remaining > 1 && body === null ? FAILOVER_TIMEOUT_MS : undefined);
+        const response = await this.fetch(
+          url,
+          { method, headers, body },
+          remaining > 1 && body === null ? FAILOVER_TIMEOUT_MS : undefined,
+        );
         if (response.ok) return await read(response);
         throw await readError(response, `${method} ${url}`);
       } catch (error) {
-        const failure = error instanceof StoreError ? error : new StoreError('unreachable', `${method} ${url}: ${(error as Error).message}`);
+        const failure =
+          error instanceof StoreError
+            ? error
+            : new StoreError('unreachable', `${method} ${url}: ${(error as Error).message}`);
         if (remaining === 1 || !FAILOVER_CODES.has(failure.code)) throw failure;
         this.servers.next();
       }

@@ -84,7 +84,9 @@ export class Link {
     this.alarms = new Alarms(platform.timers);
     const link = this;
     const wire = {
-      get live() { return link.welcomed; },
+      get live() {
+        return link.welcomed;
+      },
       send: (text: string) => this.send(text),
       answered: (outcome: Outcome) => hooks.answered(outcome),
       cursor: () => hooks.position().cursor,
@@ -137,7 +139,9 @@ export class Link {
   }
 
   private open(token: string | undefined): void {
-    const socket = this.platform.socket(`${this.place.servers.base.replace(/^http/, 'ws')}/v1/projects/${encodeURIComponent(this.place.project)}/live`);
+    const socket = this.platform.socket(
+      `${this.place.servers.base.replace(/^http/, 'ws')}/v1/projects/${encodeURIComponent(this.place.project)}/live`,
+    );
     this.socket = socket;
     this.goodbye = undefined;
     const ifCurrent = (fn: () => void): void => void (this.socket === socket && fn());
@@ -153,7 +157,16 @@ export class Link {
     const position = this.hooks.position();
     this.incoming = new IncomingFeed(position.cursor);
     this.sender.restart();
-    this.send(JSON.stringify({ type: 'hello', protocol: 1, client: this.outbox.client, ...position, loaded: this.http.loaded, token }));
+    this.send(
+      JSON.stringify({
+        type: 'hello',
+        protocol: 1,
+        client: this.outbox.client,
+        ...position,
+        loaded: this.http.loaded,
+        token,
+      }),
+    );
     this.renewLater(token);
   }
 
@@ -171,32 +184,54 @@ export class Link {
 
   private handle(message: FromServer, text: string): void {
     switch (message.type) {
-      case 'welcome': return this.accept(message);
-      case 'rights': return this.hooks.welcome(message.who);
-      case 'commits': return this.commits(this.incoming!.commits(message.commits), message.digest, text);
+      case 'welcome':
+        return this.accept(message);
+      case 'rights':
+        return this.hooks.welcome(message.who);
+      case 'commits':
+        return this.commits(this.incoming!.commits(message.commits), message.digest, text);
       case 'part': {
         const assembled = this.incoming!.part(message);
         return assembled && this.commits(assembled.commits, message.digest, assembled.text);
       }
-      case 'no_op': return this.sender.answered({ kind: 'no_op', id: message.id, version: message.version });
-      case 'rejected': return this.sender.rejected(message);
-      case 'reset': throw new StoreError('reset', message.reason);
-      case 'presence': return this.hooks.presence(message.peers, message.users);
-      case 'signal': return this.hooks.signal(message.topic, message.data, message.from, message.by);
-      case 'goodbye': this.goodbye = message; return;
-      case 'pong': case 'unknown': return;
+      case 'no_op':
+        return this.sender.answered({ kind: 'no_op', id: message.id, version: message.version });
+      case 'rejected':
+        return this.sender.rejected(message);
+      case 'reset':
+        throw new StoreError('reset', message.reason);
+      case 'presence':
+        return this.hooks.presence(message.peers, message.users);
+      case 'signal':
+        return this.hooks.signal(message.topic, message.data, message.from, message.by);
+      case 'goodbye':
+        this.goodbye = message;
+        return;
+      case 'pong':
+      case 'unknown':
+        return;
     }
   }
 
   private accept(welcome: Welcome): void {
     const { epoch, cursor } = this.hooks.position();
-    if (welcome.project !== this.place.project) throw new StoreError('reset', `the server answered for project ${welcome.project}`);
+    if (welcome.project !== this.place.project)
+      throw new StoreError('reset', `the server answered for project ${welcome.project}`);
     if (welcome.epoch !== epoch) throw new StoreError('reset', 'the log of the project was replaced');
-    if (welcome.version < cursor) throw new StoreError('reset', `the server is at version ${welcome.version}, behind the ${cursor} that it sent before`);
+    if (welcome.version < cursor)
+      throw new StoreError(
+        'reset',
+        `the server is at version ${welcome.version}, behind the ${cursor} that it sent before`,
+      );
     const { user, role, edits = [] } = welcome.who;
     if ((this.editor ?? user) !== user || !this.hooks.accepts(welcome.who)) {
       // Otherwise, the unsent edits of one user would be sent in the name of another one.
-      this.goodbye = { type: 'goodbye', code: 'foreign_client', message: 'another user has logged in; load the page again', retryAfter: 0 };
+      this.goodbye = {
+        type: 'goodbye',
+        code: 'foreign_client',
+        message: 'another user has logged in; load the page again',
+        retryAfter: 0,
+      };
       return this.lost();
     }
     if (role !== 'reader' || edits.length > 0) this.editor = user;
@@ -220,7 +255,10 @@ export class Link {
     this.drop();
     if (!this.running) return;
     this.place.servers.next();
-    const problem = { code: goodbye?.code ?? 'unreachable', message: goodbye?.message || 'the connection to the server was lost' };
+    const problem = {
+      code: goodbye?.code ?? 'unreachable',
+      message: goodbye?.message || 'the connection to the server was lost',
+    };
     const unauthenticated = goodbye?.code === 'unauthenticated';
     if (unauthenticated && this.place.renewable && !this.tokenWasRejected) {
       this.tokenWasRejected = true;
@@ -264,7 +302,8 @@ export class Link {
    * delayed; the next connection therefore has twice the time limit.
    */
   private ping(): void {
-    const sentAt = this.platform.timers.elapsed(), unsent = this.socket?.bufferedAmount ?? 0;
+    const sentAt = this.platform.timers.elapsed();
+    const unsent = this.socket?.bufferedAmount ?? 0;
     this.sendMessage({ type: 'ping' });
     this.alarms.set('watch', this.pongTimeout, () => {
       const isLate = this.platform.timers.elapsed() - sentAt > this.pongTimeout + TIMER_SLACK_MS;

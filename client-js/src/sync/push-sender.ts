@@ -10,7 +10,14 @@ import { DEFAULT_LIMITS, type FromServer, type Limits } from './server-messages.
 import type { Outbox } from './outbox.js';
 
 /** Errors after which nothing was recorded. The same bytes are sent again a little later. */
-export const NOT_PROCESSED = new Set(['out_of_order', 'rate_limited', 'unauthenticated', 'unavailable', 'unknown', 'unreachable']);
+export const NOT_PROCESSED = new Set([
+  'out_of_order',
+  'rate_limited',
+  'unauthenticated',
+  'unavailable',
+  'unknown',
+  'unreachable',
+]);
 const RETRY_TIMER = 'again';
 
 export interface Wire {
@@ -101,7 +108,13 @@ export class PushSender {
       if (!this.outbox.isWaiting(id)) return;
       // An answer without a version says nothing about the mutation, for example if the user has lost access since.
       if (answer?.version === undefined && answer?.code !== 'too_large') this.retry(id, 0);
-      else this.rejected({ id, version: answer.version ?? this.wire.cursor(), rejection: rejectionOf(answer), retryAfter: 0 });
+      else
+        this.rejected({
+          id,
+          version: answer.version ?? this.wire.cursor(),
+          rejection: rejectionOf(answer),
+          retryAfter: 0,
+        });
     } finally {
       if (this.posted === id) this.posted = undefined;
       this.flush();

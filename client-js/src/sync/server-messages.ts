@@ -21,11 +21,23 @@ export interface Welcome {
 export type Identity = Pick<Status, 'user' | 'role' | 'edits'>;
 
 /** The server's limits that the client must respect, in bytes and counts. */
-export interface Limits { frame: number; in_flight: number; presence: number; signal: number }
+export interface Limits {
+  frame: number;
+  in_flight: number;
+  presence: number;
+  signal: number;
+}
 export const DEFAULT_LIMITS: Limits = { frame: 2 ** 18, in_flight: 256, presence: 4096, signal: 16_384 };
 
 /** A part of the JSON text of a large commit. */
-export interface Part { type: 'part'; version: number; part: number; of: number; data: string; digest: string }
+export interface Part {
+  type: 'part';
+  version: number;
+  part: number;
+  of: number;
+  data: string;
+  digest: string;
+}
 
 export type FromServer =
   | Welcome
@@ -62,8 +74,12 @@ const READERS: Record<string, (json: Json) => FromServer> = {
   welcome: (json) => {
     if (json.protocol !== 1) throw new WireError(`the server speaks protocol ${String(json.protocol)}, this client 1`);
     return {
-      type: 'welcome', project: text(json, 'project'), epoch: text(json, 'epoch'), version: integer(json, 'version'),
-      limits: limits(json.limits), who: identity(json),
+      type: 'welcome',
+      project: text(json, 'project'),
+      epoch: text(json, 'epoch'),
+      version: integer(json, 'version'),
+      limits: limits(json.limits),
+      who: identity(json),
     };
   },
   rights: (json) => ({ type: 'rights', who: identity(json) }),
@@ -72,32 +88,61 @@ const READERS: Record<string, (json: Json) => FromServer> = {
     return { type: 'commits', ...commitsOf(json) };
   },
   rejected: (json) => ({
-    type: 'rejected', id: mutationId(json), version: integer(json, 'version'), rejection: readRejection(json), retryAfter: retryAfter(json),
+    type: 'rejected',
+    id: mutationId(json),
+    version: integer(json, 'version'),
+    rejection: readRejection(json),
+    retryAfter: retryAfter(json),
   }),
   no_op: (json) => ({ type: 'no_op', id: mutationId(json), version: integer(json, 'version') }),
   reset: (json) => ({ type: 'reset', reason: String(json.reason ?? 'no reason given') }),
-  presence: (json) => ({ type: 'presence', peers: field(json, 'peers', isObject, 'an object'), users: senders(json.users) }),
-  signal: (json) => ({ type: 'signal', from: text(json, 'from'), by: sender(json.by), topic: text(json, 'topic'), data: json.data }),
+  presence: (json) => ({
+    type: 'presence',
+    peers: field(json, 'peers', isObject, 'an object'),
+    users: senders(json.users),
+  }),
+  signal: (json) => ({
+    type: 'signal',
+    from: text(json, 'from'),
+    by: sender(json.by),
+    topic: text(json, 'topic'),
+    data: json.data,
+  }),
   goodbye: (json) => ({
-    type: 'goodbye', code: text(json, 'code'), message: String(json.message ?? ''), retryAfter: retryAfter(json),
+    type: 'goodbye',
+    code: text(json, 'code'),
+    message: String(json.message ?? ''),
+    retryAfter: retryAfter(json),
   }),
   pong: () => ({ type: 'pong' }),
 };
 
 function commitsOf(json: Json): { commits: ServerCommit[]; digest: string } {
-  return { digest: text(json, 'digest'), commits: field<unknown[]>(json, 'commits', Array.isArray, 'a list').map(decodeCommit) };
+  return {
+    digest: text(json, 'digest'),
+    commits: field<unknown[]>(json, 'commits', Array.isArray, 'a list').map(decodeCommit),
+  };
 }
 
 function part(json: Json): Part {
   const read: Part = {
-    type: 'part', version: integer(json, 'version'), part: integer(json, 'part'), of: integer(json, 'of'), data: text(json, 'data'), digest: text(json, 'digest'),
+    type: 'part',
+    version: integer(json, 'version'),
+    part: integer(json, 'part'),
+    of: integer(json, 'of'),
+    data: text(json, 'data'),
+    digest: text(json, 'digest'),
   };
   if (read.part < 1 || read.part > read.of) throw new WireError(`there is no part ${read.part} of ${read.of}`);
   return read;
 }
 
 export function readRejection(json: Json): Rejection {
-  return { code: text(json, 'code'), message: String(json.message ?? ''), errors: Array.isArray(json.errors) ? (json.errors as ValidationError[]) : [] };
+  return {
+    code: text(json, 'code'),
+    message: String(json.message ?? ''),
+    errors: Array.isArray(json.errors) ? (json.errors as ValidationError[]) : [],
+  };
 }
 
 export function identity(json: Json): Identity {
@@ -119,7 +164,9 @@ export function sender(json: unknown): Sender {
 }
 
 function limits(json: unknown): Limits {
-  const announced = isObject(json) ? Object.entries(json).filter(([, limit]) => typeof limit === 'number' && limit > 0) : [];
+  const announced = isObject(json)
+    ? Object.entries(json).filter(([, limit]) => typeof limit === 'number' && limit > 0)
+    : [];
   return { ...DEFAULT_LIMITS, ...Object.fromEntries(announced) };
 }
 

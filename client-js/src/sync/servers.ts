@@ -8,7 +8,8 @@ export class Servers {
   constructor(urls: string | readonly string[] | undefined) {
     const bases = typeof urls === 'string' || urls === undefined ? [urls ?? serverOfPage()] : urls;
     this.bases = bases.map((base) => absolute(base).replace(/\/+$/, ''));
-    if (!bases.length || this.bases.includes('')) throw new StoreError('invalid', 'url is required outside a browser page');
+    if (!bases.length || this.bases.includes(''))
+      throw new StoreError('invalid', 'url is required outside a browser page');
   }
 
   get base(): string {

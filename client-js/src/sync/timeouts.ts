@@ -16,19 +16,29 @@ const UPLOAD_MS_PER_CHARACTER = 0.1;
 /** Settles like the promise, or rejects after `ms` milliseconds. */
 export function within<T>(ms: number, { after }: Pick<Timers, 'after'>, what: string, promise: Promise<T>): Promise<T> {
   return new Promise((resolve, reject) => {
-    const stop = after(ms, () => reject(new StoreError('unreachable', `${what} did not answer within ${Math.round(ms / 1000)} s`)));
+    const stop = after(ms, () =>
+      reject(new StoreError('unreachable', `${what} did not answer within ${Math.round(ms / 1000)} s`)),
+    );
     promise.then(resolve, reject).finally(stop);
   });
 }
 
 /** Wraps `fetch` so that it fails if the server stops sending data. */
-export function withTimeouts(fetch: (url: string, init?: RequestInit) => Promise<Response>, timers: Pick<Timers, 'after'>): Fetch {
-  return async (url, init = {}, timeout = TIMEOUT + UPLOAD_MS_PER_CHARACTER * (typeof init.body === 'string' ? init.body.length : 0)) => {
+export function withTimeouts(
+  fetch: (url: string, init?: RequestInit) => Promise<Response>,
+  timers: Pick<Timers, 'after'>,
+): Fetch {
+  return async (
+    url,
+    init = {},
+    timeout = TIMEOUT + UPLOAD_MS_PER_CHARACTER * (typeof init.body === 'string' ? init.body.length : 0),
+  ) => {
     const stop = new AbortController();
-    const limited = <T>(promise: Promise<T>): Promise<T> => within(timeout, timers, new URL(url, 'http://here').host, promise).catch((error: unknown) => {
-      stop.abort(error);
-      throw error;
-    });
+    const limited = <T>(promise: Promise<T>): Promise<T> =>
+      within(timeout, timers, new URL(url, 'http://here').host, promise).catch((error: unknown) => {
+        stop.abort(error);
+        throw error;
+      });
     const response = await limited(fetch(url, { ...init, signal: stop.signal }));
     const reader = response.body?.getReader();
     if (reader === undefined) return response;

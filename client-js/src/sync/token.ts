@@ -29,6 +29,12 @@ function claimsOf(token = ''): { exp?: unknown; sub?: unknown } {
   }
 }
 
-export function tokenOf(option: OpenOptions['token'], timers: Pick<Timers, 'after'>): () => Promise<string | undefined> {
-  return async () => (typeof option === 'function' ? within(TOKEN_TIMEOUT_MS, timers, 'the token function', Promise.resolve(option())) : option);
+export function tokenOf(
+  option: OpenOptions['token'],
+  timers: Pick<Timers, 'after'>,
+): () => Promise<string | undefined> {
+  return async () =>
+    typeof option === 'function'
+      ? within(TOKEN_TIMEOUT_MS, timers, 'the token function', Promise.resolve(option()))
+      : option;
 }

@@ -8,13 +8,20 @@ export const richOf = (doc: Y.Doc): Y.XmlFragment => doc.getXmlFragment('default
 
 /** A rich text has one line for each paragraph. */
 export function readContent(doc: Y.Doc, isRich: boolean): string {
-  return isRich ? richOf(doc).toArray().map((block) => linesOf(block).join('\n')).join('\n') : plainOf(doc).toString();
+  return isRich
+    ? richOf(doc)
+        .toArray()
+        .map((block) => linesOf(block).join('\n'))
+        .join('\n')
+    : plainOf(doc).toString();
 }
 
 function linesOf(node: unknown): string[] {
   if (node instanceof Y.XmlFragment) return node.toArray().flatMap(linesOf);
   if (!(node instanceof Y.XmlText)) return [];
-  return [(node.toDelta() as { insert: unknown }[]).map(({ insert }) => (typeof insert === 'string' ? insert : '')).join('')];
+  return [
+    (node.toDelta() as { insert: unknown }[]).map(({ insert }) => (typeof insert === 'string' ? insert : '')).join(''),
+  ];
 }
 
 export function writeContent(doc: Y.Doc, isRich: boolean, value: string): void {
@@ -22,11 +29,13 @@ export function writeContent(doc: Y.Doc, isRich: boolean, value: string): void {
   const blocks = richOf(doc);
   doc.transact(() => {
     blocks.delete(0, blocks.length);
-    blocks.push(value.split('\n').map((line) => {
-      const paragraph = new Y.XmlElement('paragraph');
-      if (line !== '') paragraph.insert(0, [new Y.XmlText(line)]);
-      return paragraph;
-    }));
+    blocks.push(
+      value.split('\n').map((line) => {
+        const paragraph = new Y.XmlElement('paragraph');
+        if (line !== '') paragraph.insert(0, [new Y.XmlText(line)]);
+        return paragraph;
+      }),
+    );
   });
 }
 

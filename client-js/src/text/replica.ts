@@ -24,7 +24,12 @@ export class Replica {
   applied = new Set<string>();
 
   /** `gc`: whether the document discards deleted text. `kind`: by default, the first one that the contract declares. */
-  constructor(private readonly internals: StoreInternals, private readonly path: string, private readonly gc = true, private kind?: string) {
+  constructor(
+    private readonly internals: StoreInternals,
+    private readonly path: string,
+    private readonly gc = true,
+    private kind?: string,
+  ) {
     this.doc = new Y.Doc({ gc });
   }
 
@@ -56,13 +61,20 @@ export class Replica {
     if ([...this.applied].every((id) => updates.has(id))) return applyUpdates(this.doc, updates, this.applied, this);
     const fresh = new Y.Doc({ gc: this.gc });
     applyUpdates(fresh, updates, (this.applied = new Set()));
-    if (contains(Y.snapshot(fresh), Y.snapshot(this.doc))) Y.applyUpdate(this.doc, Y.encodeStateAsUpdate(fresh, Y.encodeStateVector(this.doc)), this);
+    if (contains(Y.snapshot(fresh), Y.snapshot(this.doc)))
+      Y.applyUpdate(this.doc, Y.encodeStateAsUpdate(fresh, Y.encodeStateVector(this.doc)), this);
     else this.doc = fresh;
   }
 
   /** Leaves out all other drafts: an edit that builds on one would be lost if it is cancelled. */
   private read(drafts: readonly DraftId[]): Updates {
-    const { place, table, internals: { loaded: { db, core } } } = this;
+    const {
+      place,
+      table,
+      internals: {
+        loaded: { db, core },
+      },
+    } = this;
     const updates: Updates = new Map();
     this.cell = this.first = undefined;
     if (place === undefined) return updates;
@@ -72,11 +84,15 @@ export class Replica {
     if (table === undefined) {
       // For example in a filtered copy. Editors of both kinds show the value.
       const value = this.cell === undefined ? '' : String(this.cell ?? node.default ?? '');
-      if (value !== '') for (const isRich of [false, true]) updates.set(`${isRich} ${value}`, () => firstUpdate(value, isRich));
+      if (value !== '')
+        for (const isRich of [false, true]) updates.set(`${isRich} ${value}`, () => firstUpdate(value, isRich));
       return updates;
     }
     const compacted: unknown[] = [];
-    for (const [id, isCompacted] of db.all(`SELECT id, compacted FROM ${quoted(table.name)} WHERE ${where(table, key.length)}`, key)) {
+    for (const [id, isCompacted] of db.all(
+      `SELECT id, compacted FROM ${quoted(table.name)} WHERE ${where(table, key.length)}`,
+      key,
+    )) {
       updates.set(id as string, () => core.row(table.name, [...key, id!])?.data as Uint8Array);
       if (isCompacted) compacted.push(id);
     }
@@ -116,26 +132,36 @@ function applyUpdates(doc: Y.Doc, updates: Updates, applied: Set<string>, origin
   }
   if (added.length === 0) return;
   added.sort((one, other) => one.start - other.start);
-  Y.transact(doc, () => {
-    for (let before = -1; before < applied.size; ) {
-      before = applied.size;
-      for (const { id, data, needs } of added) {
-        // Yjs would apply the deletions of a waiting update without its insertions.
-        if (applied.has(id) || needs.some(([client, clock]) => clock > Y.getState(doc.store, client))) continue;
-        applied.add(id);
-        unlessInvalid(id, () => Y.applyUpdate(doc, data));
+  Y.transact(
+    doc,
+    () => {
+      for (let before = -1; before < applied.size; ) {
+        before = applied.size;
+        for (const { id, data, needs } of added) {
+          // Yjs would apply the deletions of a waiting update without its insertions.
+          if (applied.has(id) || needs.some(([client, clock]) => clock > Y.getState(doc.store, client))) continue;
+          applied.add(id);
+          unlessInvalid(id, () => Y.applyUpdate(doc, data));
+        }
       }
-    }
-  }, origin, false);
+    },
+    origin,
+    false,
+  );
 }
 
 /** `needs`: the state that a document must have before an update. `start` sorts the updates of one author. */
-interface Dependencies { needs: (readonly [client: number, clock: number])[]; start: number }
+interface Dependencies {
+  needs: (readonly [client: number, clock: number])[];
+  start: number;
+}
 
 function dependenciesOf(update: Uint8Array): Dependencies {
   const { from, to } = Y.parseUpdateMeta(update);
   const { structs, ds } = Y.decodeUpdate(update);
-  const neighbours = structs.flatMap((item) => (item instanceof Y.Item ? [item.origin, item.rightOrigin, item.parent] : []));
+  const neighbours = structs.flatMap((item) =>
+    item instanceof Y.Item ? [item.origin, item.rightOrigin, item.parent] : [],
+  );
   const used = [
     ...neighbours.filter((id) => id instanceof Y.ID).map(({ client, clock }) => [client, clock + 1] as const),
     ...[...ds.clients].flatMap(([client, ranges]) => ranges.map(({ clock, len }) => [client, clock + len] as const)),
@@ -148,5 +174,7 @@ function dependenciesOf(update: Uint8Array): Dependencies {
 function contains(whole: Y.Snapshot, part: Y.Snapshot): boolean {
   // Merging may change the ranges of its arguments.
   const both = Y.mergeDeleteSets(structuredClone([whole.ds, part.ds]));
-  return [...part.sv].every(([client, clock]) => clock <= (whole.sv.get(client) ?? 0)) && Y.equalDeleteSets(both, whole.ds);
+  return (
+    [...part.sv].every(([client, clock]) => clock <= (whole.sv.get(client) ?? 0)) && Y.equalDeleteSets(both, whole.ds)
+  );
 }

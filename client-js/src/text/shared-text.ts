@@ -16,7 +16,8 @@ import { textUndoOf, type TextUndo } from './text-undo.js';
 import { unsentTypingOf, type UnsentTyping } from './unsent-typing.js';
 
 /** The path of a property that holds a text. */
-export type TextPath<P, K extends string> = PathOf<P, K> & ([ValueAt<P, K>] extends [never] ? unknown : string extends ValueAt<P, K> ? unknown : never);
+export type TextPath<P, K extends string> = PathOf<P, K> &
+  ([ValueAt<P, K>] extends [never] ? unknown : string extends ValueAt<P, K> ? unknown : never);
 
 /** Where the edits of a shared text go. */
 export interface TextOptions<P = Registered> {
@@ -47,7 +48,11 @@ export interface SharedText {
 }
 
 /** Opens a property that has `x-sql.sharedText`. Any other property is read-only, with a warning in development. */
-export function openText<P = Registered, K extends string = string>(store: Store<P>, path: TextPath<P, K>, options: TextOptions<P> = {}): SharedText {
+export function openText<P = Registered, K extends string = string>(
+  store: Store<P>,
+  path: TextPath<P, K>,
+  options: TextOptions<P> = {},
+): SharedText {
   return new OpenText(store as Store, path, options as TextOptions);
 }
 
@@ -69,7 +74,12 @@ export class OpenText implements SharedText {
   private isBusy = false;
   private isClosed = false;
 
-  constructor(private readonly store: Store, private readonly path: string, private readonly options: TextOptions, kind?: 'plain') {
+  constructor(
+    private readonly store: Store,
+    private readonly path: string,
+    private readonly options: TextOptions,
+    kind?: 'plain',
+  ) {
     this.internals = internalsOf(store);
     this.replica = new Replica(this.internals, path, true, kind);
     this.undo = textUndoOf(store);
@@ -121,7 +131,8 @@ export class OpenText implements SharedText {
   /** The open drafts that the text shows, the one for its edits first. */
   private get drafts(): LocalDraft[] {
     const drafts = [];
-    for (let draft = this.options.draft as LocalDraft | undefined; draft; draft = draft.parent) if (draft.open) drafts.push(draft);
+    for (let draft = this.options.draft as LocalDraft | undefined; draft; draft = draft.parent)
+      if (draft.open) drafts.push(draft);
     return drafts;
   }
 
@@ -149,14 +160,20 @@ export class OpenText implements SharedText {
     const { replica, readOnly, drafts } = this;
     const { doc } = replica;
     const past = pastOverlays.get(this.internals.drafts);
-    if (this.store.status.connection !== 'closed') this.exclusively(() => replica.refresh(past === undefined ? drafts.map(({ core }) => core) : [past]));
+    if (this.store.status.connection !== 'closed')
+      this.exclusively(() => replica.refresh(past === undefined ? drafts.map(({ core }) => core) : [past]));
     this.place = replica.place ?? this.place;
-    this.readOnly = past !== undefined || replica.table === undefined || replica.cell === undefined
-      || this.place?.node.schema.readOnly === true || !this.store.canWrite(this.path);
+    this.readOnly =
+      past !== undefined ||
+      replica.table === undefined ||
+      replica.cell === undefined ||
+      this.place?.node.schema.readOnly === true ||
+      !this.store.canWrite(this.path);
     if (doc !== replica.doc) {
       const isLost = Y.getState(replica.doc.store, doc.clientID) < Y.getState(doc.store, doc.clientID);
       const isDrafted = drafts.some(({ changes, lost }) => changes.includes(this.place?.path ?? '') || lost.length > 0);
-      if (isLost && isRemote && isDrafted && this.place) this.unsent.reportLost(this.place, readContent(doc, replica.isRich), doc.guid);
+      if (isLost && isRemote && isDrafted && this.place)
+        this.unsent.reportLost(this.place, readContent(doc, replica.isRich), doc.guid);
       this.observe();
       this.replaced.emit();
       doc.destroy();
@@ -165,7 +182,10 @@ export class OpenText implements SharedText {
   }
 
   private write(update: Uint8Array): void {
-    const { replica, drafts: [draft] } = this;
+    const {
+      replica,
+      drafts: [draft],
+    } = this;
     const id = newId();
     const insert = (t: Transaction): void => {
       const { name, columns } = this.requireTable();
@@ -177,7 +197,9 @@ export class OpenText implements SharedText {
     replica.applied.add(id);
     try {
       if (this.store.status.connection !== 'closed' && !this.unsent.isTracking(this.path)) this.undo.replica(this.path);
-      this.exclusively(() => (draft ? draft.transact(insert) : this.store.transact(insert, { tag: this.options.tag ?? ('text' as Tag) })));
+      this.exclusively(() =>
+        draft ? draft.transact(insert) : this.store.transact(insert, { tag: this.options.tag ?? ('text' as Tag) }),
+      );
       replica.first = undefined;
     } catch (error) {
       if (!(error instanceof StoreError)) throw error;

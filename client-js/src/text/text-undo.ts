@@ -92,20 +92,27 @@ function docOf(rows: Change[]): Y.Doc {
 /** Reverses updates, and returns the update that does it; undefined if nothing changes or deleted letters are unknown. */
 function undo(doc: Y.Doc, updates: Uint8Array[]): Uint8Array | undefined {
   const deletions = Y.mergeDeleteSets(updates.map((update) => Y.decodeUpdate(update).ds));
-  const insertions = Y.mergeDeleteSets(updates.map(Y.parseUpdateMeta).map(({ from, to }) => ({
-    clients: new Map([...from].map(([client, clock]) => [client, [{ clock, len: to.get(client)! - clock }]])),
-  })));
+  const insertions = Y.mergeDeleteSets(
+    updates.map(Y.parseUpdateMeta).map(({ from, to }) => ({
+      clients: new Map([...from].map(([client, clock]) => [client, [{ clock, len: to.get(client)! - clock }]])),
+    })),
+  );
   const ranges = [...insertions.clients, ...deletions.clients];
-  if (ranges.some(([client, all]) => all.some(({ clock, len }) => clock + len > Y.getState(doc.store, client)))) return undefined;
+  if (ranges.some(([client, all]) => all.some(({ clock, len }) => clock + len > Y.getState(doc.store, client))))
+    return undefined;
   let isKnown = true;
-  doc.transact((transaction) => Y.iterateDeletedStructs(transaction, deletions, (item) => {
-    isKnown &&= Y.isDeleted(insertions, item.id) || (item instanceof Y.Item && !(item.content instanceof Y.ContentDeleted));
-  }));
+  doc.transact((transaction) =>
+    Y.iterateDeletedStructs(transaction, deletions, (item) => {
+      isKnown &&=
+        Y.isDeleted(insertions, item.id) || (item instanceof Y.Item && !(item.content instanceof Y.ContentDeleted));
+    }),
+  );
   if (!isKnown) return undefined;
   const recorded: Uint8Array[] = [];
   const record = (update: Uint8Array): void => void recorded.push(update);
   // A paragraph stays if others have typed into it. Yjs deletes children first.
-  const deleteFilter = ({ content }: Y.Item): boolean => !(content instanceof Y.ContentType) || (content.type as Y.XmlText).length === 0;
+  const deleteFilter = ({ content }: Y.Item): boolean =>
+    !(content instanceof Y.ContentType) || (content.type as Y.XmlText).length === 0;
   const manager = new Y.UndoManager([plainOf(doc), richOf(doc)], { deleteFilter });
   manager.undoStack.push({ insertions, deletions, meta: new Map() });
   doc.on('update', record);

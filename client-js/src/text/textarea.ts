@@ -12,9 +12,13 @@ import { OpenText, type TextOptions, type TextPath } from './shared-text.js';
  * place while others type, and Ctrl+Z undoes only this user's typing. Throws StoreError for a rich text.
  */
 export function bindTextarea<P = Registered, K extends string = string>(
-  store: Store<P>, path: TextPath<P, K>, element: HTMLTextAreaElement, options: TextOptions<P> = {},
+  store: Store<P>,
+  path: TextPath<P, K>,
+  element: HTMLTextAreaElement,
+  options: TextOptions<P> = {},
 ): Unsubscribe {
-  if (sqlOf(leafAt(store as Store, path)?.schema ?? {}).sharedText === 'rich') throw invalid(`${path} is a rich text; connect an editor with openText`);
+  if (sqlOf(leafAt(store as Store, path)?.schema ?? {}).sharedText === 'rich')
+    throw invalid(`${path} is a rich text; connect an editor with openText`);
   const text = new OpenText(store as Store, path, options as TextOptions, 'plain');
   element.readOnly = text.readOnly;
   text.subscribe(() => void (element.readOnly = text.readOnly));
@@ -31,7 +35,11 @@ function connect(text: OpenText, doc: Y.Doc, element: HTMLTextAreaElement): Unsu
     const { selectionStart, selectionEnd, selectionDirection, scrollTop } = element;
     // A textarea cannot hold carriage returns.
     element.value = content.toString().replaceAll('\r', '');
-    element.setSelectionRange(shiftPosition(selectionStart, delta, selectionStart < selectionEnd), shiftPosition(selectionEnd, delta, false), selectionDirection);
+    element.setSelectionRange(
+      shiftPosition(selectionStart, delta, selectionStart < selectionEnd),
+      shiftPosition(selectionEnd, delta, false),
+      selectionDirection,
+    );
     element.scrollTop = scrollTop;
   };
   const changed = (event: Y.YTextEvent, { origin }: Y.Transaction): void => {
@@ -41,10 +49,11 @@ function connect(text: OpenText, doc: Y.Doc, element: HTMLTextAreaElement): Unsu
     const end = event.delta.reduce((at, { retain = 0, insert = '' }) => at + retain + String(insert).length, 0);
     element.setSelectionRange(end, end);
   };
-  const write = (): void => doc.transact(() => {
-    for (const { index } of [...content.toString().matchAll(/\r/g)].reverse()) content.delete(index, 1);
-    replaceText(content, element.value, element.selectionEnd);
-  }, element);
+  const write = (): void =>
+    doc.transact(() => {
+      for (const { index } of [...content.toString().matchAll(/\r/g)].reverse()) content.delete(index, 1);
+      replaceText(content, element.value, element.selectionEnd);
+    }, element);
   // Setting the value would cancel the composition of an input method, so the edits of others wait for its end.
   const compose = (isActive: boolean): void => {
     if (isComposing === isActive) return;
@@ -59,7 +68,10 @@ function connect(text: OpenText, doc: Y.Doc, element: HTMLTextAreaElement): Unsu
     if (isRedo) history.redo();
     else history.undo();
   };
-  const on = <T extends keyof HTMLElementEventMap>(type: T, listener: (event: HTMLElementEventMap[T]) => unknown): Unsubscribe => {
+  const on = <T extends keyof HTMLElementEventMap>(
+    type: T,
+    listener: (event: HTMLElementEventMap[T]) => unknown,
+  ): Unsubscribe => {
     element.addEventListener(type, listener);
     return () => element.removeEventListener(type, listener);
   };
@@ -68,7 +80,10 @@ function connect(text: OpenText, doc: Y.Doc, element: HTMLTextAreaElement): Unsu
     on('input', () => isComposing || write()),
     on('compositionstart', () => compose(true)),
     on('compositionend', () => compose(false)),
-    on('beforeinput', (event) => event.inputType.startsWith('history') && undo(event, event.inputType === 'historyRedo')),
+    on(
+      'beforeinput',
+      (event) => event.inputType.startsWith('history') && undo(event, event.inputType === 'historyRedo'),
+    ),
     on('keydown', (event) => {
       const key = (event.ctrlKey || event.metaKey) && !event.altKey && event.key.toLowerCase();
       if (key === 'z' || (key === 'y' && event.ctrlKey)) undo(event, key === 'y' || event.shiftKey);

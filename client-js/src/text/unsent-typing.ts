@@ -23,7 +23,11 @@ interface Update {
 }
 
 /** The updates of a text, and its place and document at the last check. */
-interface Typing { updates: Update[]; place: LeafPlace; doc: Y.Doc }
+interface Typing {
+  updates: Update[];
+  place: LeafPlace;
+  doc: Y.Doc;
+}
 
 const watched = new WeakMap<Store, UnsentTyping>();
 
@@ -61,25 +65,41 @@ export class UnsentTyping {
 
   /** Lists a text as a write of its property. Without a `reason`, the state of the text explains it. */
   reportLost({ table, key, node, path }: LeafPlace, value: string, id: string, reason = this.reasonAt(path)): void {
-    this.internals.drafts.host.rejected.add({ changes: [['u', table.name, encodeKey(key), { [node.column]: value }]] }, reason, id);
+    this.internals.drafts.host.rejected.add(
+      { changes: [['u', table.name, encodeKey(key), { [node.column]: value }]] },
+      reason,
+      id,
+    );
   }
 
   private reasonAt(path: string): Rejection {
     const { cell, table } = textUndoOf(this.store).replica(path);
-    const [code, message] = table === undefined ? ['contract_changed', 'the contract no longer has this shared text']
-      : cell === undefined ? ['not_found', 'the row of this text does not exist']
-      : this.store.canWrite(path) ? ['conflict', 'the text was reset, or an edit of it was rejected']
-      : ['forbidden', 'you may not edit this text'];
+    const [code, message] =
+      table === undefined
+        ? ['contract_changed', 'the contract no longer has this shared text']
+        : cell === undefined
+          ? ['not_found', 'the row of this text does not exist']
+          : this.store.canWrite(path)
+            ? ['conflict', 'the text was reset, or an edit of it was rejected']
+            : ['forbidden', 'you may not edit this text'];
     return { code, message, errors: [] };
   }
 
   private check(): void {
-    const { status: { version, pending, connection }, rejected } = this.store;
+    const {
+      status: { version, pending, connection },
+      rejected,
+    } = this.store;
     if (connection === 'closed') return;
     // Without an answer or a commit, it was this user who removed any typing.
     const isRemote = version !== this.status.version || pending < this.status.pending;
     this.status = { version, pending };
-    const waiting = new Map(this.internals.pending().filter(({ undo }) => !undo).map(({ id, body }) => [idOf(id), body]));
+    const waiting = new Map(
+      this.internals
+        .pending()
+        .filter(({ undo }) => !undo)
+        .map(({ id, body }) => [idOf(id), body]),
+    );
     for (const { id, mutation } of rejected.list) if (!this.seenIds.has(id)) this.add(id, mutation);
     for (const [id, body] of waiting) if (!this.seenIds.has(id)) this.add(id, mutationOf(body));
     const rejectedIds = new Set(rejected.list.map(({ id }) => id));
@@ -89,7 +109,8 @@ export class UnsentTyping {
       this.trackReplica(typing, replica, isRemote);
       const isAnswered = typing.updates.every(({ id }) => !waiting.has(id));
       if (isAnswered) this.reportUnseen(typing, replica, rejectedIds);
-      for (const { id, state, isOnlyText } of typing.updates) if (state === 'listed' && isOnlyText && rejectedIds.has(id)) rejected.drop(id);
+      for (const { id, state, isOnlyText } of typing.updates)
+        if (state === 'listed' && isOnlyText && rejectedIds.has(id)) rejected.drop(id);
       typing.updates = typing.updates.filter(({ id, state }) => waiting.has(id) || state === 'unknown');
       if (isAnswered) this.texts.delete(path);
     }
@@ -119,14 +140,19 @@ export class UnsentTyping {
       for (const update of shown) update.state = 'listed';
     }
     typing.doc = doc;
-    for (const update of typing.updates) if (update.state === 'unknown' && applied.has(rowId(update))) update.state = 'shown';
+    for (const update of typing.updates)
+      if (update.state === 'unknown' && applied.has(rowId(update))) update.state = 'shown';
   }
 
   /** Of updates that were never seen in the text, only the inserted characters are known. They are appended. */
   private reportUnseen({ updates, place }: Typing, { value }: Replica, rejectedIds: ReadonlySet<string>): void {
     const { core, present } = this.internals.loaded;
-    const isStored = ([, table, key]: Operation): boolean => core.tables.has(table) && core.row(table, key) !== undefined;
-    const lost = updates.filter(({ id, state, insert, isOnlyText }) => state === 'unknown' && (rejectedIds.has(id) ? isOnlyText : isStored(present(insert))));
+    const isStored = ([, table, key]: Operation): boolean =>
+      core.tables.has(table) && core.row(table, key) !== undefined;
+    const lost = updates.filter(
+      ({ id, state, insert, isOnlyText }) =>
+        state === 'unknown' && (rejectedIds.has(id) ? isOnlyText : isStored(present(insert))),
+    );
     const letters = lost.map(({ insert }) => insertedText(insert[3]!.data as Uint8Array)).join('');
     if (letters === '') return;
     this.reportLost(place, value === '' ? letters : `${value}\n${letters}`, `letters ${rowId(lost.at(-1)!)}`);
@@ -139,5 +165,7 @@ function rowId({ insert }: Update): string {
 }
 
 function insertedText(update: Uint8Array): string {
-  return Y.decodeUpdate(update).structs.map((item) => (item instanceof Y.Item && item.content instanceof Y.ContentString ? item.content.str : '')).join('');
+  return Y.decodeUpdate(update)
+    .structs.map((item) => (item instanceof Y.Item && item.content instanceof Y.ContentString ? item.content.str : ''))
+    .join('');
 }

@@ -29,10 +29,12 @@ export function main(args: string[], print: (text: string) => void): void {
   const [command, ...contracts] = positionals;
   if (values.help || command === undefined) return print(HELP);
   if (command !== 'types') throw new UsageError(`there is no command '${command}'; try: sharelite types CONTRACT`);
-  if (contracts.length === 0) throw new UsageError('missing contract file, for example: sharelite types contracts/todo.schema.json');
+  if (contracts.length === 0)
+    throw new UsageError('missing contract file, for example: sharelite types contracts/todo.schema.json');
   const files = contracts.flatMap(contractFiles);
   if (values.output === undefined) return files.forEach((file) => print(generateTypes(file)));
-  if (files.length > 1 && values.output.endsWith('.ts')) throw new UsageError(`${values.output} is one file, and there are ${files.length} contracts; name a folder`);
+  if (files.length > 1 && values.output.endsWith('.ts'))
+    throw new UsageError(`${values.output} is one file, and there are ${files.length} contracts; name a folder`);
   for (const file of files) {
     const { output, changed } = writeTypes(file, values.output);
     print(`${output}: ${changed ? 'written' : 'is up to date'}\n`);
@@ -41,7 +43,11 @@ export function main(args: string[], print: (text: string) => void): void {
 
 function parseOptions(args: string[]): { values: { help?: boolean; output?: string }; positionals: string[] } {
   try {
-    return parseArgs({ args: args, allowPositionals: true, options: { output: { type: 'string', short: 'o' }, help: { type: 'boolean', short: 'h' } } });
+    return parseArgs({
+      args: args,
+      allowPositionals: true,
+      options: { output: { type: 'string', short: 'o' }, help: { type: 'boolean', short: 'h' } },
+    });
   } catch (error) {
     throw new UsageError((error as Error).message);
   }

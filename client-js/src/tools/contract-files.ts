@@ -5,7 +5,13 @@
 import { existsSync, readFileSync, readdirSync, realpathSync, statSync } from 'node:fs';
 import { basename, dirname, posix, relative, resolve, sep } from 'node:path';
 import { isObject } from '../capture/wire.js';
-import { SCHEMA_LIST_KEYWORDS, SCHEMA_MAP_KEYWORDS, SCHEMA_KEYWORDS, join, type Schema } from '../contract/contract-schema.js';
+import {
+  SCHEMA_LIST_KEYWORDS,
+  SCHEMA_MAP_KEYWORDS,
+  SCHEMA_KEYWORDS,
+  join,
+  type Schema,
+} from '../contract/contract-schema.js';
 
 export const SUFFIX = '.schema.json';
 
@@ -13,7 +19,11 @@ export const SUFFIX = '.schema.json';
 export class ContractFileError extends Error {
   override readonly name = 'ContractFileError';
 
-  constructor(readonly file: string, readonly pointer: string, reason: string) {
+  constructor(
+    readonly file: string,
+    readonly pointer: string,
+    reason: string,
+  ) {
     super(`${file}${pointer && `#${pointer}`}: ${reason}`);
   }
 }
@@ -68,7 +78,8 @@ class Bundle {
     } catch (error) {
       throw new ContractFileError(this.displayPath(path), '', `the file cannot be read: ${(error as Error).message}`);
     }
-    if (!isObject(value)) throw new ContractFileError(this.displayPath(path), '', 'a schema file must contain a JSON object');
+    if (!isObject(value))
+      throw new ContractFileError(this.displayPath(path), '', 'a schema file must contain a JSON object');
     this.bases.set(path, typeof value.$id === 'string' ? value.$id : '');
     return value;
   }
@@ -76,18 +87,26 @@ class Bundle {
   /** A copy in which every `$ref` refers to the bundled document. */
   private rewrite(schema: unknown, path: string, pointer: string, taken: Set<string>): unknown {
     if (!isObject(schema)) return schema;
-    const inner = (value: unknown, ...steps: string[]): unknown => this.rewrite(value, path, steps.reduce(join, pointer), taken);
-    return Object.fromEntries(Object.entries(schema).map(([name, value]) => {
-      if (name === '$ref' && typeof value === 'string') return [name, this.reference(value, path, join(pointer, name), taken)];
-      if (SCHEMA_KEYWORDS.has(name)) return [name, inner(value, name)];
-      if (SCHEMA_LIST_KEYWORDS.has(name) && Array.isArray(value)) return [name, value.map((item, at) => inner(item, name, String(at)))];
-      if (SCHEMA_MAP_KEYWORDS.has(name) && isObject(value)) return [name, Object.fromEntries(Object.entries(value).map(([key, item]) => [key, inner(item, name, key)]))];
-      return [name, value];
-    }));
+    const inner = (value: unknown, ...steps: string[]): unknown =>
+      this.rewrite(value, path, steps.reduce(join, pointer), taken);
+    return Object.fromEntries(
+      Object.entries(schema).map(([name, value]) => {
+        if (name === '$ref' && typeof value === 'string')
+          return [name, this.reference(value, path, join(pointer, name), taken)];
+        if (SCHEMA_KEYWORDS.has(name)) return [name, inner(value, name)];
+        if (SCHEMA_LIST_KEYWORDS.has(name) && Array.isArray(value))
+          return [name, value.map((item, at) => inner(item, name, String(at)))];
+        if (SCHEMA_MAP_KEYWORDS.has(name) && isObject(value))
+          return [name, Object.fromEntries(Object.entries(value).map(([key, item]) => [key, inner(item, name, key)]))];
+        return [name, value];
+      }),
+    );
   }
 
   private reference(ref: string, path: string, pointer: string, taken: Set<string>): string {
-    const [location, fragment] = ref.includes('#') ? [ref.slice(0, ref.indexOf('#')), ref.slice(ref.indexOf('#') + 1)] : [ref, ''];
+    const [location, fragment] = ref.includes('#')
+      ? [ref.slice(0, ref.indexOf('#')), ref.slice(ref.indexOf('#') + 1)]
+      : [ref, ''];
     const fail = (reason: string): never => {
       throw new ContractFileError(this.displayPath(path), pointer, reason);
     };
@@ -105,7 +124,8 @@ class Bundle {
     const uri = isFile ? undefined : absolute(location, this.bases.get(from)!);
     const byId = uri && this.filesById().get(uri);
     if (byId) return byId;
-    if (isAbsolute) fail(`'${ref}' is neither a file at or below this folder nor the \`$id\` of one; nothing is fetched`);
+    if (isAbsolute)
+      fail(`'${ref}' is neither a file at or below this folder nor the \`$id\` of one; nothing is fetched`);
     const target = isFile ? realPath(path) : path;
     if (!target.startsWith(this.folder + sep)) fail(`'${ref}' leads out of the folder of the contract`);
     if (!isFile) fail(`there is no file '${location}'`);
@@ -116,7 +136,9 @@ class Bundle {
   private filesById(): Map<string, string> {
     if (this.ids) return this.ids;
     this.ids = new Map();
-    const names = readdirSync(this.folder, { recursive: true, encoding: 'utf8' }).filter((name) => name.endsWith('.json'));
+    const names = readdirSync(this.folder, { recursive: true, encoding: 'utf8' }).filter((name) =>
+      name.endsWith('.json'),
+    );
     for (const path of names.map((name) => realPath(resolve(this.folder, name))).sort()) {
       const uri = path.startsWith(this.folder + sep) ? idOf(path) : undefined;
       if (uri && !this.ids.has(uri)) this.ids.set(uri, path);
@@ -152,7 +174,11 @@ function absolute(location: string, base: string): string | undefined {
   if (location.includes(':')) return location;
   if (scheme === undefined) return undefined;
   if (location.startsWith('//')) return scheme + location;
-  return scheme + host + posix.normalize(location.startsWith('/') ? location : `${path!.replace(/[^/]*$/, '') || '/'}${location}`);
+  return (
+    scheme +
+    host +
+    posix.normalize(location.startsWith('/') ? location : `${path!.replace(/[^/]*$/, '') || '/'}${location}`)
+  );
 }
 
 function percentEncode(letter: string): string {

@@ -16,7 +16,10 @@ export interface DevServerOptions {
   contracts: string;
 }
 
-interface RunningServer { python: string; url: string }
+interface RunningServer {
+  python: string;
+  url: string;
+}
 
 const FOLDER = '.sharelite';
 const LOOPBACK: CommonServerOptions['host'][] = [undefined, false, 'localhost', '127.0.0.1', '::1'];
@@ -33,14 +36,25 @@ export function shareliteServer(options: DevServerOptions): Plugin {
     // Vitest reads the same configuration.
     apply: (_, { command, mode }) => command === 'serve' && mode !== 'test',
     config: () => ({ server: { watch: { ignored: [`**/${FOLDER}/**`] } } }),
-    configureServer: async (vite) => pushOnChange(vite, resolve(vite.config.root, options.contracts), await connect(vite, vite.config.server, options)),
+    configureServer: async (vite) =>
+      pushOnChange(
+        vite,
+        resolve(vite.config.root, options.contracts),
+        await connect(vite, vite.config.server, options),
+      ),
     configurePreviewServer: async (vite) => void (await connect(vite, vite.config.preview, options)),
   };
 }
 
-async function connect({ config: { root, logger } }: ViteDevServer | PreviewServer, http: CommonServerOptions, options: DevServerOptions): Promise<RunningServer> {
+async function connect(
+  { config: { root, logger } }: ViteDevServer | PreviewServer,
+  http: CommonServerOptions,
+  options: DevServerOptions,
+): Promise<RunningServer> {
   if (!LOOPBACK.includes(http.host))
-    throw new Error('shareliteServer has no authentication, so Vite must not accept remote connections. Remove --host, or replace the plugin with `sharelite serve --keys`.');
+    throw new Error(
+      'shareliteServer has no authentication, so Vite must not accept remote connections. Remove --host, or replace the plugin with `sharelite serve --keys`.',
+    );
   const server = running.get(root) ?? (await start(root, options, logger));
   running.set(root, server);
   http.proxy = { ...http.proxy, '/v1/': { target: server.url, ws: true } };
@@ -50,12 +64,26 @@ async function connect({ config: { root, logger } }: ViteDevServer | PreviewServ
 
 function start(root: string, { wheel, contracts }: DevServerOptions, logger: Logger): Promise<RunningServer> {
   const python = installServer(resolve(root, wheel), resolve(root, FOLDER, 'venv'), logger.info);
-  const args = ['-m', 'sharelite', 'serve', `${FOLDER}/data`, '--contracts', contracts, '--port', '0', '--log', 'rich', '--log-level', 'WARNING'];
+  const args = [
+    '-m',
+    'sharelite',
+    'serve',
+    `${FOLDER}/data`,
+    '--contracts',
+    contracts,
+    '--port',
+    '0',
+    '--log',
+    'rich',
+    '--log-level',
+    'WARNING',
+  ];
   const child = spawn(python, args, { cwd: root, stdio: ['ignore', 'ignore', 'pipe'] });
   process.once('exit', () => child.kill());
   return new Promise((ready, failed) => {
     child.on('error', failed).on('close', (status) => {
-      if (!running.delete(root)) failed(new Error('The Sharelite server did not start. Fix the error above, then start again.'));
+      if (!running.delete(root))
+        failed(new Error('The Sharelite server did not start. Fix the error above, then start again.'));
       else if (status !== 0) logger.error('The Sharelite server has stopped. Restart Vite to start it again.');
     });
     createInterface(child.stderr).on('line', (line) => {
@@ -69,16 +97,25 @@ function start(root: string, { wheel, contracts }: DevServerOptions, logger: Log
 }
 
 /** A push that would lose values changes nothing. Its plan appears in the terminal and in the page. */
-function pushOnChange({ watcher, ws, config: { logger } }: ViteDevServer, folder: string, { python, url }: RunningServer): void {
+function pushOnChange(
+  { watcher, ws, config: { logger } }: ViteDevServer,
+  folder: string,
+  { python, url }: RunningServer,
+): void {
   const push = async (): Promise<void> => {
     try {
       // All of them, because contracts can refer to the changed file.
       for (const file of contractFiles(folder))
-        logger.info((await promisify(execFile)(python, ['-m', 'sharelite', 'contract', '--url', url, 'push', file])).stdout.trim());
+        logger.info(
+          (
+            await promisify(execFile)(python, ['-m', 'sharelite', 'contract', '--url', url, 'push', file])
+          ).stdout.trim(),
+        );
     } catch (error) {
       const { stdout = '', stderr = '' } = error as { stdout?: string; stderr?: string };
       // The plan ends with a command, and `sharelite` is not on the user's PATH.
-      const message = (stdout + stderr).replace(/^ {2}(?=sharelite contract)/m, () => `  ${python} -m `) || String(error);
+      const message =
+        (stdout + stderr).replace(/^ {2}(?=sharelite contract)/m, () => `  ${python} -m `) || String(error);
       logger.error(message);
       ws.send({ type: 'error', err: { message, stack: '', plugin: 'sharelite-server' } });
     }

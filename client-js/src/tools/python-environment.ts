@@ -18,7 +18,17 @@ export function installServer(wheel: string, folder: string, log: (text: string)
     run('uv', 'pip', 'install', '--quiet', '--python', python, '--reinstall-package', 'sharelite', wheel);
   } else {
     if (!succeeds(python, '-m', 'pip', '--version')) run(systemPython(), '-m', 'venv', folder);
-    run(python, '-m', 'pip', 'install', '--quiet', '--disable-pip-version-check', '--no-compile', '--force-reinstall', wheel);
+    run(
+      python,
+      '-m',
+      'pip',
+      'install',
+      '--quiet',
+      '--disable-pip-version-check',
+      '--no-compile',
+      '--force-reinstall',
+      wheel,
+    );
   }
   writeFileSync(stamp, hash);
   return python;
@@ -26,7 +36,10 @@ export function installServer(wheel: string, folder: string, log: (text: string)
 
 function systemPython(): string {
   const found = PYTHONS.find((name) => succeeds(name, '-c', 'import sys; sys.exit(sys.version_info < (3, 11))'));
-  if (found === undefined) throw new Error('The Sharelite server needs Python 3.11 or later. Install Python or uv (https://docs.astral.sh/uv), then start again.');
+  if (found === undefined)
+    throw new Error(
+      'The Sharelite server needs Python 3.11 or later. Install Python or uv (https://docs.astral.sh/uv), then start again.',
+    );
   return found;
 }
 
@@ -36,5 +49,7 @@ function succeeds(command: string, ...args: string[]): boolean {
 
 function run(command: string, ...args: string[]): void {
   if (spawnSync(command, args, { stdio: 'inherit' }).status !== 0)
-    throw new Error(`The Sharelite server was not installed: \`${command} ${args.join(' ')}\` failed. Fix the error above, then start again.`);
+    throw new Error(
+      `The Sharelite server was not installed: \`${command} ${args.join(' ')}\` failed. Fix the error above, then start again.`,
+    );
 }

@@ -9,7 +9,13 @@ import { Document, sqlOf, propertiesOf, type Schema } from '../contract/contract
 import { sha256 } from '../core/sha256.js';
 
 const IDENTIFIER = /^[A-Za-z_$][\p{L}\p{N}_$]*$/u;
-const SCALARS: Record<string, string> = { string: 'string', integer: 'number', number: 'number', boolean: 'boolean', null: 'null' };
+const SCALARS: Record<string, string> = {
+  string: 'string',
+  integer: 'number',
+  number: 'number',
+  boolean: 'boolean',
+  null: 'null',
+};
 const MAX_DEPTH = 8;
 
 /**
@@ -27,7 +33,10 @@ class Writer {
   private readonly inputs = new Map<string, string>();
   private readonly document: Document;
 
-  constructor(private readonly contract: Contract, private readonly name: string) {
+  constructor(
+    private readonly contract: Contract,
+    private readonly name: string,
+  ) {
     this.document = new Document(contract.document);
     for (const table of contract.tables.keys()) this.names.set(table, this.uniqueName(table));
     for (const table of contract.tables.keys()) this.inputs.set(table, this.uniqueName(`New ${table}`));
@@ -42,10 +51,12 @@ class Writer {
     yield '';
     yield '/** The whole project. */';
     yield 'export interface Project {';
-    for (const table of top) yield `  ${property(table.name)}: ${this.names.get(table.name)}${table.singleton ? '' : '[]'};`;
+    for (const table of top)
+      yield `  ${property(table.name)}: ${this.names.get(table.name)}${table.singleton ? '' : '[]'};`;
     yield '  /** What can be written. Only for the type checker. */';
     yield "  '~input'?: {";
-    for (const table of top) yield `    ${property(table.name)}?: ${this.inputs.get(table.name)}${table.singleton ? '' : '[]'} | null;`;
+    for (const table of top)
+      yield `    ${property(table.name)}?: ${this.inputs.get(table.name)}${table.singleton ? '' : '[]'} | null;`;
     yield '  };';
     yield '}';
   }
@@ -69,7 +80,9 @@ class Writer {
 
   private uniqueName(name: string): string {
     const words = name.match(/[\p{L}\p{N}]+/gu) ?? ['Part'];
-    let pascal = words.map((word) => [...word].map((letter, at) => (at === 0 ? letter.toUpperCase() : letter)).join('')).join('');
+    let pascal = words
+      .map((word) => [...word].map((letter, at) => (at === 0 ? letter.toUpperCase() : letter)).join(''))
+      .join('');
     if (!IDENTIFIER.test(pascal) || pascal === 'Project') pascal = `Part${pascal}`;
     const taken = new Set([...this.names.values(), ...this.inputs.values()]);
     let free = pascal;
@@ -113,7 +126,8 @@ class Writer {
 
   /** NULL is read as null only if the property is required; otherwise, the property is missing. */
   private leaf({ schema, nullable, required }: Leaf, withNull = required): string {
-    const shown = nullable && !withNull ? { ...schema, type: kindsOf(schema).filter((kind) => kind !== 'null') } : schema;
+    const shown =
+      nullable && !withNull ? { ...schema, type: kindsOf(schema).filter((kind) => kind !== 'null') } : schema;
     return this.type(shown, 0);
   }
 
@@ -122,9 +136,11 @@ class Writer {
     const found = this.document.follow(schema as Schema | boolean, '').schema;
     if (depth > MAX_DEPTH) return 'unknown';
     if (sqlOf(found).any) return 'string | number | bigint | Uint8Array';
-    if ('const' in found || 'enum' in found) return ((found.enum as unknown[] | undefined) ?? [found.const]).map(canonical).join(' | ');
+    if ('const' in found || 'enum' in found)
+      return ((found.enum as unknown[] | undefined) ?? [found.const]).map(canonical).join(' | ');
     for (const keyword of ['oneOf', 'anyOf'])
-      if (!('type' in found) && Array.isArray(found[keyword])) return union(found[keyword].map((one) => this.type(one, depth + 1)));
+      if (!('type' in found) && Array.isArray(found[keyword]))
+        return union(found[keyword].map((one) => this.type(one, depth + 1)));
     return union(kindsOf(found).map((kind) => this.kind(kind, found, depth))) || 'unknown';
   }
 
@@ -145,9 +161,12 @@ class Writer {
 
   private object(schema: Schema, depth: number): string {
     const required = new Set((schema.required ?? []) as string[]);
-    const members = propertiesOf(schema).map(([name, inner]) => `${property(name)}${required.has(name) ? '' : '?'}: ${this.type(inner, depth + 1)}`);
+    const members = propertiesOf(schema).map(
+      ([name, inner]) => `${property(name)}${required.has(name) ? '' : '?'}: ${this.type(inner, depth + 1)}`,
+    );
     const additional = schema.additionalProperties ?? true;
-    if (members.length === 0) return `{ [property: string]: ${isObject(additional) ? this.type(additional, depth + 1) : 'unknown'} }`;
+    if (members.length === 0)
+      return `{ [property: string]: ${isObject(additional) ? this.type(additional, depth + 1) : 'unknown'} }`;
     if (additional !== false || 'patternProperties' in schema) members.push('[property: string]: unknown');
     return `{ ${members.join('; ')} }`;
   }
@@ -155,7 +174,8 @@ class Writer {
 
 /** Whether a new row is invalid without it. */
 function isRequired(table: Table, node: Node): boolean {
-  if (node.kind === 'leaf') return (node.required && node.default === undefined && !node.nullable) || table.own.includes(node.column);
+  if (node.kind === 'leaf')
+    return (node.required && node.default === undefined && !node.nullable) || table.own.includes(node.column);
   if (node.kind === 'list') return node.table.minimum > 0;
   return !node.sparse && [...node.properties.values()].some((inner) => isRequired(table, inner));
 }

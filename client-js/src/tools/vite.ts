@@ -31,12 +31,19 @@ export function shareliteTypes({ contracts, output }: TypesOptions): Plugin {
     configResolved: (config) => void (root = config.root),
     /** An invalid contract stops a build. A running development server reports it and continues. */
     buildStart: write,
-    configureServer: (server) => watchContracts(server, sources, [contracts].flat().map((paths) => resolve(root, paths)), write),
+    configureServer: (server) =>
+      watchContracts(
+        server,
+        sources,
+        [contracts].flat().map((paths) => resolve(root, paths)),
+        write,
+      ),
   };
 }
 
 function watchContracts(server: ViteDevServer, sources: ReadonlySet<string>, paths: string[], write: () => void): void {
-  const isSource = (path: string): boolean => sources.has(path) || paths.some((one) => path === one || path.startsWith(`${one}/`));
+  const isSource = (path: string): boolean =>
+    sources.has(path) || paths.some((one) => path === one || path.startsWith(`${one}/`));
   const changed = (path: string): void => {
     if (!isSource(resolve(path))) return;
     try {

@@ -16,7 +16,10 @@ export interface WrittenTypes {
 export function contractFiles(path: string): string[] {
   if (!existsSync(path)) throw new Error(`${path}: there is no such file or folder`);
   if (!statSync(path).isDirectory()) return [path];
-  const found = readdirSync(path).filter((name) => name.endsWith(SUFFIX)).sort().map((name) => join(path, name));
+  const found = readdirSync(path)
+    .filter((name) => name.endsWith(SUFFIX))
+    .sort()
+    .map((name) => join(path, name));
   if (found.length === 0) throw new Error(`${path}: there is no file named *${SUFFIX} in it`);
   return found;
 }

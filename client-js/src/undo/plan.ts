@@ -22,7 +22,11 @@ import { RowRules } from '../validate/row-validator.js';
  */
 export type Reason = 'changed' | 'not_found' | 'exists' | 'referenced' | 'unknown' | 'rejected';
 
-export interface SkippedChange { change: Change; reason: Reason; message?: string }
+export interface SkippedChange {
+  change: Change;
+  reason: Reason;
+  message?: string;
+}
 
 export interface UndoPlan {
   operations: Operation[];
@@ -63,7 +67,12 @@ export function withoutInvalid(contract: Contract, change: Change, skipped: Skip
     const [error] = leaf ? rules.cell(leaf, cell instanceof Real ? cell.value : cell) : [];
     const part: Change = ['u', name, key, pick(restored, [column]), row()];
     if (!table.types.has(column)) skipped.push({ change: part, reason: 'unknown' });
-    else if (error) skipped.push({ change: part, reason: 'rejected', message: `${String(cell instanceof Real ? cell.value : cell)}: ${error.message}` });
+    else if (error)
+      skipped.push({
+        change: part,
+        reason: 'rejected',
+        message: `${String(cell instanceof Real ? cell.value : cell)}: ${error.message}`,
+      });
     return table.types.has(column) && !error;
   });
   return op === 'i' ? [op, name, key, row(valid)] : [op, name, key, row(valid), change[4]];
@@ -74,10 +83,20 @@ export function withStoredLists(contract: Contract, rows: ConfirmedRows, change:
   if (change[0] !== 'u') return change;
   const [op, name, key, restored, written] = change;
   const table = contract.tables.get(name);
-  const lists = table?.key.length === key.length ? table.root.leaves.filter(({ retyped, form }) => retyped && form === 'json') : [];
+  const lists =
+    table?.key.length === key.length ? table.root.leaves.filter(({ retyped, form }) => retyped && form === 'json') : [];
   const unquoted = (cell: unknown): string => String(cell).replace(/^\["([^",]*)"\]$/, '[$1]');
   const stored = lists.map(({ column }) => [column, rows.row(name, key)?.[column] ?? null] as const);
-  return [op, name, key, restored, row([...Object.entries(written), ...stored.filter(([column, cell]) => unquoted(cell) === unquoted(written[column]))])];
+  return [
+    op,
+    name,
+    key,
+    restored,
+    row([
+      ...Object.entries(written),
+      ...stored.filter(([column, cell]) => unquoted(cell) === unquoted(written[column])),
+    ]),
+  ];
 }
 
 /** `excluded`: rows (by `idOf`) to leave unchanged. */
@@ -87,7 +106,8 @@ export function plan(changes: readonly Change[], rows: ConfirmedRows, excluded: 
   const updated = new Map<string, Row>();
   for (const change of changes) {
     if (excluded.has(idOf(change))) result.skipped.push({ change, reason: 'rejected' });
-    else if (rows.tables.get(change[1])?.key.length !== change[2].length) result.skipped.push({ change, reason: 'unknown' });
+    else if (rows.tables.get(change[1])?.key.length !== change[2].length)
+      result.skipped.push({ change, reason: 'unknown' });
     else if (change[0] === 'u') updated.set(idOf(change), planUpdate(result, rows, change));
     else if (change[0] === 'i') planInsert(result, rows, change);
     else if (!isTextUpdate(change[1])) planDelete(result, rows, change, deleted, updated);
@@ -105,11 +125,17 @@ function planUpdate(result: UndoPlan, rows: ConfirmedRows, change: Extract<Chang
   const [, table, key, restored, written] = change;
   const current = rows.row(table, key);
   const skip = (columns: string[], reason: Reason): void => {
-    if (columns.length > 0) result.skipped.push({ change: ['u', table, key, pick(restored, columns), pick(written, columns)], reason });
+    if (columns.length > 0)
+      result.skipped.push({ change: ['u', table, key, pick(restored, columns), pick(written, columns)], reason });
   };
   const columns = Object.keys(restored);
-  const unchanged = columns.filter((column) => current !== undefined && sameCell(current[column] ?? null, written[column] ?? null));
-  skip(columns.filter((column) => !unchanged.includes(column)), current === undefined ? 'not_found' : 'changed');
+  const unchanged = columns.filter(
+    (column) => current !== undefined && sameCell(current[column] ?? null, written[column] ?? null),
+  );
+  skip(
+    columns.filter((column) => !unchanged.includes(column)),
+    current === undefined ? 'not_found' : 'changed',
+  );
   if (unchanged.length > 0) {
     result.operations.push(['u', table, key, pick(restored, unchanged)]);
     result.expect.push(expectValues(table, key, pick(written, unchanged)));
@@ -127,17 +153,28 @@ function planInsert(result: UndoPlan, rows: ConfirmedRows, change: Extract<Chang
  * An inserted row is deleted only if it has not changed since and no rows of other users refer to it. `updated`: the
  * values that are written before.
  */
-function planDelete(result: UndoPlan, rows: ConfirmedRows, change: Extract<Change, ['d', ...unknown[]]>, deleted: Set<string>, updated: ReadonlyMap<string, Row>): void {
+function planDelete(
+  result: UndoPlan,
+  rows: ConfirmedRows,
+  change: Extract<Change, ['d', ...unknown[]]>,
+  deleted: Set<string>,
+  updated: ReadonlyMap<string, Row>,
+): void {
   const [, table, key, , written] = change;
   const current = rows.row(table, key);
   if (current === undefined) return void result.skipped.push({ change, reason: 'not_found' });
   const { types } = rows.tables.get(table)!;
-  const columns = [...new Set([...Object.keys(current), ...Object.keys(written)])].filter((column) => types.has(column));
+  const columns = [...new Set([...Object.keys(current), ...Object.keys(written)])].filter((column) =>
+    types.has(column),
+  );
   const unchanged = columns.every((column) => sameCell(current[column] ?? null, written[column] ?? null));
-  const isReferenced = (): boolean => referrers(rows, table, key, current).some(([name, own, reference]) => {
-    const id = idOf(['d', name, own]);
-    return !isTextUpdate(name) && !deleted.has(id) && !reference.some((column) => updated.get(id)?.[column] !== undefined);
-  });
+  const isReferenced = (): boolean =>
+    referrers(rows, table, key, current).some(([name, own, reference]) => {
+      const id = idOf(['d', name, own]);
+      return (
+        !isTextUpdate(name) && !deleted.has(id) && !reference.some((column) => updated.get(id)?.[column] !== undefined)
+      );
+    });
   if (!unchanged || isReferenced()) {
     deleted.delete(idOf(change));
     return void result.skipped.push({ change, reason: unchanged ? 'referenced' : 'changed' });
@@ -150,17 +187,29 @@ function planDelete(result: UndoPlan, rows: ConfirmedRows, change: Extract<Chang
  * The rows that refer to this row or to rows of its nested lists. Deleting it would change or delete them, or fail
  * because of them.
  */
-function referrers({ db, tables, references }: ConfirmedRows, table: string, key: Key, row: Row): [table: string, key: Key, columns: string[]][] {
+function referrers(
+  { db, tables, references }: ConfirmedRows,
+  table: string,
+  key: Key,
+  row: Row,
+): [table: string, key: Key, columns: string[]][] {
   return (references.incoming.get(table) ?? []).flatMap((reference) => {
     const values = references.valuesBefore(table, key, row, reference.targetColumns);
     const where = allEqual(reference.columns);
     const keys = tables.get(reference.table)!.key.map(quoted).join(',');
-    return db.all(`SELECT ${keys} FROM main.${quoted(reference.table)} WHERE ${where}`, values).map((found): [string, Key, string[]] => [reference.table, found, reference.columns]);
+    return db
+      .all(`SELECT ${keys} FROM main.${quoted(reference.table)} WHERE ${where}`, values)
+      .map((found): [string, Key, string[]] => [reference.table, found, reference.columns]);
   });
 }
 
 /** Columns that are NULL must still be NULL, too. Without pending mutations, the shorter `since` says the same. */
-function expectUnchanged({ tables, version, pending }: ConfirmedRows, table: string, key: Key, written: Row): Expectation {
+function expectUnchanged(
+  { tables, version, pending }: ConfirmedRows,
+  table: string,
+  key: Key,
+  written: Row,
+): Expectation {
   if (pending.length === 0) return { kind: 'since', table, key, version };
   return expectValues(table, key, pick(written, properties(tables.get(table)!)));
 }

@@ -91,8 +91,12 @@ type Update = Extract<Change, ['u', ...unknown[]]>;
 
 function passOldValues([, table, key, now, old]: Update, later: StepMutation[]): void {
   for (const column of Object.keys(now)) {
-    const next = later.flatMap((write) => write.changes).find((change): change is Update =>
-      change[0] === 'u' && change[1] === table && keyText(change[2]) === keyText(key) && column in change[3]);
+    const next = later
+      .flatMap((write) => write.changes)
+      .find(
+        (change): change is Update =>
+          change[0] === 'u' && change[1] === table && keyText(change[2]) === keyText(key) && column in change[3],
+      );
     if (next !== undefined) next[4][column] = old[column] ?? null;
   }
 }

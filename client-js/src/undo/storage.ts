@@ -10,7 +10,10 @@ const MAX_LENGTH = 500_000;
 
 type Project = Pick<LoadedProject, 'core' | 'contract'>;
 
-export interface Stacks { undos: Step[]; redos: Step[] }
+export interface Stacks {
+  undos: Step[];
+  redos: Step[];
+}
 
 export function encode({ undos, redos }: Stacks, project: Project): string {
   const [undoTexts, size] = encodeNewest(undos, MAX_LENGTH, project);
@@ -24,10 +27,18 @@ export function decode(text: string, contract: Contract): Stacks {
   return { undos: undos.map(read), redos: redos.map(read) };
 }
 
-interface StoredStep { tag?: string; at: number; writes: { id?: MutationId; changes: unknown[] }[] }
+interface StoredStep {
+  tag?: string;
+  at: number;
+  writes: { id?: MutationId; changes: unknown[] }[];
+}
 
 function decodeStep({ tag, at, writes }: StoredStep, contract: Contract | undefined): Step {
-  return { ...(tag === undefined ? {} : { tag }), at, writes: writes.map(({ id, changes }) => ({ id, contract, changes: changes.map(decodeChange) })) };
+  return {
+    ...(tag === undefined ? {} : { tag }),
+    at,
+    writes: writes.map(({ id, changes }) => ({ id, contract, changes: changes.map(decodeChange) })),
+  };
 }
 
 function encodeNewest(steps: readonly Step[], maxLength: number, project: Project): [texts: string[], size: number] {
@@ -46,8 +57,13 @@ function encodeNewest(steps: readonly Step[], maxLength: number, project: Projec
 /** The writes are combined into one when all are answered. Until then, the answers may still change them. */
 function encodeStep(step: Step, { core, contract }: Project, pending: ReadonlySet<string>): string {
   const isPending = step.writes.some(({ id }) => pending.has(String(id)));
-  const writes = (isPending ? step.writes : [{ id: undefined, contract, changes: changesOf(step, contract) }]).map((write) => ({
-    id: write.id, changes: translateWrite(write, contract).map((change) => encodeChange(change, core.tables.get(change[1])?.types ?? new Map())),
-  }));
+  const writes = (isPending ? step.writes : [{ id: undefined, contract, changes: changesOf(step, contract) }]).map(
+    (write) => ({
+      id: write.id,
+      changes: translateWrite(write, contract).map((change) =>
+        encodeChange(change, core.tables.get(change[1])?.types ?? new Map()),
+      ),
+    }),
+  );
   return JSON.stringify({ tag: step.tag, at: step.at, writes });
 }

@@ -71,7 +71,12 @@ class UndoHistory implements UndoManager {
       internals.onRestored((commit) => void (this.restored = commit)),
       store.on('rejected', (outcome) => this.onRejected(outcome)),
       store.on('contract', () => this.schedulePersist()),
-      ...(channel ? [channel.listen(TOPIC, (message) => this.receive(message as UndoMessage)), on('visibilitychange')(() => this.persistThrottle.now())] : []),
+      ...(channel
+        ? [
+            channel.listen(TOPIC, (message) => this.receive(message as UndoMessage)),
+            on('visibilitychange')(() => this.persistThrottle.now()),
+          ]
+        : []),
     ];
     this.broadcast({ type: 'ask' });
   }
@@ -106,16 +111,18 @@ class UndoHistory implements UndoManager {
   }
 
   adopt(version: number): Promise<boolean> {
-    return new Promise((resolve) => this.internals.since(version, () => {
-      const commit = this.restored?.v === version ? this.restored : undefined;
-      if (commit?.id !== undefined) {
-        this.stopCapturing();
-        this.record({ id: commit.id, origin: 'local', tag: commit.tag ?? commit.kind, changes: net(commit.changes) });
-        this.stopCapturing();
-        this.broadcastSteps();
-      }
-      resolve(commit?.id !== undefined);
-    }));
+    return new Promise((resolve) =>
+      this.internals.since(version, () => {
+        const commit = this.restored?.v === version ? this.restored : undefined;
+        if (commit?.id !== undefined) {
+          this.stopCapturing();
+          this.record({ id: commit.id, origin: 'local', tag: commit.tag ?? commit.kind, changes: net(commit.changes) });
+          this.stopCapturing();
+          this.broadcastSteps();
+        }
+        resolve(commit?.id !== undefined);
+      }),
+    );
   }
 
   group(): () => void {
@@ -153,7 +160,12 @@ class UndoHistory implements UndoManager {
     this[from] = this[from].filter((one) => one !== step);
     this.isCapturing = false;
     const { id, changes } = this[to].at(-1)?.writes[0] ?? {};
-    this.broadcast({ type: 'moved', from, to, ...(undone.done ? { write: { id: id!, changes: this.encode(changes!) } } : {}) });
+    this.broadcast({
+      type: 'moved',
+      from,
+      to,
+      ...(undone.done ? { write: { id: id!, changes: this.encode(changes!) } } : {}),
+    });
     this.notify();
     return undone;
   }
@@ -166,7 +178,9 @@ class UndoHistory implements UndoManager {
     const { contract, core } = this.internals.loaded;
     const isCurrent = step.writes.every((write) => write.contract?.hash === contract.hash);
     const invalid: SkippedChange[] = [];
-    const reversed = reverse(step, contract).map((change) => (isCurrent ? change : withoutInvalid(contract, withStoredLists(contract, core, change), invalid)));
+    const reversed = reverse(step, contract).map((change) =>
+      isCurrent ? change : withoutInvalid(contract, withStoredLists(contract, core, change), invalid),
+    );
     const changes = textUndos.get(this.store)?.adapt(reversed) ?? reversed;
     const excluded = new Map<string, string>();
     for (;;) {
@@ -180,7 +194,10 @@ class UndoHistory implements UndoManager {
         });
         if (mutated !== undefined) this[to].splice(at, 0, this.inverseStep(step, mutated.sent.id, mutated.changes));
         return {
-          done: mutated !== undefined, paths: this.paths(mutated?.changes ?? []), skipped: this.describeSkipped([...invalid, ...planned.skipped], excluded), ...tagged(step),
+          done: mutated !== undefined,
+          paths: this.paths(mutated?.changes ?? []),
+          skipped: this.describeSkipped([...invalid, ...planned.skipped], excluded),
+          ...tagged(step),
           ...(mutated === undefined ? {} : { sent: mutated.sent }),
         };
       } catch (error) {
@@ -190,7 +207,12 @@ class UndoHistory implements UndoManager {
   }
 
   private inverseStep(original: Step, id: MutationId, changes: Change[]): Step {
-    return { ...tagged(original), at: this.internals.timers.elapsed(), writes: [{ id, changes, contract: this.internals.loaded.contract }], reverses: original };
+    return {
+      ...tagged(original),
+      at: this.internals.timers.elapsed(),
+      writes: [{ id, changes, contract: this.internals.loaded.contract }],
+      reverses: original,
+    };
   }
 
   private onLocalWrite(written: AddedMutation): void {
@@ -204,13 +226,22 @@ class UndoHistory implements UndoManager {
     if (message.type === 'ask') return void (this.canUndo || this.canRedo ? this.broadcastSteps() : undefined);
     if (message.type === 'written') {
       const { id, tag } = message;
-      return this.record({ id, origin: 'local', changes: message.changes.map(decodeChange), ...(tag === undefined ? {} : { tag }) });
+      return this.record({
+        id,
+        origin: 'local',
+        changes: message.changes.map(decodeChange),
+        ...(tag === undefined ? {} : { tag }),
+      });
     }
     if (message.type === 'steps') this.replace(message.text);
     if (message.type === 'moved') {
       const step = this[message.from].at(-1);
       this[message.from] = this[message.from].slice(0, -1);
-      if (step && message.write) this[message.to] = [...this[message.to], this.inverseStep(step, message.write.id, message.write.changes.map(decodeChange))];
+      if (step && message.write)
+        this[message.to] = [
+          ...this[message.to],
+          this.inverseStep(step, message.write.id, message.write.changes.map(decodeChange)),
+        ];
     }
     this.isCapturing = false;
     this.notify();
@@ -251,7 +282,10 @@ class UndoHistory implements UndoManager {
     if (changes.length === 0) return;
     const now = this.internals.timers.elapsed();
     const write = { id, changes, contract: this.internals.loaded.contract };
-    const openStep = this.grouping === undefined ? this.stepToExtend(tag, now) : this.undos.find((step) => step === this.grouping!.step);
+    const openStep =
+      this.grouping === undefined
+        ? this.stepToExtend(tag, now)
+        : this.undos.find((step) => step === this.grouping!.step);
     this.redos = [];
     if (openStep !== undefined) {
       openStep.writes.push(write);
@@ -268,14 +302,19 @@ class UndoHistory implements UndoManager {
   /** The newest step, if a write with this tag belongs to it. */
   private stepToExtend(tag: string | undefined, now: number): Step | undefined {
     const last = this.undos.at(-1);
-    const follows = this.isCapturing && tag !== undefined && last?.tag === tag && now - last.at <= (this.options.captureTimeout ?? CAPTURE_TIMEOUT);
+    const follows =
+      this.isCapturing &&
+      tag !== undefined &&
+      last?.tag === tag &&
+      now - last.at <= (this.options.captureTimeout ?? CAPTURE_TIMEOUT);
     return follows ? last : undefined;
   }
 
   /** The changes of a server function are known only when its commit arrives. They form a normal step. */
   private onCommit({ id, kind, changes, tag }: ServerCommit): void {
     if (id === undefined) return;
-    if (kind === 'call') this.record({ id, origin: 'local', changes: net(changes), ...(tag === undefined ? {} : { tag }) });
+    if (kind === 'call')
+      this.record({ id, origin: 'local', changes: net(changes), ...(tag === undefined ? {} : { tag }) });
     else {
       confirm([...this.undos, ...this.redos], id, changes, this.internals.loaded.contract);
       this.schedulePersist();
@@ -283,8 +322,13 @@ class UndoHistory implements UndoManager {
   }
 
   private onRejected({ id, rejection }: RejectedOutcome): void {
-    for (const [side, other] of [['undos', 'redos'], ['redos', 'undos']] as const) {
-      const step = this[side].find((one) => one.reverses !== undefined && one.writes.some((write) => isSameId(write.id, id)));
+    for (const [side, other] of [
+      ['undos', 'redos'],
+      ['redos', 'undos'],
+    ] as const) {
+      const step = this[side].find(
+        (one) => one.reverses !== undefined && one.writes.some((write) => isSameId(write.id, id)),
+      );
       if (step === undefined) continue;
       this.onUndoRejected(step, step.reverses!, side, other, rejection.code);
       return this.broadcastSteps();
@@ -306,7 +350,14 @@ class UndoHistory implements UndoManager {
     this.retries.set(original, tries);
     if (code !== 'conflict' || tries > MAX_RETRIES) {
       this[other] = [...this[other], original];
-      return this.notify(this.describeSkipped(reverse(original, this.internals.loaded.contract).map((change): SkippedChange => ({ change, reason: 'rejected' })), new Map()));
+      return this.notify(
+        this.describeSkipped(
+          reverse(original, this.internals.loaded.contract).map(
+            (change): SkippedChange => ({ change, reason: 'rejected' }),
+          ),
+          new Map(),
+        ),
+      );
     }
     const { skipped } = this.revertStep(original, side, at);
     this.notify(skipped);
@@ -315,7 +366,9 @@ class UndoHistory implements UndoManager {
   private describeSkipped(skipped: readonly SkippedChange[], excluded: ReadonlyMap<string, string>): SkippedPath[] {
     return skipped.flatMap(({ change, reason, message = excluded.get(idOf(change)) }) => {
       const paths = this.paths([change]);
-      return (paths.length > 0 ? paths : [change[1]]).map((path): SkippedPath => ({ path, reason, ...(message === undefined ? {} : { message }) }));
+      return (paths.length > 0 ? paths : [change[1]]).map(
+        (path): SkippedPath => ({ path, reason, ...(message === undefined ? {} : { message }) }),
+      );
     });
   }
 
@@ -337,7 +390,10 @@ function tagged({ tag }: Step): { tag?: string } {
 function exclude(error: unknown, { operations }: UndoPlan, excluded: Map<string, string>): boolean {
   if (!(error instanceof StoreError) || error.errors.length === 0 || operations.length === 0) return false;
   const isNamed = (operation: UndoPlan['operations'][number]): boolean =>
-    error.errors.some(({ table, key }) => table === operation[1] && (key ?? []).every((part, at) => String(part) === String(operation[2][at])));
+    error.errors.some(
+      ({ table, key }) =>
+        table === operation[1] && (key ?? []).every((part, at) => String(part) === String(operation[2][at])),
+    );
   const named = operations.filter(isNamed);
   for (const operation of named.length > 0 ? named : operations) excluded.set(idOf(operation), error.message);
   return true;

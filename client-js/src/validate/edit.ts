@@ -9,7 +9,12 @@ import { StoreError } from '../errors.js';
 import { readRow, type RowSource } from '../paths/read-tree.js';
 import { RowRules, type WrittenColumns } from './row-validator.js';
 
-interface Row { table: Table; key: Key; columns: WrittenColumns; exists: boolean }
+interface Row {
+  table: Table;
+  key: Key;
+  columns: WrittenColumns;
+  exists: boolean;
+}
 
 export class EditRules {
   private readonly rows: RowRules;
@@ -46,7 +51,10 @@ function reject(errors: ValidationError[]): void {
   throw new StoreError('invalid', `${first.table}${key}: ${first.pointer}: ${first.message}`, errors);
 }
 
-interface CountedList { table: Table; parent: Key }
+interface CountedList {
+  table: Table;
+  parent: Key;
+}
 
 /** Checks minItems and maxItems of tables with inserted or deleted rows, and of the nested lists of changed rows. */
 function checkLengths(db: RowSource, rows: Row[]): ValidationError[] {
@@ -63,7 +71,9 @@ function checkLengths(db: RowSource, rows: Row[]): ValidationError[] {
 
 function checkLength(db: RowSource, { table, parent }: CountedList): ValidationError[] {
   if (table.parent !== undefined && readRow(db, table.parent, parent) === undefined) return [];
-  const [count] = db.get(`SELECT count(*) FROM ${quoted(table.name)} WHERE ${where(table, parent.length)}`, parent) as [number];
+  const [count] = db.get(`SELECT count(*) FROM ${quoted(table.name)} WHERE ${where(table, parent.length)}`, parent) as [
+    number,
+  ];
   const isTooShort = count < table.minimum;
   if (!isTooShort && (table.maximum === undefined || count <= table.maximum)) return [];
   const limit = isTooShort ? `at least ${table.minimum}` : `at most ${table.maximum}`;
@@ -80,7 +90,9 @@ function rejectCycle(db: RowSource, { table, key, columns, exists }: Row): void 
   const found = db.get(
     `WITH RECURSIVE up(k, depth) AS (SELECT ${parent}, 1 FROM ${name} WHERE ${own}=?1 UNION ALL
      SELECT t.${parent}, depth+1 FROM up JOIN ${name} t ON t.${own}=up.k WHERE up.k IS NOT ?1 AND depth<${MAX_DEPTH})
-     SELECT 1 FROM up WHERE k IS ?1 OR depth>=${MAX_DEPTH} LIMIT 1`, key);
+     SELECT 1 FROM up WHERE k IS ?1 OR depth>=${MAX_DEPTH} LIMIT 1`,
+    key,
+  );
   if (found === undefined) return;
   const message = 'the row would be its own ancestor';
   const cycle = { message, table: table.name, key: encodeKey(key), pointer: `/${table.tree.replaceAll('.', '/')}` };

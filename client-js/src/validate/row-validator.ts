@@ -13,14 +13,29 @@ import { SchemaValidator, type SchemaError } from './validator.js';
 
 /** Keywords that apply to several properties of an object at once. */
 const CROSS_PROPERTY_KEYWORDS = [
-  'allOf', 'anyOf', 'oneOf', 'not', 'if', 'then', 'else', 'dependentRequired', 'dependentSchemas', 'minProperties', 'maxProperties',
-  'propertyNames', 'const', 'enum',
+  'allOf',
+  'anyOf',
+  'oneOf',
+  'not',
+  'if',
+  'then',
+  'else',
+  'dependentRequired',
+  'dependentSchemas',
+  'minProperties',
+  'maxProperties',
+  'propertyNames',
+  'const',
+  'enum',
 ];
 
 /** The columns that an edit has written; `row` if the row was inserted or deleted. */
 export type WrittenColumns = ReadonlySet<string> | 'row';
 
-interface Condition { branch: Branch; schema: Record<string, unknown> }
+interface Condition {
+  branch: Branch;
+  schema: Record<string, unknown>;
+}
 
 export class RowRules {
   private readonly validator: SchemaValidator;
@@ -44,7 +59,8 @@ export class RowRules {
 
   cell(leaf: Leaf, cell: Value): SchemaError[] {
     if (cell === null) return [];
-    if (leaf.form === 'json' && !isJson(cell)) return [{ message: 'the text is not JSON', pointer: pointerOf(leaf.column) }];
+    if (leaf.form === 'json' && !isJson(cell))
+      return [{ message: 'the text is not JSON', pointer: pointerOf(leaf.column) }];
     return this.validator.errors(leaf.schema, storedValue(leaf, cell) as Tree, pointerOf(leaf.column));
   }
 
@@ -88,8 +104,13 @@ function isJson(cell: Value): boolean {
 }
 
 function conditionsIn(branch: Branch): Condition[] {
-  const keywords = CROSS_PROPERTY_KEYWORDS.filter((keyword) => keyword in branch.schema).map((keyword) => [keyword, branch.schema[keyword]]);
+  const keywords = CROSS_PROPERTY_KEYWORDS.filter((keyword) => keyword in branch.schema).map((keyword) => [
+    keyword,
+    branch.schema[keyword],
+  ]);
   const own = keywords.length > 0 ? [{ branch, schema: Object.fromEntries(keywords) as Record<string, unknown> }] : [];
-  return [...own, ...[...branch.properties.values()].flatMap((node) => (node.kind === 'branch' ? conditionsIn(node) : []))];
+  return [
+    ...own,
+    ...[...branch.properties.values()].flatMap((node) => (node.kind === 'branch' ? conditionsIn(node) : [])),
+  ];
 }
-

@@ -40,7 +40,9 @@ export class SchemaValidator {
     if (schema === false) return void found.push({ message: 'nothing is allowed here', pointer: at });
     if (typeof schema !== 'object' || schema === null) return;
     for (const [keyword, expected] of Object.entries(schema)) {
-      const message = Object.hasOwn(VALUE_KEYWORDS, keyword) ? VALUE_KEYWORDS[keyword]!(value, expected as never) : undefined;
+      const message = Object.hasOwn(VALUE_KEYWORDS, keyword)
+        ? VALUE_KEYWORDS[keyword]!(value, expected as never)
+        : undefined;
       if (message !== undefined) found.push({ message, pointer: at });
       // With a wrong type, other errors would be meaningless.
       if (message !== undefined && keyword === 'type') return;
@@ -51,10 +53,17 @@ export class SchemaValidator {
     else if (isObject(value)) this.object(schema as Schema, value, at, found);
   }
 
-  private combined({ $ref, allOf, anyOf, oneOf, not, if: when, then, else: otherwise }: Schema, value: unknown, at: string, found: SchemaError[]): void {
+  private combined(
+    { $ref, allOf, anyOf, oneOf, not, if: when, then, else: otherwise }: Schema,
+    value: unknown,
+    at: string,
+    found: SchemaError[],
+  ): void {
     const report = (message: string): void => void found.push({ message, pointer: at });
-    const fits = (schemas: unknown): number => (schemas as unknown[]).filter((schema) => this.holds(schema, value)).length;
-    if ($ref !== undefined) this.validate(this.document.at(decodeURIComponent(($ref as string).slice(1))), value, at, found);
+    const fits = (schemas: unknown): number =>
+      (schemas as unknown[]).filter((schema) => this.holds(schema, value)).length;
+    if ($ref !== undefined)
+      this.validate(this.document.at(decodeURIComponent(($ref as string).slice(1))), value, at, found);
     for (const schema of (allOf ?? []) as unknown[]) this.validate(schema, value, at, found);
     if (anyOf !== undefined && fits(anyOf) === 0) report('it fits none of the alternatives');
     if (oneOf !== undefined && fits(oneOf) !== 1) report(`it fits ${fits(oneOf)} of the alternatives, not one`);
@@ -69,31 +78,47 @@ export class SchemaValidator {
 
   private items({ prefixItems = [], items }: Schema, value: unknown[], at: string, found: SchemaError[]): void {
     const first = prefixItems as unknown[];
-    for (const [n, item] of value.entries()) this.validate(n < first.length ? first[n] : items, item, `${at}/${n}`, found);
+    for (const [n, item] of value.entries())
+      this.validate(n < first.length ? first[n] : items, item, `${at}/${n}`, found);
   }
 
   private object(schema: Schema, value: Schema, at: string, found: SchemaError[]): void {
     const { required = [], dependentRequired = {}, dependentSchemas = {}, propertyNames } = schema;
     const names = Object.keys(value);
     const checkRequired = (keys: unknown, message: (name: string) => string): void => {
-      for (const name of keys as string[]) if (!Object.hasOwn(value, name)) found.push({ message: message(name), pointer: join(at, name) });
+      for (const name of keys as string[])
+        if (!Object.hasOwn(value, name)) found.push({ message: message(name), pointer: join(at, name) });
     };
     checkRequired(required, (name) => `${name} is required`);
     for (const name of names) {
-      if (Object.hasOwn(dependentRequired as object, name)) checkRequired((dependentRequired as Schema)[name], (other) => `${other} is required with ${name}`);
-      if (Object.hasOwn(dependentSchemas as object, name)) this.validate((dependentSchemas as Schema)[name], value, at, found);
+      if (Object.hasOwn(dependentRequired as object, name))
+        checkRequired((dependentRequired as Schema)[name], (other) => `${other} is required with ${name}`);
+      if (Object.hasOwn(dependentSchemas as object, name))
+        this.validate((dependentSchemas as Schema)[name], value, at, found);
     }
-    const invalidName = propertyNames === undefined ? undefined : names.find((name) => !this.holds(propertyNames, name));
-    if (invalidName !== undefined) found.push({ message: `${invalidName} is not allowed as a property name`, pointer: at });
+    const invalidName =
+      propertyNames === undefined ? undefined : names.find((name) => !this.holds(propertyNames, name));
+    if (invalidName !== undefined)
+      found.push({ message: `${invalidName} is not allowed as a property name`, pointer: at });
     this.properties(schema, value, at, found);
   }
 
-  private properties({ properties = {}, patternProperties = {}, additionalProperties }: Schema, value: Schema, at: string, found: SchemaError[]): void {
+  private properties(
+    { properties = {}, patternProperties = {}, additionalProperties }: Schema,
+    value: Schema,
+    at: string,
+    found: SchemaError[],
+  ): void {
     for (const [name, inner] of Object.entries(value)) {
-      const schemas = Object.entries(patternProperties as Schema).flatMap(([pattern, schema]) => (this.matches(pattern, name) ? [schema] : []));
+      const schemas = Object.entries(patternProperties as Schema).flatMap(([pattern, schema]) =>
+        this.matches(pattern, name) ? [schema] : [],
+      );
       if (Object.hasOwn(properties as object, name)) schemas.push((properties as Schema)[name]);
-      if (schemas.length === 0 && additionalProperties === false) found.push({ message: `there is no property ${name} here`, pointer: at });
-      else for (const schema of schemas.length > 0 ? schemas : [additionalProperties]) this.validate(schema, inner, join(at, name), found);
+      if (schemas.length === 0 && additionalProperties === false)
+        found.push({ message: `there is no property ${name} here`, pointer: at });
+      else
+        for (const schema of schemas.length > 0 ? schemas : [additionalProperties])
+          this.validate(schema, inner, join(at, name), found);
     }
   }
 
@@ -104,12 +129,18 @@ export class SchemaValidator {
 
 type Rule = (value: unknown, expected: never) => string | undefined;
 
-const number = (holds: (value: number, expected: number) => boolean, comparison: string): Rule => (value, expected) =>
-  typeof value !== 'number' || holds(value, expected) ? undefined : `it must be ${comparison} ${expected}`;
-const sized = (size: (value: unknown) => number | undefined, isMax: boolean, what: string): Rule => (value, expected) => {
-  const actual = size(value);
-  return actual === undefined || (isMax ? actual <= expected : actual >= expected) ? undefined : `it has ${actual} ${what}, ${isMax ? 'at most' : 'at least'} ${expected as number} are allowed`;
-};
+const number =
+  (holds: (value: number, expected: number) => boolean, comparison: string): Rule =>
+  (value, expected) =>
+    typeof value !== 'number' || holds(value, expected) ? undefined : `it must be ${comparison} ${expected}`;
+const sized =
+  (size: (value: unknown) => number | undefined, isMax: boolean, what: string): Rule =>
+  (value, expected) => {
+    const actual = size(value);
+    return actual === undefined || (isMax ? actual <= expected : actual >= expected)
+      ? undefined
+      : `it has ${actual} ${what}, ${isMax ? 'at most' : 'at least'} ${expected as number} are allowed`;
+  };
 /** In code points. */
 const codePoints = (value: unknown): number | undefined => (typeof value === 'string' ? [...value].length : undefined);
 const length = (value: unknown): number | undefined => (Array.isArray(value) ? value.length : undefined);
@@ -117,9 +148,14 @@ const count = (value: unknown): number | undefined => (isObject(value) ? Object.
 
 /** Keywords that only look at the value itself. */
 const VALUE_KEYWORDS: Record<string, Rule> = {
-  type: (value, expected: string | string[]) => ([expected].flat().some((type) => isType(value, type)) ? undefined : `it must be ${[expected].flat().join(' or ')}`),
-  enum: (value, expected: unknown[]) => (expected.some((one) => same(one, value)) ? undefined : `it must be one of ${JSON.stringify(expected).slice(0, 200)}`),
-  const: (value, expected: unknown) => (same(expected, value) ? undefined : `it must be ${JSON.stringify(expected).slice(0, 200)}`),
+  type: (value, expected: string | string[]) =>
+    [expected].flat().some((type) => isType(value, type)) ? undefined : `it must be ${[expected].flat().join(' or ')}`,
+  enum: (value, expected: unknown[]) =>
+    expected.some((one) => same(one, value))
+      ? undefined
+      : `it must be one of ${JSON.stringify(expected).slice(0, 200)}`,
+  const: (value, expected: unknown) =>
+    same(expected, value) ? undefined : `it must be ${JSON.stringify(expected).slice(0, 200)}`,
   minimum: number((value, expected) => value >= expected, 'at least'),
   maximum: number((value, expected) => value <= expected, 'at most'),
   exclusiveMinimum: number((value, expected) => value > expected, 'more than'),
@@ -149,13 +185,19 @@ function isMultiple(value: number, step: number): boolean {
   const [a, b] = [value, step].map((operand) => {
     const [digits, exponent = '0'] = Math.abs(operand).toString().split('e') as [string, string?];
     const point = digits.indexOf('.');
-    return { digits: BigInt(digits.replace('.', '')), exponent: Number(exponent) - (point < 0 ? 0 : digits.length - point - 1) };
+    return {
+      digits: BigInt(digits.replace('.', '')),
+      exponent: Number(exponent) - (point < 0 ? 0 : digits.length - point - 1),
+    };
   }) as [Decimal, Decimal];
   const shift = BigInt(Math.abs(a.exponent - b.exponent));
   return (a.exponent > b.exponent ? (a.digits * 10n ** shift) % b.digits : a.digits % (b.digits * 10n ** shift)) === 0n;
 }
 
-interface Decimal { digits: bigint; exponent: number }
+interface Decimal {
+  digits: bigint;
+  exponent: number;
+}
 
 /** Numbers beyond the precision of a double are validated as the nearest double. */
 function plain(value: unknown): unknown {

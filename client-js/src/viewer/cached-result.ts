@@ -31,7 +31,9 @@ export class CachedResult<T> {
   ensureLoaded(): void {
     if (this.isLoaded || this.isLoading) return;
     this.isLoading = true;
-    this.reload().catch(report).finally(() => (this.isLoading = false));
+    this.reload()
+      .catch(report)
+      .finally(() => (this.isLoading = false));
   }
 
   /**
@@ -52,18 +54,26 @@ export class CachedResult<T> {
     this.isLoaded = true;
     const same = value === this.value;
     this.value = value;
-    if (first ? value !== undefined : !same) this.watchers.emit(value, { origin: 'load', version: this.snapshot().version, paths });
+    if (first ? value !== undefined : !same)
+      this.watchers.emit(value, { origin: 'load', version: this.snapshot().version, paths });
     return value;
   }
 }
 
 /** `find`: the place in the current contract, which may not have it. */
-export function comparePlace(find: () => Place | undefined, path: string): (before: Tree | undefined, now: Tree | undefined) => Comparison<Tree | undefined> {
+export function comparePlace(
+  find: () => Place | undefined,
+  path: string,
+): (before: Tree | undefined, now: Tree | undefined) => Comparison<Tree | undefined> {
   return (before, now) => {
     const place = find();
     const paths: string[] = [];
-    if (place === undefined || before === undefined || now === undefined) return { value: now, paths: before === now ? [] : [place?.path ?? path] };
-    const value = place.kind === 'list' ? mergeList(place.table, before as Tree[], now as Tree[], place.path, paths) : merge(place.node, before, now, place.path, paths);
+    if (place === undefined || before === undefined || now === undefined)
+      return { value: now, paths: before === now ? [] : [place?.path ?? path] };
+    const value =
+      place.kind === 'list'
+        ? mergeList(place.table, before as Tree[], now as Tree[], place.path, paths)
+        : merge(place.node, before, now, place.path, paths);
     return { value: value && freeze(value), paths };
   };
 }

@@ -16,24 +16,41 @@ const MAX_ATTEMPTS = 3;
 /** Loads the first part. Detects servers that ignore Range while the download can still be cancelled. */
 export async function fetchFirstSpan(reader: SnapshotReader, request: AsyncTransport): Promise<void> {
   const span = reader.first;
-  if (!reader.has(span)) reader.store(await fetchSpan(reader, request, span, Math.max(reader.maxDownloadBytes, span.to)));
+  if (!reader.has(span))
+    reader.store(await fetchSpan(reader, request, span, Math.max(reader.maxDownloadBytes, span.to)));
 }
 
 /** `progress` gets the number of loaded bytes and the total. Rejects with StoreError. */
-export async function downloadFile(reader: SnapshotReader, request: AsyncTransport, progress: (bytes: number) => void): Promise<Uint8Array> {
+export async function downloadFile(
+  reader: SnapshotReader,
+  request: AsyncTransport,
+  progress: (bytes: number) => void,
+): Promise<Uint8Array> {
   const { snapshot } = reader;
   const file = new Uint8Array(snapshot.size);
   if (reader.file !== undefined) file.set(reader.file);
   else await fill(file, reader, request, progress);
   if ((await snapshotHashAsync(file)) === snapshot.hash) return file;
   reader.clear();
-  throw new StoreError('replaced', `the downloaded file does not match the hash of version ${snapshot.version}; call refresh() for a newer snapshot`);
+  throw new StoreError(
+    'replaced',
+    `the downloaded file does not match the hash of version ${snapshot.version}; call refresh() for a newer snapshot`,
+  );
 }
 
-async function fill(file: Uint8Array, reader: SnapshotReader, request: AsyncTransport, progress: (bytes: number) => void): Promise<void> {
+async function fill(
+  file: Uint8Array,
+  reader: SnapshotReader,
+  request: AsyncTransport,
+  progress: (bytes: number) => void,
+): Promise<void> {
   const cached = [...reader.blocks.entries()];
   for (const [number, bytes] of cached) file.set(bytes, number * reader.blockSize);
-  const spans = missingSpans(file.length, reader.blockSize, cached.map(([number]) => number));
+  const spans = missingSpans(
+    file.length,
+    reader.blockSize,
+    cached.map(([number]) => number),
+  );
   let remaining = spans.reduce((sum, { from, to }) => sum + to - from, 0);
   for (const span of spans) {
     progress(file.length - remaining);
@@ -45,7 +62,12 @@ async function fill(file: Uint8Array, reader: SnapshotReader, request: AsyncTran
   progress(file.length);
 }
 
-async function fetchSpan(reader: SnapshotReader, request: AsyncTransport, span: Span, maxBytes: number): Promise<Piece> {
+async function fetchSpan(
+  reader: SnapshotReader,
+  request: AsyncTransport,
+  span: Span,
+  maxBytes: number,
+): Promise<Piece> {
   for (let remaining = MAX_ATTEMPTS; ; ) {
     try {
       const response = await request(reader.url, reader.responses.headers(span), maxBytes);

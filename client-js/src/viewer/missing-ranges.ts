@@ -30,6 +30,7 @@ function extend(spans: Span[], next: Span): void {
 
 function splitSpan({ from, to }: Span): Span[] {
   const spans: Span[] = [];
-  for (let at = from; at < to; at += MAX_REQUEST_BYTES) spans.push({ from: at, to: Math.min(at + MAX_REQUEST_BYTES, to) });
+  for (let at = from; at < to; at += MAX_REQUEST_BYTES)
+    spans.push({ from: at, to: Math.min(at + MAX_REQUEST_BYTES, to) });
   return spans;
 }

@@ -34,7 +34,10 @@ const WORKER_TIMEOUT_MS = 60_000;
 /**
  * `openViewer` with your own environment, for tests and Node. Rejects with StoreError if the viewer cannot be opened.
  */
-export async function openViewerOn(options: ViewerOptions, { platform: overrides, port, sign, seen }: ViewerEnvironment): Promise<Viewer> {
+export async function openViewerOn(
+  options: ViewerOptions,
+  { platform: overrides, port, sign, seen }: ViewerEnvironment,
+): Promise<Viewer> {
   const platform = world(overrides);
   let viewer: LazyViewer | undefined;
   const calls = new WorkerCalls(port(options), (total) => viewer?.updateTraffic(total));
@@ -45,8 +48,16 @@ export async function openViewerOn(options: ViewerOptions, { platform: overrides
     // The error surfaces when `starting` is awaited.
     starting.catch(() => undefined);
     const source = await sourceOf(options, platform);
-    const openLive = (file: () => Promise<Uint8Array>, snapshot: Snapshot, joining: JoinOptions): Promise<Store> => join(file, snapshot, { ...options, ...joining }, platform);
-    viewer = new LazyViewer(await source.newest(true), calls, source, { timers: platform.timers, sign }, { ...DEFAULT_BUDGET, ...budget }, openLive);
+    const openLive = (file: () => Promise<Uint8Array>, snapshot: Snapshot, joining: JoinOptions): Promise<Store> =>
+      join(file, snapshot, { ...options, ...joining }, platform);
+    viewer = new LazyViewer(
+      await source.newest(true),
+      calls,
+      source,
+      { timers: platform.timers, sign },
+      { ...DEFAULT_BUDGET, ...budget },
+      openLive,
+    );
     await starting;
     const { token, end } = sign();
     await viewer.open({ etagIsHash: source.etagIsHash, cacheBytes, maxDownloadBytes, token }).finally(end);
@@ -58,9 +69,13 @@ export async function openViewerOn(options: ViewerOptions, { platform: overrides
   return viewer;
 }
 
-async function sourceOf({ base, url, project, token }: ViewerOptions, { fetch, timers }: Platform): Promise<SnapshotSource> {
+async function sourceOf(
+  { base, url, project, token }: ViewerOptions,
+  { fetch, timers }: Platform,
+): Promise<SnapshotSource> {
   if (base !== undefined) return new FolderSource(new URL(base, globalThis.location?.href).href, fetch);
-  if (project === undefined) throw new StoreError('invalid', 'set `project`, or `base` to the URL of a published folder');
+  if (project === undefined)
+    throw new StoreError('invalid', 'set `project`, or `base` to the URL of a published folder');
   const server = new Servers(url).base;
   const id = await new Http(new Servers(server), fetch, tokenOf(token, timers)).project({ project });
   return new ServerSource(server, id, fetch, tokenOf(token, timers));
@@ -81,19 +96,33 @@ function pollForSnapshots(viewer: LazyViewer, seconds: number, { timers }: Platf
  * Opens a store with the viewer's file; the changefeed continues from its version. First asks the server for the user's
  * rights.
  */
-async function join(file: () => Promise<Uint8Array>, { project }: Snapshot, options: ViewerOptions & JoinOptions, platform: Platform): Promise<Store> {
+async function join(
+  file: () => Promise<Uint8Array>,
+  { project }: Snapshot,
+  options: ViewerOptions & JoinOptions,
+  platform: Platform,
+): Promise<Store> {
   const { device, engine, token, wasmUrl } = options;
   const url = new Servers(options.url).base;
   const rights = await new ServerSource(url, project, platform.fetch, tokenOf(token, platform.timers)).rights();
-  let downloaded: Response | undefined = new Response((await file()) as BodyInit, { headers: { 'Sharelite-Rights': rights } });
+  let downloaded: Response | undefined = new Response((await file()) as BodyInit, {
+    headers: { 'Sharelite-Rights': rights },
+  });
   const { openStoreOn } = await import('../store/open-store.js');
   const storeOptions: OpenOptions = {
     // The copy on the device is found by the name or id with which the application opens the project.
-    url, ...(device ? { device, project: options.project ?? project } : { project }),
-    ...(engine === undefined ? {} : { engine }), ...(token === undefined ? {} : { token }), ...(wasmUrl === undefined ? {} : { wasmUrl }),
+    url,
+    ...(device ? { device, project: options.project ?? project } : { project }),
+    ...(engine === undefined ? {} : { engine }),
+    ...(token === undefined ? {} : { token }),
+    ...(wasmUrl === undefined ? {} : { wasmUrl }),
   };
   const address = `${url}/v1/projects/${encodeURIComponent(project)}/db`;
-  const store = await openStoreOn(storeOptions, { ...platform, fetch: (requested, init) => (requested === address && downloaded ? Promise.resolve(downloaded) : platform.fetch(requested, init)) });
+  const store = await openStoreOn(storeOptions, {
+    ...platform,
+    fetch: (requested, init) =>
+      requested === address && downloaded ? Promise.resolve(downloaded) : platform.fetch(requested, init),
+  });
   // Later downloads must get the current file.
   downloaded = undefined;
   return store;

@@ -50,21 +50,39 @@ export class LazyViewer implements Viewer {
     private readonly source: SnapshotSource,
     world: Pick<ViewerInternals, 'timers' | 'sign'>,
     budget: Budget,
-    private readonly openLive: (file: () => Promise<Uint8Array>, snapshot: Snapshot, options: JoinOptions) => Promise<Store>,
+    private readonly openLive: (
+      file: () => Promise<Uint8Array>,
+      snapshot: Snapshot,
+      options: JoinOptions,
+    ) => Promise<Store>,
   ) {
     const internals: ViewerInternals = {
-      ...world, address: () => this.snapshot.url, renewUrl: (expired) => this.renewUrl(expired), onSuccess: () => this.onSuccess(), onFailure: (error) => this.onFailure(error),
+      ...world,
+      address: () => this.snapshot.url,
+      renewUrl: (expired) => this.renewUrl(expired),
+      onSuccess: () => this.onSuccess(),
+      onFailure: (error) => this.onFailure(error),
     };
     this.sender = new ViewerQueries(calls, internals, budget);
   }
 
   /** Opens the snapshot in the worker. Must be called first. */
   async open(options: Omit<OpenRequest, 'op' | 'snapshot'>): Promise<void> {
-    this.setContract(await this.sender.withRetries(() => this.calls.call<'open'>({ op: 'open', snapshot: this.snapshot, ...options })));
+    this.setContract(
+      await this.sender.withRetries(() => this.calls.call<'open'>({ op: 'open', snapshot: this.snapshot, ...options })),
+    );
   }
 
   get status(): Status {
-    return { ...this.reported, version: this.snapshot.version, pending: 0, client: '', role: 'reader', engine: 'sqlite-wasm', storage: 'memory' };
+    return {
+      ...this.reported,
+      version: this.snapshot.version,
+      pending: 0,
+      client: '',
+      role: 'reader',
+      engine: 'sqlite-wasm',
+      storage: 'memory',
+    };
   }
 
   async fetch(path: string, options?: QueryOptions): Promise<Tree | undefined> {
@@ -82,13 +100,18 @@ export class LazyViewer implements Viewer {
 
   query(sql: string, params: Value[] = [], options?: QueryOptions): Promise<QueryRows> {
     this.mustBeOpen();
-    return this.sender.send<'query'>((extra) => ({ op: 'query', sql, params, ...extra }), options).then((rows) => rows.map((row) => Object.freeze(row)));
+    return this.sender
+      .send<'query'>((extra) => ({ op: 'query', sql, params, ...extra }), options)
+      .then((rows) => rows.map((row) => Object.freeze(row)));
   }
 
   subscribe(path: string, callback: PathCallback): Unsubscribe;
   subscribe(query: Query, callback: QueryCallback): Unsubscribe;
   subscribe(list: { rows: string }, callback: RowsCallback): Unsubscribe;
-  subscribe(target: string | Query | { rows: string }, callback: PathCallback | QueryCallback | RowsCallback): Unsubscribe {
+  subscribe(
+    target: string | Query | { rows: string },
+    callback: PathCallback | QueryCallback | RowsCallback,
+  ): Unsubscribe {
     if (typeof target === 'string') return this.watch(this.place(target), callback as PathCallback);
     if ('rows' in target) return this.watchList(target.rows, callback as RowsCallback);
     const { sql, params = [] } = target;
@@ -114,7 +137,9 @@ export class LazyViewer implements Viewer {
   async export(progress: JoinOptions['progress'] = () => undefined): Promise<Uint8Array> {
     this.mustBeOpen();
     const { size } = this.snapshot;
-    return this.sender.withRetries(() => this.calls.call<'file'>({ op: 'file' }, { progress: (bytes) => progress(bytes, size) }));
+    return this.sender.withRetries(() =>
+      this.calls.call<'file'>({ op: 'file' }, { progress: (bytes) => progress(bytes, size) }),
+    );
   }
 
   async join(options: JoinOptions = {}): Promise<Store> {
@@ -163,13 +188,18 @@ export class LazyViewer implements Viewer {
     const before = this.snapshot;
     const snapshot = await this.sender.withRetries(() => this.source.newest(true));
     // Caches may return an old announcement. An older snapshot is used only if the current one is no longer available.
-    if (snapshot.hash === before.hash || (snapshot.version <= before.version && this.lostAtRequest === undefined)) return false;
+    if (snapshot.hash === before.hash || (snapshot.version <= before.version && this.lostAtRequest === undefined))
+      return false;
     const changed = await this.source.changedPages(before, snapshot);
     this.mustBeOpen();
     // From here on, queries are answered from the other snapshot.
     this.snapshot = snapshot;
     try {
-      this.setContract(await this.sender.withRetries(() => this.calls.call<'move'>({ op: 'move', snapshot, ...(changed === undefined ? {} : { changed }) })));
+      this.setContract(
+        await this.sender.withRetries(() =>
+          this.calls.call<'move'>({ op: 'move', snapshot, ...(changed === undefined ? {} : { changed }) }),
+        ),
+      );
     } catch (error) {
       this.snapshot = before;
       throw error;
@@ -185,8 +215,10 @@ export class LazyViewer implements Viewer {
   private async reloadResults(): Promise<void> {
     const reloadAll = (results: Map<string, AnyResult>): Promise<unknown>[] =>
       [...results].flatMap(([id, entry]) => (entry.watchers.size > 0 ? [entry.reload()] : (results.delete(id), [])));
-    for (const [path, callbacks] of this.lists) callbacks.emit(undefined, { origin: 'load', version: this.snapshot.version, paths: [path] });
-    for (const result of await Promise.allSettled([...reloadAll(this.places), ...reloadAll(this.queries)])) if (result.status === 'rejected') report(result.reason);
+    for (const [path, callbacks] of this.lists)
+      callbacks.emit(undefined, { origin: 'load', version: this.snapshot.version, paths: [path] });
+    for (const result of await Promise.allSettled([...reloadAll(this.places), ...reloadAll(this.queries)]))
+      if (result.status === 'rejected') report(result.reason);
   }
 
   private setContract({ hash, document }: OpenedSnapshot): void {
@@ -199,7 +231,8 @@ export class LazyViewer implements Viewer {
 
   /** Queries that fail at the same time share one renewal. */
   private async renewUrl(expired: string): Promise<boolean> {
-    if (this.snapshot.url === expired) await (this.renewing ??= this.renew().finally(() => (this.renewing = undefined)));
+    if (this.snapshot.url === expired)
+      await (this.renewing ??= this.renew().finally(() => (this.renewing = undefined)));
     return this.snapshot.url !== expired;
   }
 
@@ -230,24 +263,47 @@ export class LazyViewer implements Viewer {
 
   private setConnection(connection: Status['connection'], error?: StoreError): void {
     if (this.closed || (connection === this.reported.connection && error?.code === this.reported.error?.code)) return;
-    this.reported = { connection, ...(error === undefined ? {} : { error: { code: error.code, message: error.message } }) };
+    this.reported = {
+      connection,
+      ...(error === undefined ? {} : { error: { code: error.code, message: error.message } }),
+    };
     this.onStatus.emit(this.status);
   }
 
   private place(path: string): CachedResult<Tree | undefined> {
     this.mustBeOpen();
     const find = (): Place | undefined => attempt(() => this.paths.place(path));
-    return this.cached(this.places, find()?.path ?? path, () => new CachedResult(() => this.read(path), comparePlace(find, path), () => this.snapshot));
+    return this.cached(
+      this.places,
+      find()?.path ?? path,
+      () =>
+        new CachedResult(
+          () => this.read(path),
+          comparePlace(find, path),
+          () => this.snapshot,
+        ),
+    );
   }
 
   private rows(sql: string, params: Value[]): CachedResult<QueryRows> {
-    return this.cached(this.queries, JSON.stringify([sql, encodeKey(params)]), () => new CachedResult(() => this.query(sql, params), compareRows, () => this.snapshot));
+    return this.cached(
+      this.queries,
+      JSON.stringify([sql, encodeKey(params)]),
+      () =>
+        new CachedResult(
+          () => this.query(sql, params),
+          compareRows,
+          () => this.snapshot,
+        ),
+    );
   }
 
   private cached<K extends AnyResult>(all: Map<string, K>, id: string, make: () => K): K {
     let entry = all.get(id);
     if (entry === undefined) all.set(id, (entry = make()));
-    if (all.size > MAX_CACHED) for (const [oldest, { watchers }] of all) if (watchers.size === 0 && oldest !== id) return all.delete(oldest), entry;
+    if (all.size > MAX_CACHED)
+      for (const [oldest, { watchers }] of all)
+        if (watchers.size === 0 && oldest !== id) return (all.delete(oldest), entry);
     return entry;
   }
 

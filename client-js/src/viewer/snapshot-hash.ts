@@ -12,7 +12,8 @@ export function snapshotHash(file: Uint8Array): string {
 export async function snapshotHashAsync(file: Uint8Array): Promise<string> {
   const subtle = (globalThis.crypto as Crypto | undefined)?.subtle;
   if (subtle === undefined) return snapshotHash(file);
-  const digest = async (bytes: Uint8Array): Promise<Uint8Array> => new Uint8Array(await subtle.digest('SHA-256', bytes as BufferSource));
+  const digest = async (bytes: Uint8Array): Promise<Uint8Array> =>
+    new Uint8Array(await subtle.digest('SHA-256', bytes as BufferSource));
   return hex(await digest(concat(await Promise.all(chunks(file).map(digest)))));
 }
 

@@ -94,7 +94,9 @@ export class SnapshotReader {
   /** Caches a fetched part, which must begin at a block boundary. */
   store({ from, bytes }: Piece): void {
     if (bytes.length === this.size) this.whole = bytes;
-    else for (let at = 0; at < bytes.length; at += this.blockSize) this.blocks.put((from + at) / this.blockSize, bytes.slice(at, at + this.blockSize));
+    else
+      for (let at = 0; at < bytes.length; at += this.blockSize)
+        this.blocks.put((from + at) / this.blockSize, bytes.slice(at, at + this.blockSize));
   }
 
   /** Takes over the unchanged blocks of another snapshot. */
@@ -131,7 +133,10 @@ export class SnapshotReader {
 
   /** The range to fetch: read-ahead up to the next cached block. */
   private spanOf(number: number): Span {
-    const plan = number === 0 ? { from: 0, count: Math.ceil(FIRST_FETCH_BYTES / this.blockSize) } : this.readAhead.planFetch(number);
+    const plan =
+      number === 0
+        ? { from: 0, count: Math.ceil(FIRST_FETCH_BYTES / this.blockSize) }
+        : this.readAhead.planFetch(number);
     let [first, last] = [number, number];
     const end = Math.ceil(this.size / this.blockSize);
     while (first > Math.max(plan.from, 0) && !this.blocks.has(first - 1)) first--;
@@ -154,7 +159,8 @@ export class SnapshotReader {
     this.beforeRequest();
     this.meter.checkBudget(span.to - span.from);
     const response = this.metered(() => this.transport(this.url, this.responses.headers(span)));
-    if (response.status === 200 && response.body.length > this.maxDownloadBytes) throw (this.fatalError = rangesRequiredError(this.maxDownloadBytes));
+    if (response.status === 200 && response.body.length > this.maxDownloadBytes)
+      throw (this.fatalError = rangesRequiredError(this.maxDownloadBytes));
     return this.responses.accept(span, response);
   }
 
@@ -174,8 +180,11 @@ export class SnapshotReader {
 
 /** Such a server would send the whole file for every request, so it is not asked again. */
 export function rangesRequiredError(maxBytes: number): StoreError {
-  return new StoreError('no_ranges', 'the server or a proxy ignores Range requests;'
-    + ` enable 206 responses, or raise \`maxDownloadBytes\` above ${maxBytes.toLocaleString('en')}`);
+  return new StoreError(
+    'no_ranges',
+    'the server or a proxy ignores Range requests;' +
+      ` enable 206 responses, or raise \`maxDownloadBytes\` above ${maxBytes.toLocaleString('en')}`,
+  );
 }
 
 function anyOf(first: number, count: number, predicate: (page: number) => boolean): boolean {

@@ -33,7 +33,8 @@ export class ServerSource implements SnapshotSource {
 
   /** The server returns a path from its own root. A proxy may serve it below another path. */
   private withBaseUrl(snapshot: object): object {
-    const path = 'url' in snapshot && typeof snapshot.url === 'string' ? /\/v1\/snapshots\/.+/.exec(snapshot.url)?.[0] : undefined;
+    const path =
+      'url' in snapshot && typeof snapshot.url === 'string' ? /\/v1\/snapshots\/.+/.exec(snapshot.url)?.[0] : undefined;
     return path === undefined ? snapshot : { ...snapshot, url: this.base + path };
   }
 
@@ -59,7 +60,8 @@ export class ServerSource implements SnapshotSource {
     // A proxy that ignores Range would send the whole file.
     await body?.cancel();
     const rights = headers.get('sharelite-rights');
-    if (rights === null) throw new StoreError('unreachable', `${url} is not a Sharelite server; set \`url\` to its address`);
+    if (rights === null)
+      throw new StoreError('unreachable', `${url} is not a Sharelite server; set \`url\` to its address`);
     return rights;
   }
 
@@ -88,7 +90,10 @@ export class FolderSource implements SnapshotSource {
   readonly etagIsHash = false;
   private readonly url: string;
 
-  constructor(base: string, private readonly fetch: Fetch) {
+  constructor(
+    base: string,
+    private readonly fetch: Fetch,
+  ) {
     this.url = new URL('latest.json', base.endsWith('/') ? base : `${base}/`).href;
   }
 
@@ -119,7 +124,9 @@ function unreachable(url: string, { message }: Error): StoreError {
 /** File hosts have their own error formats. */
 async function readError(response: Response, url: string): Promise<StoreError> {
   try {
-    const { code, message, errors } = readRejection(((await response.json()) as { error: Record<string, unknown> }).error);
+    const { code, message, errors } = readRejection(
+      ((await response.json()) as { error: Record<string, unknown> }).error,
+    );
     return new StoreError(code, message, errors);
   } catch {
     const code = response.status === 404 ? 'not_found' : response.status >= 500 ? 'unavailable' : 'unreachable';

@@ -28,7 +28,8 @@ export function readSnapshot(json: unknown, from: string, project?: string): Sna
   const { version, size, page_size: pageSize, hash, url, format = 1 } = fields;
   if (format !== 1) throw bad(`unknown format ${String(format)}`);
   if (!isCount(version)) throw bad('version');
-  if (!isCount(pageSize) || pageSize < MIN_PAGE_SIZE || pageSize > MAX_PAGE_SIZE || (pageSize & (pageSize - 1)) !== 0) throw bad('page_size');
+  if (!isCount(pageSize) || pageSize < MIN_PAGE_SIZE || pageSize > MAX_PAGE_SIZE || (pageSize & (pageSize - 1)) !== 0)
+    throw bad('page_size');
   if (!isCount(size) || size % pageSize !== 0) throw bad('size');
   if (typeof hash !== 'string' || !HASH.test(hash)) throw bad('hash');
   const id = project ?? fields.project;

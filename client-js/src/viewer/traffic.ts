@@ -22,8 +22,11 @@ export class Meter implements Traffic {
   checkBudget(bytes: number): void {
     const { budget } = this;
     if (budget === undefined || (this.bytes + bytes <= budget.bytes && this.requests < budget.requests)) return;
-    throw new StoreError('budget', `this needs more than ${kib(budget.bytes)} or ${budget.requests} requests of the project's file`
-      + ` (${kib(this.bytes)} and ${this.requests} so far); ask for less, use an index, raise \`budget\`, or join()`);
+    throw new StoreError(
+      'budget',
+      `this needs more than ${kib(budget.bytes)} or ${budget.requests} requests of the project's file` +
+        ` (${kib(this.bytes)} and ${this.requests} so far); ask for less, use an index, raise \`budget\`, or join()`,
+    );
   }
 
   count(bytes: number): void {

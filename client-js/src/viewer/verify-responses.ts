@@ -62,14 +62,18 @@ export class SnapshotResponses {
 
   private part(requested: Span, response: RangeResponse): Piece {
     const contentRange = response.header('content-range');
-    if (contentRange === null) throw this.error('unreadable', 'this page cannot read Content-Range; expose it and ETag with CORS');
+    if (contentRange === null)
+      throw this.error('unreadable', 'this page cannot read Content-Range; expose it and ETag with CORS');
     const range = /^bytes (\d+)-(\d+)\/(\d+)$/.exec(contentRange);
     if (range === null) throw this.error('unreadable', `Content-Range: ${contentRange.slice(0, 100)}`);
     const [from, last, total] = range.slice(1).map(Number) as [number, number, number];
-    if (total !== this.snapshot.size) throw this.replacedError(`its size changed to ${total} bytes from ${this.snapshot.size}`);
+    if (total !== this.snapshot.size)
+      throw this.replacedError(`its size changed to ${total} bytes from ${this.snapshot.size}`);
     this.checkTag(response);
-    if (from !== requested.from || last !== requested.to - 1) throw this.error('unreadable', `bytes ${requested.from}-${requested.to - 1} were requested, got ${from}-${last}`);
-    if (response.body.length !== requested.to - requested.from) throw this.error('truncated', `got ${response.body.length} of ${requested.to - requested.from} bytes`);
+    if (from !== requested.from || last !== requested.to - 1)
+      throw this.error('unreadable', `bytes ${requested.from}-${requested.to - 1} were requested, got ${from}-${last}`);
+    if (response.body.length !== requested.to - requested.from)
+      throw this.error('truncated', `got ${response.body.length} of ${requested.to - requested.from} bytes`);
     return { from, bytes: response.body };
   }
 
@@ -90,28 +94,41 @@ export class SnapshotResponses {
   private checkWhole(tag: string | undefined): void {
     if (this.etagIsHash) return;
     this.tag ??= tag ?? UNTAGGED;
-    if (strong(tag ?? UNTAGGED) !== strong(this.tag)) throw this.replacedError(`the whole file has the tag ${(tag ?? '(none)').slice(0, 100)}, its parts have ${this.tag || '(none)'}`);
+    if (strong(tag ?? UNTAGGED) !== strong(this.tag))
+      throw this.replacedError(
+        `the whole file has the tag ${(tag ?? '(none)').slice(0, 100)}, its parts have ${this.tag || '(none)'}`,
+      );
   }
 
   private checkTag(response: RangeResponse): void {
     const tag = tagOf(response);
-    if (tag === undefined) throw this.error('unreadable', 'this page cannot read ETag or Last-Modified, which tell versions apart; expose one with CORS');
+    if (tag === undefined)
+      throw this.error(
+        'unreadable',
+        'this page cannot read ETag or Last-Modified, which tell versions apart; expose one with CORS',
+      );
     this.tag ??= tag;
-    if (strong(tag) !== strong(this.tag)) throw this.replacedError(`its tag changed to ${tag.slice(0, 100)} from ${this.tag}`);
+    if (strong(tag) !== strong(this.tag))
+      throw this.replacedError(`its tag changed to ${tag.slice(0, 100)} from ${this.tag}`);
   }
 
   private statusError(status: number): StoreError {
     const { version } = this.snapshot;
-    if (status === 410) return this.error('retired', `version ${version} is no longer served; call refresh() for a newer one`);
+    if (status === 410)
+      return this.error('retired', `version ${version} is no longer served; call refresh() for a newer one`);
     if (status === 412 || status === 416) return this.replacedError(`the server answered ${status}`);
-    if (status === 401 || status === 403) return this.error('forbidden', `the server answered ${status}; the URL may have expired`);
+    if (status === 401 || status === 403)
+      return this.error('forbidden', `the server answered ${status}; the URL may have expired`);
     if (status === 404) return this.error('gone', 'the file was not found (404); call refresh() for a newer one');
     if (status === 429 || status >= 500) return this.error('unavailable', `the server answered ${status}`);
     return this.error('unreadable', `the server answered ${status}`);
   }
 
   private replacedError(detail: string): StoreError {
-    return this.error('replaced', `this is not version ${this.snapshot.version} any more: ${detail}; call refresh() for a newer one`);
+    return this.error(
+      'replaced',
+      `this is not version ${this.snapshot.version} any more: ${detail}; call refresh() for a newer one`,
+    );
   }
 
   private error(code: string, detail: string): StoreError {

@@ -17,7 +17,11 @@ export interface ReadFile {
 type Pointer = number;
 type Method = (...args: never[]) => number;
 /** The package's type declarations for these structs are wrong. */
-interface Struct { pointer: Pointer; dispose(): void; [member: `$${string}`]: number }
+interface Struct {
+  pointer: Pointer;
+  dispose(): void;
+  [member: `$${string}`]: number;
+}
 type StructOf = new (pointer?: Pointer) => Struct;
 type Install = (what: { io?: unknown; vfs?: unknown }) => void;
 
@@ -38,7 +42,9 @@ export class SnapshotFileSystem {
     install({ io: { struct: io, methods: this.fileMethods() } });
     const system = this.struct('sqlite3_vfs');
     system.$iVersion = 2;
-    system.$szOsFile = (sqlite3.capi as unknown as { sqlite3_file: { structInfo: { sizeof: number } } }).sqlite3_file.structInfo.sizeof;
+    system.$szOsFile = (
+      sqlite3.capi as unknown as { sqlite3_file: { structInfo: { sizeof: number } } }
+    ).sqlite3_file.structInfo.sizeof;
     system.$mxPathname = MAX_PATH_LENGTH;
     system.$xRandomness = this.defaultMethod('$xRandomness');
     install({ vfs: { struct: system, name: FILE_SYSTEM, methods: this.systemMethods(io.pointer) } });
@@ -70,11 +76,16 @@ export class SnapshotFileSystem {
       },
       xAccess: (_: Pointer, _name: Pointer, _flags: number, out: Pointer) => (wasm.poke32(out, 0), capi.SQLITE_OK),
       xDelete: () => capi.SQLITE_READONLY,
-      xFullPathname: (_: Pointer, name: Pointer, room: number, out: Pointer) => (wasm.cstrncpy(out, name, room) < room ? capi.SQLITE_OK : capi.SQLITE_CANTOPEN),
+      xFullPathname: (_: Pointer, name: Pointer, room: number, out: Pointer) =>
+        wasm.cstrncpy(out, name, room) < room ? capi.SQLITE_OK : capi.SQLITE_CANTOPEN,
       xGetLastError: () => 0,
       xSleep: () => 0,
-      xCurrentTime: (_: Pointer, out: Pointer) => (wasm.poke(out, JULIAN_DAY_1970 + Date.now() / DAY, 'double'), capi.SQLITE_OK),
-      xCurrentTimeInt64: (_: Pointer, out: Pointer) => (wasm.poke64(out, BigInt(JULIAN_DAY_1970 * DAY + Date.now())), capi.SQLITE_OK),
+      xCurrentTime: (_: Pointer, out: Pointer) => (
+        wasm.poke(out, JULIAN_DAY_1970 + Date.now() / DAY, 'double'), capi.SQLITE_OK
+      ),
+      xCurrentTimeInt64: (_: Pointer, out: Pointer) => (
+        wasm.poke64(out, BigInt(JULIAN_DAY_1970 * DAY + Date.now())), capi.SQLITE_OK
+      ),
     };
   }
 

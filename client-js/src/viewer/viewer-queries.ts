@@ -47,7 +47,10 @@ export class ViewerQueries {
   ) {}
 
   /** Rejects with StoreError; with `aborted` as soon as the signal is triggered. */
-  async send<O extends 'read' | 'query'>(makeRequest: (extra: Extra) => RequestOf<O>, { budget, signal, traffic }: QueryOptions = {}): Promise<ViewerResults[O]> {
+  async send<O extends 'read' | 'query'>(
+    makeRequest: (extra: Extra) => RequestOf<O>,
+    { budget, signal, traffic }: QueryOptions = {},
+  ): Promise<ViewerResults[O]> {
     const sign = signal && this.internals.sign();
     const extra = { budget: { ...this.budget, ...budget }, ...(sign === undefined ? {} : { token: sign.token }) };
     const aborted = new Promise<never>((_, reject) => {
@@ -58,7 +61,10 @@ export class ViewerQueries {
     // It may reject after nothing is waiting for it any more.
     aborted.catch(() => undefined);
     try {
-      return await this.withRetries(() => Promise.race([aborted, this.calls.call<O>(makeRequest(extra), { traffic })]), aborted);
+      return await this.withRetries(
+        () => Promise.race([aborted, this.calls.call<O>(makeRequest(extra), { traffic })]),
+        aborted,
+      );
     } finally {
       sign?.end();
     }

@@ -5,13 +5,47 @@
  *     const size = useValue(() => `annotation/${props.id}/icon/size`);  // a writable ref: v-model="size"
  */
 import {
-  computed, inject, onScopeDispose, provide, shallowRef, toValue, watch, type App, type ComputedRef, type InjectionKey, type MaybeRef, type MaybeRefOrGetter, type Plugin,
-  type ShallowRef, type WritableComputedRef,
+  computed,
+  inject,
+  onScopeDispose,
+  provide,
+  shallowRef,
+  toValue,
+  watch,
+  type App,
+  type ComputedRef,
+  type InjectionKey,
+  type MaybeRef,
+  type MaybeRefOrGetter,
+  type Plugin,
+  type ShallowRef,
+  type WritableComputedRef,
 } from 'vue';
-import type { Draft, ValidationError, PathOf, Registered, RejectedEdit, Sender, Status, Store, Tree, UndoManager, Value } from '../api.js';
+import type {
+  Draft,
+  ValidationError,
+  PathOf,
+  Registered,
+  RejectedEdit,
+  Sender,
+  Status,
+  Store,
+  Tree,
+  UndoManager,
+  Value,
+} from '../api.js';
 import { entryAt, writeInto } from '../bindings/entry.js';
 import {
-  contractSource, undoManagerOf, pathSource, peersSource, querySource, rejectedSource, statusSource, undoSource, type ObservableValue, type UndoState,
+  contractSource,
+  undoManagerOf,
+  pathSource,
+  peersSource,
+  querySource,
+  rejectedSource,
+  statusSource,
+  undoSource,
+  type ObservableValue,
+  type UndoState,
 } from '../bindings/source.js';
 import type { Entered, Shown, ShownItem } from '../typed.js';
 
@@ -36,7 +70,8 @@ export function provideDraft(draft: MaybeRefOrGetter<Draft | undefined>): void {
 /** The store provided by a component above or the application. Throws if there is none. */
 export function useStore(): Store {
   const store = inject(STORE, undefined);
-  if (store === undefined) throw new Error('no store found: call provideStore(store) in a component above, or app.use(storePlugin(store))');
+  if (store === undefined)
+    throw new Error('no store found: call provideStore(store) in a component above, or app.use(storePlugin(store))');
   return store;
 }
 
@@ -53,7 +88,9 @@ export type ValueRef<T> = WritableComputedRef<T | undefined> & { errors: Compute
  * is none. While the user types, the value is the text as typed, even if it is not valid yet; `errors` has the
  * validation errors.
  */
-export function useValue<T = never, K extends string = string, G extends string = string>(path: PathRef<K, G>): ValueRef<Entered<T, Registered, Either<K, G>>> {
+export function useValue<T = never, K extends string = string, G extends string = string>(
+  path: PathRef<K, G>,
+): ValueRef<Entered<T, Registered, Either<K, G>>> {
   const store = useStore();
   const draft = inject(DRAFT, undefined);
   const entry = computed(() => entryAt(store, toValue<string>(path), writeInto(store, toValue(draft))));
@@ -71,15 +108,22 @@ export function useRow<T = never, K extends string = string, G extends string = 
 }
 
 /** The rows of a table or nested list, in order. */
-export function useList<T = never, K extends string = string, G extends string = string>(path: PathRef<K, G>): ComputedRef<readonly ShownItem<T, Registered, Either<K, G>>[]> {
+export function useList<T = never, K extends string = string, G extends string = string>(
+  path: PathRef<K, G>,
+): ComputedRef<readonly ShownItem<T, Registered, Either<K, G>>[]> {
   const rows = useRow<readonly ShownItem<T, Registered, Either<K, G>>[], K, G>(path);
   return computed(() => rows.value ?? []);
 }
 
 /** The rows of a SQL query. It runs again only when columns that it reads have changed. */
-export function useQuery<T = Record<string, Value>>(sql: MaybeRefOrGetter<string>, params: MaybeRefOrGetter<Value[]> = []): Readonly<ShallowRef<readonly T[]>> {
+export function useQuery<T = Record<string, Value>>(
+  sql: MaybeRefOrGetter<string>,
+  params: MaybeRefOrGetter<Value[]> = [],
+): Readonly<ShallowRef<readonly T[]>> {
   const store = useStore();
-  return useSource(() => querySource(store, toValue(sql), toValue(params))) as unknown as Readonly<ShallowRef<readonly T[]>>;
+  return useSource(() => querySource(store, toValue(sql), toValue(params))) as unknown as Readonly<
+    ShallowRef<readonly T[]>
+  >;
 }
 
 /** The store's status: connection, version and number of pending mutations. */
@@ -112,7 +156,10 @@ export function useContract(): Readonly<ShallowRef<Store['contract']>> {
 }
 
 /** Undo and redo, shared by the whole page. Recording starts with the first call. */
-export function useUndo(): { [Name in keyof UndoState]: ComputedRef<UndoState[Name]> } & Pick<UndoManager, 'undo' | 'redo'> & { manager: UndoManager } {
+export function useUndo(): { [Name in keyof UndoState]: ComputedRef<UndoState[Name]> } & Pick<
+  UndoManager,
+  'undo' | 'redo'
+> & { manager: UndoManager } {
   const manager = undoManagerOf(useStore());
   const state = useSource(() => undoSource(manager));
   return {

@@ -23,13 +23,21 @@ export const transport: Transport = (url, headers) => {
   } catch (error) {
     throw unreachable(url, error);
   }
-  return { status: request.status, header: (name) => request.getResponseHeader(name), body: new Uint8Array((request.response as ArrayBuffer | null) ?? []) };
+  return {
+    status: request.status,
+    header: (name) => request.getResponseHeader(name),
+    body: new Uint8Array((request.response as ArrayBuffer | null) ?? []),
+  };
 };
 
 export const asyncTransport: AsyncTransport = async (url, headers, maxBytes) => {
   try {
     const response = await fetchWithTimeouts(url, { headers }, TIMEOUT);
-    return { status: response.status, header: (name) => response.headers.get(name), body: await bodyOf(response, maxBytes) };
+    return {
+      status: response.status,
+      header: (name) => response.headers.get(name),
+      body: await bodyOf(response, maxBytes),
+    };
   } catch (error) {
     throw error instanceof StoreError ? error : unreachable(url, error);
   }

@@ -16,7 +16,10 @@ const scope = globalThis as unknown as Scope;
 const isPrivate = navigator.storage !== undefined;
 const deviceStore = new DeviceStore(
   {
-    backends: [{ storage: 'device', open: privateFiles }, { storage: isPrivate ? 'session' : 'device', open: databaseFiles }],
+    backends: [
+      { storage: 'device', open: privateFiles },
+      { storage: isPrivate ? 'session' : 'device', open: databaseFiles },
+    ],
     locks: navigator.locks,
     timers,
     randomHex,

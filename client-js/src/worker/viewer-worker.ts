@@ -18,7 +18,14 @@ import { readPlace } from '../paths/read-tree.js';
 import { query } from '../store/queries.js';
 import { ENGINE_WITHIN, within } from '../sync/timeouts.js';
 import { timers } from '../sync/platform.js';
-import type { ViewerResults, ViewerRequest, ToViewerWorker, OpenedSnapshot, OpenRequest, FromViewerWorker } from './worker-messages.js';
+import type {
+  ViewerResults,
+  ViewerRequest,
+  ToViewerWorker,
+  OpenedSnapshot,
+  OpenRequest,
+  FromViewerWorker,
+} from './worker-messages.js';
 
 /** What the worker needs from its environment. Tests replace it. */
 export interface WorkerEnvironment {
@@ -33,7 +40,12 @@ export interface WorkerEnvironment {
 }
 
 type Answer = ViewerResults[keyof ViewerResults];
-interface OpenDatabase { reader: SnapshotReader; db: Db; paths: Paths; opened: OpenedSnapshot }
+interface OpenDatabase {
+  reader: SnapshotReader;
+  db: Db;
+  paths: Paths;
+  opened: OpenedSnapshot;
+}
 
 const POSITION = 'SELECT project, version FROM main."_sharelite" WHERE id=1';
 const CONTRACT = 'SELECT contract_hash, contract FROM main."_sharelite" WHERE id=2';
@@ -82,13 +94,23 @@ export class ViewerWorker {
 
   private execute(id: number, request: ViewerRequest): Answer | Promise<Answer> {
     switch (request.op) {
-      case 'start': return this.start(request.wasmUrl);
-      case 'open': return this.open(request);
-      case 'move': return this.switchTo(request.snapshot, request.changed);
-      case 'address': this.current.reader.url = request.url; return undefined;
-      case 'read': return this.runQuery(request, ({ db, paths }) => readPlace(db, paths.place(request.path)));
-      case 'query': return this.runQuery(request, ({ db }) => query(db, request.sql, request.params));
-      case 'file': return downloadFile(this.current.reader, this.env.asyncTransport, (progress) => this.send({ id, progress }, []));
+      case 'start':
+        return this.start(request.wasmUrl);
+      case 'open':
+        return this.open(request);
+      case 'move':
+        return this.switchTo(request.snapshot, request.changed);
+      case 'address':
+        this.current.reader.url = request.url;
+        return undefined;
+      case 'read':
+        return this.runQuery(request, ({ db, paths }) => readPlace(db, paths.place(request.path)));
+      case 'query':
+        return this.runQuery(request, ({ db }) => query(db, request.sql, request.params));
+      case 'file':
+        return downloadFile(this.current.reader, this.env.asyncTransport, (progress) =>
+          this.send({ id, progress }, []),
+        );
     }
   }
 
@@ -134,7 +156,12 @@ export class ViewerWorker {
 
   private createReader(snapshot: Snapshot): SnapshotReader {
     const { etagIsHash, cacheBytes, maxDownloadBytes } = this.opening!;
-    return new SnapshotReader(snapshot, this.env.transport, { etagIsHash, cacheBytes, maxDownloadBytes, sameOrigin: this.env.sameOrigin(snapshot.url) }, this.total);
+    return new SnapshotReader(
+      snapshot,
+      this.env.transport,
+      { etagIsHash, cacheBytes, maxDownloadBytes, sameOrigin: this.env.sameOrigin(snapshot.url) },
+      this.total,
+    );
   }
 
   /** Opens the reader's file and checks that it is the announced version. */
@@ -147,7 +174,8 @@ export class ViewerWorker {
         db.all(OWN_CACHE);
         checkPosition(db, reader.snapshot);
         const [hash, text] = db.get(CONTRACT) ?? [];
-        if (typeof hash !== 'string' || typeof text !== 'string') throw new StoreError('bad_file', 'the database has no contract');
+        if (typeof hash !== 'string' || typeof text !== 'string')
+          throw new StoreError('bad_file', 'the database has no contract');
         const document = JSON.parse(text) as Record<string, unknown>;
         return { reader, db, paths: new Paths(readContract(document, hash)), opened: { hash, document } };
       } catch (error) {
@@ -183,7 +211,8 @@ export class ViewerWorker {
   }
 
   private throwIfCancelled(): void {
-    if (this.token !== undefined && !this.env.isAwaited(this.token)) throw new StoreError('aborted', 'the request was cancelled');
+    if (this.token !== undefined && !this.env.isAwaited(this.token))
+      throw new StoreError('aborted', 'the request was cancelled');
   }
 
   /** For statements that compute for a long time without reading. */
@@ -196,9 +225,14 @@ export class ViewerWorker {
 
 function checkPosition(db: Db, snapshot: Snapshot): void {
   const [project, version] = db.get(POSITION) ?? [];
-  if (project !== snapshot.project) throw new StoreError('wrong_project', `the file belongs to project ${String(project)}, not to ${snapshot.project}`);
-  const found = version instanceof Uint8Array && version.length === 8 ? Number(new DataView(version.buffer, version.byteOffset).getBigUint64(0)) : undefined;
-  if (found !== snapshot.version) throw new StoreError('bad_file', `the file has version ${String(found)}, expected ${snapshot.version}`);
+  if (project !== snapshot.project)
+    throw new StoreError('wrong_project', `the file belongs to project ${String(project)}, not to ${snapshot.project}`);
+  const found =
+    version instanceof Uint8Array && version.length === 8
+      ? Number(new DataView(version.buffer, version.byteOffset).getBigUint64(0))
+      : undefined;
+  if (found !== snapshot.version)
+    throw new StoreError('bad_file', `the file has version ${String(found)}, expected ${snapshot.version}`);
 }
 
 function serializeError(error: unknown): { code: string; message: string; errors: StoreError['errors'] } {

@@ -10,7 +10,14 @@ const [{ output }] = await build({
   configFile: false,
   logLevel: 'error',
   define: { 'process.env.NODE_ENV': '"development"' },
-  plugins: [{ name: 'samples', resolveId: (id) => (samples.has(here(id)) ? here(id) : null), load: (id) => samples.get(id) }],
-  build: { write: false, minify: false, lib: { entry: here('text-page.js'), formats: ['es'] }, rolldownOptions: { output: { codeSplitting: false } } },
+  plugins: [
+    { name: 'samples', resolveId: (id) => (samples.has(here(id)) ? here(id) : null), load: (id) => samples.get(id) },
+  ],
+  build: {
+    write: false,
+    minify: false,
+    lib: { entry: here('text-page.js'), formats: ['es'] },
+    rolldownOptions: { output: { codeSplitting: false } },
+  },
 });
 process.stdout.write(output[0].code);

@@ -9,7 +9,11 @@ import { editBody as editInTiptap } from 'sample-1';
 import { editBody as editInProseMirror } from 'sample-2';
 import { openStore } from 'sharelite';
 
-const store = await openStore({ url: location.origin, project: location.hash.slice(1), wasmUrl: '/client/sqlite3.wasm' });
+const store = await openStore({
+  url: location.origin,
+  project: location.hash.slice(1),
+  wasmUrl: '/client/sqlite3.wasm',
+});
 const extensions = [Document, Paragraph, Text, Bold];
 editSummary(store, 'n', document.querySelector('textarea'));
 editInTiptap(store, 'n', document.querySelector('#tiptap'), extensions);

@@ -4,7 +4,10 @@ export const SCENE = {
   properties: {
     scene: {
       type: 'object',
-      properties: { title: { type: 'string', default: 'A scene' }, grid: { type: 'object', properties: { step: { type: 'number', default: 15 } } } },
+      properties: {
+        title: { type: 'string', default: 'A scene' },
+        grid: { type: 'object', properties: { step: { type: 'number', default: 15 } } },
+      },
     },
     annotation: {
       type: 'array',
@@ -28,7 +31,13 @@ export const SCENE = {
             type: 'object',
             properties: {
               content: { type: 'string', default: '' },
-              font: { type: 'object', properties: { size: { type: 'number', default: 12, minimum: 1 }, family: { type: 'string', default: 'sans' } } },
+              font: {
+                type: 'object',
+                properties: {
+                  size: { type: 'number', default: 12, minimum: 1 },
+                  family: { type: 'string', default: 'sans' },
+                },
+              },
             },
           },
           anchor: {
@@ -43,7 +52,9 @@ export const SCENE = {
               type: 'object',
               required: ['id'],
               properties: {
-                id: { type: 'string' }, x: { type: 'number', default: 0 }, y: { type: 'number' },
+                id: { type: 'string' },
+                x: { type: 'number', default: 0 },
+                y: { type: 'number' },
                 marks: { type: 'array', items: { type: 'object', properties: { size: { type: 'integer' } } } },
               },
             },
@@ -54,7 +65,8 @@ export const SCENE = {
     todo: {
       type: 'array',
       items: {
-        type: 'object', required: ['id'],
+        type: 'object',
+        required: ['id'],
         properties: { id: { type: 'integer' }, title: { type: 'string' }, done: { type: 'boolean', default: false } },
       },
     },

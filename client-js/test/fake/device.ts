@@ -18,13 +18,19 @@ export class FakeDevice {
   /** Files that a running window has open. As in a browser, they cannot be removed. */
   private readonly openFiles = new Map<string, () => boolean>();
   private readonly locks = new Map<string, Lock>();
-  private readonly channels = new Set<{ name: string; run(task: () => void): void; onmessage: BroadcastChannel['onmessage'] }>();
+  private readonly channels = new Set<{
+    name: string;
+    run(task: () => void): void;
+    onmessage: BroadcastChannel['onmessage'];
+  }>();
   private windows = 0;
 
   constructor(private readonly timers: Timers) {}
 
   get used(): number {
-    return [...this.folders.values()].flatMap((files) => [...files.values()]).reduce((sum, bytes) => sum + bytes.length, 0);
+    return [...this.folders.values()]
+      .flatMap((files) => [...files.values()])
+      .reduce((sum, bytes) => sum + bytes.length, 0);
   }
 
   get names(): string[] {
@@ -40,11 +46,19 @@ export class FakeDevice {
    * A new window. `kill` ends it as if its process had died. `freeze` suspends its timers, messages and sockets until
    * `resume`.
    */
-  window(connect?: Platform['socket']): Partial<Platform> & Required<Pick<Platform, 'deviceWorker' | 'channel'>> & Record<'kill' | 'freeze' | 'resume', () => void> {
-    const held = new Set<Lock>(), sockets: Socket[] = [], suspended: (() => void)[] = [];
-    let alive = true, running = true;
+  window(
+    connect?: Platform['socket'],
+  ): Partial<Platform> &
+    Required<Pick<Platform, 'deviceWorker' | 'channel'>> &
+    Record<'kill' | 'freeze' | 'resume', () => void> {
+    const held = new Set<Lock>();
+    const sockets: Socket[] = [];
+    const suspended: (() => void)[] = [];
+    let alive = true;
+    let running = true;
     const run = (task: () => void): void => void (alive && (running ? task() : suspended.push(task)));
-    const request = (name: string, ...rest: unknown[]): Promise<unknown> => this.request(name, rest, held, () => alive, run);
+    const request = (name: string, ...rest: unknown[]): Promise<unknown> =>
+      this.request(name, rest, held, () => alive, run);
     const locks = { request } as unknown as Pick<LockManager, 'request'>;
     const after: Timers['after'] = (ms, fn) => {
       let isCancelled = false;
@@ -56,7 +70,14 @@ export class FakeDevice {
     };
     const socket = (url: string): Socket => {
       const inner = connect!(url);
-      const outer: Socket = { onopen: null, onmessage: null, onclose: null, onerror: null, send: (text) => inner.send(text), close: () => inner.close() };
+      const outer: Socket = {
+        onopen: null,
+        onmessage: null,
+        onclose: null,
+        onerror: null,
+        send: (text) => inner.send(text),
+        close: () => inner.close(),
+      };
       inner.onopen = () => run(() => outer.onopen?.());
       inner.onmessage = (event) => run(() => outer.onmessage?.(event));
       inner.onclose = (event) => run(() => outer.onclose?.(event));
@@ -76,7 +97,10 @@ export class FakeDevice {
       onMessage: () => undefined,
       broken: () => undefined,
     };
-    const deviceStore = new DeviceStore(world, (message) => void setImmediate(() => run(() => port.onMessage(structuredClone(message)))));
+    const deviceStore = new DeviceStore(
+      world,
+      (message) => void setImmediate(() => run(() => port.onMessage(structuredClone(message)))),
+    );
     const kill = (): void => {
       alive = false;
       for (const lock of held) this.release(lock);
@@ -88,18 +112,35 @@ export class FakeDevice {
       suspended.splice(0).forEach(run);
     };
     const channel = (name: string): Channel => this.channel(name, () => alive, run);
-    return { deviceWorker: () => port, channel, locks, ...(connect && { socket, timers }), kill, resume, freeze: () => void (running = false) };
+    return {
+      deviceWorker: () => port,
+      channel,
+      locks,
+      ...(connect && { socket, timers }),
+      kill,
+      resume,
+      freeze: () => void (running = false),
+    };
   }
 
   private files(path: string, isAlive: () => boolean): Files {
     const files = this.folders.get(path) ?? new Map<string, Uint8Array>();
     this.folders.set(path, files);
-    const subfolders = (name: string): string[] => [...this.folders.keys()].filter((folder) => `${folder}/`.startsWith(`${path}/${name}`));
-    const isOpen = (name: string): boolean => [...this.openFiles].some(([file, isUsed]) => `${file}/`.startsWith(`${path}/${name}/`) && isUsed());
+    const subfolders = (name: string): string[] =>
+      [...this.folders.keys()].filter((folder) => `${folder}/`.startsWith(`${path}/${name}`));
+    const isOpen = (name: string): boolean =>
+      [...this.openFiles].some(([file, isUsed]) => `${file}/`.startsWith(`${path}/${name}/`) && isUsed());
     return {
       names: async () => {
         await this.beforeAccess();
-        return [...files.keys(), ...new Set(subfolders('').map((folder) => folder.slice(path.length + 1).split('/')[0]!).filter((name) => name !== ''))];
+        return [
+          ...files.keys(),
+          ...new Set(
+            subfolders('')
+              .map((folder) => folder.slice(path.length + 1).split('/')[0]!)
+              .filter((name) => name !== ''),
+          ),
+        ];
       },
       read: async (name) => {
         await this.beforeAccess();
@@ -112,7 +153,8 @@ export class FakeDevice {
         this.openFiles.set(`${path}/${name}`, isAlive);
         const write = (bytes: Uint8Array): void => {
           if (!isAlive()) return;
-          if (this.used + bytes.length > this.capacity) throw new DOMException('the device is full', 'QuotaExceededError');
+          if (this.used + bytes.length > this.capacity)
+            throw new DOMException('the device is full', 'QuotaExceededError');
           files.set(name, Buffer.concat([files.get(name)!, bytes]));
         };
         return { write, flush: () => undefined, close: () => void this.openFiles.delete(`${path}/${name}`) };
@@ -126,7 +168,13 @@ export class FakeDevice {
     };
   }
 
-  private async request(name: string, rest: unknown[], held: Set<Lock>, isAlive: () => boolean, schedule: (task: () => void) => void): Promise<unknown> {
+  private async request(
+    name: string,
+    rest: unknown[],
+    held: Set<Lock>,
+    isAlive: () => boolean,
+    schedule: (task: () => void) => void,
+  ): Promise<unknown> {
     const callback = rest.at(-1) as (lock: object | null) => unknown;
     const lock = this.locks.get(name) ?? { held: false, waiting: [] };
     this.locks.set(name, lock);
@@ -156,7 +204,14 @@ export class FakeDevice {
       onmessage: null as BroadcastChannel['onmessage'],
       postMessage: (data: unknown) => {
         const sent = structuredClone(data);
-        for (const other of this.channels) if (isAlive() && other !== channel && other.name === name) this.deliver(() => other.run(() => this.channels.has(other) && other.onmessage?.call(channel as never, { data: sent } as MessageEvent)));
+        for (const other of this.channels)
+          if (isAlive() && other !== channel && other.name === name)
+            this.deliver(() =>
+              other.run(
+                () =>
+                  this.channels.has(other) && other.onmessage?.call(channel as never, { data: sent } as MessageEvent),
+              ),
+            );
       },
       close: () => void this.channels.delete(channel),
     };

@@ -8,16 +8,43 @@ import { rangesRequiredError } from '../../src/viewer/snapshot-reader.js';
 import type { AsyncTransport } from '../../src/viewer/download-rest.js';
 
 export const FAULTS = [
-  'ignores Range', 'sends half', 'sends nothing', 'sends too much', 'sends the wrong range', 'sends a stale range', 'sends a stale range of the same size',
-  'sends a whole older file', 'truncates the whole file', 'weakens the ETag', 'omits the ETag', 'hides Content-Range', 'garbles Content-Range',
-  'responds 503', 'responds 404', 'responds 410', 'responds 412', 'responds 403', 'sends multipart', 'loses the connection',
+  'ignores Range',
+  'sends half',
+  'sends nothing',
+  'sends too much',
+  'sends the wrong range',
+  'sends a stale range',
+  'sends a stale range of the same size',
+  'sends a whole older file',
+  'truncates the whole file',
+  'weakens the ETag',
+  'omits the ETag',
+  'hides Content-Range',
+  'garbles Content-Range',
+  'responds 503',
+  'responds 404',
+  'responds 410',
+  'responds 412',
+  'responds 403',
+  'sends multipart',
+  'loses the connection',
 ] as const;
 export type Fault = (typeof FAULTS)[number];
 
-export interface RangeRequest { from: number; to: number; headers: Record<string, string> }
+export interface RangeRequest {
+  from: number;
+  to: number;
+  headers: Record<string, string>;
+}
 
 const SNAPSHOT_URL = 'http://files.test/7-snapshot.db';
-const STATUS: Partial<Record<Fault, number>> = { 'responds 503': 503, 'responds 404': 404, 'responds 410': 410, 'responds 412': 412, 'responds 403': 403 };
+const STATUS: Partial<Record<Fault, number>> = {
+  'responds 503': 503,
+  'responds 404': 404,
+  'responds 410': 410,
+  'responds 412': 412,
+  'responds 403': 403,
+};
 
 export class FileHost {
   readonly requests: RangeRequest[] = [];
@@ -56,23 +83,49 @@ export class FileHost {
     const part = file.slice(from, to);
     const headers = { 'content-range': `bytes ${from}-${to - 1}/${file.length}`, etag: `"${this.snapshot.hash}"` };
     switch (fault) {
-      case undefined: return rangeResponse(206, part, headers);
-      case 'ignores Range': return rangeResponse(200, file.slice(), { etag: headers.etag });
-      case 'sends half': return rangeResponse(206, part.slice(0, part.length >> 1), headers);
-      case 'sends nothing': return rangeResponse(206, new Uint8Array(), headers);
-      case 'sends too much': return rangeResponse(206, file.slice(from, to + 1), headers);
-      case 'sends the wrong range': return rangeResponse(206, file.slice(0, to - from), { ...headers, 'content-range': `bytes 0-${to - from - 1}/${file.length}` });
-      case 'sends a stale range': return rangeResponse(206, older.slice(from, to), { 'content-range': `bytes ${from}-${to - 1}/${older.length + 512}`, etag: headers.etag });
-      case 'sends a stale range of the same size': return rangeResponse(206, older.slice(from, to), { ...headers, etag: '"older"' });
-      case 'sends a whole older file': return rangeResponse(200, older.slice(), {});
-      case 'truncates the whole file': return rangeResponse(200, file.slice(0, file.length >> 1), { etag: headers.etag });
-      case 'weakens the ETag': return rangeResponse(206, part, { ...headers, etag: `W/${headers.etag}` });
-      case 'omits the ETag': return rangeResponse(206, older.slice(from, to), { 'content-range': headers['content-range'] });
-      case 'hides Content-Range': return rangeResponse(206, older.slice(from, to), { etag: headers.etag });
-      case 'garbles Content-Range': return rangeResponse(206, older.slice(from, to), { ...headers, 'content-range': 'pages 1-2' });
-      case 'sends multipart': return rangeResponse(206, older.slice(from, to), { etag: headers.etag, 'content-type': 'multipart/byteranges; boundary=x' });
-      case 'loses the connection': throw new StoreError('unreachable', 'the connection was lost');
-      default: return rangeResponse(STATUS[fault]!, new TextEncoder().encode('error page'), {});
+      case undefined:
+        return rangeResponse(206, part, headers);
+      case 'ignores Range':
+        return rangeResponse(200, file.slice(), { etag: headers.etag });
+      case 'sends half':
+        return rangeResponse(206, part.slice(0, part.length >> 1), headers);
+      case 'sends nothing':
+        return rangeResponse(206, new Uint8Array(), headers);
+      case 'sends too much':
+        return rangeResponse(206, file.slice(from, to + 1), headers);
+      case 'sends the wrong range':
+        return rangeResponse(206, file.slice(0, to - from), {
+          ...headers,
+          'content-range': `bytes 0-${to - from - 1}/${file.length}`,
+        });
+      case 'sends a stale range':
+        return rangeResponse(206, older.slice(from, to), {
+          'content-range': `bytes ${from}-${to - 1}/${older.length + 512}`,
+          etag: headers.etag,
+        });
+      case 'sends a stale range of the same size':
+        return rangeResponse(206, older.slice(from, to), { ...headers, etag: '"older"' });
+      case 'sends a whole older file':
+        return rangeResponse(200, older.slice(), {});
+      case 'truncates the whole file':
+        return rangeResponse(200, file.slice(0, file.length >> 1), { etag: headers.etag });
+      case 'weakens the ETag':
+        return rangeResponse(206, part, { ...headers, etag: `W/${headers.etag}` });
+      case 'omits the ETag':
+        return rangeResponse(206, older.slice(from, to), { 'content-range': headers['content-range'] });
+      case 'hides Content-Range':
+        return rangeResponse(206, older.slice(from, to), { etag: headers.etag });
+      case 'garbles Content-Range':
+        return rangeResponse(206, older.slice(from, to), { ...headers, 'content-range': 'pages 1-2' });
+      case 'sends multipart':
+        return rangeResponse(206, older.slice(from, to), {
+          etag: headers.etag,
+          'content-type': 'multipart/byteranges; boundary=x',
+        });
+      case 'loses the connection':
+        throw new StoreError('unreachable', 'the connection was lost');
+      default:
+        return rangeResponse(STATUS[fault]!, new TextEncoder().encode('error page'), {});
     }
   }
 }
@@ -87,6 +140,11 @@ function scramble(file: Uint8Array): Uint8Array {
 
 export function hashOf(file: Uint8Array): string {
   const hash = createHash('sha256');
-  for (let at = 0; at < file.length; at += 65_536) hash.update(createHash('sha256').update(file.subarray(at, at + 65_536)).digest());
+  for (let at = 0; at < file.length; at += 65_536)
+    hash.update(
+      createHash('sha256')
+        .update(file.subarray(at, at + 65_536))
+        .digest(),
+    );
   return hash.digest('hex');
 }

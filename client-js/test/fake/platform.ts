@@ -47,7 +47,10 @@ export class FakeSocket implements Socket {
   onerror: ((event: unknown) => void) | null = null;
   open = true;
 
-  constructor(private readonly onSend: (text: string) => void, private readonly onClose: () => void) {}
+  constructor(
+    private readonly onSend: (text: string) => void,
+    private readonly onClose: () => void,
+  ) {}
 
   send(text: string): void {
     // Like a WebSocket, it discards messages after it is closed.
@@ -63,5 +66,11 @@ export class FakeSocket implements Socket {
 let counter = 0;
 
 export function fakePlatform(clock: Clock, rest: Pick<Platform, 'fetch' | 'socket'>): Partial<Platform> {
-  return { ...rest, timers: clock.timers, idle: () => undefined, awake: () => () => undefined, randomHex: (digits) => (++counter).toString(16).padStart(digits, '0') };
+  return {
+    ...rest,
+    timers: clock.timers,
+    idle: () => undefined,
+    awake: () => () => undefined,
+    randomHex: (digits) => (++counter).toString(16).padStart(digits, '0'),
+  };
 }

@@ -32,7 +32,14 @@ export class Publisher {
 
   publish(): FileHost {
     const { version } = this.server.core;
-    const host = new FileHost(this.server.core.exportConfirmed().slice(), 4096, undefined, version, PROJECT, `http://fake/v1/snapshots/${PROJECT}/${version}-snapshot.db`);
+    const host = new FileHost(
+      this.server.core.exportConfirmed().slice(),
+      4096,
+      undefined,
+      version,
+      PROJECT,
+      `http://fake/v1/snapshots/${PROJECT}/${version}-snapshot.db`,
+    );
     this.snapshots.push(host);
     return host;
   }
@@ -44,7 +51,10 @@ export class Publisher {
       return { token, end: () => void this.cancelled.add(token) };
     };
     const target = options.base === undefined ? { url: 'http://fake', project: PROJECT } : {};
-    return openViewerOn({ ...target, pollSeconds: 0, ...options }, { platform, port: () => this.port(), sign, seen: () => true });
+    return openViewerOn(
+      { ...target, pollSeconds: 0, ...options },
+      { platform, port: () => this.port(), sign, seen: () => true },
+    );
   }
 
   private readonly fetch: Fetch = async (url, init) => {
@@ -52,27 +62,55 @@ export class Publisher {
     if (init?.method === 'HEAD') return new Response();
     const { pathname, searchParams } = new URL(url);
     // A request for one byte asks for the client's rights.
-    if (new Headers(init?.headers).has('range')) return new Response(this.newest.file.slice(0, 1), { status: 206, headers: this.server.rights });
+    if (new Headers(init?.headers).has('range'))
+      return new Response(this.newest.file.slice(0, 1), { status: 206, headers: this.server.rights });
     const { version, size, pageSize, hash, url: address } = this.newest.snapshot;
-    const announcement = { project: PROJECT, version, size, page_size: pageSize, hash, url: `${address}${this.signature}` };
-    if (pathname === `/v1/projects/${PROJECT}/snapshot` || pathname === '/files/latest.json') return Response.json(announcement);
-    if (pathname === `/v1/projects/${PROJECT}/pages` && this.listsPages) return Response.json({ pages: this.pages(searchParams) });
+    const announcement = {
+      project: PROJECT,
+      version,
+      size,
+      page_size: pageSize,
+      hash,
+      url: `${address}${this.signature}`,
+    };
+    if (pathname === `/v1/projects/${PROJECT}/snapshot` || pathname === '/files/latest.json')
+      return Response.json(announcement);
+    if (pathname === `/v1/projects/${PROJECT}/pages` && this.listsPages)
+      return Response.json({ pages: this.pages(searchParams) });
     return this.server.platform.fetch!(url, init);
   };
 
   private pages(query: URLSearchParams): number[] {
-    const [a, b] = ['from', 'to'].map((end) => this.snapshots.find(({ snapshot }) => `${snapshot.version}-${snapshot.hash}` === query.get(end))!.file) as [Uint8Array, Uint8Array];
+    const [a, b] = ['from', 'to'].map(
+      (end) => this.snapshots.find(({ snapshot }) => `${snapshot.version}-${snapshot.hash}` === query.get(end))!.file,
+    ) as [Uint8Array, Uint8Array];
     const pages = Math.ceil(Math.max(a.length, b.length) / 4096);
     const page = (file: Uint8Array, at: number): Uint8Array => file.subarray(at * 4096, (at + 1) * 4096);
-    return Array.from({ length: pages }, (_, at) => at + 1).filter((number) => Buffer.compare(page(a, number - 1), page(b, number - 1)) !== 0);
+    return Array.from({ length: pages }, (_, at) => at + 1).filter(
+      (number) => Buffer.compare(page(a, number - 1), page(b, number - 1)) !== 0,
+    );
   }
 
   private port(): Port {
-    const port: Port = { send: (message) => void setImmediate(() => host.receive(structuredClone(message))), onMessage: () => undefined, broken: () => undefined, close: () => undefined };
-    const transport = (url: string, headers: Record<string, string>): RangeResponse => this.hostFor(url).transport(url, headers);
-    const asyncTransport = (url: string, headers: Record<string, string>, maxBytes: number): Promise<RangeResponse> => this.hostFor(url).asyncTransport(url, headers, maxBytes);
+    const port: Port = {
+      send: (message) => void setImmediate(() => host.receive(structuredClone(message))),
+      onMessage: () => undefined,
+      broken: () => undefined,
+      close: () => undefined,
+    };
+    const transport = (url: string, headers: Record<string, string>): RangeResponse =>
+      this.hostFor(url).transport(url, headers);
+    const asyncTransport = (url: string, headers: Record<string, string>, maxBytes: number): Promise<RangeResponse> =>
+      this.hostFor(url).asyncTransport(url, headers, maxBytes);
     const host = new ViewerWorker(
-      { sqlite3: () => loadSqlite3({}), transport, asyncTransport, sameOrigin: () => true, isAwaited: (token) => !this.cancelled.has(token), now: () => performance.now() },
+      {
+        sqlite3: () => loadSqlite3({}),
+        transport,
+        asyncTransport,
+        sameOrigin: () => true,
+        isAwaited: (token) => !this.cancelled.has(token),
+        now: () => performance.now(),
+      },
       (told) => void setImmediate(() => port.onMessage(structuredClone(told))),
     );
     return port;

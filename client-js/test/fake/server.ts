@@ -14,7 +14,12 @@ import { initialFile } from './file.js';
 import { Clock, FakeSocket, fakePlatform, nextTask } from './platform.js';
 
 type Message = Record<string, Json> & { type: string };
-interface Peer { socket: FakeSocket; cursor: number; client: string; live: boolean }
+interface Peer {
+  socket: FakeSocket;
+  cursor: number;
+  client: string;
+  live: boolean;
+}
 
 export const PROJECT = 'a'.repeat(32);
 const OTHER_CLIENT = 'f'.repeat(32);
@@ -47,7 +52,11 @@ export class FakeServer {
   private readonly peers = new Set<Peer>();
   private readonly heldResponses: (() => void)[] = [];
 
-  constructor(readonly engine: Engine, readonly document: object, private readonly project = PROJECT) {
+  constructor(
+    readonly engine: Engine,
+    readonly document: object,
+    private readonly project = PROJECT,
+  ) {
     this.db = engine.open(initialFile(engine, document, this.project, this.epoch));
     this.core = new Core(this.db);
   }
@@ -86,7 +95,10 @@ export class FakeServer {
     const types = this.core.tables;
     this.core.receive([commit]);
     this.history.push(commit);
-    this.log.push({ ...commit, changes: changes.map((change) => encodeChange(change, types.get(change[1])?.types ?? new Map())) } as never);
+    this.log.push({
+      ...commit,
+      changes: changes.map((change) => encodeChange(change, types.get(change[1])?.types ?? new Map())),
+    } as never);
     this.flush();
   }
 
@@ -121,7 +133,10 @@ export class FakeServer {
   }
 
   private connect(): FakeSocket {
-    const socket: FakeSocket = new FakeSocket((text) => this.receive(peer, JSON.parse(text) as Message), () => void this.peers.delete(peer));
+    const socket: FakeSocket = new FakeSocket(
+      (text) => this.receive(peer, JSON.parse(text) as Message),
+      () => void this.peers.delete(peer),
+    );
     const peer: Peer = { socket, cursor: 0, client: '', live: false };
     setImmediate(() => {
       if (!this.reachable || !socket.open) return this.disconnect(peer);
@@ -141,7 +156,10 @@ export class FakeServer {
     this.received.push(message);
     if (message.type === 'hello') return this.welcome(peer, message);
     if (message.type === 'ping') return this.tell(peer, { type: 'pong' });
-    if (message.type === 'signal') for (const other of this.peers) if (other !== peer && other.live) this.tell(other, { ...message, from: peer.client, by: { user: 'ben', role: 'editor' } });
+    if (message.type === 'signal')
+      for (const other of this.peers)
+        if (other !== peer && other.live)
+          this.tell(other, { ...message, from: peer.client, by: { user: 'ben', role: 'editor' } });
     if (message.type !== 'push') return;
     this.pushes.push(message);
     const answer = this.process(message);
@@ -159,8 +177,19 @@ export class FakeServer {
     peer.live = true;
     const { epoch, version } = this;
     this.tell(peer, {
-      type: 'welcome', protocol: 1, project: this.project, version, epoch, contract: this.document, contract_hash: 'hash-1', snapshot: null,
-      limits: { frame: 4096 }, client: peer.client, user: 'ben', role: 'editor', ...this.welcomeOverrides,
+      type: 'welcome',
+      protocol: 1,
+      project: this.project,
+      version,
+      epoch,
+      contract: this.document,
+      contract_hash: 'hash-1',
+      snapshot: null,
+      limits: { frame: 4096 },
+      client: peer.client,
+      user: 'ben',
+      role: 'editor',
+      ...this.welcomeOverrides,
     });
     this.sendCommits(peer);
   }
@@ -175,7 +204,11 @@ export class FakeServer {
   private tell(peer: Peer, message: object): void {
     const { digest } = this;
     setImmediate(() => {
-      const text = peer.socket.open ? this.intercept(JSON.stringify((message as { type?: string }).type === 'commits' ? { digest, ...message } : message)) : undefined;
+      const text = peer.socket.open
+        ? this.intercept(
+            JSON.stringify((message as { type?: string }).type === 'commits' ? { digest, ...message } : message),
+          )
+        : undefined;
       if (text !== undefined) peer.socket.onmessage?.({ data: text });
     });
   }
@@ -193,19 +226,34 @@ export class FakeServer {
     if (recorded !== undefined) return { type: 'no_op', id, version };
     const counter = this.counters.get(id[0]) ?? 0;
     if (id[1] <= counter) return this.reject(id, 'expired_id');
-    if (id[1] > Math.max(counter, push.acked as number) + 1) return { type: 'rejected', id, version, code: 'out_of_order', message: `expected counter ${counter + 1}`, errors: [] };
+    if (id[1] > Math.max(counter, push.acked as number) + 1)
+      return {
+        type: 'rejected',
+        id,
+        version,
+        code: 'out_of_order',
+        message: `expected counter ${counter + 1}`,
+        errors: [],
+      };
     return this.run(push, id);
   }
 
   private run(push: Message, id: MutationId): object | undefined {
     const before = this.version;
     const operations = ((push.changes ?? []) as Json[]).map((change) => operationOf(change as Json[]));
-    const missing = push.missing === 'skip' ? operations.filter((operation) => operation[0] === 'u' && !this.readRow(operation)) : [];
+    const missing =
+      push.missing === 'skip' ? operations.filter((operation) => operation[0] === 'u' && !this.readRow(operation)) : [];
     try {
       if (!((push.expect ?? []) as Json[][]).every((item) => this.isMet(item))) return this.reject(id, 'conflict');
-      this.applyAndCommit(operations.filter((operation) => !missing.includes(operation)), {
-        id, by: 'ben', ...(missing.length === 0 ? {} : { skipped: missing.map(([, table, key]) => [table, key]) }), ...(push.tag === undefined ? {} : { tag: push.tag as string }),
-      });
+      this.applyAndCommit(
+        operations.filter((operation) => !missing.includes(operation)),
+        {
+          id,
+          by: 'ben',
+          ...(missing.length === 0 ? {} : { skipped: missing.map(([, table, key]) => [table, key]) }),
+          ...(push.tag === undefined ? {} : { tag: push.tag as string }),
+        },
+      );
     } catch (error) {
       return this.reject(id, 'invalid', String(error));
     }
@@ -228,11 +276,19 @@ export class FakeServer {
   }
 
   private isMet([kind, table, key, cells]: Json[]): boolean {
-    if (kind === 'since') return !this.history.some(({ v, changes }) => v > (cells as number) && changes.some((change) => change[1] === table && keyText(change[2]) === JSON.stringify(key)));
+    if (kind === 'since')
+      return !this.history.some(
+        ({ v, changes }) =>
+          v > (cells as number) &&
+          changes.some((change) => change[1] === table && keyText(change[2]) === JSON.stringify(key)),
+      );
     if (kind !== '=') throw new Error(`the fake server does not support the expectation ${String(kind)}`);
     const [, name, rowKey, expected] = decodeChange(['i', table, key, cells]) as ['i', string, Key, Row];
     const found = this.readRow(['=', name, rowKey]);
-    return found !== undefined && Object.keys(expected).every((column) => sameCell(found[column] ?? null, expected[column] ?? null));
+    return (
+      found !== undefined &&
+      Object.keys(expected).every((column) => sameCell(found[column] ?? null, expected[column] ?? null))
+    );
   }
 
   private applyAndCommit(operations: Operation[], overrides: Partial<ServerCommit>): void {
@@ -245,19 +301,32 @@ export class FakeServer {
     const { pathname: path, searchParams } = new URL(url);
     this.requests.push(`${init.method} ${path}`);
     if (!this.reachable) throw new TypeError('fetch failed');
-    if (path === `/v1/projects/${this.project}/db`) return new Response(this.core.exportConfirmed().slice().buffer, { headers: this.rights });
+    if (path === `/v1/projects/${this.project}/db`)
+      return new Response(this.core.exportConfirmed().slice().buffer, { headers: this.rights });
     if (path === '/v1/me') return new Response(this.rights['sharelite-rights']);
     if (path === '/v1/projects' && init.method === 'GET')
-      return Response.json({ projects: [{ id: this.project, name: 'My scene' }].filter(({ name }) => name.toLowerCase() === searchParams.get('name')?.toLowerCase()) });
-    if (path === `/v1/projects/${this.project}/mutations`) return this.postMutation(JSON.parse(init.body as string) as Message);
-    return Response.json({ error: { code: 'not_found', message: `there is nothing at ${path}`, errors: [] } }, { status: 404 });
+      return Response.json({
+        projects: [{ id: this.project, name: 'My scene' }].filter(
+          ({ name }) => name.toLowerCase() === searchParams.get('name')?.toLowerCase(),
+        ),
+      });
+    if (path === `/v1/projects/${this.project}/mutations`)
+      return this.postMutation(JSON.parse(init.body as string) as Message);
+    return Response.json(
+      { error: { code: 'not_found', message: `there is nothing at ${path}`, errors: [] } },
+      { status: 404 },
+    );
   }
 
   private postMutation(push: Message): Response {
     this.pushes.push(push);
     const rejection = this.process(push) as { type: string; code: string; message: string } | undefined;
     this.flush();
-    if (rejection?.type === 'rejected') return Response.json({ error: { code: rejection.code, message: rejection.message, errors: [] }, version: this.version }, { status: 422 });
+    if (rejection?.type === 'rejected')
+      return Response.json(
+        { error: { code: rejection.code, message: rejection.message, errors: [] }, version: this.version },
+        { status: 422 },
+      );
     return Response.json({ version: this.version });
   }
 }
@@ -265,5 +334,7 @@ export class FakeServer {
 function operationOf(change: Json[]): Operation {
   const [op, table, key, now] = change;
   if (op === 'd') return ['d', table as string, decodeChange(['d', table, key, null, {}])[2]];
-  return decodeChange(op === 'u' ? ['u', table, key, now, {}] : ['i', table, key, now]).map((part, at) => (at === 0 ? op : part)) as Operation;
+  return decodeChange(op === 'u' ? ['u', table, key, now, {}] : ['i', table, key, now]).map((part, at) =>
+    at === 0 ? op : part,
+  ) as Operation;
 }

@@ -11,7 +11,13 @@ import { waitForIdle } from './store.js';
 const DOWNLOAD_REQUEST = `GET /v1/projects/${PROJECT}/db`;
 
 /** `kill` closes the store first, `crash` does not. `freeze` stops the window without closing its files and sockets. */
-export interface Window { store: Store; kill(): Promise<void>; crash(): void; freeze(): void; resume(): void }
+export interface Window {
+  store: Store;
+  kill(): Promise<void>;
+  crash(): void;
+  freeze(): void;
+  resume(): void;
+}
 
 /** A server, and a user's device with any number of windows. */
 export class DeviceScenario {
@@ -24,7 +30,10 @@ export class DeviceScenario {
 
   async open(options: Partial<OpenOptions> = {}): Promise<Window> {
     const { kill, freeze, resume, ...window } = this.device.window(this.server.platform.socket);
-    const store = await openStoreOn({ url: 'http://fake', project: PROJECT, device: { user: 'ben' }, ...options }, { ...this.server.platform, ...window });
+    const store = await openStoreOn(
+      { url: 'http://fake', project: PROJECT, device: { user: 'ben' }, ...options },
+      { ...this.server.platform, ...window },
+    );
     await this.settle();
     return {
       store,
@@ -40,7 +49,10 @@ export class DeviceScenario {
   }
 
   copy(options: Partial<OpenOptions> = {}): Promise<DeviceCopy> {
-    return deviceCopy({ url: 'http://fake', device: { user: 'ben' }, ...options }, { ...this.server.platform, ...this.device.window() });
+    return deviceCopy(
+      { url: 'http://fake', device: { user: 'ben' }, ...options },
+      { ...this.server.platform, ...this.device.window() },
+    );
   }
 
   /** Returns the error, if any. Open windows get time to close their files. */

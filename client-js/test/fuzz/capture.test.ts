@@ -20,8 +20,25 @@ const SCHEMA = [
   'CREATE TABLE child(id INTEGER PRIMARY KEY, parent INTEGER REFERENCES a(id) ON DELETE CASCADE ON UPDATE CASCADE, v)',
   'CREATE TABLE leaf(id TEXT NOT NULL PRIMARY KEY, child INTEGER REFERENCES child(id) ON DELETE SET NULL, v)',
 ];
-const VALUES = ['NULL', '0', '1', '1.0', '2.5', "'1'", "'abc'", "'ABC'", "'é🌍'", "x''", "x'00ff'", "'a' || char(0) || 'b'",
-  '9223372036854775807', '-9223372036854775807 - 1', '9007199254740993', '1e300', "''"];
+const VALUES = [
+  'NULL',
+  '0',
+  '1',
+  '1.0',
+  '2.5',
+  "'1'",
+  "'abc'",
+  "'ABC'",
+  "'é🌍'",
+  "x''",
+  "x'00ff'",
+  "'a' || char(0) || 'b'",
+  '9223372036854775807',
+  '-9223372036854775807 - 1',
+  '9007199254740993',
+  '1e300',
+  "''",
+];
 /** SQLite 3.54 stores -0.0 in a NUMERIC column as the integer 0, 3.55 keeps it. STRICT tables have no such columns. */
 const STRICT_VALUES = [...VALUES, '-0.0'];
 const TEXTS = ["'abc'", "'ABC'", "'Abc'", "'x'", "'y'", "'y' || char(0)", "'é'"];
@@ -36,11 +53,13 @@ function statement(random: Random): string {
   const where = random.chance(0.9) ? `id = ${small()}` : `id > ${small()}`;
   const shapes: (() => string)[] = [
     () => `${random.pick(VERBS)} INTO a VALUES(${small()}, ${random.pick(['NULL', text()])}, ${value()}, ${value()})`,
-    () => `INSERT INTO a VALUES(${small()}, ${text()}, ${value()}, 1) ON CONFLICT(id) DO UPDATE SET v = excluded.v, n = n`,
+    () =>
+      `INSERT INTO a VALUES(${small()}, ${text()}, ${value()}, 1) ON CONFLICT(id) DO UPDATE SET v = excluded.v, n = n`,
     () => `INSERT INTO a VALUES(${small()}, ${text()}, 1, 1) ON CONFLICT(u) DO UPDATE SET u = excluded.u, id = id`,
     () => `UPDATE OR REPLACE a SET u = ${text()}, v = ${value()} WHERE ${where}`,
     () => `UPDATE OR REPLACE a SET id = ${small()} WHERE ${where}`,
-    () => `UPDATE OR IGNORE a SET ${random.pick([...ROWID_NAMES, '"RowID"', 'ID'])} = ${small()}, n = ${value()} WHERE ${where}`,
+    () =>
+      `UPDATE OR IGNORE a SET ${random.pick([...ROWID_NAMES, '"RowID"', 'ID'])} = ${small()}, n = ${value()} WHERE ${where}`,
     () => `UPDATE a SET v = child.v FROM child WHERE child.parent = a.id`,
     () => `${random.pick(VERBS)} INTO b VALUES(${small()}, ${text()}, ${value()}, ${value()})`,
     () => `UPDATE OR REPLACE b SET q = ${text()}, w = ${value()} WHERE p = ${small()}`,
@@ -48,14 +67,19 @@ function statement(random: Random): string {
     () => `${random.pick(VERBS)} INTO c VALUES(${text()}, ${small()}, ${value()})`,
     () => `UPDATE OR REPLACE c SET p = ${text()}, q = q WHERE q = ${small()}`,
     () => `UPDATE OR IGNORE c SET v = ${value()} WHERE q = ${small()}`,
-    () => `INSERT OR REPLACE INTO s(id, r, t, i, x, bytes) VALUES(${small()}, ${small()} / 2.0, ${text()}, ${random.pick(VALUES.slice(0, 3))}, ${random.pick(STRICT_VALUES)}, x'01')`,
+    () =>
+      `INSERT OR REPLACE INTO s(id, r, t, i, x, bytes) VALUES(${small()}, ${small()} / 2.0, ${text()}, ${random.pick(VALUES.slice(0, 3))}, ${random.pick(STRICT_VALUES)}, x'01')`,
     () => `UPDATE s SET x = ${value()}, "odd ""name""; --" = ${value()}, i = i + 1 WHERE ${where}`,
-    () => `${random.pick(VERBS)} INTO child VALUES(${small()}, (SELECT max(id) FROM a WHERE id <= ${small()}), ${value()})`,
+    () =>
+      `${random.pick(VERBS)} INTO child VALUES(${small()}, (SELECT max(id) FROM a WHERE id <= ${small()}), ${value()})`,
     () => `${random.pick(VERBS)} INTO leaf VALUES(${text()}, (SELECT max(id) FROM child), ${value()})`,
     () => `UPDATE OR IGNORE child SET id = ${small()} WHERE ${where}`,
     () => `DELETE FROM ${random.pick(['a', 's', 'child'])} WHERE ${where}`,
     () => `DELETE FROM b WHERE p = ${small()}`,
-    () => (random.chance(0.2) ? `DELETE FROM ${random.pick(['a', 'b', 'c', 's', 'child', 'leaf'])}` : `DELETE FROM leaf WHERE id = ${text()}`),
+    () =>
+      random.chance(0.2)
+        ? `DELETE FROM ${random.pick(['a', 'b', 'c', 's', 'child', 'leaf'])}`
+        : `DELETE FROM leaf WHERE id = ${text()}`,
   ];
   return random.pick(shapes)();
 }
@@ -89,7 +113,9 @@ function replays(engine: Engine, seed: number, bug: Bug = (db) => db): boolean {
     changes.push(...capture.drain());
   }
   const after = new Uint8Array(db.export());
-  const matches = replayMatches(engine, before, changes, after) && replayMatches(engine, after, changes.map(inverse).reverse(), before);
+  const matches =
+    replayMatches(engine, before, changes, after) &&
+    replayMatches(engine, after, changes.map(inverse).reverse(), before);
   db.close();
   return matches;
 }
@@ -124,7 +150,10 @@ const SEEDS = Array.from({ length: ROUNDS }, (_, i) => i + 1);
 const BUGS: [string, Bug][] = [
   ['no COLLATE BINARY', rewriteSql((sql) => sql.replaceAll(' COLLATE BINARY', ''))],
   ['no typeof', rewriteSql((sql) => sql.replace(/ OR typeof\([^)]*\)<>typeof\([^)]*\)/g, ''))],
-  ...ROWID_NAMES.map((name): [string, Bug] => [`no UPDATE OF ${name}`, rewriteSql((sql) => sql.replaceAll(`, ${name}`, ''))]),
+  ...ROWID_NAMES.map((name): [string, Bug] => [
+    `no UPDATE OF ${name}`,
+    rewriteSql((sql) => sql.replaceAll(`, ${name}`, '')),
+  ]),
   ['recursive_triggers off', (db) => (db.all('PRAGMA recursive_triggers=OFF'), db)],
 ];
 

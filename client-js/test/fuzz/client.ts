@@ -89,7 +89,8 @@ export class Client {
     }
     const after = this.cells();
     for (const cell of new Set([...before.keys(), ...after.keys()])) {
-      if (before.get(cell) !== after.get(cell) && !isTouched(touched, cell)) throw new Error(`${cell} changed without being reported as touched`);
+      if (before.get(cell) !== after.get(cell) && !isTouched(touched, cell))
+        throw new Error(`${cell} changed without being reported as touched`);
     }
   }
 
@@ -98,7 +99,9 @@ export class Client {
     for (const table of this.core.tables.values()) {
       for (const row of this.db.all(`SELECT * FROM "${table.name}"`)) {
         const key = keyText(table.key.map((column) => row[table.columns.indexOf(column)]!));
-        table.columns.forEach((column, i) => cells.set(JSON.stringify([table.name, key, column]), `${typeof row[i]} ${String(row[i])}`));
+        table.columns.forEach((column, i) =>
+          cells.set(JSON.stringify([table.name, key, column]), `${typeof row[i]} ${String(row[i])}`),
+        );
       }
     }
     return cells;

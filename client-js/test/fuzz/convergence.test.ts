@@ -29,7 +29,8 @@ interface Member {
 function step({ store, drafts }: Member, random: Random): void {
   const action = random.below(20);
   const draft = drafts[random.below(Math.max(1, drafts.length))];
-  if (action < 12) attempt(() => void store.transact((t) => edit(t, random), { missing: random.pick(['reject', 'skip']) }));
+  if (action < 12)
+    attempt(() => void store.transact((t) => edit(t, random), { missing: random.pick(['reject', 'skip']) }));
   else if (action < 13 && drafts.length < 3) drafts.push(store.draft());
   else if (draft !== undefined && action < 17) attempt(() => draft.transact((t) => edit(t, random)));
   else if (draft !== undefined && action < 18) attempt(() => void draft.save({ missing: 'skip' }));
@@ -37,11 +38,15 @@ function step({ store, drafts }: Member, random: Random): void {
   drafts.splice(0, drafts.length, ...drafts.filter((one) => one.open));
 }
 
-async function play(seed: number): Promise<{ members: Member[]; network: FlakyNetwork; project: string; rejected: number }> {
+async function play(
+  seed: number,
+): Promise<{ members: Member[]; network: FlakyNetwork; project: string; rejected: number }> {
   const network = new FlakyNetwork(new Random(seed));
   const random = new Random(seed + 1000);
   const project = await server.create(`fuzz ${seed}`, NOTES);
-  const stores = await Promise.all([0, 1, 2].map((i) => openStoreOn({ url: server.url, project, engine: ENGINE_NAMES[i % 2]! }, network.platform)));
+  const stores = await Promise.all(
+    [0, 1, 2].map((i) => openStoreOn({ url: server.url, project, engine: ENGINE_NAMES[i % 2]! }, network.platform)),
+  );
   let rejected = 0;
   for (const store of stores) store.on('rejected', () => rejected++);
   const members = stores.map((store): Member => ({ store, drafts: [] }));
@@ -60,38 +65,44 @@ async function play(seed: number): Promise<{ members: Member[]; network: FlakyNe
   network.heal();
   network.wake();
   for (const { drafts } of members) for (const draft of drafts) draft.cancel();
-  await Promise.all(stores.map((store) => until(store, () => store.status.pending === 0 && store.status.connection === 'online')));
+  await Promise.all(
+    stores.map((store) => until(store, () => store.status.pending === 0 && store.status.connection === 'online')),
+  );
   return { members, network, project, rejected };
 }
 
 function digestOf(file: Uint8Array): { rows: string; storedDigest: unknown; version: unknown } {
   const db = ENGINES[0]!.open(file);
-  const [version, storedDigest] = db.get("SELECT hex(version), lower(hex(row_digest)) FROM _sharelite WHERE id=1")!;
+  const [version, storedDigest] = db.get('SELECT hex(version), lower(hex(row_digest)) FROM _sharelite WHERE id=1')!;
   const rows = rowDigest(db);
   db.close();
   return { rows, storedDigest, version };
 }
 
-it(`every store has the server rows after ${ROUNDS} rounds of ${STEPS} steps with network failures and a killed server (S18)`, async () => {
-  const totals = { commits: 0, lost: 0, twice: 0, swapped: 0, rejected: 0 };
-  for (let seed = 1; seed <= ROUNDS; seed++) {
-    const { members, network, project, rejected } = await play(seed);
-    const expected = digestOf(await server.download(project));
-    expect(expected.storedDigest, `seed ${seed}: the server's own digest`).toBe(expected.rows);
-    const version = Number.parseInt(String(expected.version), 16);
-    for (const { store } of members) {
-      await until(store, () => store.status.version === version);
-      expect(digestOf(await store.export()).rows, `seed ${seed}`).toBe(expected.rows);
-      expect(store.status.error).toBe(undefined);
-      store.close();
+it(
+  `every store has the server rows after ${ROUNDS} rounds of ${STEPS} steps with network failures and a killed server (S18)`,
+  async () => {
+    const totals = { commits: 0, lost: 0, twice: 0, swapped: 0, rejected: 0 };
+    for (let seed = 1; seed <= ROUNDS; seed++) {
+      const { members, network, project, rejected } = await play(seed);
+      const expected = digestOf(await server.download(project));
+      expect(expected.storedDigest, `seed ${seed}: the server's own digest`).toBe(expected.rows);
+      const version = Number.parseInt(String(expected.version), 16);
+      for (const { store } of members) {
+        await until(store, () => store.status.version === version);
+        expect(digestOf(await store.export()).rows, `seed ${seed}`).toBe(expected.rows);
+        expect(store.status.error).toBe(undefined);
+        store.close();
+      }
+      // A reload would hide the divergence that this test looks for.
+      expect(network.downloads, `seed ${seed}: files loaded`).toBe(members.length);
+      totals.commits += version;
+      totals.rejected += rejected;
+      for (const what of ['lost', 'twice', 'swapped'] as const) totals[what] += network.stats[what];
     }
-    // A reload would hide the divergence that this test looks for.
-    expect(network.downloads, `seed ${seed}: files loaded`).toBe(members.length);
-    totals.commits += version;
-    totals.rejected += rejected;
-    for (const what of ['lost', 'twice', 'swapped'] as const) totals[what] += network.stats[what];
-  }
-  console.info(JSON.stringify(totals));
-  // The run must have exercised the faults.
-  expect(Math.min(...Object.values(totals))).toBeGreaterThan(0);
-}, 120_000 + ROUNDS * 20_000);
+    console.info(JSON.stringify(totals));
+    // The run must have exercised the faults.
+    expect(Math.min(...Object.values(totals))).toBeGreaterThan(0);
+  },
+  120_000 + ROUNDS * 20_000,
+);

@@ -23,20 +23,30 @@ const code = fc.option(fc.integer({ min: 1, max: 5 }));
 const text = fc.option(fc.constantFrom('', 'x', 'X', 'a\0b'));
 
 const operation: fc.Arbitrary<Operation> = fc.oneof(
-  fc.tuple(fc.constant<'u'>('u'), fc.constant('node'), fc.tuple(node), fc.record({ x, name: text }, { requiredKeys: [] })),
+  fc.tuple(
+    fc.constant<'u'>('u'),
+    fc.constant('node'),
+    fc.tuple(node),
+    fc.record({ x, name: text }, { requiredKeys: [] }),
+  ),
   fc.tuple(fc.constant<'s'>('s'), fc.constant('node'), fc.tuple(node), fc.record({ x, code }, { requiredKeys: [] })),
   fc.tuple(fc.constant<'i'>('i'), fc.constant('node'), fc.tuple(node), fc.record({ x, code })),
   fc.tuple(fc.constant<'d'>('d'), fc.constant('node'), fc.tuple(node)),
   fc.tuple(fc.constant<'s'>('s'), fc.constant('node.points'), fc.tuple(node, point), fc.record({ x })),
   fc.tuple(fc.constant<'d'>('d'), fc.constant('node.points'), fc.tuple(node, point)),
-  fc.tuple(fc.constant<'s'>('s'), fc.constant('link'), fc.tuple(fc.integer({ min: 1, max: 4 })), fc.record({ target: fc.option(node) })),
+  fc.tuple(
+    fc.constant<'s'>('s'),
+    fc.constant('link'),
+    fc.tuple(fc.integer({ min: 1, max: 4 })),
+    fc.record({ target: fc.option(node) }),
+  ),
 );
 
 const SQL = [
   'UPDATE node SET x = x + 1',
   'UPDATE OR REPLACE node SET code = 3 WHERE x > 50',
   "INSERT OR REPLACE INTO node(id, code) VALUES('e', 4)",
-  "UPDATE node SET code = CASE code WHEN 1 THEN 2 ELSE NULL END WHERE code < 3",
+  'UPDATE node SET code = CASE code WHEN 1 THEN 2 ELSE NULL END WHERE code < 3',
   'DELETE FROM "node.points" WHERE x > 60',
   "UPDATE node SET id = 'd' WHERE id = 'c'",
 ];
@@ -44,7 +54,12 @@ const SQL = [
 type Step = (clients: readonly Client[], server: Server) => void;
 
 const write: fc.Arbitrary<(writer: Writer) => void> = fc.oneof(
-  { weight: 6, arbitrary: fc.array(operation, { minLength: 1, maxLength: 4 }).map((operations) => (writer: Writer) => writer.applyAll(operations)) },
+  {
+    weight: 6,
+    arbitrary: fc
+      .array(operation, { minLength: 1, maxLength: 4 })
+      .map((operations) => (writer: Writer) => writer.applyAll(operations)),
+  },
   { weight: 1, arbitrary: fc.constantFrom(...SQL).map((sql) => (writer: Writer) => void writer.sql(sql)) },
 );
 
@@ -60,10 +75,38 @@ function inDraft(action: (client: Client, draft: number) => void): fc.Arbitrary<
 }
 
 const step: fc.Arbitrary<Step> = fc.oneof(
-  { weight: 6, arbitrary: fc.tuple(clientIndex, write, fc.constantFrom<'reject' | 'skip'>('reject', 'skip')).map(([index, fn, missing]) => (clients: readonly Client[]) => clients[index]!.edit(fn, missing)) },
-  { weight: 6, arbitrary: fc.tuple(clientIndex, few).map(([index, count]): Step => (clients, server) => clients[index]!.send(server, count)) },
-  { weight: 6, arbitrary: fc.tuple(clientIndex, few, fc.nat({ max: 3 })).map(([index, count, repeats]): Step => (clients, server) => clients[index]!.receive(server, count, repeats)) },
-  { weight: 1, arbitrary: clientIndex.map((index): Step => (clients) => clients[index]!.openDraft()) },
+  {
+    weight: 6,
+    arbitrary: fc.tuple(clientIndex, write, fc.constantFrom<'reject' | 'skip'>('reject', 'skip')).map(
+      ([index, fn, missing]) =>
+        (clients: readonly Client[]) =>
+          clients[index]!.edit(fn, missing),
+    ),
+  },
+  {
+    weight: 6,
+    arbitrary: fc.tuple(clientIndex, few).map(
+      ([index, count]): Step =>
+        (clients, server) =>
+          clients[index]!.send(server, count),
+    ),
+  },
+  {
+    weight: 6,
+    arbitrary: fc.tuple(clientIndex, few, fc.nat({ max: 3 })).map(
+      ([index, count, repeats]): Step =>
+        (clients, server) =>
+          clients[index]!.receive(server, count, repeats),
+    ),
+  },
+  {
+    weight: 1,
+    arbitrary: clientIndex.map(
+      (index): Step =>
+        (clients) =>
+          clients[index]!.openDraft(),
+    ),
+  },
   { weight: 4, arbitrary: write.chain((fn) => inDraft((client, draft) => client.editDraft(draft, fn))) },
   { weight: 1, arbitrary: inDraft((client, draft) => client.cancelDraft(draft)) },
   { weight: 1, arbitrary: inDraft((client, draft) => client.saveDraft(draft)) },
@@ -126,18 +169,23 @@ it(`all stores converge to the server rows in ${RUNS} runs of up to 120 steps (S
 
 it('cancelling a draft restores the rows exactly, regardless of commits below it (S9)', () => {
   fc.assert(
-    fc.property(fc.array(write, { maxLength: 8 }), fc.array(operation, { maxLength: 8 }), fc.constantFrom(...FILES), (writes, others, file) => {
-      const server = new Server(ENGINES[0]!.open(file));
-      const [one, two] = ENGINES.map((engine, i) => new Client(`c${i}`, engine, file)) as [Client, Client];
-      one.openDraft();
-      for (const fn of writes) one.editDraft(one.drafts[0]!, fn);
-      for (const other of others) two.edit((writer) => writer.apply(other), 'reject');
-      two.send(server, Infinity);
-      one.receive(server, Infinity, 0);
-      one.cancelDraft(one.drafts[0]!);
-      expect(dump(one.db, server.tables.keys())).toBe(dump(server.db, server.tables.keys()));
-      close({ clients: [one, two], server });
-    }),
+    fc.property(
+      fc.array(write, { maxLength: 8 }),
+      fc.array(operation, { maxLength: 8 }),
+      fc.constantFrom(...FILES),
+      (writes, others, file) => {
+        const server = new Server(ENGINES[0]!.open(file));
+        const [one, two] = ENGINES.map((engine, i) => new Client(`c${i}`, engine, file)) as [Client, Client];
+        one.openDraft();
+        for (const fn of writes) one.editDraft(one.drafts[0]!, fn);
+        for (const other of others) two.edit((writer) => writer.apply(other), 'reject');
+        two.send(server, Infinity);
+        one.receive(server, Infinity, 0);
+        one.cancelDraft(one.drafts[0]!);
+        expect(dump(one.db, server.tables.keys())).toBe(dump(server.db, server.tables.keys()));
+        close({ clients: [one, two], server });
+      },
+    ),
     { numRuns: RUNS },
   );
 });

@@ -22,8 +22,17 @@ export const contractWith = (more: object): object => ({
         type: 'object',
         required: ['id'],
         properties: {
-          id, rank: { type: 'string' }, a: { type: 'integer' }, b: { type: 'integer' }, c: { type: 'integer' }, ...more,
-          points: { type: 'array', maxItems: 4, items: { type: 'object', required: ['id'], properties: { id, v: { type: 'integer' } } } },
+          id,
+          rank: { type: 'string' },
+          a: { type: 'integer' },
+          b: { type: 'integer' },
+          c: { type: 'integer' },
+          ...more,
+          points: {
+            type: 'array',
+            maxItems: 4,
+            items: { type: 'object', required: ['id'], properties: { id, v: { type: 'integer' } } },
+          },
         },
       },
     },
@@ -53,7 +62,13 @@ export interface Scenario {
 
 /** Creates an editor, with listeners that record its actions. */
 export function createEditor(store: Store, stats: Scenario['stats']): Editor {
-  const editor: Editor = { store, undo: createUndoManager(store, { captureTimeout: Infinity }), drafts: [], undos: new Set(), replaced: new Set() };
+  const editor: Editor = {
+    store,
+    undo: createUndoManager(store, { captureTimeout: Infinity }),
+    drafts: [],
+    undos: new Set(),
+    replaced: new Set(),
+  };
   editor.undo.subscribe((late) => (stats.late += late.length));
   store.on('rejected', () => stats.rejected++);
   internalsOf(store).onWritten(({ id: [client, counter], origin, changes }) => {
@@ -75,7 +90,15 @@ export class FakeScenario implements Scenario {
 
   static async open(): Promise<FakeScenario> {
     const scenario = new FakeScenario(new FakeServer(ENGINES[0]!, OLD));
-    scenario.server.commit(['x', 'y'].flatMap((key, at) => [['i', 'note', [key], { rank: `a${at}` }], ['i', 'note.points', [key, 'p'], { _order: 'a0' }]] as never));
+    scenario.server.commit(
+      ['x', 'y'].flatMap(
+        (key, at) =>
+          [
+            ['i', 'note', [key], { rank: `a${at}` }],
+            ['i', 'note.points', [key, 'p'], { _order: 'a0' }],
+          ] as never,
+      ),
+    );
     for (let i = 0; i < 3; i++) await scenario.addEditor(ENGINES[i % 2]!.name);
     return scenario;
   }
@@ -108,7 +131,17 @@ export class FakeScenario implements Scenario {
     this.server.rejectionOf = () => undefined;
     this.server.paused = false;
     this.server.flush();
-    for (let i = 0; i < 60 && this.editors.some(({ store }) => store.status.pending > 0 || store.status.connection !== 'online' || store.status.version < this.server.version); i++) {
+    for (
+      let i = 0;
+      i < 60 &&
+      this.editors.some(
+        ({ store }) =>
+          store.status.pending > 0 ||
+          store.status.connection !== 'online' ||
+          store.status.version < this.server.version,
+      );
+      i++
+    ) {
       await this.server.clock.advance(i < 10 ? 100 : 5000);
       await waitForIdle();
     }
@@ -133,25 +166,83 @@ const tag = fc.option(fc.constantFrom('drag', 'panel'), { nil: undefined });
 
 type Write = (t: Transaction, scenario: Scenario, editor: Editor) => void;
 const write: fc.Arbitrary<Write> = fc.oneof(
-  { weight: 8, arbitrary: fc.tuple(row, n).map(([key, column]): Write => (t, scenario, editor) => t.set(`note/${key}/${scenario.column(column)}`, scenario.uniqueValue(editor))) },
-  { weight: 3, arbitrary: fc.tuple(row, point).map(([key, p]): Write => (t, scenario, editor) => t.set(`note/${key}/points/${p}/v`, scenario.uniqueValue(editor))) },
-  { weight: 2, arbitrary: row.map((key): Write => (t, scenario, editor) => void t.insert('note', { id: key, a: scenario.uniqueValue(editor), points: [{ id: 'q', v: scenario.uniqueValue(editor) }] })) },
-  { weight: 2, arbitrary: row.map((key): Write => (t) => t.delete(`note/${key}`)) },
-  { weight: 2, arbitrary: fc.tuple(row, point).map(([key, p]): Write => (t, scenario, editor) => void t.insert(`note/${key}/points`, { id: p, v: scenario.uniqueValue(editor) })) },
-  { weight: 1, arbitrary: fc.tuple(row, point).map(([key, p]): Write => (t) => t.delete(`note/${key}/points/${p}`)) },
-  { weight: 1, arbitrary: n.map((column): Write => (t, scenario, editor) => t.sql(`UPDATE note SET "${scenario.column(column)}" = ? WHERE id <> 'z'`, [scenario.uniqueValue(editor)])) },
+  {
+    weight: 8,
+    arbitrary: fc.tuple(row, n).map(
+      ([key, column]): Write =>
+        (t, scenario, editor) =>
+          t.set(`note/${key}/${scenario.column(column)}`, scenario.uniqueValue(editor)),
+    ),
+  },
+  {
+    weight: 3,
+    arbitrary: fc.tuple(row, point).map(
+      ([key, p]): Write =>
+        (t, scenario, editor) =>
+          t.set(`note/${key}/points/${p}/v`, scenario.uniqueValue(editor)),
+    ),
+  },
+  {
+    weight: 2,
+    arbitrary: row.map(
+      (key): Write =>
+        (t, scenario, editor) =>
+          void t.insert('note', {
+            id: key,
+            a: scenario.uniqueValue(editor),
+            points: [{ id: 'q', v: scenario.uniqueValue(editor) }],
+          }),
+    ),
+  },
+  {
+    weight: 2,
+    arbitrary: row.map(
+      (key): Write =>
+        (t) =>
+          t.delete(`note/${key}`),
+    ),
+  },
+  {
+    weight: 2,
+    arbitrary: fc.tuple(row, point).map(
+      ([key, p]): Write =>
+        (t, scenario, editor) =>
+          void t.insert(`note/${key}/points`, { id: p, v: scenario.uniqueValue(editor) }),
+    ),
+  },
+  {
+    weight: 1,
+    arbitrary: fc.tuple(row, point).map(
+      ([key, p]): Write =>
+        (t) =>
+          t.delete(`note/${key}/points/${p}`),
+    ),
+  },
+  {
+    weight: 1,
+    arbitrary: n.map(
+      (column): Write =>
+        (t, scenario, editor) =>
+          t.sql(`UPDATE note SET "${scenario.column(column)}" = ? WHERE id <> 'z'`, [scenario.uniqueValue(editor)]),
+    ),
+  },
 );
 
-const act = (fn: (editor: Editor, scenario: Scenario) => void) => (index: number): EditorStep => (scenario) => {
-  const editor = scenario.editors[index]!;
-  attempt(() => fn(editor, scenario));
-  editor.drafts = editor.drafts.filter((draft) => draft.open);
-};
+const act =
+  (fn: (editor: Editor, scenario: Scenario) => void) =>
+  (index: number): EditorStep =>
+  (scenario) => {
+    const editor = scenario.editors[index]!;
+    attempt(() => fn(editor, scenario));
+    editor.drafts = editor.drafts.filter((draft) => draft.open);
+  };
 const inDraft = (fn: (draft: Draft, editor: Editor, scenario: Scenario) => void): fc.Arbitrary<EditorStep> =>
-  fc.tuple(editorIndex, n).map(([index, at]) => act((editor, scenario) => {
-    const draft = editor.drafts[at % Math.max(1, editor.drafts.length)];
-    if (draft !== undefined) fn(draft, editor, scenario);
-  })(index));
+  fc.tuple(editorIndex, n).map(([index, at]) =>
+    act((editor, scenario) => {
+      const draft = editor.drafts[at % Math.max(1, editor.drafts.length)];
+      if (draft !== undefined) fn(draft, editor, scenario);
+    })(index),
+  );
 
 const undoOrRedo = (editor: Editor, scenario: Scenario, which: 'undo' | 'redo'): void => {
   const { done, skipped } = editor.undo[which]();
@@ -161,26 +252,52 @@ const undoOrRedo = (editor: Editor, scenario: Scenario, which: 'undo' | 'redo'):
 
 /** A random action of one editor. */
 export const editorStep: fc.Arbitrary<EditorStep> = fc.oneof(
-  { weight: 10, arbitrary: fc.tuple(editorIndex, write, tag, fc.boolean()).map(([index, fn, tagName, skip]) => act((editor, scenario) =>
-    void editor.store.transact((t) => fn(t, scenario, editor), { missing: skip ? 'skip' : 'reject', ...(tagName === undefined ? {} : { tag: tagName }) }))(index)) },
+  {
+    weight: 10,
+    arbitrary: fc.tuple(editorIndex, write, tag, fc.boolean()).map(([index, fn, tagName, skip]) =>
+      act(
+        (editor, scenario) =>
+          void editor.store.transact((t) => fn(t, scenario, editor), {
+            missing: skip ? 'skip' : 'reject',
+            ...(tagName === undefined ? {} : { tag: tagName }),
+          }),
+      )(index),
+    ),
+  },
   { weight: 6, arbitrary: editorIndex.map(act((editor, scenario) => undoOrRedo(editor, scenario, 'undo'))) },
   { weight: 3, arbitrary: editorIndex.map(act((editor, scenario) => undoOrRedo(editor, scenario, 'redo'))) },
   { weight: 1, arbitrary: editorIndex.map(act((editor) => editor.undo.stopCapturing())) },
-  { weight: 4, arbitrary: editorIndex.map(act((editor) => void (editor.drafts.length < 2 && editor.drafts.push(editor.store.draft())))) },
-  { weight: 12, arbitrary: write.chain((fn) => inDraft((draft, editor, scenario) => draft.transact((t) => fn(t, scenario, editor)))) },
-  { weight: 3, arbitrary: inDraft((draft, editor, scenario) => {
-    if (editor.drafts.length < 4) editor.drafts.push(draft.draft());
-    scenario.stats.nested++;
-  }) },
+  {
+    weight: 4,
+    arbitrary: editorIndex.map(
+      act((editor) => void (editor.drafts.length < 2 && editor.drafts.push(editor.store.draft()))),
+    ),
+  },
+  {
+    weight: 12,
+    arbitrary: write.chain((fn) =>
+      inDraft((draft, editor, scenario) => draft.transact((t) => fn(t, scenario, editor))),
+    ),
+  },
+  {
+    weight: 3,
+    arbitrary: inDraft((draft, editor, scenario) => {
+      if (editor.drafts.length < 4) editor.drafts.push(draft.draft());
+      scenario.stats.nested++;
+    }),
+  },
   { weight: 2, arbitrary: inDraft((draft) => void draft.save()) },
   { weight: 1, arbitrary: inDraft((draft) => draft.cancel()) },
   { weight: 1, arbitrary: row.chain((key) => inDraft((draft) => draft.revert(`note/${key}`))) },
-  { weight: 4, arbitrary: inDraft((draft, _, scenario) => {
-    scenario.stats.conflicts += draft.conflicts.length;
-    scenario.stats.lost += draft.lost.length;
-    for (const { path } of draft.conflicts.slice(0, 1)) draft.resolve(path, 'theirs');
-    void draft.errors;
-  }) },
+  {
+    weight: 4,
+    arbitrary: inDraft((draft, _, scenario) => {
+      scenario.stats.conflicts += draft.conflicts.length;
+      scenario.stats.lost += draft.lost.length;
+      for (const { path } of draft.conflicts.slice(0, 1)) draft.resolve(path, 'theirs');
+      void draft.errors;
+    }),
+  },
 );
 
 /** A random action of one editor, or a fault of the network or the server. */
@@ -188,21 +305,30 @@ export const step: fc.Arbitrary<Step> = fc.oneof(
   { weight: 50, arbitrary: editorStep },
   { weight: 6, arbitrary: fc.constant<Step>(() => waitForIdle()) },
   { weight: 1, arbitrary: fc.constant<Step>((scenario) => void (scenario.server.paused = true)) },
-  { weight: 2, arbitrary: fc.constant<Step>((scenario) => {
-    scenario.server.paused = false;
-    scenario.server.flush();
-  }) },
-  { weight: 1, arbitrary: fc.constant<Step>(async ({ server }) => {
-    await server.disconnectAll();
-    await server.clock.advance(2000);
-  }) },
-  { weight: 2, arbitrary: fc.constant<Step>(({ server }) => {
-    const previous = server.rejectionOf;
-    server.rejectionOf = () => {
-      server.rejectionOf = previous;
-      return 'invalid';
-    };
-  }) },
+  {
+    weight: 2,
+    arbitrary: fc.constant<Step>((scenario) => {
+      scenario.server.paused = false;
+      scenario.server.flush();
+    }),
+  },
+  {
+    weight: 1,
+    arbitrary: fc.constant<Step>(async ({ server }) => {
+      await server.disconnectAll();
+      await server.clock.advance(2000);
+    }),
+  },
+  {
+    weight: 2,
+    arbitrary: fc.constant<Step>(({ server }) => {
+      const previous = server.rejectionOf;
+      server.rejectionOf = () => {
+        server.rejectionOf = previous;
+        return 'invalid';
+      };
+    }),
+  },
   { weight: 1, arbitrary: fc.constant<Step>((scenario) => scenario.upgrade()) },
 );
 
@@ -227,32 +353,49 @@ export async function play(steps: readonly Step[]): Promise<FakeScenario> {
 export async function findDivergence(scenario: FakeScenario): Promise<string | undefined> {
   const expected = digestOf(scenario.server.core.exportConfirmed());
   for (const [at, { store }] of scenario.editors.entries()) {
-    if (store.status.pending > 0 || store.status.error) return `editor ${at} has not settled: ${JSON.stringify(store.status)}`;
+    if (store.status.pending > 0 || store.status.error)
+      return `editor ${at} has not settled: ${JSON.stringify(store.status)}`;
     if (digestOf(await store.export()) !== expected) return `editor ${at} shows ${renderRows(scenario.editors[at]!)}`;
   }
   return undefined;
 }
 
 /** A commit as clients receive it. */
-export interface ReceivedCommit { id?: readonly [client: string, counter: number]; changes: readonly Change[] }
+export interface ReceivedCommit {
+  id?: readonly [client: string, counter: number];
+  changes: readonly Change[];
+}
 
 /**
  * Finds an undo that overwrote another user's value. An undo may only replace values that this editor wrote, has once
  * overwritten, or left there with the last undo or redo (the row may have been deleted and restored in between).
  * Rows that the server deleted in a cascade do not count.
  */
-export function findOverwrite(scenario: Pick<FakeScenario, 'editors' | 'writers'>, history: readonly ReceivedCommit[]): string | undefined {
+export function findOverwrite(
+  scenario: Pick<FakeScenario, 'editors' | 'writers'>,
+  history: readonly ReceivedCommit[],
+): string | undefined {
   const undos = new Set(scenario.editors.flatMap((editor) => [...editor.undos]));
   const replaced = new Map(scenario.editors.map((editor) => [editor.store.status.client, editor.replaced]));
   const lastWritten = new Map<string, unknown>();
   for (const { id: by, changes } of history) {
-    const deleted = new Set(changes.filter((change) => change[0] === 'd' && change[1] === 'note').map((change) => keyText(change[2])));
+    const deleted = new Set(
+      changes.filter((change) => change[0] === 'd' && change[1] === 'note').map((change) => keyText(change[2])),
+    );
     for (const [op, table, key, now, old] of changes) {
       const cellOf = (column: string): string => `${by?.[0]} ${table} ${keyText(key)} ${column}`;
-      const isExempt = by === undefined || !undos.has(by.join(' ')) || op === 'i' || (op === 'd' && table !== 'note' && deleted.has(keyText(key.slice(0, 1))));
+      const isExempt =
+        by === undefined ||
+        !undos.has(by.join(' ')) ||
+        op === 'i' ||
+        (op === 'd' && table !== 'note' && deleted.has(keyText(key.slice(0, 1))));
       for (const [column, cell] of Object.entries(isExempt ? {} : old)) {
-        const mine = scenario.writers.get(cell as number) === by![0] || replaced.get(by![0])!.has(cell) || lastWritten.get(cellOf(column)) === cell;
-        if (typeof cell === 'number' && !mine) return `${by!.join(' ')} undid ${table} ${keyText(key)} ${column} ${cell} of ${scenario.writers.get(cell)}`;
+        const mine =
+          scenario.writers.get(cell as number) === by![0] ||
+          replaced.get(by![0])!.has(cell) ||
+          lastWritten.get(cellOf(column)) === cell;
+        if (typeof cell === 'number' && !mine)
+          return `${by!.join(' ')} undid ${table} ${keyText(key)} ${column} ${cell} of ${scenario.writers.get(cell)}`;
       }
       for (const [column, cell] of Object.entries(now ?? {})) lastWritten.set(cellOf(column), cell);
     }

@@ -28,7 +28,12 @@ export class FlakyNetwork {
         this.wakeListeners.add(fn);
         return () => this.wakeListeners.delete(fn);
       },
-      timers: { now: () => Date.now(), elapsed: () => performance.now(), random: () => this.random.below(1000) / 1000, after: (ms, fn) => timer(shortenDelay(ms), fn) },
+      timers: {
+        now: () => Date.now(),
+        elapsed: () => performance.now(),
+        random: () => this.random.below(1000) / 1000,
+        after: (ms, fn) => timer(shortenDelay(ms), fn),
+      },
     };
   }
 

@@ -2,13 +2,22 @@
 import type { Tree, Transaction } from '../../src/api.js';
 import type { Random } from './random.js';
 
-const font = { type: 'object', properties: { size: { type: 'integer', minimum: 1, maximum: 72, default: 12 }, bold: { type: 'boolean', default: false } } };
+const font = {
+  type: 'object',
+  properties: {
+    size: { type: 'integer', minimum: 1, maximum: 72, default: 12 },
+    bold: { type: 'boolean', default: false },
+  },
+};
 const id = { type: 'string', minLength: 1, maxLength: 8 };
 
 export const NOTES = {
   type: 'object',
   properties: {
-    board: { type: 'object', properties: { title: { type: 'string', default: 'Board' }, count: { type: 'integer', default: 0 } } },
+    board: {
+      type: 'object',
+      properties: { title: { type: 'string', default: 'Board' }, count: { type: 'integer', default: 0 } },
+    },
     note: {
       type: 'array',
       'x-sql': { tree: 'parent' },
@@ -31,7 +40,11 @@ export const NOTES = {
             items: {
               type: 'object',
               required: ['id'],
-              properties: { id, x: { type: 'number', default: 0 }, marks: { type: 'array', items: { type: 'object', properties: { text: { type: 'string' } } } } },
+              properties: {
+                id,
+                x: { type: 'number', default: 0 },
+                marks: { type: 'array', items: { type: 'object', properties: { text: { type: 'string' } } } },
+              },
             },
           },
         },
@@ -70,18 +83,28 @@ const EDITS: readonly Edit[] = [
   (t, random) => t.set(`${note(random)}/x`, random.below(100) + 0.5),
   (t, random) => t.set(`${note(random)}/title`, random.pick(['', 'a title', 'é🌍', 'much too long for a title'])),
   (t, random) => t.set(`${note(random)}/style/font/size`, random.below(74)),
-  (t, random) => t.set(`${note(random)}/style`, { color: random.pick(['red', 'black']), font: { bold: random.chance(0.5) } }),
+  (t, random) =>
+    t.set(`${note(random)}/style`, { color: random.pick(['red', 'black']), font: { bold: random.chance(0.5) } }),
   (t, random) => t.set(`${note(random)}/code`, random.chance(0.3) ? null : random.below(6)),
   (t, random) => t.set(`${note(random)}/any`, random.pick(ANY)),
   (t, random) => t.set(`${note(random)}/icon`, new Uint8Array([random.below(256), 0])),
   (t, random) => t.set(`${note(random)}/tags`, ['x', random.pick(NAMES)].slice(random.below(2))),
   (t, random) => t.set(`${note(random)}/parent`, random.chance(0.3) ? null : random.pick(NAMES)),
-  (t, random) => void t.insert('note', { id: random.pick(NAMES), x: random.below(100), points: [{ id: 'p', x: 1, marks: [{ text: 'm' }] }] }),
+  (t, random) =>
+    void t.insert('note', {
+      id: random.pick(NAMES),
+      x: random.below(100),
+      points: [{ id: 'p', x: 1, marks: [{ text: 'm' }] }],
+    }),
   (t, random) => void t.insert('note', { id: random.pick(NAMES), code: random.below(6) }),
   (t, random) => (random.chance(0.4) ? t.delete(note(random)) : t.set(`${note(random)}/any`, 1)),
   (t, random) => void t.insert(`${note(random)}/points`, { id: random.pick(POINTS), x: random.below(99) }),
   (t, random) => t.set(`${note(random)}/points/${random.pick(POINTS)}/x`, random.below(99)),
-  (t, random) => t.set(`${note(random)}/points`, POINTS.slice(random.below(2)).map((point) => ({ id: point, x: random.below(9) }))),
+  (t, random) =>
+    t.set(
+      `${note(random)}/points`,
+      POINTS.slice(random.below(2)).map((point) => ({ id: point, x: random.below(9) })),
+    ),
   (t, random) => t.delete(`${note(random)}/points/${random.pick(POINTS)}`),
   (t, random) => void t.insert(`${note(random)}/points/${random.pick(POINTS)}/marks`, { text: random.pick(NAMES) }),
   (t, random) => void t.insert('link', { id: random.below(5), from: random.pick(NAMES), weight: random.below(3) }),

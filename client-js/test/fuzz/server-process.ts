@@ -28,8 +28,11 @@ export class ServerProcess {
     this.port ||= await freePort();
     this.url = `http://127.0.0.1:${this.port}`;
     const backupArgs = this.backups ? ['--backup', join(this.folder, 'kept')] : [];
-    const server = spawn(COMMAND, ['serve', this.data, '--port', String(this.port), ...backupArgs], { stdio: ['ignore', 'pipe', 'pipe'] });
-    for (const stream of [server.stdout, server.stderr]) stream.on('data', (text) => (this.output = (this.output + String(text)).slice(-4000)));
+    const server = spawn(COMMAND, ['serve', this.data, '--port', String(this.port), ...backupArgs], {
+      stdio: ['ignore', 'pipe', 'pipe'],
+    });
+    for (const stream of [server.stdout, server.stderr])
+      stream.on('data', (text) => (this.output = (this.output + String(text)).slice(-4000)));
     server.on('error', (error) => (this.output += String(error)));
     this.process = server;
     await this.waitUntilReady();
@@ -74,7 +77,8 @@ export class ServerProcess {
 
   /** Sends a request below `/v1`. Throws on an error response. */
   async request(method: string, path: string, body?: unknown): Promise<unknown> {
-    const init = body === undefined ? {} : { body: JSON.stringify(body), headers: { 'Content-Type': 'application/json' } };
+    const init =
+      body === undefined ? {} : { body: JSON.stringify(body), headers: { 'Content-Type': 'application/json' } };
     const response = await fetch(`${this.url}/v1${path}`, { method, ...init });
     const text = await response.text();
     if (!response.ok) throw new Error(`${method} ${path}: ${response.status} ${text}`);
@@ -91,7 +95,10 @@ export class ServerProcess {
   private async waitUntilReady(): Promise<void> {
     const deadline = Date.now() + TIMEOUT;
     while (Date.now() < deadline && this.process?.exitCode === null) {
-      const isReady = await fetch(`${this.url}/readyz`).then((response) => response.ok, () => false);
+      const isReady = await fetch(`${this.url}/readyz`).then(
+        (response) => response.ok,
+        () => false,
+      );
       if (isReady) return;
       await new Promise((resolve) => setTimeout(resolve, 20));
     }

@@ -41,7 +41,8 @@ export class Server {
     if (this.answered.has(name)) return;
     this.answered.add(name);
     const changes = this.changesOf(operations, missing);
-    if (changes !== undefined && changes.length > 0) this.commits.push({ v: this.version + 1, kind: 'edit', changes, id });
+    if (changes !== undefined && changes.length > 0)
+      this.commits.push({ v: this.version + 1, kind: 'edit', changes, id });
     else this.answers.push({ id, version: this.version });
     if (changes === undefined) this.rejected++;
   }
@@ -57,6 +58,9 @@ export class Server {
   }
 
   private violatesConstraints(): boolean {
-    return this.db.all('PRAGMA foreign_key_check').length > 0 || this.db.get('SELECT 1 FROM node WHERE x > 100') !== undefined;
+    return (
+      this.db.all('PRAGMA foreign_key_check').length > 0 ||
+      this.db.get('SELECT 1 FROM node WHERE x > 100') !== undefined
+    );
   }
 }

@@ -15,24 +15,70 @@ const scalar = fc.oneof(
   fc.integer({ min: -4, max: 9 }),
 );
 const { value } = fc.letrec<{ value: unknown }>((tie) => ({
-  value: fc.oneof({ maxDepth: 2 }, scalar, fc.array(tie('value'), { maxLength: 3 }), fc.dictionary(name, tie('value'), { maxKeys: 3 })),
+  value: fc.oneof(
+    { maxDepth: 2 },
+    scalar,
+    fc.array(tie('value'), { maxLength: 3 }),
+    fc.dictionary(name, tie('value'), { maxKeys: 3 }),
+  ),
 }));
 const { schema } = fc.letrec<{ schema: unknown; object: unknown }>((tie) => {
   const inner = tie('schema');
   const named = fc.dictionary(fc.constantFrom('a', 'b', 'c'), inner, { maxKeys: 2 });
   const some = fc.array(inner, { minLength: 1, maxLength: 2 });
   return {
-    schema: fc.oneof({ maxDepth: 3 }, { weight: 1, arbitrary: fc.boolean() }, { weight: 1, arbitrary: fc.constant({ $ref: '#/$defs/shared' }) }, { weight: 12, arbitrary: tie('object') }),
-    object: fc.record({
-      type: fc.oneof(fc.constantFrom('string', 'integer', 'number', 'boolean', 'null', 'array', 'object'), fc.constant(['string', 'null']), fc.constant(['integer', 'object'])),
-      enum: fc.array(value, { minLength: 1, maxLength: 3 }), const: value,
-      minimum: small, maximum: small, exclusiveMinimum: small, exclusiveMaximum: small, multipleOf: fc.constantFrom(1, 2, 0.1, 0.5, 3),
-      minLength: small, maxLength: small, minItems: small, maxItems: small, minProperties: small, maxProperties: small,
-      pattern: fc.constantFrom('^a', 'b$', '^.$', '\\p{L}'),
-      required: fc.uniqueArray(name, { maxLength: 2 }), dependentRequired: fc.dictionary(fc.constantFrom('a', 'b'), fc.uniqueArray(name, { maxLength: 2 }), { maxKeys: 1 }),
-      dependentSchemas: named, properties: named, patternProperties: fc.dictionary(fc.constantFrom('^a', 'b'), inner, { maxKeys: 1 }),
-      additionalProperties: inner, propertyNames: inner, items: inner, prefixItems: some, allOf: some, anyOf: some, oneOf: some, not: inner, if: inner, then: inner, else: inner,
-    }, { requiredKeys: [] }).map((keywords) => Object.fromEntries(Object.entries(keywords).filter((_, at, all) => all.length < 4 || at % 3 === 0))),
+    schema: fc.oneof(
+      { maxDepth: 3 },
+      { weight: 1, arbitrary: fc.boolean() },
+      { weight: 1, arbitrary: fc.constant({ $ref: '#/$defs/shared' }) },
+      { weight: 12, arbitrary: tie('object') },
+    ),
+    object: fc
+      .record(
+        {
+          type: fc.oneof(
+            fc.constantFrom('string', 'integer', 'number', 'boolean', 'null', 'array', 'object'),
+            fc.constant(['string', 'null']),
+            fc.constant(['integer', 'object']),
+          ),
+          enum: fc.array(value, { minLength: 1, maxLength: 3 }),
+          const: value,
+          minimum: small,
+          maximum: small,
+          exclusiveMinimum: small,
+          exclusiveMaximum: small,
+          multipleOf: fc.constantFrom(1, 2, 0.1, 0.5, 3),
+          minLength: small,
+          maxLength: small,
+          minItems: small,
+          maxItems: small,
+          minProperties: small,
+          maxProperties: small,
+          pattern: fc.constantFrom('^a', 'b$', '^.$', '\\p{L}'),
+          required: fc.uniqueArray(name, { maxLength: 2 }),
+          dependentRequired: fc.dictionary(fc.constantFrom('a', 'b'), fc.uniqueArray(name, { maxLength: 2 }), {
+            maxKeys: 1,
+          }),
+          dependentSchemas: named,
+          properties: named,
+          patternProperties: fc.dictionary(fc.constantFrom('^a', 'b'), inner, { maxKeys: 1 }),
+          additionalProperties: inner,
+          propertyNames: inner,
+          items: inner,
+          prefixItems: some,
+          allOf: some,
+          anyOf: some,
+          oneOf: some,
+          not: inner,
+          if: inner,
+          then: inner,
+          else: inner,
+        },
+        { requiredKeys: [] },
+      )
+      .map((keywords) =>
+        Object.fromEntries(Object.entries(keywords).filter((_, at, all) => all.length < 4 || at % 3 === 0)),
+      ),
   };
 });
 

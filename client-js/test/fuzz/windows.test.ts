@@ -31,8 +31,10 @@ class User {
     else if (action < 18) windows.splice(at, 1)[0]!.crash();
     else if (action < 22) this.move(windows, at, this.frozen).freeze();
     else if (action < 28) await this.toggleNetwork();
-    else if (action < 32) env.server.commit([['u', 'annotation', ['a1'], { note: 'long'.repeat(150_000) + this.edits.length }]]);
-    else if (action < 36) env.server.rejectionOf = () => (random.chance(0.3) ? random.pick(['unavailable', 'invalid']) : undefined);
+    else if (action < 32)
+      env.server.commit([['u', 'annotation', ['a1'], { note: 'long'.repeat(150_000) + this.edits.length }]]);
+    else if (action < 36)
+      env.server.rejectionOf = () => (random.chance(0.3) ? random.pick(['unavailable', 'invalid']) : undefined);
     else if (action < 46) await env.server.clock.advance(random.below(8_000));
     else if (action < 52) env.device.capacity = env.device.capacity === Infinity ? env.device.used : Infinity;
     else if (action < 54) await env.delete(await env.copy());
@@ -88,15 +90,23 @@ class User {
   }
 }
 
-it.each(Array.from({ length: ROUNDS }, (_, round) => SEED + round))('loses, repeats and reorders no edit with seed %i (S371, S380, S382, S411)', async (seed) => {
-  const user = new User(new Random(seed));
-  for (let i = 0; i < STEPS; i++) await user.act();
-  const store = await user.settle();
-  const { server } = user.env;
-  const accepted = server.history.flatMap(({ changes }) => changes.flatMap(([op, , , now]) => (op === 'u' && 'x' in now ? [now['x'] as number] : [])));
-  const rejected = store.rejected.list.map(({ changes }) => changes.find(({ change }) => change === 'updated')!.values['x'] as number);
-  expect([...accepted, ...rejected].sort((a, b) => a - b)).toEqual(user.edits);
-  expect(accepted).toEqual(accepted.toSorted((a, b) => a - b));
-  expect(await user.resumeAll()).toBe(1);
-  for (const one of [store, ...user.windows.map((window) => window.store)]) expect([one.get('annotation/a1/x'), one.status.pending]).toEqual([accepted.at(-1) ?? 0, 0]);
-});
+it.each(Array.from({ length: ROUNDS }, (_, round) => SEED + round))(
+  'loses, repeats and reorders no edit with seed %i (S371, S380, S382, S411)',
+  async (seed) => {
+    const user = new User(new Random(seed));
+    for (let i = 0; i < STEPS; i++) await user.act();
+    const store = await user.settle();
+    const { server } = user.env;
+    const accepted = server.history.flatMap(({ changes }) =>
+      changes.flatMap(([op, , , now]) => (op === 'u' && 'x' in now ? [now['x'] as number] : [])),
+    );
+    const rejected = store.rejected.list.map(
+      ({ changes }) => changes.find(({ change }) => change === 'updated')!.values['x'] as number,
+    );
+    expect([...accepted, ...rejected].sort((a, b) => a - b)).toEqual(user.edits);
+    expect(accepted).toEqual(accepted.toSorted((a, b) => a - b));
+    expect(await user.resumeAll()).toBe(1);
+    for (const one of [store, ...user.windows.map((window) => window.store)])
+      expect([one.get('annotation/a1/x'), one.status.pending]).toEqual([accepted.at(-1) ?? 0, 0]);
+  },
+);

@@ -21,34 +21,56 @@ const server = new ServerProcess();
 beforeAll(() => server.start());
 afterAll(() => server.stop());
 
-it(`stores converge on the real server, and undo keeps edits of others, in ${ROUNDS} histories of ${STEPS} steps (S18, U2, U3)`, async () => {
-  const total = { undone: 0, lost: 0 };
-  for (let seed = FIRST_SEED; seed < FIRST_SEED + ROUNDS; seed += BATCH_SIZE) {
-    const seeds = Array.from({ length: Math.min(BATCH_SIZE, FIRST_SEED + ROUNDS - seed) }, (_, n) => seed + n);
-    for (const history of await play(server, seeds)) {
-      expect(await history.findViolation(), `seed ${history.seed}`).toBe(undefined);
-      history.close();
-      total.undone += history.stats.undone;
-      total.lost += history.network.stats.lost;
+it(
+  `stores converge on the real server, and undo keeps edits of others, in ${ROUNDS} histories of ${STEPS} steps (S18, U2, U3)`,
+  async () => {
+    const total = { undone: 0, lost: 0 };
+    for (let seed = FIRST_SEED; seed < FIRST_SEED + ROUNDS; seed += BATCH_SIZE) {
+      const seeds = Array.from({ length: Math.min(BATCH_SIZE, FIRST_SEED + ROUNDS - seed) }, (_, n) => seed + n);
+      for (const history of await play(server, seeds)) {
+        expect(await history.findViolation(), `seed ${history.seed}`).toBe(undefined);
+        history.close();
+        total.undone += history.stats.undone;
+        total.lost += history.network.stats.lost;
+      }
     }
-  }
-  // Not every history has both, but the whole run must have exercised the faults.
-  expect(Math.min(total.undone, total.lost)).toBeGreaterThan(0);
-}, 120_000 + ROUNDS * 30_000);
+    // Not every history has both, but the whole run must have exercised the faults.
+    expect(Math.min(total.undone, total.lost)).toBeGreaterThan(0);
+  },
+  120_000 + ROUNDS * 30_000,
+);
 
 it('the server rejects a cycle that two users create together (S102)', async () => {
   const id = { type: 'string' };
-  const group = { type: 'array', 'x-sql': { tree: 'parent', order: 'rank' }, items: { type: 'object', required: ['id'], properties: { id, rank: { type: 'string' }, parent: { ...id, 'x-sql': { references: 'group' } } } } };
+  const group = {
+    type: 'array',
+    'x-sql': { tree: 'parent', order: 'rank' },
+    items: {
+      type: 'object',
+      required: ['id'],
+      properties: { id, rank: { type: 'string' }, parent: { ...id, 'x-sql': { references: 'group' } } },
+    },
+  };
   const project = await server.create('circle', { type: 'object', properties: { group } });
   const network = new FlakyNetwork(new Random(1));
   network.heal();
-  const [anna, ben] = await Promise.all([0, 1].map((i) => openStoreOn({ url: server.url, project, engine: ENGINES[i]!.name }, network.platform))) as [Store, Store];
+  const [anna, ben] = (await Promise.all(
+    [0, 1].map((i) => openStoreOn({ url: server.url, project, engine: ENGINES[i]!.name }, network.platform)),
+  )) as [Store, Store];
   await anna.transact((t) => ['r', 's', 't'].forEach((name) => t.insert('group', { id: name }))).confirmed;
   await until(ben, () => ben.status.version === anna.status.version);
-  const sent = [anna.transact((t) => void move(anna, t, 'group/s', { under: 'group/t' })), ben.transact((t) => void move(ben, t, 'group/t', { under: 'group/s' }))];
+  const sent = [
+    anna.transact((t) => void move(anna, t, 'group/s', { under: 'group/t' })),
+    ben.transact((t) => void move(ben, t, 'group/t', { under: 'group/s' })),
+  ];
   const answers = await Promise.all(sent.map((one) => one.confirmed));
-  expect(answers.map((answer) => (answer.kind === 'rejected' ? answer.rejection.code : answer.kind)).sort()).toEqual(['committed', 'cycle']);
-  expect(answers.find((answer) => answer.kind === 'rejected')).toMatchObject({ rejection: { errors: [{ path: expect.stringMatching(/^group\/[st]\/parent$/) }] } });
+  expect(answers.map((answer) => (answer.kind === 'rejected' ? answer.rejection.code : answer.kind)).sort()).toEqual([
+    'committed',
+    'cycle',
+  ]);
+  expect(answers.find((answer) => answer.kind === 'rejected')).toMatchObject({
+    rejection: { errors: [{ path: expect.stringMatching(/^group\/[st]\/parent$/) }] },
+  });
   await until(ben, () => ben.status.version === anna.status.version);
   expect(anna.get('group')).toEqual(ben.get('group'));
   anna.close();
@@ -57,16 +79,34 @@ it('the server rejects a cycle that two users create together (S102)', async () 
 
 it('a new row gets its initial values, and undo and redo keep them (M13)', async () => {
   const text = { type: 'string' };
-  const task = { type: 'array', items: { type: 'object', required: ['id', 'state', 'made'], properties: { id: text, title: text, state: { ...text, 'x-sql': { initial: 'open' } }, made: { ...text, 'x-sql': { initial: { now: 'date' } } } } } };
+  const task = {
+    type: 'array',
+    items: {
+      type: 'object',
+      required: ['id', 'state', 'made'],
+      properties: {
+        id: text,
+        title: text,
+        state: { ...text, 'x-sql': { initial: 'open' } },
+        made: { ...text, 'x-sql': { initial: { now: 'date' } } },
+      },
+    },
+  };
   const project = await server.create('tasks', { type: 'object', properties: { task } });
   const network = new FlakyNetwork(new Random(1));
   network.heal();
   for (const engine of ENGINES) {
     const store = await openStoreOn({ url: server.url, project, engine: engine.name }, network.platform);
-    const mine = createUndoManager(store), row = `task/${engine.name}`;
+    const mine = createUndoManager(store);
+    const row = `task/${engine.name}`;
     const sent = store.transact((t) => void t.insert('task', { id: engine.name, title: 'Paint it' }));
     expect(await sent.confirmed).toMatchObject({ kind: 'committed' });
-    const expected = { id: engine.name, title: 'Paint it', state: 'open', made: expect.stringMatching(/^\d{4}-\d\d-\d\d$/) };
+    const expected = {
+      id: engine.name,
+      title: 'Paint it',
+      state: 'open',
+      made: expect.stringMatching(/^\d{4}-\d\d-\d\d$/),
+    };
     expect(store.get(row)).toEqual(expected);
     mine.undo();
     mine.redo();
@@ -82,7 +122,9 @@ it('killing the server during a drag loses no edit (S36, S40)', async () => {
   const project = await server.create('drag', contractWith({}));
   const network = new FlakyNetwork(new Random(2));
   network.heal();
-  const [anna, ben] = await Promise.all([0, 1].map((i) => openStoreOn({ url: server.url, project, engine: ENGINES[i]!.name }, network.platform))) as [Store, Store];
+  const [anna, ben] = (await Promise.all(
+    [0, 1].map((i) => openStoreOn({ url: server.url, project, engine: ENGINES[i]!.name }, network.platform)),
+  )) as [Store, Store];
   await anna.transact((t) => void t.insert('note', { id: 'x' })).confirmed;
   const draft = anna.draft('note/x');
   for (let n = 1; n <= 20; n++) draft.set('note/x/a', n);

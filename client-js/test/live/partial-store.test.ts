@@ -8,7 +8,11 @@ import { ServerProcess } from '../fuzz/server-process.js';
 import { until } from '../helpers.js';
 
 const TEXT = { type: 'string' };
-const table = (properties: object, more = {}) => ({ type: 'array', items: { type: 'object', properties: { id: TEXT, ...properties } }, ...more });
+const table = (properties: object, more = {}) => ({
+  type: 'array',
+  items: { type: 'object', properties: { id: TEXT, ...properties } },
+  ...more,
+});
 const author = (onDelete: string) => ({ ...TEXT, 'x-sql': { references: 'author', onDelete } });
 const CONTRACT = {
   type: 'object',
@@ -35,18 +39,26 @@ let projects = 0;
 
 async function library() {
   const project = await server.create(`library ${++projects}`, CONTRACT);
-  const sql = async (...statements: string[]) => (await server.request('POST', `/projects/${project}/sql`, { statements })) as { version: number; results: { rows: unknown[][] }[] };
+  const sql = async (...statements: string[]) =>
+    (await server.request('POST', `/projects/${project}/sql`, { statements })) as {
+      version: number;
+      results: { rows: unknown[][] }[];
+    };
   await sql(...ROWS);
   const network = { beforeResponse: async (): Promise<void> => undefined };
-  const partial = await openPartialStore({ url: server.url, project }, {
-    socket: (url) => new WebSocket(url) as unknown as Socket,
-    fetch: async (url, init) => {
-      const response = await fetch(url, init);
-      await network.beforeResponse();
-      return response;
+  const partial = await openPartialStore(
+    { url: server.url, project },
+    {
+      socket: (url) => new WebSocket(url) as unknown as Socket,
+      fetch: async (url, init) => {
+        const response = await fetch(url, init);
+        await network.beforeResponse();
+        return response;
+      },
     },
-  });
-  const { store } = partial, undo = undoManagerOf(store);
+  );
+  const { store } = partial;
+  const undo = undoManagerOf(store);
   onTestFinished(() => store.close());
   await until(store, () => store.status.connection === 'online');
   /** Another user writes, and the store receives it. */
@@ -60,21 +72,33 @@ async function library() {
 it('keeps loaded rows up to date and ignores the others (N5)', async () => {
   const { partial, store, write } = await library();
   await partial.loadRows('book', [['a']]);
-  await write("UPDATE book SET title = 'New', author = 'lu'", "INSERT INTO book(id) VALUES ('c')", "DELETE FROM author WHERE id = 'ja'");
+  await write(
+    "UPDATE book SET title = 'New', author = 'lu'",
+    "INSERT INTO book(id) VALUES ('c')",
+    "DELETE FROM author WHERE id = 'ja'",
+  );
   expect(await store.query('SELECT id, title, author FROM book')).toEqual([{ id: 'a', title: 'New', author: 'lu' }]);
   expect([store.status.connection, partial.generation]).toEqual(['online', 0]);
 });
 
 it('applies commits that overtake the rows that it loads (N5)', async () => {
   const { partial, store, network, write } = await library();
-  network.beforeResponse = () => write("UPDATE book SET title = 'New' WHERE id = 'a'", "DELETE FROM book WHERE id = 'b'");
+  network.beforeResponse = () =>
+    write("UPDATE book SET title = 'New' WHERE id = 'a'", "DELETE FROM book WHERE id = 'b'");
   await partial.loadRows('book', [['a'], ['b']]);
-  expect([store.get('book/a/title'), store.get('book/b'), partial.has('book', ['b'])]).toEqual(['New', undefined, true]);
+  expect([store.get('book/a/title'), store.get('book/b'), partial.has('book', ['b'])]).toEqual([
+    'New',
+    undefined,
+    true,
+  ]);
 });
 
 it('validates references, unique values and lengths with rows that it has not seen (N2, N5)', async () => {
   const { partial, store, rows } = await library();
-  await partial.prepare([['u', 'book', ['a'], { author: 'lu' }], ['u', 'author', ['ja'], { name: 'Lu Xun' }]]);
+  await partial.prepare([
+    ['u', 'book', ['a'], { author: 'lu' }],
+    ['u', 'author', ['ja'], { name: 'Lu Xun' }],
+  ]);
   expect(() => store.set('book/a/author', 'nobody')).toThrow('does not exist');
   expect(() => store.set('author/ja/name', 'Lu Xun')).toThrow(expect.objectContaining({ code: 'unique' }));
   expect((await store.set('book/a/author', 'lu').confirmed).kind).toBe('committed');
@@ -83,7 +107,10 @@ it('validates references, unique values and lengths with rows that it has not se
   expect((await store.transact((t) => t.delete('shelf/s/boards/p')).confirmed).kind).toBe('committed');
   expect(() => store.transact((t) => t.delete('shelf/s/boards/q'))).toThrow('at least 2');
 
-  await partial.prepare([['i', 'book.parts', ['a', 'n'], {}], ['i', 'book.parts', ['b', 'n'], {}]]);
+  await partial.prepare([
+    ['i', 'book.parts', ['a', 'n'], {}],
+    ['i', 'book.parts', ['b', 'n'], {}],
+  ]);
   await store.transact((t) => t.insert('book/a/parts', { id: 'n' })).confirmed;
   expect((await rows('SELECT id FROM "book.parts" ORDER BY _order, id')).join('')).toBe('pqrsn');
 });
@@ -97,14 +124,18 @@ it('loads rows that exceed the limit of a JSON response (N5)', async () => {
 
 it('undoes and redoes a deletion with cascades to rows that it never had (N5, U3)', async () => {
   const { partial, store, undo, rows } = await library();
-  const all = () => Promise.all(['author', 'book', 'book.parts'].map((name) => rows(`SELECT * FROM "${name}" ORDER BY id`)));
+  const all = () =>
+    Promise.all(['author', 'book', 'book.parts'].map((name) => rows(`SELECT * FROM "${name}" ORDER BY id`)));
   const before = await all();
   await partial.prepare([['d', 'author', ['ja']]]);
   store.transact((t) => t.delete('author/ja'));
   await partial.prepareUndo();
   const after = await all();
   expect(after.map(({ length }) => length)).toEqual([1, 5, 0]);
-  for (const [step, expected] of [['undo', before], ['redo', after]] as const) {
+  for (const [step, expected] of [
+    ['undo', before],
+    ['redo', after],
+  ] as const) {
     await partial.prepareUndo();
     const { skipped, sent } = undo[step]();
     await sent!.confirmed;
@@ -124,8 +155,13 @@ it('starts again without rows when it has too many, and can still undo (N5)', as
   const { partial, store, undo, write, rows } = await library();
   await partial.loadRows('book', [['a']]);
   await store.set('book/a/title', 'Mine').confirmed;
-  await write("WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n LIMIT 20000) INSERT INTO author(id) SELECT '' || i FROM n");
-  await partial.loadRows('author', Array.from({ length: 20_000 }, (_, at) => [String(at + 1)]));
+  await write(
+    "WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n LIMIT 20000) INSERT INTO author(id) SELECT '' || i FROM n",
+  );
+  await partial.loadRows(
+    'author',
+    Array.from({ length: 20_000 }, (_, at) => [String(at + 1)]),
+  );
   await partial.prepareUndo();
   expect(await store.query('SELECT count(*) AS n FROM author')).toEqual([{ n: 0 }]);
   await undo.undo().sent!.confirmed;

@@ -8,7 +8,12 @@ import { ServerProcess } from '../fuzz/server-process.js';
 import { until } from '../helpers.js';
 
 const TEXT = { type: 'string' };
-const NOTES = { type: 'object', properties: { note: { type: 'array', items: { type: 'object', required: ['id'], properties: { id: TEXT, text: TEXT } } } } };
+const NOTES = {
+  type: 'object',
+  properties: {
+    note: { type: 'array', items: { type: 'object', required: ['id'], properties: { id: TEXT, text: TEXT } } },
+  },
+};
 
 const server = new ServerProcess(true);
 beforeAll(() => server.start());
@@ -28,7 +33,9 @@ it('a store continues after its log was replaced: unsent edits are sent exactly 
   expect((await after.confirmed).kind).toBe('committed');
   await during.confirmed;
   const ids = (await store.query('SELECT id FROM note ORDER BY id')).map(({ id }) => id);
-  const answer = (await server.request('POST', `/projects/${project}/sql`, { statements: ['SELECT id FROM note ORDER BY id'] })) as { results: { rows: string[][] }[] };
+  const answer = (await server.request('POST', `/projects/${project}/sql`, {
+    statements: ['SELECT id FROM note ORDER BY id'],
+  })) as { results: { rows: string[][] }[] };
   expect(ids).toEqual(answer.results[0]!.rows.map(([id]) => id));
   expect(ids.filter((id) => id !== 'during')).toEqual(['after', 'one']);
   store.close();

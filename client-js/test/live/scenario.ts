@@ -3,14 +3,23 @@ import fc from 'fast-check';
 import { decodeChange, type WireChange } from '../../src/capture/wire.js';
 import { openStoreOn } from '../../src/store/open-store.js';
 import { ENGINES } from '../engines.js';
-import { contractWith, findOverwrite, createEditor, editorStep, renderRows, type ReceivedCommit, type Scenario } from '../fuzz/editors.js';
+import {
+  contractWith,
+  findOverwrite,
+  createEditor,
+  editorStep,
+  renderRows,
+  type ReceivedCommit,
+  type Scenario,
+} from '../fuzz/editors.js';
 import { FlakyNetwork } from '../fuzz/flaky-network.js';
 import { Random } from '../fuzz/random.js';
 import type { ServerProcess } from '../fuzz/server-process.js';
 import { digestOf, until } from '../helpers.js';
 
 export const STEPS = 160;
-const KILL_STEP = 60, RESTART_STEP = 70;
+const KILL_STEP = 60;
+const RESTART_STEP = 70;
 const BEFORE = contractWith({ extra: { type: 'integer' } });
 const AFTER = contractWith({ other: { type: 'integer' } });
 
@@ -27,7 +36,11 @@ export class LiveScenario implements Scenario {
   private columns: string[] = ['a', 'b', 'c', 'extra'];
   private upgraded: Promise<void> | undefined;
 
-  private constructor(private readonly server: ServerProcess, readonly seed: number, readonly project: string) {
+  private constructor(
+    private readonly server: ServerProcess,
+    readonly seed: number,
+    readonly project: string,
+  ) {
     const random = new Random(seed);
     this.network = new FlakyNetwork(random);
     this.upgradeStep = new Random(seed + 1_000_000).below(STEPS);
@@ -38,7 +51,10 @@ export class LiveScenario implements Scenario {
     await server.request('PUT', `/contracts/${contractName(seed)}`, BEFORE);
     const scenario = new LiveScenario(server, seed, await server.create(`editors ${seed}`, contractName(seed)));
     for (let i = 0; i < 3; i++) {
-      const store = await openStoreOn({ url: server.url, project: scenario.project, engine: ENGINES[i % 2]!.name }, scenario.network.platform);
+      const store = await openStoreOn(
+        { url: server.url, project: scenario.project, engine: ENGINES[i % 2]!.name },
+        scenario.network.platform,
+      );
       scenario.editors.push(createEditor(store, scenario.stats));
       scenario.clientIds.push(store.status.client);
     }
@@ -65,7 +81,8 @@ export class LiveScenario implements Scenario {
   /** Wait until all pushes are acknowledged and all clients have received all commits. */
   async settle(): Promise<void> {
     await this.upgraded;
-    for (const { store } of this.editors) await until(store, () => store.status.pending === 0 && store.status.connection === 'online');
+    for (const { store } of this.editors)
+      await until(store, () => store.status.pending === 0 && store.status.connection === 'online');
     const version = Math.max(...this.editors.map(({ store }) => store.status.version));
     for (const { store } of this.editors) await until(store, () => store.status.version >= version);
   }
@@ -86,12 +103,15 @@ export class LiveScenario implements Scenario {
       await this.settle();
       while (count-- > 0) editor.undo.redo();
       await this.settle();
-      if (renderRows(editor) !== before) return `undone and redone by editor ${at}: ${before} became ${renderRows(editor)}`;
+      if (renderRows(editor) !== before)
+        return `undone and redone by editor ${at}: ${before} became ${renderRows(editor)}`;
     }
     const expected = digestOf(await this.server.download(this.project));
-    for (const [at, { store }] of this.editors.entries()) if (digestOf(await store.export()) !== expected) return `the rows of editor ${at} differ from the server's`;
+    for (const [at, { store }] of this.editors.entries())
+      if (digestOf(await store.export()) !== expected) return `the rows of editor ${at} differ from the server's`;
     // A mutation that is resent under a new client id may take effect twice.
-    if (this.editors.some(({ store }, at) => store.status.client !== this.clientIds[at])) return 'a client id has changed';
+    if (this.editors.some(({ store }, at) => store.status.client !== this.clientIds[at]))
+      return 'a client id has changed';
     // A reload would hide the divergence that this test looks for.
     if (this.network.downloads !== this.editors.length) return `${this.network.downloads} files loaded`;
     return findOverwrite(this, await this.commits());
@@ -107,20 +127,31 @@ export class LiveScenario implements Scenario {
   /** Upgrade the contract as soon as the server is reachable: it loses one column and gains another. */
   private async upgrade(): Promise<void> {
     const [{ problem }] = await this.server.retryUntilUp(async () => {
-      return ((await this.server.request('PUT', `/contracts/${contractName(this.seed)}?lose_data=true`, AFTER)) as { projects: [{ problem: string | null }] }).projects;
+      return (
+        (await this.server.request('PUT', `/contracts/${contractName(this.seed)}?lose_data=true`, AFTER)) as {
+          projects: [{ problem: string | null }];
+        }
+      ).projects;
     });
     if (problem !== null) throw new Error(`seed ${this.seed}: ${problem}`);
     this.columns = ['a', 'b', 'c', 'other'];
   }
 
   private async commits(): Promise<ReceivedCommit[]> {
-    const page = (await this.server.request('GET', `/projects/${this.project}/commits?after=0&limit=1000`)) as { commits: WireCommit[]; version: number };
-    if (page.commits.length !== page.version) throw new Error(`${page.commits.length} of ${page.version} commits were read`);
+    const page = (await this.server.request('GET', `/projects/${this.project}/commits?after=0&limit=1000`)) as {
+      commits: WireCommit[];
+      version: number;
+    };
+    if (page.commits.length !== page.version)
+      throw new Error(`${page.commits.length} of ${page.version} commits were read`);
     return page.commits.map(({ id, changes }) => ({ ...(id && { id }), changes: changes.map(decodeChange) }));
   }
 }
 
-interface WireCommit { id?: [client: string, counter: number]; changes: WireChange[] }
+interface WireCommit {
+  id?: [client: string, counter: number];
+  changes: WireChange[];
+}
 
 /** Plays one history per seed and kills the server in the middle. Returns once all have settled. */
 export async function play(server: ServerProcess, seeds: readonly number[]): Promise<LiveScenario[]> {

@@ -58,7 +58,10 @@ async function join(project: string, device?: FakeDevice, Page = Writer): Promis
 }
 
 let count = 0;
-async function createNote(body: string, sql?: object): Promise<{ ada: Writer; bob: Writer; project: string; name: string }> {
+async function createNote(
+  body: string,
+  sql?: object,
+): Promise<{ ada: Writer; bob: Writer; project: string; name: string }> {
   const name = `notes${count++}`;
   await server.request('PUT', `/contracts/${name}`, contract(sql));
   const project = await server.create(name, name);
@@ -70,31 +73,40 @@ const eventually = (check: () => unknown): Promise<unknown> => vi.waitFor(check,
 
 /** Waits until the editors and the property have this text. */
 function expectText(value: string, ...writers: Writer[]): Promise<unknown> {
-  return eventually(() => writers.forEach(({ text, store }) => expect([text.value, store.get(BODY), store.status.pending]).toEqual([value, value, 0])));
+  return eventually(() =>
+    writers.forEach(({ text, store }) =>
+      expect([text.value, store.get(BODY), store.status.pending]).toEqual([value, value, 0]),
+    ),
+  );
 }
 
 describe.concurrent('a shared text', { timeout: 300_000 }, () => {
-  it.each(Array.from({ length: SEEDS }, (_, seed) => seed))('keeps every letter through reconnects and compaction, seed %s (Y6, Y2)', async (seed) => {
-    const random = new Random(seed);
-    const { ada, bob, project } = await createNote('start');
-    const writers = [ada, bob, await join(project)];
-    const letters = new Set<string>();
-    for (let step = 1; step <= 240; step++) {
-      const writer = random.pick(writers);
-      const shown = [...writer.text.value];
-      const at = random.below(shown.length + 1);
-      const letter = String.fromCodePoint(random.pick([0x4e00, 0x1f400]) + step);
-      if (random.chance(0.3) && letters.delete(shown[at]!)) shown.splice(at, 1);
-      else shown.splice(at, 0, letter), letters.add(letter);
-      writer.text.set(shown.join(''));
-      if (random.chance(0.2)) await (random.chance(0.4) ? writer.disconnect() : writer.connect());
-      if (step % 100 === 0) await ada.connect().then(() => eventually(() => expect(ada.store.get(BODY)).toBe(ada.text.value)));
-    }
-    for (const writer of [...writers, ada]) await writer.connect(Math.max(...writers.map(({ store }) => store.status.version)));
-    expect([...ada.text.value].sort()).toEqual([...'start', ...letters].sort());
-    await expectText(ada.text.value, ...writers, await join(project));
-    expect(writers.map(({ docs, store }) => [docs.length, store.rejected.list])).toEqual(writers.map(() => [1, []]));
-  });
+  it.each(Array.from({ length: SEEDS }, (_, seed) => seed))(
+    'keeps every letter through reconnects and compaction, seed %s (Y6, Y2)',
+    async (seed) => {
+      const random = new Random(seed);
+      const { ada, bob, project } = await createNote('start');
+      const writers = [ada, bob, await join(project)];
+      const letters = new Set<string>();
+      for (let step = 1; step <= 240; step++) {
+        const writer = random.pick(writers);
+        const shown = [...writer.text.value];
+        const at = random.below(shown.length + 1);
+        const letter = String.fromCodePoint(random.pick([0x4e00, 0x1f400]) + step);
+        if (random.chance(0.3) && letters.delete(shown[at]!)) shown.splice(at, 1);
+        else shown.splice(at, 0, letter), letters.add(letter);
+        writer.text.set(shown.join(''));
+        if (random.chance(0.2)) await (random.chance(0.4) ? writer.disconnect() : writer.connect());
+        if (step % 100 === 0)
+          await ada.connect().then(() => eventually(() => expect(ada.store.get(BODY)).toBe(ada.text.value)));
+      }
+      for (const writer of [...writers, ada])
+        await writer.connect(Math.max(...writers.map(({ store }) => store.status.version)));
+      expect([...ada.text.value].sort()).toEqual([...'start', ...letters].sort());
+      await expectText(ada.text.value, ...writers, await join(project));
+      expect(writers.map(({ docs, store }) => [docs.length, store.rejected.list])).toEqual(writers.map(() => [1, []]));
+    },
+  );
 
   it('merges a written value with offline typing (Y3)', async () => {
     const { ada, bob } = await createNote('one');
@@ -106,13 +118,19 @@ describe.concurrent('a shared text', { timeout: 300_000 }, () => {
     await expectText('zero one two', ada, bob);
   });
 
-  it.each(['plain', 'rich'])('shows a first value once if both the server and the page import it, %s (Y6)', async (sharedText) => {
-    const { ada, bob } = await createNote('一\n\ntwo', { sharedText });
-    await ada.store.transact((t) => t.sql(`INSERT INTO "note.body._updates" VALUES ('n', 'empty', x'0000', NULL)`)).confirmed;
-    await eventually(async () => expect(await bob.store.query('SELECT compacted FROM "note.body._updates"')).toEqual([{ compacted: 1 }]));
-    const [stored] = await bob.store.query('SELECT data FROM "note.body._updates"');
-    expect(stored!.data).toEqual(Y.encodeStateAsUpdate(bob.docs[0]!));
-  });
+  it.each(['plain', 'rich'])(
+    'shows a first value once if both the server and the page import it, %s (Y6)',
+    async (sharedText) => {
+      const { ada, bob } = await createNote('一\n\ntwo', { sharedText });
+      await ada.store.transact((t) => t.sql(`INSERT INTO "note.body._updates" VALUES ('n', 'empty', x'0000', NULL)`))
+        .confirmed;
+      await eventually(async () =>
+        expect(await bob.store.query('SELECT compacted FROM "note.body._updates"')).toEqual([{ compacted: 1 }]),
+      );
+      const [stored] = await bob.store.query('SELECT data FROM "note.body._updates"');
+      expect(stored!.data).toEqual(Y.encodeStateAsUpdate(bob.docs[0]!));
+    },
+  );
 
   it('stays in a draft until that is saved (Y7)', async () => {
     const { ada, bob } = await createNote('one');
@@ -149,7 +167,12 @@ describe.concurrent('a shared text', { timeout: 300_000 }, () => {
     expect(undo.undo()).toMatchObject({ done: true, paths: [BODY], skipped: [] });
     expect([ada.text.value, undo.undo().skipped, ada.text.value]).toEqual(['>one two', [], '>one']);
     await expectText('>one', ada, bob);
-    expect([undo.redo().skipped, ada.text.value, undo.redo().skipped, ada.text.value]).toEqual([[], '>one two', [], '>owo']);
+    expect([undo.redo().skipped, ada.text.value, undo.redo().skipped, ada.text.value]).toEqual([
+      [],
+      '>one two',
+      [],
+      '>owo',
+    ]);
   });
 
   it('keeps a paragraph that another user has typed into when its insertion is undone (Y8)', async () => {
@@ -204,18 +227,28 @@ describe.concurrent('a shared text', { timeout: 300_000 }, () => {
     expect(ada.rejectedEdits).toEqual([['not_found', { body: 'one two' }]]);
   });
 
-  it.each([{}, { sharedText: 'rich' }])('becomes read-only and lists offline typing if the contract changes it to %o (Y5, Y10)', async (sql) => {
-    const { ada, name } = await createNote('one');
-    await ada.disconnect();
-    ada.text.set('one two');
-    await server.request('PUT', `/contracts/${name}`, contract(sql));
-    await ada.connect();
-    expect([ada.text.value, ada.text.readOnly, ada.rejectedEdits]).toEqual(['one', true, [['contract_changed', { body: 'one two' }]]]);
-  });
+  it.each([{}, { sharedText: 'rich' }])(
+    'becomes read-only and lists offline typing if the contract changes it to %o (Y5, Y10)',
+    async (sql) => {
+      const { ada, name } = await createNote('one');
+      await ada.disconnect();
+      ada.text.set('one two');
+      await server.request('PUT', `/contracts/${name}`, contract(sql));
+      await ada.connect();
+      expect([ada.text.value, ada.text.readOnly, ada.rejectedEdits]).toEqual([
+        'one',
+        true,
+        [['contract_changed', { body: 'one two' }]],
+      ]);
+    },
+  );
 
   it('is shown in a filtered copy (Y10)', async () => {
     const { ada, project, name } = await createNote('one');
-    const { id } = (await server.request('POST', '/projects', { name: `${name} copy`, from: { project, only: { note: {} } } })) as { id: string };
+    const { id } = (await server.request('POST', '/projects', {
+      name: `${name} copy`,
+      from: { project, only: { note: {} } },
+    })) as { id: string };
     const guest = await join(id);
     expect([guest.text.value, guest.text.readOnly]).toEqual(['one', true]);
     ada.text.set('one two');
@@ -258,14 +291,22 @@ describe.concurrent('a shared text', { timeout: 300_000 }, () => {
   });
 
   it('has the types of a string (Y1)', () => {
-    const [shared, plain] = [contract(), contract({})].map((document) => typesOf(document, 'notes').split('\n').slice(1));
+    const [shared, plain] = [contract(), contract({})].map((document) =>
+      typesOf(document, 'notes').split('\n').slice(1),
+    );
     expect(shared).toEqual(plain);
   });
 });
 
 describe.concurrent('a shared text with `device`', { timeout: 300_000 }, () => {
   /** Two windows have taken turns typing while offline. `to`: the version with the text `one`. */
-  async function typeOffline(): Promise<{ windows: Writer[]; bob: Writer; project: string; device: FakeDevice; to: number }> {
+  async function typeOffline(): Promise<{
+    windows: Writer[];
+    bob: Writer;
+    project: string;
+    device: FakeDevice;
+    to: number;
+  }> {
     const { bob, project } = await createNote('one');
     const [device, to] = [new FakeDevice(timers), bob.store.status.version];
     bob.text.set('one two');
@@ -298,7 +339,9 @@ describe.concurrent('a shared text with `device`', { timeout: 300_000 }, () => {
     const { windows, bob } = await typeOffline();
     await bob.store.transact((t) => t.delete('note/n')).confirmed;
     await Promise.all(windows.map((window) => window.connect()));
-    await eventually(() => windows.forEach(({ rejectedEdits }) => expect(rejectedEdits).toEqual([['not_found', { body: 'one two three' }]])));
+    await eventually(() =>
+      windows.forEach(({ rejectedEdits }) => expect(rejectedEdits).toEqual([['not_found', { body: 'one two three' }]])),
+    );
   });
 
   it('lists typing from before a reload that a rollback has cut off (Y5)', async () => {

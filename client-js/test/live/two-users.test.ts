@@ -11,7 +11,10 @@ import { ServerProcess } from '../fuzz/server-process.js';
 import { until } from '../helpers.js';
 
 const contract = (name: string): Record<string, unknown> =>
-  JSON.parse(readFileSync(new URL(`../../../contracts/${name}.schema.json`, import.meta.url), 'utf8')) as Record<string, unknown>;
+  JSON.parse(readFileSync(new URL(`../../../contracts/${name}.schema.json`, import.meta.url), 'utf8')) as Record<
+    string,
+    unknown
+  >;
 
 const server = new ServerProcess();
 beforeAll(() => server.start());
@@ -21,7 +24,10 @@ const stores: Store[] = [];
 afterEach(() => stores.splice(0).forEach((store) => store.close()));
 
 /** Each test has its own project. */
-async function connect(options: Partial<OpenOptions> & Pick<OpenOptions, 'project'>, platform: Partial<Platform> = {}): Promise<Store> {
+async function connect(
+  options: Partial<OpenOptions> & Pick<OpenOptions, 'project'>,
+  platform: Partial<Platform> = {},
+): Promise<Store> {
   const socket = (url: string): Socket => new WebSocket(url) as unknown as Socket;
   const store = await openStoreOn({ url: server.url, ...options }, { socket, ...platform });
   stores.push(store);
@@ -58,7 +64,13 @@ describe('two users of one project', () => {
     const draft = anna.draft();
     draft.transact((t) => {
       t.insert('annotation', {
-        id: 'a1', name: 'Größe 🌍', count: 9007199254740993n, label: 7, icon: 'AAEC', tags: ['b', 'a'], anchor: { target: 'x' },
+        id: 'a1',
+        name: 'Größe 🌍',
+        count: 9007199254740993n,
+        label: 7,
+        icon: 'AAEC',
+        tags: ['b', 'a'],
+        anchor: { target: 'x' },
         points: [{ id: 'p1', y: 0.1, marks: [{ size: 1 }, { size: 2 }] }, { id: 'p0' }],
       });
       t.set('scene', { title: 'Ours', grid: { step: 1e-7 } });
@@ -68,11 +80,15 @@ describe('two users of one project', () => {
     await draft.save()!.confirmed;
     await received;
     expect(ben.get('annotation')).toEqual(anna.get('annotation'));
-    expect(ben.get('annotation/a1')).toMatchObject({ count: 9007199254740993n, label: 7, points: [{ id: 'p1', marks: [{ size: 1 }, { size: 2 }] }, { id: 'p0' }] });
+    expect(ben.get('annotation/a1')).toMatchObject({
+      count: 9007199254740993n,
+      label: 7,
+      points: [{ id: 'p1', marks: [{ size: 1 }, { size: 2 }] }, { id: 'p0' }],
+    });
     expect(ben.get('scene')).toEqual({ title: 'Ours', grid: { step: 1e-7 } });
     const moved = next(ben, 'annotation/a1/points');
     anna.set('annotation/a1/points', [...(anna.get('annotation/a1/points') as Tree[])].reverse());
-    expect((await moved as { id: string }[]).map(({ id }) => id)).toEqual(['p0', 'p1']);
+    expect(((await moved) as { id: string }[]).map(({ id }) => id)).toEqual(['p0', 'p1']);
   });
 
   it('receive a mutation of more than a megabyte, which is sent by POST (S40)', async () => {
@@ -93,7 +109,9 @@ describe('two users of one project', () => {
     const [anna, ben] = [await connect({ project }), await connect({ project })];
     const seen = new Promise<unknown>((resolve) => ben.presence.subscribe((peers) => resolve([...peers])));
     anna.presence.set({ at: [1, 2] });
-    expect(await seen).toEqual([[anna.status.client, { user: expect.any(String), role: 'owner', canEdit: true, state: { at: [1, 2] } }]]);
+    expect(await seen).toEqual([
+      [anna.status.client, { user: expect.any(String), role: 'owner', canEdit: true, state: { at: [1, 2] } }],
+    ]);
     const received = new Promise((resolve) => anna.onSignal('look', (data, from) => resolve([data, from])));
     ben.signal('look', { here: 1 });
     expect(await received).toEqual([{ here: 1 }, ben.status.client]);
@@ -117,7 +135,8 @@ describe('two users of one project', () => {
     const project = await server.create('Killed', contract('todo'));
     const [anna, ben] = [await connect({ project }), await connect({ project, engine: 'sqljs' })];
     const answers: Promise<Outcome>[] = [];
-    const write = (id: string): void => void answers.push(anna.transact((t) => void t.insert('todo', { id, title: id })).confirmed);
+    const write = (id: string): void =>
+      void answers.push(anna.transact((t) => void t.insert('todo', { id, title: id })).confirmed);
     for (let i = 0; i < 20; i++) write(`before${i}`);
     await answers[5];
     await server.kill();
@@ -139,7 +158,10 @@ describe('two users of one project', () => {
     await server.kill();
     anna.transact((t) => void t.insert('todo', { id: 'milk', title: 'Milk' }));
     anna.close();
-    const again = await openStoreOn({ url: server.url, project, device: true }, { socket: (url) => new WebSocket(url) as unknown as Socket, ...device.window() });
+    const again = await openStoreOn(
+      { url: server.url, project, device: true },
+      { socket: (url) => new WebSocket(url) as unknown as Socket, ...device.window() },
+    );
     stores.push(again);
     expect([again.get('todo/milk/title'), again.status.pending]).toEqual(['Milk', 1]);
     await server.start();
@@ -155,7 +177,8 @@ describe('two users of one project', () => {
     for (let i = 0; i < 3; i++) windows.push(await connect({ project, device: true }, device.window()));
     const anna = await connect({ project });
     windows[0]!.transact((t) => void t.insert('todo', { id: 'milk', title: 'Milk' }));
-    for (const store of [anna, ...windows]) await until(store, ({ pending }) => pending === 0 && store.get('todo/milk') !== undefined);
+    for (const store of [anna, ...windows])
+      await until(store, ({ pending }) => pending === 0 && store.get('todo/milk') !== undefined);
     const { version } = anna.status;
     await server.kill();
     const titles = Array.from({ length: 30 }, (_, at) => `title ${at}`);
@@ -166,7 +189,8 @@ describe('two users of one project', () => {
     const seen: unknown[] = [];
     anna.subscribe('todo/milk/title', (title) => seen.push(title));
     await server.start();
-    for (const store of [anna, ...windows]) await until(store, (status) => status.version >= version + titles.length && status.pending === 0);
+    for (const store of [anna, ...windows])
+      await until(store, (status) => status.version >= version + titles.length && status.pending === 0);
     expect([seen.at(-1), anna.status.version]).toEqual([titles.at(-1), version + titles.length]);
     expect(seen).toEqual(titles.filter((title) => seen.includes(title)));
     expect(windows.map((store) => store.get('todo/milk/title'))).toEqual(Array(3).fill(titles.at(-1)));

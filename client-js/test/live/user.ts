@@ -14,8 +14,12 @@ export class User {
 
   /** With a `device`, this is one of its windows. */
   async open(url: string, project: string, device?: FakeDevice): Promise<this> {
-    const socket = (address: string): Socket => (this.socket = new WebSocket(this.connected ? address : 'ws://127.0.0.1:1')) as unknown as Socket;
-    this.store = await openStoreOn({ url, project, device: device !== undefined }, { socket, ...device?.window(socket), awake: (fn) => ((this.wake = fn), () => undefined) });
+    const socket = (address: string): Socket =>
+      (this.socket = new WebSocket(this.connected ? address : 'ws://127.0.0.1:1')) as unknown as Socket;
+    this.store = await openStoreOn(
+      { url, project, device: device !== undefined },
+      { socket, ...device?.window(socket), awake: (fn) => ((this.wake = fn), () => undefined) },
+    );
     this.onOpen();
     await this.connect();
     return this;
@@ -35,6 +39,9 @@ export class User {
     const { store } = this;
     this.connected = true;
     if (store.status.connection !== 'online') this.wake();
-    await until(store, () => store.status.connection === 'online' && store.status.pending === 0 && store.status.version >= version);
+    await until(
+      store,
+      () => store.status.connection === 'online' && store.status.pending === 0 && store.status.version >= version,
+    );
   }
 }

@@ -17,19 +17,35 @@ const VERSIONS = 30;
 const RELEASE = 5;
 const ROWS = ['online', 'offline', 'draft', 'undo'];
 const KINDS: Record<string, object> = {
-  string: { type: 'string' }, integer: { type: 'integer' }, number: { type: 'number' }, list: { type: 'array', items: { type: ['string', 'integer', 'number'] } },
+  string: { type: 'string' },
+  integer: { type: 'integer' },
+  number: { type: 'number' },
+  list: { type: 'array', items: { type: ['string', 'integer', 'number'] } },
 };
 
 /** A table, object, nested list or property through all versions. `names`: the present one first. */
-interface Part { id: number; names: string[]; kind: string; children: Part[]; required: boolean }
-interface Answer { projects: { problem: string | null; lost: { message: string }[] }[] }
+interface Part {
+  id: number;
+  names: string[];
+  kind: string;
+  children: Part[];
+  required: boolean;
+}
+interface Answer {
+  projects: { problem: string | null; lost: { message: string }[] }[];
+}
 
 class Product {
   private count = 0;
   table: Part;
 
   constructor() {
-    this.table = this.part('table', [this.part('string'), this.part('integer'), this.part('object', [this.part('string'), this.part('number')]), this.part('rows', [this.part('string')])]);
+    this.table = this.part('table', [
+      this.part('string'),
+      this.part('integer'),
+      this.part('object', [this.part('string'), this.part('number')]),
+      this.part('rows', [this.part('string')]),
+    ]);
   }
 
   part(kind: string, children: Part[] = []): Part {
@@ -38,7 +54,10 @@ class Product {
   }
 
   get document(): Record<string, unknown> {
-    const owner = { type: 'array', items: { type: 'object', required: ['id'], properties: { id: { type: 'string' } } } };
+    const owner = {
+      type: 'array',
+      items: { type: 'object', required: ['id'], properties: { id: { type: 'string' } } },
+    };
     return { type: 'object', properties: { owner, [this.table.names[0]!]: this.schema(this.table) } };
   }
 
@@ -48,7 +67,11 @@ class Product {
     const properties = Object.fromEntries(children.map((part) => [part.names[0]!, this.schema(part)]));
     if (kind === 'object') return { type: 'object', properties, ...sql };
     const owner = kind === 'table' ? { owner: { type: 'string', 'x-sql': { references: 'owner' } } } : {};
-    const items = { type: 'object', required: ['id', ...required], properties: { id: { type: 'string' }, ...owner, ...properties } };
+    const items = {
+      type: 'object',
+      required: ['id', ...required],
+      properties: { id: { type: 'string' }, ...owner, ...properties },
+    };
     return kind === 'table' || kind === 'rows' ? { type: 'array', items, ...sql } : { ...KINDS[kind], ...sql };
   }
 
@@ -61,8 +84,12 @@ class Product {
     if (action < 4) part.names.unshift(`${part.kind}${part.id}v${part.names.length}`);
     else if (action < 7 && part.kind in KINDS) part.kind = random.pick(Object.keys(KINDS));
     else if (action === 7 && parent?.kind === 'table' && part.kind in KINDS) part.required = true;
-    else if (action === 8 && parent !== undefined && parent.children.length > 1) parent.children = parent.children.filter((one) => one !== part);
-    else random.pick([this.table, ...this.table.children.filter(({ children }) => children.length > 0)]).children.push(this.part(random.pick(Object.keys(KINDS))));
+    else if (action === 8 && parent !== undefined && parent.children.length > 1)
+      parent.children = parent.children.filter((one) => one !== part);
+    else
+      random
+        .pick([this.table, ...this.table.children.filter(({ children }) => children.length > 0)])
+        .children.push(this.part(random.pick(Object.keys(KINDS))));
   }
 }
 
@@ -70,7 +97,10 @@ class Product {
 class Page extends User {
   draft: Draft | undefined;
 
-  constructor(readonly row: string, readonly product: Product) {
+  constructor(
+    readonly row: string,
+    readonly product: Product,
+  ) {
     super();
   }
 
@@ -82,11 +112,14 @@ class Page extends User {
 
   /** The values of a row as texts, by part. Checks that they have the types that the page was written for. */
   read(row: string): Map<number, string> {
-    return new Map(leaves(this.product.table, row).map(({ part, path }) => {
-      const value = this.store.get(path);
-      if (value !== undefined) expect(Array.isArray(value) ? 'list' : typeof value, path).toBe(part.kind.replace('integer', 'number'));
-      return [part.id, [value ?? []].flat().join()];
-    }));
+    return new Map(
+      leaves(this.product.table, row).map(({ part, path }) => {
+        const value = this.store.get(path);
+        if (value !== undefined)
+          expect(Array.isArray(value) ? 'list' : typeof value, path).toBe(part.kind.replace('integer', 'number'));
+        return [part.id, [value ?? []].flat().join()];
+      }),
+    );
   }
 
   /** Removes the values that the present contract does not allow from the draft, and returns them. */
@@ -119,7 +152,10 @@ function leaves(table: Part, row: string): { part: Part; path: string }[] {
   return table.children.flatMap((part) => {
     const path = `${at}/${part.names[0]}`;
     if (part.kind in KINDS) return [{ part, path }];
-    return part.children.map((children) => ({ part: children, path: `${path}/${part.kind === 'rows' ? 'item/' : ''}${children.names[0]}` }));
+    return part.children.map((children) => ({
+      part: children,
+      path: `${path}/${part.kind === 'rows' ? 'item/' : ''}${children.names[0]}`,
+    }));
   });
 }
 
@@ -141,110 +177,157 @@ const PLANNED: ((product: Product, parts: Part[]) => unknown)[] = [
   (_, parts) => parts.pop(),
 ];
 
-it.each(Array.from({ length: SEEDS }, (_, seed) => seed))('no edit is lost in 30 contract versions, seed %s (C300, C302, C303, C304, C270, M23, U10, H9)', async (seed) => {
-  const random = new Random(seed);
-  let product = new Product();
-  const name = `product${seed}`;
-  const push = async (next: Product, options: string): Promise<Answer['projects'][0]> =>
-    ((await server.request('PUT', `/contracts/${name}?${options}`, next.document)) as Answer).projects[0]!;
-  await push(product, '');
-  const project = await server.create(name, name);
-  const version = async (): Promise<number> => ((await server.request('GET', `/projects/${project}`)) as { version: number }).version;
-  const open = async (row: string): Promise<Page> => {
-    const page = await new Page(row, copyOf(product)).open(server.url, project);
-    await page.connect(await version());
-    return page;
-  };
-  const first = await open('');
-  const [table, list] = [product.table.names[0]!, product.table.children.find(({ kind }) => kind === 'rows')!.names[0]!];
-  await first.store.transact((t) => {
-    t.insert('owner', { id: 'anna' });
-    for (const id of ROWS) t.insert(table, { id, owner: 'anna', [list]: [{ id: 'item' }] });
-  }).confirmed;
+it.each(Array.from({ length: SEEDS }, (_, seed) => seed))(
+  'no edit is lost in 30 contract versions, seed %s (C300, C302, C303, C304, C270, M23, U10, H9)',
+  async (seed) => {
+    const random = new Random(seed);
+    let product = new Product();
+    const name = `product${seed}`;
+    const push = async (next: Product, options: string): Promise<Answer['projects'][0]> =>
+      ((await server.request('PUT', `/contracts/${name}?${options}`, next.document)) as Answer).projects[0]!;
+    await push(product, '');
+    const project = await server.create(name, name);
+    const version = async (): Promise<number> =>
+      ((await server.request('GET', `/projects/${project}`)) as { version: number }).version;
+    const open = async (row: string): Promise<Page> => {
+      const page = await new Page(row, copyOf(product)).open(server.url, project);
+      await page.connect(await version());
+      return page;
+    };
+    const first = await open('');
+    const [table, list] = [
+      product.table.names[0]!,
+      product.table.children.find(({ kind }) => kind === 'rows')!.names[0]!,
+    ];
+    await first.store.transact((t) => {
+      t.insert('owner', { id: 'anna' });
+      for (const id of ROWS) t.insert(table, { id, owner: 'anna', [list]: [{ id: 'item' }] });
+    }).confirmed;
 
-  let count = 1000;
-  const text = (): string => `${random.pick(['w', '0', '1', '2'])}${count++}`;
-  /** Each typed value is in its place, or in one of the reports. Returns those that are in their place. */
-  const check = async (typed: Map<string, string>, reports: string[]): Promise<Map<string, string>> => {
-    const page = await open('');
-    const found = new Map<string, string>(ROWS.flatMap((row) => [...page.read(row)].map(([id, value]) => [`${row} ${id}`, value] as const)));
-    for (const row of ROWS) expect(page.store.get(`${product.table.names[0]}/${row}/owner`)).toBe('anna');
-    page.store.close();
-    const stored = new Map([...typed].filter(([place, value]) => found.get(place) === value));
-    expect([...typed].filter(([place, value]) => !stored.has(place) && !reports.some((report) => report.includes(value)))).toEqual([]);
-    expect(stored.size).toBeGreaterThan(0);
-    return stored;
-  };
-
-  const releases: { version: number; values: Map<string, string> }[] = [];
-  for (let number = 0; number < VERSIONS; ) {
-    const typed = new Map(releases.at(-1)?.values);
-    const pages = await Promise.all(ROWS.map(open));
-    const [online, offline, drafting, undoing] = pages as [Page, Page, Page, Page];
-    const reports = pages.flatMap((page) => page.type(typed, text));
-    const undo = createUndoManager(undoing.store);
-    undo.group();
-    const undone = new Map<string, string>();
-    undoing.type(undone, text);
-    drafting.draft = drafting.store.draft();
-    await Promise.all(pages.map((page) => page.connect()));
-    await offline.disconnect();
-
-    for (const end = number + RELEASE; number < end; ) {
-      for (const page of [online, offline, drafting]) if (random.chance(0.7)) reports.push(...page.type(typed, text));
-      const next = copyOf(product);
-      if (number < PLANNED.length) PLANNED[number]!(next, next.table.children);
-      else next.change(random);
-      if (JSON.stringify(next.document) === JSON.stringify(product.document)) continue;
-      // A required value that arrives after the dry run could prevent the upgrade.
-      if (next.table.children.some(({ required }) => required)) await online.connect();
-      if (number >= PLANNED.length && (await push(next, 'dry_run=true')).problem !== null) continue;
-      const { problem, lost } = await push((product = next), 'lose_data=true');
-      expect(problem).toBe(null);
-      reports.push(...lost.map(({ message }) => message));
-      for (const page of [first, online]) page.read('online');
-      number++;
-    }
-
-    await undoing.connect(await version());
-    const { skipped } = undo.undo();
-    const present = new Map(leaves(product.table, 'undo').map(({ part, path }) => [part.id, path]));
-    for (const { part } of leaves(undoing.product.table, 'undo')) {
-      const wasLost = reports.some((report) => report.includes(undone.get(`undo ${part.id}`)!));
-      const wasSkipped = skipped.some(({ path, reason }) => (present.has(part.id) ? path === present.get(part.id) && (reason === 'rejected' || wasLost) : reason === 'unknown'));
-      if (wasSkipped) typed.delete(`undo ${part.id}`);
-    }
-    reports.push(...drafting.revertInvalid());
-    drafting.draft.save();
-    for (const page of pages) {
-      await page.connect();
-      reports.push(JSON.stringify(page.store.rejected.list.map(({ changes }) => changes)));
+    let count = 1000;
+    const text = (): string => `${random.pick(['w', '0', '1', '2'])}${count++}`;
+    /** Each typed value is in its place, or in one of the reports. Returns those that are in their place. */
+    const check = async (typed: Map<string, string>, reports: string[]): Promise<Map<string, string>> => {
+      const page = await open('');
+      const found = new Map<string, string>(
+        ROWS.flatMap((row) => [...page.read(row)].map(([id, value]) => [`${row} ${id}`, value] as const)),
+      );
+      for (const row of ROWS) expect(page.store.get(`${product.table.names[0]}/${row}/owner`)).toBe('anna');
       page.store.close();
-    }
-    releases.push({ version: await version(), values: await check(typed, reports) });
-  }
+      const stored = new Map([...typed].filter(([place, value]) => found.get(place) === value));
+      expect(
+        [...typed].filter(([place, value]) => !stored.has(place) && !reports.some((report) => report.includes(value))),
+      ).toEqual([]);
+      expect(stored.size).toBeGreaterThan(0);
+      return stored;
+    };
 
-  const { version: to, values } = random.pick(releases.slice(0, -1));
-  const { skipped } = (await server.request('POST', `/projects/${project}/rollback`, { to, partial: true })) as { skipped: { message: string; key: string[] }[] };
-  const incomplete = skipped.filter(({ message }) => message.includes('required')).map(({ key }) => key[0]);
-  const restored = new Map([...values].filter(([place]) => !incomplete.includes(place.split(' ')[0])));
-  if (restored.size > 0) await check(restored, skipped.map(({ message }) => message));
-  first.store.close();
-}, 300_000);
+    const releases: { version: number; values: Map<string, string> }[] = [];
+    for (let number = 0; number < VERSIONS; ) {
+      const typed = new Map(releases.at(-1)?.values);
+      const pages = await Promise.all(ROWS.map(open));
+      const [online, offline, drafting, undoing] = pages as [Page, Page, Page, Page];
+      const reports = pages.flatMap((page) => page.type(typed, text));
+      const undo = createUndoManager(undoing.store);
+      undo.group();
+      const undone = new Map<string, string>();
+      undoing.type(undone, text);
+      drafting.draft = drafting.store.draft();
+      await Promise.all(pages.map((page) => page.connect()));
+      await offline.disconnect();
+
+      for (const end = number + RELEASE; number < end; ) {
+        for (const page of [online, offline, drafting]) if (random.chance(0.7)) reports.push(...page.type(typed, text));
+        const next = copyOf(product);
+        if (number < PLANNED.length) PLANNED[number]!(next, next.table.children);
+        else next.change(random);
+        if (JSON.stringify(next.document) === JSON.stringify(product.document)) continue;
+        // A required value that arrives after the dry run could prevent the upgrade.
+        if (next.table.children.some(({ required }) => required)) await online.connect();
+        if (number >= PLANNED.length && (await push(next, 'dry_run=true')).problem !== null) continue;
+        const { problem, lost } = await push((product = next), 'lose_data=true');
+        expect(problem).toBe(null);
+        reports.push(...lost.map(({ message }) => message));
+        for (const page of [first, online]) page.read('online');
+        number++;
+      }
+
+      await undoing.connect(await version());
+      const { skipped } = undo.undo();
+      const present = new Map(leaves(product.table, 'undo').map(({ part, path }) => [part.id, path]));
+      for (const { part } of leaves(undoing.product.table, 'undo')) {
+        const wasLost = reports.some((report) => report.includes(undone.get(`undo ${part.id}`)!));
+        const wasSkipped = skipped.some(({ path, reason }) =>
+          present.has(part.id)
+            ? path === present.get(part.id) && (reason === 'rejected' || wasLost)
+            : reason === 'unknown',
+        );
+        if (wasSkipped) typed.delete(`undo ${part.id}`);
+      }
+      reports.push(...drafting.revertInvalid());
+      drafting.draft.save();
+      for (const page of pages) {
+        await page.connect();
+        reports.push(JSON.stringify(page.store.rejected.list.map(({ changes }) => changes)));
+        page.store.close();
+      }
+      releases.push({ version: await version(), values: await check(typed, reports) });
+    }
+
+    const { version: to, values } = random.pick(releases.slice(0, -1));
+    const { skipped } = (await server.request('POST', `/projects/${project}/rollback`, { to, partial: true })) as {
+      skipped: { message: string; key: string[] }[];
+    };
+    const incomplete = skipped.filter(({ message }) => message.includes('required')).map(({ key }) => key[0]);
+    const restored = new Map([...values].filter(([place]) => !incomplete.includes(place.split(' ')[0])));
+    if (restored.size > 0)
+      await check(
+        restored,
+        skipped.map(({ message }) => message),
+      );
+    first.store.close();
+  },
+  300_000,
+);
 
 const STOPS = { type: 'array', items: { type: 'object', properties: { city: KINDS.string } } };
-const BEFORE = { price: KINDS.string, days: { type: 'integer', default: 7 }, paid: { type: 'boolean' }, tag: KINDS.string, note: KINDS.string, stops: STOPS };
+const BEFORE = {
+  price: KINDS.string,
+  days: { type: 'integer', default: 7 },
+  paid: { type: 'boolean' },
+  tag: KINDS.string,
+  note: KINDS.string,
+  stops: STOPS,
+};
 const AFTER = {
-  cost: { type: 'number', 'x-sql': { renamedFrom: 'price' } }, days: { type: 'string', default: '7' }, paid: KINDS.integer, tag: KINDS.list,
-  stops: { ...STOPS, items: { type: 'object', properties: { town: { type: 'string', 'x-sql': { renamedFrom: 'city' } } } } },
+  cost: { type: 'number', 'x-sql': { renamedFrom: 'price' } },
+  days: { type: 'string', default: '7' },
+  paid: KINDS.integer,
+  tag: KINDS.list,
+  stops: {
+    ...STOPS,
+    items: { type: 'object', properties: { town: { type: 'string', 'x-sql': { renamedFrom: 'city' } } } },
+  },
 };
 
 function trips(properties: object, name = 'trip', sql = {}): Record<string, unknown> {
-  return { type: 'object', properties: { [name]: { type: 'array', 'x-sql': sql, items: { type: 'object', properties: { id: KINDS.string, ...properties } } } } };
+  return {
+    type: 'object',
+    properties: {
+      [name]: {
+        type: 'array',
+        'x-sql': sql,
+        items: { type: 'object', properties: { id: KINDS.string, ...properties } },
+      },
+    },
+  };
 }
 
 /** A page on a project with one trip, and a function that changes the contract and returns the project's version. */
-async function trip(name: string, row: Tree): Promise<{ user: User; store: Store; upgrade: (document?: object) => Promise<number> }> {
+async function trip(
+  name: string,
+  row: Tree,
+): Promise<{ user: User; store: Store; upgrade: (document?: object) => Promise<number> }> {
   await server.request('PUT', `/contracts/${name}`, trips(BEFORE));
   const user = await new User().open(server.url, await server.create(name, name));
   onTestFinished(() => user.store.close());
@@ -257,15 +340,29 @@ async function trip(name: string, row: Tree): Promise<{ user: User; store: Store
 }
 
 it.each(['before', 'after'])('a page that pins its contract %s a change keeps its types (C304)', async (when) => {
-  const { user, store, upgrade } = await trip(when, { price: '3.2', paid: true, tag: 'sun', stops: [{ city: 'Rome' }] });
+  const { user, store, upgrade } = await trip(when, {
+    price: '3.2',
+    paid: true,
+    tag: 'sun',
+    stops: [{ city: 'Rome' }],
+  });
   if (when === 'before') pinContract(store, trips(BEFORE));
   await user.connect(await upgrade());
   if (when === 'after') pinContract(store, trips(BEFORE));
   const { price, days, paid, tag, stops } = store.get('trip/t') as Record<string, Tree>;
   expect([price, days, paid, tag, (stops as { city: string }[])[0]!.city]).toEqual(['3.2', 7, true, 'sun', 'Rome']);
-  expect((await store.set('trip/t', { price: '4', days: 3, paid: false, tag: 'snow' }).confirmed).kind).toBe('committed');
-  expect(await store.query('SELECT cost, days, paid, tag FROM trip')).toEqual([{ cost: 4, days: '3', paid: 0, tag: '["snow"]' }]);
-  expect(from(store, 'trip').where((where) => where.eq('price', '4')).select('price').read()).toEqual([{ price: '4' }]);
+  expect((await store.set('trip/t', { price: '4', days: 3, paid: false, tag: 'snow' }).confirmed).kind).toBe(
+    'committed',
+  );
+  expect(await store.query('SELECT cost, days, paid, tag FROM trip')).toEqual([
+    { cost: 4, days: '3', paid: 0, tag: '["snow"]' },
+  ]);
+  expect(
+    from(store, 'trip')
+      .where((where) => where.eq('price', '4'))
+      .select('price')
+      .read(),
+  ).toEqual([{ price: '4' }]);
   store.transact((t) => t.sql(`UPDATE trip SET days = 'many', tag = '["a","b"]'`));
   expect([store.get('trip/t/days'), store.get('trip/t/tag')]).toEqual([7, undefined]);
 });
@@ -276,7 +373,9 @@ it('a page keeps its types and its draft if it has to load the project again aft
   store.draft().set('trip/t/tag', 'sun');
   await user.disconnect();
   // This commit is too large for the changefeed.
-  await server.request('POST', '/projects/name:reloaded/sql', { statements: ['UPDATE trip SET note = hex(zeroblob(4500000))'] });
+  await server.request('POST', '/projects/name:reloaded/sql', {
+    statements: ['UPDATE trip SET note = hex(zeroblob(4500000))'],
+  });
   await user.connect(await upgrade());
   expect(store.get('trip/t')).toMatchObject({ paid: true, tag: 'sun' });
   expect(await store.query('SELECT paid, tag FROM trip')).toEqual([{ paid: 1, tag: '["sun"]' }]);
@@ -290,22 +389,43 @@ it('an offline edit takes effect if it is the first write to a renamed table (C3
   expect([(await confirmed).kind, store.get('tour/t/note')]).toEqual(['committed', 'typed']);
 });
 
-it.each(['update', 'delete'])('undoing the %s of a row converts what fits, and names what does not (U10)', async (action) => {
-  const { user, store, upgrade } = await trip(action, { price: 'on request', days: 3, paid: true, tag: 'sun', note: 'old' });
-  const undo = createUndoManager(store);
-  await store.transact((t) => (action === 'delete' ? t.delete('trip/t') : t.set('trip/t', { price: '5', days: 4, paid: false, tag: 'snow', note: 'new' }))).confirmed;
-  await user.connect(await upgrade());
-  const { skipped, sent } = undo.undo();
-  expect(skipped).toEqual([{ path: 'trip/t/cost', reason: 'rejected', message: expect.stringContaining('on request') }, { path: 'trip/t/note', reason: 'unknown' }]);
-  expect([(await sent!.confirmed).kind, store.get('trip/t')]).toMatchObject(['committed', { days: '3', paid: 1, tag: ['sun'] }]);
-});
+it.each(['update', 'delete'])(
+  'undoing the %s of a row converts what fits, and names what does not (U10)',
+  async (action) => {
+    const { user, store, upgrade } = await trip(action, {
+      price: 'on request',
+      days: 3,
+      paid: true,
+      tag: 'sun',
+      note: 'old',
+    });
+    const undo = createUndoManager(store);
+    await store.transact((t) =>
+      action === 'delete'
+        ? t.delete('trip/t')
+        : t.set('trip/t', { price: '5', days: 4, paid: false, tag: 'snow', note: 'new' }),
+    ).confirmed;
+    await user.connect(await upgrade());
+    const { skipped, sent } = undo.undo();
+    expect(skipped).toEqual([
+      { path: 'trip/t/cost', reason: 'rejected', message: expect.stringContaining('on request') },
+      { path: 'trip/t/note', reason: 'unknown' },
+    ]);
+    expect([(await sent!.confirmed).kind, store.get('trip/t')]).toMatchObject([
+      'committed',
+      { days: '3', paid: 1, tag: ['sun'] },
+    ]);
+  },
+);
 
 it('lost values return with the earlier contract and a rollback (C51, H9)', async () => {
   const { user, store, upgrade } = await trip('recovered', { price: 'on request', note: 'old' });
   const to = store.status.version;
   await upgrade();
   await upgrade(trips(BEFORE));
-  const { version } = (await server.request('POST', '/projects/name:recovered/rollback', { to })) as { version: number };
+  const { version } = (await server.request('POST', '/projects/name:recovered/rollback', { to })) as {
+    version: number;
+  };
   await user.connect(version);
   expect(store.get('trip/t')).toMatchObject({ price: 'on request', note: 'old' });
 });

@@ -1,5 +1,15 @@
 /** Valid and invalid calls of a store with the types of a contract. `tsc` checks them against the built package. */
-import { bindField, from, move, newId, openStore, shareDraft, storeLite, createUndoManager, type Store } from 'sharelite';
+import {
+  bindField,
+  from,
+  move,
+  newId,
+  openStore,
+  shareDraft,
+  storeLite,
+  createUndoManager,
+  type Store,
+} from 'sharelite';
 import type { Annotation, AnnotationPoints, Project } from './scene.js';
 
 const store = await openStore<Project>({ project: 'p' });
@@ -14,7 +24,9 @@ isA<'city' | 'river' | undefined>(store.get('annotation/a1/kind'));
 isA<Annotation[] | undefined>(store.get('annotation'));
 isA<AnnotationPoints | undefined>(store.get(`annotation/${id}/points/p1`));
 isA<string | undefined>(store.get('scene/title'));
-store.subscribe(`annotation/${id}/position`, (position) => isA<{ lon: number; lat: number; alt: number } | undefined>(position));
+store.subscribe(`annotation/${id}/position`, (position) =>
+  isA<{ lon: number; lat: number; alt: number } | undefined>(position),
+);
 store.subscribe({ rows: `annotation/${id}/points` }, (_, { paths }) => paths.map((path) => store.get(path)));
 // @ts-expect-error There is no such table.
 store.get(`anotation/${id}`);
@@ -74,7 +86,9 @@ draft.set(`annotation/${id}/text/colour`, 'red');
 store.draft(`anotation/${id}`);
 
 // Queries.
-const large = from(store, 'annotation').where((w) => w.eq('locked', false).moreThan('text.font.size', 12)).orderBy('name');
+const large = from(store, 'annotation')
+  .where((w) => w.eq('locked', false).moreThan('text.font.size', 12))
+  .orderBy('name');
 isA<string | undefined>(large.read()[0]?.name);
 isA<{ x: number }[]>(from(store, 'annotation.points').select('x').read());
 // @ts-expect-error There is no such table.

@@ -8,7 +8,10 @@ import { useList as useVueList, useValue as useVueValue } from 'sharelite/vue';
 import type { Annotation, AnnotationPoints, Project } from './scene.js';
 
 declare module 'sharelite' {
-  interface Register { project: Project; tag: 'panel' | `drag ${string}` }
+  interface Register {
+    project: Project;
+    tag: 'panel' | `drag ${string}`;
+  }
 }
 
 const isA = <T>(_: T): void => undefined;
@@ -25,7 +28,9 @@ export function usePanel(id: string): void {
   isA<boolean | undefined>(useRow(`annotation/${id}/locked`));
   isA<readonly AnnotationPoints[]>(useList(`annotation/${id}/points`));
   isA<number | string | undefined>(useField(`annotation/${id}/text/font/size`)[0].value);
-  useDraft([`annotation/${id}`, 'scene']).begin().set(`annotation/${id}/locked`, true);
+  useDraft([`annotation/${id}`, 'scene'])
+    .begin()
+    .set(`annotation/${id}/locked`, true);
   // @ts-expect-error There is no such property.
   useValue(`annotation/${id}/nme`);
   // @ts-expect-error The value is a string, and may be missing.

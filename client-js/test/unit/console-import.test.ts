@@ -7,14 +7,18 @@ afterEach(() => vi.unstubAllGlobals());
 
 /** A server that accepts uploads, and fails the requests for which `isDown` is true. */
 function server(size: number, isDown: (request: number) => boolean): Send {
-  let received = 0, requests = 0, polls = 0;
+  let received = 0;
+  let requests = 0;
+  let polls = 0;
   return async (method, path, body) => {
     if (isDown(++requests)) throw Object.assign(new Error('the server does not answer'), { status: 0 });
     if (method === 'PUT') received += (body as Blob).size;
     if (path.endsWith('/finish')) polls = 1;
     else if (polls > 0) polls++;
     const state = polls === 0 ? 'receiving' : polls < 4 ? 'working' : 'ready';
-    return Response.json(path === 'v1/imports' && method === 'GET' ? { imports: [] } : { id: 'x', size, piece: PIECE, received, state });
+    return Response.json(
+      path === 'v1/imports' && method === 'GET' ? { imports: [] } : { id: 'x', size, piece: PIECE, received, state },
+    );
   };
 }
 
@@ -24,7 +28,11 @@ async function runImport(file: Blob, send: Send, signal = new AbortController().
 
 it.each([
   ['continues after the uploaded part', globalThis.crypto, ['GET v1/imports', `PUT v1/imports/x?offset=${PIECE}`]],
-  ['starts over if no hash can show that the file is unchanged', {}, ['POST v1/imports', 'PUT v1/imports/x?offset=0', `PUT v1/imports/x?offset=${PIECE}`]],
+  [
+    'starts over if no hash can show that the file is unchanged',
+    {},
+    ['POST v1/imports', 'PUT v1/imports/x?offset=0', `PUT v1/imports/x?offset=${PIECE}`],
+  ],
 ])('the console resumes an interrupted import: %s (J8)', async (_, crypto, expected) => {
   vi.stubGlobal('setTimeout', (then: () => void) => setImmediate(then));
   vi.stubGlobal('crypto', crypto);
@@ -47,11 +55,17 @@ it.each([
 ])('the console removes a cancelled import %s (J8)', async (_, last, expected) => {
   const requests: string[] = [];
   const stop = new AbortController();
-  const answer = runImport(new Blob([new Uint8Array(PIECE)]), async (method, path) => {
-    requests.push(`${method} ${path}`);
-    if (method === last) stop.abort();
-    return Response.json(method === 'GET' ? { imports: [] } : { id: 'x', size: PIECE, piece: PIECE, received: 0, state: 'receiving' });
-  }, stop.signal);
+  const answer = runImport(
+    new Blob([new Uint8Array(PIECE)]),
+    async (method, path) => {
+      requests.push(`${method} ${path}`);
+      if (method === last) stop.abort();
+      return Response.json(
+        method === 'GET' ? { imports: [] } : { id: 'x', size: PIECE, piece: PIECE, received: 0, state: 'receiving' },
+      );
+    },
+    stop.signal,
+  );
   if (last === undefined) stop.abort();
   await expect(answer).rejects.toThrow(/abort/i);
   expect(requests).toEqual(expected);

@@ -14,8 +14,21 @@ import { RowRules } from '../../src/validate/row-validator.js';
 import { ENGINES } from '../engines.js';
 import { createSql } from '../fake/file.js';
 
-interface TreeCase { name: string; contract: string; table: string; tree: Tree; rows: Record<string, Record<string, Json>[]>; shown: Tree }
-interface CheckCase { name: string; contract: string; table: string; row: Record<string, Json>; pointers: string[] }
+interface TreeCase {
+  name: string;
+  contract: string;
+  table: string;
+  tree: Tree;
+  rows: Record<string, Record<string, Json>[]>;
+  shown: Tree;
+}
+interface CheckCase {
+  name: string;
+  contract: string;
+  table: string;
+  row: Record<string, Json>;
+  pointers: string[];
+}
 
 const file = (path: string): string => readFileSync(new URL(`../../../${path}`, import.meta.url), 'utf8');
 const vectors = (name: string): unknown => JSON.parse(file(`tests/vectors/${name}.json`));
@@ -35,7 +48,12 @@ function emptyDatabase(contract: Contract): Db {
 function flatten({ table, tree }: TreeCase, contract: Contract, db: Db): Operation[] {
   const operations: Operation[] = [];
   let counter = 0;
-  const to = { db, apply: (operation: Operation) => void operations.push(operation), newId: () => `i${counter++}`, lastOrders: new Map() };
+  const to = {
+    db,
+    apply: (operation: Operation) => void operations.push(operation),
+    newId: () => `i${counter++}`,
+    lastOrders: new Map(),
+  };
   insertRow(to, contract.tables.get(table)!, [], tree);
   return operations;
 }
@@ -49,10 +67,18 @@ describe('a contract', () => {
       const table = contract.tables.get(name)!;
       const all = { ...Object.fromEntries(table.key.map((column, at) => [column, key[at]!])), ...cells };
       // The server's vectors omit the position of top-level rows; the client appends the row at the end.
-      if (table.order !== undefined && table.parent === undefined && !Object.hasOwn(vector.tree as object, table.order)) delete all[table.order];
-      (rows[name] ??= []).push(Object.fromEntries(Object.entries(all).map(([column, cell]) => [column, encodeValue(cell, table.types.get(column))])));
+      if (table.order !== undefined && table.parent === undefined && !Object.hasOwn(vector.tree as object, table.order))
+        delete all[table.order];
+      (rows[name] ??= []).push(
+        Object.fromEntries(
+          Object.entries(all).map(([column, cell]) => [column, encodeValue(cell, table.types.get(column))]),
+        ),
+      );
       const columns = Object.keys(all);
-      db.run(`INSERT INTO ${quoted(name)}(${columns.map(quoted).join(',')}) VALUES(${columns.map(() => '?').join(',')})`, columns.map((column) => all[column]!));
+      db.run(
+        `INSERT INTO ${quoted(name)}(${columns.map(quoted).join(',')}) VALUES(${columns.map(() => '?').join(',')})`,
+        columns.map((column) => all[column]!),
+      );
     }
     expect(rows).toEqual(vector.rows);
     expect(readItems(db, contract.tables.get(vector.table)!, [])[0]!.tree).toEqual(vector.shown);

@@ -5,12 +5,21 @@ import type { Db } from '../../src/engine/types.js';
 import { ENGINES } from '../engines.js';
 import { dump, projectFile } from '../project.js';
 
-const SEED = ["INSERT INTO node(id, x, y, code) VALUES('a', 1, 1, 1), ('b', 2, 2, 2)", "INSERT INTO \"node.points\" VALUES('a', 'p', 'V', 5)"];
+const SEED = [
+  "INSERT INTO node(id, x, y, code) VALUES('a', 1, 1, 1), ('b', 2, 2, 2)",
+  "INSERT INTO \"node.points\" VALUES('a', 'p', 'V', 5)",
+];
 const set = (key: string, cells: Record<string, number | string | null>): Operation => ['u', 'node', [key], cells];
 const commit = (v: number, ...changes: Change[]): ServerCommit => ({ v, kind: 'edit', changes });
 
 describe.each(ENGINES)('drafts on $name', (engine) => {
-  function setUp(): { db: Db; core: Core; draft: number; x(key?: string): unknown; write(draft: number, ...operations: Operation[]): void } {
+  function setUp(): {
+    db: Db;
+    core: Core;
+    draft: number;
+    x(key?: string): unknown;
+    write(draft: number, ...operations: Operation[]): void;
+  } {
     const db = engine.open(projectFile(engine, SEED));
     const core = new Core(db);
     return {
@@ -29,13 +38,26 @@ describe.each(ENGINES)('drafts on $name', (engine) => {
     expect(x()).toBe(7);
     const { touched } = core.cancelDraft(draft);
     expect(dump(db, core.tables.keys())).toBe(before);
-    expect(touched.get('node')).toEqual(new Map<string, unknown>([['["a"]', new Set(['x'])], ['["b"]', 'row'], ['["n"]', 'row']]));
+    expect(touched.get('node')).toEqual(
+      new Map<string, unknown>([
+        ['["a"]', new Set(['x'])],
+        ['["b"]', 'row'],
+        ['["n"]', 'row'],
+      ]),
+    );
   });
 
   it('send one change per row, with only the differences (S10)', () => {
     const { core, draft, write } = setUp();
     for (let x = 2; x <= 50; x++) write(draft, set('a', { x, y: x % 2 }));
-    write(draft, set('a', { y: 1 }), set('b', { x: 99 }), set('b', { x: 2 }), ['i', 'node', ['n'], {}], ['d', 'node', ['n']]);
+    write(
+      draft,
+      set('a', { y: 1 }),
+      set('b', { x: 99 }),
+      set('b', { x: 2 }),
+      ['i', 'node', ['n'], {}],
+      ['d', 'node', ['n']],
+    );
     expect(core.saveDraft(draft).changes).toEqual([['u', 'node', ['a'], { x: 50 }, { x: 1 }]]);
   });
 
@@ -50,7 +72,9 @@ describe.each(ENGINES)('drafts on $name', (engine) => {
   it('send a row that was deleted and inserted again as an update (S10)', () => {
     const { core, draft, write } = setUp();
     write(draft, ['d', 'node', ['b']], ['i', 'node', ['b'], { x: 2, name: 'new' }]);
-    expect(core.saveDraft(draft).changes).toEqual([['u', 'node', ['b'], { name: 'new', y: null, code: null }, { name: null, y: 2, code: 2 }]]);
+    expect(core.saveDraft(draft).changes).toEqual([
+      ['u', 'node', ['b'], { name: 'new', y: null, code: null }, { name: null, y: 2, code: 2 }],
+    ]);
   });
 
   it('delete rows last, so that a moved row is not deleted with its former parent (S10)', () => {
@@ -58,7 +82,11 @@ describe.each(ENGINES)('drafts on $name', (engine) => {
     core.addPending(['c', 1], core.edit((writer) => writer.apply(['i', 'link', [1], { target: 'a' }])).changes);
     write(draft, ['u', 'link', [1], { target: 'b' }], ['d', 'node', ['a']], ['u', 'link', [1], { weight: 3 }]);
     const { changes } = core.saveDraft(draft);
-    expect(changes.map((change) => change.slice(0, 3))).toEqual([['u', 'link', [1]], ['d', 'node.points', ['a', 'p']], ['d', 'node', ['a']]]);
+    expect(changes.map((change) => change.slice(0, 3))).toEqual([
+      ['u', 'link', [1]],
+      ['d', 'node.points', ['a', 'p']],
+      ['d', 'node', ['a']],
+    ]);
     expect(db.all('SELECT target, weight FROM link')).toEqual([['b', 3]]);
   });
 
@@ -92,7 +120,9 @@ describe.each(ENGINES)('drafts on $name', (engine) => {
     const { core, draft, write } = setUp();
     write(draft, set('a', { x: 7 }), set('b', { x: 8 }));
     core.receive([commit(2, ['d', 'node', ['b'], null, { x: 2, y: 2, code: 2 }])]);
-    expect(core.draft(draft).unapplied.map(({ operation, error }) => [operation[2], error.message])).toEqual([[['b'], 'there is no node ["b"]']]);
+    expect(core.draft(draft).unapplied.map(({ operation, error }) => [operation[2], error.message])).toEqual([
+      [['b'], 'there is no node ["b"]'],
+    ]);
     expect(core.saveDraft(draft).changes).toEqual([['u', 'node', ['a'], { x: 7 }, { x: 1 }]]);
   });
 
@@ -114,7 +144,10 @@ describe.each(ENGINES)('drafts on $name', (engine) => {
     write(second, set('a', { y: 8 }), set('b', { y: 9 }));
     write(draft, set('b', { x: 6 }));
     core.cancelDraft(draft);
-    expect(db.all('SELECT x, y FROM node ORDER BY id')).toEqual([[1, 8], [2, 9]]);
+    expect(db.all('SELECT x, y FROM node ORDER BY id')).toEqual([
+      [1, 8],
+      [2, 9],
+    ]);
     expect(core.saveDraft(second).changes).toHaveLength(2);
     expect(() => core.cancelDraft(draft)).toThrow('draft 1 is not open');
   });
@@ -135,7 +168,8 @@ describe.each(ENGINES)('drafts on $name', (engine) => {
     const second = core.openDraft();
     write(draft, set('a', { x: 7 }));
     write(second, set('a', { y: 8 }));
-    const edit = (): unknown => core.editDraft(draft, (writer) => writer.sql("INSERT OR ROLLBACK INTO node(id) VALUES('a')"));
+    const edit = (): unknown =>
+      core.editDraft(draft, (writer) => writer.sql("INSERT OR ROLLBACK INTO node(id) VALUES('a')"));
     expect(edit).toThrow('UNIQUE');
     expect(db.get("SELECT x, y FROM node WHERE id='a'")).toEqual([7, 8]);
     core.cancelDraft(draft);

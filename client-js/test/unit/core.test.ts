@@ -8,13 +8,21 @@ import { TABLES, dump, projectFile } from '../project.js';
 
 const ME = 'c'.repeat(32);
 const id = (counter: number): MutationId => [ME, counter];
-const commit = (v: number, changes: Change[], mutation?: MutationId): ServerCommit => ({ v, kind: 'edit', changes, ...(mutation && { id: mutation }) });
+const commit = (v: number, changes: Change[], mutation?: MutationId): ServerCommit => ({
+  v,
+  kind: 'edit',
+  changes,
+  ...(mutation && { id: mutation }),
+});
 const move = (x: number, old: number, key = 'a'): Change => ['u', 'node', [key], { x }, { x: old }];
 
 const failing = ({ stack }: Core): unknown[] => stack.layers.filter((layer) => layer.failing).map((layer) => layer.id);
 
 describe.each(ENGINES)('the core on $name', (engine) => {
-  const SEED = ["INSERT INTO node(id, x, y, code) VALUES('a', 1, 1, 1), ('b', 2, 2, 2)", "INSERT INTO \"node.points\" VALUES('a', 'p', 'V', 5)"];
+  const SEED = [
+    "INSERT INTO node(id, x, y, code) VALUES('a', 1, 1, 1), ('b', 2, 2, 2)",
+    "INSERT INTO \"node.points\" VALUES('a', 'p', 'V', 5)",
+  ];
 
   function setUp(): { db: Db; core: Core; x(key?: string): unknown } {
     const db = engine.open(projectFile(engine, SEED));
@@ -68,7 +76,8 @@ describe.each(ENGINES)('the core on $name', (engine) => {
   it('survives a statement that rolls back the whole transaction (S3)', () => {
     const { core, x } = setUp();
     addPending(core, 1, [['u', 'node', ['a'], { x: 7 }]]);
-    const edit = (): unknown => core.edit((writer) => writer.sql("INSERT OR ROLLBACK INTO node(id, code) VALUES('c', 1)"));
+    const edit = (): unknown =>
+      core.edit((writer) => writer.sql("INSERT OR ROLLBACK INTO node(id, code) VALUES('c', 1)"));
     expect(edit).toThrow('UNIQUE');
     expect(x()).toBe(7);
     core.receive([commit(2, [move(3, 1)])]);
@@ -76,8 +85,13 @@ describe.each(ENGINES)('the core on $name', (engine) => {
   });
 
   it.each([
-    'UPDATE _sharelite SET version = NULL', "UPDATE '_sharelite' SET version = NULL", 'DELETE FROM main."_sharelite"', 'INSERT INTO[_capture] DEFAULT VALUES',
-    'UPDATE "a\'b" SET x = 1 FROM temp . `_CAPTURE_ON`', "UPDATE sqlite_sequence SET seq = 1 -- '", "WITH x AS (SELECT 1) UPDATE main/**/._sharelite SET version = 'x'",
+    'UPDATE _sharelite SET version = NULL',
+    "UPDATE '_sharelite' SET version = NULL",
+    'DELETE FROM main."_sharelite"',
+    'INSERT INTO[_capture] DEFAULT VALUES',
+    'UPDATE "a\'b" SET x = 1 FROM temp . `_CAPTURE_ON`',
+    "UPDATE sqlite_sequence SET seq = 1 -- '",
+    "WITH x AS (SELECT 1) UPDATE main/**/._sharelite SET version = 'x'",
   ])('SQL cannot access internal tables: %s (S64)', (sql) => {
     const { core } = setUp();
     expect(() => core.edit((writer) => void writer.sql(sql))).toThrow('not in the project');
@@ -85,22 +99,35 @@ describe.each(ENGINES)('the core on $name', (engine) => {
 
   it('SQL can mention internal tables in string literals (S64)', () => {
     const { core } = setUp();
-    core.edit((writer) => void writer.sql("UPDATE node SET name = 'about _sharelite; and sqlite_sequence', x = length(sqlite_version()) -- _capture"));
+    core.edit(
+      (writer) =>
+        void writer.sql(
+          "UPDATE node SET name = 'about _sharelite; and sqlite_sequence', x = length(sqlite_version()) -- _capture",
+        ),
+    );
   });
 
-  it.each(['COMMIT', 'DROP TABLE node', 'PRAGMA foreign_keys=0', '-- x\nROLLBACK', "DELETE FROM node WHERE id=';'; DROP TABLE node"])(
-    'rejects %s within a mutation (S3)',
-    (sql) => {
-      const { core } = setUp();
-      expect(() => core.edit((writer) => writer.sql(sql))).toThrow(CannotApply);
-    },
-  );
+  it.each([
+    'COMMIT',
+    'DROP TABLE node',
+    'PRAGMA foreign_keys=0',
+    '-- x\nROLLBACK',
+    "DELETE FROM node WHERE id=';'; DROP TABLE node",
+  ])('rejects %s within a mutation (S3)', (sql) => {
+    const { core } = setUp();
+    expect(() => core.edit((writer) => writer.sql(sql))).toThrow(CannotApply);
+  });
 
   it('operations have the same effect as on the server (S4)', () => {
     const { core } = setUp();
     const code = (operation: Operation): string => {
       try {
-        return core.edit((writer) => writer.apply(operation)).changes.map((change) => change[0]).join() || 'nothing';
+        return (
+          core
+            .edit((writer) => writer.apply(operation))
+            .changes.map((change) => change[0])
+            .join() || 'nothing'
+        );
       } catch (error) {
         return (error as CannotApply).code;
       }
@@ -121,7 +148,10 @@ describe.each(ENGINES)('the core on $name', (engine) => {
     const db = engine.open(projectFile(engine, ['INSERT INTO tree VALUES(1, 1, 0.5), (2, 1, 1.5)'], [tree]));
     const core = new Core(db);
     const { changes, touched } = core.edit((writer) => writer.sql('UPDATE tree SET id = 9 WHERE id = 1'));
-    expect(db.all('SELECT * FROM tree ORDER BY id')).toEqual([[2, 9, 1.5], [9, 9, 0.5]]);
+    expect(db.all('SELECT * FROM tree ORDER BY id')).toEqual([
+      [2, 9, 1.5],
+      [9, 9, 0.5],
+    ]);
     expect(changes).toEqual([
       ['u', 'tree', [2], { parent: 9 }, { parent: 1 }],
       ['i', 'tree', [9], { parent: 9, v: 0.5 }],
@@ -133,7 +163,9 @@ describe.each(ENGINES)('the core on $name', (engine) => {
   it('rejects a dangling reference at the end of the edit, not before (S4)', () => {
     const { core } = setUp();
     const link: Operation = ['i', 'link', [1], { target: 'n' }];
-    expect(() => core.edit((writer) => writer.apply(link))).toThrow('link [1]: target names a node that does not exist');
+    expect(() => core.edit((writer) => writer.apply(link))).toThrow(
+      'link [1]: target names a node that does not exist',
+    );
     expect(core.edit((writer) => writer.applyAll([link, ['i', 'node', ['n'], {}]])).changes).toHaveLength(2);
     const rename = (): unknown => core.edit((writer) => writer.sql("UPDATE node SET id='z' WHERE id='a'"));
     expect(rename).toThrow('node ["a"] is still referenced by node.points');
@@ -148,17 +180,31 @@ describe.each(ENGINES)('the core on $name', (engine) => {
       ]),
     );
     expect(changes.map((change) => change[3])).toEqual([{ code: 2 }, { code: 1 }]);
-    expect(db.all('SELECT id, code FROM node ORDER BY id')).toEqual([['a', 2], ['b', 1]]);
+    expect(db.all('SELECT id, code FROM node ORDER BY id')).toEqual([
+      ['a', 2],
+      ['b', 1],
+    ]);
   });
 
   it('a pending insert can take a unique value that swapped rows release (S5)', () => {
     const tables = TABLES.map((sql) => sql.replace('name TEXT', 'name TEXT UNIQUE'));
-    const db = engine.open(projectFile(engine, ["INSERT INTO node(id, name, code) VALUES('a', 'N', 1), ('b', 'B', 2)"], tables));
+    const db = engine.open(
+      projectFile(engine, ["INSERT INTO node(id, name, code) VALUES('a', 'N', 1), ('b', 'B', 2)"], tables),
+    );
     const core = new Core(db);
-    addPending(core, 1, [['u', 'node', ['a'], { code: 2, name: 'M' }], ['u', 'node', ['b'], { code: 1 }], ['i', 'node', ['c'], { name: 'N' }], ['i', 'node.points', ['c', 'p'], {}]]);
+    addPending(core, 1, [
+      ['u', 'node', ['a'], { code: 2, name: 'M' }],
+      ['u', 'node', ['b'], { code: 1 }],
+      ['i', 'node', ['c'], { name: 'N' }],
+      ['i', 'node.points', ['c', 'p'], {}],
+    ]);
     core.receive([commit(2, [['i', 'link', [1], {}]])]);
     expect(failing(core)).toEqual([]);
-    expect(db.all('SELECT id, name, code FROM node ORDER BY id')).toEqual([['a', 'M', 2], ['b', 'B', 1], ['c', 'N', null]]);
+    expect(db.all('SELECT id, name, code FROM node ORDER BY id')).toEqual([
+      ['a', 'M', 2],
+      ['b', 'B', 1],
+      ['c', 'N', null],
+    ]);
   });
 
   it('a pending edit stays applied on top of the server commits (S5)', () => {
@@ -230,7 +276,10 @@ describe.each(ENGINES)('the core on $name', (engine) => {
   it('applies commits without running cascades again (S6)', () => {
     const { db, core } = setUp();
     core.receive([
-      commit(2, [['d', 'node', ['a'], null, { x: 1, y: 1, code: 1 }], ['i', 'node', ['a'], { x: 5 }]]),
+      commit(2, [
+        ['d', 'node', ['a'], null, { x: 1, y: 1, code: 1 }],
+        ['i', 'node', ['a'], { x: 5 }],
+      ]),
       commit(3, [['u', 'node.points', ['a', 'p'], { x: 6 }, { x: 5 }]]),
     ]);
     expect(db.all('SELECT x FROM "node.points"')).toEqual([[6]]);
@@ -241,7 +290,9 @@ describe.each(ENGINES)('the core on $name', (engine) => {
     core.receive([commit(2, [move(3, 1)])]);
     addPending(core, 1, [['u', 'node', ['a'], { x: 7 }]]);
     const copy = engine.open(core.exportConfirmed());
-    expect(copy.get('SELECT x, hex(version) FROM node, _sharelite WHERE node.id=? AND _sharelite.id=1', ['a'])).toEqual([3, '0000000000000002']);
+    expect(copy.get('SELECT x, hex(version) FROM node, _sharelite WHERE node.id=? AND _sharelite.id=1', ['a'])).toEqual(
+      [3, '0000000000000002'],
+    );
     expect(copy.all("SELECT name FROM sqlite_schema WHERE name LIKE '%capture%'")).toEqual([]);
     expect(x()).toBe(7);
   });
@@ -267,8 +318,19 @@ describe.each(ENGINES)('the core on $name', (engine) => {
     const { db, core } = setUp();
     addPending(core, 1, [['u', 'node', ['a'], { x: 7 }]]);
     addPending(core, 2, [['u', 'node', ['a'], { name: 'gone' }]]);
-    const steps = ['ALTER TABLE node DROP COLUMN name', 'ALTER TABLE node ADD COLUMN z REAL', 'CREATE TABLE settings(_id INTEGER PRIMARY KEY, dark INTEGER) STRICT'];
-    const schema: ServerCommit = { v: 2, kind: 'schema', contract: { title: 't' }, contract_hash: 'h', steps, changes: [['i', 'settings', [1], {}]] };
+    const steps = [
+      'ALTER TABLE node DROP COLUMN name',
+      'ALTER TABLE node ADD COLUMN z REAL',
+      'CREATE TABLE settings(_id INTEGER PRIMARY KEY, dark INTEGER) STRICT',
+    ];
+    const schema: ServerCommit = {
+      v: 2,
+      kind: 'schema',
+      contract: { title: 't' },
+      contract_hash: 'h',
+      steps,
+      changes: [['i', 'settings', [1], {}]],
+    };
     const rebased = core.receive([schema]);
     expect([rebased.schema, failing(core)]).toEqual([true, [id(2)]]);
     expect(core.edit((writer) => writer.apply(['u', 'settings', [1], { dark: 1 }])).changes).toHaveLength(1);
@@ -279,7 +341,9 @@ describe.each(ENGINES)('the core on $name', (engine) => {
   it('keeps the old tables if a schema commit fails (S8)', () => {
     const { core, x } = setUp();
     addPending(core, 1, [['u', 'node', ['a'], { x: 7 }]]);
-    expect(() => core.receive([{ v: 2, kind: 'schema', steps: ['DROP TABLE link', 'DROP TABLE nope'], changes: [] }])).toThrow(Diverged);
+    expect(() =>
+      core.receive([{ v: 2, kind: 'schema', steps: ['DROP TABLE link', 'DROP TABLE nope'], changes: [] }]),
+    ).toThrow(Diverged);
     expect([core.tables.has('link'), core.version, x()]).toEqual([true, 1, 7]);
     expect(core.edit((writer) => writer.apply(['i', 'link', [1], { target: 'a' }])).changes).toHaveLength(1);
   });

@@ -85,7 +85,11 @@ it('can be edited in any window and is saved as one undo step (S401)', async () 
   expect([env.server.version, env.server.read('SELECT x, count FROM annotation')]).toEqual([3, [[5, 1]]]);
   undoOne.undo();
   await env.frame();
-  expect([env.server.read('SELECT x, count FROM annotation'), undoOne.canUndo, valuesOfX([one, two])]).toEqual([[[null, null]], false, [0, 0]]);
+  expect([env.server.read('SELECT x, count FROM annotation'), undoOne.canUndo, valuesOfX([one, two])]).toEqual([
+    [[null, null]],
+    false,
+    [0, 0],
+  ]);
 });
 
 it('is cancelled in all windows, together with nested drafts (S401)', async () => {
@@ -99,7 +103,12 @@ it('is cancelled in all windows, together with nested drafts (S401)', async () =
   expect([valuesOfX([one, two]), two.store.drafts.length]).toEqual([[6, 6], 2]);
   two.store.drafts[0]!.cancel();
   await env.frame();
-  expect([valuesOfX([one, two]), draft.state, inner.state, one.store.drafts]).toEqual([[0, 0], 'cancelled', 'cancelled', []]);
+  expect([valuesOfX([one, two]), draft.state, inner.state, one.store.drafts]).toEqual([
+    [0, 0],
+    'cancelled',
+    'cancelled',
+    [],
+  ]);
 });
 
 it('shows no intermediate value while a nested draft is saved (S401)', async () => {
@@ -174,10 +183,20 @@ it('is reopened in all windows after the server has rejected it (S401)', async (
   env.server.rejectionOf = () => 'invalid';
   mine.save();
   await env.frame();
-  expect([mine.state, theirs.state, theirs.rejection?.code, valuesOfX([one, two])]).toEqual(['rejected', 'rejected', 'invalid', [0, 0]]);
+  expect([mine.state, theirs.state, theirs.rejection?.code, valuesOfX([one, two])]).toEqual([
+    'rejected',
+    'rejected',
+    'invalid',
+    [0, 0],
+  ]);
   theirs.reopen();
   await env.frame();
-  expect([onlyDraft(one), onlyDraft(two), valuesOfX([one, two]), one.store.rejected.list]).toEqual([mine, theirs, [5, 5], []]);
+  expect([onlyDraft(one), onlyDraft(two), valuesOfX([one, two]), one.store.rejected.list]).toEqual([
+    mine,
+    theirs,
+    [5, 5],
+    [],
+  ]);
 });
 
 it('appears in windows that open later and stays when a window closes (S402)', async () => {
@@ -208,14 +227,19 @@ it('is restored with its name, scope and nested drafts after all windows are clo
   await env.goOffline();
   const { store } = await env.open();
   expect(store.get(A1)).toEqual(before);
-  expect(store.drafts.map(({ name, scope, conflicts, lost }) => [name, scope, conflicts, lost])).toEqual([['panel', [A1], [], []], ['font', ['annotation/a1/text'], [], []]]);
+  expect(store.drafts.map(({ name, scope, conflicts, lost }) => [name, scope, conflicts, lost])).toEqual([
+    ['panel', [A1], [], []],
+    ['font', ['annotation/a1/text'], [], []],
+  ]);
   const [outer, inner] = store.drafts;
   expect(outer!.errors).toMatchObject([{ path: 'annotation/a1/count' }]);
   outer!.set('annotation/a1/count', 2);
   inner!.save();
   outer!.save();
   await env.goOnline();
-  expect(env.server.read('SELECT x, label, icon, count, "text.font.size" FROM annotation')).toEqual([[5, 7, new Uint8Array([1, 2]), 2, 20]]);
+  expect(env.server.read('SELECT x, label, icon, count, "text.font.size" FROM annotation')).toEqual([
+    [5, 7, new Uint8Array([1, 2]), 2, 20],
+  ]);
 });
 
 it('ends with the last window if it has no name, like an unfinished drag (S98)', async () => {
@@ -242,11 +266,19 @@ it('is restored with conflicts, and keeps edits that no longer apply (S98)', asy
     t.insert('annotation', { id: 'a3', name: 'Mine' });
   });
   await env.close(one);
-  env.server.commit([['u', 'annotation', ['a1'], { x: 8 }], ['d', 'annotation', ['a2']], ['i', 'annotation', ['a3'], { name: 'Theirs' }]]);
+  env.server.commit([
+    ['u', 'annotation', ['a1'], { x: 8 }],
+    ['d', 'annotation', ['a2']],
+    ['i', 'annotation', ['a3'], { name: 'Theirs' }],
+  ]);
   const again = await env.open();
   expect(onlyDraft(again)).toMatchObject({
-    conflicts: [{ path: X, theirs: 8, mine: 5 }], changes: [X, 'annotation/a1/count'],
-    lost: [{ path: 'annotation/a2/x', value: 6, code: 'not_found' }, { path: 'annotation/a3', code: 'exists' }],
+    conflicts: [{ path: X, theirs: 8, mine: 5 }],
+    changes: [X, 'annotation/a1/count'],
+    lost: [
+      { path: 'annotation/a2/x', value: 6, code: 'not_found' },
+      { path: 'annotation/a3', code: 'exists' },
+    ],
   });
   expect(again.store.get('annotation/a3/name')).toBe('Theirs');
 });
@@ -265,7 +297,11 @@ it('is either open or saved wherever the browser crashes, never both (S403)', as
   const log = [...stored.keys()].findLast((name) => name.startsWith('log'))!;
   const records = decodeRecords(stored.get(log)!);
   const found: string[] = [];
-  for (let end = records.findIndex((text) => text.startsWith('{"type":"draft"') && text.includes('"x":5')) + 1; end <= records.length; end++) {
+  for (
+    let end = records.findIndex((text) => text.startsWith('{"type":"draft"') && text.includes('"x":5')) + 1;
+    end <= records.length;
+    end++
+  ) {
     files!.clear();
     for (const [name, bytes] of stored) files!.set(name, name === log ? encodeRecords(records.slice(0, end)) : bytes);
     const again = await env.open();
@@ -365,7 +401,9 @@ it('has no conflicts with the same user in another window (S400)', async () => {
   expect([one, two].map((window) => onlyDraft(window).conflicts)).toEqual([[], []]);
   env.server.commit([['u', 'annotation', ['a1'], { x: 8 }]], { by: 'anna' });
   await env.frame();
-  expect([one, two].map((window) => onlyDraft(window).conflicts)).toEqual(Array(2).fill([{ path: X, theirs: 8, mine: 5, by: 'anna' }]));
+  expect([one, two].map((window) => onlyDraft(window).conflicts)).toEqual(
+    Array(2).fill([{ path: X, theirs: 8, mine: 5, by: 'anna' }]),
+  );
   onlyDraft(two).resolve(X, 'mine');
   await env.frame();
   expect(onlyDraft(one).conflicts).toEqual([]);

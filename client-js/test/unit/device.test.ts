@@ -28,8 +28,19 @@ describe('a project on the device', () => {
   it('applies a stored contract change (S370)', async () => {
     const env = new DeviceScenario();
     const first = await env.open();
-    const contract = { ...SCENE, properties: { ...SCENE.properties, extra: { type: 'array', items: { type: 'object', required: ['id'], properties: { id: { type: 'string' } } } } } };
-    env.server.append([], { kind: 'schema', steps: ['CREATE TABLE extra(id TEXT NOT NULL PRIMARY KEY) STRICT'], contract, contract_hash: 'hash-2' });
+    const contract = {
+      ...SCENE,
+      properties: {
+        ...SCENE.properties,
+        extra: { type: 'array', items: { type: 'object', required: ['id'], properties: { id: { type: 'string' } } } },
+      },
+    };
+    env.server.append([], {
+      kind: 'schema',
+      steps: ['CREATE TABLE extra(id TEXT NOT NULL PRIMARY KEY) STRICT'],
+      contract,
+      contract_hash: 'hash-2',
+    });
     await env.settle();
     await first.kill();
     await env.goOffline();
@@ -48,14 +59,24 @@ describe('a project on the device', () => {
     await env.settle();
     await first.kill();
     const second = await env.open();
-    expect([second.store.get(X), second.store.get('annotation/b1/name'), second.store.status]).toMatchObject([5, 'Made', { pending: 2, storage: 'device' }]);
+    expect([second.store.get(X), second.store.get('annotation/b1/name'), second.store.status]).toMatchObject([
+      5,
+      'Made',
+      { pending: 2, storage: 'device' },
+    ]);
     second.store.set(X, 6);
     await env.settle();
     await second.kill();
     const third = await env.open();
     expect([third.store.get(X), third.store.status.pending]).toEqual([6, 3]);
     await env.goOnline();
-    expect([env.server.read('SELECT id, x FROM annotation ORDER BY id'), env.server.version]).toEqual([[['a1', 6], ['b1', null]], 5]);
+    expect([env.server.read('SELECT id, x FROM annotation ORDER BY id'), env.server.version]).toEqual([
+      [
+        ['a1', 6],
+        ['b1', null],
+      ],
+      5,
+    ]);
     expect(third.store.status).toMatchObject({ pending: 0, version: 5, connection: 'online' });
     await third.kill();
     expect((await env.open()).store.status.pending).toBe(0);
@@ -99,39 +120,50 @@ describe('a project on the device', () => {
     await first.kill();
     await expect(env.open({ device: true, token: token('eve') })).rejects.toMatchObject({ code: 'unreachable' });
     await expect(env.open({ device: true, token: 'of another kind' })).rejects.toMatchObject({ code: 'unreachable' });
-    for (const options of [{ device: true, token: token('ben') }, { device: { user: 'ben' }, token: () => Promise.reject(new Error('no network')) }]) {
+    for (const options of [
+      { device: true, token: token('ben') },
+      { device: { user: 'ben' }, token: () => Promise.reject(new Error('no network')) },
+    ]) {
       const { store, kill } = await env.open(options);
       expect(store.get(X)).toBe(5);
       await kill();
     }
   });
 
-  it.each([{}, { token: 'an API key' }])('belongs to the user that the server names, if the page does not (S372)', async (login) => {
-    const env = new DeviceScenario();
-    const open = (user: string): Promise<Window> => ((env.server.welcomeOverrides = { user }), env.open({ device: true, ...login }));
-    const first = await open('ben');
-    first.store.draft([], { name: 'panel' }).set(X, 5);
-    await env.server.clock.advance(1000);
-    const other = await open('eve');
-    expect([other.store.drafts, other.store.status.storage, env.downloads]).toEqual([[], 'device', 2]);
-    await Promise.all([first.kill(), other.kill()]);
-    expect([(await open('ben')).store.get(X), env.downloads]).toEqual([5, 2]);
-    await env.goOffline();
-    await expect(open('eve')).rejects.toMatchObject({ code: 'unreachable' });
-    await expect(env.copy({ device: true, ...login })).rejects.toMatchObject({ code: 'unreachable' });
-  });
+  it.each([{}, { token: 'an API key' }])(
+    'belongs to the user that the server names, if the page does not (S372)',
+    async (login) => {
+      const env = new DeviceScenario();
+      const open = (user: string): Promise<Window> => (
+        (env.server.welcomeOverrides = { user }), env.open({ device: true, ...login })
+      );
+      const first = await open('ben');
+      first.store.draft([], { name: 'panel' }).set(X, 5);
+      await env.server.clock.advance(1000);
+      const other = await open('eve');
+      expect([other.store.drafts, other.store.status.storage, env.downloads]).toEqual([[], 'device', 2]);
+      await Promise.all([first.kill(), other.kill()]);
+      expect([(await open('ben')).store.get(X), env.downloads]).toEqual([5, 2]);
+      await env.goOffline();
+      await expect(open('eve')).rejects.toMatchObject({ code: 'unreachable' });
+      await expect(env.copy({ device: true, ...login })).rejects.toMatchObject({ code: 'unreachable' });
+    },
+  );
 
-  it.each(['local', 'anonymous'])('opens offline for all users if it was loaded without a login, as %s (S372)', async (user) => {
-    const env = new DeviceScenario();
-    env.server.welcomeOverrides = { user };
-    await (await env.open({ device: true })).kill();
-    await env.goOffline();
-    const { store } = await env.open({ device: true });
-    env.server.welcomeOverrides = { user: 'ben' };
-    env.server.commit([['u', 'annotation', ['a1'], { name: 'Not public any more' }]]);
-    await env.goOnline();
-    expect([store.get('annotation/a1/name'), store.status.error?.code]).toEqual(['One', 'foreign_client']);
-  });
+  it.each(['local', 'anonymous'])(
+    'opens offline for all users if it was loaded without a login, as %s (S372)',
+    async (user) => {
+      const env = new DeviceScenario();
+      env.server.welcomeOverrides = { user };
+      await (await env.open({ device: true })).kill();
+      await env.goOffline();
+      const { store } = await env.open({ device: true });
+      env.server.welcomeOverrides = { user: 'ben' };
+      env.server.commit([['u', 'annotation', ['a1'], { name: 'Not public any more' }]]);
+      await env.goOnline();
+      expect([store.get('annotation/a1/name'), store.status.error?.code]).toEqual(['One', 'foreign_client']);
+    },
+  );
 
   it('sends no edits as another user (S372)', async () => {
     const env = new DeviceScenario();
@@ -141,7 +173,10 @@ describe('a project on the device', () => {
     store.set(X, 5);
     env.server.welcomeOverrides = { user: 'eve' };
     await env.goOnline();
-    expect([env.server.pushes, store.status]).toMatchObject([[], { pending: 1, user: 'ben', error: { code: 'foreign_client' } }]);
+    expect([env.server.pushes, store.status]).toMatchObject([
+      [],
+      { pending: 1, user: 'ben', error: { code: 'foreign_client' } },
+    ]);
   });
 
   it('stores nothing that was sent to another user (S372)', async () => {
@@ -158,7 +193,8 @@ describe('a project on the device', () => {
     await env.settle();
     await first.kill();
     env.server.reachable = true;
-    for (const files of env.device.folders.values()) for (const [name, bytes] of files) if (name.startsWith('snapshot')) bytes[5000]! ^= 1;
+    for (const files of env.device.folders.values())
+      for (const [name, bytes] of files) if (name.startsWith('snapshot')) bytes[5000]! ^= 1;
     const { store } = await env.open();
     expect([env.downloads, store.status.pending, env.server.read('SELECT x FROM annotation')]).toEqual([2, 0, [[5]]]);
   });
@@ -284,7 +320,8 @@ describe('a project on the device', () => {
     else await two.kill();
     await env.goOnline();
     one.store.rejected.drop(one.store.rejected.list[0]!.id);
-    for (const x of [6, 7, 8]) env.server.commit([['u', 'annotation', ['a1'], { x, note: 'long'.repeat(100_000) + x }]]);
+    for (const x of [6, 7, 8])
+      env.server.commit([['u', 'annotation', ['a1'], { x, note: 'long'.repeat(100_000) + x }]]);
     await env.settle();
     for (const { kill } of [two, one]) await kill();
     await env.goOffline();
@@ -313,10 +350,15 @@ describe('a project on the device', () => {
     let failing = false;
     await openStoreOn(
       { url: 'http://fake', project: PROJECT, device: true },
-      { ...env.server.platform, ...env.device.window(), fetch: (url, init) => (failing ? Promise.reject(new TypeError('fetch failed')) : fetch!(url, init)) },
+      {
+        ...env.server.platform,
+        ...env.device.window(),
+        fetch: (url, init) => (failing ? Promise.reject(new TypeError('fetch failed')) : fetch!(url, init)),
+      },
     );
     const grow = async (): Promise<void> => {
-      for (const note of ['a', 'b', 'c']) env.server.commit([['u', 'annotation', ['a1'], { note: note.repeat(400_000) }]]);
+      for (const note of ['a', 'b', 'c'])
+        env.server.commit([['u', 'annotation', ['a1'], { note: note.repeat(400_000) }]]);
       await env.settle();
     };
     failing = true;
@@ -335,7 +377,11 @@ describe('a project on the device', () => {
     const other = Response.json({ projects: [{ id: 'b'.repeat(32) }] });
     const store = await openStoreOn(
       { url: 'http://fake', project: 'name:my scene', device: true },
-      { ...env.server.platform, ...env.device.window(), fetch: (url, init) => (url.includes('?name=') ? Promise.resolve(other) : fetch!(url, init)) },
+      {
+        ...env.server.platform,
+        ...env.device.window(),
+        fetch: (url, init) => (url.includes('?name=') ? Promise.resolve(other) : fetch!(url, init)),
+      },
     );
     await env.settle();
     expect(store.status).toMatchObject({ connection: 'offline', error: { code: 'not_found' } });
@@ -353,7 +399,10 @@ describe('a project on the device', () => {
     await env.settle();
     const other = new FakeServer(ENGINES[0]!, SCENE, 'b'.repeat(32));
     const open = async (): Promise<Store> => {
-      const store = await openStoreOn({ url: 'http://fake', project, device: true }, { ...other.platform, ...env.device.window() });
+      const store = await openStoreOn(
+        { url: 'http://fake', project, device: true },
+        { ...other.platform, ...env.device.window() },
+      );
       await env.settle();
       return store;
     };
@@ -361,14 +410,22 @@ describe('a project on the device', () => {
     expect([old.project, old.status.error?.code]).toEqual([PROJECT, 'not_found']);
     old.close();
     const current = await open();
-    expect([current.project, current.status.pending, current.rejected.list, current.drafts]).toEqual(['b'.repeat(32), 0, [], []]);
+    expect([current.project, current.status.pending, current.rejected.list, current.drafts]).toEqual([
+      'b'.repeat(32),
+      0,
+      [],
+      [],
+    ]);
     first.store.set(X, 6);
     await env.settle();
     expect(current.status.pending).toBe(0);
     for (const store of [current, first.store]) store.close();
     await first.kill();
     for (const store of [await open(), await open()]) {
-      expect(store.rejected.list.map(({ reason, changes }) => [reason.code, changes[0]!.values])).toEqual([['not_found', { x: 5 }], ['not_found', { x: 6 }]]);
+      expect(store.rejected.list.map(({ reason, changes }) => [reason.code, changes[0]!.values])).toEqual([
+        ['not_found', { x: 5 }],
+        ['not_found', { x: 6 }],
+      ]);
     }
     expect(other.pushes).toEqual([]);
   });
@@ -384,7 +441,8 @@ describe('several windows', () => {
     two.store.set('annotation/a1/count', 1);
     await env.settle();
     const three = await env.open();
-    for (const { store } of [one, two, three]) expect([store.get('annotation/a1'), store.status.pending]).toMatchObject([{ x: 5, count: 1 }, 2]);
+    for (const { store } of [one, two, three])
+      expect([store.get('annotation/a1'), store.status.pending]).toMatchObject([{ x: 5, count: 1 }, 2]);
     await env.goOnline();
     for (const { store } of [one, two, three]) expect(store.status).toMatchObject({ pending: 0, version: 4 });
     expect(env.server.version).toBe(4);
@@ -394,14 +452,22 @@ describe('several windows', () => {
     const env = new DeviceScenario();
     const [one, two] = [await env.open(), await env.open()];
     await env.goOffline();
-    for (const [window, x] of [[two, 1], [one, 2], [two, 3], [one, 4]] as const) {
+    for (const [window, x] of [
+      [two, 1],
+      [one, 2],
+      [two, 3],
+      [one, 4],
+    ] as const) {
       window.store.set(X, x);
       await env.settle();
     }
     const later = await env.open();
     expect([one, two, later].map(({ store }) => store.get(X))).toEqual([4, 4, 4]);
     await env.goOnline();
-    expect([env.server.history.slice(1).map(({ changes }) => changes[0]![3]!['x']), env.server.version]).toEqual([[1, 2, 3, 4], 6]);
+    expect([env.server.history.slice(1).map(({ changes }) => changes[0]![3]!['x']), env.server.version]).toEqual([
+      [1, 2, 3, 4],
+      6,
+    ]);
     for (const { store } of [one, two, later]) expect([store.get(X), store.status.pending]).toEqual([4, 0]);
   });
 
@@ -419,7 +485,11 @@ describe('several windows', () => {
     two.store.set('annotation/a1/name', 'Two');
     await env.settle();
     await env.goOnline();
-    expect([one.store.status.storage, env.server.read('SELECT x, count, name FROM annotation'), one.store.rejected.list]).toEqual(['memory', [[2, 3, 'Two']], []]);
+    expect([
+      one.store.status.storage,
+      env.server.read('SELECT x, count, name FROM annotation'),
+      one.store.rejected.list,
+    ]).toEqual(['memory', [[2, 3, 'Two']], []]);
   });
 
   it('store the edits that other windows have only in memory (S245, S371)', async () => {
@@ -436,7 +506,10 @@ describe('several windows', () => {
     for (const { kill } of [one, two]) await kill();
     env.server.rejectionOf = () => undefined;
     const { store } = await env.open();
-    expect([env.server.read('SELECT x FROM annotation'), store.rejected.list.map(({ changes }) => changes[0]!.values)]).toEqual([[[5]], [{ x: 4 }]]);
+    expect([
+      env.server.read('SELECT x FROM annotation'),
+      store.rejected.list.map(({ changes }) => changes[0]!.values),
+    ]).toEqual([[[5]], [{ x: 4 }]]);
   });
 
   it('show the newest edit regardless of the order of messages (S380)', async () => {
@@ -460,12 +533,19 @@ describe('several windows', () => {
     const before: Window[] = [];
     for (let i = 0; i < 6; i++) before.push(await env.open());
     await env.goOffline();
-    before.forEach(({ store }, at) => store.transact((t) => void t.insert('annotation', { id: `b${at}`, name: 'Made' })));
+    before.forEach(({ store }, at) =>
+      store.transact((t) => void t.insert('annotation', { id: `b${at}`, name: 'Made' })),
+    );
     await env.settle();
     for (const { kill } of before) await kill();
     env.device.beforeAccess = () => new Promise((resolve) => setTimeout(resolve, 5 * Math.random()));
     const after = await Promise.all(before.map(() => env.open()));
-    for (const { store } of after) expect([store.status.storage, store.status.pending, store.get('annotation')]).toMatchObject(['device', 6, { length: 7 }]);
+    for (const { store } of after)
+      expect([store.status.storage, store.status.pending, store.get('annotation')]).toMatchObject([
+        'device',
+        6,
+        { length: 7 },
+      ]);
     await env.goOnline();
     expect(env.server.version).toBe(8);
   });
@@ -480,7 +560,8 @@ describe('several windows', () => {
     let release = (): void => undefined;
     const gate = new Promise<void>((resolve) => (release = resolve));
     // The first one has written its log, but not yet deleted the log that it replaces.
-    env.device.beforeAccess = () => (env.device.names.filter((name) => name.startsWith('log')).length > 1 ? gate : Promise.resolve());
+    env.device.beforeAccess = () =>
+      env.device.names.filter((name) => name.startsWith('log')).length > 1 ? gate : Promise.resolve();
     const opening = env.open();
     await env.settle();
     env.device.beforeAccess = () => Promise.resolve();
@@ -506,7 +587,10 @@ describe('several windows', () => {
     expect([store.get(X), store.status.pending, env.server.version]).toEqual([7, 0, 4]);
   });
 
-  it.each([[0, 1], [1, 0]])('do not show an edit whose commit arrived first (S380)', async (from, to) => {
+  it.each([
+    [0, 1],
+    [1, 0],
+  ])('do not show an edit whose commit arrived first (S380)', async (from, to) => {
     const env = new DeviceScenario();
     const windows = [await env.open()];
     // With other rights, the second window keeps its own connection.
@@ -559,8 +643,13 @@ describe('several windows', () => {
     one.store.set('annotation/a1/count', 1);
     env.server.rejectionOf = ({ changes }) => (JSON.stringify(changes).includes('"x"') ? 'invalid' : undefined);
     await env.goOnline();
-    expect([(await confirmed).kind, received, env.server.read('SELECT x, count FROM annotation')]).toEqual(['rejected', ['two'], [[null, 1]]]);
-    for (const { store } of [one, two]) expect([store.get(X), store.status.pending, store.rejected.list.length]).toEqual([0, 0, 1]);
+    expect([(await confirmed).kind, received, env.server.read('SELECT x, count FROM annotation')]).toEqual([
+      'rejected',
+      ['two'],
+      [[null, 1]],
+    ]);
+    for (const { store } of [one, two])
+      expect([store.get(X), store.status.pending, store.rejected.list.length]).toEqual([0, 0, 1]);
   });
 
   it('have one undo history (S381)', async () => {
@@ -656,7 +745,11 @@ describe('several windows', () => {
     await one.kill();
     expect([two.store.get(X), two.store.status.pending]).toEqual([5, 1]);
     await env.goOnline();
-    expect([env.server.read('SELECT x FROM annotation'), env.server.version, two.store.status.pending]).toEqual([[[5]], 3, 0]);
+    expect([env.server.read('SELECT x FROM annotation'), env.server.version, two.store.status.pending]).toEqual([
+      [[5]],
+      3,
+      0,
+    ]);
     await two.kill();
     expect((await env.open()).store.status).toMatchObject({ pending: 0, version: 3 });
     expect(env.server.version).toBe(3);
@@ -669,7 +762,10 @@ describe('several windows', () => {
     for (const x of [5, 6]) await one.store.set(X, x).confirmed;
     await env.settle();
     const shown = ({ store }: Window): unknown[] => store.rejected.list.map(({ changes }) => changes[0]!.values['x']);
-    expect([shown(one), shown(two)]).toEqual([[5, 6], [5, 6]]);
+    expect([shown(one), shown(two)]).toEqual([
+      [5, 6],
+      [5, 6],
+    ]);
     two.store.rejected.drop(two.store.rejected.list[0]!.id);
     await env.settle();
     expect(shown(one)).toEqual([6]);
@@ -695,10 +791,17 @@ describe('the copy of a user', () => {
     const eve = await env.copy({ device: true, token: token('eve') });
     await eve.delete();
     const copy = await env.copy(ben);
-    expect([eve.unsent, copy.unsent]).toEqual([[], [
-      { project: PROJECT, mutation: expect.objectContaining({ changes: [['u', 'annotation', ['a1'], { x: 5 }]] }) },
-      { project: PROJECT, mutation: expect.objectContaining({ changes: [['u', 'annotation', ['a1'], { x: 4 }]] }), reason: expect.objectContaining({ code: 'invalid' }) },
-    ]]);
+    expect([eve.unsent, copy.unsent]).toEqual([
+      [],
+      [
+        { project: PROJECT, mutation: expect.objectContaining({ changes: [['u', 'annotation', ['a1'], { x: 5 }]] }) },
+        {
+          project: PROJECT,
+          mutation: expect.objectContaining({ changes: [['u', 'annotation', ['a1'], { x: 4 }]] }),
+          reason: expect.objectContaining({ code: 'invalid' }),
+        },
+      ],
+    ]);
     expect(JSON.parse(JSON.stringify(copy.unsent))).toEqual(copy.unsent);
     await copy.delete();
     expect([env.device.names, (await env.copy(ben)).unsent]).toEqual([[], []]);
@@ -717,7 +820,9 @@ describe('the copy of a user', () => {
     const records = decodeRecords(files!.get(log)!);
     for (let end = records.findIndex((text) => text.startsWith('{"type":"push"')) + 1; end <= records.length; end++) {
       files!.set(log, encodeRecords(records.slice(0, end)));
-      expect((await env.copy()).unsent[0]).toMatchObject({ mutation: { changes: [['u', 'annotation', ['a1'], { x: 4 }]] } });
+      expect((await env.copy()).unsent[0]).toMatchObject({
+        mutation: { changes: [['u', 'annotation', ['a1'], { x: 4 }]] },
+      });
     }
   });
 
@@ -743,7 +848,11 @@ describe('the copy of a user', () => {
     await env.settle();
     expect([env.device.names, one.store.status.storage, two.store.status.storage]).toEqual([[], 'memory', 'memory']);
     await env.goOnline();
-    expect([env.server.read('SELECT x, count FROM annotation'), env.server.version, env.device.names]).toEqual([[[5, 1]], 4, []]);
+    expect([env.server.read('SELECT x, count FROM annotation'), env.server.version, env.device.names]).toEqual([
+      [[5, 1]],
+      4,
+      [],
+    ]);
     expect((await env.open()).store.status).toMatchObject({ storage: 'device', pending: 0 });
   });
 
@@ -751,7 +860,10 @@ describe('the copy of a user', () => {
     const env = new DeviceScenario();
     const { freeze } = await env.open();
     freeze();
-    expect(await env.delete(await env.copy())).toMatchObject({ code: 'unavailable', message: expect.stringContaining('close it') });
+    expect(await env.delete(await env.copy())).toMatchObject({
+      code: 'unavailable',
+      message: expect.stringContaining('close it'),
+    });
     expect(env.device.names).toEqual([expect.stringMatching(/^log/)]);
   });
 });
@@ -762,7 +874,10 @@ it('is not used if its worker fails (S246)', async () => {
     const port: DeviceWorkerPort = { send: () => port.broken(), onMessage: () => undefined, broken: () => undefined };
     return port;
   };
-  const store = await openStoreOn({ url: 'http://fake', project: PROJECT, device: true }, { ...env.server.platform, deviceWorker });
+  const store = await openStoreOn(
+    { url: 'http://fake', project: PROJECT, device: true },
+    { ...env.server.platform, deviceWorker },
+  );
   await env.settle();
   expect(store.status).toMatchObject({ connection: 'online', storage: 'memory' });
 });
@@ -771,7 +886,8 @@ it('is read up to a damaged record (S379)', () => {
   const texts = ['{"type":"push"}', 'grün', 'x'.repeat(300)];
   const bytes = encodeRecords(texts);
   const ends = texts.map((_, at) => encodeRecords(texts.slice(0, at + 1)).length);
-  for (let cut = 0; cut <= bytes.length; cut++) expect(decodeRecords(bytes.slice(0, cut))).toEqual(texts.slice(0, ends.filter((end) => end <= cut).length));
+  for (let cut = 0; cut <= bytes.length; cut++)
+    expect(decodeRecords(bytes.slice(0, cut))).toEqual(texts.slice(0, ends.filter((end) => end <= cut).length));
   for (let bit = 0; bit < bytes.length * 8; bit++) {
     const damaged = bytes.slice();
     damaged[bit >> 3]! ^= 1 << (bit & 7);

@@ -36,7 +36,9 @@ function all<T extends HTMLElement>(selector: string): T[] {
 }
 
 function click(text: string): void {
-  all('button, label').find((control) => control.textContent.startsWith(text))!.click();
+  all('button, label')
+    .find((control) => control.textContent.startsWith(text))!
+    .click();
 }
 
 function rows(view: string): string[][] {
@@ -48,13 +50,17 @@ it('shows the commits of all users as text, the newest first (S503)', async () =
   await store.set(X, 2, { tag: 'drag' }).confirmed;
   server.commit([['u', 'annotation', ['a1'], { name: '<b>Two</b>' }]]);
   await waitForIdle();
-  expect(rows('Commits').map((row) => row.slice(3))).toEqual([['edit', 'annotation/a1/name: "One" → "<b>Two</b>"'], ['drag', `${X}: 1 → 2`]]);
+  expect(rows('Commits').map((row) => row.slice(3))).toEqual([
+    ['edit', 'annotation/a1/name: "One" → "<b>Two</b>"'],
+    ['drag', `${X}: 1 → 2`],
+  ]);
   click('Clear');
   expect(rows('Commits')).toEqual([]);
 });
 
 it('shortens a large commit (S503)', async () => {
-  await store.transact((t) => Array.from({ length: 20 }, (_, id) => t.insert('todo', { id, title: 'x'.repeat(1000) }))).confirmed;
+  await store.transact((t) => Array.from({ length: 20 }, (_, id) => t.insert('todo', { id, title: 'x'.repeat(1000) })))
+    .confirmed;
   expect(rows('Commits')[0]![4]).toMatch(/^(\+ todo\/\d+ .{80}…\n){12}… \+8$/);
 });
 
@@ -69,7 +75,10 @@ it('shows open subscriptions, the most expensive first (S503)', () => {
   store.subscribe(X, () => (server.clock.time += 7));
   store.set(X, 2);
   store.set(X, 3);
-  expect(rows('Subscriptions')).toEqual([['1', '2', '0.0', '2', '14.0', `path ${X}`], ['1', '2', '0.0', '0', '0.0', expect.stringContaining('SELECT x > 0')]]);
+  expect(rows('Subscriptions')).toEqual([
+    ['1', '2', '0.0', '2', '14.0', `path ${X}`],
+    ['1', '2', '0.0', '0', '0.0', expect.stringContaining('SELECT x > 0')],
+  ]);
   unsubscribe();
   expect(rows('Subscriptions')).toHaveLength(1);
 });
@@ -83,7 +92,11 @@ it('keeps mutations pending while offline, and sends them at once afterwards (S5
   click('Simulate offline');
   const { confirmed } = store.set(X, 2, { tag: 'drag' });
   await server.clock.advance(60_000);
-  expect([store.status.connection, server.pushes, rows('Pending')]).toEqual(['offline', [], [['1', 'drag', `${X}: 2`]]]);
+  expect([store.status.connection, server.pushes, rows('Pending')]).toEqual([
+    'offline',
+    [],
+    [['1', 'drag', `${X}: 2`]],
+  ]);
   await expect(network.platform.fetch!('http://fake')).rejects.toThrow('offline');
   click('Simulate offline');
   expect((await confirmed).kind).toBe('committed');

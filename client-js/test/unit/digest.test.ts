@@ -5,15 +5,53 @@ import { sha256 } from '../../src/core/sha256.js';
 import { type Cell, Real } from '../../src/engine/types.js';
 import { ENGINES } from '../engines.js';
 
-const INTEGERS = [0, 1, 127, 128, 255, 256, 65535, 65536, 2 ** 32 - 1, 2 ** 32, 9007199254740993n, 2n ** 63n - 1n, -1, -32, -33, -128, -129,
-  -32768, -32769, -(2 ** 31), -(2 ** 31) - 1, -(2n ** 63n)];
-const CELLS: Cell[] = [...INTEGERS, new Real(0), new Real(1), -2.5, 1e300, '', 'x'.repeat(31), 'x'.repeat(32), 'é🌍'.repeat(100), 'y'.repeat(70000),
-  new Uint8Array(), new Uint8Array([0, 255]), new Uint8Array(300).fill(0x7a), new Uint8Array(70000).fill(0x7a)];
+const INTEGERS = [
+  0,
+  1,
+  127,
+  128,
+  255,
+  256,
+  65535,
+  65536,
+  2 ** 32 - 1,
+  2 ** 32,
+  9007199254740993n,
+  2n ** 63n - 1n,
+  -1,
+  -32,
+  -33,
+  -128,
+  -129,
+  -32768,
+  -32769,
+  -(2 ** 31),
+  -(2 ** 31) - 1,
+  -(2n ** 63n),
+];
+const CELLS: Cell[] = [
+  ...INTEGERS,
+  new Real(0),
+  new Real(1),
+  -2.5,
+  1e300,
+  '',
+  'x'.repeat(31),
+  'x'.repeat(32),
+  'é🌍'.repeat(100),
+  'y'.repeat(70000),
+  new Uint8Array(),
+  new Uint8Array([0, 255]),
+  new Uint8Array(300).fill(0x7a),
+  new Uint8Array(70000).fill(0x7a),
+];
 
 describe.each(ENGINES)('the row digest on $name', (engine) => {
   it('equals the digest of the server for the same cells (S16)', () => {
     const db = engine.open();
-    db.exec('CREATE TABLE t(id INTEGER PRIMARY KEY, v ANY, w TEXT) STRICT; CREATE TABLE _sharelite(id INTEGER PRIMARY KEY)');
+    db.exec(
+      'CREATE TABLE t(id INTEGER PRIMARY KEY, v ANY, w TEXT) STRICT; CREATE TABLE _sharelite(id INTEGER PRIMARY KEY)',
+    );
     CELLS.forEach((cell, id) => db.run('INSERT INTO t VALUES(?, ?, NULL)', [id, cell]));
     // Generated in Python: msgpack.packb(["t", [id], column, value]) and hashlib.sha256.
     expect(rowDigest(db)).toBe('be5ffff4b9d44ffc32584361f4cc48c0');

@@ -9,7 +9,10 @@ const A1 = 'annotation/a1';
 const X = 'annotation/a1/x';
 
 function list(properties: object): object {
-  return { type: 'array', items: { type: 'object', required: ['id'], properties: { id: { type: 'string' }, ...properties } } };
+  return {
+    type: 'array',
+    items: { type: 'object', required: ['id'], properties: { id: { type: 'string' }, ...properties } },
+  };
 }
 
 /** Rows that belong to layers. */
@@ -17,12 +20,19 @@ const LAYERS = {
   type: 'object',
   properties: {
     layer: list({}),
-    thing: list({ x: { type: 'number' }, code: { type: 'string', 'x-sql': { unique: true } }, layer: { type: 'string', 'x-sql': { references: 'layer', onDelete: 'set null' } } }),
+    thing: list({
+      x: { type: 'number' },
+      code: { type: 'string', 'x-sql': { unique: true } },
+      layer: { type: 'string', 'x-sql': { references: 'layer', onDelete: 'set null' } },
+    }),
   },
 };
 
 describe.each(ENGINES)('a draft with concurrent edits on $name', (engine) => {
-  async function setUp(scope: string | string[] = [], document: object = SCENE): Promise<{ server: FakeServer; store: Store; draft: Draft; notified: { times: number } }> {
+  async function setUp(
+    scope: string | string[] = [],
+    document: object = SCENE,
+  ): Promise<{ server: FakeServer; store: Store; draft: Draft; notified: { times: number } }> {
     const server = new FakeServer(engine, document);
     server.commit([
       ['i', 'annotation', ['a1'], { name: 'One', order: 'a0' }],
@@ -86,7 +96,10 @@ describe.each(ENGINES)('a draft with concurrent edits on $name', (engine) => {
     server.commit([['d', 'annotation', ['a1']]]);
     await waitForIdle();
     expect([draft.open, draft.changes, store.get(A1)]).toEqual([true, [], undefined]);
-    expect(draft.lost).toMatchObject([{ path: 'annotation/a1/note', value: 'mine', code: 'not_found' }, { path: X, value: 5, code: 'not_found' }]);
+    expect(draft.lost).toMatchObject([
+      { path: 'annotation/a1/note', value: 'mine', code: 'not_found' },
+      { path: X, value: 5, code: 'not_found' },
+    ]);
     expect(() => draft.set(X, 6)).toThrow(/not|no/);
     server.commit([['i', 'annotation', ['a1'], { name: 'Back', x: 2 }]]);
     await waitForIdle();
@@ -102,7 +115,11 @@ describe.each(ENGINES)('a draft with concurrent edits on $name', (engine) => {
     draft.transact((t) => void t.insert('annotation/a1/points', { id: 'p2', marks: [{ size: 1 }] }));
     server.commit([['d', 'annotation', ['a1']]]);
     await waitForIdle();
-    expect([draft.changes, draft.errors, draft.lost.map(({ code }) => code)]).toEqual([['annotation/a2/x'], [], ['reference', 'reference']]);
+    expect([draft.changes, draft.errors, draft.lost.map(({ code }) => code)]).toEqual([
+      ['annotation/a2/x'],
+      [],
+      ['reference', 'reference'],
+    ]);
     expect(draft.lost.map(({ path }) => path)).toContain(point);
     server.commit([['i', 'annotation', ['a1'], { name: 'Back' }]]);
     await waitForIdle();
@@ -115,7 +132,10 @@ describe.each(ENGINES)('a draft with concurrent edits on $name', (engine) => {
 
   it('reports a new row that references a deleted one, and can be saved after it is corrected (S93)', async () => {
     const server = new FakeServer(engine, LAYERS);
-    server.commit([['i', 'layer', ['l1'], {}], ['i', 'layer', ['l2'], {}]]);
+    server.commit([
+      ['i', 'layer', ['l1'], {}],
+      ['i', 'layer', ['l2'], {}],
+    ]);
     const store = await connectStore(server);
     const draft = store.draft();
     draft.transact((t) => void t.insert('thing', { id: 'n1', x: 3, layer: 'l2' }));
@@ -130,15 +150,26 @@ describe.each(ENGINES)('a draft with concurrent edits on $name', (engine) => {
 
   it('applies edits to a restored row as far as possible, and the rest later (S91)', async () => {
     const server = new FakeServer(engine, LAYERS);
-    server.commit([['i', 'layer', ['l2'], {}], ['i', 'thing', ['t1'], {}], ['i', 'thing', ['t2'], {}]]);
+    server.commit([
+      ['i', 'layer', ['l2'], {}],
+      ['i', 'thing', ['t1'], {}],
+      ['i', 'thing', ['t2'], {}],
+    ]);
     const draft = (await connectStore(server)).draft();
     draft.set('thing/t1', { x: 5, code: 'A', layer: 'l2' });
-    server.commit([['d', 'thing', ['t1']], ['d', 'layer', ['l2']], ['u', 'thing', ['t2'], { code: 'A' }]]);
+    server.commit([
+      ['d', 'thing', ['t1']],
+      ['d', 'layer', ['l2']],
+      ['u', 'thing', ['t2'], { code: 'A' }],
+    ]);
     await waitForIdle();
     expect(draft.lost).toHaveLength(3);
     server.commit([['i', 'thing', ['t1'], {}]]);
     await waitForIdle();
-    expect([draft.changes.sort(), draft.lost]).toMatchObject([['thing/t1/layer', 'thing/t1/x'], [{ path: 'thing/t1/code', value: 'A', code: 'unique' }]]);
+    expect([draft.changes.sort(), draft.lost]).toMatchObject([
+      ['thing/t1/layer', 'thing/t1/x'],
+      [{ path: 'thing/t1/code', value: 'A', code: 'unique' }],
+    ]);
     server.commit([['u', 'thing', ['t2'], { code: 'B' }]]);
     await waitForIdle();
     expect([draft.changes.length, draft.lost]).toEqual([3, []]);
@@ -146,7 +177,10 @@ describe.each(ENGINES)('a draft with concurrent edits on $name', (engine) => {
 
   it('keeps new rows whose keys reference each other (S91)', async () => {
     const named = (references: string): object => list({ id: { type: 'string', 'x-sql': { references } } });
-    const server = new FakeServer(engine, { type: 'object', properties: { user: named('profile'), profile: named('user'), other: list({}) } });
+    const server = new FakeServer(engine, {
+      type: 'object',
+      properties: { user: named('profile'), profile: named('user'), other: list({}) },
+    });
     const draft = (await connectStore(server)).draft();
     draft.transact((t) => ['user', 'profile'].forEach((name) => t.insert(name, { id: 'u1' })));
     server.commit([['i', 'other', ['o1'], {}]]);
@@ -183,10 +217,24 @@ describe.each(ENGINES)('a draft with concurrent edits on $name', (engine) => {
   it('lists edits of dropped properties as lost, and gets new properties at once (S92)', async () => {
     const { server, store, draft } = await setUp(A1);
     draft.set(A1, { x: 5, note: 'mine' });
-    const properties = { ...SCENE.properties.annotation.items.properties, fresh: { type: 'integer', default: 3 } } as Record<string, unknown>;
+    const properties = {
+      ...SCENE.properties.annotation.items.properties,
+      fresh: { type: 'integer', default: 3 },
+    } as Record<string, unknown>;
     delete properties.note;
-    const contract = { ...SCENE, properties: { ...SCENE.properties, annotation: { ...SCENE.properties.annotation, items: { ...SCENE.properties.annotation.items, properties } } } };
-    server.append([], { kind: 'schema', contract, contract_hash: 'hash-2', steps: ['ALTER TABLE annotation DROP COLUMN note', 'ALTER TABLE annotation ADD COLUMN fresh INTEGER'] });
+    const contract = {
+      ...SCENE,
+      properties: {
+        ...SCENE.properties,
+        annotation: { ...SCENE.properties.annotation, items: { ...SCENE.properties.annotation.items, properties } },
+      },
+    };
+    server.append([], {
+      kind: 'schema',
+      contract,
+      contract_hash: 'hash-2',
+      steps: ['ALTER TABLE annotation DROP COLUMN note', 'ALTER TABLE annotation ADD COLUMN fresh INTEGER'],
+    });
     await waitForIdle();
     expect(draft.lost).toMatchObject([{ path: 'annotation/a1/note', value: 'mine', code: 'invalid' }]);
     expect([draft.changes, store.get(X), store.get('annotation/a1/fresh')]).toEqual([[X], 5, 3]);
@@ -199,7 +247,12 @@ describe.each(ENGINES)('a draft with concurrent edits on $name', (engine) => {
     const { server, draft } = await setUp();
     draft.transact((t) => void t.insert('todo', { id: 5, title: 'mine' }));
     const { todo: _, ...properties } = SCENE.properties;
-    server.append([], { kind: 'schema', contract: { ...SCENE, properties }, contract_hash: 'hash-2', steps: ['DROP TABLE todo'] });
+    server.append([], {
+      kind: 'schema',
+      contract: { ...SCENE, properties },
+      contract_hash: 'hash-2',
+      steps: ['DROP TABLE todo'],
+    });
     await waitForIdle();
     expect(draft.lost).toMatchObject([{ path: 'todo/5', code: 'invalid' }]);
   });
@@ -213,10 +266,25 @@ describe.each(ENGINES)('a draft with concurrent edits on $name', (engine) => {
     innermost.set('annotation/a1/note', 'innermost');
     const properties = { ...SCENE.properties.annotation.items.properties } as Record<string, unknown>;
     delete properties.note;
-    const contract = { ...SCENE, properties: { ...SCENE.properties, annotation: { ...SCENE.properties.annotation, items: { ...SCENE.properties.annotation.items, properties } } } };
-    server.append([], { kind: 'schema', contract, contract_hash: 'hash-2', steps: ['ALTER TABLE annotation DROP COLUMN note'] });
+    const contract = {
+      ...SCENE,
+      properties: {
+        ...SCENE.properties,
+        annotation: { ...SCENE.properties.annotation, items: { ...SCENE.properties.annotation.items, properties } },
+      },
+    };
+    server.append([], {
+      kind: 'schema',
+      contract,
+      contract_hash: 'hash-2',
+      steps: ['ALTER TABLE annotation DROP COLUMN note'],
+    });
     await waitForIdle();
-    expect([innermost, inner, draft].map(({ lost }) => lost.map(({ value }) => value))).toEqual([['innermost'], ['inner'], ['outer']]);
+    expect([innermost, inner, draft].map(({ lost }) => lost.map(({ value }) => value))).toEqual([
+      ['innermost'],
+      ['inner'],
+      ['outer'],
+    ]);
     expect([innermost.changes, inner.changes, draft.changes]).toEqual([[], ['annotation/a1/count'], [X]]);
     innermost.save();
     inner.save();
@@ -231,12 +299,23 @@ describe.each(ENGINES)('a draft with concurrent edits on $name', (engine) => {
     draft.set('annotation/a1/anchor/offset', 3);
     draft.set(X, 2000);
     expect(draft.errors).toEqual([
-      expect.objectContaining({ path: 'annotation/a1/anchor/target', code: 'invalid', table: 'annotation', key: ['a1'], pointer: '/anchor/target' }),
+      expect.objectContaining({
+        path: 'annotation/a1/anchor/target',
+        code: 'invalid',
+        table: 'annotation',
+        key: ['a1'],
+        pointer: '/anchor/target',
+      }),
       expect.objectContaining({ path: X, code: 'invalid', pointer: '/x' }),
     ]);
     draft.set(X, 1);
     draft.set('annotation/a1/anchor/target', 'a2');
-    draft.transact((t) => t.set('annotation/a1/points', Array.from({ length: 10 }, (_, i) => ({ id: `n${i}` }))));
+    draft.transact((t) =>
+      t.set(
+        'annotation/a1/points',
+        Array.from({ length: 10 }, (_, i) => ({ id: `n${i}` })),
+      ),
+    );
     expect(draft.errors).toMatchObject([{ path: 'annotation/a1/points', code: 'invalid' }]);
     draft.revert('annotation/a1/points');
     expect(draft.errors).toEqual([]);
@@ -252,17 +331,25 @@ describe.each(ENGINES)('a draft with concurrent edits on $name', (engine) => {
     });
     const filled = store.get('annotation') as Tree;
     server.rejectionOf = () => 'invalid';
-    server.intercept = (text) => text.replace('"errors":[]', '"errors":[{"message":"too far","table":"annotation","key":["a1"],"pointer":"/x"}]');
+    server.intercept = (text) =>
+      text.replace('"errors":[]', '"errors":[{"message":"too far","table":"annotation","key":["a1"],"pointer":"/x"}]');
     expect(await draft.save()!.confirmed).toMatchObject({ kind: 'rejected', rejection: { errors: [{ path: X }] } });
     await waitForIdle();
-    expect([draft.state, draft.errors, JSON.stringify(store.get('annotation'))]).toMatchObject(['rejected', [{ path: X, message: 'too far' }], before]);
+    expect([draft.state, draft.errors, JSON.stringify(store.get('annotation'))]).toMatchObject([
+      'rejected',
+      [{ path: X, message: 'too far' }],
+      before,
+    ]);
     draft.reopen();
     expect(store.get('annotation')).toEqual(filled);
     server.rejectionOf = () => undefined;
     server.intercept = (text) => text;
     draft.set(X, 4);
     expect(await draft.save()!.confirmed).toMatchObject({ kind: 'committed' });
-    expect(server.read('SELECT id, x FROM annotation ORDER BY id')).toEqual([['a1', 4], ['a3', null]]);
+    expect(server.read('SELECT id, x FROM annotation ORDER BY id')).toEqual([
+      ['a1', 4],
+      ['a3', null],
+    ]);
   });
 
   it('rejects writes outside its scope (S95)', async () => {
@@ -270,7 +357,11 @@ describe.each(ENGINES)('a draft with concurrent edits on $name', (engine) => {
     draft.set(X, 5);
     draft.set('scene/grid/step', 5);
     draft.transact((t) => void t.insert('annotation/a1/points', { id: 'p2' }));
-    for (const write of [() => draft.set('annotation/a2/x', 1), () => draft.set('scene/title', 'x'), () => draft.transact((t) => t.sql('UPDATE annotation SET x = 7'))])
+    for (const write of [
+      () => draft.set('annotation/a2/x', 1),
+      () => draft.set('scene/title', 'x'),
+      () => draft.transact((t) => t.sql('UPDATE annotation SET x = 7')),
+    ])
       expect(write).toThrow('is outside the scope of this draft: annotation/a1, scene/grid');
     expect([store.get('annotation/a2/x'), draft.changes.length]).toEqual([0, 3]);
     expect(() => store.draft('nowhere/x')).toThrow('nowhere');
@@ -278,16 +369,27 @@ describe.each(ENGINES)('a draft with concurrent edits on $name', (engine) => {
 
   it('restricts nested drafts to its scope (S95)', async () => {
     const { draft } = await setUp([A1, 'scene/grid']);
-    expect(() => draft.draft(['annotation/a1/points', 'annotation/a2'])).toThrow('annotation/a2 is outside the scope of this draft');
-    expect([draft.draft('annotation/a1/points').scope, draft.draft([]).scope]).toEqual([['annotation/a1/points'], [A1, 'scene/grid']]);
+    expect(() => draft.draft(['annotation/a1/points', 'annotation/a2'])).toThrow(
+      'annotation/a2 is outside the scope of this draft',
+    );
+    expect([draft.draft('annotation/a1/points').scope, draft.draft([]).scope]).toEqual([
+      ['annotation/a1/points'],
+      [A1, 'scene/grid'],
+    ]);
   });
 
   it('writes, resolves and reverts a property with any name (S95)', async () => {
     const properties = { id: { type: 'string' }, 'km/h': { type: 'number' }, 'load%': { type: 'number' } };
-    const server = new FakeServer(engine, { type: 'object', properties: { car: { type: 'array', items: { type: 'object', required: ['id'], properties } } } });
+    const server = new FakeServer(engine, {
+      type: 'object',
+      properties: { car: { type: 'array', items: { type: 'object', required: ['id'], properties } } },
+    });
     server.commit([['i', 'car', ['c1'], { 'km/h': 1, 'load%': 1 }]]);
     const store = await connectStore(server);
-    for (const [path, column] of [['car/c1/km%2Fh', 'km/h'], ['car/c1/load%25', 'load%']] as const) {
+    for (const [path, column] of [
+      ['car/c1/km%2Fh', 'km/h'],
+      ['car/c1/load%25', 'load%'],
+    ] as const) {
       const draft = store.draft(path);
       draft.set(path, 5);
       server.commit([['u', 'car', ['c1'], { [column]: 3 }]]);

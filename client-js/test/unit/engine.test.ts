@@ -36,7 +36,11 @@ describe.each(ENGINES)('$name', (engine) => {
   it.each(CELLS)('stores and reads %s without loss (S1)', (_, cell, type) => {
     const db = setUp('create table t(a any) strict');
     db.run('insert into t values (?)', [cell]);
-    expect(db.get('select typeof(a), a, a is ? from t', [cell])).toEqual([type, cell instanceof Real ? cell.value : cell, 1]);
+    expect(db.get('select typeof(a), a, a is ? from t', [cell])).toEqual([
+      type,
+      cell instanceof Real ? cell.value : cell,
+      1,
+    ]);
   });
 
   it('stores minus zero as zero (S1)', () => {
@@ -45,7 +49,13 @@ describe.each(ENGINES)('$name', (engine) => {
     expect(Object.is(db.get('select a from t')?.[0], 0)).toBe(true);
   });
 
-  it.each([['a lone surrogate', '\ud800'], ['NaN', Number.NaN], ['65 bits', 2n ** 63n], ['undefined', undefined], ['a Date', new Date(0)]])('rejects %s (S1)', (_, cell) => {
+  it.each([
+    ['a lone surrogate', '\ud800'],
+    ['NaN', Number.NaN],
+    ['65 bits', 2n ** 63n],
+    ['undefined', undefined],
+    ['a Date', new Date(0)],
+  ])('rejects %s (S1)', (_, cell) => {
     const db = setUp('create table t(a any) strict');
     expect(() => db.run('insert into t values (?)', [cell as never])).toThrow(RangeError);
   });
@@ -53,7 +63,10 @@ describe.each(ENGINES)('$name', (engine) => {
   it('accepts true and false as 1 and 0, like SQL (S1)', () => {
     const db = setUp('create table t(a integer) strict');
     for (const cell of [true, false]) db.run('insert into t values (?)', [cell as never]);
-    expect(db.all('select a, a = ? from t', [true as never])).toEqual([[1, 1], [0, 0]]);
+    expect(db.all('select a, a = ? from t', [true as never])).toEqual([
+      [1, 1],
+      [0, 0],
+    ]);
   });
 
   it('a large parameter is compared with its type (S1)', () => {
@@ -62,7 +75,10 @@ describe.each(ENGINES)('$name', (engine) => {
   });
 
   it('never runs stored triggers, only TEMP ones (S2)', () => {
-    const file = setUp('create table t(a); create table log(a)', `create trigger x after insert on t begin insert into log values ('file'); end`).export();
+    const file = setUp(
+      'create table t(a); create table log(a)',
+      `create trigger x after insert on t begin insert into log values ('file'); end`,
+    ).export();
     const db = engine.open(file);
     db.exec(`create temp trigger y after insert on t begin insert into log values ('temp'); end`);
     db.run('insert into t values (1)');
@@ -104,7 +120,12 @@ describe.each(ENGINES)('$name', (engine) => {
     const db = engine.open();
     db.exec('create table t(a, b); create table u(c)');
     const reads = db.reads('select t.b from t where exists (select 1 from u where c = a)');
-    expect(reads).toEqual(new Map([['t', new Set(['a', 'b'])], ['u', new Set(['c'])]]));
+    expect(reads).toEqual(
+      new Map([
+        ['t', new Set(['a', 'b'])],
+        ['u', new Set(['c'])],
+      ]),
+    );
   });
 });
 
@@ -117,8 +138,12 @@ it('casts only parameters, not question marks in strings, names and comments', (
 
 it('worker URLs can be analysed by bundlers such as that of Next.js', () => {
   const folder = dirname(createRequire(import.meta.url).resolve('@sqlite.org/sqlite-wasm/sqlite3.wasm'));
-  const scripts = readdirSync(folder).filter((file) => file.endsWith('.mjs')).map((file) => readFileSync(join(folder, file), 'utf8'));
-  const addresses = scripts.flatMap((script) => [...script.matchAll(/new Worker\(new URL\(([^,)]+),/g)].map(([, address]) => address));
+  const scripts = readdirSync(folder)
+    .filter((file) => file.endsWith('.mjs'))
+    .map((file) => readFileSync(join(folder, file), 'utf8'));
+  const addresses = scripts.flatMap((script) =>
+    [...script.matchAll(/new Worker\(new URL\(([^,)]+),/g)].map(([, address]) => address),
+  );
   expect(addresses).not.toEqual([]);
   for (const address of addresses) expect(address).toMatch(/^"[^"]+"$/);
 });

@@ -49,7 +49,10 @@ describe('values that cannot be sent', () => {
     ];
     for (const call of calls) expect(call).toThrow('lone surrogate');
     expect([store.get(X), store.status.pending]).toEqual([0, 0]);
-    expect(await store.set(X, 6, { tag: 'renamed to \\ud83d 😀' }).confirmed).toMatchObject({ kind: 'committed', id: [store.status.client, 1] });
+    expect(await store.set(X, 6, { tag: 'renamed to \\ud83d 😀' }).confirmed).toMatchObject({
+      kind: 'committed',
+      id: [store.status.client, 1],
+    });
   });
 
   it('are rejected before the edit, and a draft stays open (S60)', async () => {
@@ -77,7 +80,14 @@ describe('mutations that were not processed', () => {
     const answers = [store.set(X, 1).confirmed, store.set('annotation/a1/count', 2).confirmed];
     await waitForIdle();
     server.intercept = (text) => text;
-    server.broadcast({ type: 'rejected', id: [store.status.client, 1], version: 2, code: 'unavailable', message: '', errors: [] });
+    server.broadcast({
+      type: 'rejected',
+      id: [store.status.client, 1],
+      version: 2,
+      code: 'unavailable',
+      message: '',
+      errors: [],
+    });
     await waitForIdle();
     await server.clock.advance(1000);
     await waitForIdle();
@@ -105,7 +115,10 @@ describe('mutations that were not processed', () => {
       hasFailed = true;
       return new Response(new ReadableStream({ pull: (body) => body.error(new TypeError('network error')) }));
     };
-    const store = await openStoreOn({ url: 'http://fake', project: PROJECT, engine: engine.name }, { ...server.platform, fetch });
+    const store = await openStoreOn(
+      { url: 'http://fake', project: PROJECT, engine: engine.name },
+      { ...server.platform, fetch },
+    );
     await waitForIdle();
     server.paused = true;
     store.set('annotation/a1/note', 'x'.repeat(5000));
@@ -119,9 +132,15 @@ describe('mutations that were not processed', () => {
     const fetch = async (url: string, init?: RequestInit): Promise<Response> => {
       if (init?.method !== 'POST' || server.requests.at(-1) === 'refused') return server.platform.fetch!(url, init);
       server.requests.push('refused');
-      return Response.json({ error: { code: 'forbidden', message: 'this requires the role reader', errors: [] } }, { status: 403 });
+      return Response.json(
+        { error: { code: 'forbidden', message: 'this requires the role reader', errors: [] } },
+        { status: 403 },
+      );
     };
-    const store = await openStoreOn({ url: 'http://fake', project: PROJECT, engine: engine.name }, { ...server.platform, fetch });
+    const store = await openStoreOn(
+      { url: 'http://fake', project: PROJECT, engine: engine.name },
+      { ...server.platform, fetch },
+    );
     await waitForIdle();
     const answer = store.set('annotation/a1/note', 'x'.repeat(5000)).confirmed;
     await waitForIdle();
@@ -135,7 +154,9 @@ describe('mutations that were not processed', () => {
     const reported = vi.spyOn(console, 'error').mockReturnValue();
     const failure = new Error('no session');
     let failing = false;
-    const store = await connectStore(server, { token: () => (failing ? Promise.reject(failure) : Promise.resolve('ben')) });
+    const store = await connectStore(server, {
+      token: () => (failing ? Promise.reject(failure) : Promise.resolve('ben')),
+    });
     failing = true;
     const answers = [store.set('annotation/a1/note', 'x'.repeat(5000)).confirmed, store.set(X, 1).confirmed];
     await waitForIdle();
@@ -163,7 +184,10 @@ describe('mutations that were not processed', () => {
       return controller.signal;
     };
     try {
-      const store = await openStoreOn({ url: 'http://fake', project: PROJECT, engine: engine.name }, { ...server.platform, fetch });
+      const store = await openStoreOn(
+        { url: 'http://fake', project: PROJECT, engine: engine.name },
+        { ...server.platform, fetch },
+      );
       await waitForIdle();
       const answers = [store.set('annotation/a1/note', 'x'.repeat(5000)).confirmed, store.set(X, 1).confirmed];
       expect((await Promise.all(answers)).map(({ kind }) => kind)).toEqual(['committed', 'committed']);

@@ -12,19 +12,34 @@ const ANNA = 'a'.repeat(32);
 
 async function setUp(): Promise<{ server: FakeServer; store: Store }> {
   const server = new FakeServer(ENGINES[0]!, SCENE);
-  server.commit([['i', 'annotation', ['a1'], { name: 'One', order: 'a0', x: 1 }], ['i', 'annotation.points', ['a1', 'p1'], { _order: 'a0', x: 1 }]]);
+  server.commit([
+    ['i', 'annotation', ['a1'], { name: 'One', order: 'a0', x: 1 }],
+    ['i', 'annotation.points', ['a1', 'p1'], { _order: 'a0', x: 1 }],
+  ]);
   return { server, store: await connectStore(server) };
 }
 
 describe('a formily schema', () => {
   it('chooses components by type, and the contract can override them (S75)', () => {
-    const properties = { id: { type: 'string' }, size: { type: 'number', minimum: 0, maximum: 9, 'x-reactions': '{{dim}}', 'x-sql': { index: true } }, ink: { enum: ['red'], type: 'string', 'x-component': 'Ink' } };
+    const properties = {
+      id: { type: 'string' },
+      size: { type: 'number', minimum: 0, maximum: 9, 'x-reactions': '{{dim}}', 'x-sql': { index: true } },
+      ink: { enum: ['red'], type: 'string', 'x-component': 'Ink' },
+    };
     const document = { properties: { sign: { type: 'array', items: { type: 'object', properties } } } };
-    expect(formilySchema(document, 'sign/1')).toMatchObject({ type: 'object', properties: {
-      id: { type: 'string', title: 'Id', 'x-component': 'Input', 'x-decorator': 'FormItem' },
-      size: { type: 'number', 'x-component': 'Slider', 'x-component-props': { min: 0, max: 9 }, 'x-reactions': '{{dim}}' },
-      ink: { 'x-component': 'Ink', enum: [{ label: 'red', value: 'red' }] },
-    } });
+    expect(formilySchema(document, 'sign/1')).toMatchObject({
+      type: 'object',
+      properties: {
+        id: { type: 'string', title: 'Id', 'x-component': 'Input', 'x-decorator': 'FormItem' },
+        size: {
+          type: 'number',
+          'x-component': 'Slider',
+          'x-component-props': { min: 0, max: 9 },
+          'x-reactions': '{{dim}}',
+        },
+        ink: { 'x-component': 'Ink', enum: [{ label: 'red', value: 'red' }] },
+      },
+    });
     expect(JSON.stringify(formilySchema(document, 'sign/1'))).not.toContain('x-sql');
   });
 });
@@ -39,7 +54,9 @@ describe('a formily form', () => {
     expect([store.get('annotation/a1/text/font/size'), server.pushes]).toEqual([15, []]);
     save({ tag: 'dialog' });
     await waitForIdle();
-    expect(server.pushes).toMatchObject([{ changes: [['u', 'annotation', ['a1'], { 'text.font.size': 15 }]], tag: 'dialog' }]);
+    expect(server.pushes).toMatchObject([
+      { changes: [['u', 'annotation', ['a1'], { 'text.font.size': 15 }]], tag: 'dialog' },
+    ]);
   });
 
   it('shows remote changes and linked fields without writing them back (S75)', async () => {
@@ -56,7 +73,9 @@ describe('a formily form', () => {
 
   it('saves values set by reactions, resets and the application together with the input (S75)', async () => {
     const { server, store } = await setUp();
-    const form = createForm({ effects: () => onFieldValueChange('x', ({ value }: Field) => form.setValuesIn('count', value * 2)) });
+    const form = createForm({
+      effects: () => onFieldValueChange('x', ({ value }: Field) => form.setValuesIn('count', value * 2)),
+    });
     const { save } = saved(bindForm(store, 'annotation/a1', { form }));
     const x = form.createField({ name: 'x' });
     form.createField({ name: 'count' });
@@ -95,7 +114,10 @@ describe('a formily form', () => {
     save();
     await waitForIdle();
     const [push] = server.pushes as unknown as { changes: unknown[] }[];
-    expect(push!.changes).toMatchObject([['u', 'annotation.points', ['a1', 'p1'], { x: 5 }], ['i', 'annotation.points', ['a1', 'p2'], { x: 9 }]]);
+    expect(push!.changes).toMatchObject([
+      ['u', 'annotation.points', ['a1', 'p1'], { x: 5 }],
+      ['i', 'annotation.points', ['a1', 'p2'], { x: 9 }],
+    ]);
     server.commit([['d', 'annotation.points', ['a1', 'p1'], null, {}]] as never);
     await waitForIdle();
     expect(points.value.map(({ id }: { id: string }) => id)).toEqual(['p2']);
@@ -110,7 +132,11 @@ describe('a formily form', () => {
     await field.onInput(5);
     expect(field.selfErrors).toEqual([]);
     server.commit([['u', 'annotation', ['a1'], { x: 7 }, { x: 1 }]]);
-    server.broadcast({ type: 'presence', peers: { [ANNA]: { field: 'annotation/a1/x' } }, users: { [ANNA]: { user: 'anna', role: 'editor' } } });
+    server.broadcast({
+      type: 'presence',
+      peers: { [ANNA]: { field: 'annotation/a1/x' } },
+      users: { [ANNA]: { user: 'anna', role: 'editor' } },
+    });
     await waitForIdle();
     expect(field.data).toMatchObject({ conflict: { theirs: 7, mine: 5 }, editors: [{ user: 'anna' }] });
     bound.resolve('x', 'theirs');
@@ -163,7 +189,12 @@ describe('a formily form', () => {
       await x.onInput(text);
       shown.push([x.value, store.get('annotation/a1/x'), x.selfErrors]);
     }
-    expect(shown).toEqual([['12', 12, []], ['1', 1, []], ['', 0, []], ['0.10', 0.1, []]]);
+    expect(shown).toEqual([
+      ['12', 12, []],
+      ['1', 1, []],
+      ['', 0, []],
+      ['0.10', 0.1, []],
+    ]);
   });
 
   it('stores the Date of a picker as text (S75)', async () => {

@@ -12,7 +12,10 @@ const ANNA = 'a'.repeat(32);
 
 async function setUp(): Promise<{ server: FakeServer; store: Store }> {
   const server = new FakeServer(ENGINES[0]!, SCENE);
-  server.commit([['i', 'annotation', ['a1'], { name: 'One', order: 'a0', x: 1 }], ['i', 'annotation.points', ['a1', 'p1'], { _order: 'a0', x: 1 }]]);
+  server.commit([
+    ['i', 'annotation', ['a1'], { name: 'One', order: 'a0', x: 1 }],
+    ['i', 'annotation.points', ['a1', 'p1'], { _order: 'a0', x: 1 }],
+  ]);
   return { server, store: await connectStore(server) };
 }
 
@@ -25,29 +28,60 @@ function recordStates(field: Field): FieldState[] {
 describe('fields of a contract', () => {
   const document = {
     properties: {
-      sign: { type: 'array', items: { type: 'object', 'x-sql': { key: 'id' }, properties: {
-        id: { type: 'string', readOnly: true },
-        fontSize: { type: 'integer', minimum: 1, maximum: 9, default: 3, 'x-component': 'Slider', 'x-index': 2 },
-        board: { type: 'string', maxLength: 64, 'x-sql': { references: 'board' } },
-        look: { type: 'object', title: 'Look', properties: { ink: { enum: ['red', 'blue'], type: 'string', default: 'red' }, data: { type: ['string', 'number'] } } },
-        points: { type: 'array', items: { type: 'object', properties: { id: { type: 'string' }, x: { type: 'number', multipleOf: 0.5 } } } },
-      } } },
+      sign: {
+        type: 'array',
+        items: {
+          type: 'object',
+          'x-sql': { key: 'id' },
+          properties: {
+            id: { type: 'string', readOnly: true },
+            fontSize: { type: 'integer', minimum: 1, maximum: 9, default: 3, 'x-component': 'Slider', 'x-index': 2 },
+            board: { type: 'string', maxLength: 64, 'x-sql': { references: 'board' } },
+            look: {
+              type: 'object',
+              title: 'Look',
+              properties: {
+                ink: { enum: ['red', 'blue'], type: 'string', default: 'red' },
+                data: { type: ['string', 'number'] },
+              },
+            },
+            points: {
+              type: 'array',
+              items: { type: 'object', properties: { id: { type: 'string' }, x: { type: 'number', multipleOf: 0.5 } } },
+            },
+          },
+        },
+      },
     },
   };
 
   it('have title, type, limits and choices, and pass on `x-` keywords (S73)', () => {
     const [id, size, board, look, points] = fieldsAt(document, 'sign/1').fields;
     expect(id).toMatchObject({ kind: 'string', title: 'Id', readOnly: true, extra: {} });
-    expect(size).toMatchObject({ kind: 'integer', title: 'Font size', minimum: 1, maximum: 9, step: 1, default: 3, extra: { 'x-component': 'Slider', 'x-index': 2 } });
+    expect(size).toMatchObject({
+      kind: 'integer',
+      title: 'Font size',
+      minimum: 1,
+      maximum: 9,
+      step: 1,
+      default: 3,
+      extra: { 'x-component': 'Slider', 'x-index': 2 },
+    });
     expect(board).toMatchObject({ kind: 'string', maxLength: 64, references: 'board', extra: {} });
-    expect(look).toMatchObject({ kind: 'object', title: 'Look', fields: [{ choices: ['red', 'blue'] }, { kind: 'json' }] });
+    expect(look).toMatchObject({
+      kind: 'object',
+      title: 'Look',
+      fields: [{ choices: ['red', 'blue'] }, { kind: 'json' }],
+    });
     expect(points).toMatchObject({ kind: 'list', fields: [{ name: 'id' }, { name: 'x', step: 0.5 }] });
   });
 
   it('have the kinds that the contract reference names (S73)', () => {
     const page = readFileSync(new URL('../../../docs/contract.md', import.meta.url), 'utf8');
     const contract = JSON.parse(/^```json\n([^]*?)^```/m.exec(page)![1]!) as Record<string, unknown>;
-    const shown = [...page.matchAll(/ \| `([\w/]+)` \| `(\w+)` \|$/gm)].map(([, path, kind]) => [path!, kind!] as const);
+    const shown = [...page.matchAll(/ \| `([\w/]+)` \| `(\w+)` \|$/gm)].map(
+      ([, path, kind]) => [path!, kind!] as const,
+    );
     expect(shown).toHaveLength(10);
     for (const [path, kind] of shown) expect([path, fieldsAt(contract, path).kind]).toEqual([path, kind]);
   });
@@ -67,7 +101,11 @@ describe('a bound field', () => {
     field.set(20);
     field.reset();
     await waitForIdle();
-    expect(states.map(({ value, changed }) => [value, changed])).toEqual([[12, false], [20, true], [12, false]]);
+    expect(states.map(({ value, changed }) => [value, changed])).toEqual([
+      [12, false],
+      [20, true],
+      [12, false],
+    ]);
     expect(server.pushes).toHaveLength(2);
   });
 
@@ -79,7 +117,12 @@ describe('a bound field', () => {
     field.set(5);
     server.commit([['u', 'annotation', ['a1'], { x: 7 }, { x: 1 }]]);
     await waitForIdle();
-    expect([field.get().value, field.get().drafted, field.get().conflict, server.pushes]).toMatchObject([5, true, { theirs: 7, mine: 5 }, []]);
+    expect([field.get().value, field.get().drafted, field.get().conflict, server.pushes]).toMatchObject([
+      5,
+      true,
+      { theirs: 7, mine: 5 },
+      [],
+    ]);
     field.resolve('theirs');
     expect([states.at(-1)!.value, states.at(-1)!.drafted, states.at(-1)!.conflict]).toEqual([7, false, undefined]);
   });
@@ -91,10 +134,20 @@ describe('a bound field', () => {
     recordStates(field);
     field.set(-4);
     server.commit([['u', 'annotation', ['a1'], { 'text.font.size': 7 }, { 'text.font.size': null }]]);
-    server.broadcast({ type: 'presence', peers: { [ANNA]: { field: 'annotation/a1/text/font/size' } }, users: { [ANNA]: { role: 'editor' } } });
+    server.broadcast({
+      type: 'presence',
+      peers: { [ANNA]: { field: 'annotation/a1/text/font/size' } },
+      users: { [ANNA]: { role: 'editor' } },
+    });
     await waitForIdle();
     const path = 'annotation/a1/text/font/size';
-    expect(field.get()).toMatchObject({ value: -4, drafted: true, conflict: { path, theirs: 7 }, errors: [{ path }], editors: [{ client: ANNA }] });
+    expect(field.get()).toMatchObject({
+      value: -4,
+      drafted: true,
+      conflict: { path, theirs: 7 },
+      errors: [{ path }],
+      editors: [{ client: ANNA }],
+    });
     field.resolve('theirs');
     expect(field.get()).toMatchObject({ value: 7, drafted: false, conflict: undefined });
   });
@@ -114,7 +167,11 @@ describe('a bound field', () => {
     server.errors = [{ message: 'too far', table: 'annotation', key: ['a1'], pointer: '/x' }];
     field.set(99);
     await waitForIdle();
-    expect([field.get().errors, other.get().errors, field.get().value]).toMatchObject([[{ message: 'too far', code: 'invalid' }], [], 1]);
+    expect([field.get().errors, other.get().errors, field.get().value]).toMatchObject([
+      [{ message: 'too far', code: 'invalid' }],
+      [],
+      1,
+    ]);
     field.set(2);
     expect(field.get().errors).toEqual([]);
   });
@@ -128,7 +185,11 @@ describe('a bound field', () => {
     server.errors = [{ message: 'too far', table: 'annotation', key: ['a1'], pointer: '/x' }];
     store.transact((t) => t.set('annotation/a1', { x: 99, name: 'Far' }));
     await waitForIdle();
-    expect([...panels, other].map((field) => field.get().errors.map(({ message }) => message))).toEqual([['too far'], ['too far'], []]);
+    expect([...panels, other].map((field) => field.get().errors.map(({ message }) => message))).toEqual([
+      ['too far'],
+      ['too far'],
+      [],
+    ]);
     server.commit([['u', 'annotation', ['a1'], { x: 7 }, { x: 1 }]]);
     await waitForIdle();
     expect(panels.map((field) => field.get().errors)).toEqual([[], []]);
@@ -140,14 +201,22 @@ describe('a bound field', () => {
     fields.forEach(recordStates);
     server.errors = [{ message: 'not ten', table: 'annotation', key: ['a1'], pointer: '/x' }];
     server.rejectionOf = ({ id }) => ((id as unknown as [string, number])[1] === 10 ? 'invalid' : undefined);
-    const sent = Array.from({ length: 20 }, (_, n) => store.set(n === 9 ? 'annotation/a1/x' : 'annotation/a1/count', n + 1));
-    expect((await Promise.all(sent.map(({ confirmed }) => confirmed))).map(({ kind }) => kind)).toEqual(sent.map((_, n) => (n === 9 ? 'rejected' : 'committed')));
-    expect(fields.map((field) => [field.get().value, field.get().errors.map(({ message }) => message)])).toEqual([[1, ['not ten']], [20, []]]);
+    const sent = Array.from({ length: 20 }, (_, n) =>
+      store.set(n === 9 ? 'annotation/a1/x' : 'annotation/a1/count', n + 1),
+    );
+    expect((await Promise.all(sent.map(({ confirmed }) => confirmed))).map(({ kind }) => kind)).toEqual(
+      sent.map((_, n) => (n === 9 ? 'rejected' : 'committed')),
+    );
+    expect(fields.map((field) => [field.get().value, field.get().errors.map(({ message }) => message)])).toEqual([
+      [1, ['not ten']],
+      [20, []],
+    ]);
   });
 
   it('uses a custom write function (S74)', async () => {
     const { server, store } = await setUp();
-    const write = (path: string, value: Tree): Sent => store.transact((t) => [path, 'annotation/a1/count'].forEach((one) => t.set(one, value)));
+    const write = (path: string, value: Tree): Sent =>
+      store.transact((t) => [path, 'annotation/a1/count'].forEach((one) => t.set(one, value)));
     const field = bindField(store, 'annotation/a1/x', { write });
     recordStates(field);
     field.set(5);
@@ -159,7 +228,11 @@ describe('a bound field', () => {
     const { server, store } = await setUp();
     const field = bindField(store, 'annotation/a1/x');
     recordStates(field);
-    server.broadcast({ type: 'presence', peers: { [ANNA]: { field: 'annotation/a1/x' } }, users: { [ANNA]: { user: 'anna', role: 'editor' } } });
+    server.broadcast({
+      type: 'presence',
+      peers: { [ANNA]: { field: 'annotation/a1/x' } },
+      users: { [ANNA]: { user: 'anna', role: 'editor' } },
+    });
     await waitForIdle();
     expect(field.get().editors).toEqual([{ client: ANNA, user: 'anna' }]);
     field.focus();

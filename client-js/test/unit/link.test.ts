@@ -10,7 +10,10 @@ const engine = ENGINES[0]!;
 
 function createServer(): FakeServer {
   const server = new FakeServer(engine, SCENE);
-  server.commit([['i', 'annotation', ['a1'], { name: 'One' }], ['i', 'annotation', ['a2'], { name: 'Two' }]]);
+  server.commit([
+    ['i', 'annotation', ['a1'], { name: 'One' }],
+    ['i', 'annotation', ['a2'], { name: 'Two' }],
+  ]);
   return server;
 }
 
@@ -23,14 +26,23 @@ describe('opening', () => {
     const store = await connectStore(server, { project: 'name:my Scene' });
     expect(server.requests).toEqual(['GET /v1/projects', `GET /v1/projects/${PROJECT}/db`]);
     expect(hellos(server)).toEqual([
-      { type: 'hello', protocol: 1, client: store.status.client, cursor: 2, digest: '0'.repeat(16), epoch: server.epoch, contract: 'hash-1' },
+      {
+        type: 'hello',
+        protocol: 1,
+        client: store.status.client,
+        cursor: 2,
+        digest: '0'.repeat(16),
+        epoch: server.epoch,
+        contract: 'hash-1',
+      },
     ]);
     expect(store.status.client).toMatch(/^[0-9a-f]{32}$/);
   });
 
   it('reports the reason if it fails (S30)', async () => {
     const server = createServer();
-    const open = (options: object): Promise<unknown> => openStoreOn({ url: 'http://fake', project: PROJECT, ...options }, server.platform);
+    const open = (options: object): Promise<unknown> =>
+      openStoreOn({ url: 'http://fake', project: PROJECT, ...options }, server.platform);
     await expect(open({ project: 'name:Nobody' })).rejects.toMatchObject({ code: 'not_found' });
     await expect(open({ project: 'b'.repeat(32) })).rejects.toMatchObject({ code: 'not_found' });
     await expect(open({ url: undefined })).rejects.toMatchObject({ code: 'invalid' });
@@ -41,7 +53,11 @@ describe('opening', () => {
   it('rejects the file of another project (S33)', async () => {
     const server = createServer();
     const { fetch } = server.platform;
-    const openFile = (body: BodyInit): Promise<unknown> => openStoreOn({ url: 'http://fake', project: PROJECT }, { ...server.platform, fetch: async () => new Response(body) });
+    const openFile = (body: BodyInit): Promise<unknown> =>
+      openStoreOn(
+        { url: 'http://fake', project: PROJECT },
+        { ...server.platform, fetch: async () => new Response(body) },
+      );
     await expect(openFile('<html>')).rejects.toMatchObject({ code: 'bad_file' });
     const other = new FakeServer(engine, SCENE);
     other.core.edit((writer) => writer.sql('SELECT 1'));
@@ -66,7 +82,11 @@ describe('the link', () => {
     server.intercept = (text) => text;
     await server.clock.advance(1000);
     await waitForIdle();
-    expect((await Promise.all(answers)).map((answer) => [answer.kind, answer.id[1]])).toEqual([['committed', 1], ['committed', 2], ['committed', 3]]);
+    expect((await Promise.all(answers)).map((answer) => [answer.kind, answer.id[1]])).toEqual([
+      ['committed', 1],
+      ['committed', 2],
+      ['committed', 3],
+    ]);
     expect(server.pushes.map((push) => (push.id as unknown[])[1])).toEqual([1, 2, 1, 2, 3]);
     expect(server.pushes.slice(0, 2)).toEqual(server.pushes.slice(2, 4));
     expect(hellos(server)[1]).toMatchObject({ cursor: 2 });
@@ -106,7 +126,10 @@ describe('the link', () => {
       last = counter;
       return undefined;
     };
-    expect(await Promise.all([move(store, 4), move(store, 5)])).toMatchObject([{ kind: 'committed', id: [client, 4] }, { kind: 'committed', id: [client, 5] }]);
+    expect(await Promise.all([move(store, 4), move(store, 5)])).toMatchObject([
+      { kind: 'committed', id: [client, 4] },
+      { kind: 'committed', id: [client, 5] },
+    ]);
     expect([store.status.client, store.status.pending, store.get('annotation/a1/x')]).toEqual([client, 0, 5]);
   });
 
@@ -118,7 +141,10 @@ describe('the link', () => {
     await server.disconnectAll();
     await server.clock.advance(1000);
     await waitForIdle();
-    expect(hellos(server)).toMatchObject([{ cursor: server.version - 1, digest: '0'.repeat(16) }, { cursor: server.version, digest: server.digest }]);
+    expect(hellos(server)).toMatchObject([
+      { cursor: server.version - 1, digest: '0'.repeat(16) },
+      { cursor: server.version, digest: server.digest },
+    ]);
   });
 
   it('pings a silent server and reconnects if it does not respond (S31)', async () => {
@@ -140,7 +166,8 @@ describe('the link', () => {
     const server = createServer();
     const store = await connectStore(server);
     let busy = 2;
-    server.rejectionOf = (push) => ((push.id as unknown[])[1] === 1 && busy-- > 0 ? 'unavailable' : busy > 0 ? 'out_of_order' : undefined);
+    server.rejectionOf = (push) =>
+      (push.id as unknown[])[1] === 1 && busy-- > 0 ? 'unavailable' : busy > 0 ? 'out_of_order' : undefined;
     const answers = [move(store, 1), move(store, 2)];
     for (let i = 0; i < 20; i++) {
       await server.clock.advance(200);
@@ -155,7 +182,10 @@ describe('the link', () => {
     const store = await connectStore(server);
     server.rejectionOf = (push) => ((push.id as unknown[])[1] === 1 ? 'conflict' : undefined);
     const [rejected, other] = [store.set('annotation/a1/x', 5), store.set('annotation/a2/x', 6)];
-    expect(await rejected.confirmed).toMatchObject({ kind: 'rejected', rejection: { code: 'conflict', message: 'rejected: conflict' } });
+    expect(await rejected.confirmed).toMatchObject({
+      kind: 'rejected',
+      rejection: { code: 'conflict', message: 'rejected: conflict' },
+    });
     expect(await other.confirmed).toMatchObject({ kind: 'committed' });
     expect([store.get('annotation/a1/x'), store.get('annotation/a2/x')]).toEqual([0, 6]);
   });
@@ -165,7 +195,11 @@ describe('the link', () => {
     const store = await connectStore(server);
     const answers = [move(store, 1), store.set('annotation/a1/note', 'x'.repeat(5000)).confirmed, move(store, 2)];
     await waitForIdle();
-    expect((await Promise.all(answers)).map(({ kind, version }) => [kind, version])).toEqual([['committed', 3], ['committed', 4], ['committed', 5]]);
+    expect((await Promise.all(answers)).map(({ kind, version }) => [kind, version])).toEqual([
+      ['committed', 3],
+      ['committed', 4],
+      ['committed', 5],
+    ]);
     expect(server.requests.at(-1)).toBe(`POST /v1/projects/${PROJECT}/mutations`);
     expect(server.pushes.map((push) => (push.id as unknown[])[1])).toEqual([1, 2, 3]);
   });
@@ -193,7 +227,10 @@ describe('the link', () => {
     await server.clock.advance(100_000);
     await waitForIdle();
     expect(hellos(server)).toHaveLength(1);
-    expect(store.status).toMatchObject({ connection: 'offline', error: { code: 'not_found', message: 'the project was deleted' } });
+    expect(store.status).toMatchObject({
+      connection: 'offline',
+      error: { code: 'not_found', message: 'the project was deleted' },
+    });
   });
 
   it('waits as long as the server asked before it reconnects (S34)', async () => {
@@ -248,59 +285,95 @@ describe('the link', () => {
 
 describe('a faulty server', () => {
   const FAULTS: Record<string, (server: FakeServer) => void> = {
-    'a gap': (server) => server.broadcast({ type: 'commits', commits: [{ v: server.version + 2, kind: 'edit', changes: [] }] }),
-    'a version twice': (server) => server.broadcast({ type: 'commits', commits: [{ v: server.version, kind: 'edit', changes: [] }] }),
+    'a gap': (server) =>
+      server.broadcast({ type: 'commits', commits: [{ v: server.version + 2, kind: 'edit', changes: [] }] }),
+    'a version twice': (server) =>
+      server.broadcast({ type: 'commits', commits: [{ v: server.version, kind: 'edit', changes: [] }] }),
     'an update of a missing row': (server) => commit(server, ['u', 'annotation', ['gone'], { x: 1 }, { x: 0 }]),
     'wrong old values': (server) => commit(server, ['u', 'annotation', ['a1'], { x: 66 }, { x: 5 }]),
     'a wrong type': (server) => commit(server, ['u', 'annotation', ['a1'], { x: 'sixty-six' }, { x: null }]),
     'an unknown table': (server) => commit(server, ['i', 'nothing', ['a'], {}]),
-    'half of a batch': (server) => commit(server, ['u', 'annotation', ['a1'], { x: 66 }, { x: null }], ['d', 'annotation', ['gone'], null, {}]),
+    'half of a batch': (server) =>
+      commit(server, ['u', 'annotation', ['a1'], { x: 66 }, { x: null }], ['d', 'annotation', ['gone'], null, {}]),
     'invalid JSON': (server) => server.broadcast('{"type"' as never),
     'a reset': (server) => server.broadcast({ type: 'reset', reason: 'the cursor is too old', snapshot: null }),
-    'parts out of order': (server) => server.broadcast({ type: 'commits', version: server.version + 1, part: 2, of: 2, data: '{}' }),
-    'an oversized message': (server) => server.broadcast({ type: 'signal', from: 'x', topic: 'y', data: 'z'.repeat(2 ** 24) }),
+    'parts out of order': (server) =>
+      server.broadcast({ type: 'commits', version: server.version + 1, part: 2, of: 2, data: '{}' }),
+    'an oversized message': (server) =>
+      server.broadcast({ type: 'signal', from: 'x', topic: 'y', data: 'z'.repeat(2 ** 24) }),
     'an oversized commit': (server) => {
-      for (let part = 1; part <= 9; part++) server.broadcast({ type: 'commits', version: server.version + 1, part, of: 100, data: ' '.repeat(2 ** 23) });
+      for (let part = 1; part <= 9; part++)
+        server.broadcast({ type: 'commits', version: server.version + 1, part, of: 100, data: ' '.repeat(2 ** 23) });
     },
     'a version twice in one message': (server) => {
-      const commit = { v: server.version + 1, kind: 'edit', changes: [['u', 'annotation', ['a1'], { x: 66 }, { x: null }]] };
+      const commit = {
+        v: server.version + 1,
+        kind: 'edit',
+        changes: [['u', 'annotation', ['a1'], { x: 66 }, { x: null }]],
+      };
       server.broadcast({ type: 'commits', commits: [commit, commit] });
     },
     'an insert of an existing row': (server) => commit(server, ['i', 'annotation', ['a1'], { name: 'Theirs' }]),
     'a key of the wrong length': (server) => commit(server, ['u', 'annotation', ['a1', 'b'], { x: 66 }, { x: null }]),
-    'an unknown column': (server) => commit(server, ['u', 'annotation', ['a1'], { y_of_another: 66 }, { y_of_another: null }]),
+    'an unknown column': (server) =>
+      commit(server, ['u', 'annotation', ['a1'], { y_of_another: 66 }, { y_of_another: null }]),
     'half of a message': (server) => {
-      server.intercept = (text) => (server.intercept = (whole) => whole, text.slice(0, text.length / 2));
+      server.intercept = (text) => ((server.intercept = (whole) => whole), text.slice(0, text.length / 2));
       commit(server, ['u', 'annotation', ['a1'], { x: 66 }, { x: null }]);
     },
     'a list': (server) => server.broadcast([1, 2, 3]),
-    'commits that are not a list': (server) => server.broadcast({ type: 'commits', commits: { v: server.version + 1 } }),
-    'a rejection with an invalid id': (server) => server.broadcast({ type: 'rejected', id: 'mine', version: server.version, code: 'invalid', message: '', errors: [] }),
-    'an answer with an invalid version': (server) => server.broadcast({ type: 'no_op', id: ['f'.repeat(32), 1], version: -1 }),
+    'commits that are not a list': (server) =>
+      server.broadcast({ type: 'commits', commits: { v: server.version + 1 } }),
+    'a rejection with an invalid id': (server) =>
+      server.broadcast({
+        type: 'rejected',
+        id: 'mine',
+        version: server.version,
+        code: 'invalid',
+        message: '',
+        errors: [],
+      }),
+    'an answer with an invalid version': (server) =>
+      server.broadcast({ type: 'no_op', id: ['f'.repeat(32), 1], version: -1 }),
     'peers as a string': (server) => server.broadcast({ type: 'presence', peers: 'everybody' }),
     'a second welcome for another project': (server) => server.broadcast(welcome(server, { project: 'b'.repeat(32) })),
     'a second welcome for another log': (server) => server.broadcast(welcome(server, { epoch: 'b'.repeat(32) })),
     'a malformed commit': (server) => server.broadcast({ type: 'commits', commits: [{ v: 'three' }] }),
   };
-  const commit = (server: FakeServer, ...changes: unknown[]): void => server.broadcast({ type: 'commits', commits: [{ v: server.version + 1, kind: 'edit', changes }] });
-  const welcome = ({ version, epoch, document }: FakeServer, overrides: object): object =>
-    ({ type: 'welcome', protocol: 1, project: PROJECT, version, epoch, contract: document, contract_hash: 'hash-1', snapshot: null, limits: {}, client: 'c', ...overrides });
-
-  it.each(Object.keys(FAULTS))('that sends %s: the project is loaded again and invalid data is never shown (S33)', async (fault) => {
-    const server = createServer();
-    const store = await connectStore(server);
-    const seen: unknown[] = [];
-    store.subscribe('annotation/a1/x', (value) => seen.push(value));
-    FAULTS[fault]!(server);
-    const sent = store.set('annotation/a2/x', 7);
-    await waitForIdle();
-    await waitForIdle();
-    expect(server.requests.filter((request) => request.endsWith('/db'))).toHaveLength(2);
-    expect(await sent.confirmed).toMatchObject({ kind: expect.stringMatching(/committed|no_op/) });
-    expect(seen).toEqual([]);
-    expect([store.get('annotation/a1/x'), store.get('annotation/a2/x'), store.status.pending]).toEqual([0, 7, 0]);
-    expect(store.status).toMatchObject({ connection: 'online', version: server.version });
+  const commit = (server: FakeServer, ...changes: unknown[]): void =>
+    server.broadcast({ type: 'commits', commits: [{ v: server.version + 1, kind: 'edit', changes }] });
+  const welcome = ({ version, epoch, document }: FakeServer, overrides: object): object => ({
+    type: 'welcome',
+    protocol: 1,
+    project: PROJECT,
+    version,
+    epoch,
+    contract: document,
+    contract_hash: 'hash-1',
+    snapshot: null,
+    limits: {},
+    client: 'c',
+    ...overrides,
   });
+
+  it.each(Object.keys(FAULTS))(
+    'that sends %s: the project is loaded again and invalid data is never shown (S33)',
+    async (fault) => {
+      const server = createServer();
+      const store = await connectStore(server);
+      const seen: unknown[] = [];
+      store.subscribe('annotation/a1/x', (value) => seen.push(value));
+      FAULTS[fault]!(server);
+      const sent = store.set('annotation/a2/x', 7);
+      await waitForIdle();
+      await waitForIdle();
+      expect(server.requests.filter((request) => request.endsWith('/db'))).toHaveLength(2);
+      expect(await sent.confirmed).toMatchObject({ kind: expect.stringMatching(/committed|no_op/) });
+      expect(seen).toEqual([]);
+      expect([store.get('annotation/a1/x'), store.get('annotation/a2/x'), store.status.pending]).toEqual([0, 7, 0]);
+      expect(store.status).toMatchObject({ connection: 'online', version: server.version });
+    },
+  );
 
   it('that sends `welcome` for another project or log: the queue is kept and rows are not mixed (S33)', async () => {
     const server = createServer();
@@ -330,7 +403,10 @@ describe('a faulty server', () => {
     server.intercept = (text) => text.replace(/"version":\d+,"epoch"/, '"version":1,"epoch"');
     await server.clock.advance(20_000);
     await waitForIdle();
-    expect(store.status).toMatchObject({ connection: 'connecting', error: { code: 'reset', message: expect.stringContaining('behind') } });
+    expect(store.status).toMatchObject({
+      connection: 'connecting',
+      error: { code: 'reset', message: expect.stringContaining('behind') },
+    });
     server.intercept = (text) => text;
     await server.clock.advance(60_000);
     await waitForIdle();
@@ -362,7 +438,8 @@ describe('large commits', () => {
       const whole = JSON.stringify(commits[0]);
       const data = [whole.slice(0, 20), whole.slice(20, 40), whole.slice(40)];
       server.intercept = (inner) => inner;
-      for (const [at, piece] of data.entries()) server.broadcast({ type: 'commits', version: commits[0]!.v, part: at + 1, of: 3, data: piece });
+      for (const [at, piece] of data.entries())
+        server.broadcast({ type: 'commits', version: commits[0]!.v, part: at + 1, of: 3, data: piece });
       return undefined;
     };
     server.commit([['u', 'annotation', ['a1'], { name: 'Größe' }]]);

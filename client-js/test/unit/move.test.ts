@@ -13,16 +13,33 @@ const CONTRACT = {
   type: 'object',
   properties: {
     group: {
-      type: 'array', 'x-sql': { tree: 'parent', order: 'rank' },
+      type: 'array',
+      'x-sql': { tree: 'parent', order: 'rank' },
       items: { type: 'object', required: ['id'], properties: { id, parent: id, rank: { type: 'string' } } },
     },
     shape: {
-      type: 'array', 'x-sql': { order: 'rank' },
+      type: 'array',
+      'x-sql': { order: 'rank' },
       items: {
-        type: 'object', required: ['id'],
+        type: 'object',
+        required: ['id'],
         properties: {
-          id, layer: { type: 'string' }, state: { type: 'string', default: 'todo' }, done: { type: 'boolean' }, rank: { type: 'string' }, x: { type: 'number' },
-          points: { type: 'array', items: { type: 'object', properties: { x: { type: 'number' }, marks: { type: 'array', items: { type: 'object', properties: { text: id } } } } } },
+          id,
+          layer: { type: 'string' },
+          state: { type: 'string', default: 'todo' },
+          done: { type: 'boolean' },
+          rank: { type: 'string' },
+          x: { type: 'number' },
+          points: {
+            type: 'array',
+            items: {
+              type: 'object',
+              properties: {
+                x: { type: 'number' },
+                marks: { type: 'array', items: { type: 'object', properties: { text: id } } },
+              },
+            },
+          },
         },
       },
     },
@@ -30,28 +47,46 @@ const CONTRACT = {
   },
 };
 
-it.each(['a0', 'az', 'Z0', 'bzz', 'b00', 'Y00', 'Yzz', 'c000', `z${'0'.repeat(26)}`, `A${'0'.repeat(25)}1`])('generates the neighbours of %s like `fractional-indexing` (S100)', (text) => {
-  expect(arrange([null, text, null])).toEqual([generateKeyBetween(null, text), text, generateKeyBetween(text, null)]);
-});
+it.each(['a0', 'az', 'Z0', 'bzz', 'b00', 'Y00', 'Yzz', 'c000', `z${'0'.repeat(26)}`, `A${'0'.repeat(25)}1`])(
+  'generates the neighbours of %s like `fractional-indexing` (S100)',
+  (text) => {
+    expect(arrange([null, text, null])).toEqual([generateKeyBetween(null, text), text, generateKeyBetween(text, null)]);
+  },
+);
 
 describe.each(ENGINES)('moving rows on $name', (engine) => {
   async function setUp(): Promise<{ server: FakeServer; store: Store; order(list: string, where?: object): string }> {
     const server = new FakeServer(engine, CONTRACT);
     const store = await connectStore(server);
     store.transact((t) => {
-      for (const name of 'abcdef') t.insert('shape', { id: name, layer: name < 'd' ? 'l1' : 'l2', points: [{ x: 1, marks: [{ text: name }] }, { x: 2 }] });
-      for (const [name, parent] of [['r', null], ['s', 'r'], ['t', 'r'], ['u', 's']]) t.insert('group', { id: name!, parent: parent! });
+      for (const name of 'abcdef')
+        t.insert('shape', {
+          id: name,
+          layer: name < 'd' ? 'l1' : 'l2',
+          points: [{ x: 1, marks: [{ text: name }] }, { x: 2 }],
+        });
+      for (const [name, parent] of [
+        ['r', null],
+        ['s', 'r'],
+        ['t', 'r'],
+        ['u', 's'],
+      ])
+        t.insert('group', { id: name!, parent: parent! });
       t.insert('plain', { id: 'p' });
     });
     await waitForIdle();
     const order = (list: string, where: object = {}): string =>
-      (store.get(list) as { id: string }[]).filter((row) => Object.entries(where).every(([name, value]) => (row as never)[name] === value)).map((row) => row.id).join('');
+      (store.get(list) as { id: string }[])
+        .filter((row) => Object.entries(where).every(([name, value]) => (row as never)[name] === value))
+        .map((row) => row.id)
+        .join('');
     return { server, store, order };
   }
 
   it('writes only the moved rows (S100)', async () => {
     const { server, store, order } = await setUp();
-    const moveTo = (path: string | string[], position: Parameters<typeof move>[3]): unknown => store.transact((t) => void move(store, t, path, position));
+    const moveTo = (path: string | string[], position: Parameters<typeof move>[3]): unknown =>
+      store.transact((t) => void move(store, t, path, position));
     moveTo('shape/a', { after: 'shape/c' });
     expect(order('shape')).toBe('bcadef');
     moveTo('shape/f', { at: 0 });
@@ -86,7 +121,11 @@ describe.each(ENGINES)('moving rows on $name', (engine) => {
     for (let n = 0; n < 150; n++) add(`last${n}`, { before: 'shape/f' });
     for (let n = 0; n < 150; n++) add(`first${n}`, { after: 'shape/a' });
     const rows = store.get('shape') as { id: string; rank: string }[];
-    expect([rows[1]!.id, rows.at(-2)!.id, Math.max(...rows.map(({ rank }) => rank.length))]).toEqual(['first149', 'last149', 5]);
+    expect([rows[1]!.id, rows.at(-2)!.id, Math.max(...rows.map(({ rank }) => rank.length))]).toEqual([
+      'first149',
+      'last149',
+      5,
+    ]);
     while (undo.canUndo) undo.undo();
     expect(order('shape')).toBe('abcdef');
   });
@@ -101,7 +140,9 @@ describe.each(ENGINES)('moving rows on $name', (engine) => {
       expected.splice(at, 0, `p${n}`);
     }
     expect(points().map(({ _id }) => _id)).toEqual(expected);
-    const [{ longest }] = (await store.query('SELECT max(length(_order)) AS longest FROM "shape.points"')) as [{ longest: number }];
+    const [{ longest }] = (await store.query('SELECT max(length(_order)) AS longest FROM "shape.points"')) as [
+      { longest: number },
+    ];
     expect(longest).toBeLessThanOrEqual(100);
     while (undo.canUndo) undo.undo();
     expect(points()).toHaveLength(2);
@@ -114,14 +155,18 @@ describe.each(ENGINES)('moving rows on $name', (engine) => {
     const stores = [store, await connectStore(server)];
     server.paused = true;
     for (let n = 100; n < 130; n++)
-      for (const [index, one] of stores.entries()) one.transact((t) => void move(one, t, t.insert('shape', { id: `${index}-${n}` }), { before: 'shape/f' }));
+      for (const [index, one] of stores.entries())
+        one.transact((t) => void move(one, t, t.insert('shape', { id: `${index}-${n}` }), { before: 'shape/f' }));
     server.paused = false;
     server.flush();
     await waitForIdle();
     const ids = (store.get('shape') as { id: string }[]).map(({ id }) => id);
     expect((stores[1]!.get('shape') as { id: string }[]).map(({ id }) => id)).toEqual(ids);
     expect([ids.slice(0, 5).join(''), ids.at(-1), ids.length]).toEqual(['abcde', 'f', 66]);
-    for (const index of ['0-', '1-']) expect(ids.filter((id) => id.startsWith(index))).toEqual(Array.from({ length: 30 }, (_, n) => `${index}${n + 100}`));
+    for (const index of ['0-', '1-'])
+      expect(ids.filter((id) => id.startsWith(index))).toEqual(
+        Array.from({ length: 30 }, (_, n) => `${index}${n + 100}`),
+      );
   });
 
   it('a row can be moved among rows without order values (S250)', async () => {
@@ -140,15 +185,22 @@ describe.each(ENGINES)('moving rows on $name', (engine) => {
     expect([order('shape', { layer: 'l1' }), order('shape', { layer: 'l2' })]).toEqual(['bc', 'daef']);
     const [first] = store.get('shape/b/points') as { _id: string }[];
     const paths: string[] = [];
-    store.transact((t) => void paths.push(...move(store, t, `shape/b/points/${first!._id}`, { list: 'shape/c/points', at: 1 })));
+    store.transact(
+      (t) => void paths.push(...move(store, t, `shape/b/points/${first!._id}`, { list: 'shape/c/points', at: 1 })),
+    );
     expect(paths).toEqual([`shape/c/points/${first!._id}`]);
-    expect(store.get('shape/c/points')).toMatchObject([{ x: 1, marks: [{ text: 'c' }] }, { x: 1, marks: [{ text: 'b' }] }, { x: 2 }]);
+    expect(store.get('shape/c/points')).toMatchObject([
+      { x: 1, marks: [{ text: 'c' }] },
+      { x: 1, marks: [{ text: 'b' }] },
+      { x: 2 },
+    ]);
     expect(store.get('shape/b/points')).toMatchObject([{ x: 2 }]);
   });
 
   it('a row can be moved among rows with the default value (S101)', async () => {
     const { store, order } = await setUp();
-    const moveTo = (position: Parameters<typeof move>[3]): unknown => store.transact((t) => void move(store, t, 'shape/d', position));
+    const moveTo = (position: Parameters<typeof move>[3]): unknown =>
+      store.transact((t) => void move(store, t, 'shape/d', position));
     store.transact((t) => {
       t.set('shape/d/state', 'done');
       t.sql("UPDATE shape SET state = 'todo' WHERE id = 'b'");
@@ -166,10 +218,13 @@ describe.each(ENGINES)('moving rows on $name', (engine) => {
 
   it('rejects a cycle in a tree, at the client or later at the server (S102)', async () => {
     const { server, store, order } = await setUp();
-    const moveTo = (path: string, position: Parameters<typeof move>[3]): unknown => store.transact((t) => void move(store, t, path, position));
+    const moveTo = (path: string, position: Parameters<typeof move>[3]): unknown =>
+      store.transact((t) => void move(store, t, path, position));
     moveTo('group/u', { under: 'group/r', before: 'group/t' });
     expect([order('group', { parent: 'r' }), order('group', { parent: 's' })]).toEqual(['sut', '']);
-    expect(() => moveTo('group/r', { under: 'group/u' })).toThrow(expect.objectContaining({ code: 'cycle', errors: [expect.objectContaining({ path: 'group/r/parent' })] }));
+    expect(() => moveTo('group/r', { under: 'group/u' })).toThrow(
+      expect.objectContaining({ code: 'cycle', errors: [expect.objectContaining({ path: 'group/r/parent' })] }),
+    );
     moveTo('group/u', { under: null, at: 0 });
     expect(order('group', { parent: undefined })).toBe('ur');
     expect(() => moveTo('shape/a', { under: 'shape/b' })).toThrow('shape is not a tree');

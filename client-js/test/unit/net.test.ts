@@ -3,18 +3,30 @@ import { net } from '../../src/core/net-changes.js';
 import type { Change } from '../../src/core/core-types.js';
 import { Real } from '../../src/engine/types.js';
 
-const u = (cells: Record<string, number | null>, old: Record<string, number | null>): Change => ['u', 't', [1], cells, old];
+const u = (cells: Record<string, number | null>, old: Record<string, number | null>): Change => [
+  'u',
+  't',
+  [1],
+  cells,
+  old,
+];
 
 it('merges updates of a row and omits reverted ones (S10)', () => {
-  expect(net([u({ a: 1 }, { a: 0 }), u({ b: 5 }, { b: 4 }), u({ a: 2 }, { a: 1 }), u({ b: 4 }, { b: 5 })])).toEqual([u({ a: 2 }, { a: 0 })]);
+  expect(net([u({ a: 1 }, { a: 0 }), u({ b: 5 }, { b: 4 }), u({ a: 2 }, { a: 1 }), u({ b: 4 }, { b: 5 })])).toEqual([
+    u({ a: 2 }, { a: 0 }),
+  ]);
 });
 
 it('merges updates into an earlier insert, without NULLs (S10)', () => {
-  expect(net([['i', 't', [1], { a: 1, b: 2 }], u({ a: null, c: 3 }, { a: 1, c: null })])).toEqual([['i', 't', [1], { b: 2, c: 3 }]]);
+  expect(net([['i', 't', [1], { a: 1, b: 2 }], u({ a: null, c: 3 }, { a: 1, c: null })])).toEqual([
+    ['i', 't', [1], { b: 2, c: 3 }],
+  ]);
 });
 
 it('deletes with the original values (S10)', () => {
-  expect(net([u({ a: 1, b: null }, { a: null, b: 2 }), ['d', 't', [1], null, { a: 1, c: 3 }]])).toEqual([['d', 't', [1], null, { b: 2, c: 3 }]]);
+  expect(net([u({ a: 1, b: null }, { a: null, b: 2 }), ['d', 't', [1], null, { a: 1, c: 3 }]])).toEqual([
+    ['d', 't', [1], null, { b: 2, c: 3 }],
+  ]);
 });
 
 it('omits a row that was restored (S10)', () => {

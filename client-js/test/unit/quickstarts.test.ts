@@ -22,17 +22,24 @@ import { waitForIdle, connectStore } from '../fake/store.js';
 
 (globalThis as { IS_REACT_ACT_ENVIRONMENT?: boolean }).IS_REACT_ACT_ENVIRONMENT = true;
 
-const { compileScript, parse } = createRequire(import.meta.url)('vue/compiler-sfc') as typeof import('vue/compiler-sfc');
+const { compileScript, parse } = createRequire(import.meta.url)(
+  'vue/compiler-sfc',
+) as typeof import('vue/compiler-sfc');
 const root = join(import.meta.dirname, '../../..');
 const CONTRACT = JSON.parse(readFileSync(`${root}/contracts/todo.schema.json`, 'utf8')) as Record<string, unknown>;
 
 /** The files of a page by name, Vue components as TypeScript. */
 function samples(page: string): Map<string, string> {
   const blocks = readFileSync(`${root}/docs/${page}`, 'utf8').matchAll(/^```\w+ src\/(\S+)\n([\s\S]*?)^```$/gm);
-  return new Map([...blocks].map(([, name, text]) => {
-    if (!name!.endsWith('.vue')) return [name!, text!];
-    return [`${name}.ts`, compileScript(parse(text!, { filename: name! }).descriptor, { id: name!, inlineTemplate: true }).content];
-  }));
+  return new Map(
+    [...blocks].map(([, name, text]) => {
+      if (!name!.endsWith('.vue')) return [name!, text!];
+      return [
+        `${name}.ts`,
+        compileScript(parse(text!, { filename: name! }).descriptor, { id: name!, inlineTemplate: true }).content,
+      ];
+    }),
+  );
 }
 
 type Module = Record<string, never>;
@@ -48,14 +55,29 @@ async function run(page: string): Promise<{ server: FakeServer; store: Store; lo
     return (store = await connectStore(server));
   };
   const modules: Record<string, unknown> = {
-    react, vue, 'react/jsx-runtime': jsx, 'react-dom/client': reactDom, sharelite: { ...sharelite, openStore },
-    'sharelite/react': shareliteReact, 'sharelite/forms/react': formsReact, 'sharelite/vue': shareliteVue,
+    react,
+    vue,
+    'react/jsx-runtime': jsx,
+    'react-dom/client': reactDom,
+    sharelite: { ...sharelite, openStore },
+    'sharelite/react': shareliteReact,
+    'sharelite/forms/react': formsReact,
+    'sharelite/vue': shareliteVue,
   };
   const compile = (name: string, Constructor: FunctionConstructor): { exports: Module; done: unknown } => {
     const file = [name, `${name}.tsx`, `${name}.ts`].find((one) => files.has(one))!;
-    const { outputText } = ts.transpileModule(files.get(file)!, { fileName: file, compilerOptions: { module: ts.ModuleKind.CommonJS, target: ts.ScriptTarget.ES2022, jsx: ts.JsxEmit.ReactJSX } });
+    const { outputText } = ts.transpileModule(files.get(file)!, {
+      fileName: file,
+      compilerOptions: { module: ts.ModuleKind.CommonJS, target: ts.ScriptTarget.ES2022, jsx: ts.JsxEmit.ReactJSX },
+    });
     const exports: Module = {};
-    return { exports, done: new Constructor('require', 'exports', outputText)((specifier: string) => modules[specifier] ?? load(specifier.slice(2)), exports) };
+    return {
+      exports,
+      done: new Constructor('require', 'exports', outputText)(
+        (specifier: string) => modules[specifier] ?? load(specifier.slice(2)),
+        exports,
+      ),
+    };
   };
   const load = (name: string): Module => (modules[`./${name}`] ??= compile(name, Function).exports) as Module;
   document.body.innerHTML = '<div id="root"></div><div id="app"></div>';
@@ -66,16 +88,21 @@ async function run(page: string): Promise<{ server: FakeServer; store: Store; lo
   return { server, store, load };
 }
 
-const click = async (text: string): Promise<void> => react.act(async () => {
-  [...document.querySelectorAll('button')].find((button) => button.textContent === text)!.click();
-  await waitForIdle();
-});
+const click = async (text: string): Promise<void> =>
+  react.act(async () => {
+    [...document.querySelectorAll('button')].find((button) => button.textContent === text)!.click();
+    await waitForIdle();
+  });
 
-const type = async (text: string, input = document.querySelector<HTMLInputElement>('input:not([type=checkbox])')!): Promise<void> => react.act(async () => {
-  Object.getOwnPropertyDescriptor(HTMLInputElement.prototype, 'value')!.set!.call(input, text);
-  input.dispatchEvent(new Event('input', { bubbles: true }));
-  await waitForIdle();
-});
+const type = async (
+  text: string,
+  input = document.querySelector<HTMLInputElement>('input:not([type=checkbox])')!,
+): Promise<void> =>
+  react.act(async () => {
+    Object.getOwnPropertyDescriptor(HTMLInputElement.prototype, 'value')!.set!.call(input, text);
+    input.dispatchEvent(new Event('input', { bubbles: true }));
+    await waitForIdle();
+  });
 
 it.each(['react.md', 'vue.md'])('the samples of %s pass the type checker', (page) => {
   const at = (name: string): string => `${root}/client-js/test/quickstart/${name}`;
@@ -97,10 +124,13 @@ it.each(['react.md', 'vue.md'])('the samples of %s work', async (page) => {
     document.body.innerHTML = '<div id="parts"></div>';
     const container = document.getElementById('parts')!;
     if (page === 'react.md') {
-      const all = Object.entries(parts).map(([name, props]) => react.createElement(load(name)[name]!, { key: name, ...props }));
+      const all = Object.entries(parts).map(([name, props]) =>
+        react.createElement(load(name)[name]!, { key: name, ...props }),
+      );
       reactDom.createRoot(container).render(react.createElement(shareliteReact.StoreProvider, { store }, all));
     } else {
-      const all = (): vue.VNode[] => Object.entries(parts).map(([name, props]) => vue.h(load(`${name}.vue`).default!, props));
+      const all = (): vue.VNode[] =>
+        Object.entries(parts).map(([name, props]) => vue.h(load(`${name}.vue`).default!, props));
       vue.createApp({ render: all }).use(shareliteVue.storePlugin(store)).mount(container);
     }
   });
@@ -111,7 +141,10 @@ it.each(['react.md', 'vue.md'])('the samples of %s work', async (page) => {
   const title = [...document.querySelectorAll('input')].find(({ value }) => value === 'Milk')!;
   await type('', title);
   await click('OK');
-  expect([document.body.textContent, server.pushes.length]).toEqual([expect.stringContaining('it has 0 characters'), 1]);
+  expect([document.body.textContent, server.pushes.length]).toEqual([
+    expect.stringContaining('it has 0 characters'),
+    1,
+  ]);
   await type('Oat milk', title);
   await click('OK');
   expect([store.get('todo/t1/title'), server.pushes.length]).toEqual(['Oat milk', 2]);

@@ -106,7 +106,10 @@ describe('RejectedEditList', () => {
   it('shows the keystrokes of one text as one edit (S393)', async () => {
     await render(h(RejectedEditList));
     for (const name of ['A', 'Ad', 'Ada', 'Bob']) await reject(name);
-    expect([...page.querySelectorAll('pre')].map(({ textContent }) => textContent)).toEqual(['annotation/a1\n  name: Ada', 'annotation/a1\n  name: Bob']);
+    expect([...page.querySelectorAll('pre')].map(({ textContent }) => textContent)).toEqual([
+      'annotation/a1\n  name: Ada',
+      'annotation/a1\n  name: Bob',
+    ]);
     await press('Try again');
     expect([store.get('annotation/a1/name'), store.rejected.list.length]).toEqual(['Ada', 1]);
   });
@@ -118,7 +121,14 @@ describe('RejectedEditList', () => {
   });
 
   it('copies an edit, and reports failed actions (S393)', async () => {
-    await render(h(RejectedEditList, { language: 'zh', onEdit: () => { throw new Error('another draft is open'); } }));
+    await render(
+      h(RejectedEditList, {
+        language: 'zh',
+        onEdit: () => {
+          throw new Error('another draft is open');
+        },
+      }),
+    );
     await reject(4);
     await press('复制');
     expect(page.querySelector('[role=status]')!.textContent).toContain('请手动选择文本');
@@ -126,8 +136,14 @@ describe('RejectedEditList', () => {
     vi.stubGlobal('navigator', { clipboard: { writeText } });
     await press('复制');
     vi.unstubAllGlobals();
-    expect([writeText.mock.calls, page.querySelector('[role=status]')!.textContent]).toEqual([[['annotation/a1\n  x: 4']], '已复制']);
+    expect([writeText.mock.calls, page.querySelector('[role=status]')!.textContent]).toEqual([
+      [['annotation/a1\n  x: 4']],
+      '已复制',
+    ]);
     await press('编辑');
-    expect([page.querySelector('[role=status]')!.textContent, store.rejected.list.length]).toEqual(['another draft is open', 1]);
+    expect([page.querySelector('[role=status]')!.textContent, store.rejected.list.length]).toEqual([
+      'another draft is open',
+      1,
+    ]);
   });
 });

@@ -4,7 +4,21 @@ import { StrictMode, act, createElement as h, type ReactElement } from 'react';
 import { createRoot, type Root } from 'react-dom/client';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import type { Store, Tree } from '../../src/api.js';
-import { DraftProvider, StoreProvider, useContract, useDraft, useList, usePresence, useQuery, useRow, useStatus, useStore, useUndo, useValue, type SetValue } from '../../src/react/index.js';
+import {
+  DraftProvider,
+  StoreProvider,
+  useContract,
+  useDraft,
+  useList,
+  usePresence,
+  useQuery,
+  useRow,
+  useStatus,
+  useStore,
+  useUndo,
+  useValue,
+  type SetValue,
+} from '../../src/react/index.js';
 import { useField, useFieldsAt } from '../../src/forms/react.js';
 import { ENGINES } from '../engines.js';
 import { SCENE } from '../fake/contract.js';
@@ -59,7 +73,10 @@ describe('React', () => {
     const { values, element } = probe(() => useValue<number>('annotation/a1/x')[0]);
     await render(element);
     const before = values.length;
-    await remote(['u', 'annotation', ['a1'], { name: 'Else' }, { name: 'One' }], ['u', 'annotation', ['a2'], { x: 9 }, { x: null }]);
+    await remote(
+      ['u', 'annotation', ['a1'], { name: 'Else' }, { name: 'One' }],
+      ['u', 'annotation', ['a2'], { x: 9 }, { x: null }],
+    );
     expect(values.length).toBe(before);
     await remote(['u', 'annotation', ['a1'], { x: 2 }, { x: 1 }]);
     await act(async () => void store.set('annotation/a1/x', 3));
@@ -86,13 +103,22 @@ describe('React', () => {
     await render(element);
     await act(async () => void store.set('annotation/a1/points/p1/x', 5));
     const [[first], [last]] = [values[0]!, values.at(-1)!];
-    expect([last[1] === first[1], last[0] === first[0], (last[0] as Record<string, Tree>).points, values[0]![1]]).toMatchObject([true, false, [{ x: 5 }], undefined]);
+    expect([
+      last[1] === first[1],
+      last[0] === first[0],
+      (last[0] as Record<string, Tree>).points,
+      values[0]![1],
+    ]).toMatchObject([true, false, [{ x: 5 }], undefined]);
   });
 
   it('runs a query again only if its tables or parameters change (S71)', async () => {
     const rows: unknown[] = [];
     const Part = ({ min }: { min: number }): null => {
-      rows.push(useQuery<{ id: string }>('SELECT id FROM annotation WHERE x >= ? ORDER BY id', [min]).map(({ id }) => id).join());
+      rows.push(
+        useQuery<{ id: string }>('SELECT id FROM annotation WHERE x >= ? ORDER BY id', [min])
+          .map(({ id }) => id)
+          .join(),
+      );
       return null;
     };
     await render(h(Part, { min: 1 }));
@@ -111,7 +137,11 @@ describe('React', () => {
       await waitForIdle();
     });
     const [connection, hash, [peers]] = values.at(-1)!;
-    expect([connection, hash, [...peers.values()].map(({ state }) => state)]).toEqual(['online', store.contract.hash, [{ at: 'a1' }]]);
+    expect([connection, hash, [...peers.values()].map(({ state }) => state)]).toEqual([
+      'online',
+      store.contract.hash,
+      [{ at: 'a1' }],
+    ]);
     act(() => store.close());
     expect(values.at(-1)![0]).toBe('closed');
   });
@@ -124,12 +154,20 @@ describe('React', () => {
     await act(async () => named.values.at(-1)!.begin().set('annotation/a2/x', 6));
     expect(values.at(-1)).toMatchObject({ state: 'open', changes: ['annotation/a1/x'], draft: { open: true } });
     await render(h('b'));
-    expect([store.get('annotation/a1/x'), store.get('annotation/a2/x'), store.drafts.map(({ name }) => name)]).toEqual([1, 6, ['dialog']]);
+    expect([store.get('annotation/a1/x'), store.get('annotation/a2/x'), store.drafts.map(({ name }) => name)]).toEqual([
+      1,
+      6,
+      ['dialog'],
+    ]);
     const again = probe(() => useDraft('annotation/a2', { name: 'dialog' }));
     await render(again.element);
     expect(again.values[0]!.changes).toEqual(['annotation/a2/x']);
     await act(async () => expect(await again.values.at(-1)!.save()!.confirmed).toMatchObject({ kind: 'committed' }));
-    expect([again.values.at(-1)!.state, again.values.at(-1)!.draft, server.pushes.length]).toEqual(['saved', undefined, 1]);
+    expect([again.values.at(-1)!.state, again.values.at(-1)!.draft, server.pushes.length]).toEqual([
+      'saved',
+      undefined,
+      1,
+    ]);
   });
 
   it('uses a draft of the same name that another window opened (S400)', async () => {

@@ -26,7 +26,14 @@ describe.each(ENGINES)('subscriptions on $name', (engine) => {
 
   it('notify those at or above a property, and no others (S26)', async () => {
     const { store, watch } = await setUp();
-    const [leaf, font, row, list, other, beside] = ['annotation/a1/text/font/size', 'annotation/a1/text', 'annotation/a1', 'annotation', 'annotation/a2', 'annotation/a1/x'].map(watch);
+    const [leaf, font, row, list, other, beside] = [
+      'annotation/a1/text/font/size',
+      'annotation/a1/text',
+      'annotation/a1',
+      'annotation',
+      'annotation/a2',
+      'annotation/a1/x',
+    ].map(watch);
     store.set('annotation/a1/text/font/size', 20);
     const path = ['annotation/a1/text/font/size'];
     expect(leaf).toEqual([[20, path]]);
@@ -38,16 +45,27 @@ describe.each(ENGINES)('subscriptions on $name', (engine) => {
 
   it('notify of changes in nested lists at every level (S26)', async () => {
     const { store, watch } = await setUp();
-    const [point, points, row, list] = ['annotation/a1/points/p2/x', 'annotation/a1/points', 'annotation/a1', 'annotation'].map(watch);
+    const [point, points, row, list] = [
+      'annotation/a1/points/p2/x',
+      'annotation/a1/points',
+      'annotation/a1',
+      'annotation',
+    ].map(watch);
     store.set('annotation/a1/points/p2/x', 9);
-    for (const calls of [point, points, row, list]) expect(calls!.map(([, paths]) => paths)).toEqual([['annotation/a1/points/p2/x']]);
-    store.set('annotation/a1/points', [{ id: 'p2', x: 9 }, { id: 'p1', x: 1 }]);
+    for (const calls of [point, points, row, list])
+      expect(calls!.map(([, paths]) => paths)).toEqual([['annotation/a1/points/p2/x']]);
+    store.set('annotation/a1/points', [
+      { id: 'p2', x: 9 },
+      { id: 'p1', x: 1 },
+    ]);
     expect(points!.at(-1)).toMatchObject([[{ id: 'p2' }, { id: 'p1' }], ['annotation/a1/points']]);
     expect(row!.at(-1)![1]).toEqual(['annotation/a1/points']);
     expect(point).toHaveLength(1);
     store.transact((t) => t.delete('annotation/a1'));
     expect([point!.at(-1), points!.at(-1), row!.at(-1)]).toEqual([
-      [undefined, ['annotation/a1/points/p2/x']], [undefined, ['annotation/a1/points']], [undefined, ['annotation/a1']],
+      [undefined, ['annotation/a1/points/p2/x']],
+      [undefined, ['annotation/a1/points']],
+      [undefined, ['annotation/a1']],
     ]);
     expect(list!.at(-1)).toMatchObject([[{ id: 'a2' }, { id: 'a3' }], ['annotation/a1']]);
   });
@@ -61,8 +79,13 @@ describe.each(ENGINES)('subscriptions on $name', (engine) => {
     expect([store.get('annotation/a1/colour'), store.get('board')]).toEqual([undefined, undefined]);
     const contract = structuredClone(SCENE);
     Object.assign(contract.properties.annotation.items.properties, { colour: { type: 'string', default: 'red' } });
-    Object.assign(contract.properties, { board: { type: 'array', items: { type: 'object', properties: { id: { type: 'string' } } } } });
-    const steps = ['ALTER TABLE annotation ADD COLUMN colour TEXT', 'CREATE TABLE board(id TEXT NOT NULL PRIMARY KEY) STRICT'];
+    Object.assign(contract.properties, {
+      board: { type: 'array', items: { type: 'object', properties: { id: { type: 'string' } } } },
+    });
+    const steps = [
+      'ALTER TABLE annotation ADD COLUMN colour TEXT',
+      'CREATE TABLE board(id TEXT NOT NULL PRIMARY KEY) STRICT',
+    ];
     server.append([], { kind: 'schema', contract, contract_hash: 'hash-2', steps });
     await waitForIdle();
     store.set('board/b1', {});
@@ -73,7 +96,11 @@ describe.each(ENGINES)('subscriptions on $name', (engine) => {
     const { server, store, watch } = await setUp();
     const list = watch('annotation');
     const before = store.get('annotation') as Tree[];
-    server.commit([['u', 'annotation', ['a3'], { order: 'Zz' }], ['i', 'annotation', ['a4'], { name: 'N4', order: 'a9' }], ['d', 'annotation', ['a2']]]);
+    server.commit([
+      ['u', 'annotation', ['a3'], { order: 'Zz' }],
+      ['i', 'annotation', ['a4'], { name: 'N4', order: 'a9' }],
+      ['d', 'annotation', ['a2']],
+    ]);
     await waitForIdle();
     expect(list).toHaveLength(1);
     const [now, paths] = list[0]!;
@@ -134,16 +161,36 @@ describe.each(ENGINES)('subscriptions on $name', (engine) => {
     const { server, store } = await setUp();
     const rows: unknown[] = [];
     const counts: unknown[] = [];
-    store.subscribe({ sql: 'SELECT id, name FROM annotation WHERE name <> ? ORDER BY "order"', params: ['N3'] }, (found) => rows.push(found));
+    store.subscribe(
+      { sql: 'SELECT id, name FROM annotation WHERE name <> ? ORDER BY "order"', params: ['N3'] },
+      (found) => rows.push(found),
+    );
     store.subscribe({ sql: 'SELECT count(*) AS n FROM "annotation.points"' }, (found) => counts.push(found));
-    expect([rows, counts]).toEqual([[[{ id: 'a1', name: 'N1' }, { id: 'a2', name: 'N2' }]], [[{ n: 2 }]]]);
+    expect([rows, counts]).toEqual([
+      [
+        [
+          { id: 'a1', name: 'N1' },
+          { id: 'a2', name: 'N2' },
+        ],
+      ],
+      [[{ n: 2 }]],
+    ]);
     store.set('annotation/a1/x', 7);
     store.set('annotation/a1/points/p1/x', 7);
     store.set('annotation/a3/text/content', 'quiet');
     expect([rows.length, counts.length]).toEqual([1, 1]);
-    server.commit([['u', 'annotation', ['a2'], { name: 'Two' }], ['d', 'annotation.points', ['a1', 'p1']]]);
+    server.commit([
+      ['u', 'annotation', ['a2'], { name: 'Two' }],
+      ['d', 'annotation.points', ['a1', 'p1']],
+    ]);
     await waitForIdle();
-    expect([rows.at(-1), counts.at(-1)]).toEqual([[{ id: 'a1', name: 'N1' }, { id: 'a2', name: 'Two' }], [{ n: 1 }]]);
+    expect([rows.at(-1), counts.at(-1)]).toEqual([
+      [
+        { id: 'a1', name: 'N1' },
+        { id: 'a2', name: 'Two' },
+      ],
+      [{ n: 1 }],
+    ]);
     store.set('annotation/a3/name', 'Three');
     expect(rows).toHaveLength(3);
   });
@@ -151,7 +198,12 @@ describe.each(ENGINES)('subscriptions on $name', (engine) => {
   it('find the tables that a query reads through joins, views and indexes (S28)', async () => {
     const { store } = await setUp();
     const sums: unknown[] = [];
-    store.subscribe({ sql: 'SELECT a.name, total(p.x) AS s FROM annotation a JOIN "annotation.points" p ON p."_parent.id" = a.id GROUP BY a.id' }, (found) => sums.push(found));
+    store.subscribe(
+      {
+        sql: 'SELECT a.name, total(p.x) AS s FROM annotation a JOIN "annotation.points" p ON p."_parent.id" = a.id GROUP BY a.id',
+      },
+      (found) => sums.push(found),
+    );
     store.set('annotation/a1/points/p1/y', 3);
     expect(sums).toHaveLength(1);
     store.set('annotation/a1/points/p1/x', 3);

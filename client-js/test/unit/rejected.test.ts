@@ -28,10 +28,14 @@ describe('an edit that the server rejects', () => {
     reject(server);
     const counts: number[] = [];
     store.rejected.subscribe(() => counts.push(store.rejected.list.length));
-    await store.transact((t) => (t.set(NOTE, 'an hour of work'), void t.insert('annotation', { id: 'b1', name: 'Made' })), { tag: 'typing' }).confirmed;
+    await store.transact(
+      (t) => (t.set(NOTE, 'an hour of work'), void t.insert('annotation', { id: 'b1', name: 'Made' })),
+      { tag: 'typing' },
+    ).confirmed;
     const [edit] = store.rejected.list;
     expect(edit).toMatchObject({
-      tag: 'typing', reason: { code: 'contract_changed' },
+      tag: 'typing',
+      reason: { code: 'contract_changed' },
       changes: [
         { change: 'updated', path: 'annotation/a1', values: { note: 'an hour of work' } },
         { change: 'inserted', path: 'annotation/b1', values: { name: 'Made' } },
@@ -62,7 +66,11 @@ describe('an edit that the server rejects', () => {
     const server = createServer();
     const store = await connectStore(server);
     const changes = [['i', 'annotation', ['b1'], { name: 'New', removed: 'typed', x: 'far' }]] as WireChange[];
-    internalsOf(store).drafts.host.rejected.add({ changes }, { code: 'contract_changed', message: '', errors: [] }, 'old');
+    internalsOf(store).drafts.host.rejected.add(
+      { changes },
+      { code: 'contract_changed', message: '', errors: [] },
+      'old',
+    );
     const draft = store.rejected.edit('old');
     expect(draft.lost.map(({ value }) => value)).toEqual(['typed', 'far']);
     await draft.save()!.confirmed;
@@ -111,8 +119,14 @@ describe('text for a deleted row', () => {
     server.reachable = true;
     await server.clock.advance(2000);
     await waitForIdle();
-    const texts = store.rejected.list.map(({ reason, changes }) => [reason.code, changes.map(({ values }) => values.note)]);
-    expect(texts).toEqual([['not_found', ['alone']], ['not_found', ['with another']]]);
+    const texts = store.rejected.list.map(({ reason, changes }) => [
+      reason.code,
+      changes.map(({ values }) => values.note),
+    ]);
+    expect(texts).toEqual([
+      ['not_found', ['alone']],
+      ['not_found', ['with another']],
+    ]);
     expect(store.get('annotation/a2/note')).toBe('fine');
   });
 
@@ -123,10 +137,17 @@ describe('text for a deleted row', () => {
     draft.set(NOTE, 'half an hour of work');
     server.commit([['d', 'annotation', ['a1']]]);
     await waitForIdle();
-    expect(() => draft.save({ missing: 'reject' })).toThrow(expect.objectContaining({ code: 'not_found', errors: [expect.objectContaining({ path: NOTE })] }));
+    expect(() => draft.save({ missing: 'reject' })).toThrow(
+      expect.objectContaining({ code: 'not_found', errors: [expect.objectContaining({ path: NOTE })] }),
+    );
     expect([draft.open, store.rejected.list]).toEqual([true, []]);
     expect(draft.save()).toBeUndefined();
-    expect(store.rejected.list).toMatchObject([{ reason: { code: 'not_found' }, changes: [{ change: 'updated', path: 'annotation/a1', values: { note: 'half an hour of work' } }] }]);
+    expect(store.rejected.list).toMatchObject([
+      {
+        reason: { code: 'not_found' },
+        changes: [{ change: 'updated', path: 'annotation/a1', values: { note: 'half an hour of work' } }],
+      },
+    ]);
     server.commit([['i', 'annotation', ['a1'], { name: 'Back', order: 'a0' }]]);
     await waitForIdle();
     await store.rejected.retry(store.rejected.list[0]!.id).confirmed;
@@ -139,7 +160,12 @@ describe('a browser that blocks storage', () => {
 
   it('opens a store, which reports that edits are kept in memory (S246)', async () => {
     const before = new Map(NAMES.map((name) => [name, Object.getOwnPropertyDescriptor(globalThis, name)]));
-    const rejected = { configurable: true, get: () => { throw new DOMException('The operation is insecure.', 'SecurityError'); } };
+    const rejected = {
+      configurable: true,
+      get: () => {
+        throw new DOMException('The operation is insecure.', 'SecurityError');
+      },
+    };
     for (const name of NAMES) Object.defineProperty(globalThis, name, rejected);
     try {
       const server = createServer();
@@ -149,7 +175,9 @@ describe('a browser that blocks storage', () => {
       expect(await store.set(NOTE, 'typed').confirmed).toMatchObject({ kind: 'committed' });
       store.close();
     } finally {
-      for (const [name, descriptor] of before) if (descriptor) Object.defineProperty(globalThis, name, descriptor); else delete (globalThis as Record<string, unknown>)[name];
+      for (const [name, descriptor] of before)
+        if (descriptor) Object.defineProperty(globalThis, name, descriptor);
+        else delete (globalThis as Record<string, unknown>)[name];
     }
   });
 });

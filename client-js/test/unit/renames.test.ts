@@ -11,17 +11,31 @@ const X = 'annotation/a1/x';
 
 /** `annotation` is now `marker`, and in it `x` is `left`, `text` is `words`, `points` are `corners` and `count` is a text. */
 function renamedScene(): object {
-  const { annotation, ...properties } = structuredClone(SCENE.properties) as unknown as Record<string, { items: { properties: Record<string, object> } }>;
+  const { annotation, ...properties } = structuredClone(SCENE.properties) as unknown as Record<
+    string,
+    { items: { properties: Record<string, object> } }
+  >;
   const { x, text, points, count: _, ...others } = annotation!.items.properties;
-  const was = (schema: object, renamedFrom: string): object => ({ ...schema, 'x-sql': { ...(schema as Record<string, object>)['x-sql'], renamedFrom } });
-  annotation!.items.properties = { ...others, count: { type: 'string' }, left: was(x!, 'x'), words: was(text!, 'text'), corners: was(points!, 'points') };
+  const was = (schema: object, renamedFrom: string): object => ({
+    ...schema,
+    'x-sql': { ...(schema as Record<string, object>)['x-sql'], renamedFrom },
+  });
+  annotation!.items.properties = {
+    ...others,
+    count: { type: 'string' },
+    left: was(x!, 'x'),
+    words: was(text!, 'text'),
+    corners: was(points!, 'points'),
+  };
   return { ...SCENE, properties: { ...properties, marker: was(annotation!, 'annotation') } };
 }
 
 const STEPS = [
   'ALTER TABLE annotation RENAME TO marker',
   'ALTER TABLE marker RENAME COLUMN x TO "left"',
-  ...['content', 'font.size', 'font.family'].map((name) => `ALTER TABLE marker RENAME COLUMN "text.${name}" TO "words.${name}"`),
+  ...['content', 'font.size', 'font.family'].map(
+    (name) => `ALTER TABLE marker RENAME COLUMN "text.${name}" TO "words.${name}"`,
+  ),
   'ALTER TABLE marker DROP COLUMN count',
   'ALTER TABLE marker ADD COLUMN count TEXT',
   'ALTER TABLE "annotation.points" RENAME TO "marker.corners"',
@@ -72,13 +86,24 @@ describe.each(ENGINES)('renamed tables and properties on $name', (engine) => {
     server.paused = false;
     server.flush();
     await waitForIdle();
-    expect(store.get('marker/a1')).toMatchObject({ name: 'Mine', left: 5, count: '3', words: { font: { size: 20 } }, corners: [{ id: 'p1' }, { id: 'p2' }] });
+    expect(store.get('marker/a1')).toMatchObject({
+      name: 'Mine',
+      left: 5,
+      count: '3',
+      words: { font: { size: 20 } },
+      corners: [{ id: 'p1' }, { id: 'p2' }],
+    });
     expect(draft.lost).toEqual([]);
     draft.set('marker/a1/words/font/size', 30);
     await draft.save()!.confirmed;
     expect(server.read('SELECT "left", count, "words.font.size" FROM marker')).toEqual([[5, '3', 30]]);
     while (undo.canUndo) expect(undo.undo().skipped).toEqual([]);
-    expect(store.get('marker/a1')).toMatchObject({ name: 'One', left: 0, words: { font: { size: 12 } }, corners: [{ id: 'p1' }] });
+    expect(store.get('marker/a1')).toMatchObject({
+      name: 'One',
+      left: 0,
+      words: { font: { size: 12 } },
+      corners: [{ id: 'p1' }],
+    });
   });
 
   it('are found by both names after the contract has returned to the former ones (C303)', async () => {
@@ -88,10 +113,24 @@ describe.each(ENGINES)('renamed tables and properties on $name', (engine) => {
     const draft = store.draft('marker/a1/words');
     draft.set('marker/a1/words/content', 'typed');
     store.set('marker/a1/left', 3);
-    const back = STEPS.toReversed().map((step) => step.replace(/TABLE (\S+) RENAME TO (\S+)/, 'TABLE $2 RENAME TO $1').replace(/COLUMN (\S+) TO (\S+)/, 'COLUMN $2 TO $1'));
-    server.append([], { kind: 'schema', contract: SCENE as never, contract_hash: 'hash-1', steps: back.filter((step) => !/DROP|ADD/.test(step)) });
+    const back = STEPS.toReversed().map((step) =>
+      step
+        .replace(/TABLE (\S+) RENAME TO (\S+)/, 'TABLE $2 RENAME TO $1')
+        .replace(/COLUMN (\S+) TO (\S+)/, 'COLUMN $2 TO $1'),
+    );
+    server.append([], {
+      kind: 'schema',
+      contract: SCENE as never,
+      contract_hash: 'hash-1',
+      steps: back.filter((step) => !/DROP|ADD/.test(step)),
+    });
     await waitForIdle();
-    expect([store.get('annotation/a1/text/content'), store.get('marker/a1/left'), store.get(X), draft.lost]).toEqual(['typed', 3, 3, []]);
+    expect([store.get('annotation/a1/text/content'), store.get('marker/a1/left'), store.get(X), draft.lost]).toEqual([
+      'typed',
+      3,
+      3,
+      [],
+    ]);
     await draft.save()!.confirmed;
     expect(server.read('SELECT x, "text.content" FROM annotation')).toEqual([[3, 'typed']]);
   });

@@ -35,7 +35,10 @@ describe('the nodes of a cluster', () => {
     const server = new FakeServer(engine, SCENE);
     server.commit([['i', 'annotation', ['a1'], { name: 'One' }]]);
     const [dead, contacted] = [new Set(['a']), [] as string[]];
-    const store = await openStoreOn({ url: NODES, project: PROJECT, engine: engine.name }, cluster(server, dead, contacted));
+    const store = await openStoreOn(
+      { url: NODES, project: PROJECT, engine: engine.name },
+      cluster(server, dead, contacted),
+    );
     await waitForIdle();
     expect([store.status.connection, contacted]).toEqual(['online', ['a', 'b', 'b']]);
     dead.add('b');
@@ -51,7 +54,11 @@ describe('the nodes of a cluster', () => {
     const dead = new Set(['a']);
     const fetch = async (url: string): Promise<Response> => {
       if (dead.has(new URL(url).host)) throw new TypeError('fetch failed');
-      return Response.json(url.endsWith('/projects?name=plan') ? { projects: [{ id: 'p', name: 'plan' }] } : { version: 1, rows: [], more: false });
+      return Response.json(
+        url.endsWith('/projects?name=plan')
+          ? { projects: [{ id: 'p', name: 'plan' }] }
+          : { version: 1, rows: [], more: false },
+      );
     };
     const search = createSearch({ url: 'http://a', project: 'name:plan' }, { fetch });
     await expect(search('oak')).rejects.toMatchObject({ code: 'unreachable' });
@@ -62,7 +69,8 @@ describe('the nodes of a cluster', () => {
   it('are all listed in the error if none responds (K69)', async () => {
     const server = new FakeServer(engine, SCENE);
     const contacted: string[] = [];
-    const open = (url: string[]): Promise<unknown> => openStoreOn({ url, project: PROJECT }, cluster(server, new Set(['a', 'b', 'c']), contacted));
+    const open = (url: string[]): Promise<unknown> =>
+      openStoreOn({ url, project: PROJECT }, cluster(server, new Set(['a', 'b', 'c']), contacted));
     await expect(open(NODES)).rejects.toMatchObject({ code: 'unreachable' });
     expect(contacted).toEqual(['a', 'b', 'c']);
     await expect(open([])).rejects.toMatchObject({ code: 'invalid' });

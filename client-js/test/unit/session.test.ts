@@ -28,9 +28,15 @@ describe('presence', () => {
     const { server, store } = await setUp();
     const seen = vi.fn();
     store.presence.subscribe(seen);
-    server.broadcast({ type: 'presence', peers: { [ANNA]: { at: [1, 2] }, [store.status.client]: { at: [0, 0] } }, users: { [ANNA]: { user: 'anna', role: 'editor' } } });
+    server.broadcast({
+      type: 'presence',
+      peers: { [ANNA]: { at: [1, 2] }, [store.status.client]: { at: [0, 0] } },
+      users: { [ANNA]: { user: 'anna', role: 'editor' } },
+    });
     await waitForIdle();
-    expect([...store.presence.peers]).toEqual([[ANNA, { user: 'anna', role: 'editor', canEdit: true, state: { at: [1, 2] } }]]);
+    expect([...store.presence.peers]).toEqual([
+      [ANNA, { user: 'anna', role: 'editor', canEdit: true, state: { at: [1, 2] } }],
+    ]);
     server.broadcast({ type: 'presence', peers: { [ANNA]: null } });
     await waitForIdle();
     expect(store.presence.peers.size).toBe(0);
@@ -39,7 +45,8 @@ describe('presence', () => {
 
   it('is sent at a limited rate, the newest state last, and again after a reconnect (S37)', async () => {
     const { server, store } = await setUp();
-    const sent = (): unknown[] => server.received.filter((message) => message.type === 'presence').map((message) => message.state);
+    const sent = (): unknown[] =>
+      server.received.filter((message) => message.type === 'presence').map((message) => message.state);
     for (let i = 0; i < 20; i++) store.presence.set({ i });
     await server.clock.advance(100);
     expect(sent()).toEqual([{ i: 0 }, { i: 19 }]);
@@ -76,7 +83,13 @@ describe('signals', () => {
     const received = vi.fn();
     const unsubscribe = store.onSignal('ping', received);
     store.onSignal('other', received);
-    server.broadcast({ type: 'signal', from: ANNA, by: { user: 'anna', role: 'reader' }, topic: 'ping', data: { at: 3 } });
+    server.broadcast({
+      type: 'signal',
+      from: ANNA,
+      by: { user: 'anna', role: 'reader' },
+      topic: 'ping',
+      data: { at: 3 },
+    });
     await waitForIdle();
     unsubscribe();
     server.broadcast({ type: 'signal', from: ANNA, topic: 'ping', data: null });
@@ -110,10 +123,19 @@ describe('the store', () => {
     const key = ['a1'];
     store.transact((t) => t.insert('annotation', { id: 'a1', name: 'One' }), {
       missing: 'skip',
-      expect: [{ kind: 'absent', table: 'annotation', key }, { kind: 'since', table: 'annotation', key, version: 1 }, { kind: '=', table: 'annotation', key, cells: { x: 2 } }],
+      expect: [
+        { kind: 'absent', table: 'annotation', key },
+        { kind: 'since', table: 'annotation', key, version: 1 },
+        { kind: '=', table: 'annotation', key, cells: { x: 2 } },
+      ],
     });
     expect(server.pushes[0]).toMatchObject({
-      missing: 'skip', expect: [['absent', 'annotation', ['a1']], ['since', 'annotation', ['a1'], 1], ['=', 'annotation', ['a1'], { x: 2 }]],
+      missing: 'skip',
+      expect: [
+        ['absent', 'annotation', ['a1']],
+        ['since', 'annotation', ['a1'], 1],
+        ['=', 'annotation', ['a1'], { x: 2 }],
+      ],
     });
   });
 
@@ -147,7 +169,9 @@ describe('the store', () => {
     store.subscribe('scene', (value, info) => titles.push([value, info.paths]));
     const hashes = vi.fn();
     store.on('contract', hashes);
-    const wider = structuredClone(SCENE) as unknown as { properties: { scene: { properties: Record<string, unknown> } } };
+    const wider = structuredClone(SCENE) as unknown as {
+      properties: { scene: { properties: Record<string, unknown> } };
+    };
     wider.properties.scene.properties.colour = { type: 'string', default: 'red' };
     const steps = ['ALTER TABLE scene ADD COLUMN colour TEXT'];
     server.append([], { kind: 'schema', contract: wider as never, contract_hash: 'hash-2', steps });
@@ -156,7 +180,10 @@ describe('the store', () => {
     expect(store.contract.hash).toBe('hash-2');
     expect(titles).toEqual([[{ title: 'A scene', colour: 'red', grid: { step: 15 } }, ['scene/colour']]]);
     await store.set('scene/colour', 'blue').confirmed;
-    expect(server.pushes.at(-1)).toMatchObject({ contract: 'hash-2', changes: [['u', 'scene', [1], { colour: 'blue' }]] });
+    expect(server.pushes.at(-1)).toMatchObject({
+      contract: 'hash-2',
+      changes: [['u', 'scene', [1], { colour: 'blue' }]],
+    });
     expect(titles).toHaveLength(2);
   });
 
@@ -168,13 +195,20 @@ describe('the store', () => {
     const queried: string[][] = [];
     store.subscribe('scene', (value, { paths }) => seen.push([value, paths]));
     store.subscribe({ sql: 'SELECT * FROM scene' }, ([row]) => queried.push(Object.keys(row!)));
-    await upgrade(server, ['ALTER TABLE scene DROP COLUMN title', 'ALTER TABLE scene ADD COLUMN "fog.density" REAL'], ({ scene }) => {
-      delete scene.properties.title;
-      scene.properties.fog = { type: 'object', properties: { density: { type: 'number', default: 1 } } };
-    });
+    await upgrade(
+      server,
+      ['ALTER TABLE scene DROP COLUMN title', 'ALTER TABLE scene ADD COLUMN "fog.density" REAL'],
+      ({ scene }) => {
+        delete scene.properties.title;
+        scene.properties.fog = { type: 'object', properties: { density: { type: 'number', default: 1 } } };
+      },
+    );
     const now = { grid: { step: 15 }, fog: { density: 1 } };
     expect(seen).toEqual([[now, expect.arrayContaining(['scene/title', 'scene/fog'])]]);
-    expect(queried).toEqual([['_id', 'title', 'grid.step'], ['_id', 'grid.step', 'fog.density']]);
+    expect(queried).toEqual([
+      ['_id', 'title', 'grid.step'],
+      ['_id', 'grid.step', 'fog.density'],
+    ]);
     store.set('scene', { ...(store.get('scene') as object), grid: { step: 5 } });
     expect(store.get('scene/grid/step')).toBe(5);
   });
@@ -182,7 +216,8 @@ describe('the store', () => {
   it('shows a list that replaced a single value (S39)', async () => {
     const { server, store } = await setUp();
     store.subscribe('scene', () => undefined);
-    const table = 'CREATE TABLE "scene.title"("_parent._id" INTEGER, _id TEXT, _order TEXT, text TEXT, PRIMARY KEY("_parent._id", _id)) STRICT';
+    const table =
+      'CREATE TABLE "scene.title"("_parent._id" INTEGER, _id TEXT, _order TEXT, text TEXT, PRIMARY KEY("_parent._id", _id)) STRICT';
     await upgrade(server, ['ALTER TABLE scene DROP COLUMN title', table], ({ scene }) => {
       scene.properties.title = { type: 'array', items: { type: 'object', properties: { text: { type: 'string' } } } };
     });
@@ -193,7 +228,12 @@ describe('the store', () => {
     const { server, store } = await setUp();
     expect(store.canWrite('todo/1/title')).toBe(true);
     await upgrade(server, ['DROP TABLE todo'], (properties) => delete properties.todo);
-    expect(['todo', 'todo/1', 'todo/1/title', 'scene'].map((path) => store.canWrite(path))).toEqual([false, false, false, true]);
+    expect(['todo', 'todo/1', 'todo/1/title', 'scene'].map((path) => store.canWrite(path))).toEqual([
+      false,
+      false,
+      false,
+      true,
+    ]);
   });
 
   it('shows a field as read-only if its property was dropped (S39, S74)', async () => {
@@ -202,9 +242,16 @@ describe('the store', () => {
     const states: [boolean, boolean][] = [];
     const reported = vi.spyOn(console, 'error').mockReturnValue();
     field.follow(() => void states.push([field.get().node === undefined, field.get().readOnly]));
-    const narrower = structuredClone(SCENE) as unknown as { properties: { scene: { properties: Record<string, unknown> } } };
+    const narrower = structuredClone(SCENE) as unknown as {
+      properties: { scene: { properties: Record<string, unknown> } };
+    };
     delete narrower.properties.scene.properties.title;
-    server.append([], { kind: 'schema', contract: narrower as never, contract_hash: 'hash-2', steps: ['ALTER TABLE scene DROP COLUMN title'] });
+    server.append([], {
+      kind: 'schema',
+      contract: narrower as never,
+      contract_hash: 'hash-2',
+      steps: ['ALTER TABLE scene DROP COLUMN title'],
+    });
     await waitForIdle();
     expect([states.at(-1), reported.mock.calls]).toEqual([[true, true], []]);
     reported.mockRestore();

@@ -16,16 +16,21 @@ async function advance(env: DeviceScenario, ms: number): Promise<void> {
   await env.settle();
 }
 
-const presenceOf = ({ server }: DeviceScenario): unknown => server.received.findLast(({ type }) => type === 'presence')?.['state'];
+const presenceOf = ({ server }: DeviceScenario): unknown =>
+  server.received.findLast(({ type }) => type === 'presence')?.['state'];
 
 describe('the windows of a user', () => {
   it('send and receive through one connection (S410)', async () => {
     const [env, ...windows] = await threeWindows();
-    for (const [x, { store }] of windows.entries()) expect(await store.set(X, x + 1).confirmed).toMatchObject({ kind: 'committed' });
+    for (const [x, { store }] of windows.entries())
+      expect(await store.set(X, x + 1).confirmed).toMatchObject({ kind: 'committed' });
     env.server.commit([['u', 'annotation', ['a1'], { count: 7 }]]);
     await advance(env, 60_000);
-    for (const { store } of windows) expect([store.get('annotation/a1'), store.status.connection]).toMatchObject([{ x: 3, count: 7 }, 'online']);
-    expect([env.server.connected.length, env.server.received.filter(({ type }) => type === 'hello').length]).toEqual([1, 3]);
+    for (const { store } of windows)
+      expect([store.get('annotation/a1'), store.status.connection]).toMatchObject([{ x: 3, count: 7 }, 'online']);
+    expect([env.server.connected.length, env.server.received.filter(({ type }) => type === 'hello').length]).toEqual([
+      1, 3,
+    ]);
   });
 
   it('end up with one connection if they open at the same time (S410)', async () => {
@@ -35,13 +40,18 @@ describe('the windows of a user', () => {
     expect(env.server.connected).toHaveLength(1);
   });
 
-  it.each([['crash', 0], ['kill', 0], ['freeze', 2500]] as const)('continue under the same id after a %s of the leader (S411)', async (fault, ms) => {
+  it.each([
+    ['crash', 0],
+    ['kill', 0],
+    ['freeze', 2500],
+  ] as const)('continue under the same id after a %s of the leader (S411)', async (fault, ms) => {
     const [env, leader, two, three] = await threeWindows();
     const { connected } = env.server;
     void leader[fault]();
     two.store.set(X, 5);
     await advance(env, ms);
-    for (const { store } of [two, three]) expect(store.status).toMatchObject({ pending: 0, version: 3, connection: 'online' });
+    for (const { store } of [two, three])
+      expect(store.status).toMatchObject({ pending: 0, version: 3, connection: 'online' });
     await advance(env, 1000);
     expect(env.server.connected).toEqual(connected);
   });
@@ -54,7 +64,9 @@ describe('the windows of a user', () => {
     leader.resume();
     leader.store.set(X, 6);
     await advance(env, 3000);
-    expect([two.store.get(X), leader.store.status.pending, env.server.version, env.server.connected.length]).toEqual([6, 0, 4, 1]);
+    expect([two.store.get(X), leader.store.status.pending, env.server.version, env.server.connected.length]).toEqual([
+      6, 0, 4, 1,
+    ]);
   });
 
   it('do not share their rights with a window with another token (S412)', async () => {
@@ -70,7 +82,10 @@ describe('the windows of a user', () => {
     env.server.welcomeOverrides = { role: 'reader' };
     env.server.broadcast({ type: 'rights', role: 'reader' });
     await advance(env, 1000);
-    expect([windows.map(({ store }) => store.status.role), env.server.connected.length]).toEqual([['reader', 'reader', 'reader'], 1]);
+    expect([windows.map(({ store }) => store.status.role), env.server.connected.length]).toEqual([
+      ['reader', 'reader', 'reader'],
+      1,
+    ]);
   });
 
   it('continue if only the token of the leader has expired (S412)', async () => {
@@ -84,7 +99,11 @@ describe('the windows of a user', () => {
 
   it('have one presence, to which each open window contributes (S413)', async () => {
     const [env, leader, two, three] = await threeWindows();
-    for (const [{ store }, state] of [[leader, { cursor: 1, tool: 'pen' }], [two, { field: X, tool: 'hand' }], [three, { name: 'Ben' }]] as const) {
+    for (const [{ store }, state] of [
+      [leader, { cursor: 1, tool: 'pen' }],
+      [two, { field: X, tool: 'hand' }],
+      [three, { name: 'Ben' }],
+    ] as const) {
       store.presence.set(state);
       await advance(env, 100);
     }
@@ -118,13 +137,22 @@ describe('the windows of a user', () => {
     all.forEach(({ store }, at) => store.onSignal('wave', (data) => received[at]!.push(data)));
     all.forEach(({ store }, at) => store.signal('wave', at));
     await env.settle();
-    expect(received.map((data) => data.sort())).toEqual([[1, 2, 3], [0, 2, 3], [0, 1, 3], [0, 1, 2]]);
+    expect(received.map((data) => data.sort())).toEqual([
+      [1, 2, 3],
+      [0, 2, 3],
+      [0, 1, 3],
+      [0, 1, 2],
+    ]);
   });
 
   it('share a value with later windows, but not with another user (S415)', async () => {
     const { store } = await new DeviceScenario().open();
     const first = createSharedValue(store, 'selection', 'none');
-    const ofEve = createSharedValue({ project: store.project, status: { ...store.status, user: 'eve' } }, 'selection', 'none');
+    const ofEve = createSharedValue(
+      { project: store.project, status: { ...store.status, user: 'eve' } },
+      'selection',
+      'none',
+    );
     first.set('a1');
     const later = createSharedValue(store, 'selection', 'none');
     expect(await new Promise((resolve) => later.subscribe(resolve))).toBe('a1');

@@ -79,7 +79,13 @@ describe.each(ENGINES)('a shared draft on $name', (engine) => {
     draft.set(X, 7);
     await server.clock.advance(100);
     await waitForIdle();
-    for (const data of [null, 3, { draft: 1, changes: [['u']] }, { draft: 2, changes: [['u', 'nowhere', ['x'], { y: 1 }, {}]] }, { draft: 3, changes: 'all' }])
+    for (const data of [
+      null,
+      3,
+      { draft: 1, changes: [['u']] },
+      { draft: 2, changes: [['u', 'nowhere', ['x'], { y: 1 }, {}]] },
+      { draft: 3, changes: 'all' },
+    ])
       anna.signal('sharelite draft', data);
     await waitForIdle();
     expect(ben.get(X)).toBe(7);
@@ -94,7 +100,13 @@ describe.each(ENGINES)('a shared draft on $name', (engine) => {
     const { server, ben } = await openTwo();
     const shown = showDrafts(ben);
     const receiveDraft = async (by: object | undefined, ...changes: unknown[]): Promise<unknown[]> => {
-      server.broadcast({ type: 'signal', from: 'c'.repeat(32), by, topic: 'sharelite draft', data: { draft: 1, changes } });
+      server.broadcast({
+        type: 'signal',
+        from: 'c'.repeat(32),
+        by,
+        topic: 'sharelite draft',
+        data: { draft: 1, changes },
+      });
       await waitForIdle();
       return [ben.get(X), ben.get('annotation/a9/name'), shown.paths.size];
     };

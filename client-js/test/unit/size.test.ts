@@ -16,7 +16,11 @@ async function chunksOf(entry: string, external: (string | RegExp)[]): Promise<R
       target: 'es2022',
       lib: { entry: fileURLToPath(new URL(entry, import.meta.url)), formats: ['es'], fileName: 'client' },
       // Like the build of a page. That of a library keeps annotations, and moves shared modules to chunks of their own.
-      rolldownOptions: { external, preserveEntrySignatures: 'allow-extension', output: { minify: true, comments: false } },
+      rolldownOptions: {
+        external,
+        preserveEntrySignatures: 'allow-extension',
+        output: { minify: true, comments: false },
+      },
     },
   })) as Rolldown.RolldownOutput[];
   return output.flatMap((part) => part.output).filter((part) => part.type === 'chunk');
@@ -37,7 +41,9 @@ it(`the compressed store has at most ${LIMIT / 1024} KiB with \`device\`, withou
 });
 
 it.each(['react', 'vue', 'svelte'])(`the binding for %s has at most ${BINDING / 1024} KiB (S15)`, async (framework) => {
-  const size = gzippedSize(await chunksOf(`../../src/${framework}/index.ts`, [framework, /undo\/undo/, /\.\/edit-status/]));
+  const size = gzippedSize(
+    await chunksOf(`../../src/${framework}/index.ts`, [framework, /undo\/undo/, /\.\/edit-status/]),
+  );
   console.info(`binding to ${framework}: ${size} bytes gzipped`);
   expect(size).toBeGreaterThan(500);
   expect(size).toBeLessThanOrEqual(BINDING);

@@ -16,7 +16,17 @@ import { FAULTS, FileHost, hashOf } from '../fake/host.js';
 
 const RUNS = process.env.SHARELITE_LONG ? 5000 : 150;
 const KIB = 1024;
-const CODES = ['unreachable', 'unavailable', 'truncated', 'unreadable', 'replaced', 'retired', 'gone', 'forbidden', 'no_ranges'];
+const CODES = [
+  'unreachable',
+  'unavailable',
+  'truncated',
+  'unreadable',
+  'replaced',
+  'retired',
+  'gone',
+  'forbidden',
+  'no_ranges',
+];
 
 /** Random numbers from a seed. */
 function bytes(length: number, seed = 1): Uint8Array {
@@ -37,7 +47,13 @@ function expectSame(actual: Uint8Array, expected: Uint8Array): void {
 }
 
 function reader(host: FileHost, options: Partial<ReaderOptions> = {}): SnapshotReader {
-  return new SnapshotReader(host.snapshot, host.transport, { cacheBytes: 1 << 20, maxDownloadBytes: 1 << 20, etagIsHash: true, sameOrigin: true, ...options });
+  return new SnapshotReader(host.snapshot, host.transport, {
+    cacheBytes: 1 << 20,
+    maxDownloadBytes: 1 << 20,
+    etagIsHash: true,
+    sameOrigin: true,
+    ...options,
+  });
 }
 
 function read(from: SnapshotReader, offset: number, length: number): Uint8Array {
@@ -69,31 +85,61 @@ const errorCode = (fn: () => unknown): string | undefined => {
   }
 };
 
-const snapshots = fc.record({ pageSize: fc.constantFrom(512, 4096, 16_384), pages: fc.integer({ min: 1, max: 40 }), seed: fc.integer({ min: 1, max: 1e6 }) });
+const snapshots = fc.record({
+  pageSize: fc.constantFrom(512, 4096, 16_384),
+  pages: fc.integer({ min: 1, max: 40 }),
+  seed: fc.integer({ min: 1, max: 1e6 }),
+});
 const faults = fc.array(fc.option(fc.constantFrom(...FAULTS), { nil: undefined, freq: 2 }), { maxLength: 40 });
-const reads = fc.array(fc.tuple(fc.double({ min: 0, max: 1, noNaN: true }), fc.integer({ min: 1, max: 20_000 })), { minLength: 1, maxLength: 40 });
+const reads = fc.array(fc.tuple(fc.double({ min: 0, max: 1, noNaN: true }), fc.integer({ min: 1, max: 20_000 })), {
+  minLength: 1,
+  maxLength: 40,
+});
 
 describe('a snapshot that is read in parts', () => {
   it('returns correct bytes or an error, regardless of server errors (V1)', () => {
-    fc.assert(fc.property(snapshots, faults, reads, fc.constantFrom(0, 8192, 1 << 20), fc.boolean(), ({ pageSize, pages, seed }, injected, ranges, cacheBytes, sameOrigin) => {
-      const host = new FileHost(bytes(pageSize * pages, seed), pageSize);
-      const snapshot = reader(host, { cacheBytes, sameOrigin });
-      host.faults = [...injected];
-      for (const [offset, actual] of tryReads(snapshot, ranges)) expectSame(actual, host.file.slice(offset, offset + actual.length));
-      host.faults = [];
-      expectSame(read(snapshot, 0, host.file.length), host.file);
-    }), { numRuns: RUNS });
+    fc.assert(
+      fc.property(
+        snapshots,
+        faults,
+        reads,
+        fc.constantFrom(0, 8192, 1 << 20),
+        fc.boolean(),
+        ({ pageSize, pages, seed }, injected, ranges, cacheBytes, sameOrigin) => {
+          const host = new FileHost(bytes(pageSize * pages, seed), pageSize);
+          const snapshot = reader(host, { cacheBytes, sameOrigin });
+          host.faults = [...injected];
+          for (const [offset, actual] of tryReads(snapshot, ranges))
+            expectSame(actual, host.file.slice(offset, offset + actual.length));
+          host.faults = [];
+          expectSame(read(snapshot, 0, host.file.length), host.file);
+        },
+      ),
+      { numRuns: RUNS },
+    );
   });
 
   it('never mixes two files, even if the host has its own ETags (V1)', () => {
-    fc.assert(fc.property(snapshots, faults, reads, fc.constantFrom(0, 8192, 1 << 20), ({ pageSize, pages, seed }, injected, ranges, cacheBytes) => {
-      const host = new FileHost(bytes(pageSize * pages, seed), pageSize);
-      const snapshot = reader(host, { etagIsHash: false, cacheBytes });
-      host.faults = [...injected];
-      const from = (body: Uint8Array) => ([offset, actual]: [number, Uint8Array]): boolean => Buffer.compare(actual, body.slice(offset, offset + actual.length)) === 0;
-      const answers = tryReads(snapshot, ranges);
-      expect(answers.every(from(host.file)) || answers.every(from(host.older))).toBe(true);
-    }), { numRuns: RUNS });
+    fc.assert(
+      fc.property(
+        snapshots,
+        faults,
+        reads,
+        fc.constantFrom(0, 8192, 1 << 20),
+        ({ pageSize, pages, seed }, injected, ranges, cacheBytes) => {
+          const host = new FileHost(bytes(pageSize * pages, seed), pageSize);
+          const snapshot = reader(host, { etagIsHash: false, cacheBytes });
+          host.faults = [...injected];
+          const from =
+            (body: Uint8Array) =>
+            ([offset, actual]: [number, Uint8Array]): boolean =>
+              Buffer.compare(actual, body.slice(offset, offset + actual.length)) === 0;
+          const answers = tryReads(snapshot, ranges);
+          expect(answers.every(from(host.file)) || answers.every(from(host.older))).toBe(true);
+        },
+      ),
+      { numRuns: RUNS },
+    );
   });
 
   it('does not combine a complete file with parts of an older one (V1)', () => {
@@ -109,18 +155,23 @@ describe('a snapshot that is read in parts', () => {
     const pin = new SnapshotResponses(host.snapshot, false, true);
     pin.accept({ from: 0, to: 10 }, { status: 200, header: () => null, body: host.file.slice() });
     const range = (name: string): string => (name === 'etag' ? '"older"' : `bytes 0-9/${host.file.length}`);
-    expect(errorCode(() => pin.accept({ from: 0, to: 10 }, { status: 206, header: range, body: host.older.slice(0, 10) }))).toBe('replaced');
+    expect(
+      errorCode(() => pin.accept({ from: 0, to: 10 }, { status: 206, header: range, body: host.older.slice(0, 10) })),
+    ).toBe('replaced');
   });
 
-  it.each(FAULTS.filter((fault) => !['ignores Range', 'weakens the ETag'].includes(fault)))('reports a server that %s (V1)', (fault) => {
-    const host = new FileHost(bytes(400_000 & ~4095));
-    const snapshot = reader(host);
-    read(snapshot, 0, 100);
-    host.permanentFault = fault;
-    expect(CODES).toContain(errorCode(() => read(snapshot, 300_000, 100)));
-    host.permanentFault = undefined;
-    expectSame(read(snapshot, 300_000, 100), host.file.slice(300_000, 300_100));
-  });
+  it.each(FAULTS.filter((fault) => !['ignores Range', 'weakens the ETag'].includes(fault)))(
+    'reports a server that %s (V1)',
+    (fault) => {
+      const host = new FileHost(bytes(400_000 & ~4095));
+      const snapshot = reader(host);
+      read(snapshot, 0, 100);
+      host.permanentFault = fault;
+      expect(CODES).toContain(errorCode(() => read(snapshot, 300_000, 100)));
+      host.permanentFault = undefined;
+      expectSame(read(snapshot, 300_000, 100), host.file.slice(300_000, 300_100));
+    },
+  );
 
   it('fetches 32 KiB first, one page for random access, 16 KiB for sequential reads, then doubles up to 256 KiB (V2)', () => {
     const host = new FileHost(bytes(2 * KIB * KIB));
@@ -129,7 +180,10 @@ describe('a snapshot that is read in parts', () => {
     read(snapshot, 2_000 * KIB, 10);
     for (let page = 25; page < 300; page++) read(snapshot, page * 4 * KIB, 4 * KIB);
     expect(requestedKib(host)).toEqual([32, 4, 4, 16, 32, 64, 128, 256, 256, 256, 256]);
-    expect(host.requests.at(-1)!.headers).toEqual({ Range: expect.stringMatching(/^bytes=\d+-\d+$/), 'If-Match': `"${host.snapshot.hash}"` });
+    expect(host.requests.at(-1)!.headers).toEqual({
+      Range: expect.stringMatching(/^bytes=\d+-\d+$/),
+      'If-Match': `"${host.snapshot.hash}"`,
+    });
   });
 
   it('reads ahead also backwards and across interior pages (V2)', () => {
@@ -144,15 +198,18 @@ describe('a snapshot that is read in parts', () => {
   });
 
   it('never fetches cached blocks again or reads beyond the end (V2)', () => {
-    fc.assert(fc.property(snapshots, reads, ({ pageSize, pages, seed }, ranges) => {
-      const host = new FileHost(bytes(pageSize * pages, seed), pageSize);
-      const snapshot = reader(host, { cacheBytes: 1 << 30 });
-      for (const [at, length] of ranges) read(snapshot, Math.floor(at * host.file.length), length);
-      const sorted = [...host.requests].sort((a, b) => a.from - b.from);
-      sorted.forEach(({ from }, at) => at > 0 && expect(from).toBeGreaterThanOrEqual(sorted[at - 1]!.to));
-      expect(sorted.every(({ to }) => to <= host.file.length)).toBe(true);
-      expect(snapshot.total.bytes).toBe(host.requests.reduce((sum, { from, to }) => sum + to - from, 0));
-    }), { numRuns: RUNS });
+    fc.assert(
+      fc.property(snapshots, reads, ({ pageSize, pages, seed }, ranges) => {
+        const host = new FileHost(bytes(pageSize * pages, seed), pageSize);
+        const snapshot = reader(host, { cacheBytes: 1 << 30 });
+        for (const [at, length] of ranges) read(snapshot, Math.floor(at * host.file.length), length);
+        const sorted = [...host.requests].sort((a, b) => a.from - b.from);
+        sorted.forEach(({ from }, at) => at > 0 && expect(from).toBeGreaterThanOrEqual(sorted[at - 1]!.to));
+        expect(sorted.every(({ to }) => to <= host.file.length)).toBe(true);
+        expect(snapshot.total.bytes).toBe(host.requests.reduce((sum, { from, to }) => sum + to - from, 0));
+      }),
+      { numRuns: RUNS },
+    );
   });
 
   it('limits its cache and evicts the least recently used blocks (V3)', () => {
@@ -175,11 +232,17 @@ describe('a snapshot that is read in parts', () => {
     snapshot.meter = new Meter({ bytes: 40 * KIB, requests: 9 });
     read(snapshot, 0, 100);
     read(snapshot, 500 * KIB, 100);
-    expect(errorCode(() => { for (let page = 30; page < 60; page++) read(snapshot, page * 8 * KIB, 4); })).toBe('budget');
+    expect(
+      errorCode(() => {
+        for (let page = 30; page < 60; page++) read(snapshot, page * 8 * KIB, 4);
+      }),
+    ).toBe('budget');
     expect(snapshot.meter.spent.bytes).toBeLessThanOrEqual(40 * KIB);
     snapshot.meter = new Meter({ bytes: 1 << 20, requests: 1 });
     read(snapshot, 800 * KIB, 4);
-    expect(() => read(snapshot, 900 * KIB, 4)).toThrow(/more than 1,024 KiB or 1 requests.*4 KiB and 1 so far.*join\(\)/);
+    expect(() => read(snapshot, 900 * KIB, 4)).toThrow(
+      /more than 1,024 KiB or 1 requests.*4 KiB and 1 so far.*join\(\)/,
+    );
   });
 
   it('downloads a small file completely if the server ignores Range, and verifies its hash (V5)', () => {
@@ -218,12 +281,19 @@ describe('a snapshot that is read in parts', () => {
     const file = bytes(100 * 4096);
     let changed = 'Mon, 01 Jan 2024 00:00:00 GMT';
     const requests: Record<string, string>[] = [];
-    const snapshot = new SnapshotReader(new FileHost(file).snapshot, (_, headers) => {
-      requests.push(headers);
-      const [, from, last] = /(\d+)-(\d+)/.exec(headers.Range!)!.map(Number) as [number, number, number];
-      const responseHeaders: Record<string, string> = { 'content-range': `bytes ${from}-${last}/${file.length}`, 'last-modified': changed };
-      return { status: 206, header: (name) => responseHeaders[name] ?? null, body: file.slice(from, last + 1) };
-    }, { cacheBytes: 1, maxDownloadBytes: 1, etagIsHash: false, sameOrigin: false });
+    const snapshot = new SnapshotReader(
+      new FileHost(file).snapshot,
+      (_, headers) => {
+        requests.push(headers);
+        const [, from, last] = /(\d+)-(\d+)/.exec(headers.Range!)!.map(Number) as [number, number, number];
+        const responseHeaders: Record<string, string> = {
+          'content-range': `bytes ${from}-${last}/${file.length}`,
+          'last-modified': changed,
+        };
+        return { status: 206, header: (name) => responseHeaders[name] ?? null, body: file.slice(from, last + 1) };
+      },
+      { cacheBytes: 1, maxDownloadBytes: 1, etagIsHash: false, sameOrigin: false },
+    );
     expectSame(read(snapshot, 0, 10), file.slice(0, 10));
     expectSame(read(snapshot, 200_000, 10), file.slice(200_000, 200_010));
     changed = 'Tue, 02 Jan 2024 00:00:00 GMT';
@@ -234,39 +304,58 @@ describe('a snapshot that is read in parts', () => {
 
 describe('the missing part of a snapshot', () => {
   it('is fetched in few requests and completes the file (V10)', () => {
-    fc.assert(fc.property(fc.integer({ min: 1, max: 30_000_000 }), fc.uniqueArray(fc.nat(7500), { maxLength: 60 }), (size, blocks) => {
-      const cached = blocks.filter((number) => number * 4096 < size);
-      const spans = missingSpans(size, 4096, cached);
-      const covered = [...spans, ...cached.map((number) => ({ from: number * 4096, to: Math.min((number + 1) * 4096, size) }))].sort((a, b) => a.from - b.from);
-      let end = 0;
-      for (const { from, to } of covered) {
-        expect(from).toBeLessThanOrEqual(end);
-        end = Math.max(end, to);
-      }
-      expect(end).toBe(cached.length + spans.length > 0 ? size : 0);
-      spans.forEach(({ from }, at) => at > 0 && expect(from).toBeGreaterThanOrEqual(spans[at - 1]!.to));
-      const gaps = spans.filter(({ from }, at) => at > 0 && from > spans[at - 1]!.to);
-      expect(gaps.length).toBeLessThanOrEqual(size / 262_144);
-    }), { numRuns: RUNS });
+    fc.assert(
+      fc.property(
+        fc.integer({ min: 1, max: 30_000_000 }),
+        fc.uniqueArray(fc.nat(7500), { maxLength: 60 }),
+        (size, blocks) => {
+          const cached = blocks.filter((number) => number * 4096 < size);
+          const spans = missingSpans(size, 4096, cached);
+          const covered = [
+            ...spans,
+            ...cached.map((number) => ({ from: number * 4096, to: Math.min((number + 1) * 4096, size) })),
+          ].sort((a, b) => a.from - b.from);
+          let end = 0;
+          for (const { from, to } of covered) {
+            expect(from).toBeLessThanOrEqual(end);
+            end = Math.max(end, to);
+          }
+          expect(end).toBe(cached.length + spans.length > 0 ? size : 0);
+          spans.forEach(({ from }, at) => at > 0 && expect(from).toBeGreaterThanOrEqual(spans[at - 1]!.to));
+          const gaps = spans.filter(({ from }, at) => at > 0 && from > spans[at - 1]!.to);
+          expect(gaps.length).toBeLessThanOrEqual(size / 262_144);
+        },
+      ),
+      { numRuns: RUNS },
+    );
   });
 
   it('is complete and verified, or an error, regardless of server errors (V10)', async () => {
-    await fc.assert(fc.asyncProperty(snapshots, faults, reads, fc.boolean(), async ({ pageSize, pages, seed }, injected, ranges, etagIsHash) => {
-      const host = new FileHost(bytes(pageSize * pages, seed), pageSize);
-      const snapshot = reader(host, { etagIsHash });
-      for (const [at, length] of ranges) read(snapshot, Math.floor(at * host.file.length), length);
-      host.faults = [...injected];
-      const progress: number[] = [];
-      try {
-        expectSame(await downloadFile(snapshot, host.asyncTransport, (loaded) => progress.push(loaded)), host.file);
-      } catch (error) {
-        if (!(error instanceof StoreError)) throw error;
-        expect(CODES).toContain(error.code);
-      }
-      expect(progress).toEqual([...progress].sort((a, b) => a - b));
-      host.faults = [];
-      expectSame(await downloadFile(snapshot, host.asyncTransport, () => undefined), host.file);
-    }), { numRuns: RUNS });
+    await fc.assert(
+      fc.asyncProperty(
+        snapshots,
+        faults,
+        reads,
+        fc.boolean(),
+        async ({ pageSize, pages, seed }, injected, ranges, etagIsHash) => {
+          const host = new FileHost(bytes(pageSize * pages, seed), pageSize);
+          const snapshot = reader(host, { etagIsHash });
+          for (const [at, length] of ranges) read(snapshot, Math.floor(at * host.file.length), length);
+          host.faults = [...injected];
+          const progress: number[] = [];
+          try {
+            expectSame(await downloadFile(snapshot, host.asyncTransport, (loaded) => progress.push(loaded)), host.file);
+          } catch (error) {
+            if (!(error instanceof StoreError)) throw error;
+            expect(CODES).toContain(error.code);
+          }
+          expect(progress).toEqual([...progress].sort((a, b) => a - b));
+          host.faults = [];
+          expectSame(await downloadFile(snapshot, host.asyncTransport, () => undefined), host.file);
+        },
+      ),
+      { numRuns: RUNS },
+    );
   });
 
   it('reuses cached blocks (V10)', async () => {
@@ -282,40 +371,83 @@ describe('the missing part of a snapshot', () => {
     const host = new FileHost(bytes(200 * 4096));
     const snapshot = reader(host);
     for (let number = 50; number < 150; number++) snapshot.blocks.put(number, new Uint8Array(4096));
-    await expect(downloadFile(snapshot, host.asyncTransport, () => undefined).then(() => 'loaded')).rejects.toMatchObject({ code: 'replaced' });
+    await expect(
+      downloadFile(snapshot, host.asyncTransport, () => undefined).then(() => 'loaded'),
+    ).rejects.toMatchObject({ code: 'replaced' });
     expectSame(await downloadFile(snapshot, host.asyncTransport, () => undefined), host.file);
   });
 });
 
 describe('a newer snapshot', () => {
   it('reuses unchanged pages (V8)', () => {
-    fc.assert(fc.property(snapshots, fc.integer({ min: 1, max: 60 }), fc.uniqueArray(fc.integer({ min: 2, max: 60 })), reads, ({ pageSize, pages, seed }, newPages, differing, ranges) => {
-      const host = new FileHost(bytes(pageSize * pages, seed), pageSize);
-      const before = reader(host);
-      for (const [at, length] of ranges) read(before, Math.floor(at * host.file.length), length);
-      const file = bytes(pageSize * newPages, seed + 1);
-      const same = (page: number): boolean => page !== 1 && page <= Math.min(pages, newPages) && !differing.includes(page);
-      for (let page = 1; page <= newPages; page++) if (same(page)) file.set(host.file.slice((page - 1) * pageSize, page * pageSize), (page - 1) * pageSize);
-      const next = new FileHost(file, pageSize);
-      const after = reader(next);
-      after.inherit(before, (page) => !same(page));
-      expectSame(read(after, 0, file.length), file);
-    }), { numRuns: RUNS });
+    fc.assert(
+      fc.property(
+        snapshots,
+        fc.integer({ min: 1, max: 60 }),
+        fc.uniqueArray(fc.integer({ min: 2, max: 60 })),
+        reads,
+        ({ pageSize, pages, seed }, newPages, differing, ranges) => {
+          const host = new FileHost(bytes(pageSize * pages, seed), pageSize);
+          const before = reader(host);
+          for (const [at, length] of ranges) read(before, Math.floor(at * host.file.length), length);
+          const file = bytes(pageSize * newPages, seed + 1);
+          const same = (page: number): boolean =>
+            page !== 1 && page <= Math.min(pages, newPages) && !differing.includes(page);
+          for (let page = 1; page <= newPages; page++)
+            if (same(page)) file.set(host.file.slice((page - 1) * pageSize, page * pageSize), (page - 1) * pageSize);
+          const next = new FileHost(file, pageSize);
+          const after = reader(next);
+          after.inherit(before, (page) => !same(page));
+          expectSame(read(after, 0, file.length), file);
+        },
+      ),
+      { numRuns: RUNS },
+    );
   });
 });
 
 describe('the announcement of a snapshot', () => {
-  const good = { version: 3, size: 8192, page_size: 4096, hash: 'ab'.repeat(32), url: '3-ab.db', project: 'p', name: 'Harbour', seq: 4, format: 1 };
+  const good = {
+    version: 3,
+    size: 8192,
+    page_size: 4096,
+    hash: 'ab'.repeat(32),
+    url: '3-ab.db',
+    project: 'p',
+    name: 'Harbour',
+    seq: 4,
+    format: 1,
+  };
 
   it('can name a relative or an absolute URL (V11)', () => {
-    expect(readSnapshot(good, 'https://a.test/files/latest.json')).toEqual({ project: 'p', version: 3, url: 'https://a.test/files/3-ab.db', size: 8192, pageSize: 4096, hash: good.hash });
-    expect(readSnapshot({ ...good, url: '/v1/snapshots/p/3-ab.db?s=x' }, 'https://a.test/v1/projects/p/snapshot', 'q')).toMatchObject({ project: 'q', url: 'https://a.test/v1/snapshots/p/3-ab.db?s=x' });
+    expect(readSnapshot(good, 'https://a.test/files/latest.json')).toEqual({
+      project: 'p',
+      version: 3,
+      url: 'https://a.test/files/3-ab.db',
+      size: 8192,
+      pageSize: 4096,
+      hash: good.hash,
+    });
+    expect(
+      readSnapshot({ ...good, url: '/v1/snapshots/p/3-ab.db?s=x' }, 'https://a.test/v1/projects/p/snapshot', 'q'),
+    ).toMatchObject({ project: 'q', url: 'https://a.test/v1/snapshots/p/3-ab.db?s=x' });
   });
 
   it.each([
-    [null, 'version'], ['text', 'version'], [{ ...good, version: 0 }, 'version'], [{ ...good, version: 1.5 }, 'version'], [{ ...good, size: 8191 }, 'size'], [{ ...good, size: -4096 }, 'size'],
-    [{ ...good, page_size: 4095 }, 'page_size'], [{ ...good, page_size: 256 }, 'page_size'], [{ ...good, hash: 'x' }, 'hash'], [{ ...good, url: '' }, 'url'],
-    [{ ...good, url: 'file:///etc/passwd' }, 'url'], [{ ...good, url: 'http://[' }, 'url'], [{ ...good, project: 7 }, 'project'], [{ ...good, format: 2 }, 'format 2'],
+    [null, 'version'],
+    ['text', 'version'],
+    [{ ...good, version: 0 }, 'version'],
+    [{ ...good, version: 1.5 }, 'version'],
+    [{ ...good, size: 8191 }, 'size'],
+    [{ ...good, size: -4096 }, 'size'],
+    [{ ...good, page_size: 4095 }, 'page_size'],
+    [{ ...good, page_size: 256 }, 'page_size'],
+    [{ ...good, hash: 'x' }, 'hash'],
+    [{ ...good, url: '' }, 'url'],
+    [{ ...good, url: 'file:///etc/passwd' }, 'url'],
+    [{ ...good, url: 'http://[' }, 'url'],
+    [{ ...good, project: 7 }, 'project'],
+    [{ ...good, format: 2 }, 'format 2'],
   ])('is rejected with the reason: %j (V11)', (json, message) => {
     expect(() => readSnapshot(json, 'https://a.test/latest.json')).toThrow(message);
   });
@@ -334,7 +466,14 @@ describe('a snapshot beyond 4 GiB', () => {
   /** A table whose only page is the last one of a 5 GB file; the pages in between are never read. */
   async function sparseFile(): Promise<(offset: number, into: Uint8Array) => number> {
     const db = (await sqliteWasm()).open();
-    for (const sql of ['PRAGMA page_size=4096', 'CREATE TABLE t(a)', "INSERT INTO t VALUES ('far out')", 'PRAGMA writable_schema=ON', `UPDATE sqlite_schema SET rootpage=${LAST}`]) db.exec(sql);
+    for (const sql of [
+      'PRAGMA page_size=4096',
+      'CREATE TABLE t(a)',
+      "INSERT INTO t VALUES ('far out')",
+      'PRAGMA writable_schema=ON',
+      `UPDATE sqlite_schema SET rootpage=${LAST}`,
+    ])
+      db.exec(sql);
     const file = new Uint8Array(db.export());
     db.close();
     new DataView(file.buffer).setUint32(28, LAST);
@@ -358,15 +497,26 @@ describe('a snapshot beyond 4 GiB', () => {
   it('is fetched in parts of the same size (V2)', () => {
     const size = 6 * 1024 ** 3;
     const at = (offset: number): number => (offset / PAGE) % 251;
-    const snapshot = { project: 'p', version: 7, url: 'http://files.test/7-snapshot.db', size, pageSize: PAGE, hash: 'h' };
+    const snapshot = {
+      project: 'p',
+      version: 7,
+      url: 'http://files.test/7-snapshot.db',
+      size,
+      pageSize: PAGE,
+      hash: 'h',
+    };
     const requests: number[] = [];
-    const reader = new SnapshotReader(snapshot, (_, { Range }) => {
-      const [from, last] = /^bytes=(\d+)-(\d+)$/.exec(Range!)!.slice(1).map(Number) as [number, number];
-      requests.push(last + 1 - from);
-      const headers: Record<string, string> = { 'content-range': `bytes ${from}-${last}/${size}`, etag: '"h"' };
-      const body = new Uint8Array(last + 1 - from).map((_byte, place) => at(from + place - (from + place) % PAGE));
-      return { status: 206, body, header: (name) => headers[name] ?? null };
-    }, { cacheBytes: 1 << 20, maxDownloadBytes: 1 << 20, etagIsHash: true, sameOrigin: true });
+    const reader = new SnapshotReader(
+      snapshot,
+      (_, { Range }) => {
+        const [from, last] = /^bytes=(\d+)-(\d+)$/.exec(Range!)!.slice(1).map(Number) as [number, number];
+        requests.push(last + 1 - from);
+        const headers: Record<string, string> = { 'content-range': `bytes ${from}-${last}/${size}`, etag: '"h"' };
+        const body = new Uint8Array(last + 1 - from).map((_byte, place) => at(from + place - ((from + place) % PAGE)));
+        return { status: 206, body, header: (name) => headers[name] ?? null };
+      },
+      { cacheBytes: 1 << 20, maxDownloadBytes: 1 << 20, etagIsHash: true, sameOrigin: true },
+    );
     for (let offset = size - PAGE; offset > 0; offset -= 100_003 * PAGE) {
       const page = read(reader, offset, PAGE);
       expect(page.every((byte) => byte === at(offset))).toBe(true);

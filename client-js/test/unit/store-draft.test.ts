@@ -7,7 +7,11 @@ import { FakeServer } from '../fake/server.js';
 import { waitForIdle, connectStore } from '../fake/store.js';
 
 describe.each(ENGINES)('a draft on $name', (engine) => {
-  async function setUp(): Promise<{ server: FakeServer; store: Store; seen: [Tree | undefined, ChangeInfo['origin']][] }> {
+  async function setUp(): Promise<{
+    server: FakeServer;
+    store: Store;
+    seen: [Tree | undefined, ChangeInfo['origin']][];
+  }> {
     const server = new FakeServer(engine, SCENE);
     server.commit([
       ['i', 'annotation', ['a1'], { name: 'One', order: 'a0' }],
@@ -30,10 +34,20 @@ describe.each(ENGINES)('a draft on $name', (engine) => {
       t.set('annotation/a1/points', [{ id: 'p9' }, { id: 'p1', x: 1 }]);
       t.insert('annotation', { id: 'a2', name: 'Two' });
     });
-    expect(draft.changes).toEqual(expect.arrayContaining(['annotation/a1/x', 'annotation/a1/points/p9', 'annotation/a2']));
+    expect(draft.changes).toEqual(
+      expect.arrayContaining(['annotation/a1/x', 'annotation/a1/points/p9', 'annotation/a2']),
+    );
     draft.cancel();
     await waitForIdle();
-    expect([seen, counts, server.pushes, draft.open]).toEqual([[[5, 'draft'], [0, 'draft']], [1, 2, 1], [], false]);
+    expect([seen, counts, server.pushes, draft.open]).toEqual([
+      [
+        [5, 'draft'],
+        [0, 'draft'],
+      ],
+      [1, 2, 1],
+      [],
+      false,
+    ]);
     expect(store.get('annotation')).toEqual(before);
     expect(() => draft.set('annotation/a1/x', 1)).toThrow(StoreError);
   });
@@ -62,7 +76,9 @@ describe.each(ENGINES)('a draft on $name', (engine) => {
     expect([draft.open, store.get('annotation/a1/anchor')]).toEqual([true, { offset: 3 }]);
     draft.set('annotation/a1/anchor/target', 'a9');
     await draft.save()!.confirmed;
-    expect(server.pushes).toMatchObject([{ changes: [['u', 'annotation', ['a1'], { 'anchor.offset': 3, 'anchor.target': 'a9' }]] }]);
+    expect(server.pushes).toMatchObject([
+      { changes: [['u', 'annotation', ['a1'], { 'anchor.offset': 3, 'anchor.target': 'a9' }]] },
+    ]);
   });
 
   it('stays on top of edits by others, also after a reconnect and a reload (S36)', async () => {
@@ -87,14 +103,17 @@ describe.each(ENGINES)('a draft on $name', (engine) => {
     const { server, store } = await setUp();
     const received: unknown[] = [];
     let draft = store.draft();
-    store.subscribe('annotation/a1', () => received.push([draft.open, draft.changes, draft.conflicts, draft.lost, draft.errors]));
+    store.subscribe('annotation/a1', () =>
+      received.push([draft.open, draft.changes, draft.conflicts, draft.lost, draft.errors]),
+    );
     draft.set('annotation/a1/x', 5);
     draft.cancel();
     draft = store.draft();
     draft.set('annotation/a1/x', 6);
     server.rejectionOf = () => 'invalid';
     draft.save();
-    const closed = [false, [], [], [], []], changed = [true, ['annotation/a1/x'], [], [], []];
+    const closed = [false, [], [], [], []];
+    const changed = [true, ['annotation/a1/x'], [], [], []];
     await waitForIdle();
     draft.reopen();
     expect([received.slice(0, 3), draft.changes]).toEqual([[changed, closed, changed], ['annotation/a1/x']]);
@@ -120,7 +139,11 @@ describe.each(ENGINES)('a draft on $name', (engine) => {
       await server.clock.advance(10_000);
       await waitForIdle();
     }
-    expect([store.status.connection, store.get('annotation/a1/x'), store.get('annotation/a1/count')]).toEqual(['online', 40, 7]);
+    expect([store.status.connection, store.get('annotation/a1/x'), store.get('annotation/a1/count')]).toEqual([
+      'online',
+      40,
+      7,
+    ]);
     expect(draft.conflicts).toMatchObject([{ path: 'annotation/a1/x', theirs: 500, mine: 40, by: 'ben' }]);
     draft.resolve('annotation/a1/x', 'mine');
     await draft.save()!.confirmed;

@@ -19,8 +19,17 @@ describe.each(ENGINES)('a store on $name', (engine) => {
   it('returns a row as a tree with its defaults and lists (S20)', async () => {
     const store = await connectStore(createServer());
     expect(store.get('annotation/a1')).toEqual({
-      id: 'a1', name: 'One', order: 'a0', x: 0, locked: false, tags: [], text: { content: '', font: { size: 12, family: 'sans' } },
-      points: [{ id: 'p1', x: 1, marks: [] }, { id: 'p2', x: 2, marks: [] }],
+      id: 'a1',
+      name: 'One',
+      order: 'a0',
+      x: 0,
+      locked: false,
+      tags: [],
+      text: { content: '', font: { size: 12, family: 'sans' } },
+      points: [
+        { id: 'p1', x: 1, marks: [] },
+        { id: 'p2', x: 2, marks: [] },
+      ],
     });
     expect(store.get('annotation/a1/text/font/size')).toBe(12);
     expect(store.get('annotation/a1/text.font.size')).toBe(12);
@@ -35,7 +44,9 @@ describe.each(ENGINES)('a store on $name', (engine) => {
     const sent = store.set('annotation/a1', { x: 5, text: { font: { size: 12 } } }, { tag: 'slider' });
     expect(store.status.pending).toBe(1);
     expect(await sent.confirmed).toEqual({ kind: 'committed', id: sent.id, version: 3 });
-    expect(server.pushes).toMatchObject([{ id: sent.id, contract: 'hash-1', tag: 'slider', changes: [['u', 'annotation', ['a1'], { x: 5 }]] }]);
+    expect(server.pushes).toMatchObject([
+      { id: sent.id, contract: 'hash-1', tag: 'slider', changes: [['u', 'annotation', ['a1'], { x: 5 }]] },
+    ]);
     expect(store.status).toMatchObject({ pending: 0, version: 3, connection: 'online', user: 'ben', role: 'editor' });
   });
 

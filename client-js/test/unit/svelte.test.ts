@@ -37,7 +37,11 @@ it('a value store emits changes and writes to the store or an open draft (S105)'
 
 it('stores exist for lists, queries, status, undo and presence (S105)', async () => {
   const { store } = await setUp();
-  const [names, count, history] = [record(list<{ name: Tree }>(store, 'annotation')), record(query(store, 'SELECT count(*) AS n FROM annotation')), undo(store)];
+  const [names, count, history] = [
+    record(list<{ name: Tree }>(store, 'annotation')),
+    record(query(store, 'SELECT count(*) AS n FROM annotation')),
+    undo(store),
+  ];
   const steps = record(history);
   store.transact((t) => void t.insert('annotation', { id: 'a2', name: 'Two' }));
   expect(names.values.map((rows) => rows.map(({ name }) => name))).toEqual([['One'], ['One', 'Two']]);

@@ -22,7 +22,9 @@ describe('a request without a response', () => {
 
   it('goes to the next node after 10 s (S240)', async () => {
     const server = createServer();
-    const opening = open(server, ['http://hangs', 'http://fake'], (url, init) => (url.includes('hangs') ? never() : server.platform.fetch!(url, init)));
+    const opening = open(server, ['http://hangs', 'http://fake'], (url, init) =>
+      url.includes('hangs') ? never() : server.platform.fetch!(url, init),
+    );
     await waitForIdle();
     await server.clock.advance(10_000);
     expect((await opening).get('annotation/a1/name')).toBe('One');
@@ -31,7 +33,10 @@ describe('a request without a response', () => {
   it('fails if there is no other node (S240)', async () => {
     const server = createServer();
     const opening = open(server, ['http://hangs'], never);
-    const failed = expect(opening).rejects.toMatchObject({ code: 'unreachable', message: expect.stringContaining('hangs did not answer within 60 s') });
+    const failed = expect(opening).rejects.toMatchObject({
+      code: 'unreachable',
+      message: expect.stringContaining('hangs did not answer within 60 s'),
+    });
     await waitForIdle();
     await server.clock.advance(60_000);
     await failed;
@@ -103,7 +108,8 @@ describe('a lost network', () => {
 it('a fast clock does not cause repeated token requests (S242)', async () => {
   const server = createServer();
   let tokenRequests = 0;
-  const token = (): string => `h.${btoa(JSON.stringify({ exp: server.clock.time / 1000 - 3600, n: ++tokenRequests }))}.s`;
+  const token = (): string =>
+    `h.${btoa(JSON.stringify({ exp: server.clock.time / 1000 - 3600, n: ++tokenRequests }))}.s`;
   await connectStore(server, { token });
   const before = tokenRequests;
   await server.clock.advance(60_000);

@@ -9,7 +9,8 @@ import { errorsIn, languageService } from '../fake/compiler.js';
 
 const here = (path: string): string => fileURLToPath(new URL(path, import.meta.url));
 
-const service = (files: Record<string, string>): ts.LanguageService => languageService(new Map(Object.entries(files).map(([name, text]) => [here(name), text])));
+const service = (files: Record<string, string>): ts.LanguageService =>
+  languageService(new Map(Object.entries(files).map(([name, text]) => [here(name), text])));
 
 it('the types of the type tests match their contract (C26)', () => {
   const { document, name } = readContractFile(here('../typed/scene.schema.json'));
@@ -44,19 +45,35 @@ describe('an editor with TypeScript', () => {
   it.each(CALLS)('completes %s (S255)', (call, completions, before = '') => {
     const at = text.indexOf(call.replace('|', ''), START.length) + call.indexOf('|');
     const found = editor.getCompletionsAtPosition(here('probe.ts'), at, {});
-    expect(found?.entries.map(({ name }) => name)).toEqual(expect.arrayContaining(completions.split(' ').map((word) => before + word)));
+    expect(found?.entries.map(({ name }) => name)).toEqual(
+      expect.arrayContaining(completions.split(' ').map((word) => before + word)),
+    );
   });
 });
 
 it('compiling 200 calls with a contract of 500 properties is fast (S255)', () => {
   const type = { type: 'number', default: 0 };
   const properties = Object.fromEntries(Array.from({ length: 10 }, (_, at) => [`value${at}`, type]));
-  const groups = Object.fromEntries(Array.from({ length: 10 }, (_, at) => [`group${at}`, { type: 'object', properties }]));
-  const tables = Array.from({ length: 5 }, (_, at) => [`table${at}`, { type: 'array', items: { type: 'object', properties: groups } }]);
+  const groups = Object.fromEntries(
+    Array.from({ length: 10 }, (_, at) => [`group${at}`, { type: 'object', properties }]),
+  );
+  const tables = Array.from({ length: 5 }, (_, at) => [
+    `table${at}`,
+    { type: 'array', items: { type: 'object', properties: groups } },
+  ]);
   const path = (at: number): string => `\`table${at % 5}/\${id}/group${at % 10}/value${at % 7}\``;
-  const calls = Array.from({ length: 100 }, (_, at) => `store.set(${path(at)}, ${at}); store.get(${path(at + 1)})?.toFixed();`);
-  const start = "import { openStore } from 'sharelite';\nimport type { Project } from './large.js';\nconst store = await openStore<Project>({ project: 'p' }), id: string = 'a';\n";
-  const compiler = service({ 'calls.ts': start + calls.join('\n'), 'large.ts': typesOf({ properties: Object.fromEntries(tables) }, 'large') });
+  const calls = Array.from(
+    { length: 100 },
+    (_, at) => `store.set(${path(at)}, ${at}); store.get(${path(at + 1)})?.toFixed();`,
+  );
+  const start =
+    "import { openStore } from 'sharelite';\nimport type { Project } from './large.js';\nconst store = await openStore<Project>({ project: 'p' }), id: string = 'a';\n";
+  const compiler = service({
+    'calls.ts': start + calls.join('\n'),
+    'large.ts': typesOf({ properties: Object.fromEntries(tables) }, 'large'),
+  });
   expect(errorsIn(compiler, here('calls.ts'))).toEqual([]);
-  expect((compiler.getProgram() as ts.Program & { getInstantiationCount(): number }).getInstantiationCount()).toBeLessThan(100_000);
+  expect(
+    (compiler.getProgram() as ts.Program & { getInstantiationCount(): number }).getInstantiationCount(),
+  ).toBeLessThan(100_000);
 });

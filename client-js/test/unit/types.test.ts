@@ -13,7 +13,9 @@ beforeEach(() => void (folder = mkdtempSync(join(tmpdir(), 'sharelite-types-')))
 afterEach(() => rmSync(folder, { recursive: true }));
 
 const todo = (properties: object): object => ({
-  properties: { todo: { type: 'array', items: { type: 'object', properties: { id: { type: 'string' }, ...properties } } } },
+  properties: {
+    todo: { type: 'array', items: { type: 'object', properties: { id: { type: 'string' }, ...properties } } },
+  },
 });
 
 function put(name: string, value: unknown): string {
@@ -49,8 +51,15 @@ describe('sharelite types', () => {
 
   it('finds referenced files also by their `$id` (S70, C19)', () => {
     put('parts/name.json', { $id: 'https://example.com/name', type: 'string' });
-    put('parts/item.json', { $id: 'https://example.com/item', type: 'object', properties: { first: { $ref: 'name' } } });
-    const path = put('c.schema.json', todo({ item: { $ref: 'parts/item.json' }, last: { $ref: 'https://example.com/name' } }));
+    put('parts/item.json', {
+      $id: 'https://example.com/item',
+      type: 'object',
+      properties: { first: { $ref: 'name' } },
+    });
+    const path = put(
+      'c.schema.json',
+      todo({ item: { $ref: 'parts/item.json' }, last: { $ref: 'https://example.com/name' } }),
+    );
     expect(JSON.stringify(readContractFile(path).document)).not.toContain('example.com');
     expect(runCli('types', path)).toMatch(/first\?: string;[^]*last\?: string;/);
   });
@@ -86,16 +95,31 @@ describe('the Vite plugin', () => {
 
   it('writes the types before the build (S70)', async () => {
     put('contracts/todo.schema.json', todo({ title: { type: 'string' } }));
-    put('src/main.ts', "import type { Project } from './contracts/todo';\nexport const empty: Project = { todo: [] };\n");
+    put(
+      'src/main.ts',
+      "import type { Project } from './contracts/todo';\nexport const empty: Project = { todo: [] };\n",
+    );
     const lib = { entry: join(folder, 'src/main.ts'), formats: ['es' as const] };
-    await build({ root: folder, configFile: false, logLevel: 'silent', plugins: [shareliteTypes(options)], build: { write: false, lib } });
+    await build({
+      root: folder,
+      configFile: false,
+      logLevel: 'silent',
+      plugins: [shareliteTypes(options)],
+      build: { write: false, lib },
+    });
     expect(readFileSync(join(folder, 'src/contracts/todo.ts'), 'utf8')).toContain('title?: string;');
   });
 
   it('watches a contract and the files that it refers to, and continues after an error (S70)', async () => {
     const part = put('contracts/parts/colour.json', { enum: ['red'] });
     put('contracts/todo.schema.json', todo({ colour: { $ref: 'parts/colour.json' } }));
-    const server = await createServer({ root: folder, configFile: false, logLevel: 'silent', plugins: [shareliteTypes(options)], server: { middlewareMode: true, ws: false } });
+    const server = await createServer({
+      root: folder,
+      configFile: false,
+      logLevel: 'silent',
+      plugins: [shareliteTypes(options)],
+      server: { middlewareMode: true, ws: false },
+    });
     try {
       await server.pluginContainer.buildStart({});
       const written = (): string => readFileSync(join(folder, 'src/contracts/todo.ts'), 'utf8');

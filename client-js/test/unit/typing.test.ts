@@ -21,10 +21,16 @@ const CONTRACT = {
     sign: {
       type: 'array',
       items: {
-        type: 'object', required: ['id', 'weight'],
+        type: 'object',
+        required: ['id', 'weight'],
         properties: {
-          id: { type: 'string' }, ink: { type: 'string', pattern: '^#[0-9a-f]{6}$', default: '#ffffff' }, title: { type: 'string', maxLength: 4 },
-          size: { type: 'number', minimum: 10, default: 12 }, count: { type: 'integer' }, weight: { type: 'number' }, kind: { type: 'string', enum: ['red', 'blue'] },
+          id: { type: 'string' },
+          ink: { type: 'string', pattern: '^#[0-9a-f]{6}$', default: '#ffffff' },
+          title: { type: 'string', maxLength: 4 },
+          size: { type: 'number', minimum: 10, default: 12 },
+          count: { type: 'integer' },
+          weight: { type: 'number' },
+          kind: { type: 'string', enum: ['red', 'blue'] },
         },
       },
     },
@@ -48,25 +54,57 @@ describe('a field', () => {
   it('shows the text as typed with its validation error, and stores it once it is valid (S251)', async () => {
     const { server, store } = await setUp();
     const field = bindField(store, 'sign/s/ink');
-    expect(typeInto(store, field, '', '#12ab3')).toEqual([['', '#ffffff'], ['#12ab3', '#ffffff']]);
-    expect(field.get().errors).toMatchObject([{ path: 'sign/s/ink', code: 'invalid', message: expect.stringContaining('pattern') }]);
+    expect(typeInto(store, field, '', '#12ab3')).toEqual([
+      ['', '#ffffff'],
+      ['#12ab3', '#ffffff'],
+    ]);
+    expect(field.get().errors).toMatchObject([
+      { path: 'sign/s/ink', code: 'invalid', message: expect.stringContaining('pattern') },
+    ]);
     expect([typeInto(store, field, '#12ab34'), field.get().errors]).toEqual([[['#12ab34', '#12ab34']], []]);
     await waitForIdle();
     expect(server.pushes).toHaveLength(1);
-    expect(typeInto(store, bindField(store, 'sign/s/title'), 'abcd', 'abcde', 'abc')).toEqual([['abcd', 'abcd'], ['abcde', 'abcd'], ['abc', 'abc']]);
-    expect(typeInto(store, bindField(store, 'sign/s/kind'), 'r', 'red')).toEqual([['r', undefined], ['red', 'red']]);
+    expect(typeInto(store, bindField(store, 'sign/s/title'), 'abcd', 'abcde', 'abc')).toEqual([
+      ['abcd', 'abcd'],
+      ['abcde', 'abcd'],
+      ['abc', 'abc'],
+    ]);
+    expect(typeInto(store, bindField(store, 'sign/s/kind'), 'r', 'red')).toEqual([
+      ['r', undefined],
+      ['red', 'red'],
+    ]);
   });
 
   it('accepts numbers as they are typed, and stores no remaining digit of an emptied field (S251)', async () => {
     const { store } = await setUp();
     const [weight, size, count] = ['weight', 'size', 'count'].map((name) => bindField(store, `sign/s/${name}`));
-    expect(typeInto(store, weight!, 12, 1, NaN)).toEqual([[12, 12], [1, 1], ['', 120]]);
+    expect(typeInto(store, weight!, 12, 1, NaN)).toEqual([
+      [12, 12],
+      [1, 1],
+      ['', 120],
+    ]);
     expect(weight!.get().errors).toMatchObject([{ message: 'weight is required' }]);
     expect(typeInto(store, weight!, '-', '-0', '-0.', '-0.1', '-0.10', '1e', '1e2', '１２')).toEqual([
-      ['-', 120], ['-0', 0], ['-0.', 0], ['-0.1', -0.1], ['-0.10', -0.1], ['1e', 120], ['1e2', 100], ['１２', 12],
+      ['-', 120],
+      ['-0', 0],
+      ['-0.', 0],
+      ['-0.1', -0.1],
+      ['-0.10', -0.1],
+      ['1e', 120],
+      ['1e2', 100],
+      ['１２', 12],
     ]);
-    expect(typeInto(store, size!, '1', '15', '1', '')).toEqual([['1', 12], ['15', 15], ['1', 12], ['', 12]]);
-    expect(typeInto(store, count!, '1.', '1.5', '9007199254740993')).toEqual([['1.', 1], ['1.5', undefined], ['9007199254740993', 9007199254740993n]]);
+    expect(typeInto(store, size!, '1', '15', '1', '')).toEqual([
+      ['1', 12],
+      ['15', 15],
+      ['1', 12],
+      ['', 12],
+    ]);
+    expect(typeInto(store, count!, '1.', '1.5', '9007199254740993')).toEqual([
+      ['1.', 1],
+      ['1.5', undefined],
+      ['9007199254740993', 9007199254740993n],
+    ]);
   });
 
   it('shows the stored value when it loses focus, and keeps invalid input until another user changes the value (S251)', async () => {
@@ -96,7 +134,10 @@ it('a draft with an invalid value cannot be saved and stores nothing of it (S253
   const { server, store } = await setUp();
   const draft = store.draft('sign/s');
   for (const number of [12, 1, NaN]) draft.set('sign/s/weight', number);
-  expect([draft.errors, draft.changes]).toMatchObject([[{ path: 'sign/s/weight', code: 'invalid', message: 'weight must be a finite number' }], []]);
+  expect([draft.errors, draft.changes]).toMatchObject([
+    [{ path: 'sign/s/weight', code: 'invalid', message: 'weight must be a finite number' }],
+    [],
+  ]);
   expect(() => draft.save()).toThrow('weight must be a finite number');
   draft.set('sign/s/weight', 15);
   expect(draft.errors).toEqual([]);
@@ -117,9 +158,15 @@ describe('the bindings', () => {
     const { store } = await setUp();
     const Input = (): ReactElement => {
       const [ink, setInk] = useValue<string>('sign/s/ink');
-      return h('input', { value: ink, onChange: (event: ChangeEvent<HTMLInputElement>) => void setInk(event.target.value) });
+      return h('input', {
+        value: ink,
+        onChange: (event: ChangeEvent<HTMLInputElement>) => void setInk(event.target.value),
+      });
     };
-    const page = await render(store, h(DraftProvider, { draft: where === 'draft' ? store.draft() : undefined }, h(Input)));
+    const page = await render(
+      store,
+      h(DraftProvider, { draft: where === 'draft' ? store.draft() : undefined }, h(Input)),
+    );
     const input = page.querySelector('input')!;
     const shown: string[] = [];
     for (const letter of ['', ...'#12ab34']) {
@@ -134,7 +181,17 @@ describe('the bindings', () => {
   it('show nothing for properties that the contract lacks, and update when they are added (S252)', async () => {
     const warned = vi.spyOn(console, 'warn').mockImplementation(() => undefined);
     const { server, store } = await setUp();
-    const Part = (): ReactElement => h('p', null, JSON.stringify([useValue('sign/s/colour')[0], useValue('board/1/x')[0], useList('board'), useQuery('SELECT * FROM board')]));
+    const Part = (): ReactElement =>
+      h(
+        'p',
+        null,
+        JSON.stringify([
+          useValue('sign/s/colour')[0],
+          useValue('board/1/x')[0],
+          useList('board'),
+          useQuery('SELECT * FROM board'),
+        ]),
+      );
     const page = await render(store, h('div', null, h(Part), h(Part)));
     expect(page.textContent).toBe('[null,null,[],[]]'.repeat(2));
     const warnings = warned.mock.calls.map(([text]) => text as string);
@@ -142,7 +199,12 @@ describe('the bindings', () => {
     const contract = structuredClone(CONTRACT);
     Object.assign(contract.properties.sign.items.properties, { colour: { type: 'string', default: 'red' } });
     await act(async () => {
-      server.append([], { kind: 'schema', contract, contract_hash: 'hash-2', steps: ['ALTER TABLE sign ADD COLUMN colour TEXT'] });
+      server.append([], {
+        kind: 'schema',
+        contract,
+        contract_hash: 'hash-2',
+        steps: ['ALTER TABLE sign ADD COLUMN colour TEXT'],
+      });
       await waitForIdle();
     });
     expect(page.textContent).toBe('["red",null,[],[]]'.repeat(2));
@@ -154,7 +216,12 @@ describe('the bindings', () => {
     const app = createApp({}).use(storePlugin(store));
     const ink = app.runWithContext(() => effectScope().run(() => useVueValue<string>('sign/s/ink'))!);
     ink.value = '#12';
-    expect([isRef(ink), ink.value, ink.errors.value.length, store.get('sign/s/ink')]).toEqual([true, '#12', 1, '#ffffff']);
+    expect([isRef(ink), ink.value, ink.errors.value.length, store.get('sign/s/ink')]).toEqual([
+      true,
+      '#12',
+      1,
+      '#ffffff',
+    ]);
     ink.value = '#123456';
     const size = value<Tree>(store, 'sign/s/size');
     const seen: unknown[] = [];

@@ -9,7 +9,9 @@ import { waitForIdle, connectStore } from '../fake/store.js';
 const X = 'annotation/a1/x';
 
 describe.each(ENGINES)('undo on $name', (engine) => {
-  async function setUp(options: UndoOptions = {}): Promise<{ server: FakeServer; store: Store; undo: UndoManager; late: SkippedPath[] }> {
+  async function setUp(
+    options: UndoOptions = {},
+  ): Promise<{ server: FakeServer; store: Store; undo: UndoManager; late: SkippedPath[] }> {
     const server = new FakeServer(engine, SCENE);
     server.commit([
       ['i', 'annotation', ['a1'], { name: 'One', order: 'a0' }],
@@ -32,12 +34,20 @@ describe.each(ENGINES)('undo on $name', (engine) => {
     expect(undone).toMatchObject({ done: true, tag: 'drag', paths: [X], skipped: [] });
     expect([store.get(X), store.get('annotation/a1/count'), undo.redoTag]).toEqual([0, 3, 'drag']);
     expect(await undone.sent!.confirmed).toMatchObject({ kind: 'committed' });
-    expect(server.pushes.at(-1)).toMatchObject({ changes: [['u', 'annotation', ['a1'], { x: null }]], missing: 'skip', tag: 'drag' });
+    expect(server.pushes.at(-1)).toMatchObject({
+      changes: [['u', 'annotation', ['a1'], { x: null }]],
+      missing: 'skip',
+      tag: 'drag',
+    });
     undo.redo();
     expect([store.get(X), undo.canRedo]).toEqual([50, false]);
     undo.undo();
     undo.undo();
-    expect([store.get(X), store.get('annotation/a1/count'), undo.undo()]).toEqual([0, undefined, { done: false, paths: [], skipped: [] }]);
+    expect([store.get(X), store.get('annotation/a1/count'), undo.undo()]).toEqual([
+      0,
+      undefined,
+      { done: false, paths: [], skipped: [] },
+    ]);
   });
 
   it('separates steps by tag, pause and mark, and joins those of a group (U1)', async () => {
@@ -87,7 +97,11 @@ describe.each(ENGINES)('undo on $name', (engine) => {
     await waitForIdle();
     server.commit([['u', 'annotation', ['a1'], { x: 8 }]]);
     await waitForIdle();
-    expect(undo.undo()).toMatchObject({ done: true, paths: ['annotation/a1/note', 'annotation/a1/count'], skipped: [{ path: X, reason: 'changed' }] });
+    expect(undo.undo()).toMatchObject({
+      done: true,
+      paths: ['annotation/a1/note', 'annotation/a1/count'],
+      skipped: [{ path: X, reason: 'changed' }],
+    });
     expect([store.get(X), store.get('annotation/a1/count')]).toEqual([8, undefined]);
     undo.redo();
     expect([store.get(X), store.get('annotation/a1/count')]).toEqual([8, 1]);
@@ -100,7 +114,7 @@ describe.each(ENGINES)('undo on $name', (engine) => {
   it('reverts a value that has not changed since the step, even if its row was deleted and restored (U2)', async () => {
     const { server, store, undo } = await setUp();
     await store.set('annotation/a1/x', 5).confirmed;
-    const [row] = server.read("SELECT name, \"order\", x FROM annotation WHERE id='a1'") as [[string, string, number]];
+    const [row] = server.read('SELECT name, "order", x FROM annotation WHERE id=\'a1\'') as [[string, string, number]];
     server.commit([['d', 'annotation', ['a1']]]);
     server.commit([['i', 'annotation', ['a1'], { name: row[0], order: row[1], x: row[2] }]]);
     await waitForIdle();
@@ -111,7 +125,12 @@ describe.each(ENGINES)('undo on $name', (engine) => {
   it('undoing and redoing all steps changes nothing (U3)', async () => {
     const { server, store, undo } = await setUp();
     store.set(X, 5);
-    store.transact((t) => t.set('annotation/a1/points', [{ id: 'p2', x: 7 }, { id: 'p1', x: 3 }]));
+    store.transact((t) =>
+      t.set('annotation/a1/points', [
+        { id: 'p2', x: 7 },
+        { id: 'p1', x: 3 },
+      ]),
+    );
     store.transact((t) => void t.insert('annotation', { id: 'a2', name: 'Two', points: [{ id: 'q' }] }));
     store.transact((t) => t.delete('annotation/a1'));
     const before = JSON.stringify(store.get('annotation'));
@@ -156,7 +175,10 @@ describe.each(ENGINES)('undo on $name', (engine) => {
     await waitForIdle();
     server.commit([['u', 'annotation.points', ['a2', 'q'], { x: 9 }]]);
     await waitForIdle();
-    expect(undo.undo().skipped).toEqual([{ path: 'annotation/a2/points/q', reason: 'changed' }, { path: 'annotation/a2', reason: 'referenced' }]);
+    expect(undo.undo().skipped).toEqual([
+      { path: 'annotation/a2/points/q', reason: 'changed' },
+      { path: 'annotation/a2', reason: 'referenced' },
+    ]);
     expect(store.get('annotation/a2/points/q/x')).toBe(9);
   });
 
@@ -197,7 +219,12 @@ describe.each(ENGINES)('undo on $name', (engine) => {
     undo.undo();
     expect(store.get(X)).toBe(0);
     await waitForIdle();
-    expect([store.get(X), undo.canUndo, undo.canRedo, late]).toEqual([5, true, false, [{ path: X, reason: 'rejected' }]]);
+    expect([store.get(X), undo.canUndo, undo.canRedo, late]).toEqual([
+      5,
+      true,
+      false,
+      [{ path: X, reason: 'rejected' }],
+    ]);
   });
 
   it('omits what the contract no longer allows, and reports why (U6)', async () => {
@@ -207,10 +234,16 @@ describe.each(ENGINES)('undo on $name', (engine) => {
       t.delete('annotation/a1/points/p1');
     });
     await waitForIdle();
-    server.commit(Array.from({ length: 9 }, (_, i) => ['i', 'annotation.points', ['a1', `n${i}`], { _order: `b${i}` }] as never));
+    server.commit(
+      Array.from({ length: 9 }, (_, i) => ['i', 'annotation.points', ['a1', `n${i}`], { _order: `b${i}` }] as never),
+    );
     await waitForIdle();
     const undone = undo.undo();
-    expect(undone).toMatchObject({ done: true, paths: ['annotation/a1/name'], skipped: [{ path: 'annotation/a1/points/p1', reason: 'rejected' }] });
+    expect(undone).toMatchObject({
+      done: true,
+      paths: ['annotation/a1/name'],
+      skipped: [{ path: 'annotation/a1/points/p1', reason: 'rejected' }],
+    });
     expect(undone.skipped[0]!.message).toContain('at most 9');
     expect(store.get('annotation/a1/name')).toBe('One');
   });
@@ -222,8 +255,15 @@ describe.each(ENGINES)('undo on $name', (engine) => {
     await waitForIdle();
     const contract = structuredClone(SCENE) as { properties: { todo: object } };
     const properties = { id: { type: 'integer' }, site: { type: 'string' } };
-    contract.properties.todo = { type: 'array', 'x-sql': { key: ['site', 'id'] }, items: { type: 'object', required: ['site', 'id'], properties } };
-    const steps = ['DROP TABLE todo', 'CREATE TABLE todo(site TEXT NOT NULL, id INTEGER NOT NULL, PRIMARY KEY(site, id)) STRICT'];
+    contract.properties.todo = {
+      type: 'array',
+      'x-sql': { key: ['site', 'id'] },
+      items: { type: 'object', required: ['site', 'id'], properties },
+    };
+    const steps = [
+      'DROP TABLE todo',
+      'CREATE TABLE todo(site TEXT NOT NULL, id INTEGER NOT NULL, PRIMARY KEY(site, id)) STRICT',
+    ];
     server.append([], { kind: 'schema', contract, contract_hash: 'hash-2', steps });
     await waitForIdle();
     expect(undo.undo()).toMatchObject({ done: false, skipped: [{ reason: 'unknown' }] });
@@ -262,19 +302,29 @@ describe.each(ENGINES)('undo on $name', (engine) => {
     store.set(X, 5, { tag: 'drag' });
     undo.undo();
     undo.redo();
-    expect(notifications).toEqual([[5, 'local', 'drag'], [0, 'undo', 'drag'], [5, 'undo', 'drag']]);
+    expect(notifications).toEqual([
+      [5, 'local', 'drag'],
+      [0, 'undo', 'drag'],
+      [5, 'undo', 'drag'],
+    ]);
   });
 });
 
 describe('a rollback by this user', () => {
   it('can be undone without reverting later edits by others (U247)', async () => {
     const server = new FakeServer(ENGINES[0]!, SCENE);
-    server.commit([['i', 'annotation', ['a1'], { name: 'Harbour', order: 'a0' }], ['i', 'annotation', ['a2'], { name: 'Two', order: 'a1' }]]);
+    server.commit([
+      ['i', 'annotation', ['a1'], { name: 'Harbour', order: 'a0' }],
+      ['i', 'annotation', ['a2'], { name: 'Two', order: 'a1' }],
+    ]);
     const store = await connectStore(server);
     const history = createUndoManager(store);
     const version = server.commit([['u', 'annotation', ['a1'], { name: 'One' }]], { kind: 'rollback' });
     expect(await history.adopt(version)).toBe(true);
-    server.commit([['u', 'annotation', ['a1'], { note: 'theirs' }], ['u', 'annotation', ['a2'], { name: 'theirs' }]]);
+    server.commit([
+      ['u', 'annotation', ['a1'], { note: 'theirs' }],
+      ['u', 'annotation', ['a2'], { name: 'theirs' }],
+    ]);
     await waitForIdle();
     expect(history.undo()).toMatchObject({ done: true, tag: 'rollback', skipped: [] });
     expect(store.get('annotation')).toMatchObject([{ name: 'Harbour', note: 'theirs' }, { name: 'theirs' }]);

@@ -9,20 +9,56 @@ import { FakeServer, PROJECT } from '../fake/server.js';
 import { waitForIdle, connectStore } from '../fake/store.js';
 import { nextTask, type Clock } from '../fake/platform.js';
 
-const PATHS = ['scene', 'scene/title', 'scene/grid/step', 'annotation', 'annotation/a1', 'annotation/a1/text/font', 'annotation/a1/text.font.size', 'annotation/a1/anchor',
-  'annotation/a1/icon', 'annotation/a1/count', 'annotation/a1/points', 'annotation/a1/points/p1/marks', 'annotation/nobody', 'annotation/nobody/points', 'todo', 'todo/3/done'];
+const PATHS = [
+  'scene',
+  'scene/title',
+  'scene/grid/step',
+  'annotation',
+  'annotation/a1',
+  'annotation/a1/text/font',
+  'annotation/a1/text.font.size',
+  'annotation/a1/anchor',
+  'annotation/a1/icon',
+  'annotation/a1/count',
+  'annotation/a1/points',
+  'annotation/a1/points/p1/marks',
+  'annotation/nobody',
+  'annotation/nobody/points',
+  'todo',
+  'todo/3/done',
+];
 const WIDE = 400;
 
 /** A project of several hundred pages. */
 function createServer(): FakeServer {
   const server = new FakeServer(ENGINES[0]!, SCENE);
-  server.commit([
-    ['i', 'annotation', ['a1'], { name: 'One', order: 'a0', count: 9007199254740993n, icon: new Uint8Array([1, 2]), 'anchor.target': 'x', tags: '["b"]' }],
-    ['i', 'annotation.points', ['a1', 'p1'], { _order: 'a0', x: 1 }],
-    ['i', 'annotation.points.points', ['a1', 'p1', 'm1'], { _order: 'a0', size: 3 }],
-    ['i', 'todo', [3], { title: 'Three', done: 1 }],
-  ].map((operation) => (operation[1] === 'annotation.points.points' ? [operation[0], 'annotation.points.marks', ...operation.slice(2)] : operation)) as Operation[]);
-  server.sql(`WITH n(i) AS (SELECT 100 UNION ALL SELECT i + 1 FROM n WHERE i < ${100 + WIDE - 1}) INSERT INTO todo(id, title) SELECT i, printf('%.2000c', 'x') FROM n`);
+  server.commit(
+    [
+      [
+        'i',
+        'annotation',
+        ['a1'],
+        {
+          name: 'One',
+          order: 'a0',
+          count: 9007199254740993n,
+          icon: new Uint8Array([1, 2]),
+          'anchor.target': 'x',
+          tags: '["b"]',
+        },
+      ],
+      ['i', 'annotation.points', ['a1', 'p1'], { _order: 'a0', x: 1 }],
+      ['i', 'annotation.points.points', ['a1', 'p1', 'm1'], { _order: 'a0', size: 3 }],
+      ['i', 'todo', [3], { title: 'Three', done: 1 }],
+    ].map((operation) =>
+      operation[1] === 'annotation.points.points'
+        ? [operation[0], 'annotation.points.marks', ...operation.slice(2)]
+        : operation,
+    ) as Operation[],
+  );
+  server.sql(
+    `WITH n(i) AS (SELECT 100 UNION ALL SELECT i + 1 FROM n WHERE i < ${100 + WIDE - 1}) INSERT INTO todo(id, title) SELECT i, printf('%.2000c', 'x') FROM n`,
+  );
   return server;
 }
 
@@ -47,7 +83,7 @@ describe('a viewer', () => {
     const store = await connectStore(server);
     const viewer = await new Publisher(server).open();
     for (const path of PATHS) expect([path, await viewer.fetch(path)]).toEqual([path, store.get(path)]);
-    const sql = "SELECT id, title, length(title) AS n FROM todo WHERE id IN (?, ?) ORDER BY id";
+    const sql = 'SELECT id, title, length(title) AS n FROM todo WHERE id IN (?, ?) ORDER BY id';
     expect(await viewer.query(sql, [3, 101])).toEqual(await store.query(sql, [3, 101]));
     expect(viewer.contract).toEqual(store.contract);
     expect(viewer.status).toMatchObject({ version: server.version, connection: 'online', role: 'reader', pending: 0 });
@@ -71,7 +107,14 @@ describe('a viewer', () => {
 
   it('never writes, regardless of the text of a query (V15)', async () => {
     const viewer = await new Publisher(createServer()).open();
-    for (const sql of ['DELETE FROM todo', 'WITH a AS (SELECT 1) DELETE FROM todo', 'CREATE TEMP TABLE t(a)', 'PRAGMA writable_schema = 1', "ATTACH 'x' AS y", 'VACUUM'])
+    for (const sql of [
+      'DELETE FROM todo',
+      'WITH a AS (SELECT 1) DELETE FROM todo',
+      'CREATE TEMP TABLE t(a)',
+      'PRAGMA writable_schema = 1',
+      "ATTACH 'x' AS y",
+      'VACUUM',
+    ])
       await expect(viewer.query(sql)).rejects.toMatchObject({ name: 'StoreError' });
     await expect(viewer.query('SELEC')).rejects.toMatchObject({ code: expect.stringMatching(/failed|invalid/) });
     expect(await viewer.query('SELECT count(*) AS n FROM annotation')).toEqual([{ n: 1 }]);
@@ -85,15 +128,22 @@ describe('a viewer', () => {
     viewer.subscribe('annotation/nobody', (value, info) => notifications.push([value, info]));
     await until(() => notifications.length > 0);
     await waitForIdle();
-    expect(notifications).toEqual([['One', { origin: 'load', version: viewer.snapshot.version, paths: ['annotation/a1/name'] }]]);
+    expect(notifications).toEqual([
+      ['One', { origin: 'load', version: viewer.snapshot.version, paths: ['annotation/a1/name'] }],
+    ]);
     expect(viewer.get('annotation/a1/name')).toBe('One');
   });
 
   it('rejects a query that exceeds its budget, and runs the next one (V4)', async () => {
     const viewer = await new Publisher(createServer()).open();
     const all = viewer.query('SELECT max(title) AS m FROM todo', [], { budget: { bytes: 200_000 } });
-    await expect(all).rejects.toMatchObject({ code: 'budget', message: expect.stringMatching(/more than 195 KiB or 256 requests/) });
-    await expect(viewer.query('SELECT max(title) AS m FROM todo', [], { budget: { requests: 2 } })).rejects.toMatchObject({ code: 'budget' });
+    await expect(all).rejects.toMatchObject({
+      code: 'budget',
+      message: expect.stringMatching(/more than 195 KiB or 256 requests/),
+    });
+    await expect(
+      viewer.query('SELECT max(title) AS m FROM todo', [], { budget: { requests: 2 } }),
+    ).rejects.toMatchObject({ code: 'budget' });
     expect(await viewer.query('SELECT id FROM todo WHERE id = 477')).toEqual([{ id: 477 }]);
     expect(await viewer.query('SELECT count(DISTINCT title) AS n FROM todo')).toEqual([{ n: 2 }]);
   });
@@ -101,7 +151,11 @@ describe('a viewer', () => {
   it('stops a cancelled query, also while it only computes (V6)', async () => {
     const viewer = await new Publisher(createServer()).open();
     const stop = new AbortController();
-    const forever = viewer.query('WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n) SELECT max(i) FROM n', [], { signal: stop.signal });
+    const forever = viewer.query(
+      'WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n) SELECT max(i) FROM n',
+      [],
+      { signal: stop.signal },
+    );
     const next = viewer.query('SELECT 1 AS one');
     stop.abort();
     await expect(forever).rejects.toMatchObject({ code: 'aborted' });
@@ -119,7 +173,9 @@ describe('a viewer', () => {
     expect(await withRunningClock(clock, viewer.query('SELECT id FROM todo WHERE id = 300'))).toEqual([{ id: 300 }]);
     expect(seen).toEqual(['offline', 'online']);
     publisher.newest.permanentFault = 'responds 503';
-    await expect(withRunningClock(clock, viewer.query('SELECT id FROM todo WHERE id = 410'))).rejects.toMatchObject({ code: 'unavailable' });
+    await expect(withRunningClock(clock, viewer.query('SELECT id FROM todo WHERE id = 410'))).rejects.toMatchObject({
+      code: 'unavailable',
+    });
     expect(viewer.status.error).toMatchObject({ code: 'unavailable' });
     publisher.newest.permanentFault = undefined;
     expect(await viewer.query('SELECT id FROM todo WHERE id = 410')).toEqual([{ id: 410 }]);
@@ -143,26 +199,38 @@ describe('a viewer', () => {
     const viewer = await publisher.open();
     publisher.signature = '?s=2';
     const ids = [150, 300, 450];
-    expect(await Promise.all(ids.map((id) => viewer.query('SELECT id FROM todo WHERE id = ?', [id])))).toEqual(ids.map((id) => [{ id }]));
+    expect(await Promise.all(ids.map((id) => viewer.query('SELECT id FROM todo WHERE id = ?', [id])))).toEqual(
+      ids.map((id) => [{ id }]),
+    );
   });
 
-  it.each([['the pages that differ', true], ['no list', false]])('switches to a newer snapshot with %s, and notifies of the differences (V8)', async (_, listsPages) => {
+  it.each([
+    ['the pages that differ', true],
+    ['no list', false],
+  ])('switches to a newer snapshot with %s, and notifies of the differences (V8)', async (_, listsPages) => {
     const server = createServer();
     const publisher = new Publisher(server);
     publisher.listsPages = listsPages;
     const viewer = await publisher.open({ pollSeconds: 10 });
     const notifications: unknown[] = [];
-    viewer.subscribe('annotation', (value, { paths }) => notifications.push(['annotation', paths, (value as Tree[]).length]));
+    viewer.subscribe('annotation', (value, { paths }) =>
+      notifications.push(['annotation', paths, (value as Tree[]).length]),
+    );
     viewer.subscribe('annotation/a1/x', (x, { version }) => notifications.push(['x', x, version]));
     viewer.subscribe('todo/3/title', (title) => notifications.push(['title', title]));
     viewer.subscribe({ rows: 'todo' }, (__, { paths }) => notifications.push(['rows', paths]));
-    viewer.subscribe({ sql: 'SELECT x FROM annotation WHERE id = ?', params: ['a1'] }, (rows) => notifications.push(['query', rows]));
+    viewer.subscribe({ sql: 'SELECT x FROM annotation WHERE id = ?', params: ['a1'] }, (rows) =>
+      notifications.push(['query', rows]),
+    );
     await viewer.query('SELECT max(title) FROM todo');
     const before = (await viewer.fetch('annotation')) as Tree[];
     await until(() => notifications.length === 4);
     notifications.length = 0;
     const newer = new Promise((resolve) => viewer.on('newer', resolve));
-    const version = server.commit([['u', 'annotation', ['a1'], { x: 5 }], ['i', 'annotation', ['a2'], { name: 'Two', order: 'a1' }]]);
+    const version = server.commit([
+      ['u', 'annotation', ['a1'], { x: 5 }],
+      ['i', 'annotation', ['a2'], { name: 'Two', order: 'a1' }],
+    ]);
     publisher.publish();
     await server.clock.advance(10_000);
     expect(await newer).toMatchObject({ version });
@@ -174,11 +242,17 @@ describe('a viewer', () => {
     expect(await viewer.refresh()).toBe(true);
     expect(versions).toEqual([version]);
     expect([viewer.snapshot.version, viewer.status.version, viewer.newer]).toEqual([version, version, undefined]);
-    expect(notifications.slice(1).sort()).toEqual([
-      ['annotation', ['annotation/a1/x', 'annotation/a2'], 2], ['query', [{ x: 5 }]], ['x', 5, version],
-    ].sort());
+    expect(notifications.slice(1).sort()).toEqual(
+      [
+        ['annotation', ['annotation/a1/x', 'annotation/a2'], 2],
+        ['query', [{ x: 5 }]],
+        ['x', 5, version],
+      ].sort(),
+    );
     expect(notifications[0]).toEqual(['rows', ['todo']]);
-    expect(((await viewer.fetch('annotation')) as { points: Tree }[])[0]!.points).toBe((before[0] as { points: Tree }).points);
+    expect(((await viewer.fetch('annotation')) as { points: Tree }[])[0]!.points).toBe(
+      (before[0] as { points: Tree }).points,
+    );
     if (listsPages) {
       await viewer.query('SELECT max(title) FROM todo');
       expect(viewer.traffic.bytes - spent).toBeLessThan(60_000);
@@ -194,7 +268,10 @@ describe('a viewer', () => {
     server.commit([['u', 'todo', [3], { title: 'Later' }]]);
     publisher.retired.add(publisher.newest);
     publisher.publish();
-    await expect(viewer.query('SELECT title FROM todo WHERE id = 400')).rejects.toMatchObject({ code: 'retired', message: expect.stringContaining('refresh()') });
+    await expect(viewer.query('SELECT title FROM todo WHERE id = 400')).rejects.toMatchObject({
+      code: 'retired',
+      message: expect.stringContaining('refresh()'),
+    });
     expect(await viewer.fetch('annotation')).toHaveLength(1);
     await until(() => viewer.newer !== undefined);
     expect(viewer.status).toMatchObject({ connection: 'offline', error: { code: 'retired' } });
@@ -281,7 +358,10 @@ describe('a viewer', () => {
     const viewer = await publisher.open();
     const before = viewer.traffic.requests;
     vi.spyOn(publisher.server, 'rights', 'get').mockReturnValue({});
-    await expect(viewer.join()).rejects.toMatchObject({ code: 'unreachable', message: expect.stringContaining('not a Sharelite server') });
+    await expect(viewer.join()).rejects.toMatchObject({
+      code: 'unreachable',
+      message: expect.stringContaining('not a Sharelite server'),
+    });
     expect(viewer.traffic.requests).toBe(before);
   });
 
@@ -296,12 +376,16 @@ describe('a viewer', () => {
   });
 
   it.each([
-    ['another version', 3, PROJECT, 'bad_file'], ['another project', 0, 'b'.repeat(32), 'wrong_project'],
+    ['another version', 3, PROJECT, 'bad_file'],
+    ['another project', 0, 'b'.repeat(32), 'wrong_project'],
   ])('rejects a file that belongs to %s (V1)', async (_, versionOffset, project, code) => {
     const publisher = new Publisher(createServer());
     Object.assign(publisher.newest.snapshot, { version: publisher.newest.snapshot.version + versionOffset, project });
     const opening = publisher.open(project === PROJECT ? {} : { base: 'http://fake/files' });
-    if (code === 'wrong_project') vi.spyOn(Response, 'json').mockReturnValueOnce(new Response(JSON.stringify({ ...publisher.newest.snapshot, page_size: 4096 })));
+    if (code === 'wrong_project')
+      vi.spyOn(Response, 'json').mockReturnValueOnce(
+        new Response(JSON.stringify({ ...publisher.newest.snapshot, page_size: 4096 })),
+      );
     await expect(opening).rejects.toMatchObject({ code });
     vi.restoreAllMocks();
   });

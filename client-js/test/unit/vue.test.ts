@@ -2,7 +2,18 @@
 /** Vue composables: plain refs in a scope. */
 import { createApp, effectScope, h, nextTick, ref, watchEffect } from 'vue';
 import { describe, expect, it } from 'vitest';
-import { provideDraft, storePlugin, useList, usePresence, useQuery, useRow, useStatus, useStore, useUndo, useValue } from '../../src/vue/index.js';
+import {
+  provideDraft,
+  storePlugin,
+  useList,
+  usePresence,
+  useQuery,
+  useRow,
+  useStatus,
+  useStore,
+  useUndo,
+  useValue,
+} from '../../src/vue/index.js';
 import { ENGINES } from '../engines.js';
 import { SCENE } from '../fake/contract.js';
 import { FakeServer } from '../fake/server.js';
@@ -12,7 +23,10 @@ const ANNA = 'a'.repeat(32);
 
 async function setUp() {
   const server = new FakeServer(ENGINES[0]!, SCENE);
-  server.commit([['i', 'annotation', ['a1'], { name: 'One', order: 'a0', x: 1 }], ['i', 'annotation', ['a2'], { name: 'Two', order: 'a1' }]]);
+  server.commit([
+    ['i', 'annotation', ['a1'], { name: 'One', order: 'a0', x: 1 }],
+    ['i', 'annotation', ['a2'], { name: 'Two', order: 'a1' }],
+  ]);
   const store = await connectStore(server);
   const app = createApp({});
   app.use(storePlugin(store));
@@ -29,7 +43,10 @@ describe('Vue', () => {
     const { list, names } = setup(() => {
       const x = useValue<number>(() => `annotation/${id.value}/x`);
       watchEffect(() => seen.push(x.value), { flush: 'sync' });
-      return { list: useList('annotation'), names: useQuery('SELECT name FROM annotation WHERE id = ?', () => [id.value]) };
+      return {
+        list: useList('annotation'),
+        names: useQuery('SELECT name FROM annotation WHERE id = ?', () => [id.value]),
+      };
     });
     store.set('annotation/a1/x', 2);
     store.set('annotation/a1/name', 'Other');
@@ -53,10 +70,17 @@ describe('Vue', () => {
 
   it('shows presence and status until its scope ends (S72)', async () => {
     const { server, store, scope, setup } = await setUp();
-    const { status, presence, row } = setup(() => ({ status: useStatus(), presence: usePresence(), row: useRow<{ x: number }>('annotation/a1') }));
+    const { status, presence, row } = setup(() => ({
+      status: useStatus(),
+      presence: usePresence(),
+      row: useRow<{ x: number }>('annotation/a1'),
+    }));
     server.broadcast({ type: 'presence', peers: { [ANNA]: { at: 1 } }, users: {} });
     await waitForIdle();
-    expect([status.value.connection, [...presence.peers.value.values()]]).toMatchObject(['online', [{ state: { at: 1 } }]]);
+    expect([status.value.connection, [...presence.peers.value.values()]]).toMatchObject([
+      'online',
+      [{ state: { at: 1 } }],
+    ]);
     scope.stop();
     store.set('annotation/a1/x', 77);
     await nextTick();

@@ -1,6 +1,16 @@
 import { readFileSync } from 'node:fs';
 import { describe, expect, it } from 'vitest';
-import { decodeChange, decodeCommit, decodeValue, encodeChange, encodeValue, type Json, keyText, parseKeyText, WireError } from '../../src/capture/wire.js';
+import {
+  decodeChange,
+  decodeCommit,
+  decodeValue,
+  encodeChange,
+  encodeValue,
+  type Json,
+  keyText,
+  parseKeyText,
+  WireError,
+} from '../../src/capture/wire.js';
 import { Real } from '../../src/engine/types.js';
 import type { Operation, Row } from '../../src/core/core-types.js';
 import type { ColumnType } from '../../src/core/core-types.js';
@@ -28,7 +38,8 @@ describe.each(ENGINES)('values on $name', (engine) => {
     const db = table(column);
     db.exec(`INSERT INTO t VALUES(${sql})`);
     const [type, value] = db.get('SELECT typeof(v), v FROM t')!;
-    const cell = column === 'ANY' && type === 'real' && Number.isSafeInteger(value) ? new Real(value as number) : value!;
+    const cell =
+      column === 'ANY' && type === 'real' && Number.isSafeInteger(value) ? new Real(value as number) : value!;
     expect(encodeValue(cell, column)).toEqual(wire);
   });
 
@@ -63,13 +74,22 @@ it('decode every key that they encode (S13)', () => {
 it('never reaches a prototype through a column called __proto__ (S13)', () => {
   const change = decodeChange(JSON.parse('["u","t",["a"],{"__proto__":1},{"__proto__":{"$r":2}}]'));
   expect(Object.keys(change[3]!)).toEqual(['__proto__']);
-  expect(JSON.stringify(encodeChange(change, new Map()))).toBe('["u","t",["a"],{"__proto__":1},{"__proto__":{"$r":2}}]');
+  expect(JSON.stringify(encodeChange(change, new Map()))).toBe(
+    '["u","t",["a"],{"__proto__":1},{"__proto__":{"$r":2}}]',
+  );
   expect(({} as { polluted?: unknown }).polluted).toBe(undefined);
 });
 
 it('encode a push as the server expects it (S13)', () => {
-  const types = new Map<string, ColumnType>([['x', 'REAL'], ['data', 'ANY']]);
-  const changes: Operation[] = [['i', 't', ['a'], { x: 3, data: 3 }], ['d', 't', ['a']], ['s', 't', [1], { data: new Real(3) } as Row]];
+  const types = new Map<string, ColumnType>([
+    ['x', 'REAL'],
+    ['data', 'ANY'],
+  ]);
+  const changes: Operation[] = [
+    ['i', 't', ['a'], { x: 3, data: 3 }],
+    ['d', 't', ['a']],
+    ['s', 't', [1], { data: new Real(3) } as Row],
+  ];
   expect(changes.map((change) => JSON.stringify(encodeChange(change, types)))).toEqual([
     '["i","t",["a"],{"x":3,"data":3}]',
     '["d","t",["a"]]',
@@ -92,6 +112,14 @@ it.each([
 });
 
 it('keep the metadata of a commit (S13)', () => {
-  const commit = { v: 2, id: ['c', 1], at: 5, by: 'ann', kind: 'edit', tag: 'drag', changes: [['d', 't', ['a'], null, { x: 1 }]] };
+  const commit = {
+    v: 2,
+    id: ['c', 1],
+    at: 5,
+    by: 'ann',
+    kind: 'edit',
+    tag: 'drag',
+    changes: [['d', 't', ['a'], null, { x: 1 }]],
+  };
   expect(decodeCommit(commit)).toEqual(commit);
 });

@@ -37,13 +37,34 @@ describe.each(ENGINES)('writing trees on $name', (engine) => {
     let path = '';
     await store.transact((t) => {
       path = t.insert('annotation', {
-        id: 'b/2', name: 'Two', locked: true, tags: ['x', 'a'], icon: 'AAEC', label: 7, text: { content: '', font: { size: 20 } },
-        anchor: { target: 'a1' }, points: [{ id: 'q', y: 1.5, marks: [{ size: 4 }] }],
+        id: 'b/2',
+        name: 'Two',
+        locked: true,
+        tags: ['x', 'a'],
+        icon: 'AAEC',
+        label: 7,
+        text: { content: '', font: { size: 20 } },
+        anchor: { target: 'a1' },
+        points: [{ id: 'q', y: 1.5, marks: [{ size: 4 }] }],
       });
     }).confirmed;
     expect(path).toBe('annotation/b%2F2');
     expect(changesOf(server)).toMatchObject([
-      ['i', 'annotation', ['b/2'], { name: 'Two', order: 'a1', locked: 1, tags: '["x","a"]', icon: { $b: 'AAEC' }, label: 7, 'text.font.size': 20, 'anchor.target': 'a1' }],
+      [
+        'i',
+        'annotation',
+        ['b/2'],
+        {
+          name: 'Two',
+          order: 'a1',
+          locked: 1,
+          tags: '["x","a"]',
+          icon: { $b: 'AAEC' },
+          label: 7,
+          'text.font.size': 20,
+          'anchor.target': 'a1',
+        },
+      ],
       ['i', 'annotation.points', ['b/2', 'q'], { y: 1.5, _order: 'a0' }],
       ['i', 'annotation.points.marks', ['b/2', 'q', expect.any(String)], { size: 4, _order: 'a0' }],
     ]);
@@ -61,8 +82,14 @@ describe.each(ENGINES)('writing trees on $name', (engine) => {
       ['i', 'annotation.points', ['a1', 'p9'], { _order: expect.any(String) }],
       ['d', 'annotation.points', ['a1', 'p2']],
     ]);
-    expect((store.get('annotation/a1/points') as { id: string }[]).map((point) => point.id)).toEqual(['p3', 'p1', 'p9']);
-    expect(await store.set('annotation/a1/points', store.get('annotation/a1/points')!).confirmed).toMatchObject({ kind: 'no_op' });
+    expect((store.get('annotation/a1/points') as { id: string }[]).map((point) => point.id)).toEqual([
+      'p3',
+      'p1',
+      'p9',
+    ]);
+    expect(await store.set('annotation/a1/points', store.get('annotation/a1/points')!).confirmed).toMatchObject({
+      kind: 'no_op',
+    });
     expect(server.pushes).toHaveLength(1);
   });
 
@@ -71,7 +98,10 @@ describe.each(ENGINES)('writing trees on $name', (engine) => {
     store.set('annotation/a1/points/p1/marks', [{ size: 1 }, { size: 2 }]);
     const before = store.get('annotation/a1/points/p1/marks') as { _id: string; size: number }[];
     await store.set('annotation/a1/points/p1/marks', [{ size: 1 }, { size: 5 }, { size: 6 }]).confirmed;
-    expect(changesOf(server)).toMatchObject([['u', 'annotation.points.marks', ['a1', 'p1', before[1]!._id], { size: 5 }], ['i', 'annotation.points.marks', ['a1', 'p1', expect.any(String)], { size: 6 }]]);
+    expect(changesOf(server)).toMatchObject([
+      ['u', 'annotation.points.marks', ['a1', 'p1', before[1]!._id], { size: 5 }],
+      ['i', 'annotation.points.marks', ['a1', 'p1', expect.any(String)], { size: 6 }],
+    ]);
     await store.set('annotation/a1/points/p1/marks', [before[1]!]).confirmed;
     expect(store.get('annotation/a1/points/p1/marks')).toEqual([{ _id: before[1]!._id, size: 2 }]);
   });
@@ -81,7 +111,8 @@ describe.each(ENGINES)('writing trees on $name', (engine) => {
     await store.set('annotation/a1/x', null).confirmed;
     expect(changesOf(server)).toEqual([['u', 'annotation', ['a1'], { x: null }]]);
     expect(store.get('annotation/a1/x')).toBe(0);
-    await store.set('annotation/a1', { text: { content: 'hi', font: { size: 12 } }, locked: false, tags: [] }).confirmed;
+    await store.set('annotation/a1', { text: { content: 'hi', font: { size: 12 } }, locked: false, tags: [] })
+      .confirmed;
     expect(changesOf(server)).toEqual([['u', 'annotation', ['a1'], { 'text.content': 'hi' }]]);
     await store.set('annotation/a1', { text: null, points: null }).confirmed;
     expect(store.get('annotation/a1/text')).toEqual({ content: '', font: { size: 12, family: 'sans' } });
@@ -110,9 +141,16 @@ describe.each(ENGINES)('writing trees on $name', (engine) => {
     expect(rejection(half((t) => t.set('annotation/a1/x', 'eight'))).errors).toEqual([
       { message: 'x must be a number', table: 'annotation', key: ['a1'], pointer: '/x', path: 'annotation/a1/x' },
     ]);
-    expect(rejection(half((t) => t.set('annotation/a1', { text: { colour: 'red' } }))).errors[0]).toMatchObject({ pointer: '/text/colour' });
-    expect(rejection(half((t) => t.set('annotation/a1/x', 1001)))).toMatchObject({ code: 'invalid', errors: [{ table: 'annotation', key: ['a1'], pointer: '/x' }] });
-    expect(rejection(half((t) => t.set('annotation/a1', { anchor: { offset: 3 } }))).errors[0]).toMatchObject({ pointer: '/anchor/target' });
+    expect(rejection(half((t) => t.set('annotation/a1', { text: { colour: 'red' } }))).errors[0]).toMatchObject({
+      pointer: '/text/colour',
+    });
+    expect(rejection(half((t) => t.set('annotation/a1/x', 1001)))).toMatchObject({
+      code: 'invalid',
+      errors: [{ table: 'annotation', key: ['a1'], pointer: '/x' }],
+    });
+    expect(rejection(half((t) => t.set('annotation/a1', { anchor: { offset: 3 } }))).errors[0]).toMatchObject({
+      pointer: '/anchor/target',
+    });
     expect(rejection(half((t) => t.insert('annotation', { id: 'z' }))).errors).toEqual([
       { message: 'name is required', table: 'annotation', key: ['z'], pointer: '/name', path: 'annotation/z/name' },
     ]);
@@ -131,7 +169,9 @@ describe.each(ENGINES)('writing trees on $name', (engine) => {
     const { server, store } = await setUp();
     const before = store.get('annotation/a1');
     store.transact((t) => {
-      expect(() => t.insert('annotation', { id: 'a1', name: 'Mine', points: [{ id: 'new', x: 9 }] })).toThrow(expect.objectContaining({ code: 'exists' }));
+      expect(() => t.insert('annotation', { id: 'a1', name: 'Mine', points: [{ id: 'new', x: 9 }] })).toThrow(
+        expect.objectContaining({ code: 'exists' }),
+      );
       t.set('annotation/a1/x', 4);
     });
     expect(store.get('annotation/a1')).toEqual({ ...(before as object), x: 4 });
@@ -143,7 +183,13 @@ describe.each(ENGINES)('writing trees on $name', (engine) => {
     const { store } = await setUp();
     const many = Array.from({ length: 10 }, (_, at) => ({ id: `p${at}` }));
     expect(rejection(() => store.set('annotation/a1/points', many)).errors).toEqual([
-      { message: 'annotation.points would have 10 items; allowed are at most 9', table: 'annotation.points', key: ['a1'], pointer: '/points', path: 'annotation/a1/points' },
+      {
+        message: 'annotation.points would have 10 items; allowed are at most 9',
+        table: 'annotation.points',
+        key: ['a1'],
+        pointer: '/points',
+        path: 'annotation/a1/points',
+      },
     ]);
   });
 
@@ -163,7 +209,7 @@ describe.each(ENGINES)('writing trees on $name', (engine) => {
   it('rejects queries that write (S25)', async () => {
     const { store } = await setUp();
     await expect(store.query('DELETE FROM annotation')).rejects.toMatchObject({ code: 'invalid' });
-    await expect(store.query("WITH a AS (SELECT 1) DELETE FROM annotation")).rejects.toMatchObject({ code: 'invalid' });
+    await expect(store.query('WITH a AS (SELECT 1) DELETE FROM annotation')).rejects.toMatchObject({ code: 'invalid' });
     await expect(store.query('ROLLBACK')).rejects.toMatchObject({ code: 'invalid' });
     await expect(store.query('SELECT nothing FROM annotation')).rejects.toMatchObject({ code: 'failed' });
     expect(() => store.subscribe({ sql: 'DELETE FROM annotation' }, () => undefined)).toThrow(StoreError);
@@ -173,10 +219,25 @@ describe.each(ENGINES)('writing trees on $name', (engine) => {
 
   it('accepts the JavaScript values of each contract type (S22)', async () => {
     const { server, store } = await setUp();
-    await store.set('annotation/a1', { count: 9007199254740993n, label: 'text', note: null, icon: new Uint8Array([255]) }).confirmed;
-    expect(changesOf(server)).toEqual([['u', 'annotation', ['a1'], { count: { $i: '9007199254740993' }, label: 'text', icon: { $b: '/w==' } }]]);
+    await store.set('annotation/a1', {
+      count: 9007199254740993n,
+      label: 'text',
+      note: null,
+      icon: new Uint8Array([255]),
+    }).confirmed;
+    expect(changesOf(server)).toEqual([
+      ['u', 'annotation', ['a1'], { count: { $i: '9007199254740993' }, label: 'text', icon: { $b: '/w==' } }],
+    ]);
     expect(store.get('annotation/a1/count')).toBe(9007199254740993n);
-    for (const [property, value] of [['count', 1.5], ['count', 2n ** 63n], ['x', NaN], ['name', '\ud800'], ['label', true], ['icon', '*'], ['tags', { a: Infinity }]] as const)
+    for (const [property, value] of [
+      ['count', 1.5],
+      ['count', 2n ** 63n],
+      ['x', NaN],
+      ['name', '\ud800'],
+      ['label', true],
+      ['icon', '*'],
+      ['tags', { a: Infinity }],
+    ] as const)
       expect(rejection(() => store.set(`annotation/a1/${property}`, value as Tree)).code, property).toBe('invalid');
   });
 
@@ -185,7 +246,9 @@ describe.each(ENGINES)('writing trees on $name', (engine) => {
     store.set('annotation/a1/tags', [new Date(0), 'x'] as never);
     expect(store.get('annotation/a1/tags')).toEqual(['1970-01-01T00:00:00.000Z', 'x']);
     for (const value of [new Map(), new Float32Array(2), new Uint8Array(2), Buffer.from('x'), 1n, undefined])
-      expect(rejection(() => store.set('annotation/a1/tags', [value] as never)).message).toContain(`${value?.constructor.name} cannot be in a JSON value`);
+      expect(rejection(() => store.set('annotation/a1/tags', [value] as never)).message).toContain(
+        `${value?.constructor.name} cannot be in a JSON value`,
+      );
     expect(canonical(runInNewContext('({ b: [{}], a: 1 })'))).toBe('{"a":1,"b":[{}]}');
   });
 

@@ -57,7 +57,9 @@ it.each<[string, (store: Store) => unknown]>([
   ['不能超过 1 项', (store) => store.set('note/b', {})],
   ['该对象已存在', (store) => store.transact((t) => t.insert('note', { id: 'a' }))],
 ])('a failed write is explained as %s (S470)', async (expected, write) => {
-  const message = await storeWithNote().then(write).catch((error: StoreError) => errorMessage(error));
+  const message = await storeWithNote()
+    .then(write)
+    .catch((error: StoreError) => errorMessage(error));
   expect(message).toContain(expected);
 });
 

@@ -13,7 +13,8 @@ import { t } from './text';
 
 export function App() {
   const [page, id] = route.use().path;
-  const isChinese = language.use() === 'zh', isDark = theme.use() === 'dark';
+  const isChinese = language.use() === 'zh';
+  const isDark = theme.use() === 'dark';
   useLayoutEffect(() => {
     document.documentElement.lang = isChinese ? 'zh-CN' : 'en';
     document.documentElement.dataset.theme = isDark ? 'dark' : 'light';
@@ -22,20 +23,47 @@ export function App() {
     // Nothing that one user has loaded remains for the next one.
     <div className="app" key={token.use()}>
       <header className="top">
-        <a className="brand" href="#/" aria-label="Sharelite"><img src={logo} width="24" height="24" alt="" /><span className="wide-only">Sharelite</span></a>
+        <a className="brand" href="#/" aria-label="Sharelite">
+          <img src={logo} width="24" height="24" alt="" />
+          <span className="wide-only">Sharelite</span>
+        </a>
         <nav aria-label={t('Main menu')}>
-          <a href="#/" aria-current={page !== 'server'}>{t('Projects')}</a>
-          <a href="#/server" aria-current={page === 'server'}>{t('Server')}</a>
+          <a href="#/" aria-current={page !== 'server'}>
+            {t('Projects')}
+          </a>
+          <a href="#/server" aria-current={page === 'server'}>
+            {t('Server')}
+          </a>
           <a href={isChinese ? 'docs/zh/' : 'docs/'}>{t('Docs')}</a>
-          <a className="wide-only" href={isChinese ? 'docs/zh/http.html' : 'docs/http.html'}>API</a>
-          <a className="wide-only" href="demo/">{t('Demo')}</a>
+          <a className="wide-only" href={isChinese ? 'docs/zh/http.html' : 'docs/http.html'}>
+            API
+          </a>
+          <a className="wide-only" href="demo/">
+            {t('Demo')}
+          </a>
         </nav>
         <Connection />
-        <button className="plain" lang={isChinese ? 'en' : 'zh-CN'} onClick={() => language.set(isChinese ? 'en' : 'zh')}>{isChinese ? 'EN' : '中文'}</button>
-        <IconButton icon={isDark ? 'sun' : 'moon'} label={t(isDark ? 'Light theme' : 'Dark theme')} onClick={() => theme.set(isDark ? 'light' : 'dark')} />
+        <button
+          className="plain"
+          lang={isChinese ? 'en' : 'zh-CN'}
+          onClick={() => language.set(isChinese ? 'en' : 'zh')}
+        >
+          {isChinese ? 'EN' : '中文'}
+        </button>
+        <IconButton
+          icon={isDark ? 'sun' : 'moon'}
+          label={t(isDark ? 'Light theme' : 'Dark theme')}
+          onClick={() => theme.set(isDark ? 'light' : 'dark')}
+        />
         <SignIn />
       </header>
-      {page === 'projects' && id ? <ProjectPage key={id} id={encodeURIComponent(id)} /> : page === 'server' ? <ServerPage /> : <ProjectList />}
+      {page === 'projects' && id ? (
+        <ProjectPage key={id} id={encodeURIComponent(id)} />
+      ) : page === 'server' ? (
+        <ServerPage />
+      ) : (
+        <ProjectList />
+      )}
       <Toast />
     </div>
   );
@@ -43,5 +71,9 @@ export function App() {
 
 function Connection() {
   const { error } = useUser();
-  return <span role="status" className="wide-only">{error && <span className="badge bad">{t(statusOf(error) === 401 ? 'Token not valid' : 'Not connected')}</span>}</span>;
+  return (
+    <span role="status" className="wide-only">
+      {error && <span className="badge bad">{t(statusOf(error) === 401 ? 'Token not valid' : 'Not connected')}</span>}
+    </span>
+  );
 }

@@ -16,8 +16,22 @@ function changeToken(next: string): void {
 export function SignIn() {
   const user = useUser().data?.user;
   return (
-    <DialogButton className="plain" title={t('Account')} label={<><Icon name="user" /><span className="wide-only">{user ?? t('Sign in')}</span></>}>
-      {token.get() && <p className="row spread">{user && t('Signed in as {user}', { user })}<button onClick={() => changeToken('')}>{t('Sign out')}</button></p>}
+    <DialogButton
+      className="plain"
+      title={t('Account')}
+      label={
+        <>
+          <Icon name="user" />
+          <span className="wide-only">{user ?? t('Sign in')}</span>
+        </>
+      }
+    >
+      {token.get() && (
+        <p className="row spread">
+          {user && t('Signed in as {user}', { user })}
+          <button onClick={() => changeToken('')}>{t('Sign out')}</button>
+        </p>
+      )}
       <TokenForm />
     </DialogButton>
   );
@@ -30,13 +44,24 @@ function TokenForm() {
   };
   return (
     <Form action={t('Sign in')} onSubmit={(field) => signIn(field('token'))}>
-      <label>{t('Token')}<input name="token" type="password" required autoComplete="off" /></label>
-      <p className="soft">{t('Create a token with the command “sharelite token”. It is kept in this tab until you close it.')}</p>
+      <label>
+        {t('Token')}
+        <input name="token" type="password" required autoComplete="off" />
+      </label>
+      <p className="soft">
+        {t('Create a token with the command “sharelite token”. It is kept in this tab until you close it.')}
+      </p>
     </Form>
   );
 }
 
 /** Why a page cannot be loaded, or the form for the token that it needs. */
 export function PageError({ error }: { error: Error | null }) {
-  return statusOf(error) === 401 ? <Empty icon="user" title={t('This server requires a token')}><TokenForm /></Empty> : <ErrorMessage error={error} />;
+  return statusOf(error) === 401 ? (
+    <Empty icon="user" title={t('This server requires a token')}>
+      <TokenForm />
+    </Empty>
+  ) : (
+    <ErrorMessage error={error} />
+  );
 }

@@ -8,10 +8,13 @@ import { t } from './text';
 export const SERVER = new URL('.', document.baseURI).href;
 const POLL_MS = 2000;
 /** Writes may copy a whole project, and downloads may export one. */
-const READ_TIMEOUT_MS = 30_000, LONG_TIMEOUT_MS = 600_000;
+const READ_TIMEOUT_MS = 30_000;
+const LONG_TIMEOUT_MS = 600_000;
 
 // A server on this machine is also reachable while the browser is offline.
-export const queries = new QueryClient({ defaultOptions: { queries: { retry: false, networkMode: 'always' }, mutations: { networkMode: 'always' } } });
+export const queries = new QueryClient({
+  defaultOptions: { queries: { retry: false, networkMode: 'always' }, mutations: { networkMode: 'always' } },
+});
 
 type Role = 'reader' | 'editor' | 'owner';
 
@@ -36,22 +39,48 @@ export interface ProjectInfo {
 
 export class ServerError extends Error {
   /** `status` is 0 if there was no response. */
-  constructor(readonly status: number, message: string, readonly code?: string, readonly errors: ValidationError[] = []) {
+  constructor(
+    readonly status: number,
+    message: string,
+    readonly code?: string,
+    readonly errors: ValidationError[] = [],
+  ) {
     super(message);
   }
 }
 
-export const statusOf = (error: Error | null): number | undefined => (error instanceof ServerError ? error.status : undefined);
+export const statusOf = (error: Error | null): number | undefined =>
+  error instanceof ServerError ? error.status : undefined;
 
-export async function request(method: string, path: string, body?: unknown, { bearer = token.get(), timeout = method === 'GET' ? READ_TIMEOUT_MS : LONG_TIMEOUT_MS, accept = '*/*' } = {}): Promise<Response> {
+export async function request(
+  method: string,
+  path: string,
+  body?: unknown,
+  { bearer = token.get(), timeout = method === 'GET' ? READ_TIMEOUT_MS : LONG_TIMEOUT_MS, accept = '*/*' } = {},
+): Promise<Response> {
   const headers = new Headers({ Accept: accept, ...(bearer && { Authorization: `Bearer ${bearer}` }) });
-  if (body !== undefined) headers.set('Content-Type', body instanceof Blob ? 'application/octet-stream' : 'application/json');
-  const options = { method, headers, signal: AbortSignal.timeout(timeout), body: body instanceof Blob ? body : JSON.stringify(body) };
-  const response = await fetch(SERVER + path, options).catch(() => Promise.reject(new ServerError(0, t('The server does not answer.'))));
+  if (body !== undefined)
+    headers.set('Content-Type', body instanceof Blob ? 'application/octet-stream' : 'application/json');
+  const options = {
+    method,
+    headers,
+    signal: AbortSignal.timeout(timeout),
+    body: body instanceof Blob ? body : JSON.stringify(body),
+  };
+  const response = await fetch(SERVER + path, options).catch(() =>
+    Promise.reject(new ServerError(0, t('The server does not answer.'))),
+  );
   if (response.ok) return response;
   // The error page of a proxy is not JSON.
-  const { error } = (await response.json().catch(() => ({}))) as { error?: { message?: string; code?: string; errors?: ValidationError[] } };
-  throw new ServerError(response.status, error?.message ?? t('The server answered with status {status}.', { status: response.status }), error?.code, error?.errors);
+  const { error } = (await response.json().catch(() => ({}))) as {
+    error?: { message?: string; code?: string; errors?: ValidationError[] };
+  };
+  throw new ServerError(
+    response.status,
+    error?.message ?? t('The server answered with status {status}.', { status: response.status }),
+    error?.code,
+    error?.errors,
+  );
 }
 
 export async function json<T>(method: string, path: string, body?: unknown): Promise<T> {
@@ -62,11 +91,17 @@ export async function json<T>(method: string, path: string, body?: unknown): Pro
 export function usePolled<T>(path: string) {
   // A query without data forgets its error while it runs again, so the message would flicker. Errors are data here.
   type Result = { data: T | undefined; error: Error | null };
-  const read = (): Promise<Result> => json<T>('GET', path).then(
-    (data) => ({ data, error: null }),
-    (error: Error) => ({ data: [401, 403, 404].includes(statusOf(error) ?? 0) ? undefined : queries.getQueryData<Result>([path])?.data, error }),
+  const read = (): Promise<Result> =>
+    json<T>('GET', path).then(
+      (data) => ({ data, error: null }),
+      (error: Error) => ({
+        data: [401, 403, 404].includes(statusOf(error) ?? 0) ? undefined : queries.getQueryData<Result>([path])?.data,
+        error,
+      }),
+    );
+  return (
+    useQuery({ queryKey: [path], queryFn: read, refetchInterval: POLL_MS }).data ?? { data: undefined, error: null }
   );
-  return useQuery({ queryKey: [path], queryFn: read, refetchInterval: POLL_MS }).data ?? { data: undefined, error: null };
 }
 
 export const useProjects = () => usePolled<{ projects: ProjectInfo[] }>('v1/projects');
@@ -76,15 +111,42 @@ export const useUser = () => usePolled<{ user: string | null; role: Role | null;
 /** Options for the functions of the client. */
 export const clientOptions = (project: string) => ({ url: SERVER, project, token: token.get() || undefined });
 
-export interface Statement { sql: string; params?: Value[] }
-export interface SqlResult { columns: string[]; rows: Value[][]; affected?: number; ms: number }
+export interface Statement {
+  sql: string;
+  params?: Value[];
+}
+export interface SqlResult {
+  columns: string[];
+  rows: Value[][];
+  affected?: number;
+  ms: number;
+}
 
 /** Runs statements in one transaction on the server. `at`: the version to read. */
-export async function runSql(project: string, statements: Statement[], at?: number): Promise<{ version: number; results: SqlResult[] }> {
-  const body = { statements: statements.map(({ sql, params }) => ({ sql, params: params?.map((value) => encodeValue(value)) })), at };
-  const { version, results } = await json<{ version: number; results: Partial<SqlResult>[] }>('POST', `v1/projects/${project}/sql`, body);
+export async function runSql(
+  project: string,
+  statements: Statement[],
+  at?: number,
+): Promise<{ version: number; results: SqlResult[] }> {
+  const body = {
+    statements: statements.map(({ sql, params }) => ({ sql, params: params?.map((value) => encodeValue(value)) })),
+    at,
+  };
+  const { version, results } = await json<{ version: number; results: Partial<SqlResult>[] }>(
+    'POST',
+    `v1/projects/${project}/sql`,
+    body,
+  );
   const decode = (row: unknown[]) => row.map(decodeValue).map((cell) => (cell instanceof Real ? cell.value : cell));
-  return { version, results: results.map(({ columns = [], rows = [], ms = 0, affected }) => ({ columns, rows: rows.map(decode), ms, affected })) };
+  return {
+    version,
+    results: results.map(({ columns = [], rows = [], ms = 0, affected }) => ({
+      columns,
+      rows: rows.map(decode),
+      ms,
+      affected,
+    })),
+  };
 }
 
 /** The first value that a query returns, however large it is. */
@@ -106,5 +168,8 @@ export function saveFile(content: Blob, name: string): void {
 export async function download(project: ProjectInfo, path: string, extension: string): Promise<void> {
   const response = await request('GET', `v1/projects/${project.id}/${path}`, undefined, { timeout: LONG_TIMEOUT_MS });
   const isArchive = response.headers.get('Content-Type')?.includes('zip');
-  saveFile(await response.blob(), `${project.name}-${response.headers.get('Sharelite-Version')}.${extension}${isArchive ? '.zip' : ''}`);
+  saveFile(
+    await response.blob(),
+    `${project.name}-${response.headers.get('Sharelite-Version')}.${extension}${isArchive ? '.zip' : ''}`,
+  );
 }

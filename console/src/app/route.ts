@@ -2,7 +2,10 @@
 import { shared } from './state';
 
 type Parameters = Record<string, string | number | undefined>;
-interface Route { path: string[]; query: Partial<Record<string, string>> }
+interface Route {
+  path: string[];
+  query: Partial<Record<string, string>>;
+}
 
 function parse(): Route {
   const [path = '', ...query] = location.hash.slice(2).split('?');

@@ -1,7 +1,11 @@
 /** Values that the whole page shares. */
 import { useSyncExternalStore } from 'react';
 
-export interface Shared<T> { get(): T; set(value: T): void; use(): T }
+export interface Shared<T> {
+  get(): T;
+  set(value: T): void;
+  use(): T;
+}
 
 export function shared<T>(value: T, onChange?: (value: T) => void): Shared<T> {
   const listeners = new Set<() => void>();
@@ -31,5 +35,9 @@ function stored(area: 'localStorage' | 'sessionStorage', name: string, initial: 
 }
 
 export const language = stored('localStorage', 'language', navigator.language.startsWith('zh') ? 'zh' : 'en');
-export const theme = stored('localStorage', 'theme', matchMedia('(prefers-color-scheme: dark)').matches ? 'dark' : 'light');
+export const theme = stored(
+  'localStorage',
+  'theme',
+  matchMedia('(prefers-color-scheme: dark)').matches ? 'dark' : 'light',
+);
 export const token = stored('sessionStorage', 'token', '');

@@ -12,15 +12,19 @@ export function t(message: Message, values: Record<string, string | number> = {}
 }
 
 /** A validation error that is shown beside its field. */
-export const fieldError = (error: ErrorLike | undefined): string | undefined => error && (language.get() === 'zh' ? errorMessage(error) : error.message);
+export const fieldError = (error: ErrorLike | undefined): string | undefined =>
+  error && (language.get() === 'zh' ? errorMessage(error) : error.message);
 
 /** An error with its places. A Chinese message that only explains the code is followed by the English details. */
 export function errorText({ message, code, errors = [] }: ErrorLike): string {
-  const first = errors.slice(0, 8), details = first.map((error) => `${error.pointer ?? ''} ${error.message}`.trim());
+  const first = errors.slice(0, 8);
+  const details = first.map((error) => `${error.pointer ?? ''} ${error.message}`.trim());
   const english = (first.some((error) => error.message === message) ? details : [message, ...details]).join('\n');
   if (language.get() !== 'zh') return english;
   const translated = errorMessage({ message, code, errors: first });
-  return code === undefined || code === 'invalid' || translated.includes(message) ? translated : `${translated}\n${english}`;
+  return code === undefined || code === 'invalid' || translated.includes(message)
+    ? translated
+    : `${translated}\n${english}`;
 }
 
 export const formatList = (items: string[]): string => items.join(language.get() === 'zh' ? '，' : ', ');
@@ -35,5 +39,8 @@ export function formatBytes(count: number): string {
 export function formatTime(milliseconds: number): string {
   const date = new Date(milliseconds);
   const isToday = date.toDateString() === new Date().toDateString();
-  return date.toLocaleString(language.get(), isToday ? { timeStyle: 'medium' } : { dateStyle: 'medium', timeStyle: 'short' });
+  return date.toLocaleString(
+    language.get(),
+    isToday ? { timeStyle: 'medium' } : { dateStyle: 'medium', timeStyle: 'short' },
+  );
 }

@@ -12,7 +12,8 @@ import { fromTable, whereKey } from './rows';
 const MAX_UPLOAD = 20 * 1024 * 1024;
 const EXTENSIONS = { png: '\x89PNG', jpg: '\xff\xd8\xff', gif: 'GIF8', pdf: '%PDF', zip: 'PK\x03\x04' };
 
-export const isBinary = (leaf: Leaf, value: Tree | undefined): boolean => leaf.type === 'BLOB' || value instanceof Uint8Array;
+export const isBinary = (leaf: Leaf, value: Tree | undefined): boolean =>
+  leaf.type === 'BLOB' || value instanceof Uint8Array;
 
 /** `value`: as a store or the length that a page of rows has it. Undefined for NULL. */
 export function sizeOf(value: Tree | undefined): number | undefined {
@@ -36,23 +37,63 @@ export function Binary({ table, leaf, size, stored, onUpload, tabIndex }: Props)
   const { project } = useProject();
   const picker = useRef<HTMLInputElement>(null);
   const download = async ({ key, at }: NonNullable<Props['stored']>) => {
-    const bytes = await readValue(project.id, { sql: `SELECT ${quoted(leaf.column)} ${fromTable(table)} ${whereKey(table, key)}`, params: key }, at);
+    const bytes = await readValue(
+      project.id,
+      { sql: `SELECT ${quoted(leaf.column)} ${fromTable(table)} ${whereKey(table, key)}`, params: key },
+      at,
+    );
     if (!(bytes instanceof Uint8Array)) throw new Error(t('The server does not have this value.'));
     const start = String.fromCharCode(...bytes.subarray(0, 4));
     const extension = Object.entries(EXTENSIONS).find(([, signature]) => start.startsWith(signature))?.[0] ?? 'bin';
-    saveFile(new Blob([bytes as Uint8Array<ArrayBuffer>]), `${[table.name, ...key, leaf.column].join('-')}.${extension}`);
+    saveFile(
+      new Blob([bytes as Uint8Array<ArrayBuffer>]),
+      `${[table.name, ...key, leaf.column].join('-')}.${extension}`,
+    );
   };
   const upload = async (file: File) => {
-    if (file.size > MAX_UPLOAD) throw new Error(t('The file has {size}. Choose one of at most {limit}.', { size: formatBytes(file.size), limit: formatBytes(MAX_UPLOAD) }));
+    if (file.size > MAX_UPLOAD)
+      throw new Error(
+        t('The file has {size}. Choose one of at most {limit}.', {
+          size: formatBytes(file.size),
+          limit: formatBytes(MAX_UPLOAD),
+        }),
+      );
     const bytes = new Uint8Array(await file.arrayBuffer());
     await onUpload!(leaf.form === 'base64' ? toBase64(bytes) : bytes);
   };
   return (
     <span className="binary">
-      <span className={size === undefined ? 'null grow' : 'grow'}>{size === undefined ? 'NULL' : formatBytes(size)}</span>
-      {stored && size !== undefined && <IconButton icon="download" tabIndex={tabIndex} label={t('Download {name}', { name: leaf.column })} onClick={() => attempt(() => download(stored))} />}
-      {onUpload && <IconButton icon="upload" tabIndex={tabIndex} label={t('Upload {name}', { name: leaf.column })} onClick={() => picker.current!.click()} />}
-      {onUpload && <input ref={picker} type="file" hidden onChange={({ target }) => { const [file] = target.files!; if (file) attempt(() => upload(file)); target.value = ''; }} />}
+      <span className={size === undefined ? 'null grow' : 'grow'}>
+        {size === undefined ? 'NULL' : formatBytes(size)}
+      </span>
+      {stored && size !== undefined && (
+        <IconButton
+          icon="download"
+          tabIndex={tabIndex}
+          label={t('Download {name}', { name: leaf.column })}
+          onClick={() => attempt(() => download(stored))}
+        />
+      )}
+      {onUpload && (
+        <IconButton
+          icon="upload"
+          tabIndex={tabIndex}
+          label={t('Upload {name}', { name: leaf.column })}
+          onClick={() => picker.current!.click()}
+        />
+      )}
+      {onUpload && (
+        <input
+          ref={picker}
+          type="file"
+          hidden
+          onChange={({ target }) => {
+            const [file] = target.files!;
+            if (file) attempt(() => upload(file));
+            target.value = '';
+          }}
+        />
+      )}
     </span>
   );
 }

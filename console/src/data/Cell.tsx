@@ -11,7 +11,14 @@ import { Input, useReference } from './Input';
 import { equalTo, rowsHref, type Row } from './rows';
 import { fromText, isBoolean, propertyPath, toText } from './values';
 
-interface Props { table: Table; leaf: Leaf; row: Row; value: Tree | undefined; partial: PartialStore | undefined; at: number | undefined }
+interface Props {
+  table: Table;
+  leaf: Leaf;
+  row: Row;
+  value: Tree | undefined;
+  partial: PartialStore | undefined;
+  at: number | undefined;
+}
 
 export function Cell({ table, leaf, row, value, partial, at }: Props) {
   const { project, schema, isEditor } = useProject();
@@ -20,9 +27,14 @@ export function Cell({ table, leaf, row, value, partial, at }: Props) {
   const [edit, setEdit] = useState<{ before: string; text: string; error?: string }>();
   /** While it is set, moving the focus must not save the input. */
   const isClosing = useRef(false);
-  const isKey = table.key.includes(leaf.column), hasBytes = isBinary(leaf, value);
-  const canEdit = partial !== undefined && leaf.schema.readOnly !== true && (isKey ? isEditor && !hasBytes : partial.store.canWrite(propertyPath(row.path, leaf)));
-  const isCheckbox = canEdit && isBoolean(leaf) && !isKey, canType = canEdit && !isCheckbox && !hasBytes;
+  const isKey = table.key.includes(leaf.column);
+  const hasBytes = isBinary(leaf, value);
+  const canEdit =
+    partial !== undefined &&
+    leaf.schema.readOnly !== true &&
+    (isKey ? isEditor && !hasBytes : partial.store.canWrite(propertyPath(row.path, leaf)));
+  const isCheckbox = canEdit && isBoolean(leaf) && !isKey;
+  const canType = canEdit && !isCheckbox && !hasBytes;
 
   const write = async (next: Tree) => {
     if (!partial) throw new Error(t('The contract is changing. Try again.'));
@@ -66,15 +78,59 @@ export function Cell({ table, leaf, row, value, partial, at }: Props) {
 
   const target = reference?.columns.map((column) => (column === leaf.column ? value : row.cells.get(column)));
   return (
-    <td ref={cell} data-column={leaf.column} className={edit && 'editing'} aria-readonly={!canEdit} onDoubleClick={begin} onKeyDown={onKeyDown}>
-      {hasBytes ? <Binary table={table} leaf={leaf} size={sizeOf(value)} stored={{ key: row.key, at }} onUpload={canEdit ? write : undefined} tabIndex={-1} />
-        : isCheckbox ? <input type="checkbox" tabIndex={-1} aria-label={leaf.column} checked={value === true} onChange={() => attempt(() => write(value !== true))} />
-        : reference && target?.every((part) => part !== null && part !== undefined) ? <a className="chip" tabIndex={-1} href={rowsHref(project.id, reference.table, equalTo(reference.target, target), at)}>{toText(value)} →</a>
-        : <ValueText value={value} leaf={leaf} />}
+    <td
+      ref={cell}
+      data-column={leaf.column}
+      className={edit && 'editing'}
+      aria-readonly={!canEdit}
+      onDoubleClick={begin}
+      onKeyDown={onKeyDown}
+    >
+      {hasBytes ? (
+        <Binary
+          table={table}
+          leaf={leaf}
+          size={sizeOf(value)}
+          stored={{ key: row.key, at }}
+          onUpload={canEdit ? write : undefined}
+          tabIndex={-1}
+        />
+      ) : isCheckbox ? (
+        <input
+          type="checkbox"
+          tabIndex={-1}
+          aria-label={leaf.column}
+          checked={value === true}
+          onChange={() => attempt(() => write(value !== true))}
+        />
+      ) : reference && target?.every((part) => part !== null && part !== undefined) ? (
+        <a
+          className="chip"
+          tabIndex={-1}
+          href={rowsHref(project.id, reference.table, equalTo(reference.target, target), at)}
+        >
+          {toText(value)} →
+        </a>
+      ) : (
+        <ValueText value={value} leaf={leaf} />
+      )}
       {edit && (
         <div className="cell-editor">
-          <Input table={table} leaf={leaf} text={edit.text} error={edit.error} aria-label={leaf.column} autoFocus onText={(text) => setEdit({ before: edit.before, text })} onBlur={save} />
-          {edit.error && <small className="error" role="alert">{edit.error}</small>}
+          <Input
+            table={table}
+            leaf={leaf}
+            text={edit.text}
+            error={edit.error}
+            aria-label={leaf.column}
+            autoFocus
+            onText={(text) => setEdit({ before: edit.before, text })}
+            onBlur={save}
+          />
+          {edit.error && (
+            <small className="error" role="alert">
+              {edit.error}
+            </small>
+          )}
         </div>
       )}
     </td>
@@ -86,7 +142,8 @@ export function ValueText({ value, leaf, limit = 300 }: { value: Tree | undefine
   const text = toText(value, leaf);
   return (
     <span className={typeof value === 'number' || typeof value === 'bigint' ? 'value number' : 'value'}>
-      {/^#[0-9a-f]{6}$/i.test(text) && <i className="swatch" style={{ background: text }} />}{text.length > limit ? `${text.slice(0, limit)}…` : text}
+      {/^#[0-9a-f]{6}$/i.test(text) && <i className="swatch" style={{ background: text }} />}
+      {text.length > limit ? `${text.slice(0, limit)}…` : text}
     </span>
   );
 }

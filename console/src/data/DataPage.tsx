@@ -12,36 +12,83 @@ import { TableView } from './TableView';
 export const topTables = (schema: Schema): Table[] => [...schema.tables.values()].filter(({ parent }) => !parent);
 
 export function currentTable(schema: Schema, name: string | undefined): Table | undefined {
-  return name === undefined ? topTables(schema).find(({ singleton }) => !singleton) ?? topTables(schema)[0] : tableOf(schema, name);
+  return name === undefined
+    ? (topTables(schema).find(({ singleton }) => !singleton) ?? topTables(schema)[0])
+    : tableOf(schema, name);
 }
 
 export function DataPage() {
   const { project, schema } = useProject();
   const { query } = route.use();
-  const table = currentTable(schema, query.table), filters = parseFilters(query.filter);
+  const table = currentTable(schema, query.table);
+  const filters = parseFilters(query.filter);
   const at = Number(query.at) || undefined;
-  const past = at && <p className="notice warning row spread">{t('You are viewing version {n}. It is read-only.', { n: at })}<button onClick={() => setQuery({ at: undefined })}>{t('Back to the current version')}</button></p>;
+  const past = at && (
+    <p className="notice warning row spread">
+      {t('You are viewing version {n}. It is read-only.', { n: at })}
+      <button onClick={() => setQuery({ at: undefined })}>{t('Back to the current version')}</button>
+    </p>
+  );
   if (!table) {
     return (
       <>
         {past}
-        <Empty icon="table" title={query.table ? t('There is no table “{name}”', { name: query.table }) : t('No tables yet')}>
-          {project.role === 'owner' && !query.table && !at && <a href={href(`projects/${project.id}/sql`)}>{t('Create a table with SQL')}</a>}
+        <Empty
+          icon="table"
+          title={query.table ? t('There is no table “{name}”', { name: query.table }) : t('No tables yet')}
+        >
+          {project.role === 'owner' && !query.table && !at && (
+            <a href={href(`projects/${project.id}/sql`)}>{t('Create a table with SQL')}</a>
+          )}
         </Empty>
       </>
     );
   }
-  if (!filters) return <ErrorMessage error={{ message: t('The filter in this link is damaged. Select a table to start again.') }} />;
-  const view: View = { filters, page: Math.max(0, Number(query.page) | 0), search: query.search, sort: query.sort, isDescending: query.order === 'desc', at };
-  const setFilters = (next: Filter[]) => setQuery({ filter: next.length > 0 ? JSON.stringify(next) : undefined, page: 0 });
+  if (!filters)
+    return (
+      <ErrorMessage error={{ message: t('The filter in this link is damaged. Select a table to start again.') }} />
+    );
+  const view: View = {
+    filters,
+    page: Math.max(0, Number(query.page) | 0),
+    search: query.search,
+    sort: query.sort,
+    isDescending: query.order === 'desc',
+    at,
+  };
+  const setFilters = (next: Filter[]) =>
+    setQuery({ filter: next.length > 0 ? JSON.stringify(next) : undefined, page: 0 });
   return (
     <>
       {past}
-      <TableView key={`${table.name} ${view.at}`} table={table} parent={[]} view={view} onChange={({ page, sort, isDescending }) => setQuery({ page, sort, order: isDescending ? 'desc' : undefined })}>
+      <TableView
+        key={`${table.name} ${view.at}`}
+        table={table}
+        parent={[]}
+        view={view}
+        onChange={({ page, sort, isDescending }) => setQuery({ page, sort, order: isDescending ? 'desc' : undefined })}
+      >
         <Search table={table.name} value={view.search ?? ''} />
-        <DialogButton title={t('Filter')} label={<><Icon name="filter" /><span className="wide-only">{t('Filter')}</span></>}><FilterForm table={table} onAdd={(filter) => setFilters([...filters, filter])} /></DialogButton>
+        <DialogButton
+          title={t('Filter')}
+          label={
+            <>
+              <Icon name="filter" />
+              <span className="wide-only">{t('Filter')}</span>
+            </>
+          }
+        >
+          <FilterForm table={table} onAdd={(filter) => setFilters([...filters, filter])} />
+        </DialogButton>
         {filters.map(([column, operator, text], index) => (
-          <span key={index} className="chip">{column} {operatorName(operator)} {text}<IconButton icon="close" label={t('Remove filter')} onClick={() => setFilters(filters.toSpliced(index, 1))} /></span>
+          <span key={index} className="chip">
+            {column} {operatorName(operator)} {text}
+            <IconButton
+              icon="close"
+              label={t('Remove filter')}
+              onClick={() => setFilters(filters.toSpliced(index, 1))}
+            />
+          </span>
         ))}
       </TableView>
     </>
@@ -52,7 +99,12 @@ export function DataPage() {
 function parseFilters(text = '[]'): Filter[] | undefined {
   try {
     const filters = JSON.parse(text) as Filter[];
-    return filters.every(([column, operator, value]) => typeof column === 'string' && OPERATORS.includes(operator) && typeof value === 'string') ? filters : undefined;
+    return filters.every(
+      ([column, operator, value]) =>
+        typeof column === 'string' && OPERATORS.includes(operator) && typeof value === 'string',
+    )
+      ? filters
+      : undefined;
   } catch {
     return undefined;
   }
@@ -81,7 +133,17 @@ function Search({ table, value }: { table: string; value: string }) {
     return () => removeEventListener('keydown', onKeyDown);
   }, []);
   const label = t('Search {table}', { table });
-  return <input ref={input} type="search" aria-label={label} aria-keyshortcuts="/" placeholder={label} value={typed ?? value} onChange={({ target }) => setTyped(target.value)} />;
+  return (
+    <input
+      ref={input}
+      type="search"
+      aria-label={label}
+      aria-keyshortcuts="/"
+      placeholder={label}
+      value={typed ?? value}
+      onChange={({ target }) => setTyped(target.value)}
+    />
+  );
 }
 
 function FilterForm({ table, onAdd }: { table: Table; onAdd: (filter: Filter) => void }) {
@@ -89,10 +151,36 @@ function FilterForm({ table, onAdd }: { table: Table; onAdd: (filter: Filter) =>
   const [text, setText] = useState('');
   const hasValue = !operator.endsWith('empty');
   return (
-    <Form action={t('Apply')} onSubmit={(field) => onAdd([table.root.leaves[Number(field('column'))]!.column, operator, hasValue ? text : ''])}>
-      <label>{t('Property')}<select name="column">{table.root.leaves.map(({ column }, index) => <option key={column} value={index}>{column}</option>)}</select></label>
-      <label>{t('Condition')}<select onChange={({ target }) => setOperator(target.value as Operator)}>{OPERATORS.map((name) => <option key={name} value={name}>{operatorName(name)}</option>)}</select></label>
-      {hasValue && <label>{t('Value')}<input autoComplete="off" value={text} onChange={({ target }) => setText(target.value)} /></label>}
+    <Form
+      action={t('Apply')}
+      onSubmit={(field) => onAdd([table.root.leaves[Number(field('column'))]!.column, operator, hasValue ? text : ''])}
+    >
+      <label>
+        {t('Property')}
+        <select name="column">
+          {table.root.leaves.map(({ column }, index) => (
+            <option key={column} value={index}>
+              {column}
+            </option>
+          ))}
+        </select>
+      </label>
+      <label>
+        {t('Condition')}
+        <select onChange={({ target }) => setOperator(target.value as Operator)}>
+          {OPERATORS.map((name) => (
+            <option key={name} value={name}>
+              {operatorName(name)}
+            </option>
+          ))}
+        </select>
+      </label>
+      {hasValue && (
+        <label>
+          {t('Value')}
+          <input autoComplete="off" value={text} onChange={({ target }) => setText(target.value)} />
+        </label>
+      )}
     </Form>
   );
 }

@@ -1,7 +1,14 @@
 import { useLayoutEffect, useRef, type FocusEvent, type KeyboardEvent, type ReactNode } from 'react';
 
 const MOVES: Partial<Record<string, [rows: number, columns: number]>> = {
-  ArrowUp: [-1, 0], ArrowDown: [1, 0], ArrowLeft: [0, -1], ArrowRight: [0, 1], PageUp: [-10, 0], PageDown: [10, 0], Home: [0, -Infinity], End: [0, Infinity],
+  ArrowUp: [-1, 0],
+  ArrowDown: [1, 0],
+  ArrowLeft: [0, -1],
+  ArrowRight: [0, 1],
+  PageUp: [-10, 0],
+  PageDown: [10, 0],
+  Home: [0, -Infinity],
+  End: [0, Infinity],
 };
 
 const nearest = <T,>(items: ArrayLike<T>, index: number): T => items[Math.max(0, Math.min(items.length - 1, index))]!;
@@ -18,7 +25,9 @@ export function Grid({ label, children }: { label: string; children: ReactNode }
   };
   // Read before the rows change: a deletion or a new key removes the cell that has the focus.
   const focused = current.current?.contains(document.activeElement) ? current.current : undefined;
-  const [rowIndex, cellIndex] = focused ? [rows().indexOf(focused.parentElement as HTMLTableRowElement), focused.cellIndex] : [];
+  const [rowIndex, cellIndex] = focused
+    ? [rows().indexOf(focused.parentElement as HTMLTableRowElement), focused.cellIndex]
+    : [];
   useLayoutEffect(() => {
     if (focused && !focused.isConnected) nearest(nearest(rows(), rowIndex!).cells, cellIndex!).focus();
     const cells = rows().flatMap((row) => [...row.cells]);
@@ -33,12 +42,22 @@ export function Grid({ label, children }: { label: string; children: ReactNode }
     current.current = cell;
   };
   const onKeyDown = (event: KeyboardEvent) => {
-    const cell = ownCell(event), move = MOVES[event.key];
+    const cell = ownCell(event);
+    const move = MOVES[event.key];
     if (!cell || event.defaultPrevented || event.altKey || cell.classList.contains('editing')) return;
-    if (move) nearest(nearest(rows(), rows().indexOf(cell.parentElement as HTMLTableRowElement) + move[0]).cells, cell.cellIndex + move[1]).focus();
-    else if (event.target === cell && (event.key === 'Enter' || event.key === ' ')) cell.querySelector<HTMLElement>('a, button, input')?.click();
+    if (move)
+      nearest(
+        nearest(rows(), rows().indexOf(cell.parentElement as HTMLTableRowElement) + move[0]).cells,
+        cell.cellIndex + move[1],
+      ).focus();
+    else if (event.target === cell && (event.key === 'Enter' || event.key === ' '))
+      cell.querySelector<HTMLElement>('a, button, input')?.click();
     else return;
     event.preventDefault();
   };
-  return <table ref={table} className="grid" role="grid" aria-label={label} onFocus={onFocus} onKeyDown={onKeyDown}>{children}</table>;
+  return (
+    <table ref={table} className="grid" role="grid" aria-label={label} onFocus={onFocus} onKeyDown={onKeyDown}>
+      {children}
+    </table>
+  );
 }

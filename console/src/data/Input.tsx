@@ -8,7 +8,9 @@ import { combine, condition, fromTable } from './rows';
 import { isBoolean, isNumeric, toText } from './values';
 
 export function useReference(table: Table, leaf: Leaf): Reference | undefined {
-  return useProject().schema.info.get(table.name)?.references.find(({ columns }) => columns.includes(leaf.column));
+  return useProject()
+    .schema.info.get(table.name)
+    ?.references.find(({ columns }) => columns.includes(leaf.column));
 }
 
 export interface InputProps extends HTMLAttributes<HTMLElement> {
@@ -23,7 +25,8 @@ export interface InputProps extends HTMLAttributes<HTMLElement> {
 
 /** The control that fits a property. */
 export function Input({ table, leaf, text, onText, error, readOnly, ...attributes }: InputProps) {
-  const reference = useReference(table, leaf), list = useId();
+  const reference = useReference(table, leaf);
+  const list = useId();
   const common = {
     ...attributes,
     value: text,
@@ -33,20 +36,60 @@ export function Input({ table, leaf, text, onText, error, readOnly, ...attribute
   };
   const choices = isBoolean(leaf) ? [true, false] : (leaf.schema.enum as Tree[] | undefined);
   if (choices && !readOnly) {
-    const options = new Set([...(leaf.default === undefined ? [''] : []), ...choices.map((choice) => toText(choice, leaf))]);
-    return <select {...common}>{[...options.add(text)].map((option) => <option key={option} value={option}>{option}</option>)}</select>;
+    const options = new Set([
+      ...(leaf.default === undefined ? [''] : []),
+      ...choices.map((choice) => toText(choice, leaf)),
+    ]);
+    return (
+      <select {...common}>
+        {[...options.add(text)].map((option) => (
+          <option key={option} value={option}>
+            {option}
+          </option>
+        ))}
+      </select>
+    );
   }
-  const typing = { ...common, readOnly, autoComplete: 'off', spellCheck: false, onFocus: ({ target }: { target: { select(): void } }) => attributes.autoFocus && target.select() };
-  if (reference && !readOnly) return <><input {...typing} list={list} /><Suggestions id={list} table={reference.table} column={reference.target[reference.columns.indexOf(leaf.column)]!} text={text} /></>;
+  const typing = {
+    ...common,
+    readOnly,
+    autoComplete: 'off',
+    spellCheck: false,
+    onFocus: ({ target }: { target: { select(): void } }) => attributes.autoFocus && target.select(),
+  };
+  if (reference && !readOnly)
+    return (
+      <>
+        <input {...typing} list={list} />
+        <Suggestions
+          id={list}
+          table={reference.table}
+          column={reference.target[reference.columns.indexOf(leaf.column)]!}
+          text={text}
+        />
+      </>
+    );
   if (isNumeric(leaf) && !leaf.kinds.has('string')) return <input {...typing} />;
   // An input would remove line breaks from the value.
   return (
-    <textarea {...typing} rows={Math.min(8, text.split('\n').length)} className={leaf.form === 'json' ? 'code fit' : 'fit'} onKeyDown={(event) => {
-      const submit = event.currentTarget.form?.querySelector<HTMLElement>('.primary');
-      if (!submit || event.key !== 'Enter' || event.shiftKey || event.nativeEvent.isComposing || event.keyCode === 229) return;
-      event.preventDefault();
-      submit.click();
-    }} />
+    <textarea
+      {...typing}
+      rows={Math.min(8, text.split('\n').length)}
+      className={leaf.form === 'json' ? 'code fit' : 'fit'}
+      onKeyDown={(event) => {
+        const submit = event.currentTarget.form?.querySelector<HTMLElement>('.primary');
+        if (
+          !submit ||
+          event.key !== 'Enter' ||
+          event.shiftKey ||
+          event.nativeEvent.isComposing ||
+          event.keyCode === 229
+        )
+          return;
+        event.preventDefault();
+        submit.click();
+      }}
+    />
   );
 }
 
@@ -55,12 +98,24 @@ function Suggestions({ id, table: name, column, text }: { id: string; table: str
   const { project, schema } = useProject();
   const table = schema.tables.get(name)!;
   const columns = [column, ...table.columns.filter((other) => /^(name|title|label)$/i.test(other)).slice(0, 1)];
-  const { sql, params } = combine(columns.map((each) => condition(table, [each, 'contains', text])), 'OR');
+  const { sql, params } = combine(
+    columns.map((each) => condition(table, [each, 'contains', text])),
+    'OR',
+  );
   const { data, error } = useQuery({
     queryKey: ['suggestions', project.id, name, column, text],
-    queryFn: () => runSql(project.id, [{ sql: `SELECT ${columns.map(quoted).join()} ${fromTable(table)} WHERE ${sql} LIMIT 20`, params }]),
+    queryFn: () =>
+      runSql(project.id, [
+        { sql: `SELECT ${columns.map(quoted).join()} ${fromTable(table)} WHERE ${sql} LIMIT 20`, params },
+      ]),
     placeholderData: keepPreviousData,
   });
   if (error) return <small className="soft">{error.message}</small>;
-  return <datalist id={id}>{data?.results[0]!.rows.map(([key, label], index) => <option key={index} value={toText(key)} label={toText(label)} />)}</datalist>;
+  return (
+    <datalist id={id}>
+      {data?.results[0]!.rows.map(([key, label], index) => (
+        <option key={index} value={toText(key)} label={toText(label)} />
+      ))}
+    </datalist>
+  );
 }

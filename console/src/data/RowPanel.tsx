@@ -5,7 +5,15 @@ import type { Field as BoundField } from 'sharelite/forms';
 import { useField } from 'sharelite/forms/react';
 import { DraftProvider, StoreProvider, useDraft, useRow } from 'sharelite/react';
 import { runSql } from '../app/api';
-import { listPath, pointerOf, quoted, type Branch, type Leaf, type PartialStore, type Table } from '../app/clientInternals';
+import {
+  listPath,
+  pointerOf,
+  quoted,
+  type Branch,
+  type Leaf,
+  type PartialStore,
+  type Table,
+} from '../app/clientInternals';
 import { fieldError, t } from '../app/text';
 import { RowHistory } from '../history/changes';
 import { useProject } from '../project/context';
@@ -18,24 +26,64 @@ import { Input, type InputProps } from './Input';
 import { cellValue, equalTo, rowsHref, whereKey, type Row } from './rows';
 import { fromText, inDisplayOrder, parseJson, propertyPath, toText, typeName } from './values';
 
-interface RowProps { table: Table; row: Row }
+interface RowProps {
+  table: Table;
+  row: Row;
+}
 
-export function RowPanel({ table, row, partial, at, onClose }: RowProps & { partial: PartialStore | undefined; at: number | undefined; onClose: () => void }) {
+export function RowPanel({
+  table,
+  row,
+  partial,
+  at,
+  onClose,
+}: RowProps & { partial: PartialStore | undefined; at: number | undefined; onClose: () => void }) {
   const [tab, setTab] = useState<'Properties' | 'History'>('Properties');
-  const loadError = useLoadedRows(partial, table, useMemo(() => [row.key], [row.id]));
+  const loadError = useLoadedRows(
+    partial,
+    table,
+    useMemo(() => [row.key], [row.id]),
+  );
   // The form keeps its draft while the store loads the row again.
   const [editor, setEditor] = useState<PartialStore>();
-  if (!editor && partial?.has(table.name, row.key) && table.root.leaves.some((leaf) => partial.store.canWrite(propertyPath(row.path, leaf)))) setEditor(partial);
+  if (
+    !editor &&
+    partial?.has(table.name, row.key) &&
+    table.root.leaves.some((leaf) => partial.store.canWrite(propertyPath(row.path, leaf)))
+  )
+    setEditor(partial);
   const links = <Backlinks table={table} row={row} at={at} onFollow={onClose} />;
   return (
-    <Dialog className="panel" title={table.singleton ? table.name : `${table.name} / ${row.key.join(', ')}`} onClose={onClose}>
+    <Dialog
+      className="panel"
+      title={table.singleton ? table.name : `${table.name} / ${row.key.join(', ')}`}
+      onClose={onClose}
+    >
       <Switcher options={['Properties', 'History']} value={tab} onChange={setTab} />
       <ErrorMessage error={loadError} />
       <div className="tab" hidden={tab !== 'Properties'}>
-        {editor ? <StoreProvider store={editor.store}><EditForm table={table} row={row} partial={editor}>{links}</EditForm></StoreProvider>
-          : <div className="fields"><Fields table={table} branch={table.root} render={(leaf) => <StoredField table={table} leaf={leaf} row={row} at={at} />} />{links}</div>}
+        {editor ? (
+          <StoreProvider store={editor.store}>
+            <EditForm table={table} row={row} partial={editor}>
+              {links}
+            </EditForm>
+          </StoreProvider>
+        ) : (
+          <div className="fields">
+            <Fields
+              table={table}
+              branch={table.root}
+              render={(leaf) => <StoredField table={table} leaf={leaf} row={row} at={at} />}
+            />
+            {links}
+          </div>
+        )}
       </div>
-      {tab === 'History' && <div className="fields"><RowHistory table={table} rowKey={row.key} /></div>}
+      {tab === 'History' && (
+        <div className="fields">
+          <RowHistory table={table} rowKey={row.key} />
+        </div>
+      )}
     </Dialog>
   );
 }
@@ -54,9 +102,15 @@ function EditForm({ table, row, partial, children }: RowProps & { partial: Parti
   };
   return (
     <Form action={t('Save')} disabled={isDeleted} onSubmit={submit}>
-      {isDeleted && <ErrorMessage error={{ message: t('This row was deleted. You can restore it from its history.') }} />}
+      {isDeleted && (
+        <ErrorMessage error={{ message: t('This row was deleted. You can restore it from its history.') }} />
+      )}
       <DraftProvider draft={draft}>
-        <Fields table={table} branch={table.root} render={(leaf) => <DraftField table={table} leaf={leaf} row={row} partial={partial} fields={fields} />} />
+        <Fields
+          table={table}
+          branch={table.root}
+          render={(leaf) => <DraftField table={table} leaf={leaf} row={row} partial={partial} fields={fields} />}
+        />
       </DraftProvider>
       {children}
     </Form>
@@ -65,11 +119,19 @@ function EditForm({ table, row, partial, children }: RowProps & { partial: Parti
 
 function StoredField({ table, leaf, row, at }: RowProps & { leaf: Leaf; at: number | undefined }) {
   const cell = row.cells.get(leaf.column);
-  const binary = isBinary(leaf, cell) && <Binary table={table} leaf={leaf} size={sizeOf(cell)} stored={{ key: row.key, at }} />;
+  const binary = isBinary(leaf, cell) && (
+    <Binary table={table} leaf={leaf} size={sizeOf(cell)} stored={{ key: row.key, at }} />
+  );
   return <Field table={table} leaf={leaf} text={toText(cellValue(leaf, cell), leaf)} binary={binary} readOnly />;
 }
 
-function DraftField({ table, leaf, row, partial, fields }: RowProps & { leaf: Leaf; partial: PartialStore; fields: Set<BoundField<Tree>> }) {
+function DraftField({
+  table,
+  leaf,
+  row,
+  partial,
+  fields,
+}: RowProps & { leaf: Leaf; partial: PartialStore; fields: Set<BoundField<Tree>> }) {
   const [{ value, errors, conflict, drafted, readOnly }, field] = useField<Tree>(propertyPath(row.path, leaf));
   /** `isWaiting`: for the rows that decide whether the text is valid. */
   const [typed, setTyped] = useState<{ text: string; error?: string; isWaiting?: boolean }>();
@@ -78,34 +140,61 @@ function DraftField({ table, leaf, row, partial, fields }: RowProps & { leaf: Le
     fields.add(field);
     return () => void fields.delete(field);
   }, [fields, field]);
-  const error = typed?.isWaiting ? undefined : typed?.error ?? fieldError(errors[0]);
+  const error = typed?.isWaiting ? undefined : (typed?.error ?? fieldError(errors[0]));
   // Without its draft, a field would write into the store.
   const set = (next: Tree) => fields.has(field) && field.set(next);
-  const onText = (text: string) => attempt(async () => {
-    latest.current = text;
-    let next: Tree;
-    try {
-      next = fromText(text, leaf);
-    } catch (failure) {
-      return setTyped({ text, error: (failure as Error).message });
-    }
-    setTyped({ text, isWaiting: true });
-    await partial.prepare([updateOf(table, row.key, leaf, next)]).finally(() => {
-      if (latest.current !== text) return;
-      set(next);
-      setTyped({ text });
+  const onText = (text: string) =>
+    attempt(async () => {
+      latest.current = text;
+      let next: Tree;
+      try {
+        next = fromText(text, leaf);
+      } catch (failure) {
+        return setTyped({ text, error: (failure as Error).message });
+      }
+      setTyped({ text, isWaiting: true });
+      await partial.prepare([updateOf(table, row.key, leaf, next)]).finally(() => {
+        if (latest.current !== text) return;
+        set(next);
+        setTyped({ text });
+      });
     });
-  });
   const isLocked = readOnly || table.key.includes(leaf.column);
   const binary = isBinary(leaf, value) && (
-    <Binary table={table} leaf={leaf} size={sizeOf(value)} stored={drafted ? undefined : { key: row.key, at: undefined }} onUpload={isLocked ? undefined : set} />
+    <Binary
+      table={table}
+      leaf={leaf}
+      size={sizeOf(value)}
+      stored={drafted ? undefined : { key: row.key, at: undefined }}
+      onUpload={isLocked ? undefined : set}
+    />
   );
   return (
-    <Field table={table} leaf={leaf} text={typed?.text ?? toText(value, leaf)} error={error} readOnly={isLocked} binary={binary} onText={onText} onBlur={() => error ?? typed?.isWaiting ?? setTyped(undefined)}>
+    <Field
+      table={table}
+      leaf={leaf}
+      text={typed?.text ?? toText(value, leaf)}
+      error={error}
+      readOnly={isLocked}
+      binary={binary}
+      onText={onText}
+      onBlur={() => error ?? typed?.isWaiting ?? setTyped(undefined)}
+    >
       {conflict && (
         <p className="notice warning row spread" role="status">
-          {t('{user} has changed this to “{value}”.', { user: conflict.by ?? t('Another user'), value: binary ? '…' : toText(conflict.theirs, leaf) })}
-          <button type="button" onClick={() => { field.resolve('theirs'); setTyped(undefined); }}>{t('Use their value')}</button>
+          {t('{user} has changed this to “{value}”.', {
+            user: conflict.by ?? t('Another user'),
+            value: binary ? '…' : toText(conflict.theirs, leaf),
+          })}
+          <button
+            type="button"
+            onClick={() => {
+              field.resolve('theirs');
+              setTyped(undefined);
+            }}
+          >
+            {t('Use their value')}
+          </button>
         </p>
       )}
     </Field>
@@ -113,12 +202,28 @@ function DraftField({ table, leaf, row, partial, fields }: RowProps & { leaf: Le
 }
 
 /** Not a draft, because a row cannot exist before it has its key. */
-export function NewRowPanel({ table, parent, partial, onClose }: { table: Table; parent: Key; partial: PartialStore; onClose: () => void }) {
-  const { project, schema } = useProject(), { store } = partial;
+export function NewRowPanel({
+  table,
+  parent,
+  partial,
+  onClose,
+}: {
+  table: Table;
+  parent: Key;
+  partial: PartialStore;
+  onClose: () => void;
+}) {
+  const { project, schema } = useProject();
+  const { store } = partial;
   const isReference = schema.info.get(table.name)!.references.some(({ columns }) => columns.includes(table.own[0]!));
-  const generated = table.own.length === 1 && !isReference ? table.root.leaves.find(({ column }) => column === table.own[0]) : undefined;
+  const generated =
+    table.own.length === 1 && !isReference
+      ? table.root.leaves.find(({ column }) => column === table.own[0])
+      : undefined;
   // A right such as `comment@author` applies only to rows that name the user.
-  const owners = (store.status.edits ?? []).filter((edit) => edit.startsWith(`${table.name}@`)).map((edit) => edit.slice(table.name.length + 1));
+  const owners = (store.status.edits ?? [])
+    .filter((edit) => edit.startsWith(`${table.name}@`))
+    .map((edit) => edit.slice(table.name.length + 1));
   const [texts, setTexts] = useState(() => new Map(owners.map((column) => [column, store.status.user ?? ''])));
   const [files, setFiles] = useState(new Map<string, Tree>());
   const [errors, setErrors] = useState<ValidationError[]>([]);
@@ -131,13 +236,21 @@ export function NewRowPanel({ table, parent, partial, onClose }: { table: Table;
   };
   const insert = async () => {
     const key = generated && !texts.get(generated.column) ? await newKey(generated) : undefined;
-    const treeOf = (branch: Branch): Record<string, Tree> => Object.fromEntries([...branch.properties].flatMap(([name, node]): [string, Tree][] => {
-      if (node.kind === 'branch') return [[name, treeOf(node)]];
-      if (node.kind === 'list') return [[name, parseJson(lists.get(node.table) || '[]')]];
-      const text = texts.get(node.column);
-      const value = node === generated && key !== undefined ? key : text === undefined ? files.get(node.column) : fromText(text, node);
-      return value === undefined ? [] : [[name, value]];
-    }));
+    const treeOf = (branch: Branch): Record<string, Tree> =>
+      Object.fromEntries(
+        [...branch.properties].flatMap(([name, node]): [string, Tree][] => {
+          if (node.kind === 'branch') return [[name, treeOf(node)]];
+          if (node.kind === 'list') return [[name, parseJson(lists.get(node.table) || '[]')]];
+          const text = texts.get(node.column);
+          const value =
+            node === generated && key !== undefined
+              ? key
+              : text === undefined
+                ? files.get(node.column)
+                : fromText(text, node);
+          return value === undefined ? [] : [[name, value]];
+        }),
+      );
     const tree = treeOf(table.root);
     await partial.prepare(insertsOf(table, parent, tree));
     store.transact((transaction) => void transaction.insert(listPath(table, parent), tree));
@@ -155,24 +268,49 @@ export function NewRowPanel({ table, parent, partial, onClose }: { table: Table;
     setTexts(new Map(texts).set(name, text));
     setErrors([]);
   };
-  const binary = (leaf: Leaf) => leaf.type === 'BLOB' && (
-    <Binary table={table} leaf={leaf} size={sizeOf(files.get(leaf.column))} onUpload={(bytes) => setFiles((before) => new Map(before).set(leaf.column, bytes))} />
-  );
+  const binary = (leaf: Leaf) =>
+    leaf.type === 'BLOB' && (
+      <Binary
+        table={table}
+        leaf={leaf}
+        size={sizeOf(files.get(leaf.column))}
+        onUpload={(bytes) => setFiles((before) => new Map(before).set(leaf.column, bytes))}
+      />
+    );
   return (
     <Dialog className="panel" title={t('New row in {table}', { table: table.name })} onClose={onClose}>
       <Form action={t('Add row')} onSubmit={submit}>
-        <Fields table={table} branch={table.root} render={(leaf) => leaf.column !== table.order && (
-          <Field table={table} leaf={leaf} text={texts.get(leaf.column) ?? toText(leaf.default, leaf)} binary={binary(leaf)} onText={(text) => setText(leaf.column, text)}
-            error={fieldError(errors.find(({ pointer }) => pointer === pointerOf(leaf.column)))}>
-            {leaf === generated && <small className="soft">{t('Leave it empty to generate a key.')}</small>}
-          </Field>
-        )} />
-        {table.children.filter((list) => list.table.minimum > 0).map(({ name, table: child }) => (
-          <label key={child.name}>{t('{list}: at least {n} as a JSON array', { list: name, n: child.minimum })}
-            <textarea className="code" rows={4} onChange={({ target }) => setLists(new Map(lists).set(child, target.value))}
-              placeholder={`[{${((child.root.schema.required ?? []) as string[]).map((name) => `"${name}": …`).join(', ')}}]`} />
-          </label>
-        ))}
+        <Fields
+          table={table}
+          branch={table.root}
+          render={(leaf) =>
+            leaf.column !== table.order && (
+              <Field
+                table={table}
+                leaf={leaf}
+                text={texts.get(leaf.column) ?? toText(leaf.default, leaf)}
+                binary={binary(leaf)}
+                onText={(text) => setText(leaf.column, text)}
+                error={fieldError(errors.find(({ pointer }) => pointer === pointerOf(leaf.column)))}
+              >
+                {leaf === generated && <small className="soft">{t('Leave it empty to generate a key.')}</small>}
+              </Field>
+            )
+          }
+        />
+        {table.children
+          .filter((list) => list.table.minimum > 0)
+          .map(({ name, table: child }) => (
+            <label key={child.name}>
+              {t('{list}: at least {n} as a JSON array', { list: name, n: child.minimum })}
+              <textarea
+                className="code"
+                rows={4}
+                onChange={({ target }) => setLists(new Map(lists).set(child, target.value))}
+                placeholder={`[{${((child.root.schema.required ?? []) as string[]).map((name) => `"${name}": …`).join(', ')}}]`}
+              />
+            </label>
+          ))}
       </Form>
     </Dialog>
   );
@@ -182,22 +320,44 @@ function Fields({ table, branch, render }: { table: Table; branch: Branch; rende
   const nodes = [...branch.properties.values()];
   return (
     <>
-      {inDisplayOrder(table, nodes.filter((node) => node.kind === 'leaf')).map((leaf) => <Fragment key={leaf.name}>{render(leaf)}</Fragment>)}
-      {nodes.filter((node) => node.kind === 'branch').map((node) => <fieldset key={node.name}><legend>{node.name}</legend><Fields table={table} branch={node} render={render} /></fieldset>)}
+      {inDisplayOrder(
+        table,
+        nodes.filter((node) => node.kind === 'leaf'),
+      ).map((leaf) => (
+        <Fragment key={leaf.name}>{render(leaf)}</Fragment>
+      ))}
+      {nodes
+        .filter((node) => node.kind === 'branch')
+        .map((node) => (
+          <fieldset key={node.name}>
+            <legend>{node.name}</legend>
+            <Fields table={table} branch={node} render={render} />
+          </fieldset>
+        ))}
     </>
   );
 }
 
 /** `binary` replaces the input. */
 function Field({ children, binary, ...input }: InputProps & { binary: ReactNode }) {
-  const id = useId(), { leaf, error } = input;
+  const id = useId();
+  const { leaf, error } = input;
   const { title, description } = leaf.schema as { title?: string; description?: string };
-  const hints = [title?.toLowerCase() !== leaf.name.toLowerCase() && title, typeName(leaf), leaf.required && t('required')];
+  const hints = [
+    title?.toLowerCase() !== leaf.name.toLowerCase() && title,
+    typeName(leaf),
+    leaf.required && t('required'),
+  ];
   return (
     <div className="field">
-      <div className="row spread"><label htmlFor={id}>{leaf.name}</label><small className="soft">{hints.filter(Boolean).join(' · ')}</small></div>
+      <div className="row spread">
+        <label htmlFor={id}>{leaf.name}</label>
+        <small className="soft">{hints.filter(Boolean).join(' · ')}</small>
+      </div>
       {binary || <Input {...input} id={id} aria-describedby={`${id}-hint`} />}
-      <small id={`${id}-hint`} className={error ? 'error' : 'soft'}>{error ?? description}</small>
+      <small id={`${id}-hint`} className={error ? 'error' : 'soft'}>
+        {error ?? description}
+      </small>
       {children}
     </div>
   );
@@ -205,8 +365,32 @@ function Field({ children, binary, ...input }: InputProps & { binary: ReactNode 
 
 function Backlinks({ table, row, at, onFollow }: RowProps & { at: number | undefined; onFollow: () => void }) {
   const { project, schema } = useProject();
-  const links = [...schema.info.values()].flatMap(({ name, references }) => references
-    .filter((reference) => reference.table === table.name && !reference.columns[0]!.startsWith('_parent.'))
-    .map(({ columns, target }) => ({ label: `${name}.${columns.join(', ')}`, to: rowsHref(project.id, name, equalTo(columns, target.map((column) => row.cells.get(column))), at) })));
-  return links.length > 0 && <p className="row"><span className="soft">{t('Referenced by')}</span>{links.map(({ label, to }) => <a key={label} className="chip" href={to} onClick={onFollow}>{label} →</a>)}</p>;
+  const links = [...schema.info.values()].flatMap(({ name, references }) =>
+    references
+      .filter((reference) => reference.table === table.name && !reference.columns[0]!.startsWith('_parent.'))
+      .map(({ columns, target }) => ({
+        label: `${name}.${columns.join(', ')}`,
+        to: rowsHref(
+          project.id,
+          name,
+          equalTo(
+            columns,
+            target.map((column) => row.cells.get(column)),
+          ),
+          at,
+        ),
+      })),
+  );
+  return (
+    links.length > 0 && (
+      <p className="row">
+        <span className="soft">{t('Referenced by')}</span>
+        {links.map(({ label, to }) => (
+          <a key={label} className="chip" href={to} onClick={onFollow}>
+            {label} →
+          </a>
+        ))}
+      </p>
+    )
+  );
 }

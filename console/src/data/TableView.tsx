@@ -30,26 +30,46 @@ interface Props {
 /** One page of a table or nested list, with its toolbar. */
 export function TableView({ table, parent, view, onChange, children }: Props) {
   const { project, schema } = useProject();
-  const partial = useEditableStore(schema, table, view.at), store = partial?.store;
-  const { rows: { data, error, isPlaceholderData }, count } = useRows(table, view);
-  const isLarge = ({ cells }: Row) => table.root.leaves.some(({ type, column }) => type === 'BLOB' && Number(cells.get(column)) > LARGE_BYTES);
-  const loadError = useLoadedRows(partial, table, useMemo(() => (data?.rows ?? []).filter((row) => !isLarge(row)).map(({ key }) => key), [data]));
+  const partial = useEditableStore(schema, table, view.at);
+  const store = partial?.store;
+  const {
+    rows: { data, error, isPlaceholderData },
+    count,
+  } = useRows(table, view);
+  const isLarge = ({ cells }: Row) =>
+    table.root.leaves.some(({ type, column }) => type === 'BLOB' && Number(cells.get(column)) > LARGE_BYTES);
+  const loadError = useLoadedRows(
+    partial,
+    table,
+    useMemo(() => (data?.rows ?? []).filter((row) => !isLarge(row)).map(({ key }) => key), [data]),
+  );
   const [chosenColumns, setChosenColumns] = useState<string[]>();
   const [selection, setSelection] = useState<string[]>([]);
   const [expanded, setExpanded] = useState<string[]>([]);
   const [panel, setPanel] = useState<Row | 'new'>();
 
   const leaves = inDisplayOrder(table, table.root.leaves);
-  const columns = chosenColumns ?? leaves.map(({ column }) => column).filter((column) => column !== table.order).slice(0, DEFAULT_COLUMNS);
+  const columns =
+    chosenColumns ??
+    leaves
+      .map(({ column }) => column)
+      .filter((column) => column !== table.order)
+      .slice(0, DEFAULT_COLUMNS);
   const visibleLeaves = leaves.filter(({ column }) => columns.includes(column));
   const storeFor = (key: Key) => (hasPath(table, key) ? partial : undefined);
   // The store also has the edits that the server has not confirmed yet.
   const isCurrent = store && data && (store.status.version >= data.version || store.status.pending > 0);
   const rows = (data?.rows ?? []).flatMap((row) => {
-    const local = storeFor(row.key), isLoaded = local?.has(table.name, row.key);
+    const local = storeFor(row.key);
+    const isLoaded = local?.has(table.name, row.key);
     const tree = isLoaded && !isLarge(row) ? store!.get(row.path) : undefined;
     if (isLoaded && !isLarge(row) && !tree && isCurrent) return [];
-    const read = (leaf: Leaf) => (leaf.type === 'BLOB' ? row.cells.get(leaf.column) : tree && isCurrent ? valueAt(tree, leaf.column) : cellValue(leaf, row.cells.get(leaf.column)));
+    const read = (leaf: Leaf) =>
+      leaf.type === 'BLOB'
+        ? row.cells.get(leaf.column)
+        : tree && isCurrent
+          ? valueAt(tree, leaf.column)
+          : cellValue(leaf, row.cells.get(leaf.column));
     return [{ ...row, read, partial: tree || isLarge(row) ? local : undefined }];
   });
   const deletable = table.singleton ? [] : rows.filter((row) => row.partial?.store.canWrite(row.path));
@@ -58,14 +78,24 @@ export function TableView({ table, parent, view, onChange, children }: Props) {
   const parentTable = parent.length === 0 ? table.parent : undefined;
   const canAdd = !table.singleton && !parentTable && storeFor(parent)?.store.canWrite(listPath(table, parent));
 
-  const deleteSelected = () => attempt(async () => {
-    await deleteRows(partial!, table, selected.map(({ key }) => key));
-    setSelection([]);
-    notify(t('Deleted {n} row. You can undo this.|Deleted {n} rows. You can undo this.', { n: selected.length }));
-  });
+  const deleteSelected = () =>
+    attempt(async () => {
+      await deleteRows(
+        partial!,
+        table,
+        selected.map(({ key }) => key),
+      );
+      setSelection([]);
+      notify(t('Deleted {n} row. You can undo this.|Deleted {n} rows. You can undo this.', { n: selected.length }));
+    });
   const sortBy = (column: string) => {
     const isSorted = view.sort === column;
-    onChange({ ...view, page: 0, sort: isSorted && view.isDescending ? undefined : column, isDescending: isSorted && !view.isDescending });
+    onChange({
+      ...view,
+      page: 0,
+      sort: isSorted && view.isDescending ? undefined : column,
+      isDescending: isSorted && !view.isDescending,
+    });
   };
 
   return (
@@ -73,13 +103,44 @@ export function TableView({ table, parent, view, onChange, children }: Props) {
       <div className="row bar">
         {children}
         <span className="grow" />
-        {selected.length > 0 && <button className="danger" onClick={deleteSelected}>{t('Delete {n} row|Delete {n} rows', { n: selected.length })}</button>}
-        <DialogButton title={t('Columns')} label={<><Icon name="columns" /><span className="wide-only">{t('Columns')} <span className="soft">{visibleLeaves.length}/{leaves.length}</span></span></>}>
+        {selected.length > 0 && (
+          <button className="danger" onClick={deleteSelected}>
+            {t('Delete {n} row|Delete {n} rows', { n: selected.length })}
+          </button>
+        )}
+        <DialogButton
+          title={t('Columns')}
+          label={
+            <>
+              <Icon name="columns" />
+              <span className="wide-only">
+                {t('Columns')}{' '}
+                <span className="soft">
+                  {visibleLeaves.length}/{leaves.length}
+                </span>
+              </span>
+            </>
+          }
+        >
           <div className="fields">
-            {leaves.map(({ column }) => <label key={column} className="check"><input type="checkbox" checked={columns.includes(column)} onChange={() => setChosenColumns(toggled(columns, column))} />{column}</label>)}
+            {leaves.map(({ column }) => (
+              <label key={column} className="check">
+                <input
+                  type="checkbox"
+                  checked={columns.includes(column)}
+                  onChange={() => setChosenColumns(toggled(columns, column))}
+                />
+                {column}
+              </label>
+            ))}
           </div>
         </DialogButton>
-        {canAdd && <button className={table.parent ? undefined : 'primary'} title={t('Add row')} onClick={() => setPanel('new')}><Icon name="plus" /><span className="wide-only">{t('Add row')}</span></button>}
+        {canAdd && (
+          <button className={table.parent ? undefined : 'primary'} title={t('Add row')} onClick={() => setPanel('new')}>
+            <Icon name="plus" />
+            <span className="wide-only">{t('Add row')}</span>
+          </button>
+        )}
       </div>
       <ErrorMessage error={error ?? count.error ?? loadError} />
       <div className="scroll" aria-busy={isPlaceholderData}>
@@ -87,15 +148,31 @@ export function TableView({ table, parent, view, onChange, children }: Props) {
           <thead>
             <tr>
               <td className="control">
-                {deletable.length > 0 && <input type="checkbox" tabIndex={-1} aria-label={t('Select all rows on this page')} checked={selected.length === deletable.length} onChange={({ target }) => setSelection(target.checked ? deletable.map(({ id }) => id) : [])} />}
+                {deletable.length > 0 && (
+                  <input
+                    type="checkbox"
+                    tabIndex={-1}
+                    aria-label={t('Select all rows on this page')}
+                    checked={selected.length === deletable.length}
+                    onChange={({ target }) => setSelection(target.checked ? deletable.map(({ id }) => id) : [])}
+                  />
+                )}
               </td>
               <td className="control" />
               {parentTable && <th>{parentTable.name}</th>}
-              {table.children.map(({ table: child }) => <th key={child.name}>{child.name.slice(table.name.length + 1)} <small>list</small></th>)}
+              {table.children.map(({ table: child }) => (
+                <th key={child.name}>
+                  {child.name.slice(table.name.length + 1)} <small>list</small>
+                </th>
+              ))}
               {visibleLeaves.map((leaf) => (
-                <th key={leaf.column} aria-sort={view.sort !== leaf.column ? undefined : view.isDescending ? 'descending' : 'ascending'}>
+                <th
+                  key={leaf.column}
+                  aria-sort={view.sort !== leaf.column ? undefined : view.isDescending ? 'descending' : 'ascending'}
+                >
                   <button tabIndex={-1} onClick={() => sortBy(leaf.column)}>
-                    {table.key.includes(leaf.column) && <Icon name="key" />}{leaf.column} <small>{typeName(leaf)}</small>
+                    {table.key.includes(leaf.column) && <Icon name="key" />}
+                    {leaf.column} <small>{typeName(leaf)}</small>
                     {view.sort === leaf.column && <Icon name={view.isDescending ? 'down' : 'up'} />}
                   </button>
                 </th>
@@ -110,22 +187,64 @@ export function TableView({ table, parent, view, onChange, children }: Props) {
                 <Fragment key={row.id}>
                   <tr data-path={row.path} aria-selected={selected.includes(row)}>
                     <td className="control">
-                      {deletable.includes(row) && <input type="checkbox" tabIndex={-1} aria-label={t('Select row')} checked={selected.includes(row)} onChange={() => setSelection(toggled(selection, row.id))} />}
+                      {deletable.includes(row) && (
+                        <input
+                          type="checkbox"
+                          tabIndex={-1}
+                          aria-label={t('Select row')}
+                          checked={selected.includes(row)}
+                          onChange={() => setSelection(toggled(selection, row.id))}
+                        />
+                      )}
                     </td>
-                    <td className="control"><IconButton icon="open" tabIndex={-1} label={t('Open row')} onClick={() => setPanel(row)} /></td>
-                    {parentTable && <td><a className="chip" tabIndex={-1} href={rowsHref(project.id, parentTable.name, equalTo(parentTable.key, parentKey), view.at)}>{parentKey.join(', ')} →</a></td>}
+                    <td className="control">
+                      <IconButton icon="open" tabIndex={-1} label={t('Open row')} onClick={() => setPanel(row)} />
+                    </td>
+                    {parentTable && (
+                      <td>
+                        <a
+                          className="chip"
+                          tabIndex={-1}
+                          href={rowsHref(project.id, parentTable.name, equalTo(parentTable.key, parentKey), view.at)}
+                        >
+                          {parentKey.join(', ')} →
+                        </a>
+                      </td>
+                    )}
                     {lists.map(({ path }, index) => (
                       <td key={path}>
-                        <button className="chip" tabIndex={-1} aria-expanded={expanded.includes(path)} onClick={() => setExpanded(toggled(expanded, path))}>
-                          {t('{n} row|{n} rows', { n: row.lengths[index] ?? 0 })}<Icon name={expanded.includes(path) ? 'down' : 'right'} />
+                        <button
+                          className="chip"
+                          tabIndex={-1}
+                          aria-expanded={expanded.includes(path)}
+                          onClick={() => setExpanded(toggled(expanded, path))}
+                        >
+                          {t('{n} row|{n} rows', { n: row.lengths[index] ?? 0 })}
+                          <Icon name={expanded.includes(path) ? 'down' : 'right'} />
                         </button>
                       </td>
                     ))}
-                    {visibleLeaves.map((leaf) => <Cell key={leaf.column} table={table} leaf={leaf} row={row} value={row.read(leaf)} partial={row.partial} at={view.at} />)}
+                    {visibleLeaves.map((leaf) => (
+                      <Cell
+                        key={leaf.column}
+                        table={table}
+                        leaf={leaf}
+                        row={row}
+                        value={row.read(leaf)}
+                        partial={row.partial}
+                        at={view.at}
+                      />
+                    ))}
                   </tr>
-                  {lists.filter(({ path }) => expanded.includes(path)).map(({ child, path }) => (
-                    <tr key={path} className="nested"><td colSpan={(parentTable ? 3 : 2) + lists.length + visibleLeaves.length}><NestedList table={child} parent={row.key} at={view.at} /></td></tr>
-                  ))}
+                  {lists
+                    .filter(({ path }) => expanded.includes(path))
+                    .map(({ child, path }) => (
+                      <tr key={path} className="nested">
+                        <td colSpan={(parentTable ? 3 : 2) + lists.length + visibleLeaves.length}>
+                          <NestedList table={child} parent={row.key} at={view.at} />
+                        </td>
+                      </tr>
+                    ))}
                 </Fragment>
               );
             })}
@@ -137,24 +256,56 @@ export function TableView({ table, parent, view, onChange, children }: Props) {
       <footer className="row bar soft">
         <span role="status" className="grow count">
           {count.data !== undefined && t('{n} row|{n} rows', { n: count.data })}
-          {data?.isCut && ` · ${t('Only the best {n} matches are used. Add words to narrow the search.', { n: MAX_MATCHES })}`}
+          {data?.isCut &&
+            ` · ${t('Only the best {n} matches are used. Add words to narrow the search.', { n: MAX_MATCHES })}`}
         </span>
-        {(view.page > 0 || data?.hasMore) && <Pager page={view.page} count={count.data} hasMore={data?.hasMore ?? false} onChange={(page) => onChange({ ...view, page })} />}
+        {(view.page > 0 || data?.hasMore) && (
+          <Pager
+            page={view.page}
+            count={count.data}
+            hasMore={data?.hasMore ?? false}
+            onChange={(page) => onChange({ ...view, page })}
+          />
+        )}
       </footer>
-      {panel === 'new' ? partial && <NewRowPanel table={table} parent={parent} partial={partial} onClose={() => setPanel(undefined)} />
-        : panel && <RowPanel table={table} row={rows.find(({ id }) => id === panel.id) ?? panel} partial={storeFor(panel.key)} at={view.at} onClose={() => setPanel(undefined)} />}
+      {panel === 'new'
+        ? partial && <NewRowPanel table={table} parent={parent} partial={partial} onClose={() => setPanel(undefined)} />
+        : panel && (
+            <RowPanel
+              table={table}
+              row={rows.find(({ id }) => id === panel.id) ?? panel}
+              partial={storeFor(panel.key)}
+              at={view.at}
+              onClose={() => setPanel(undefined)}
+            />
+          )}
     </section>
   );
 }
 
-const toggled = (list: string[], item: string): string[] => (list.includes(item) ? list.filter((other) => other !== item) : [...list, item]);
+const toggled = (list: string[], item: string): string[] =>
+  list.includes(item) ? list.filter((other) => other !== item) : [...list, item];
 
 function NestedList({ table, parent, at }: { table: Table; parent: Key; at: number | undefined }) {
   const [view, setView] = useState<View>({ filters: equalTo(table.key, parent), page: 0, at });
-  return <TableView table={table} parent={parent} view={view} onChange={setView}><code>{table.name}</code></TableView>;
+  return (
+    <TableView table={table} parent={parent} view={view} onChange={setView}>
+      <code>{table.name}</code>
+    </TableView>
+  );
 }
 
-function Pager({ page, count, hasMore, onChange }: { page: number; count: number | undefined; hasMore: boolean; onChange: (page: number) => void }) {
+function Pager({
+  page,
+  count,
+  hasMore,
+  onChange,
+}: {
+  page: number;
+  count: number | undefined;
+  hasMore: boolean;
+  onChange: (page: number) => void;
+}) {
   const pages = count === undefined ? undefined : Math.max(1, Math.ceil(count / PAGE_SIZE));
   return (
     <span className="pager">
@@ -162,7 +313,12 @@ function Pager({ page, count, hasMore, onChange }: { page: number; count: number
       <IconButton icon="left" label={t('Previous page')} disabled={page === 0} onClick={() => onChange(page - 1)} />
       {t('Page {n} of {pages}', { n: page + 1, pages: pages ?? '…' })}
       <IconButton icon="right" label={t('Next page')} disabled={!hasMore} onClick={() => onChange(page + 1)} />
-      <IconButton icon="last" label={t('Last page')} disabled={!hasMore || !pages} onClick={() => onChange(pages! - 1)} />
+      <IconButton
+        icon="last"
+        label={t('Last page')}
+        disabled={!hasMore || !pages}
+        onClick={() => onChange(pages! - 1)}
+      />
     </span>
   );
 }

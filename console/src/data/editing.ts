@@ -2,7 +2,15 @@
 import { useEffect, useReducer, useState, useSyncExternalStore } from 'react';
 import type { Key, Tree, Value } from 'sharelite';
 import { runSql, type Statement } from '../app/api';
-import { quoted, rowPath, valueAt, type Leaf, type Operation, type PartialStore, type Table } from '../app/clientInternals';
+import {
+  quoted,
+  rowPath,
+  valueAt,
+  type Leaf,
+  type Operation,
+  type PartialStore,
+  type Table,
+} from '../app/clientInternals';
 import { t } from '../app/text';
 import { useProject, type Schema } from '../project/context';
 import { propertyPath } from './values';
@@ -13,13 +21,21 @@ import { propertyPath } from './values';
  */
 export function useEditableStore(schema: Schema, table: Table, at?: number): PartialStore | undefined {
   const { partial: opened } = useProject();
-  const state = () => opened && [opened.store.contract.hash, opened.generation, opened.store.status.role, opened.store.status.edits].join();
+  const state = () =>
+    opened &&
+    [opened.store.contract.hash, opened.generation, opened.store.status.role, opened.store.status.edits].join();
   useSyncExternalStore((onChange) => opened?.store.on('status', onChange) ?? (() => undefined), state);
   const partial = !at && opened?.store.contract.hash === schema.hash && opened.store.canWrite() ? opened : undefined;
   const [, render] = useReducer((count: number) => count + 1, 0);
   let top = table;
   while (top.parent) top = top.parent;
-  useEffect(() => (top.singleton ? partial?.store.subscribe(top.name, render, { when: 'frame' }) : partial?.store.subscribe({ rows: top.name }, render, { when: 'frame' })), [partial, top]);
+  useEffect(
+    () =>
+      top.singleton
+        ? partial?.store.subscribe(top.name, render, { when: 'frame' })
+        : partial?.store.subscribe({ rows: top.name }, render, { when: 'frame' }),
+    [partial, top],
+  );
   return partial;
 }
 
@@ -28,7 +44,10 @@ export function useLoadedRows(partial: PartialStore | undefined, table: Table, k
   const [result, setResult] = useState<{ error?: Error }>({});
   useEffect(() => {
     let isCurrent = true;
-    partial?.loadRows(table.name, keys).then(() => isCurrent && setResult({}), (error: Error) => isCurrent && setResult({ error }));
+    partial?.loadRows(table.name, keys).then(
+      () => isCurrent && setResult({}),
+      (error: Error) => isCurrent && setResult({ error }),
+    );
     return () => void (isCurrent = false);
   }, [partial, partial?.generation, table, keys]);
   return result.error;
@@ -36,22 +55,40 @@ export function useLoadedRows(partial: PartialStore | undefined, table: Table, k
 
 /** The values by which other rows can be found: those of references and unique properties. */
 function cellsOf(values: Iterable<[column: string, value: Tree | undefined]>): Record<string, Value> {
-  return Object.fromEntries([...values].filter((entry): entry is [string, string | number | bigint] => ['string', 'number', 'bigint'].includes(typeof entry[1])));
+  return Object.fromEntries(
+    [...values].filter((entry): entry is [string, string | number | bigint] =>
+      ['string', 'number', 'bigint'].includes(typeof entry[1]),
+    ),
+  );
 }
 
-export const updateOf = (table: Table, key: Key, leaf: Leaf, value: Tree): Operation => ['u', table.name, key, cellsOf([[leaf.column, value]])];
+export const updateOf = (table: Table, key: Key, leaf: Leaf, value: Tree): Operation => [
+  'u',
+  table.name,
+  key,
+  cellsOf([[leaf.column, value]]),
+];
 
 /** The inserts of a row and its nested lists. The tree need not be valid. */
 export function insertsOf(table: Table, parent: Key, tree: Tree): Operation[] {
   const cells = cellsOf(table.root.leaves.map(({ column }) => [column, valueAt(tree, column)]));
   const key = [...parent, ...table.own.map((column) => cells[column] ?? null)];
-  return [['i', table.name, key, cells], ...table.children.flatMap(({ table: child }) => {
-    const items = valueAt(tree, child.name.slice(table.name.length + 1));
-    return Array.isArray(items) ? items.flatMap((item) => insertsOf(child, key, item)) : [];
-  })];
+  return [
+    ['i', table.name, key, cells],
+    ...table.children.flatMap(({ table: child }) => {
+      const items = valueAt(tree, child.name.slice(table.name.length + 1));
+      return Array.isArray(items) ? items.flatMap((item) => insertsOf(child, key, item)) : [];
+    }),
+  ];
 }
 
-export async function setProperty(partial: PartialStore, table: Table, key: Key, leaf: Leaf, value: Tree): Promise<void> {
+export async function setProperty(
+  partial: PartialStore,
+  table: Table,
+  key: Key,
+  leaf: Leaf,
+  value: Tree,
+): Promise<void> {
   await partial.prepare([updateOf(table, key, leaf, value)]);
   partial.store.set(propertyPath(rowPath(table, key), leaf), value);
 }
@@ -65,16 +102,33 @@ export async function deleteRows(partial: PartialStore, table: Table, keys: Key[
  * Changes a part of a row's key, also in its nested lists and in all references to it. This is one transaction on the
  * server: a store would delete and insert the row, and the deletion would cascade to rows that it has not seen.
  */
-export async function changeKey(project: string, schema: Schema, table: Table, key: Key, column: string, value: Value): Promise<void> {
+export async function changeKey(
+  project: string,
+  schema: Schema,
+  table: Table,
+  key: Key,
+  column: string,
+  value: Value,
+): Promise<void> {
   const visited = new Set<string>();
   /** `columns`: those of the table `name` that hold the key. */
   const updates = (name: string, columns: string[]): Statement[] => {
     const sql = `UPDATE ${quoted(name)} SET ${quoted(columns[table.key.indexOf(column)]!)} = ? WHERE ${columns.map((each) => `${quoted(each)} = ?`).join(' AND ')}`;
     if (visited.has(sql)) return [];
     visited.add(sql);
-    return [{ sql, params: [value, ...key] }, ...[...schema.info.values()].flatMap((other) => other.references
-      .filter((reference) => reference.table === name && columns.every((each) => reference.target.includes(each)))
-      .flatMap((reference) => updates(other.name, columns.map((each) => reference.columns[reference.target.indexOf(each)]!))))];
+    return [
+      { sql, params: [value, ...key] },
+      ...[...schema.info.values()].flatMap((other) =>
+        other.references
+          .filter((reference) => reference.table === name && columns.every((each) => reference.target.includes(each)))
+          .flatMap((reference) =>
+            updates(
+              other.name,
+              columns.map((each) => reference.columns[reference.target.indexOf(each)]!),
+            ),
+          ),
+      ),
+    ];
   };
   const { results } = await runSql(project, updates(table.name, table.key));
   if (results[0]!.affected === 0) throw new Error(t('This row was deleted. You can restore it from its history.'));

@@ -9,12 +9,19 @@ export const isBoolean = ({ form, kinds }: Leaf): boolean => form === 'boolean' 
 
 /** The key first, then the others by their depth, required ones first. */
 export function inDisplayOrder(table: Table, leaves: Leaf[]): Leaf[] {
-  const rank = ({ column, required }: Leaf) => (table.key.includes(column) ? 0 : column.split('.').length * 2 - Number(required));
+  const rank = ({ column, required }: Leaf) =>
+    table.key.includes(column) ? 0 : column.split('.').length * 2 - Number(required);
   return leaves.toSorted((a, b) => rank(a) - rank(b));
 }
 
 export function typeName(leaf: Leaf): string {
-  return leaf.form === 'base64' ? 'bytes' : leaf.form === 'json' ? 'json' : leaf.kinds.size > 2 ? 'any' : [...leaf.kinds].join(' | ');
+  return leaf.form === 'base64'
+    ? 'bytes'
+    : leaf.form === 'json'
+      ? 'json'
+      : leaf.kinds.size > 2
+        ? 'any'
+        : [...leaf.kinds].join(' | ');
 }
 
 export function toText(value: Tree | undefined, leaf?: Leaf): string {
@@ -28,10 +35,16 @@ export function fromText(text: string, leaf: Leaf): Tree {
   const choices = leaf.schema.enum as Tree[] | undefined;
   const choice = choices?.find((value) => toText(value, leaf) === text);
   if (choice !== undefined) return choice;
-  if (text === '') return leaf.type === 'TEXT' && leaf.form === 'plain' && !choices && ((leaf.required && !leaf.nullable) || leaf.default !== undefined) ? '' : null;
+  if (text === '')
+    return leaf.type === 'TEXT' &&
+      leaf.form === 'plain' &&
+      !choices &&
+      ((leaf.required && !leaf.nullable) || leaf.default !== undefined)
+      ? ''
+      : null;
   if (leaf.form === 'json') return parseJson(text);
   if (leaf.form === 'boolean' && (text === 'true' || text === 'false')) return text === 'true';
-  const number = isNumeric(leaf) ? numberOf(text) ?? null : text;
+  const number = isNumeric(leaf) ? (numberOf(text) ?? null) : text;
   // Where both are allowed, "007" stays text.
   return leaf.kinds.has('string') && String(number) !== text ? text : number;
 }

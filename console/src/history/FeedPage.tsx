@@ -15,12 +15,17 @@ const INLINE_ROWS = 5;
 export function FeedPage() {
   const { project, history } = useProject();
   const [isPaused, setPaused] = useState(false);
-  const { data, error, isLoading } = useQuery({ queryKey: liveKey(project.id, 'feed'), queryFn: () => history.commits({ limit: MAX_COMMITS }), enabled: !isPaused });
+  const { data, error, isLoading } = useQuery({
+    queryKey: liveKey(project.id, 'feed'),
+    queryFn: () => history.commits({ limit: MAX_COMMITS }),
+    enabled: !isPaused,
+  });
   const authorization = token.get() && ' -H "Authorization: Bearer $TOKEN"';
   return (
     <div className="page">
       <div className="row">
-        <h2>{t('Changefeed')}</h2><span className={isPaused ? 'badge' : 'badge good'}>{t(isPaused ? 'paused' : 'live')}</span>
+        <h2>{t('Changefeed')}</h2>
+        <span className={isPaused ? 'badge' : 'badge good'}>{t(isPaused ? 'paused' : 'live')}</span>
         <span className="grow" />
         <button onClick={() => setPaused(!isPaused)}>{t(isPaused ? 'Resume' : 'Pause')}</button>
       </div>
@@ -31,10 +36,16 @@ export function FeedPage() {
       <ErrorMessage error={error} />
       {isLoading && <Loading />}
       {data?.items.map((commit) => {
-        const { version } = commit, rows = Object.values(commit.rows).reduce((sum, count) => sum + count, 0);
+        const { version } = commit;
+        const rows = Object.values(commit.rows).reduce((sum, count) => sum + count, 0);
         return (
           <article key={version} className="feed-item">
-            <div className="row"><CommitLine commit={commit} /><a href={href(`projects/${project.id}/history`, { version })}><CommitSummary commit={commit} /></a></div>
+            <div className="row">
+              <CommitLine commit={commit} />
+              <a href={href(`projects/${project.id}/history`, { version })}>
+                <CommitSummary commit={commit} />
+              </a>
+            </div>
             {version > 1 && rows > 0 && rows <= INLINE_ROWS && <Diff from={version - 1} to={version} />}
           </article>
         );

@@ -15,10 +15,17 @@ import { CommitLine, CommitSummary, Diff, PAGED } from './changes';
 export function HistoryPage() {
   const { project, history, isEditor } = useProject();
   const { query } = route.use();
-  const list = useInfiniteQuery({ queryKey: liveKey(project.id, 'commits'), queryFn: ({ pageParam }) => history.commits({ from: pageParam }), ...PAGED, gcTime: 0 });
+  const list = useInfiniteQuery({
+    queryKey: liveKey(project.id, 'commits'),
+    queryFn: ({ pageParam }) => history.commits({ from: pageParam }),
+    ...PAGED,
+    gcTime: 0,
+  });
   const named = usePolled<{ versions: NamedVersion[] }>(`v1/projects/${project.id}/versions`);
-  const names = named.data?.versions ?? [], commits = list.data?.pages.flatMap(({ items }) => items) ?? [];
-  const version = Number(query.version), newest = commits[0]?.version;
+  const names = named.data?.versions ?? [];
+  const commits = list.data?.pages.flatMap(({ items }) => items) ?? [];
+  const version = Number(query.version);
+  const newest = commits[0]?.version;
   // The selection must not move with new commits while the user reads or restores it.
   useEffect(() => {
     if (!version && newest) setQuery({ version: newest });
@@ -28,11 +35,23 @@ export function HistoryPage() {
       <div className="commits">
         <div className="row bar">
           <h2 className="grow">{t('History')}</h2>
-          {isEditor && <DialogButton label={t('Merge')} title={t('Merge into “{name}”', { name: project.name })}><Merge /></DialogButton>}
+          {isEditor && (
+            <DialogButton label={t('Merge')} title={t('Merge into “{name}”', { name: project.name })}>
+              <Merge />
+            </DialogButton>
+          )}
           {names.length > 0 && (
-            <select aria-label={t('Named versions')} value="" onChange={({ target }) => setQuery({ version: target.value, from: undefined })}>
+            <select
+              aria-label={t('Named versions')}
+              value=""
+              onChange={({ target }) => setQuery({ version: target.value, from: undefined })}
+            >
               <option value="">{t('Named versions')}</option>
-              {names.map((name) => <option key={name.id} value={name.version}>{name.name}</option>)}
+              {names.map((name) => (
+                <option key={name.id} value={name.version}>
+                  {name.name}
+                </option>
+              ))}
             </select>
           )}
         </div>
@@ -40,21 +59,51 @@ export function HistoryPage() {
         <ol>
           {commits.map((commit) => (
             <li key={commit.version}>
-              <a href={href(`projects/${project.id}/history`, { version: commit.version })} aria-current={commit.version === version}>
+              <a
+                href={href(`projects/${project.id}/history`, { version: commit.version })}
+                aria-current={commit.version === version}
+              >
                 <CommitLine commit={commit} />
-                <span className="row soft"><CommitSummary commit={commit} />{names.filter((name) => name.version === commit.version).map(({ id, name }) => <span key={id} className="badge good">{name}</span>)}</span>
+                <span className="row soft">
+                  <CommitSummary commit={commit} />
+                  {names
+                    .filter((name) => name.version === commit.version)
+                    .map(({ id, name }) => (
+                      <span key={id} className="badge good">
+                        {name}
+                      </span>
+                    ))}
+                </span>
               </a>
             </li>
           ))}
         </ol>
         <More query={list} />
       </div>
-      {version > 0 && <Version key={version} version={version} from={Number(query.from) || version - 1} newest={newest} names={names.filter((name) => name.version === version)} />}
+      {version > 0 && (
+        <Version
+          key={version}
+          version={version}
+          from={Number(query.from) || version - 1}
+          newest={newest}
+          names={names.filter((name) => name.version === version)}
+        />
+      )}
     </div>
   );
 }
 
-function Version({ version, from, newest, names }: { version: number; from: number; newest: number | undefined; names: NamedVersion[] }) {
+function Version({
+  version,
+  from,
+  newest,
+  names,
+}: {
+  version: number;
+  from: number;
+  newest: number | undefined;
+  names: NamedVersion[];
+}) {
   const { project, history, isEditor } = useProject();
   const canCreate = useUser().data?.can_create;
   return (
@@ -64,18 +113,55 @@ function Version({ version, from, newest, names }: { version: number; from: numb
         {names.map((name) => (
           <span key={name.id} className="chip">
             {name.name}
-            {isEditor && <ActionButton className="plain square" title={t('Remove this name')} action={() => history.removeName(name).then(() => queries.invalidateQueries())}><Icon name="close" /></ActionButton>}
+            {isEditor && (
+              <ActionButton
+                className="plain square"
+                title={t('Remove this name')}
+                action={() => history.removeName(name).then(() => queries.invalidateQueries())}
+              >
+                <Icon name="close" />
+              </ActionButton>
+            )}
           </span>
         ))}
         <span className="grow" />
-        <a className="button" href={href(`projects/${project.id}/data`, { at: version })}>{t('Browse')}</a>
-        <ActionButton title={t('Download .db')} action={() => download(project, `db?version=${version}`, 'db')}><Icon name="download" /></ActionButton>
-        {isEditor && <DialogButton title={t('Name this version')}><Form action={t('Save')} onSubmit={(field) => history.name(field('name'), version)}><NameField /></Form></DialogButton>}
-        {canCreate && <DialogButton title={t('Fork')}><Form action={t('Fork')} onSubmit={(field) => history.fork(field('name'), version)} onSuccess={openProject}><NameField value={`${project.name} ${version}`} /></Form></DialogButton>}
-        {isEditor && <DialogButton label={t('Roll back')} title={t('Roll back to version {n}', { n: version })}><Rollback version={version} /></DialogButton>}
+        <a className="button" href={href(`projects/${project.id}/data`, { at: version })}>
+          {t('Browse')}
+        </a>
+        <ActionButton title={t('Download .db')} action={() => download(project, `db?version=${version}`, 'db')}>
+          <Icon name="download" />
+        </ActionButton>
+        {isEditor && (
+          <DialogButton title={t('Name this version')}>
+            <Form action={t('Save')} onSubmit={(field) => history.name(field('name'), version)}>
+              <NameField />
+            </Form>
+          </DialogButton>
+        )}
+        {canCreate && (
+          <DialogButton title={t('Fork')}>
+            <Form action={t('Fork')} onSubmit={(field) => history.fork(field('name'), version)} onSuccess={openProject}>
+              <NameField value={`${project.name} ${version}`} />
+            </Form>
+          </DialogButton>
+        )}
+        {isEditor && (
+          <DialogButton label={t('Roll back')} title={t('Roll back to version {n}', { n: version })}>
+            <Rollback version={version} />
+          </DialogButton>
+        )}
       </div>
-      <form className="row compare" onSubmit={(event) => { event.preventDefault(); setQuery({ from: String(new FormData(event.currentTarget).get('from')) }); }}>
-        <label className="check soft">{t('Changes since version')}<input key={from} name="from" type="number" required min={1} max={newest} defaultValue={from || undefined} /></label>
+      <form
+        className="row compare"
+        onSubmit={(event) => {
+          event.preventDefault();
+          setQuery({ from: String(new FormData(event.currentTarget).get('from')) });
+        }}
+      >
+        <label className="check soft">
+          {t('Changes since version')}
+          <input key={from} name="from" type="number" required min={1} max={newest} defaultValue={from || undefined} />
+        </label>
         <button>{t('Compare')}</button>
       </form>
       {from > 0 ? <Diff from={from} to={version} /> : <p className="soft">{t('This is the first version.')}</p>}
@@ -85,7 +171,12 @@ function Version({ version, from, newest, names }: { version: number; from: numb
 
 function rowCounts({ rows }: Pick<RollbackResult, 'rows'>): string {
   const kinds = ['inserted', 'updated', 'deleted'] as const;
-  return Object.entries(rows).map(([table, counts]) => `${table}: ${formatList(kinds.filter((kind) => counts[kind] > 0).map((kind) => t(`{n} ${kind}`, { n: counts[kind] })))}`).join('; ');
+  return Object.entries(rows)
+    .map(
+      ([table, counts]) =>
+        `${table}: ${formatList(kinds.filter((kind) => counts[kind] > 0).map((kind) => t(`{n} ${kind}`, { n: counts[kind] })))}`,
+    )
+    .join('; ');
 }
 
 /** Previews are dry runs on the server. They run once each time that a dialog asks for them. */
@@ -93,13 +184,26 @@ const PREVIEW = { gcTime: 0, staleTime: 'static' } as const;
 
 function Rollback({ version }: { version: number }) {
   const { project, history } = useProject();
-  const { data, error, isPending } = useQuery({ queryKey: ['rollback', project.id, version], queryFn: () => history.preview(version), ...PREVIEW });
+  const { data, error, isPending } = useQuery({
+    queryKey: ['rollback', project.id, version],
+    queryFn: () => history.preview(version),
+    ...PREVIEW,
+  });
   const counts = data && rowCounts(data);
   return (
-    <Form action={t('Roll back')} disabled={!counts} onSubmit={() => history.rollback(version)} onSuccess={(result) => setQuery({ version: result.version, from: undefined })}>
+    <Form
+      action={t('Roll back')}
+      disabled={!counts}
+      onSubmit={() => history.rollback(version)}
+      onSuccess={(result) => setQuery({ version: result.version, from: undefined })}
+    >
       <p>{t('This creates a new version that all users see. The history is kept.')}</p>
       {isPending && <Loading />}
-      {data && <p className="notice" role="status">{counts || t('The project is identical to this version.')}</p>}
+      {data && (
+        <p className="notice" role="status">
+          {counts || t('The project is identical to this version.')}
+        </p>
+      )}
       <ErrorMessage error={error} />
     </Form>
   );
@@ -109,27 +213,66 @@ function Merge() {
   const { project, history } = useProject();
   const projects = useProjects();
   const [{ from, prefer }, setChoice] = useState<{ from: string; prefer?: MergeOptions['prefer'] }>({ from: '' });
-  const { data, error } = useQuery({ queryKey: ['merge', project.id, from, prefer], queryFn: () => history.previewMerge(from, { prefer }), enabled: from !== '', ...PREVIEW });
-  const counts = data && rowCounts(data), conflicting = data?.conflicting ?? 0;
+  const { data, error } = useQuery({
+    queryKey: ['merge', project.id, from, prefer],
+    queryFn: () => history.previewMerge(from, { prefer }),
+    enabled: from !== '',
+    ...PREVIEW,
+  });
+  const counts = data && rowCounts(data);
+  const conflicting = data?.conflicting ?? 0;
   return (
-    <Form action={t('Merge')} disabled={!counts && conflicting === 0} onSubmit={() => history.merge(from, { prefer })} onSuccess={({ version }) => setQuery({ version, from: undefined })}>
-      <p>{t('Adds the changes that were made in a fork of this project, or in the project that it was forked from, as one new version.')}</p>
-      <label>{t('From')}
+    <Form
+      action={t('Merge')}
+      disabled={!counts && conflicting === 0}
+      onSubmit={() => history.merge(from, { prefer })}
+      onSuccess={({ version }) => setQuery({ version, from: undefined })}
+    >
+      <p>
+        {t(
+          'Adds the changes that were made in a fork of this project, or in the project that it was forked from, as one new version.',
+        )}
+      </p>
+      <label>
+        {t('From')}
         <select required value={from} onChange={({ target }) => setChoice({ from: target.value })}>
           <option value="">{t('Choose a project')}</option>
-          {projects.data?.projects.filter(({ id }) => id !== project.id).map(({ id, name }) => <option key={id} value={id}>{name}</option>)}
+          {projects.data?.projects
+            .filter(({ id }) => id !== project.id)
+            .map(({ id, name }) => (
+              <option key={id} value={id}>
+                {name}
+              </option>
+            ))}
         </select>
       </label>
-      {data && <p className="notice" role="status">{counts || t(conflicting > 0 ? 'All changes conflict.' : 'There is nothing to merge.')}</p>}
+      {data && (
+        <p className="notice" role="status">
+          {counts || t(conflicting > 0 ? 'All changes conflict.' : 'There is nothing to merge.')}
+        </p>
+      )}
       {data && conflicting > 0 && (
         <ul>
-          {data.conflicts.map(({ table, key, message }, index) => <li key={index}>{table} {key.join(', ')}: {message}</li>)}
-          {conflicting > data.conflicts.length && <li>{t('and {n} more', { n: conflicting - data.conflicts.length })}</li>}
+          {data.conflicts.map(({ table, key, message }, index) => (
+            <li key={index}>
+              {table} {key.join(', ')}: {message}
+            </li>
+          ))}
+          {conflicting > data.conflicts.length && (
+            <li>{t('and {n} more', { n: conflicting - data.conflicts.length })}</li>
+          )}
         </ul>
       )}
       {(conflicting > 0 || prefer) && (
-        <label>{t('Properties that both changed')}
-          <select required value={prefer ?? ''} onChange={({ target }) => setChoice({ from, prefer: (target.value || undefined) as MergeOptions['prefer'] })}>
+        <label>
+          {t('Properties that both changed')}
+          <select
+            required
+            value={prefer ?? ''}
+            onChange={({ target }) =>
+              setChoice({ from, prefer: (target.value || undefined) as MergeOptions['prefer'] })
+            }
+          >
             <option value="">{t('Choose which values to keep')}</option>
             <option value="ours">{t('Keep the values of this project')}</option>
             <option value="theirs">{t('Take the values of the other project')}</option>

@@ -13,17 +13,45 @@ import { Avatar, More } from '../ui/controls';
 import { ErrorMessage, notify } from '../ui/messages';
 import { restoreRow } from './restoreRow';
 
-export const PAGED = { initialPageParam: undefined as number | undefined, getNextPageParam: ({ next }: { next?: number }) => next };
+export const PAGED = {
+  initialPageParam: undefined as number | undefined,
+  getNextPageParam: ({ next }: { next?: number }) => next,
+};
 const TONES = { inserted: 'good', updated: 'warning', deleted: 'bad' };
 
 export function CommitLine({ commit: { by, at, version } }: { commit: Commit }) {
-  return <span className="row commit-line"><Avatar user={by} /><b>{by}</b><small className="soft grow">{formatTime(at)}</small><code className="soft">v{version}</code></span>;
+  return (
+    <span className="row commit-line">
+      <Avatar user={by} />
+      <b>{by}</b>
+      <small className="soft grow">{formatTime(at)}</small>
+      <code className="soft">v{version}</code>
+    </span>
+  );
 }
 
-export function CommitSummary({ commit: { version, kind, tag, restored, source, rows } }: { commit: Commit & { rows: Record<string, number> } }) {
-  const counts = formatList(Object.entries(rows).map(([table, n]) => t('{n} row of {table}|{n} rows of {table}', { n, table })));
-  const text = restored !== undefined ? t('restored version {n}', { n: restored }) : version === 1 ? t('created the project') : kind === 'schema' ? t('changed the contract') : counts || t('No changes');
-  return <span>{kind === 'merge' && source && <MergeSource {...source} />}{text} {tag && <span className="badge">{tag}</span>}</span>;
+export function CommitSummary({
+  commit: { version, kind, tag, restored, source, rows },
+}: {
+  commit: Commit & { rows: Record<string, number> };
+}) {
+  const counts = formatList(
+    Object.entries(rows).map(([table, n]) => t('{n} row of {table}|{n} rows of {table}', { n, table })),
+  );
+  const text =
+    restored !== undefined
+      ? t('restored version {n}', { n: restored })
+      : version === 1
+        ? t('created the project')
+        : kind === 'schema'
+          ? t('changed the contract')
+          : counts || t('No changes');
+  return (
+    <span>
+      {kind === 'merge' && source && <MergeSource {...source} />}
+      {text} {tag && <span className="badge">{tag}</span>}
+    </span>
+  );
 }
 
 function MergeSource({ project, version }: { project: string; version: number }) {
@@ -34,18 +62,30 @@ function MergeSource({ project, version }: { project: string; version: number })
 /** The rows that differ between two versions. */
 export function Diff({ from, to }: { from: number; to: number }) {
   const { project, schema, history } = useProject();
-  const query = useInfiniteQuery({ queryKey: ['diff', project.id, from, to], queryFn: ({ pageParam }) => history.diff(from, to, { from: pageParam, limit: 25 }), ...PAGED, staleTime: 'static' });
+  const query = useInfiniteQuery({
+    queryKey: ['diff', project.id, from, to],
+    queryFn: ({ pageParam }) => history.diff(from, to, { from: pageParam, limit: 25 }),
+    ...PAGED,
+    staleTime: 'static',
+  });
   const rows = query.data?.pages.flatMap(({ items }) => items);
   return (
     <>
       {rows?.length === 0 && <p className="soft">{t('No rows differ.')}</p>}
       {rows?.map((row, index) => {
-        const table = tableOf(schema, row.table), name = `${row.table} / ${row.key.join(', ')}`;
+        const table = tableOf(schema, row.table);
+        const name = `${row.table} / ${row.key.join(', ')}`;
         return (
           <section key={index} className="card change" aria-label={name}>
             <header className="row">
               <span className={`badge ${TONES[row.change]}`}>{t(row.change)}</span>
-              <code className="grow">{table && row.change !== 'deleted' ? <a href={rowsHref(project.id, table.name, equalTo(table.key, row.key))}>{name}</a> : name}</code>
+              <code className="grow">
+                {table && row.change !== 'deleted' ? (
+                  <a href={rowsHref(project.id, table.name, equalTo(table.key, row.key))}>{name}</a>
+                ) : (
+                  name
+                )}
+              </code>
               {row.change !== 'inserted' && <RestoreButton tableName={row.table} rowKey={row.key} version={from} />}
             </header>
             <Properties table={table} row={row} authors={Math.abs(to - from) > 1 ? row.by : undefined} />
@@ -61,7 +101,9 @@ export function Diff({ from, to }: { from: number; to: number }) {
 function namesOf({ name, parent, formerNames }: Table): string[] {
   if (!parent) return [name, ...formerNames];
   const path = name.slice(parent.name.length);
-  return namesOf(parent).flatMap((parentName) => [path, ...formerNames.map((former) => path.replace(/[^.]+$/, former))].map((own) => parentName + own));
+  return namesOf(parent).flatMap((parentName) =>
+    [path, ...formerNames.map((former) => path.replace(/[^.]+$/, former))].map((own) => parentName + own),
+  );
 }
 
 export function RowHistory({ table, rowKey }: { table: Table; rowKey: Key }) {
@@ -71,18 +113,35 @@ export function RowHistory({ table, rowKey }: { table: Table; rowKey: Key }) {
     const pages = await Promise.all(names.map((name) => history.row(name, rowKey, { from: pageParam })));
     // Versions before the newest end of a page are incomplete; the next page has them.
     const next = Math.max(0, ...pages.map((page) => page.next ?? 0));
-    return { items: pages.flatMap(({ items }) => items).filter(({ version }) => version >= next).sort((a, b) => b.version - a.version), next: next || undefined };
+    return {
+      items: pages
+        .flatMap(({ items }) => items)
+        .filter(({ version }) => version >= next)
+        .sort((a, b) => b.version - a.version),
+      next: next || undefined,
+    };
   };
-  const query = useInfiniteQuery({ queryKey: liveKey(project.id, 'row', rowPath(table, rowKey), names), queryFn, ...PAGED });
+  const query = useInfiniteQuery({
+    queryKey: liveKey(project.id, 'row', rowPath(table, rowKey), names),
+    queryFn,
+    ...PAGED,
+  });
   const commits = query.data?.pages.flatMap(({ items }) => items);
   return (
     <>
       {commits?.length === 0 && !query.hasNextPage && <p className="soft">{t('No changes')}</p>}
       {commits?.map((commit) => (
-        <section key={`${commit.version} ${commit.change}`} className="card change" aria-label={t('Version {n}', { n: commit.version })}>
+        <section
+          key={`${commit.version} ${commit.change}`}
+          className="card change"
+          aria-label={t('Version {n}', { n: commit.version })}
+        >
           <header className="row">
-            <CommitLine commit={commit} /><span className={`badge ${TONES[commit.change]}`}>{t(commit.change)}</span>
-            {commit.change !== 'inserted' && <RestoreButton tableName={table.name} rowKey={rowKey} version={commit.version - 1} />}
+            <CommitLine commit={commit} />
+            <span className={`badge ${TONES[commit.change]}`}>{t(commit.change)}</span>
+            {commit.change !== 'inserted' && (
+              <RestoreButton tableName={table.name} rowKey={rowKey} version={commit.version - 1} />
+            )}
           </header>
           <Properties table={table} row={commit} />
         </section>
@@ -92,43 +151,94 @@ export function RowHistory({ table, rowKey }: { table: Table; rowKey: Key }) {
   );
 }
 
-function Properties({ table, row, authors }: { table: Table | undefined; row: Pick<RowDifference, 'change' | 'old' | 'new'>; authors?: RowDifference['by'] }) {
+function Properties({
+  table,
+  row,
+  authors,
+}: {
+  table: Table | undefined;
+  row: Pick<RowDifference, 'change' | 'old' | 'new'>;
+  authors?: RowDifference['by'];
+}) {
   const columns = Object.keys({ ...row.old, ...row.new });
   const show = (column: string, cell: Value | undefined) => {
     const leaf = table?.root.leaves.find((each) => each.column === column);
     return <ValueText value={leaf && leaf.type !== 'BLOB' ? showLeaf(leaf, cell) : cell} leaf={leaf} limit={10_000} />;
   };
-  return columns.length > 0 && (
-    <table className="list">
-      <thead><tr><th>{t('Property')}</th><th>{t('Before')}</th><th>{t('After')}</th>{authors && <th>{t('Changed by')}</th>}</tr></thead>
-      <tbody>
-        {columns.map((column) => (
-          <tr key={column}>
-            <td><code>{column}</code></td>
-            <td>{row.change !== 'inserted' && <del>{show(column, row.old[column])}</del>}</td>
-            <td>{row.change !== 'deleted' && <ins>{show(column, row.new[column])}</ins>}</td>
-            {authors && <td className="soft">{authors[column] && `${authors[column].by} · v${authors[column].version}`}</td>}
+  return (
+    columns.length > 0 && (
+      <table className="list">
+        <thead>
+          <tr>
+            <th>{t('Property')}</th>
+            <th>{t('Before')}</th>
+            <th>{t('After')}</th>
+            {authors && <th>{t('Changed by')}</th>}
           </tr>
-        ))}
-      </tbody>
-    </table>
+        </thead>
+        <tbody>
+          {columns.map((column) => (
+            <tr key={column}>
+              <td>
+                <code>{column}</code>
+              </td>
+              <td>{row.change !== 'inserted' && <del>{show(column, row.old[column])}</del>}</td>
+              <td>{row.change !== 'deleted' && <ins>{show(column, row.new[column])}</ins>}</td>
+              {authors && (
+                <td className="soft">{authors[column] && `${authors[column].by} · v${authors[column].version}`}</td>
+              )}
+            </tr>
+          ))}
+        </tbody>
+      </table>
+    )
   );
 }
 
 /** `tableName`: a present or former name. */
 function RestoreButton({ tableName, rowKey, version }: { tableName: string; rowKey: Key; version: number }) {
   const { project } = useProject();
-  const schema = useSchema(project.id).data, table = schema && tableOf(schema, tableName);
-  return table && !table.text && table.key.length === rowKey.length && hasPath(table, rowKey) && <RestoreRow schema={schema} table={table} rowKey={rowKey} version={version} />;
+  const schema = useSchema(project.id).data;
+  const table = schema && tableOf(schema, tableName);
+  return (
+    table &&
+    !table.text &&
+    table.key.length === rowKey.length &&
+    hasPath(table, rowKey) && <RestoreRow schema={schema} table={table} rowKey={rowKey} version={version} />
+  );
 }
 
-function RestoreRow({ schema, table, rowKey, version }: { schema: Schema; table: Table; rowKey: Key; version: number }) {
+function RestoreRow({
+  schema,
+  table,
+  rowKey,
+  version,
+}: {
+  schema: Schema;
+  table: Table;
+  rowKey: Key;
+  version: number;
+}) {
   const partial = useEditableStore(schema, table);
   // A right such as `comment@author` depends on the values of the row.
   const hasOwnRows = partial?.store.status.edits?.some((edit) => edit.includes('@'));
-  const loadError = useLoadedRows(hasOwnRows ? partial : undefined, table, useMemo(() => [rowKey], [rowKey]));
-  const { mutate, isPending, error } = useMutation({ mutationFn: () => restoreRow(partial!, schema, table, rowKey, version), onSuccess: () => notify(t('Row restored. You can undo this.')) });
-  return partial?.store.canWrite(rowPath(table, rowKey)) && (
-    <><button aria-busy={isPending} onClick={() => isPending || mutate()}>{t('Restore row to v{version}', { version: String(version) })}</button><ErrorMessage error={error ?? loadError} /></>
+  const loadError = useLoadedRows(
+    hasOwnRows ? partial : undefined,
+    table,
+    useMemo(() => [rowKey], [rowKey]),
+  );
+  const { mutate, isPending, error } = useMutation({
+    mutationFn: () => restoreRow(partial!, schema, table, rowKey, version),
+    onSuccess: () => notify(t('Row restored. You can undo this.')),
+  });
+  return (
+    partial?.store.canWrite(rowPath(table, rowKey)) && (
+      <>
+        <button aria-busy={isPending} onClick={() => isPending || mutate()}>
+          {t('Restore row to v{version}', { version: String(version) })}
+        </button>
+        <ErrorMessage error={error ?? loadError} />
+      </>
+    )
   );
 }

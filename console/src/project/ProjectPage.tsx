@@ -30,14 +30,23 @@ const SECTIONS = [
 
 export function ProjectPage({ id }: { id: string }) {
   const { data, error } = usePolled<ProjectInfo>(`v1/projects/${id}`);
-  return data ? <Project project={data} error={error} /> : <main><div className="page">{error ? <PageError error={error} /> : <Loading />}</div></main>;
+  return data ? (
+    <Project project={data} error={error} />
+  ) : (
+    <main>
+      <div className="page">{error ? <PageError error={error} /> : <Loading />}</div>
+    </main>
+  );
 }
 
 function Project({ project, error }: { project: ProjectInfo; error: Error | null }) {
   const { id, size } = project;
   const { path, query } = route.use();
   const section = SECTIONS.find(({ name }) => name === path[2]) ?? SECTIONS[0];
-  const { data: schema, error: schemaError } = useSchema(id, section.name === 'data' ? Number(query.at) || undefined : undefined);
+  const { data: schema, error: schemaError } = useSchema(
+    id,
+    section.name === 'data' ? Number(query.at) || undefined : undefined,
+  );
   const { partial, error: storeError } = usePartialStore(id, size !== null && !project.follows);
   const store = partial?.store;
   const history = useMemo(() => createHistory(clientOptions(id)), [id]);
@@ -50,13 +59,24 @@ function Project({ project, error }: { project: ProjectInfo; error: Error | null
       <title>{`${project.name} · Sharelite`}</title>
       <aside>
         <nav aria-label={project.name}>
-          {SECTIONS.map(({ name, label, icon }) => <a key={name} href={href(`projects/${id}/${name}`)} aria-current={name === section.name}><Icon name={icon} />{t(label)}</a>)}
+          {SECTIONS.map(({ name, label, icon }) => (
+            <a key={name} href={href(`projects/${id}/${name}`)} aria-current={name === section.name}>
+              <Icon name={icon} />
+              {t(label)}
+            </a>
+          ))}
         </nav>
         {schema && (
           <nav aria-label={t('Tables')} className={section.name === 'data' ? 'tables' : 'tables wide-only'}>
             <small className="soft wide-only">{t('Tables')}</small>
             {topTables(schema).map((table) => (
-              <a key={table.name} href={href(`projects/${id}/data`, { table: table.name, at: query.at })} aria-current={section.name === 'data' && table === currentTable(schema, query.table)}>{table.name}</a>
+              <a
+                key={table.name}
+                href={href(`projects/${id}/data`, { table: table.name, at: query.at })}
+                aria-current={section.name === 'data' && table === currentTable(schema, query.table)}
+              >
+                {table.name}
+              </a>
             ))}
           </nav>
         )}
@@ -64,17 +84,46 @@ function Project({ project, error }: { project: ProjectInfo; error: Error | null
       <main>
         <header className="row bar">
           <h1>{project.name}</h1>
-          {store ? <StoreProvider store={store}><Rights project={project} /></StoreProvider> : <span className="badge">{t(project.role)}</span>}
+          {store ? (
+            <StoreProvider store={store}>
+              <Rights project={project} />
+            </StoreProvider>
+          ) : (
+            <span className="badge">{t(project.role)}</span>
+          )}
           {project.follows && <span className="badge">{t('Filtered copy')}</span>}
-          <span className="soft grow">{project.contract === 'annotation' && <a href={`demo/?project=${id}`} target="_blank" rel="noopener">{t('Open demo')}</a>}</span>
+          <span className="soft grow">
+            {project.contract === 'annotation' && (
+              <a href={`demo/?project=${id}`} target="_blank" rel="noopener">
+                {t('Open demo')}
+              </a>
+            )}
+          </span>
           <Avatars users={project.users} />
-          {partial && <StoreProvider store={partial.store}><SyncStatus className="sync soft" language={clientLanguage} /><UndoButtons partial={partial} /></StoreProvider>}
+          {partial && (
+            <StoreProvider store={partial.store}>
+              <SyncStatus className="sync soft" language={clientLanguage} />
+              <UndoButtons partial={partial} />
+            </StoreProvider>
+          )}
         </header>
-        <ErrorMessage error={error ?? (project.problem ? { message: project.problem } : schemaError ?? storeError)} />
-        {store && <StoreProvider store={store}><RejectedEditList className="notice bad" language={clientLanguage} /></StoreProvider>}
-        {!section.Page ? <SettingsPage project={project} schema={schema} />
-          : schema ? <ProjectContext value={{ project, schema, history, partial, isEditor }}><ErrorBoundary key={`${section.name} ${query.table}`}><section.Page /></ErrorBoundary></ProjectContext>
-          : !schemaError && <Loading />}
+        <ErrorMessage error={error ?? (project.problem ? { message: project.problem } : (schemaError ?? storeError))} />
+        {store && (
+          <StoreProvider store={store}>
+            <RejectedEditList className="notice bad" language={clientLanguage} />
+          </StoreProvider>
+        )}
+        {!section.Page ? (
+          <SettingsPage project={project} schema={schema} />
+        ) : schema ? (
+          <ProjectContext value={{ project, schema, history, partial, isEditor }}>
+            <ErrorBoundary key={`${section.name} ${query.table}`}>
+              <section.Page />
+            </ErrorBoundary>
+          </ProjectContext>
+        ) : (
+          !schemaError && <Loading />
+        )}
       </main>
     </div>
   );
@@ -82,7 +131,11 @@ function Project({ project, error }: { project: ProjectInfo; error: Error | null
 
 function Rights({ project }: { project: ProjectInfo }) {
   const { role, edits = [] } = useStatus();
-  return <span className="badge">{role === 'reader' && edits.length > 0 ? t('can edit {parts}', { parts: edits.join(', ') }) : t(project.role)}</span>;
+  return (
+    <span className="badge">
+      {role === 'reader' && edits.length > 0 ? t('can edit {parts}', { parts: edits.join(', ') }) : t(project.role)}
+    </span>
+  );
 }
 
 function UndoButtons({ partial }: { partial: PartialStore }) {
@@ -90,12 +143,22 @@ function UndoButtons({ partial }: { partial: PartialStore }) {
   const canWrite = partial.store.canWrite();
   const { canUndo, canRedo, manager } = useUndo();
   const report = (skipped: { path: string }[]) => {
-    if (skipped.length > 0) notify(t('Kept because of later changes: {paths}', { paths: skipped.slice(0, 5).map(({ path }) => path).join(', ') }));
+    if (skipped.length > 0)
+      notify(
+        t('Kept because of later changes: {paths}', {
+          paths: skipped
+            .slice(0, 5)
+            .map(({ path }) => path)
+            .join(', '),
+        }),
+      );
   };
-  const run = (step: 'undo' | 'redo') => isOnline && attempt(async () => {
-    await partial.prepareUndo();
-    report(manager[step]().skipped);
-  });
+  const run = (step: 'undo' | 'redo') =>
+    isOnline &&
+    attempt(async () => {
+      await partial.prepareUndo();
+      report(manager[step]().skipped);
+    });
   useEffect(() => manager.subscribe(report), [manager]);
   useEffect(() => {
     const onKeyDown = (event: KeyboardEvent) => {
@@ -107,10 +170,12 @@ function UndoButtons({ partial }: { partial: PartialStore }) {
     addEventListener('keydown', onKeyDown);
     return () => removeEventListener('keydown', onKeyDown);
   });
-  return canWrite && (
-    <span>
-      <IconButton icon="undo" label={t('Undo')} disabled={!canUndo || !isOnline} onClick={() => run('undo')} />
-      <IconButton icon="redo" label={t('Redo')} disabled={!canRedo || !isOnline} onClick={() => run('redo')} />
-    </span>
+  return (
+    canWrite && (
+      <span>
+        <IconButton icon="undo" label={t('Undo')} disabled={!canUndo || !isOnline} onClick={() => run('undo')} />
+        <IconButton icon="redo" label={t('Redo')} disabled={!canRedo || !isOnline} onClick={() => run('redo')} />
+      </span>
+    )
   );
 }

@@ -9,47 +9,104 @@ import { Icon } from '../ui/Icon';
 import { ErrorMessage } from '../ui/messages';
 import type { Schema } from './context';
 
-const EXPORTS = { db: 'Plain SQLite file', sql: 'SQL text', json: 'JSON tree', csv: 'CSV', ndjson: 'History (NDJSON)' } as const;
+const EXPORTS = {
+  db: 'Plain SQLite file',
+  sql: 'SQL text',
+  json: 'JSON tree',
+  csv: 'CSV',
+  ndjson: 'History (NDJSON)',
+} as const;
 
 export function SettingsPage({ project, schema }: { project: ProjectInfo; schema: Schema | undefined }) {
-  const canCreate = useUser().data?.can_create, isOwner = project.role === 'owner';
+  const canCreate = useUser().data?.can_create;
+  const isOwner = project.role === 'owner';
   const update = (change: object) => request('PATCH', `v1/projects/${project.id}`, change);
   return (
     <div className="page">
       <section className="card padded">
         <div className="row">
           <h2 className="grow">{t('Project')}</h2>
-          {isOwner && <DialogButton title={t('Rename')}><Form action={t('Rename')} onSubmit={(field) => update({ name: field('name') })}><NameField value={project.name} /></Form></DialogButton>}
-          {isOwner && <DialogButton title={t('Change access')}><Form action={t('Save')} onSubmit={(field) => update({ public: field('public') !== '' })}><PublicField value={project.public} /></Form></DialogButton>}
+          {isOwner && (
+            <DialogButton title={t('Rename')}>
+              <Form action={t('Rename')} onSubmit={(field) => update({ name: field('name') })}>
+                <NameField value={project.name} />
+              </Form>
+            </DialogButton>
+          )}
+          {isOwner && (
+            <DialogButton title={t('Change access')}>
+              <Form action={t('Save')} onSubmit={(field) => update({ public: field('public') !== '' })}>
+                <PublicField value={project.public} />
+              </Form>
+            </DialogButton>
+          )}
         </div>
         <dl>
-          <dt>ID</dt><dd><code>{project.id}</code></dd>
-          <dt>{t('Contract')}</dt><dd>{project.contract ?? t('own contract')} {project.outdated && <span className="badge warning">{t('outdated')}</span>}</dd>
-          <dt>{t('Access')}</dt><dd>{t(project.public ? 'Anyone can read it' : 'As set by tokens and the server')}</dd>
-          <dt>{t('Created')}</dt><dd>{formatTime(project.created)} · {project.by}</dd>
-          <dt>{t('Version')}</dt><dd>{project.version?.toLocaleString()}</dd>
-          <dt>{t('Size')}</dt><dd>{project.size !== null && formatBytes(project.size)}</dd>
-          <dt>{t('Online')}</dt><dd>{project.users.join(', ')} <span className="badge">{t('{n} connection|{n} connections', { n: project.connections })}</span></dd>
+          <dt>ID</dt>
+          <dd>
+            <code>{project.id}</code>
+          </dd>
+          <dt>{t('Contract')}</dt>
+          <dd>
+            {project.contract ?? t('own contract')}{' '}
+            {project.outdated && <span className="badge warning">{t('outdated')}</span>}
+          </dd>
+          <dt>{t('Access')}</dt>
+          <dd>{t(project.public ? 'Anyone can read it' : 'As set by tokens and the server')}</dd>
+          <dt>{t('Created')}</dt>
+          <dd>
+            {formatTime(project.created)} · {project.by}
+          </dd>
+          <dt>{t('Version')}</dt>
+          <dd>{project.version?.toLocaleString()}</dd>
+          <dt>{t('Size')}</dt>
+          <dd>{project.size !== null && formatBytes(project.size)}</dd>
+          <dt>{t('Online')}</dt>
+          <dd>
+            {project.users.join(', ')}{' '}
+            <span className="badge">{t('{n} connection|{n} connections', { n: project.connections })}</span>
+          </dd>
         </dl>
       </section>
       <section className="card padded">
         <h2>{t('Export')}</h2>
         <div className="row">
-          <ActionButton action={() => download(project, 'db', 'db')}><Icon name="download" />{t('Download .db')}</ActionButton>
-          {Object.entries(EXPORTS).map(([format, label]) => <ActionButton key={format} action={() => download(project, `export?format=${format}`, format)}>{t(label)}</ActionButton>)}
+          <ActionButton action={() => download(project, 'db', 'db')}>
+            <Icon name="download" />
+            {t('Download .db')}
+          </ActionButton>
+          {Object.entries(EXPORTS).map(([format, label]) => (
+            <ActionButton key={format} action={() => download(project, `export?format=${format}`, format)}>
+              {t(label)}
+            </ActionButton>
+          ))}
         </div>
       </section>
       <Snapshots project={project} />
       {canCreate && schema && (
         <section className="card padded">
-          <div className="row spread"><h2>{t('Filtered copy')}</h2><DialogButton title={t('Create a filtered copy')}><FilteredCopy project={project} schema={schema} /></DialogButton></div>
-          <p className="soft">{t('A read-only project that contains only what you select, and follows later changes.')}</p>
+          <div className="row spread">
+            <h2>{t('Filtered copy')}</h2>
+            <DialogButton title={t('Create a filtered copy')}>
+              <FilteredCopy project={project} schema={schema} />
+            </DialogButton>
+          </div>
+          <p className="soft">
+            {t('A read-only project that contains only what you select, and follows later changes.')}
+          </p>
         </section>
       )}
       {isOwner && (
         <section className="card padded">
-          <div className="row spread"><h2>{t('Delete project')}</h2><DialogButton className="danger" label={t('Delete')} title={t('Delete “{name}”?', { name: project.name })}><DeleteProject project={project} /></DialogButton></div>
-          <p className="soft">{t('This deletes the project with its whole history and disconnects its users. It cannot be undone.')}</p>
+          <div className="row spread">
+            <h2>{t('Delete project')}</h2>
+            <DialogButton className="danger" label={t('Delete')} title={t('Delete “{name}”?', { name: project.name })}>
+              <DeleteProject project={project} />
+            </DialogButton>
+          </div>
+          <p className="soft">
+            {t('This deletes the project with its whole history and disconnects its users. It cannot be undone.')}
+          </p>
         </section>
       )}
     </div>
@@ -57,15 +114,26 @@ export function SettingsPage({ project, schema }: { project: ProjectInfo; schema
 }
 
 function Snapshots({ project }: { project: ProjectInfo }) {
-  const { data, error } = usePolled<{ snapshots: { version: number; hash: string }[] }>(`v1/projects/${project.id}/snapshots`);
+  const { data, error } = usePolled<{ snapshots: { version: number; hash: string }[] }>(
+    `v1/projects/${project.id}/snapshots`,
+  );
   return (
     <section className="card padded" aria-label={t('Snapshots')}>
-      <h2>{t('Snapshots')} {data && <span className="badge">{data.snapshots.length}</span>}</h2>
-      <p className="soft">{t('Read-only SQLite files that the server publishes after changes. You can download any other version from the history.')}</p>
+      <h2>
+        {t('Snapshots')} {data && <span className="badge">{data.snapshots.length}</span>}
+      </h2>
+      <p className="soft">
+        {t(
+          'Read-only SQLite files that the server publishes after changes. You can download any other version from the history.',
+        )}
+      </p>
       <ErrorMessage error={error} />
       <div className="row">
         {data?.snapshots.slice(0, 12).map(({ version, hash }) => (
-          <ActionButton key={hash} title={hash} action={() => download(project, `db?version=${version}`, 'db')}><Icon name="download" />{t('Version {n}', { n: version })}</ActionButton>
+          <ActionButton key={hash} title={hash} action={() => download(project, `db?version=${version}`, 'db')}>
+            <Icon name="download" />
+            {t('Version {n}', { n: version })}
+          </ActionButton>
         ))}
       </div>
     </section>
@@ -76,20 +144,54 @@ function FilteredCopy({ project, schema }: { project: ProjectInfo; schema: Schem
   const [selected, setSelected] = useState<string[]>([]);
   const create = (field: (name: string) => string) => {
     if (selected.length === 0) throw new Error(t('Select at least one table.'));
-    const only = Object.fromEntries(selected.map((table) => {
-      const properties = field(`properties ${table}`).split(/[,，]/).map((name) => name.trim()).filter(Boolean);
-      return [table, { properties: properties.length > 0 ? properties : undefined, where: field(`where ${table}`) || undefined }];
-    }));
-    return json<ProjectInfo>('POST', 'v1/projects', { name: field('name'), public: field('public') !== '', from: { project: project.id, only } });
+    const only = Object.fromEntries(
+      selected.map((table) => {
+        const properties = field(`properties ${table}`)
+          .split(/[,，]/)
+          .map((name) => name.trim())
+          .filter(Boolean);
+        return [
+          table,
+          { properties: properties.length > 0 ? properties : undefined, where: field(`where ${table}`) || undefined },
+        ];
+      }),
+    );
+    return json<ProjectInfo>('POST', 'v1/projects', {
+      name: field('name'),
+      public: field('public') !== '',
+      from: { project: project.id, only },
+    });
   };
   return (
     <Form action={t('Create')} onSubmit={create} onSuccess={({ id }) => openProject(id)}>
       <NameField value={t('{name} (filtered)', { name: project.name })} />
       {topTables(schema).map(({ name, root, singleton }) => (
         <fieldset key={name}>
-          <label className="check"><input type="checkbox" onChange={({ target }) => setSelected(target.checked ? [...selected, name] : selected.filter((other) => other !== name))} />{name}</label>
-          {selected.includes(name) && <label>{t('Only these properties')}<input name={`properties ${name}`} spellCheck={false} placeholder={[...root.properties.keys()].join(', ')} /></label>}
-          {selected.includes(name) && !singleton && <label>{t('Only rows where')}<input name={`where ${name}`} spellCheck={false} placeholder={t('an SQL condition')} /></label>}
+          <label className="check">
+            <input
+              type="checkbox"
+              onChange={({ target }) =>
+                setSelected(target.checked ? [...selected, name] : selected.filter((other) => other !== name))
+              }
+            />
+            {name}
+          </label>
+          {selected.includes(name) && (
+            <label>
+              {t('Only these properties')}
+              <input
+                name={`properties ${name}`}
+                spellCheck={false}
+                placeholder={[...root.properties.keys()].join(', ')}
+              />
+            </label>
+          )}
+          {selected.includes(name) && !singleton && (
+            <label>
+              {t('Only rows where')}
+              <input name={`where ${name}`} spellCheck={false} placeholder={t('an SQL condition')} />
+            </label>
+          )}
         </fieldset>
       ))}
       <PublicField />
@@ -100,9 +202,18 @@ function FilteredCopy({ project, schema }: { project: ProjectInfo; schema: Schem
 function DeleteProject({ project }: { project: ProjectInfo }) {
   const [typed, setTyped] = useState('');
   return (
-    <Form danger action={t('Delete')} disabled={typed !== project.name} onSubmit={() => request('DELETE', `v1/projects/${project.id}`)} onSuccess={() => location.assign('#/')}>
+    <Form
+      danger
+      action={t('Delete')}
+      disabled={typed !== project.name}
+      onSubmit={() => request('DELETE', `v1/projects/${project.id}`)}
+      onSuccess={() => location.assign('#/')}
+    >
       <p>{t('This deletes the project with its whole history and disconnects its users. It cannot be undone.')}</p>
-      <label>{t('Type its name to confirm')}<input autoComplete="off" value={typed} onChange={({ target }) => setTyped(target.value)} /></label>
+      <label>
+        {t('Type its name to confirm')}
+        <input autoComplete="off" value={typed} onChange={({ target }) => setTyped(target.value)} />
+      </label>
     </Form>
   );
 }

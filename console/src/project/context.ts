@@ -9,9 +9,19 @@ import { clientOptions, json, queries, type ProjectInfo } from '../app/api';
 import { openPartialStore, readContract, type Contract, type PartialStore } from '../app/clientInternals';
 import { notifyError } from '../ui/messages';
 
-export interface Reference { columns: string[]; table: string; target: string[] }
-interface TableInfo { name: string; fulltext: string[]; references: Reference[] }
-export interface Schema extends Contract { info: Map<string, TableInfo> }
+export interface Reference {
+  columns: string[];
+  table: string;
+  target: string[];
+}
+interface TableInfo {
+  name: string;
+  fulltext: string[];
+  references: Reference[];
+}
+export interface Schema extends Contract {
+  info: Map<string, TableInfo>;
+}
 
 interface OpenProject {
   project: ProjectInfo;
@@ -32,16 +42,24 @@ export const liveKey = (project: string, ...rest: unknown[]): unknown[] => ['liv
 
 /** `at`: an earlier version. */
 export function schemaQuery(id: string, at?: number) {
-  const queryKey = at ? ['schema', id, at] : liveKey(id, 'schema'), version = at ? `?version=${at}` : '';
+  const queryKey = at ? ['schema', id, at] : liveKey(id, 'schema');
+  const version = at ? `?version=${at}` : '';
   const queryFn = async (): Promise<Schema> => {
-    const { contract, tables } = await json<{ contract: string; tables: TableInfo[] }>('GET', `v1/projects/${id}/tables${version}`);
+    const { contract, tables } = await json<{ contract: string; tables: TableInfo[] }>(
+      'GET',
+      `v1/projects/${id}/tables${version}`,
+    );
     const cached = queries.getQueryData<Schema>(queryKey);
     if (cached?.hash === contract) return cached;
     const { document, hash } = await json<Store['contract']>('GET', `v1/projects/${id}/contract${version}`);
     if (hash !== contract) return queryFn();
     const model = readContract(document, hash);
     // A shared text is shown and edited as a string, not as its Yjs updates.
-    return { ...model, tables: new Map([...model.tables].filter(([, table]) => !table.text)), info: new Map(tables.map((table) => [table.name, table])) };
+    return {
+      ...model,
+      tables: new Map([...model.tables].filter(([, table]) => !table.text)),
+      info: new Map(tables.map((table) => [table.name, table])),
+    };
   };
   return queryOptions({ queryKey, queryFn, structuralSharing: false });
 }
@@ -105,7 +123,8 @@ const PAUSE_MS = 250;
 export function useLiveQueries(id: string, version: number | null, store: Store | undefined): void {
   const refresh = useMemo(() => {
     const filter = { queryKey: liveKey(id) };
-    let isRunning = false, isStale = false;
+    let isRunning = false;
+    let isStale = false;
     return async () => {
       isStale = true;
       if (isRunning) return;

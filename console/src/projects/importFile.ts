@@ -1,5 +1,7 @@
 /** Imports a file: uploads it in pieces, then polls the server until the project is ready. The demo uses this too. */
-const POLL_MS = 300, RETRY_MS = 1000, RETRIES = 6;
+const POLL_MS = 300;
+const RETRY_MS = 1000;
+const RETRIES = 6;
 /** Maximum size in bytes of files that are hashed, because hashing needs the whole file in memory. */
 const MAX_HASHED = 256 * 1024 * 1024;
 const MAGIC = 'SQLite format 3\0';
@@ -7,23 +9,47 @@ const MAGIC = 'SQLite format 3\0';
 /** Sends a request. Rejects with an error that has the HTTP `status`. */
 export type Send = (method: string, path: string, body?: unknown) => Promise<Response>;
 /** `total` is 0 if it is unknown. */
-export interface Progress { phase: string; done: number; total: number }
-export interface Report { rows: Record<string, number>; skipped: { kind: string; name: string; reason: string }[] }
-interface Import { id: string; name: string; state: string; size: number; piece: number; received: number; progress?: Progress; problem?: string; report: Report }
+export interface Progress {
+  phase: string;
+  done: number;
+  total: number;
+}
+export interface Report {
+  rows: Record<string, number>;
+  skipped: { kind: string; name: string; reason: string }[];
+}
+interface Import {
+  id: string;
+  name: string;
+  state: string;
+  size: number;
+  piece: number;
+  received: number;
+  progress?: Progress;
+  problem?: string;
+  report: Report;
+}
 
 export async function isDatabase(file: Blob): Promise<boolean> {
   return (await file.slice(0, MAGIC.length).text()) === MAGIC;
 }
 
 /** Creates a project from a file. `signal` cancels the import. */
-export async function importFile(file: Blob, name: string, send: Send, onProgress: (progress: Progress) => void, signal: AbortSignal): Promise<Import> {
+export async function importFile(
+  file: Blob,
+  name: string,
+  send: Send,
+  onProgress: (progress: Progress) => void,
+  signal: AbortSignal,
+): Promise<Import> {
   const hash = await hashOf(file);
   signal.throwIfAborted();
   // Resume only with a hash: without one, an edit since the interruption would go unnoticed.
   const interrupted = hash === undefined ? undefined : await findInterrupted(file, name, send);
   let current: Import = interrupted ?? (await json(send('POST', 'v1/imports', { name, size: file.size })));
   const path = `v1/imports/${current.id}`;
-  const cancel = () => send('DELETE', path).catch((error: unknown) => console.warn('The cancelled import was not removed:', error));
+  const cancel = () =>
+    send('DELETE', path).catch((error: unknown) => console.warn('The cancelled import was not removed:', error));
   if (signal.aborted) await cancel();
   signal.throwIfAborted();
   signal.addEventListener('abort', cancel, { once: true });
@@ -31,7 +57,13 @@ export async function importFile(file: Blob, name: string, send: Send, onProgres
     signal.throwIfAborted();
     onProgress({ phase: 'sending', done: current.received, total: current.size });
     try {
-      current = await json(send('PUT', `${path}?offset=${current.received}`, file.slice(current.received, current.received + current.piece)));
+      current = await json(
+        send(
+          'PUT',
+          `${path}?offset=${current.received}`,
+          file.slice(current.received, current.received + current.piece),
+        ),
+      );
       failures = 0;
     } catch (error) {
       await backOff(++failures, error);

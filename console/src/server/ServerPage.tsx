@@ -3,8 +3,20 @@ import { PageError } from '../app/SignIn';
 import { t } from '../app/text';
 import { ErrorMessage, Loading } from '../ui/messages';
 
-interface Member { node: string; role: 'leader' | 'follower'; connected: boolean; behind: number | null; url: string | null }
-interface ClusterStatus { node: string; leader: string | null; term: number; nodes: Member[]; problems: string[] }
+interface Member {
+  node: string;
+  role: 'leader' | 'follower';
+  connected: boolean;
+  behind: number | null;
+  url: string | null;
+}
+interface ClusterStatus {
+  node: string;
+  leader: string | null;
+  term: number;
+  nodes: Member[];
+  problems: string[];
+}
 interface BackupStatus {
   address: string;
   behind_seconds: number;
@@ -18,19 +30,35 @@ export function ServerPage() {
   const { data, error } = useContracts();
   const health = usePolled<object>('readyz');
   const isOwner = useUser().data?.role === 'owner';
-  if (statusOf(error) === 401) return <main><PageError error={error} /></main>;
+  if (statusOf(error) === 401)
+    return (
+      <main>
+        <PageError error={error} />
+      </main>
+    );
   return (
-    <main><div className="page">
-      <div className="row"><h1>{t('Server')}</h1>{health.data && !health.error && <span className="badge good">{t('ready')}</span>}</div>
-      <ErrorMessage error={health.error ?? error} />
-      <Cluster />
-      {isOwner && <Backup />}
-      <section className="card padded">
-        <h2>{t('Contracts')}</h2>
-        <p className="soft">{t('Add or change a contract with “sharelite contract push FILE”.')}</p>
-        <div className="row">{data?.contracts.map(({ name, version }) => <span key={name} className="badge">{name} · {t('Version {n}', { n: version })}</span>)}</div>
-      </section>
-    </div></main>
+    <main>
+      <div className="page">
+        <div className="row">
+          <h1>{t('Server')}</h1>
+          {health.data && !health.error && <span className="badge good">{t('ready')}</span>}
+        </div>
+        <ErrorMessage error={health.error ?? error} />
+        <Cluster />
+        {isOwner && <Backup />}
+        <section className="card padded">
+          <h2>{t('Contracts')}</h2>
+          <p className="soft">{t('Add or change a contract with “sharelite contract push FILE”.')}</p>
+          <div className="row">
+            {data?.contracts.map(({ name, version }) => (
+              <span key={name} className="badge">
+                {name} · {t('Version {n}', { n: version })}
+              </span>
+            ))}
+          </div>
+        </section>
+      </div>
+    </main>
   );
 }
 
@@ -39,12 +67,20 @@ function Cluster() {
   return (
     <section className="card padded" aria-label={t('Cluster')}>
       <h2>{t('Cluster')}</h2>
-      {statusOf(error) === 404 ? <p className="soft">{t('This server runs alone. A cluster of three nodes keeps working when one fails.')}</p> : <ErrorMessage error={error} />}
+      {statusOf(error) === 404 ? (
+        <p className="soft">{t('This server runs alone. A cluster of three nodes keeps working when one fails.')}</p>
+      ) : (
+        <ErrorMessage error={error} />
+      )}
       {!data && !error && <Loading />}
       {data && (
         <>
-          <p className="soft">{t('You are connected to node {node}. Raft term {term}.', { node: data.node, term: data.term })}</p>
-          {data.problems.map((message) => <ErrorMessage key={message} error={{ message }} />)}
+          <p className="soft">
+            {t('You are connected to node {node}. Raft term {term}.', { node: data.node, term: data.term })}
+          </p>
+          {data.problems.map((message) => (
+            <ErrorMessage key={message} error={{ message }} />
+          ))}
           <Nodes nodes={data.nodes} />
         </>
       )}
@@ -54,28 +90,52 @@ function Cluster() {
 
 /** The leader above its followers. */
 function Nodes({ nodes }: { nodes: Member[] }) {
-  const leader = nodes.find(({ role }) => role === 'leader'), followers = nodes.filter((node) => node !== leader);
+  const leader = nodes.find(({ role }) => role === 'leader');
+  const followers = nodes.filter((node) => node !== leader);
   return (
     <div className="cluster">
       <div>{leader ? <Node member={leader} /> : <span className="badge bad">{t('No leader')}</span>}</div>
       <svg viewBox="0 0 100 10" preserveAspectRatio="none" aria-hidden>
-        {leader && followers.map((member, index) => {
-          const x = ((index + 0.5) * 100) / followers.length;
-          return <path key={member.node} className={toneOf(member)} d={`M50 0C50 7 ${x} 3 ${x} 10`} strokeDasharray={member.connected ? undefined : '5 5'} />;
-        })}
+        {leader &&
+          followers.map((member, index) => {
+            const x = ((index + 0.5) * 100) / followers.length;
+            return (
+              <path
+                key={member.node}
+                className={toneOf(member)}
+                d={`M50 0C50 7 ${x} 3 ${x} 10`}
+                strokeDasharray={member.connected ? undefined : '5 5'}
+              />
+            );
+          })}
       </svg>
-      <div>{followers.map((member) => <Node key={member.node} member={member} />)}</div>
+      <div>
+        {followers.map((member) => (
+          <Node key={member.node} member={member} />
+        ))}
+      </div>
     </div>
   );
 }
 
-const toneOf = ({ connected, behind }: Member): string => (!connected ? 'bad' : behind === null || behind > 0 ? 'warning' : 'good');
+const toneOf = ({ connected, behind }: Member): string =>
+  !connected ? 'bad' : behind === null || behind > 0 ? 'warning' : 'good';
 
 function Node({ member }: { member: Member }) {
   const { node, role, connected, behind, url } = member;
   const lag = behind !== null && behind > 0 && t('{n} entry behind|{n} entries behind', { n: behind });
-  const state = connected ? lag || t(behind === null ? 'lag unknown' : 'up to date') : [t('Not connected'), lag].filter(Boolean).join(' · ');
-  return <div className="card node"><span><b>{node}</b> · {t(role)}</span><small className="soft">{url}</small><span className={`badge ${toneOf(member)}`}>{state}</span></div>;
+  const state = connected
+    ? lag || t(behind === null ? 'lag unknown' : 'up to date')
+    : [t('Not connected'), lag].filter(Boolean).join(' · ');
+  return (
+    <div className="card node">
+      <span>
+        <b>{node}</b> · {t(role)}
+      </span>
+      <small className="soft">{url}</small>
+      <span className={`badge ${toneOf(member)}`}>{state}</span>
+    </div>
+  );
 }
 
 function Backup() {
@@ -84,21 +144,49 @@ function Backup() {
     <section className="card padded" aria-label={t('Backup')}>
       <div className="row">
         <h2>{t('Backup')}</h2>
-        {data && (data.failing ? <span className="badge bad">{t('failing')}</span> : data.waiting === 0 && <span className="badge good">{t('up to date')}</span>)}
-        {data && data.waiting > 0 && <span className="badge warning">{t('{n} waiting, {seconds} s behind', { n: data.waiting, seconds: Math.round(data.behind_seconds) })}</span>}
+        {data &&
+          (data.failing ? (
+            <span className="badge bad">{t('failing')}</span>
+          ) : (
+            data.waiting === 0 && <span className="badge good">{t('up to date')}</span>
+          ))}
+        {data && data.waiting > 0 && (
+          <span className="badge warning">
+            {t('{n} waiting, {seconds} s behind', { n: data.waiting, seconds: Math.round(data.behind_seconds) })}
+          </span>
+        )}
       </div>
-      {statusOf(error) === 404 ? <p className="soft">{t('This server has no backup. Start it with --backup and a folder or S3 bucket.')}</p> : <ErrorMessage error={data?.problem ? { message: data.problem } : error} />}
+      {statusOf(error) === 404 ? (
+        <p className="soft">{t('This server has no backup. Start it with --backup and a folder or S3 bucket.')}</p>
+      ) : (
+        <ErrorMessage error={data?.problem ? { message: data.problem } : error} />
+      )}
       {data && (
         <>
           <code className="soft">{data.address}</code>
-          <div className="scroll" tabIndex={0}><table className="list">
-            <thead><tr><th>{t('Project')}</th><th className="number">{t('Newest version')}</th><th className="number">{t('Newest snapshot')}</th></tr></thead>
-            <tbody>
-              {data.projects.map(({ id, name, version, snapshot, problem }) => (
-                <tr key={id}><td>{name}<small className="error">{problem}</small></td><td className="number">{version ?? '–'}</td><td className="number">{snapshot ?? '–'}</td></tr>
-              ))}
-            </tbody>
-          </table></div>
+          <div className="scroll" tabIndex={0}>
+            <table className="list">
+              <thead>
+                <tr>
+                  <th>{t('Project')}</th>
+                  <th className="number">{t('Newest version')}</th>
+                  <th className="number">{t('Newest snapshot')}</th>
+                </tr>
+              </thead>
+              <tbody>
+                {data.projects.map(({ id, name, version, snapshot, problem }) => (
+                  <tr key={id}>
+                    <td>
+                      {name}
+                      <small className="error">{problem}</small>
+                    </td>
+                    <td className="number">{version ?? '–'}</td>
+                    <td className="number">{snapshot ?? '–'}</td>
+                  </tr>
+                ))}
+              </tbody>
+            </table>
+          </div>
         </>
       )}
     </section>

@@ -13,10 +13,12 @@ export function requestsOf(script: string): string[][] {
 /** Splits a script at semicolons, except in strings, names, comments and triggers, like `sqlite3_complete`. */
 function splitStatements(script: string): string[] {
   const statements: string[] = [];
-  let start = 0, tokens: string[] = [];
+  let start = 0;
+  let tokens: string[] = [];
   for (const { 0: token, index } of script.matchAll(TOKEN)) {
     if (token.startsWith('--') || token.startsWith('/*')) continue;
-    const isInTrigger = /^CREATE (TEMP\w* )?TRIGGER/.test(tokens.slice(0, 3).join(' ')) && tokens.slice(-2).join(' ') !== '; END';
+    const isInTrigger =
+      /^CREATE (TEMP\w* )?TRIGGER/.test(tokens.slice(0, 3).join(' ')) && tokens.slice(-2).join(' ') !== '; END';
     if (token !== ';' || isInTrigger) {
       if (tokens.push(token.toUpperCase()) === 1) start = index;
     } else if (tokens.length > 0) {

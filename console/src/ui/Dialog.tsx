@@ -9,7 +9,17 @@ import { ErrorMessage, notifyError } from './messages';
 const CloseContext = createContext<(() => void) | undefined>(undefined);
 
 /** A modal dialog that is open while it is mounted. */
-export function Dialog({ title, className, onClose, children }: { title: string; className?: string; onClose: () => void; children: ReactNode }) {
+export function Dialog({
+  title,
+  className,
+  onClose,
+  children,
+}: {
+  title: string;
+  className?: string;
+  onClose: () => void;
+  children: ReactNode;
+}) {
   const ref = useRef<HTMLDialogElement>(null);
   useLayoutEffect(() => {
     const dialog = ref.current!;
@@ -19,20 +29,44 @@ export function Dialog({ title, className, onClose, children }: { title: string;
     return () => dialog.close();
   }, []);
   return createPortal(
-    <dialog ref={ref} className={className} aria-label={title} onClose={(event) => event.target === ref.current && onClose()}>
-      <header className="row spread"><h2>{title}</h2><IconButton icon="close" label={t('Close')} onClick={onClose} /></header>
+    <dialog
+      ref={ref}
+      className={className}
+      aria-label={title}
+      onClose={(event) => event.target === ref.current && onClose()}
+    >
+      <header className="row spread">
+        <h2>{title}</h2>
+        <IconButton icon="close" label={t('Close')} onClick={onClose} />
+      </header>
       <CloseContext value={onClose}>{children}</CloseContext>
     </dialog>,
     document.body,
   );
 }
 
-export function DialogButton({ title, label = title, className, children }: { title: string; label?: ReactNode; className?: string; children: ReactNode }) {
+export function DialogButton({
+  title,
+  label = title,
+  className,
+  children,
+}: {
+  title: string;
+  label?: ReactNode;
+  className?: string;
+  children: ReactNode;
+}) {
   const [isOpen, setOpen] = useState(false);
   return (
     <>
-      <button type="button" className={className} title={title} onClick={() => setOpen(true)}>{label}</button>
-      {isOpen && <Dialog title={title} onClose={() => setOpen(false)}>{children}</Dialog>}
+      <button type="button" className={className} title={title} onClick={() => setOpen(true)}>
+        {label}
+      </button>
+      {isOpen && (
+        <Dialog title={title} onClose={() => setOpen(false)}>
+          {children}
+        </Dialog>
+      )}
     </>
   );
 }
@@ -63,21 +97,50 @@ export function Form<T>({ action, onSubmit, onSuccess, disabled, danger, childre
     onSuccess?.(result);
   };
   return (
-    <form ref={ref} onSubmit={(event) => { event.preventDefault(); mutate(new FormData(event.currentTarget), { onSuccess: finish }); }}>
+    <form
+      ref={ref}
+      onSubmit={(event) => {
+        event.preventDefault();
+        mutate(new FormData(event.currentTarget), { onSuccess: finish });
+      }}
+    >
       <div className="fields">{children}</div>
       <ErrorMessage error={error} />
       <footer className="row">
-        {close && <button type="button" onClick={close}>{t('Cancel')}</button>}
-        <button className={danger ? 'primary danger' : 'primary'} disabled={disabled || isPending}>{action}</button>
+        {close && (
+          <button type="button" onClick={close}>
+            {t('Cancel')}
+          </button>
+        )}
+        <button className={danger ? 'primary danger' : 'primary'} disabled={disabled || isPending}>
+          {action}
+        </button>
       </footer>
     </form>
   );
 }
 
 export function NameField({ value }: { value?: string }) {
-  return <label>{t('Name')}<input name="name" required maxLength={200} autoComplete="off" defaultValue={value} onFocus={({ target }) => target.select()} /></label>;
+  return (
+    <label>
+      {t('Name')}
+      <input
+        name="name"
+        required
+        maxLength={200}
+        autoComplete="off"
+        defaultValue={value}
+        onFocus={({ target }) => target.select()}
+      />
+    </label>
+  );
 }
 
 export function PublicField({ value }: { value?: boolean }) {
-  return <label className="check"><input type="checkbox" name="public" defaultChecked={value} />{t('Anyone can read it')}</label>;
+  return (
+    <label className="check">
+      <input type="checkbox" name="public" defaultChecked={value} />
+      {t('Anyone can read it')}
+    </label>
+  );
 }

@@ -31,9 +31,17 @@ const PATHS = {
 export type IconName = keyof typeof PATHS;
 
 export function Icon({ name }: { name: IconName }) {
-  return <svg className="icon" viewBox="0 0 16 16" aria-hidden><path d={PATHS[name]} /></svg>;
+  return (
+    <svg className="icon" viewBox="0 0 16 16" aria-hidden>
+      <path d={PATHS[name]} />
+    </svg>
+  );
 }
 
 export function IconButton({ icon, label, ...button }: { icon: IconName; label: string } & ComponentProps<'button'>) {
-  return <button type="button" className="plain square" title={label} aria-label={label} {...button}><Icon name={icon} /></button>;
+  return (
+    <button type="button" className="plain square" title={label} aria-label={label} {...button}>
+      <Icon name={icon} />
+    </button>
+  );
 }

@@ -9,8 +9,24 @@ export function ActionButton({ action, ...button }: { action: () => Promise<unkn
   return <button type="button" aria-busy={isPending} onClick={() => isPending || mutate()} {...button} />;
 }
 
-export function Switcher<T extends Message>({ options, value, onChange }: { options: readonly T[]; value: T; onChange: (value: NoInfer<T>) => void }) {
-  return <div className="switcher">{options.map((option) => <button key={option} type="button" aria-pressed={option === value} onClick={() => onChange(option)}>{t(option)}</button>)}</div>;
+export function Switcher<T extends Message>({
+  options,
+  value,
+  onChange,
+}: {
+  options: readonly T[];
+  value: T;
+  onChange: (value: NoInfer<T>) => void;
+}) {
+  return (
+    <div className="switcher">
+      {options.map((option) => (
+        <button key={option} type="button" aria-pressed={option === value} onClick={() => onChange(option)}>
+          {t(option)}
+        </button>
+      ))}
+    </div>
+  );
 }
 
 /** The end of a list that is loaded in pages. */
@@ -19,16 +35,37 @@ export function More({ query }: { query: UseInfiniteQueryResult }) {
     <>
       {query.isPending && <Loading />}
       <ErrorMessage error={query.error} />
-      {query.hasNextPage && <ActionButton className="more" action={() => query.fetchNextPage()}>{t('Show more')}</ActionButton>}
+      {query.hasNextPage && (
+        <ActionButton className="more" action={() => query.fetchNextPage()}>
+          {t('Show more')}
+        </ActionButton>
+      )}
     </>
   );
 }
 
 export function Avatar({ user }: { user: string }) {
   const hue = [...user].reduce((sum, letter) => (sum * 31 + letter.codePointAt(0)!) % 360, 7);
-  return <span className="avatar" role="img" aria-label={user} title={user} style={{ background: `oklch(0.48 0.12 ${hue})` }}>{[...user][0]?.toUpperCase()}</span>;
+  return (
+    <span
+      className="avatar"
+      role="img"
+      aria-label={user}
+      title={user}
+      style={{ background: `oklch(0.48 0.12 ${hue})` }}
+    >
+      {[...user][0]?.toUpperCase()}
+    </span>
+  );
 }
 
 export function Avatars({ users }: { users: string[] }) {
-  return <span className="avatars">{users.slice(0, 4).map((user) => <Avatar key={user} user={user} />)}{users.length > 4 && <small>+{users.length - 4}</small>}</span>;
+  return (
+    <span className="avatars">
+      {users.slice(0, 4).map((user) => (
+        <Avatar key={user} user={user} />
+      ))}
+      {users.length > 4 && <small>+{users.length - 4}</small>}
+    </span>
+  );
 }

@@ -5,7 +5,13 @@ import { errorText, t } from '../app/text';
 import { Icon, IconButton, type IconName } from './Icon';
 
 export function ErrorMessage({ error }: { error: ErrorLike | null | undefined }) {
-  return error && <p className="notice bad" role="alert">{errorText(error)}</p>;
+  return (
+    error && (
+      <p className="notice bad" role="alert">
+        {errorText(error)}
+      </p>
+    )
+  );
 }
 
 /** Shows an error that occurred while rendering, so that the rest of the console stays usable. */
@@ -19,7 +25,13 @@ export class ErrorBoundary extends Component<{ children: ReactNode }, { error?: 
 }
 
 export function Empty({ icon, title, children }: { icon: IconName; title: string; children?: ReactNode }) {
-  return <div className="empty"><Icon name={icon} /><h2>{title}</h2>{children}</div>;
+  return (
+    <div className="empty">
+      <Icon name={icon} />
+      <h2>{title}</h2>
+      {children}
+    </div>
+  );
 }
 
 export const Loading = () => <p className="loading soft">{t('Loading…')}</p>;
@@ -43,7 +55,12 @@ export function Toast() {
   }, [current]);
   return (
     <div aria-live="polite">
-      {current && <div className={current.isError ? 'toast bad' : 'toast'}>{current.text}<IconButton icon="close" label={t('Close')} onClick={() => toast.set(undefined)} /></div>}
+      {current && (
+        <div className={current.isError ? 'toast bad' : 'toast'}>
+          {current.text}
+          <IconButton icon="close" label={t('Close')} onClick={() => toast.set(undefined)} />
+        </div>
+      )}
     </div>
   );
 }

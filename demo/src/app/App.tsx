@@ -29,7 +29,12 @@ import { wordsCell } from './words';
 const LOADING_DELAY_MS = 400;
 
 /** `downloading` never resolves if the project is read from the device. */
-export interface PendingProject { store: Promise<Opened>; downloading: Promise<void>; assets: Promise<Assets>; address: string }
+export interface PendingProject {
+  store: Promise<Opened>;
+  downloading: Promise<void>;
+  assets: Promise<Assets>;
+  address: string;
+}
 
 export function App({ opening: first }: { opening: PendingProject }): ReactElement {
   const [opening, setOpening] = useState(first);
@@ -56,19 +61,29 @@ export function App({ opening: first }: { opening: PendingProject }): ReactEleme
       if (!open) return;
       setHasScene(true);
       await nextFrame();
-      if (open) await services.world.annotations.openLabels().catch((error: unknown) => { if (open) toasts.notify(reason(error), 'problem'); });
+      if (open)
+        await services.world.annotations.openLabels().catch((error: unknown) => {
+          if (open) toasts.notify(reason(error), 'problem');
+        });
     };
     run().catch((error: unknown) => {
       if (!open) return; // the user has switched from the viewer to editing, which closes the viewer
       setApp(undefined);
       setFailure(error);
     });
-    return () => { open = false; cleanups.reverse().forEach((cleanup) => cleanup()); };
+    return () => {
+      open = false;
+      cleanups.reverse().forEach((cleanup) => cleanup());
+    };
   }, [opening, toasts]);
   return (
     <>
       <div className="stage" ref={host} />
-      {app && <PanelProvider value={app}><Chrome hasScene={hasScene} /></PanelProvider>}
+      {app && (
+        <PanelProvider value={app}>
+          <Chrome hasScene={hasScene} />
+        </PanelProvider>
+      )}
       {!hasScene && <Waiting failure={failure} />}
       <Toasts list={toasts} />
     </>
@@ -96,10 +111,19 @@ function Chrome({ hasScene }: { hasScene: boolean }): ReactElement {
 }
 
 /** `prepared` resolves when the scene can be drawn. */
-interface Started { services: AppServices; prepared: Promise<unknown> }
+interface Started {
+  services: AppServices;
+  prepared: Promise<unknown>;
+}
 
 /** Shows the globe while the project is still loading. Cleanup functions are added to `cleanups`. */
-async function start(host: HTMLElement, opening: PendingProject, toasts: ToastList, cleanups: (() => void)[], reopen: (next: Opened) => void): Promise<Started> {
+async function start(
+  host: HTMLElement,
+  opening: PendingProject,
+  toasts: ToastList,
+  cleanups: (() => void)[],
+  reopen: (next: Opened) => void,
+): Promise<Started> {
   const globe = createGlobe(host, themeCell.get());
   // A download leaves time to prepare the GPU. If the project comes from the device, the panels are shown first.
   const idle = Promise.race([opening.downloading, opening.store.then(nextFrame)]);
@@ -107,8 +131,18 @@ async function start(host: HTMLElement, opening: PendingProject, toasts: ToastLi
   prepared.catch(() => undefined); // the error surfaces when it is awaited below
   // Do not leave the page empty during a long download. But if the project is about to arrive, drawing a frame now
   // would only delay it.
-  const delay = setTimeout(() => void Promise.all([prepared, opening.downloading]).then(() => globe.stage.open(), () => undefined), LOADING_DELAY_MS);
-  cleanups.push(() => clearTimeout(delay), () => globe.stage.dispose());
+  const delay = setTimeout(
+    () =>
+      void Promise.all([prepared, opening.downloading]).then(
+        () => globe.stage.open(),
+        () => undefined,
+      ),
+    LOADING_DELAY_MS,
+  );
+  cleanups.push(
+    () => clearTimeout(delay),
+    () => globe.stage.dispose(),
+  );
   // A canvas is not redrawn when a font arrives. If loading fails, the system font is used.
   const fontLoaded = document.fonts.load("13px 'Inter Variable'", 'Aāạ').catch(() => []);
   const { store, viewer, user, project } = await opening.store;
@@ -116,12 +150,19 @@ async function start(host: HTMLElement, opening: PendingProject, toasts: ToastLi
   const editing = new Editing(store, (error) => toasts.notify(reason(error), 'problem'), !viewer);
   const people = new People(store, user);
   const world = new World(globe.stage, globe.ground, store, editing, people, themeCell);
-  cleanups.push(() => people.close(), () => world.close(), confirmBeforeUnload(editing));
+  cleanups.push(
+    () => people.close(),
+    () => world.close(),
+    confirmBeforeUnload(editing),
+  );
   if (!viewer) {
     const remoteDrafts = showDrafts(store);
     cleanups.push(() => remoteDrafts.stop(), acceptDrops(editing, toasts.notify));
   }
-  cleanups.push(store.on('rejected', ({ rejection }) => toasts.notify(wordsCell.get().rejected(rejection), 'problem')), expose(world));
+  cleanups.push(
+    store.on('rejected', ({ rejection }) => toasts.notify(wordsCell.get().rejected(rejection), 'problem')),
+    expose(world),
+  );
   const undo = viewer ? undefined : createUndoManager(store);
   if (undo) cleanups.push(() => undo.close());
   const onJoined = (live: Store): void => {
@@ -131,7 +172,20 @@ async function start(host: HTMLElement, opening: PendingProject, toasts: ToastLi
   };
   const selection = shareMapSelection(world.selection, store, user);
   cleanups.push(() => selection.stop());
-  const services = { store, editing, people, world, selection, theme: themeCell, project, address: opening.address, ...(viewer && { viewer }), ...(undo && { history: undo }), onJoined, notify: toasts.notify };
+  const services = {
+    store,
+    editing,
+    people,
+    world,
+    selection,
+    theme: themeCell,
+    project,
+    address: opening.address,
+    ...(viewer && { viewer }),
+    ...(undo && { history: undo }),
+    onJoined,
+    notify: toasts.notify,
+  };
   return { services, prepared: Promise.all([fontLoaded, prepared]) };
 }
 
@@ -145,7 +199,9 @@ function editAddress(): string {
 }
 
 function confirmBeforeUnload(editing: Editing): () => void {
-  const onBeforeUnload = (event: BeforeUnloadEvent): void => { if (editing.unsaved) event.preventDefault(); };
+  const onBeforeUnload = (event: BeforeUnloadEvent): void => {
+    if (editing.unsaved) event.preventDefault();
+  };
   window.addEventListener('beforeunload', onBeforeUnload);
   return () => window.removeEventListener('beforeunload', onBeforeUnload);
 }

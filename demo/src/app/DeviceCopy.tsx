@@ -15,11 +15,18 @@ function useDeviceCopy(): { copy?: DeviceCopy; error?: string } {
     let isMounted = true;
     const read = async (): Promise<void> => {
       if (!isMounted) return;
-      setState(await deviceCopy(deviceOptions()).then((copy) => ({ copy }), (error: Error) => ({ error: error.message })));
+      setState(
+        await deviceCopy(deviceOptions()).then(
+          (copy) => ({ copy }),
+          (error: Error) => ({ error: error.message }),
+        ),
+      );
       setTimeout(() => void read(), REFRESH_MS);
     };
     void read();
-    return () => { isMounted = false; };
+    return () => {
+      isMounted = false;
+    };
   }, []);
   return state;
 }
@@ -27,8 +34,13 @@ function useDeviceCopy(): { copy?: DeviceCopy; error?: string } {
 function SaveButton({ copy }: { copy: DeviceCopy | undefined }): ReactElement | null {
   const words = useWords();
   if (!copy?.unsent.length) return null;
-  const save = (): void => saveFile(new Blob([JSON.stringify(copy.unsent, null, 2)], { type: 'application/json' }), 'unsent-edits.json');
-  return <button type="button" className="bar-button" onClick={save} data-testid="save-unsent">{words.device.download(copy.unsent.length)}</button>;
+  const save = (): void =>
+    saveFile(new Blob([JSON.stringify(copy.unsent, null, 2)], { type: 'application/json' }), 'unsent-edits.json');
+  return (
+    <button type="button" className="bar-button" onClick={save} data-testid="save-unsent">
+      {words.device.download(copy.unsent.length)}
+    </button>
+  );
 }
 
 /** For a user who has lost access. Shows nothing if the device has no edits that can be read. */
@@ -49,10 +61,24 @@ export function LogOut(): ReactElement {
       <p>{words.explanation}</p>
       {copy && <p data-testid="unsent">{copy.unsent.length + pending > 0 ? <b>{words.unsent}</b> : words.allSaved}</p>}
       <SaveButton copy={copy} />
-      {(failure ?? error) && <p role="alert">{words.failed} <small>{failure ?? error}</small></p>}
+      {(failure ?? error) && (
+        <p role="alert">
+          {words.failed} <small>{failure ?? error}</small>
+        </p>
+      )}
       <footer>
-        <button type="button" className="bar-button" onClick={signOut} data-testid="keep-copy">{words.keep}</button>
-        <button type="button" className="bar-button primary" disabled={!copy} onClick={remove} data-testid="delete-copy">{words.remove}</button>
+        <button type="button" className="bar-button" onClick={signOut} data-testid="keep-copy">
+          {words.keep}
+        </button>
+        <button
+          type="button"
+          className="bar-button primary"
+          disabled={!copy}
+          onClick={remove}
+          data-testid="delete-copy"
+        >
+          {words.remove}
+        </button>
       </footer>
     </div>
   );

@@ -2,7 +2,12 @@
 import type { ButtonHTMLAttributes, ReactElement } from 'react';
 import { formatKeys } from './commands';
 
-interface Props extends ButtonHTMLAttributes<HTMLButtonElement> { label: string; icon: string; keys?: string; 'data-testid'?: string }
+interface Props extends ButtonHTMLAttributes<HTMLButtonElement> {
+  label: string;
+  icon: string;
+  keys?: string;
+  'data-testid'?: string;
+}
 
 export function IconButton({ label, icon, keys, ...rest }: Props): ReactElement {
   return (
@@ -15,7 +20,11 @@ export function IconButton({ label, icon, keys, ...rest }: Props): ReactElement 
 export const tip = (label: string, keys?: string): string => (keys ? `${label}  ${formatKeys(keys)}` : label);
 
 export function Icon({ path }: { path: string }): ReactElement {
-  return <svg viewBox="0 0 16 16" aria-hidden="true"><path d={path} /></svg>;
+  return (
+    <svg viewBox="0 0 16 16" aria-hidden="true">
+      <path d={path} />
+    </svg>
+  );
 }
 
 export const ICONS = {

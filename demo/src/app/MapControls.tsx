@@ -41,13 +41,35 @@ export function MapControls(): ReactElement {
   return (
     <div className="map-controls">
       <div className="segmented" role="group">
-        <button type="button" aria-pressed={round} onClick={() => world.setRound(true)} data-testid="globe">{words.globe}</button>
-        <button type="button" aria-pressed={!round} onClick={() => world.setRound(false)} data-testid="map">{words.map}</button>
+        <button type="button" aria-pressed={round} onClick={() => world.setRound(true)} data-testid="globe">
+          {words.globe}
+        </button>
+        <button type="button" aria-pressed={!round} onClick={() => world.setRound(false)} data-testid="map">
+          {words.map}
+        </button>
       </div>
       <div className="segmented">
-        <button type="button" title={words.closer} aria-label={words.closer} onClick={() => zoom(1)} data-testid="closer">+</button>
-        <button type="button" title={words.farther} aria-label={words.farther} onClick={() => zoom(-1)} data-testid="farther">−</button>
-        <button type="button" title={words.north} aria-label={words.north} onClick={resetNorth} data-testid="upright">N</button>
+        <button
+          type="button"
+          title={words.closer}
+          aria-label={words.closer}
+          onClick={() => zoom(1)}
+          data-testid="closer"
+        >
+          +
+        </button>
+        <button
+          type="button"
+          title={words.farther}
+          aria-label={words.farther}
+          onClick={() => zoom(-1)}
+          data-testid="farther"
+        >
+          −
+        </button>
+        <button type="button" title={words.north} aria-label={words.north} onClick={resetNorth} data-testid="upright">
+          N
+        </button>
       </div>
       {!readOnly && <AddButton />}
       <span className="credit">{words.credit}</span>
@@ -58,7 +80,13 @@ export function MapControls(): ReactElement {
 function AddButton(): ReactElement {
   const app = useApp();
   const words = useWords();
-  return <div className="segmented"><button type="button" onClick={() => addPlace(app, words)} title={words.addHere} data-testid="add">{words.add}</button></div>;
+  return (
+    <div className="segmented">
+      <button type="button" onClick={() => addPlace(app, words)} title={words.addHere} data-testid="add">
+        {words.add}
+      </button>
+    </div>
+  );
 }
 
 export function Tooltip(): ReactElement | null {
@@ -71,7 +99,13 @@ function TooltipOf({ path, x, y }: { path: string; x: number; y: number }): Reac
   const style = { transform: `translate(${x + 14}px, ${y + 12}px)` };
   return (
     <div className="tooltip" style={style} data-testid="tooltip">
-      {tableOf(path) === 'annotation' ? <CityTooltip id={idIn(path)!} /> : path === rowOf(path) ? <RouteTooltip path={path} /> : <PointTooltip path={path} />}
+      {tableOf(path) === 'annotation' ? (
+        <CityTooltip id={idIn(path)!} />
+      ) : path === rowOf(path) ? (
+        <RouteTooltip path={path} />
+      ) : (
+        <PointTooltip path={path} />
+      )}
     </div>
   );
 }
@@ -81,8 +115,17 @@ function CityTooltip({ id }: { id: string }): ReactElement {
   const { world } = useApp();
   const read = world.annotations.data.read(world.annotations.data.index.get(id) ?? -1);
   const population = Number(read('population') ?? 0);
-  const facts = [countryName(String(read('country') ?? '')), population ? words.people(formatPopulation(population)) : '', String(read('interaction.tooltip') ?? '')];
-  return <><b>{String(read('name') ?? '')}</b><small>{facts.filter(Boolean).join(' · ')}</small></>;
+  const facts = [
+    countryName(String(read('country') ?? '')),
+    population ? words.people(formatPopulation(population)) : '',
+    String(read('interaction.tooltip') ?? ''),
+  ];
+  return (
+    <>
+      <b>{String(read('name') ?? '')}</b>
+      <small>{facts.filter(Boolean).join(' · ')}</small>
+    </>
+  );
 }
 
 function RouteTooltip({ path }: { path: string }): ReactElement {
@@ -94,5 +137,10 @@ function PointTooltip({ path }: { path: string }): ReactElement {
   const words = useWords();
   const name = useRow<string>(`${path}/name`);
   const readOnly = useReadOnly();
-  return <><b>{String(name || words.routePoint)}</b>{!readOnly && <small>{words.dragToMove}</small>}</>;
+  return (
+    <>
+      <b>{String(name || words.routePoint)}</b>
+      {!readOnly && <small>{words.dragToMove}</small>}
+    </>
+  );
 }

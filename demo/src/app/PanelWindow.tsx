@@ -30,26 +30,46 @@ export function PanelWindow({ opening, address }: { opening: Promise<Opened>; ad
       {panel ? (
         <PanelProvider value={panel}>
           <header className="topbar">
-            <b>{words.following}</b><span className="spacer" />
-            {panel.history && <><UndoButtons history={panel.history} /><StatusPill /></>}
+            <b>{words.following}</b>
+            <span className="spacer" />
+            {panel.history && (
+              <>
+                <UndoButtons history={panel.history} />
+                <StatusPill />
+              </>
+            )}
           </header>
           <Rejected />
           <Panel />
           <ConnectionEnded />
         </PanelProvider>
-      ) : <Waiting failure={failure} />}
+      ) : (
+        <Waiting failure={failure} />
+      )}
       <Toasts list={toasts} />
     </div>
   );
 }
 
 function createServices({ store, viewer, user }: Opened, address: string, toasts: ToastList): PanelServices {
-  const editing = new Editing(store, (error) => toasts.notify(error instanceof Error ? error.message : String(error), 'problem'), !viewer);
+  const editing = new Editing(
+    store,
+    (error) => toasts.notify(error instanceof Error ? error.message : String(error), 'problem'),
+    !viewer,
+  );
   const selection = sharePanelSelection(store, user);
   editing.spread = (path) => selection.group.spread(path);
   store.on('rejected', ({ rejection }) => toasts.notify(wordsCell.get().rejected(rejection), 'problem'));
   if (!viewer) showDrafts(store);
   const people = new People(store, user);
   selection.selected.watch((selected) => people.publish({ selected }));
-  return { store, editing, selection, people, address, ...(viewer ? { viewer } : { history: createUndoManager(store) }), notify: toasts.notify };
+  return {
+    store,
+    editing,
+    selection,
+    people,
+    address,
+    ...(viewer ? { viewer } : { history: createUndoManager(store) }),
+    notify: toasts.notify,
+  };
 }

@@ -2,13 +2,23 @@
 import { useEffect, useState, type ReactElement } from 'react';
 import { Cell, useCell } from '../cell';
 
-export interface Action { label: string; run: () => void }
-export interface Toast { id: number; message: string; kind: 'info' | 'problem'; action?: Action | undefined }
+export interface Action {
+  label: string;
+  run: () => void;
+}
+export interface Toast {
+  id: number;
+  message: string;
+  kind: 'info' | 'problem';
+  action?: Action | undefined;
+}
 /** Returns a function that removes the message. Of the messages with an action, only the newest is shown. */
 export type Notify = (message: string, kind?: Toast['kind'], action?: Action) => () => void;
 
 /** In milliseconds. Messages with an action stay longer, so that users can reach it, also with the keyboard. */
-const DURATION_MS = 6000, WITH_ACTION_MS = 20_000, MAX_TOASTS = 4;
+const DURATION_MS = 6000;
+const WITH_ACTION_MS = 20_000;
+const MAX_TOASTS = 4;
 
 export class ToastList {
   readonly toasts = new Cell<Toast[]>([]);
@@ -21,12 +31,20 @@ export class ToastList {
     return () => this.dismiss(id);
   };
 
-  dismiss(id: number): void { this.toasts.set(this.toasts.get().filter((toast) => toast.id !== id)); }
+  dismiss(id: number): void {
+    this.toasts.set(this.toasts.get().filter((toast) => toast.id !== id));
+  }
 }
 
 export function Toasts({ list }: { list: ToastList }): ReactElement {
   const toasts = useCell(list.toasts);
-  return <div className="toasts" aria-live="polite">{toasts.map((toast) => <ToastItem key={toast.id} toast={toast} list={list} />)}</div>;
+  return (
+    <div className="toasts" aria-live="polite">
+      {toasts.map((toast) => (
+        <ToastItem key={toast.id} toast={toast} list={list} />
+      ))}
+    </div>
+  );
 }
 
 function ToastItem({ toast, list }: { toast: Toast; list: ToastList }): ReactElement {
@@ -37,11 +55,30 @@ function ToastItem({ toast, list }: { toast: Toast; list: ToastList }): ReactEle
     return () => clearTimeout(timer);
   }, [isPaused, list, toast]);
   const { id, message, kind, action } = toast;
-  const hover = { onMouseEnter: () => setPaused(true), onMouseLeave: () => setPaused(false), onFocus: () => setPaused(true), onBlur: () => setPaused(false) };
+  const hover = {
+    onMouseEnter: () => setPaused(true),
+    onMouseLeave: () => setPaused(false),
+    onFocus: () => setPaused(true),
+    onBlur: () => setPaused(false),
+  };
   return (
     <div className={`toast ${kind}`} {...hover} data-testid="toast">
-      <button type="button" onClick={() => list.dismiss(id)}>{message}</button>
-      {action && <button type="button" className="toast-action" onClick={() => { list.dismiss(id); action.run(); }} data-testid="toast-action">{action.label}</button>}
+      <button type="button" onClick={() => list.dismiss(id)}>
+        {message}
+      </button>
+      {action && (
+        <button
+          type="button"
+          className="toast-action"
+          onClick={() => {
+            list.dismiss(id);
+            action.run();
+          }}
+          data-testid="toast-action"
+        >
+          {action.label}
+        </button>
+      )}
     </div>
   );
 }

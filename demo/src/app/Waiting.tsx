@@ -9,7 +9,13 @@ import { useWords, type Words } from './words';
 
 export function Waiting({ failure }: { failure: unknown }): ReactElement {
   const words = useWords();
-  if (failure === undefined) return <div className="opening" data-testid="opening"><i />{words.opening}</div>;
+  if (failure === undefined)
+    return (
+      <div className="opening" data-testid="opening">
+        <i />
+        {words.opening}
+      </div>
+    );
   return <Failed failure={failure} />;
 }
 
@@ -20,10 +26,19 @@ function Failed({ failure }: { failure: unknown }): ReactElement {
     <div className="opening failed" role="alert" data-testid="failed">
       <p>{words.cannotOpen}</p>
       <small>{reason}</small>
-      {SIGN_IN_CODES.has(codeOf(failure)) && <><SaveUnsent /><SignIn /></>}
+      {SIGN_IN_CODES.has(codeOf(failure)) && (
+        <>
+          <SaveUnsent />
+          <SignIn />
+        </>
+      )}
       <span>
-        <button type="button" className="bar-button primary" onClick={() => location.reload()} data-testid="again">{words.again}</button>
-        <a className="bar-button" href="../" data-testid="all-projects">{words.allProjects}</a>
+        <button type="button" className="bar-button primary" onClick={() => location.reload()} data-testid="again">
+          {words.again}
+        </button>
+        <a className="bar-button" href="../" data-testid="all-projects">
+          {words.allProjects}
+        </a>
       </span>
     </div>
   );
@@ -40,8 +55,18 @@ function SignIn(): ReactElement {
   };
   return (
     <form className="sign-in" onSubmit={submit} data-testid="sign-in">
-      <input name="token" type="password" required autoComplete="off" spellCheck={false} placeholder={words.token} aria-label={words.token} />
-      <button type="submit" className="bar-button">{words.useToken}</button>
+      <input
+        name="token"
+        type="password"
+        required
+        autoComplete="off"
+        spellCheck={false}
+        placeholder={words.token}
+        aria-label={words.token}
+      />
+      <button type="submit" className="bar-button">
+        {words.useToken}
+      </button>
     </form>
   );
 }

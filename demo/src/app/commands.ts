@@ -27,7 +27,16 @@ export function commandsOf(app: AppServices, words: Words): Command[] {
   return [
     { name: words.findAnything, keys: 'Ctrl+K', anywhere: true, run: () => dialogCell.set('find') },
     ...(app.history && !app.editing.pastVersion.get() ? editCommands(app, words, app.history) : []),
-    ...(app.history ? [{ name: words.showVersions, keys: 'Ctrl+H', anywhere: true as const, run: () => versionsCell.set(!versionsCell.get()) }] : []),
+    ...(app.history
+      ? [
+          {
+            name: words.showVersions,
+            keys: 'Ctrl+H',
+            anywhere: true as const,
+            run: () => versionsCell.set(!versionsCell.get()),
+          },
+        ]
+      : []),
     ...viewCommands(app, words),
     { name: words.keyboard, keys: '?', run: () => dialogCell.set('keys') },
   ];
@@ -36,7 +45,10 @@ export function commandsOf(app: AppServices, words: Words): Command[] {
 function editCommands(app: AppServices, words: Words, history: NonNullable<AppServices['history']>): Command[] {
   const { world, editing } = app;
   const session: Command[] = editing.session.get()
-    ? [{ name: words.save, keys: 'Ctrl+S', anywhere: true, run: () => editing.save() }, { name: words.cancel, run: () => editing.cancel() }]
+    ? [
+        { name: words.save, keys: 'Ctrl+S', anywhere: true, run: () => editing.save() },
+        { name: words.cancel, run: () => editing.cancel() },
+      ]
     : [{ name: words.editSession, keys: 'Ctrl+E', run: () => editing.begin() }];
   return [
     { name: words.undo, keys: 'Ctrl+Z', run: () => reportSkipped(app, words, history.undo()) },
@@ -49,7 +61,8 @@ function editCommands(app: AppServices, words: Words, history: NonNullable<AppSe
 
 function viewCommands(app: AppServices, words: Words): Command[] {
   const { world, theme } = app;
-  const round = world.round.get(), dark = theme.get() === DARK;
+  const round = world.round.get();
+  const dark = theme.get() === DARK;
   return [
     { name: round ? words.map : words.globe, run: () => world.setRound(!round) },
     { name: words.north, run: () => world.stage.flyTo({ pitch: 0, bearing: 0 }) },
@@ -81,8 +94,19 @@ export function download({ store, project, notify }: AppServices, words: Words):
 export function addPlace({ world, editing, store }: AppServices, words: Words): void {
   const { lon, lat } = world.stage.camera;
   const id = `${store.status.client.slice(0, 8)}-${Date.now().toString(36)}`;
-  const row = { id, name: words.newPlace, position: { lon: Math.round(lon * 1e4) / 1e4, lat: Math.round(lat * 1e4) / 1e4 }, icon: { shape: 'pin', size: 22, color: '#f4d35e' }, visibility: { priority: 50 } } as const;
-  if (editing.transact((t) => { t.insert('annotation', row); })) world.selected.set(`annotation/${id}`);
+  const row = {
+    id,
+    name: words.newPlace,
+    position: { lon: Math.round(lon * 1e4) / 1e4, lat: Math.round(lat * 1e4) / 1e4 },
+    icon: { shape: 'pin', size: 22, color: '#f4d35e' },
+    visibility: { priority: 50 },
+  } as const;
+  if (
+    editing.transact((t) => {
+      t.insert('annotation', row);
+    })
+  )
+    world.selected.set(`annotation/${id}`);
 }
 
 const KEY_ALIASES: Record<string, string> = { Backspace: 'Delete', 'Ctrl+Y': 'Ctrl+Shift+Z' };

@@ -38,11 +38,19 @@ export interface AppServices extends PanelServices {
 const Context = createContext<PanelServices | AppServices | undefined>(undefined);
 
 /** Makes all components below write into the edit session if one is open. */
-export function PanelProvider({ value, children }: { value: PanelServices | AppServices; children: ReactNode }): ReactElement {
+export function PanelProvider({
+  value,
+  children,
+}: {
+  value: PanelServices | AppServices;
+  children: ReactNode;
+}): ReactElement {
   const session = useCell(value.editing.session);
   return (
     <Context.Provider value={value}>
-      <StoreProvider store={value.store}><DraftProvider draft={session}>{children}</DraftProvider></StoreProvider>
+      <StoreProvider store={value.store}>
+        <DraftProvider draft={session}>{children}</DraftProvider>
+      </StoreProvider>
     </Context.Provider>
   );
 }

@@ -13,16 +13,32 @@ import { readBorders } from '../world/borders';
 import bordersUrl from '../world/borders.bin?url';
 import landUrl from '../world/land.png';
 
-export interface Assets { land: ImageBitmap; borders: Place[][] }
-export interface Globe { stage: Stage; ground: Ground }
+export interface Assets {
+  land: ImageBitmap;
+  borders: Place[][];
+}
+export interface Globe {
+  stage: Stage;
+  ground: Ground;
+}
 
-const DEFAULT_SCENE: Record<string, number | boolean> = { 'grid.visible': false, 'light.azimuth': 315, 'light.elevation': 45, 'light.intensity': 1, 'light.ambient': 0.4 };
+const DEFAULT_SCENE: Record<string, number | boolean> = {
+  'grid.visible': false,
+  'light.azimuth': 315,
+  'light.elevation': 45,
+  'light.intensity': 1,
+  'light.ambient': 0.4,
+};
 
 export async function loadAssets(): Promise<Assets> {
   const [land, borders] = await Promise.all([
     // In Chromium, `blob()` can fail while a preloaded file is still arriving.
-    fetchAsset(landUrl).then(async (response) => new Blob([await response.arrayBuffer()])).then((blob) => createImageBitmap(blob, { premultiplyAlpha: 'none', colorSpaceConversion: 'none' })),
-    fetchAsset(bordersUrl).then((response) => response.arrayBuffer()).then(readBorders),
+    fetchAsset(landUrl)
+      .then(async (response) => new Blob([await response.arrayBuffer()]))
+      .then((blob) => createImageBitmap(blob, { premultiplyAlpha: 'none', colorSpaceConversion: 'none' })),
+    fetchAsset(bordersUrl)
+      .then((response) => response.arrayBuffer())
+      .then(readBorders),
   ]);
   return { land, borders };
 }
@@ -47,11 +63,16 @@ export async function prepare({ stage, ground }: Globe, assets: Promise<Assets>)
 
 /** One object of each type that is added later, so that its shader program is compiled now. */
 function sampleObjects(camera: CameraUniforms): Object3D[] {
-  const points = new PointCloud(camera, 2), line = new Ribbons(camera), fill = new Fill(camera);
+  const points = new PointCloud(camera, 2);
+  const line = new Ribbons(camera);
+  const fill = new Fill(camera);
   points.write(0, PLAIN_POINT);
   points.write(1, { ...PLAIN_POINT, shape: 'star' });
   points.uploadAll();
-  const [from, to] = [{ lon: 0, lat: 0, along: 0 }, { lon: 1, lat: 1, along: 0 }];
+  const [from, to] = [
+    { lon: 0, lat: 0, along: 0 },
+    { lon: 1, lat: 1, along: 0 },
+  ];
   line.show([{ from, to, stroke: strokeOf('#ffffff', 1, 1, 'solid', 'butt') }]);
   fill.show({ corners: [from, to, { lon: 1, lat: 0 }], color: '#ffffff', opacity: 1, pattern: 'plain' });
   return [points.mesh, line.mesh, fill.mesh];

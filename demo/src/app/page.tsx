@@ -11,6 +11,15 @@ export function show(opened: Promise<Opened>, downloading: Promise<void>, projec
   const root = createRoot(document.getElementById('root')!);
   if (panel) {
     document.body.dataset.panel = '';
-    root.render(<ErrorBoundary><PanelWindow opening={opened} address={project} /></ErrorBoundary>);
-  } else root.render(<ErrorBoundary><App opening={{ store: opened, downloading, assets: loadAssets(), address: project }} /></ErrorBoundary>);
+    root.render(
+      <ErrorBoundary>
+        <PanelWindow opening={opened} address={project} />
+      </ErrorBoundary>,
+    );
+  } else
+    root.render(
+      <ErrorBoundary>
+        <App opening={{ store: opened, downloading, assets: loadAssets(), address: project }} />
+      </ErrorBoundary>,
+    );
 }

@@ -33,31 +33,65 @@ export interface Probe {
 }
 
 declare global {
-  interface Window { __scene?: Probe }
+  interface Window {
+    __scene?: Probe;
+  }
 }
 
 export function expose(world: World): () => void {
   const { stage, annotations } = world;
   const indexOf = (id: string): number | undefined => annotations.data.index.get(id);
   window.__scene = Object.freeze<Probe>({
-    get count() { return annotations.data.index.size; },
-    get frames() { return stage.frames; },
-    get cost() { return { ...stage.cost }; },
-    get uploads() { return { ...annotations.points.uploads }; },
-    get still() { return stage.still && annotations.hasLabels; },
+    get count() {
+      return annotations.data.index.size;
+    },
+    get frames() {
+      return stage.frames;
+    },
+    get cost() {
+      return { ...stage.cost };
+    },
+    get uploads() {
+      return { ...annotations.points.uploads };
+    },
+    get still() {
+      return stage.still && annotations.hasLabels;
+    },
     camera: () => ({ ...stage.camera.view, round: stage.camera.round }),
-    drawn: (id) => { const index = indexOf(id); return index === undefined ? undefined : annotations.points.read(index); },
-    project: (id) => { const index = indexOf(id); return index === undefined ? undefined : { ...stage.camera.project(annotations.lon(index), annotations.lat(index)) }; },
+    drawn: (id) => {
+      const index = indexOf(id);
+      return index === undefined ? undefined : annotations.points.read(index);
+    },
+    project: (id) => {
+      const index = indexOf(id);
+      return index === undefined
+        ? undefined
+        : { ...stage.camera.project(annotations.lon(index), annotations.lat(index)) };
+    },
     projectPlace: (lon, lat) => ({ ...stage.camera.project(lon, lat) }),
-    routePoint: (path) => { const point = world.routes.point(path); return point && { ...stage.camera.project(point.lon, point.lat), lon: point.lon, lat: point.lat }; },
+    routePoint: (path) => {
+      const point = world.routes.point(path);
+      return point && { ...stage.camera.project(point.lon, point.lat), lon: point.lon, lat: point.lat };
+    },
     labels: () => annotations.labels.placed.map((label) => label.style.text),
-    names: () => ({ places: annotations.labels.placed.map(({ box: { x, y, width, height } }) => ({ x, y, width, height })), people: world.markers?.tags ?? [] }),
+    names: () => ({
+      places: annotations.labels.placed.map(({ box: { x, y, width, height } }) => ({ x, y, width, height })),
+      people: world.markers?.tags ?? [],
+    }),
     selected: () => world.selected.get(),
-    group: () => world.group.all().flatMap((path) => { const index = indexOf(idIn(path) ?? ''); return index === undefined ? [] : [{ path, lon: annotations.lon(index), lat: annotations.lat(index), ...spotOf(world, index) }]; }),
+    group: () =>
+      world.group.all().flatMap((path) => {
+        const index = indexOf(idIn(path) ?? '');
+        return index === undefined
+          ? []
+          : [{ path, lon: annotations.lon(index), lat: annotations.lat(index), ...spotOf(world, index) }];
+      }),
     others: () => world.people.others.get().map(({ name, at, selected }) => ({ name, at, selected })),
     pixel: (x, y) => readPixel(world, x, y),
   });
-  return () => { delete window.__scene; };
+  return () => {
+    delete window.__scene;
+  };
 }
 
 function spotOf({ stage, annotations }: World, index: number): { x: number; y: number } {
@@ -68,8 +102,17 @@ function spotOf({ stage, annotations }: World, index: number): { x: number; y: n
 
 function readPixel({ stage }: World, x: number, y: number): number[] {
   stage.frame();
-  const gl = stage.renderer.getContext(), ratio = stage.renderer.getPixelRatio();
+  const gl = stage.renderer.getContext();
+  const ratio = stage.renderer.getPixelRatio();
   const bytes = new Uint8Array(4);
-  gl.readPixels(Math.floor(x * ratio), Math.floor((stage.camera.height - y) * ratio), 1, 1, gl.RGBA, gl.UNSIGNED_BYTE, bytes);
+  gl.readPixels(
+    Math.floor(x * ratio),
+    Math.floor((stage.camera.height - y) * ratio),
+    1,
+    1,
+    gl.RGBA,
+    gl.UNSIGNED_BYTE,
+    bytes,
+  );
   return [...bytes];
 }

@@ -23,8 +23,16 @@ export function remove(panel: PanelServices, words: Words, rows: readonly string
 export function offerUndo(panel: PanelServices, words: Words, message: string, tag: string): void {
   const { history, notify } = panel;
   if (!history) return;
-  const dismiss = notify(message, 'info', { label: words.undo, run: () => reportSkipped(panel, words, history.undo()) });
-  const stop = history.subscribe(() => { if (history.undoTag !== tag) { dismiss(); stop(); } });
+  const dismiss = notify(message, 'info', {
+    label: words.undo,
+    run: () => reportSkipped(panel, words, history.undo()),
+  });
+  const stop = history.subscribe(() => {
+    if (history.undoTag !== tag) {
+      dismiss();
+      stop();
+    }
+  });
 }
 
 /** Shows what could not be undone, and why. */

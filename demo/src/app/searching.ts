@@ -16,11 +16,18 @@ export function useSearchIds(text: string): string {
   useEffect(() => {
     let isCurrent = true;
     setIds(NONE);
-    const run = (): void => void search!(text, { table: 'annotation', limit: MAX_RESULTS }).then(
-      ({ rows }) => { if (isCurrent) setIds(JSON.stringify(rows.map(({ key }) => key[0]))); },
-      () => undefined); // offline: the local search still finds names
+    const run = (): void =>
+      void search!(text, { table: 'annotation', limit: MAX_RESULTS }).then(
+        ({ rows }) => {
+          if (isCurrent) setIds(JSON.stringify(rows.map(({ key }) => key[0])));
+        },
+        () => undefined,
+      ); // offline: the local search still finds names
     const timer = search && text.trim() ? setTimeout(run, DEBOUNCE_MS) : undefined;
-    return () => { isCurrent = false; clearTimeout(timer); };
+    return () => {
+      isCurrent = false;
+      clearTimeout(timer);
+    };
   }, [search, text]);
   return ids;
 }

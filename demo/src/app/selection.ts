@@ -18,10 +18,16 @@ export interface SharedSelection extends Selection {
   stop(): void;
 }
 
-interface Selected { selected?: string | undefined; rows: readonly string[] }
+interface Selected {
+  selected?: string | undefined;
+  rows: readonly string[];
+}
 
 /** The latest request of a panel window to move all maps to an object, and its time. */
-const destinationOf = (store: Store, user: string): SharedValue<{ path: string; closer?: number | undefined; at: number }> =>
+const destinationOf = (
+  store: Store,
+  user: string,
+): SharedValue<{ path: string; closer?: number | undefined; at: number }> =>
   createSharedValue(store, `destination of ${user}`, { path: '', at: 0 });
 
 /** A new or reloaded window takes over the selection of the others, or its own last one. */
@@ -32,10 +38,18 @@ function share({ selected, group, goTo }: Selection, store: Store, user: string)
   const update = (value: Selected, action: () => void): void => {
     if (isUpdating) return;
     isUpdating = true;
-    try { action(); } finally { isUpdating = false; }
+    try {
+      action();
+    } finally {
+      isUpdating = false;
+    }
     writeStored(name, JSON.stringify(value), 'sessionStorage');
   };
-  const show = (value: Selected): void => update(value, () => { selected.set(value.selected); group.rows.set(value.rows); });
+  const show = (value: Selected): void =>
+    update(value, () => {
+      selected.set(value.selected);
+      group.rows.set(value.rows);
+    });
   const publish = (): void => {
     const value = { selected: selected.get(), rows: group.rows.get() };
     update(value, () => shared.set(value));
@@ -47,19 +61,38 @@ function share({ selected, group, goTo }: Selection, store: Store, user: string)
 
 /** The selection of a window with a map. */
 export function shareMapSelection(own: Selection, store: Store, user: string): SharedSelection {
-  const selection = share(own, store, user), destination = destinationOf(store, user), opened = Date.now();
-  destination.subscribe(({ path, closer, at }) => { if (at >= opened) own.goTo(path, closer); });
-  return { ...selection, stop: () => { selection.stop(); destination.close(); } };
+  const selection = share(own, store, user);
+  const destination = destinationOf(store, user);
+  const opened = Date.now();
+  destination.subscribe(({ path, closer, at }) => {
+    if (at >= opened) own.goTo(path, closer);
+  });
+  return {
+    ...selection,
+    stop: () => {
+      selection.stop();
+      destination.close();
+    },
+  };
 }
 
 /** The selection of a window without a map. The other windows move their maps for it. */
 export function sharePanelSelection(store: Store, user: string): SharedSelection {
-  const selected = new Cell<string | undefined>(undefined), destination = destinationOf(store, user);
-  return share({ selected, group: new Group(selected), goTo: (path, closer) => destination.set({ path, closer, at: Date.now() }) }, store, user);
+  const selected = new Cell<string | undefined>(undefined);
+  const destination = destinationOf(store, user);
+  return share(
+    { selected, group: new Group(selected), goTo: (path, closer) => destination.set({ path, closer, at: Date.now() }) },
+    store,
+    user,
+  );
 }
 
 function loadSelection(name: string): Selected {
-  try { return { rows: [], ...JSON.parse(readStored(name, 'sessionStorage') ?? '{}') as Partial<Selected> }; } catch { return { rows: [] }; }
+  try {
+    return { rows: [], ...(JSON.parse(readStored(name, 'sessionStorage') ?? '{}') as Partial<Selected>) };
+  } catch {
+    return { rows: [] };
+  }
 }
 
 export function openPanelWindow({ address: project }: { address: string }): void {

@@ -12,12 +12,16 @@ const BATCH_SIZE = 500;
 /** Accepts dropped files until the returned function is called. */
 export function acceptDrops(editing: Editing, notify: Notify): () => void {
   const stop = new AbortController();
-  const on = (type: 'dragover' | 'drop', listener: (event: DragEvent) => void): void => window.addEventListener(type, listener, { signal: stop.signal });
-  on('dragover', (event) => { if (hasFiles(event)) event.preventDefault(); });
+  const on = (type: 'dragover' | 'drop', listener: (event: DragEvent) => void): void =>
+    window.addEventListener(type, listener, { signal: stop.signal });
+  on('dragover', (event) => {
+    if (hasFiles(event)) event.preventDefault();
+  });
   on('drop', (event) => {
     if (!hasFiles(event)) return;
     event.preventDefault();
-    for (const file of event.dataTransfer?.files ?? []) importDropped(file, editing, notify, stop.signal).catch((error: unknown) => notify(messageOf(error), 'problem'));
+    for (const file of event.dataTransfer?.files ?? [])
+      importDropped(file, editing, notify, stop.signal).catch((error: unknown) => notify(messageOf(error), 'problem'));
   });
   return () => stop.abort();
 }
@@ -42,7 +46,12 @@ const LISTS = ['annotation', 'route', 'area'] as const;
 
 function describeCounts(rows: ImportedRow[]): string {
   const lists = LISTS.map((list) => [list, rows.filter((row) => row.list === list).length] as const);
-  return lists.filter(([, count]) => count > 0).map(([list, count]) => fileWords()[list](count)).join(fileWords().and) || fileWords().nothing;
+  return (
+    lists
+      .filter(([, count]) => count > 0)
+      .map(([list, count]) => fileWords()[list](count))
+      .join(fileWords().and) || fileWords().nothing
+  );
 }
 
 async function importDatabase(file: File, imports: Imports, notify: Notify, signal: AbortSignal): Promise<void> {
@@ -68,12 +77,20 @@ async function request(method: string, path: string, body?: unknown): Promise<Re
   });
   if (response.ok) return response;
   const failure = (await response.json()) as { error?: { message?: string } };
-  throw Object.assign(new Error(failure.error?.message ?? fileWords().status(response.status)), { status: response.status });
+  throw Object.assign(new Error(failure.error?.message ?? fileWords().status(response.status)), {
+    status: response.status,
+  });
 }
 
 interface Imports {
   isDatabase(file: File): Promise<boolean>;
-  importFile(file: File, name: string, send: typeof request, onProgress: (progress: unknown) => void, signal: AbortSignal): Promise<{ report: { rows: Record<string, number> } }>;
+  importFile(
+    file: File,
+    name: string,
+    send: typeof request,
+    onProgress: (progress: unknown) => void,
+    signal: AbortSignal,
+  ): Promise<{ report: { rows: Record<string, number> } }>;
 }
 
 /** Loads the import module of the server's console. */

@@ -2,11 +2,22 @@
 import type { Tree } from 'sharelite';
 import { wordsCell } from '../app/words';
 
-export interface ImportedRow { list: 'annotation' | 'route' | 'area'; value: { [property: string]: Tree } }
-export interface ImportResult { rows: ImportedRow[]; skipped: number }
+export interface ImportedRow {
+  list: 'annotation' | 'route' | 'area';
+  value: { [property: string]: Tree };
+}
+export interface ImportResult {
+  rows: ImportedRow[];
+  skipped: number;
+}
 
 type Position = [lon: number, lat: number];
-interface FeatureInfo { name: string; note?: string; population?: number; country?: string }
+interface FeatureInfo {
+  name: string;
+  note?: string;
+  population?: number;
+  country?: string;
+}
 
 /** Throws if the text is not GeoJSON. Counts geometries that cannot be shown on the globe. */
 export function readGeoJson(text: string, fileName: string, newId: () => string): ImportResult {
@@ -30,9 +41,16 @@ function featuresOf(document: unknown): unknown[] | undefined {
   return Array.isArray(coordinates) || Array.isArray(geometries) ? [{ properties: {}, geometry: document }] : undefined;
 }
 
-function addGeometry(result: ImportResult, { type, coordinates, geometries }: Record<string, unknown>, info: FeatureInfo, newId: () => string): void {
+function addGeometry(
+  result: ImportResult,
+  { type, coordinates, geometries }: Record<string, unknown>,
+  info: FeatureInfo,
+  newId: () => string,
+): void {
   const all = Array.isArray(coordinates) ? coordinates : [];
-  const each = (kind: string): void => { for (const part of all) addGeometry(result, { type: kind, coordinates: part }, info, newId); };
+  const each = (kind: string): void => {
+    for (const part of all) addGeometry(result, { type: kind, coordinates: part }, info, newId);
+  };
   if (type === 'Point') addPoint(result, all, info, newId);
   else if (type === 'LineString') addPath(result, 'route', all, 2, info, newId);
   else if (type === 'Polygon') addPath(result, 'area', openRing(Array.isArray(all[0]) ? all[0] : []), 3, info, newId);
@@ -42,16 +60,33 @@ function addGeometry(result: ImportResult, { type, coordinates, geometries }: Re
   else if (Array.isArray(geometries)) for (const part of geometries) addGeometry(result, fields(part), info, newId);
 }
 
-function addPoint(result: ImportResult, coordinates: unknown[], { name, ...info }: FeatureInfo, newId: () => string): void {
+function addPoint(
+  result: ImportResult,
+  coordinates: unknown[],
+  { name, ...info }: FeatureInfo,
+  newId: () => string,
+): void {
   const at = position(coordinates);
-  if (at !== undefined) result.rows.push({ list: 'annotation', value: { id: newId(), name, ...info, position: { lon: at[0], lat: at[1] } } });
+  if (at !== undefined)
+    result.rows.push({
+      list: 'annotation',
+      value: { id: newId(), name, ...info, position: { lon: at[0], lat: at[1] } },
+    });
 }
 
-function addPath(result: ImportResult, list: 'route' | 'area', coordinates: unknown[], minPoints: number, info: FeatureInfo, newId: () => string): void {
+function addPath(
+  result: ImportResult,
+  list: 'route' | 'area',
+  coordinates: unknown[],
+  minPoints: number,
+  info: FeatureInfo,
+  newId: () => string,
+): void {
   const points = coordinates.map(position).filter((at) => at !== undefined);
   if (points.length < minPoints || points.length < coordinates.length || points.length > MAX_POINTS) return;
   const value = { id: newId(), title: info.name };
-  if (list === 'route') result.rows.push({ list, value: { ...value, points: points.map(([lon, lat]) => ({ id: newId(), lon, lat })) } });
+  if (list === 'route')
+    result.rows.push({ list, value: { ...value, points: points.map(([lon, lat]) => ({ id: newId(), lon, lat })) } });
   else result.rows.push({ list, value: { ...value, corners: points.map(([lon, lat]) => ({ lon, lat })) } });
 }
 
@@ -74,7 +109,8 @@ function featureInfo(properties: Record<string, unknown>, fileName: string): Fea
   const info: FeatureInfo = { name: text(lower.name ?? lower.title ?? lower.id, 200) || fileName.slice(0, 200) };
   const note = text(lower.note ?? lower.description, 4000);
   if (note) info.note = note;
-  if (typeof population === 'number' && Number.isSafeInteger(population) && population >= 0) info.population = population;
+  if (typeof population === 'number' && Number.isSafeInteger(population) && population >= 0)
+    info.population = population;
   if (typeof country === 'string' && country.length <= 2) info.country = country;
   return info;
 }

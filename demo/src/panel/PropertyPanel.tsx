@@ -15,14 +15,22 @@ export function PropertyPanel({ path, filter }: { path: string; filter: Filter }
   return node ? <Form node={node} path={path} filter={filter} parts={PARTS} /> : null;
 }
 
-const Property = memo(function Property({ path, name, changedOnly }: Place & { changedOnly: boolean }): ReactElement | null {
+const Property = memo(function Property({
+  path,
+  name,
+  changedOnly,
+}: Place & { changedOnly: boolean }): ReactElement | null {
   const { editing, people } = usePanel();
   const [state, field] = useField(path, { write: editing.write, presence: people.presence });
   const { user } = useStatus();
   const readOnly = useReadOnly();
   if (!state.node || (changedOnly && !state.changed)) return null;
   const props = { state: readOnly ? { ...state, readOnly } : state, node: state.node, field, name, user, editing };
-  return <FieldRow {...props} people={people.among(state.editors)}>{state.node.references ? <Reference {...props} /> : <Control {...props} />}</FieldRow>;
+  return (
+    <FieldRow {...props} people={people.among(state.editors)}>
+      {state.node.references ? <Reference {...props} /> : <Control {...props} />}
+    </FieldRow>
+  );
 });
 
 function Reference(props: ControlProps): ReactElement {

@@ -9,5 +9,12 @@ export function Rejected(): ReactElement {
   const { editing } = usePanel();
   const { language } = useWords();
   const session = useCell(editing.session);
-  return <RejectedEditList className="rejected" data-testid="rejected" language={language === 'zh' ? 'zh' : 'en'} onEdit={session ? undefined : ({ id }) => editing.editRejected(id)} />;
+  return (
+    <RejectedEditList
+      className="rejected"
+      data-testid="rejected"
+      language={language === 'zh' ? 'zh' : 'en'}
+      onEdit={session ? undefined : ({ id }) => editing.editRejected(id)}
+    />
+  );
 }

@@ -29,8 +29,11 @@ export class AnnotationLayer implements LabelSource {
   private readonly stops: (() => void)[] = [];
 
   constructor(
-    private readonly store: Store, private readonly stage: Stage, private readonly layers: LayerTable,
-    private readonly theme: Cell<Theme>, private readonly pinnedIds: () => readonly (string | undefined)[],
+    private readonly store: Store,
+    private readonly stage: Stage,
+    private readonly layers: LayerTable,
+    private readonly theme: Cell<Theme>,
+    private readonly pinnedIds: () => readonly (string | undefined)[],
   ) {
     this.data = new Annotations(store);
     this.points = new PointCloud(stage.uniforms, 0);
@@ -46,7 +49,10 @@ export class AnnotationLayer implements LabelSource {
     this.redraw();
     this.stage.add(this.leaders.mesh, this.points.mesh);
     this.stage.animate(() => this.points.animated);
-    this.stops.push(this.layers.watch(() => this.redraw()), this.theme.watch(() => this.redraw()));
+    this.stops.push(
+      this.layers.watch(() => this.redraw()),
+      this.theme.watch(() => this.redraw()),
+    );
   }
 
   /** Loads the labels after the icons, which appear first. */
@@ -66,20 +72,34 @@ export class AnnotationLayer implements LabelSource {
   arrange(): void {
     const levels: number[][] = [[], ...this.layers.rows.map(() => [])];
     for (const index of this.data.importance()) levels[this.layers.rank(this.data.layer(index)) + 1]!.push(index);
-    const [none, ...layers] = levels, selected = this.pinned().slice(0, 1);
+    const [none, ...layers] = levels;
+    const selected = this.pinned().slice(0, 1);
     const order = new Uint32Array(this.data.index.size + selected.length);
     let at = 0;
-    for (const level of [none!, ...layers.reverse(), selected]) for (let k = level.length - 1; k >= 0; k--) order[at++] = level[k]!;
+    for (const level of [none!, ...layers.reverse(), selected])
+      for (let k = level.length - 1; k >= 0; k--) order[at++] = level[k]!;
     this.points.arrange(order);
     this.stage.invalidate();
   }
 
-  close(): void { this.stops.forEach((stop) => stop()); }
+  close(): void {
+    this.stops.forEach((stop) => stop());
+  }
 
-  order(): readonly number[] { return this.data.importance(); }
-  lon(index: number): number { return this.data.lon[index]!; }
-  lat(index: number): number { return this.data.lat[index]!; }
-  pinned(): readonly number[] { return this.pinnedIds().map((id) => this.data.index.get(id ?? '') ?? -1).filter((index) => index >= 0); }
+  order(): readonly number[] {
+    return this.data.importance();
+  }
+  lon(index: number): number {
+    return this.data.lon[index]!;
+  }
+  lat(index: number): number {
+    return this.data.lat[index]!;
+  }
+  pinned(): readonly number[] {
+    return this.pinnedIds()
+      .map((id) => this.data.index.get(id ?? '') ?? -1)
+      .filter((index) => index >= 0);
+  }
 
   style(index: number): LabelStyle {
     let style = this.styles.get(index);
@@ -94,13 +114,17 @@ export class AnnotationLayer implements LabelSource {
   /** Ids of the annotations whose icons are inside a rectangle on the screen, most important first. */
   within({ left, top, right, bottom }: Frame): string[] {
     const { camera } = this.stage;
-    return this.data.importance().filter((index) => {
-      const drawn = this.points.hitbox(index, camera.zoom);
-      if (drawn.radius <= 0) return false;
-      const spot = camera.project(this.lon(index), this.lat(index));
-      const x = spot.x + drawn.x, y = spot.y + drawn.y;
-      return spot.visible && x >= left && x <= right && y >= top && y <= bottom;
-    }).map((index) => this.data.ids[index]!);
+    return this.data
+      .importance()
+      .filter((index) => {
+        const drawn = this.points.hitbox(index, camera.zoom);
+        if (drawn.radius <= 0) return false;
+        const spot = camera.project(this.lon(index), this.lat(index));
+        const x = spot.x + drawn.x;
+        const y = spot.y + drawn.y;
+        return spot.visible && x >= left && x <= right && y >= top && y <= bottom;
+      })
+      .map((index) => this.data.ids[index]!);
   }
 
   /** The annotation whose icon is nearest to a pixel, within a finger's width. */
@@ -110,7 +134,8 @@ export class AnnotationLayer implements LabelSource {
     if (!place) return undefined;
     const degrees = (70 / camera.scale) * (180 / Math.PI);
     const narrow = degrees / Math.max(0.05, Math.cos((place.lat * Math.PI) / 180));
-    let best: number | undefined, nearest = Infinity;
+    let best: number | undefined;
+    let nearest = Infinity;
     for (const [id, index] of this.data.index) {
       if (Math.abs(this.lat(index) - place.lat) > degrees) continue;
       const across = Math.abs(this.lon(index) - place.lon);
@@ -160,8 +185,12 @@ export class AnnotationLayer implements LabelSource {
     this.points.reserve(this.data.count);
     const first = new Map<string, number>();
     for (const index of this.data.index.values()) {
-      const kind = this.data.kind(index), sameKind = kind === undefined ? undefined : first.get(kind);
-      if (sameKind !== undefined) { this.points.repeat(sameKind, index, this.lon(index), this.lat(index)); continue; }
+      const kind = this.data.kind(index);
+      const sameKind = kind === undefined ? undefined : first.get(kind);
+      if (sameKind !== undefined) {
+        this.points.repeat(sameKind, index, this.lon(index), this.lat(index));
+        continue;
+      }
       this.points.write(index, this.pointStyleAt(index));
       if (kind !== undefined) first.set(kind, index);
     }

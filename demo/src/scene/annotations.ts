@@ -11,8 +11,21 @@ import { fieldsAt, type FieldNode } from 'sharelite/forms';
 import { flatten, leavesOf } from './fields';
 import type { Read } from './styles';
 
-const COMMON = ['name', 'country', 'population', 'layer', 'position.lon', 'position.lat', 'icon.size', 'icon.scale.enabled', 'icon.outline.visible'] as const;
-const COLUMN_INDEX = Object.fromEntries(['id', ...COMMON].map((name, at) => [name, at])) as Record<'id' | (typeof COMMON)[number], number>;
+const COMMON = [
+  'name',
+  'country',
+  'population',
+  'layer',
+  'position.lon',
+  'position.lat',
+  'icon.size',
+  'icon.scale.enabled',
+  'icon.outline.visible',
+] as const;
+const COLUMN_INDEX = Object.fromEntries(['id', ...COMMON].map((name, at) => [name, at])) as Record<
+  'id' | (typeof COMMON)[number],
+  number
+>;
 /** Properties that affect icons, besides the common ones. */
 const ICON_PROPERTIES = /^(icon|visibility|position)\.(?!badge\.)/;
 const quoted = (columns: readonly string[]): string => columns.map((column) => `"${column}"`).join(', ');
@@ -42,28 +55,49 @@ export class Annotations {
     this.booleans = new Set([...this.fields].filter(([, { kind }]) => kind === 'boolean').map(([name]) => name));
   }
 
-  get count(): number { return this.ids.length; }
+  get count(): number {
+    return this.ids.length;
+  }
 
   /** Loads what icons need. Returns the indexes of rows that no longer exist. Call `loadLabels` next. */
   async loadIcons(): Promise<number[]> {
     const before = new Map(this.index);
-    const [found] = await this.store.query(`SELECT json_group_array(json_array(id, ${quoted(COMMON)}, coalesce(${quoted(this.uncommonColumns(true))}) IS NOT NULL)) AS rows FROM annotation`);
-    const rows = JSON.parse(found!.rows as string) as Value[][], special: string[] = [];
+    const [found] = await this.store.query(
+      `SELECT json_group_array(json_array(id, ${quoted(COMMON)}, coalesce(${quoted(this.uncommonColumns(true))}) IS NOT NULL)) AS rows FROM annotation`,
+    );
+    const rows = JSON.parse(found!.rows as string) as Value[][];
+    const special: string[] = [];
     this.reloaded.clear();
     for (const cells of rows) {
       const id = cells[COLUMN_INDEX.id] as string;
       if (cells.pop() === 1) special.push(id);
       before.delete(id);
-      this.common[this.allocate(id, cells[COLUMN_INDEX['position.lon']], cells[COLUMN_INDEX['position.lat']], weight(cells[COLUMN_INDEX.population]))] = cells;
+      this.common[
+        this.allocate(
+          id,
+          cells[COLUMN_INDEX['position.lon']],
+          cells[COLUMN_INDEX['position.lat']],
+          weight(cells[COLUMN_INDEX.population]),
+        )
+      ] = cells;
     }
-    if (special.length > 0) this.putRows(await this.store.query('SELECT * FROM annotation WHERE id IN (SELECT value FROM json_each(?))', [JSON.stringify(special)]));
+    if (special.length > 0)
+      this.putRows(
+        await this.store.query('SELECT * FROM annotation WHERE id IN (SELECT value FROM json_each(?))', [
+          JSON.stringify(special),
+        ]),
+      );
     for (const [id, index] of before) this.remove(id, index);
     return [...before.values()];
   }
 
   /** Loads all other values that differ from the defaults: labels, lines, badges and interaction. */
   async loadLabels(): Promise<void> {
-    this.putRows(await this.store.query(`SELECT * FROM annotation WHERE coalesce(${quoted(this.uncommonColumns(false))}) IS NOT NULL`));
+    this.putRows(
+      await this.store.query(
+        `SELECT * FROM annotation WHERE coalesce(${quoted(this.uncommonColumns(false))}) IS NOT NULL`,
+      ),
+    );
     for (const index of this.fullRows.keys()) if (!this.reloaded.has(index)) this.fullRows.delete(index);
   }
 
@@ -125,7 +159,12 @@ export class Annotations {
   }
 
   private put(id: string, cells: Cells): number {
-    const index = this.allocate(id, cells['position.lon'], cells['position.lat'], weight(cells.population, cells['visibility.priority']));
+    const index = this.allocate(
+      id,
+      cells['position.lon'],
+      cells['position.lat'],
+      weight(cells.population, cells['visibility.priority']),
+    );
     this.fullRows.set(index, cells);
     this.reloaded.add(index);
     return index;
@@ -161,4 +200,5 @@ export class Annotations {
   }
 }
 
-const weight = (population: Tree | undefined, priority: Tree | undefined = 0): number => (Number(priority ?? 0) + 100) * 1e9 + Number(population ?? 0);
+const weight = (population: Tree | undefined, priority: Tree | undefined = 0): number =>
+  (Number(priority ?? 0) + 100) * 1e9 + Number(population ?? 0);

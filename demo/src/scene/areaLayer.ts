@@ -8,13 +8,20 @@ import type { LayerTable } from './layerTable';
 import { pathTo } from './paths';
 
 export interface Area {
-  id: string; title: string; visible: boolean; layer?: string | null;
+  id: string;
+  title: string;
+  visible: boolean;
+  layer?: string | null;
   fill: { color: string; opacity: number; pattern: string };
   outline: { visible: boolean; color: string; opacity: number; width: number; dash: string };
   corners: Place[];
 }
 
-interface Drawn { fill: Fill; outline: Ribbons; area: Area }
+interface Drawn {
+  fill: Fill;
+  outline: Ribbons;
+  area: Area;
+}
 const LAYER_ORDER = 3;
 
 export class AreaLayer {
@@ -22,13 +29,24 @@ export class AreaLayer {
   private readonly drawn = new Map<string, Drawn>();
   private readonly stops: (() => void)[];
 
-  constructor(private readonly store: Store, private readonly stage: Stage, private readonly layers: LayerTable) {
-    this.stops = [store.subscribe('area', () => this.read()), layers.watch(() => this.areas.forEach((area) => this.build(area)))];
+  constructor(
+    private readonly store: Store,
+    private readonly stage: Stage,
+    private readonly layers: LayerTable,
+  ) {
+    this.stops = [
+      store.subscribe('area', () => this.read()),
+      layers.watch(() => this.areas.forEach((area) => this.build(area))),
+    ];
   }
 
-  open(): void { this.read(); }
+  open(): void {
+    this.read();
+  }
 
-  close(): void { this.stops.forEach((stop) => stop()); }
+  close(): void {
+    this.stops.forEach((stop) => stop());
+  }
 
   pick(place: Place): string | undefined {
     const hit = [...this.areas].reverse().find((area) => this.opacityOf(area) > 0 && insideRing(place, area.corners));
@@ -56,7 +74,12 @@ export class AreaLayer {
   private build(area: Area): void {
     const drawn = this.drawn.get(area.id) ?? this.createMeshes(area);
     drawn.area = area;
-    drawn.fill.show({ corners: area.corners, color: area.fill.color, opacity: area.fill.opacity * this.opacityOf(area), pattern: area.fill.pattern });
+    drawn.fill.show({
+      corners: area.corners,
+      color: area.fill.color,
+      opacity: area.fill.opacity * this.opacityOf(area),
+      pattern: area.fill.pattern,
+    });
     drawn.outline.show(this.pieces(area));
     this.stage.invalidate();
   }

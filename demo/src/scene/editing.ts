@@ -5,7 +5,15 @@
  * commit on release, or is discarded with Escape. With `live`, every frame is a commit, so that other users see the
  * movement. In an edit session, all edits go into one draft until the user saves (one commit) or cancels.
  */
-import { shareDraft, type Draft, type PastVersion, type Sent, type Store, type Tree, type Transaction } from 'sharelite';
+import {
+  shareDraft,
+  type Draft,
+  type PastVersion,
+  type Sent,
+  type Store,
+  type Tree,
+  type Transaction,
+} from 'sharelite';
 import { wordsCell } from '../app/words';
 import { Cell } from '../cell';
 
@@ -27,7 +35,11 @@ export class Editing {
   spread: (path: string) => readonly string[] = (path) => [path];
   private frameRequest = 0;
 
-  constructor(private readonly store: Store, private readonly report: (error: unknown) => void, isEditor: boolean) {
+  constructor(
+    private readonly store: Store,
+    private readonly report: (error: unknown) => void,
+    isEditor: boolean,
+  ) {
     if (isEditor) {
       store.on('drafts', (drafts) => this.follow(drafts));
       this.follow(store.drafts);
@@ -53,28 +65,40 @@ export class Editing {
   beginInteraction(): void {
     this.isInteracting = true;
     this.cancelOtherDrags();
-    this.attempt(() => { if (!this.session.get() && !this.live.get()) this.dragDraft ??= this.store.draft(); });
+    this.attempt(() => {
+      if (!this.session.get() && !this.live.get()) this.dragDraft ??= this.store.draft();
+    });
   }
 
   /** A window that was killed during a drag leaves its draft behind, which would hide later edits. */
   private cancelOtherDrags(): void {
-    for (const draft of [...this.store.drafts]) if (draft.name === undefined && draft !== this.dragDraft) draft.cancel();
+    for (const draft of [...this.store.drafts])
+      if (draft.name === undefined && draft !== this.dragDraft) draft.cancel();
   }
 
   /** Writes a property of all selected objects, for bound fields. */
-  readonly write = (path: string, value: Tree): Sent | undefined => this.setAll(this.spread(path).map((one) => [one, value]));
+  readonly write = (path: string, value: Tree): Sent | undefined =>
+    this.setAll(this.spread(path).map((one) => [one, value]));
 
-  set(path: string, value: Tree): void { this.write(path, value); }
+  set(path: string, value: Tree): void {
+    this.write(path, value);
+  }
 
   setAll(writes: readonly (readonly [path: string, value: Tree])[], tag?: string): Sent | undefined {
-    const write = (t: Transaction): void => { for (const [path, value] of writes) t.set(path, value); };
+    const write = (t: Transaction): void => {
+      for (const [path, value] of writes) t.set(path, value);
+    };
     let sent: Sent | undefined;
     this.attempt(() => {
       this.cancelOtherDrags();
       const draft = this.session.get() ?? this.dragDraft;
       if (draft) draft.transact(write);
-      else if (this.isInteracting && this.live.get()) for (const [path, value] of writes) this.writeOnFrame(path, value);
-      else sent = this.reportErrors(this.store.transact(write, { missing: 'skip', ...(tag === undefined ? {} : { tag }) }));
+      else if (this.isInteracting && this.live.get())
+        for (const [path, value] of writes) this.writeOnFrame(path, value);
+      else
+        sent = this.reportErrors(
+          this.store.transact(write, { missing: 'skip', ...(tag === undefined ? {} : { tag }) }),
+        );
     });
     return sent;
   }
@@ -95,24 +119,33 @@ export class Editing {
     this.dragDraft = undefined;
   }
 
-  get readOnly(): boolean { return !this.store.canWrite() || this.pastVersion.get() !== undefined; }
+  get readOnly(): boolean {
+    return !this.store.canWrite() || this.pastVersion.get() !== undefined;
+  }
 
-  canWrite(path: string): boolean { return !this.readOnly && this.store.canWrite(path); }
+  canWrite(path: string): boolean {
+    return !this.readOnly && this.store.canWrite(path);
+  }
 
   /** Whether closing the window would lose edits. (Unanswered mutations would be sent by the next page.) */
-  get unsaved(): boolean { return (this.session.get()?.changes.length ?? 0) > 0; }
+  get unsaved(): boolean {
+    return (this.session.get()?.changes.length ?? 0) > 0;
+  }
 
   /** Makes several writes as one mutation, or into the session. */
   transact(write: (t: Transaction) => void, tag?: string): boolean {
     return this.attempt(() => {
       const draft = this.session.get();
-      if (draft) draft.transact(write); else this.reportErrors(this.store.transact(write, tag === undefined ? {} : { tag }));
+      if (draft) draft.transact(write);
+      else this.reportErrors(this.store.transact(write, tag === undefined ? {} : { tag }));
     });
   }
 
   begin(): void {
     this.cancelInteraction();
-    this.attempt(() => { if (!this.session.get()) this.session.set(this.store.draft([], { name: SESSION })); });
+    this.attempt(() => {
+      if (!this.session.get()) this.session.set(this.store.draft([], { name: SESSION }));
+    });
   }
 
   /** Saves the session. Edits that cannot be saved stay in it, and rejected ones return to it. */
@@ -121,7 +154,12 @@ export class Editing {
     this.attempt(() => {
       const sent = this.reportErrors(draft?.save({ missing: 'skip', tag: SESSION }));
       this.session.set(undefined);
-      sent?.confirmed.then(({ kind }) => { if (kind === 'rejected') this.reopen(draft!); }, () => undefined);
+      sent?.confirmed.then(
+        ({ kind }) => {
+          if (kind === 'rejected') this.reopen(draft!);
+        },
+        () => undefined,
+      );
     });
   }
 
@@ -133,7 +171,10 @@ export class Editing {
 
   private reopen(draft: Draft): void {
     if (this.session.get()) return;
-    this.attempt(() => { draft.reopen(); this.session.set(draft); });
+    this.attempt(() => {
+      draft.reopen();
+      this.session.set(draft);
+    });
   }
 
   cancel(): void {
@@ -154,7 +195,14 @@ export class Editing {
     if (this.pendingWrites.size === 0) return;
     const writes = [...this.pendingWrites];
     this.pendingWrites.clear();
-    this.reportErrors(this.store.transact((t) => { for (const [path, value] of writes) t.set(path, value); }, { missing: 'skip', tag: 'live' }));
+    this.reportErrors(
+      this.store.transact(
+        (t) => {
+          for (const [path, value] of writes) t.set(path, value);
+        },
+        { missing: 'skip', tag: 'live' },
+      ),
+    );
   }
 
   /** The store's events report rejections, and its status shows connection problems. */
@@ -164,7 +212,16 @@ export class Editing {
   }
 
   private attempt(action: () => void): boolean {
-    if (this.pastVersion.get()) { this.report(wordsCell.get().onlyLooking); return false; }
-    try { action(); return true; } catch (error) { this.report(error); return false; }
+    if (this.pastVersion.get()) {
+      this.report(wordsCell.get().onlyLooking);
+      return false;
+    }
+    try {
+      action();
+      return true;
+    } catch (error) {
+      this.report(error);
+      return false;
+    }
   }
 }

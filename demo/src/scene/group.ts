@@ -11,14 +11,19 @@ export class Group {
   readonly rows = new Cell<readonly string[]>([]);
 
   constructor(private readonly selected: Cell<string | undefined>) {
-    selected.watch((path) => { if (!path || !this.has(path)) this.rows.set([]); });
+    selected.watch((path) => {
+      if (!path || !this.has(path)) this.rows.set([]);
+    });
   }
 
-  has(path: string): boolean { return this.rows.get().includes(path); }
+  has(path: string): boolean {
+    return this.rows.get().includes(path);
+  }
 
   /** All selected objects. */
   all(): readonly string[] {
-    const rows = this.rows.get(), one = this.selected.get();
+    const rows = this.rows.get();
+    const one = this.selected.get();
     return rows.length > 0 ? rows : one ? [one] : [];
   }
 
@@ -47,13 +52,20 @@ export class GroupDrag {
   private readonly from: Place;
 
   constructor(grabbed: string, paths: readonly string[], placeOf: (path: string) => Place | undefined) {
-    this.places = paths.flatMap((path) => { const place = placeOf(path); return place ? [{ path, place: { ...place } }] : []; });
+    this.places = paths.flatMap((path) => {
+      const place = placeOf(path);
+      return place ? [{ path, place: { ...place } }] : [];
+    });
     this.from = this.places.find(({ path }) => path === grabbed)!.place;
   }
 
   to(place: Place): [path: string, value: { lon: number; lat: number }][] {
-    const east = wrapDegrees(place.lon - this.from.lon), north = place.lat - this.from.lat;
-    return this.places.map(({ path, place: { lon, lat } }) => [`${path}/position`, normalizePosition(lon + east, lat + north)]);
+    const east = wrapDegrees(place.lon - this.from.lon);
+    const north = place.lat - this.from.lat;
+    return this.places.map(({ path, place: { lon, lat } }) => [
+      `${path}/position`,
+      normalizePosition(lon + east, lat + north),
+    ]);
   }
 }
 

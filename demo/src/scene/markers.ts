@@ -7,23 +7,41 @@ import type { Stage } from '../view/stage';
 import type { People, Person } from './people';
 
 /** Position and size of a selected object on the screen. */
-export interface Mark { x: number; y: number; radius: number }
+export interface Mark {
+  x: number;
+  y: number;
+  radius: number;
+}
 export type FindMark = (path: string) => Mark | undefined;
 
 /** This user's own markers. */
-export interface OwnMarkers { selected?: string | undefined; group: readonly string[]; hovered?: string | undefined; frame?: Frame | undefined; accent: string }
+export interface OwnMarkers {
+  selected?: string | undefined;
+  group: readonly string[];
+  hovered?: string | undefined;
+  frame?: Frame | undefined;
+  accent: string;
+}
 
 /** With more selected objects than this, the rings are drawn closer, so that the map stays visible. */
 const MANY_SELECTED = 50;
 
-interface Drift { lon: number; lat: number }
+interface Drift {
+  lon: number;
+  lat: number;
+}
 
 export class Markers {
   /** The areas of user names in the last frame. Place names avoid them. */
   tags: readonly Area[] = [];
   private readonly drifts = new Map<string, Drift>();
 
-  constructor(private readonly stage: Stage, private readonly people: People, private readonly find: FindMark, private readonly mine: () => OwnMarkers) {
+  constructor(
+    private readonly stage: Stage,
+    private readonly people: People,
+    private readonly find: FindMark,
+    private readonly mine: () => OwnMarkers,
+  ) {
     stage.overlay((context) => this.draw(context));
     people.others.watch(() => stage.invalidate());
   }
@@ -33,14 +51,22 @@ export class Markers {
     if (hovered && hovered !== selected) this.drawRing(context, hovered, accent, 1, 0.7);
     let moving = this.drawTags(context);
     const many = group.length > MANY_SELECTED;
-    for (const path of group) if (path !== selected) this.drawRing(context, path, accent, many ? 1 : 1.5, many ? 0.75 : 0.9, many ? 1.5 : 4);
+    for (const path of group)
+      if (path !== selected) this.drawRing(context, path, accent, many ? 1 : 1.5, many ? 0.75 : 0.9, many ? 1.5 : 4);
     if (selected) this.drawRing(context, selected, accent, 2, 1);
     if (frame) drawFrame(context, frame, accent);
     for (const person of this.people.others.get()) moving = this.drawCursor(context, person) || moving;
     return moving;
   }
 
-  private drawRing(context: CanvasRenderingContext2D, path: string, color: string, width: number, alpha: number, gap = 4): Mark | undefined {
+  private drawRing(
+    context: CanvasRenderingContext2D,
+    path: string,
+    color: string,
+    width: number,
+    alpha: number,
+    gap = 4,
+  ): Mark | undefined {
     const mark = this.find(path);
     if (!mark) return undefined;
     context.globalAlpha = alpha;
@@ -55,7 +81,9 @@ export class Markers {
 
   /** Draws the names of users below the objects that they have selected. Returns whether any of them has moved. */
   private drawTags(context: CanvasRenderingContext2D): boolean {
-    const before = this.tags, tags: Area[] = [], ends = new Map<string, number>();
+    const before = this.tags;
+    const tags: Area[] = [];
+    const ends = new Map<string, number>();
     for (const person of this.people.others.get()) {
       const path = person.selected;
       const mark = path && this.drawRing(context, path, person.color, 2, 1);
@@ -70,9 +98,13 @@ export class Markers {
 
   /** Moves cursors smoothly to their latest position. */
   private drawCursor(context: CanvasRenderingContext2D, person: Person): boolean {
-    if (!person.at) { this.drifts.delete(person.client); return false; }
+    if (!person.at) {
+      this.drifts.delete(person.client);
+      return false;
+    }
     const drift = this.drifts.get(person.client) ?? { ...person.at };
-    const east = wrapDegrees(person.at.lon - drift.lon), north = person.at.lat - drift.lat;
+    const east = wrapDegrees(person.at.lon - drift.lon);
+    const north = person.at.lat - drift.lat;
     drift.lon += east * 0.35;
     drift.lat += north * 0.35;
     this.drifts.set(person.client, drift);
@@ -108,12 +140,19 @@ function drawArrow(context: CanvasRenderingContext2D, color: string, x: number, 
   context.stroke();
 }
 
-function drawNameTag(context: CanvasRenderingContext2D, { name, color, editing }: Person, at: number, y: number, centred = false): Area {
+function drawNameTag(
+  context: CanvasRenderingContext2D,
+  { name, color, editing }: Person,
+  at: number,
+  y: number,
+  centred = false,
+): Area {
   const text = editing ? wordsCell.get().isEditing(name) : name;
   context.font = "600 11px 'Inter Variable', system-ui, sans-serif";
   context.letterSpacing = '0px';
   const width = context.measureText(text).width + 14;
-  const height = 19, x = centred ? at - width / 2 : at;
+  const height = 19;
+  const x = centred ? at - width / 2 : at;
   context.fillStyle = color;
   context.beginPath();
   context.roundRect(x, y, width, height, height / 2);

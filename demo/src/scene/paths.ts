@@ -1,6 +1,7 @@
 /** Creates and parses paths of the store. */
 
-export const pathTo = (...segments: string[]): string => segments.map((segment, k) => (k === 1 || k === 3 ? encodeURIComponent(segment) : segment)).join('/');
+export const pathTo = (...segments: string[]): string =>
+  segments.map((segment, k) => (k === 1 || k === 3 ? encodeURIComponent(segment) : segment)).join('/');
 
 /** The key of a path's row; undefined if the path is a whole table. */
 export function idIn(path: string): string | undefined {

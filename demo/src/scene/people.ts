@@ -37,11 +37,17 @@ export class People {
   private lastSent = 0;
   private readonly stop: () => void;
 
-  constructor(private readonly store: Store, name: string) {
+  constructor(
+    private readonly store: Store,
+    name: string,
+  ) {
     const id = `${BROWSER_ID} ${name}`;
     this.color = createSharedValue(store, `color of ${name}`, colorOf(id));
     this.me = { client: store.status.client, id, name, color: this.color.get(), editing: false };
-    this.color.subscribe((color) => { this.publish({ color }); this.updateOthers(parsePeers(store.presence.peers)); });
+    this.color.subscribe((color) => {
+      this.publish({ color });
+      this.updateOthers(parsePeers(store.presence.peers));
+    });
     this.stop = store.presence.subscribe((peers) => this.updateOthers(parsePeers(peers)));
     this.updateOthers(parsePeers(store.presence.peers));
     this.send();
@@ -79,7 +85,15 @@ export class People {
     this.lastSent = performance.now();
     const { id, name, color, at, selected, editing, field } = this.me;
     // The states of all windows are merged, so each leaves out what it does not have.
-    this.store.presence.set({ id, name, color, ...(at && { at: [round(at.lon), round(at.lat)] }), ...(selected && { selected }), ...(editing && { editing }), ...(field && { field }) });
+    this.store.presence.set({
+      id,
+      name,
+      color,
+      ...(at && { at: [round(at.lon), round(at.lat)] }),
+      ...(selected && { selected }),
+      ...(editing && { editing }),
+      ...(field && { field }),
+    });
   }
 }
 
@@ -102,14 +116,24 @@ function colorOf(client: string): string {
  */
 function parsePeers(peers: Presence['peers']): Person[] {
   return [...peers].flatMap(([client, { user, state, canEdit }]) => {
-    if (!canEdit || state === null || typeof state !== 'object' || Array.isArray(state) || state instanceof Uint8Array) return [];
+    if (!canEdit || state === null || typeof state !== 'object' || Array.isArray(state) || state instanceof Uint8Array)
+      return [];
     const { name, color, at, selected, editing, id } = state as Record<string, Tree>;
-    const place = Array.isArray(at) && typeof at[0] === 'number' && typeof at[1] === 'number' ? { lon: at[0], lat: at[1] } : undefined;
-    return [{
-      client, name: typeof name === 'string' && name ? name.slice(0, 40) : user ?? wordsCell.get().someone,
-      color: typeof color === 'string' && /^#[0-9a-f]{6}$/.test(color) ? color : colorOf(client),
-      at: place, selected: typeof selected === 'string' ? selected : undefined, editing: editing === true,
-      field: fieldIn(state), id: typeof id === 'string' ? id : client,
-    }];
+    const place =
+      Array.isArray(at) && typeof at[0] === 'number' && typeof at[1] === 'number'
+        ? { lon: at[0], lat: at[1] }
+        : undefined;
+    return [
+      {
+        client,
+        name: typeof name === 'string' && name ? name.slice(0, 40) : (user ?? wordsCell.get().someone),
+        color: typeof color === 'string' && /^#[0-9a-f]{6}$/.test(color) ? color : colorOf(client),
+        at: place,
+        selected: typeof selected === 'string' ? selected : undefined,
+        editing: editing === true,
+        field: fieldIn(state),
+        id: typeof id === 'string' ? id : client,
+      },
+    ];
   });
 }

@@ -11,14 +11,27 @@ import type { LayerTable } from './layerTable';
 import { pathTo, rowOf } from './paths';
 import type { Theme } from './theme';
 
-export interface RoutePoint extends Place { id: string; name: string; stop: boolean; alt: number }
+export interface RoutePoint extends Place {
+  id: string;
+  name: string;
+  stop: boolean;
+  alt: number;
+}
 export interface Route {
-  id: string; title: string; visible: boolean; closed: boolean; layer?: string | null;
+  id: string;
+  title: string;
+  visible: boolean;
+  closed: boolean;
+  layer?: string | null;
   line: { color: string; opacity: number; width: number; dash: string; cap: string; arrows: boolean };
   points: RoutePoint[];
 }
 
-interface Handle { path: string; route: string; point: RoutePoint }
+interface Handle {
+  path: string;
+  route: string;
+  point: RoutePoint;
+}
 const LAYER_ORDER = { lines: 4, handles: 7 };
 const STEP_DEGREES = 1.5;
 
@@ -31,20 +44,32 @@ export class RouteLayer {
   private readonly ribbons = new Map<string, { ribbons: Ribbons; route: Route }>();
   private readonly stops: (() => void)[] = [];
 
-  constructor(private readonly store: Store, private readonly stage: Stage, private readonly layers: LayerTable, private readonly theme: Cell<Theme>, private readonly selected: Cell<string | undefined>) {
+  constructor(
+    private readonly store: Store,
+    private readonly stage: Stage,
+    private readonly layers: LayerTable,
+    private readonly theme: Cell<Theme>,
+    private readonly selected: Cell<string | undefined>,
+  ) {
     this.handles = new PointCloud(stage.uniforms, 0);
     this.handles.mesh.renderOrder = LAYER_ORDER.handles;
     stage.add(this.handles.mesh);
     stage.overlay((context) => this.drawNames(context));
     this.stops.push(
-      store.subscribe('route', () => this.read()), layers.watch(() => this.redraw()),
-      theme.watch(() => this.redraw()), selected.watch(() => this.showHandles()),
+      store.subscribe('route', () => this.read()),
+      layers.watch(() => this.redraw()),
+      theme.watch(() => this.redraw()),
+      selected.watch(() => this.showHandles()),
     );
   }
 
-  open(): void { this.read(); }
+  open(): void {
+    this.read();
+  }
 
-  close(): void { this.stops.forEach((stop) => stop()); }
+  close(): void {
+    this.stops.forEach((stop) => stop());
+  }
 
   /** The path of the route point at a pixel. */
   pickPoint(x: number, y: number): string | undefined {
@@ -53,14 +78,28 @@ export class RouteLayer {
 
   /** The path of the route whose line is at a pixel. */
   pickLine(x: number, y: number): string | undefined {
-    const hit = this.routes.find((route) => this.isVisible(route) && this.legs(route).some((leg) => near(leg.map((place) => this.stage.camera.project(place.lon, place.lat)), x, y, Math.max(5, route.line.width))));
+    const hit = this.routes.find(
+      (route) =>
+        this.isVisible(route) &&
+        this.legs(route).some((leg) =>
+          near(
+            leg.map((place) => this.stage.camera.project(place.lon, place.lat)),
+            x,
+            y,
+            Math.max(5, route.line.width),
+          ),
+        ),
+    );
     return hit && pathTo('route', hit.id);
   }
 
-  point(path: string): RoutePoint | undefined { return this.handleAt.find((handle) => handle.path === path)?.point; }
+  point(path: string): RoutePoint | undefined {
+    return this.handleAt.find((handle) => handle.path === path)?.point;
+  }
 
   private nearest(x: number, y: number, select: (handle: Handle) => string): string | undefined {
-    let best: Handle | undefined, minDistance = 11;
+    let best: Handle | undefined;
+    let minDistance = 11;
     for (const handle of this.handleAt) {
       const spot = this.stage.camera.project(handle.point.lon, handle.point.lat);
       const off = Math.hypot(spot.x - x, spot.y - y);
@@ -69,7 +108,9 @@ export class RouteLayer {
     return best && select(best);
   }
 
-  private isVisible(route: Route): boolean { return route.visible && this.layers.style(route.layer ?? undefined).visible; }
+  private isVisible(route: Route): boolean {
+    return route.visible && this.layers.style(route.layer ?? undefined).visible;
+  }
 
   /** Unchanged rows are the same objects as before, so only the others are built again. */
   private read(): void {
@@ -111,18 +152,31 @@ export class RouteLayer {
   private pieces(route: Route): Piece[] {
     if (!this.isVisible(route)) return [];
     const { line } = route;
-    const stroke = strokeOf(line.color, line.opacity * this.layers.style(route.layer ?? undefined).opacity, line.width, line.dash, line.cap);
+    const stroke = strokeOf(
+      line.color,
+      line.opacity * this.layers.style(route.layer ?? undefined).opacity,
+      line.width,
+      line.dash,
+      line.cap,
+    );
     let along = 0;
-    return this.legs(route).flatMap((leg) => leg.slice(1).map((to, k) => {
-      const from = leg[k]!, start = along;
-      along += arc(from, to);
-      return { from: { ...from, along: start }, to: { ...to, along }, stroke };
-    }));
+    return this.legs(route).flatMap((leg) =>
+      leg.slice(1).map((to, k) => {
+        const from = leg[k]!;
+        const start = along;
+        along += arc(from, to);
+        return { from: { ...from, along: start }, to: { ...to, along }, stroke };
+      }),
+    );
   }
 
   private showHandles(): void {
     const selected = this.selected.get();
-    this.handleAt = this.routes.filter((route) => this.isVisible(route)).flatMap((route) => route.points.map((point) => ({ path: pathTo('route', route.id, 'points', point.id), route: route.id, point })));
+    this.handleAt = this.routes
+      .filter((route) => this.isVisible(route))
+      .flatMap((route) =>
+        route.points.map((point) => ({ path: pathTo('route', route.id, 'points', point.id), route: route.id, point })),
+      );
     this.handles.reserve(this.handleAt.length);
     this.handleAt.forEach((handle, index) => this.handles.write(index, this.handleStyle(handle, selected)));
     this.handles.uploadAll();
@@ -135,8 +189,19 @@ export class RouteLayer {
     const inSelected = selected !== undefined && rowOf(selected) === pathTo('route', route);
     const size = path === selected ? 13 : inSelected ? 10 : point.stop ? 8 : 6;
     return {
-      ...PLAIN_POINT, lon: point.lon, lat: point.lat, alt: point.alt, size, color: inSelected ? theme.paper : line.color, opacity: 1,
-      outline: { color: inSelected ? line.color : theme.paper, opacity: 1, width: inSelected ? 2.5 : 1.5, dash: 'solid' },
+      ...PLAIN_POINT,
+      lon: point.lon,
+      lat: point.lat,
+      alt: point.alt,
+      size,
+      color: inSelected ? theme.paper : line.color,
+      opacity: 1,
+      outline: {
+        color: inSelected ? line.color : theme.paper,
+        opacity: 1,
+        width: inSelected ? 2.5 : 1.5,
+        dash: 'solid',
+      },
     };
   }
 
@@ -163,7 +228,9 @@ export class RouteLayer {
       const spot = this.stage.camera.project(point.lon, point.lat);
       if (!spot.visible) return;
       // The full name if there is room, otherwise the number, otherwise nothing.
-      const name = [...(point.name ? [`${k + 1} · ${point.name}`] : []), String(k + 1)].find((text) => this.reserveArea(context, text, spot));
+      const name = [...(point.name ? [`${k + 1} · ${point.name}`] : []), String(k + 1)].find((text) =>
+        this.reserveArea(context, text, spot),
+      );
       if (name === undefined) return;
       context.strokeStyle = theme.paper;
       context.strokeText(name, spot.x, spot.y + 10);
@@ -187,10 +254,13 @@ export class RouteLayer {
     const { camera } = this.stage;
     for (const leg of this.legs(route)) {
       const k = Math.floor(leg.length / 2);
-      const a = camera.project(leg[k - 1]!.lon, leg[k - 1]!.lat), b = camera.project(leg[k]!.lon, leg[k]!.lat);
+      const a = camera.project(leg[k - 1]!.lon, leg[k - 1]!.lat);
+      const b = camera.project(leg[k]!.lon, leg[k]!.lat);
       if (!a.visible || !b.visible) continue;
-      const turn = Math.atan2(b.y - a.y, b.x - a.x), size = 4 + route.line.width;
-      const x = leg.length === 2 ? (a.x + b.x) / 2 : b.x, y = leg.length === 2 ? (a.y + b.y) / 2 : b.y;
+      const turn = Math.atan2(b.y - a.y, b.x - a.x);
+      const size = 4 + route.line.width;
+      const x = leg.length === 2 ? (a.x + b.x) / 2 : b.x;
+      const y = leg.length === 2 ? (a.y + b.y) / 2 : b.y;
       context.beginPath();
       context.moveTo(x - size * Math.cos(turn - 0.6), y - size * Math.sin(turn - 0.6));
       context.lineTo(x, y);
@@ -205,7 +275,8 @@ function near(spots: ScreenPoint[], x: number, y: number, reach: number): boolea
   return spots.slice(1).some((b, k) => {
     const a = spots[k]!;
     if (!a.visible || !b.visible) return false;
-    const dx = b.x - a.x, dy = b.y - a.y;
+    const dx = b.x - a.x;
+    const dy = b.y - a.y;
     const t = Math.min(1, Math.max(0, ((x - a.x) * dx + (y - a.y) * dy) / (dx * dx + dy * dy || 1)));
     return Math.hypot(a.x + dx * t - x, a.y + dy * t - y) <= reach;
   });

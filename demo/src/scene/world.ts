@@ -19,7 +19,11 @@ import type { People } from './people';
 import { RouteLayer } from './routeLayer';
 import type { Theme } from './theme';
 
-export interface Hover { path: string; x: number; y: number }
+export interface Hover {
+  path: string;
+  x: number;
+  y: number;
+}
 
 /** Below this zoom, the whole globe fits into a normal window. */
 const WHOLE_GLOBE_ZOOM = 2.5;
@@ -43,17 +47,32 @@ export class World implements PointerHandler {
   private frameRequest = 0;
   private readonly stops: (() => void)[] = [];
 
-  constructor(readonly stage: Stage, private readonly ground: Ground, readonly store: Store, readonly editing: Editing, readonly people: People, readonly theme: Cell<Theme>) {
+  constructor(
+    readonly stage: Stage,
+    private readonly ground: Ground,
+    readonly store: Store,
+    readonly editing: Editing,
+    readonly people: People,
+    readonly theme: Cell<Theme>,
+  ) {
     this.layers = new LayerTable(store);
     this.areas = new AreaLayer(store, this.stage, this.layers);
-    this.annotations = new AnnotationLayer(store, this.stage, this.layers, theme, () => [this.selectedAnnotation(), this.hoveredAnnotation()]);
+    this.annotations = new AnnotationLayer(store, this.stage, this.layers, theme, () => [
+      this.selectedAnnotation(),
+      this.hoveredAnnotation(),
+    ]);
     this.routes = new RouteLayer(store, this.stage, this.layers, theme, this.selected);
     this.annotations.occupied = () => this.routes.names;
     this.gestures = new Gestures(this.stage, this.stage.overlayCanvas, this);
     this.stops.push(
-      store.subscribe('scene', () => this.showGround()), theme.watch(() => this.showGround()),
-      this.selected.watch((selected) => { people.publish({ selected }); this.annotations.arrange(); }),
-      this.hovered.watch(() => this.stage.invalidate()), this.group.rows.watch(() => this.stage.invalidate()),
+      store.subscribe('scene', () => this.showGround()),
+      theme.watch(() => this.showGround()),
+      this.selected.watch((selected) => {
+        people.publish({ selected });
+        this.annotations.arrange();
+      }),
+      this.hovered.watch(() => this.stage.invalidate()),
+      this.group.rows.watch(() => this.stage.invalidate()),
       editing.session.watch((session) => people.publish({ editing: session !== undefined })),
     );
     editing.spread = (path) => this.group.spread(path);
@@ -66,9 +85,18 @@ export class World implements PointerHandler {
     this.areas.open();
     this.routes.open();
     await this.annotations.open();
-    const markers = this.markers = new Markers(this.stage, this.people, (path) => this.mark(path), () => ({
-      selected: this.selected.get(), group: this.group.rows.get(), hovered: this.hovered.get()?.path, frame: this.selectionBox, accent: this.theme.get().accent,
-    }));
+    const markers = (this.markers = new Markers(
+      this.stage,
+      this.people,
+      (path) => this.mark(path),
+      () => ({
+        selected: this.selected.get(),
+        group: this.group.rows.get(),
+        hovered: this.hovered.get()?.path,
+        frame: this.selectionBox,
+        accent: this.theme.get().accent,
+      }),
+    ));
     this.annotations.occupied = () => [...this.routes.names, ...markers.tags];
     this.stage.open();
     if (this.destination) this.goTo(...this.destination);
@@ -125,7 +153,10 @@ export class World implements PointerHandler {
   }
 
   enclose(box: Frame): void {
-    const found = this.annotations.within(box).filter((id) => this.selectable(id)).slice(0, MAX_SELECTED);
+    const found = this.annotations
+      .within(box)
+      .filter((id) => this.selectable(id))
+      .slice(0, MAX_SELECTED);
     if (found.length > 0) this.group.set(found.map((id) => pathTo('annotation', id)));
   }
 
@@ -133,21 +164,26 @@ export class World implements PointerHandler {
   nudge(right: number, down: number): void {
     const { camera } = this.stage;
     const degrees = 180 / Math.PI / camera.scale;
-    this.editing.setAll(this.movable(this.group.all()).flatMap((path) => {
-      const place = this.place(path);
-      if (!place) return [];
-      const east = (right * degrees) / Math.max(0.05, Math.cos((place.lat * Math.PI) / 180));
-      return [[`${path}/position`, normalizePosition(place.lon + east, place.lat - down * degrees)]];
-    }), 'nudge');
+    this.editing.setAll(
+      this.movable(this.group.all()).flatMap((path) => {
+        const place = this.place(path);
+        if (!place) return [];
+        const east = (right * degrees) / Math.max(0.05, Math.cos((place.lat * Math.PI) / 180));
+        return [[`${path}/position`, normalizePosition(place.lon + east, place.lat - down * degrees)]];
+      }),
+      'nudge',
+    );
   }
 
   grab(x: number, y: number): boolean {
     if (this.readOnly) return false;
     const annotation = this.draggable(this.annotations.pick(x, y));
     // Objects of a multiple selection take precedence over their neighbours.
-    const path = annotation && this.group.has(annotation) ? annotation : this.routes.pickPoint(x, y) ?? annotation;
+    const path = annotation && this.group.has(annotation) ? annotation : (this.routes.pickPoint(x, y) ?? annotation);
     if (!path) return false;
-    const together = this.group.has(path) ? { together: new GroupDrag(path, this.movable(this.group.rows.get()), (one) => this.place(one)) } : {};
+    const together = this.group.has(path)
+      ? { together: new GroupDrag(path, this.movable(this.group.rows.get()), (one) => this.place(one)) }
+      : {};
     this.grabbed = { path, moved: false, ...together };
     return true;
   }
@@ -181,23 +217,34 @@ export class World implements PointerHandler {
 
   drop(cancelled: boolean): void {
     this.flushDrag(cancelled ? undefined : this.grabbed?.together);
-    if (this.grabbed?.moved) { if (cancelled) this.editing.cancelInteraction(); else this.editing.endInteraction(); }
+    if (this.grabbed?.moved) {
+      if (cancelled) this.editing.cancelInteraction();
+      else this.editing.endInteraction();
+    }
     this.grabbed = undefined;
   }
 
-  private get readOnly(): boolean { return this.editing.readOnly; }
+  private get readOnly(): boolean {
+    return this.editing.readOnly;
+  }
 
   private pick(x: number, y: number, place: Place | undefined): string | undefined {
     const id = this.annotations.pick(x, y);
-    return this.routes.pickPoint(x, y) ?? (id !== undefined && this.selectable(id) ? pathTo('annotation', id) : undefined)
-      ?? this.routes.pickLine(x, y) ?? (place && this.areas.pick(place));
+    return (
+      this.routes.pickPoint(x, y) ??
+      (id !== undefined && this.selectable(id) ? pathTo('annotation', id) : undefined) ??
+      this.routes.pickLine(x, y) ??
+      (place && this.areas.pick(place))
+    );
   }
 
   private reader(id: string): ReturnType<AnnotationLayer['data']['read']> {
     return this.annotations.data.read(this.annotations.data.index.get(id) ?? -1);
   }
 
-  private selectable(id: string): boolean { return this.reader(id)('interaction.selectable') !== false; }
+  private selectable(id: string): boolean {
+    return this.reader(id)('interaction.selectable') !== false;
+  }
 
   /** Only selected objects can be dragged, so that panning over 25,000 icons moves none of them. */
   private draggable(id: string | undefined): string | undefined {
@@ -218,11 +265,17 @@ export class World implements PointerHandler {
     if (!path || tableOf(path) === 'area') return 'grab';
     if (this.readOnly) return 'pointer';
     if (tableOf(path) === 'route') return path === rowOf(path) ? 'pointer' : 'move';
-    return this.selected.get() === path || this.group.has(path) ? 'move' : String(this.reader(idIn(path)!)('interaction.cursor') ?? 'pointer');
+    return this.selected.get() === path || this.group.has(path)
+      ? 'move'
+      : String(this.reader(idIn(path)!)('interaction.cursor') ?? 'pointer');
   }
 
-  private selectedAnnotation(): string | undefined { return annotationIn(this.selected.get()); }
-  private hoveredAnnotation(): string | undefined { return annotationIn(this.hovered.get()?.path); }
+  private selectedAnnotation(): string | undefined {
+    return annotationIn(this.selected.get());
+  }
+  private hoveredAnnotation(): string | undefined {
+    return annotationIn(this.hovered.get()?.path);
+  }
 
   private place(path: string): Place | undefined {
     const id = idIn(path);
@@ -230,7 +283,8 @@ export class World implements PointerHandler {
       const index = this.annotations.data.index.get(id ?? '');
       return index === undefined ? undefined : { lon: this.annotations.lon(index), lat: this.annotations.lat(index) };
     }
-    if (tableOf(path) === 'route') return this.routes.point(path) ?? middle(this.routes.routes.find((route) => route.id === id)?.points);
+    if (tableOf(path) === 'route')
+      return this.routes.point(path) ?? middle(this.routes.routes.find((route) => route.id === id)?.points);
     return middle(this.areas.areas.find((area) => area.id === id)?.corners);
   }
 
@@ -260,14 +314,21 @@ export class World implements PointerHandler {
    */
   fit(width: number, height: number): void {
     const { camera } = this.stage;
-    if (camera.zoom < WHOLE_GLOBE_ZOOM) camera.set({ zoom: Math.min(camera.zoom, camera.zoomForDiameter(0.94 * Math.min(width, height))) });
+    if (camera.zoom < WHOLE_GLOBE_ZOOM)
+      camera.set({ zoom: Math.min(camera.zoom, camera.zoomForDiameter(0.94 * Math.min(width, height))) });
   }
 
   /** Restores the scene's stored view. */
   private restoreView(): void {
     const scene = flatten(this.store.get('scene'));
     const at = (name: string): number => Number(scene[`view.${name}`] ?? 0);
-    this.stage.camera.set({ lon: at('lon'), lat: at('lat'), zoom: at('zoom'), pitch: at('pitch'), bearing: at('bearing') });
+    this.stage.camera.set({
+      lon: at('lon'),
+      lat: at('lat'),
+      zoom: at('zoom'),
+      pitch: at('pitch'),
+      bearing: at('bearing'),
+    });
   }
 }
 
@@ -277,7 +338,8 @@ function annotationIn(path: string | undefined): string | undefined {
 
 function middle(places: Place[] | undefined): Place | undefined {
   if (!places?.length) return undefined;
-  const sum = places.map(({ lon, lat }) => [Math.cos(lon * Math.PI / 180), Math.sin(lon * Math.PI / 180), lat] as const)
+  const sum = places
+    .map(({ lon, lat }) => [Math.cos((lon * Math.PI) / 180), Math.sin((lon * Math.PI) / 180), lat] as const)
     .reduce((a, b) => [a[0] + b[0], a[1] + b[1], a[2] + b[2]] as const, [0, 0, 0] as const);
-  return { lon: Math.atan2(sum[1], sum[0]) * 180 / Math.PI, lat: sum[2] / places.length };
+  return { lon: (Math.atan2(sum[1], sum[0]) * 180) / Math.PI, lat: sum[2] / places.length };
 }

@@ -18,13 +18,24 @@ export interface Line {
 const PAUSE_MS = 5 * 60_000;
 
 /** `commits`: newest first. Named versions and rollbacks have their own lines. */
-export function linesOf(commits: readonly (Commit & { rows: Record<string, number> })[], namedVersions: readonly NamedVersion[]): Line[] {
+export function linesOf(
+  commits: readonly (Commit & { rows: Record<string, number> })[],
+  namedVersions: readonly NamedVersion[],
+): Line[] {
   const lines: Line[] = [];
   for (const { version, at, by, restored, rows } of commits) {
-    const namedVersion = namedVersions.find((one) => one.version === version), last = lines.at(-1);
+    const namedVersion = namedVersions.find((one) => one.version === version);
+    const last = lines.at(-1);
     const before = Math.max(1, version - 1); // there is nothing before the first version
     const count = Object.values(rows).reduce((sum, one) => sum + one, 0);
-    if (last && !namedVersion && restored === undefined && last.restored === undefined && last.by === by && last.at - at < PAUSE_MS) {
+    if (
+      last &&
+      !namedVersion &&
+      restored === undefined &&
+      last.restored === undefined &&
+      last.by === by &&
+      last.at - at < PAUSE_MS
+    ) {
       last.before = before;
       last.rows += count;
     } else lines.push({ version, before, at, by, rows: count, restored, namedVersion });

@@ -11,27 +11,51 @@ import { clamp, latitudeOf, mercator, MERCATOR_EDGE, mix, RADIANS, wrapDegrees, 
 const FIELD_OF_VIEW = 32;
 export const ZOOM_LIMITS = { least: 0.2, most: 13 };
 
-export interface ScreenPoint { x: number; y: number; visible: boolean }
-export interface CameraView extends Place { zoom: number; pitch: number; bearing: number }
+export interface ScreenPoint {
+  x: number;
+  y: number;
+  visible: boolean;
+}
+export interface CameraView extends Place {
+  zoom: number;
+  pitch: number;
+  bearing: number;
+}
 
 export class Camera {
   readonly eye = new PerspectiveCamera(FIELD_OF_VIEW, 1, 0.001, 10);
-  lon = 10; lat = 25; zoom = 1.8; pitch = 0; bearing = 0; round = 1;
-  width = 1; height = 1;
+  lon = 10;
+  lat = 25;
+  zoom = 1.8;
+  pitch = 0;
+  bearing = 0;
+  round = 1;
+  width = 1;
+  height = 1;
   /** Distance in pixels, to the right and down, of the camera's place from the middle of the canvas. */
   centerOffset = { x: 0, y: 0 };
   private readonly matrix = new Matrix4();
   private readonly inverse = new Matrix4();
   private readonly point = new Vector3();
-  private sinLat = 0; private cosLat = 1; private mercator0 = 0;
+  private sinLat = 0;
+  private cosLat = 1;
+  private mercator0 = 0;
 
-  get view(): CameraView { return { lon: this.lon, lat: this.lat, zoom: this.zoom, pitch: this.pitch, bearing: this.bearing }; }
+  get view(): CameraView {
+    return { lon: this.lon, lat: this.lat, zoom: this.zoom, pitch: this.pitch, bearing: this.bearing };
+  }
 
   /** Pixels per radian of arc in the middle of the view. */
-  get scale(): number { return ((512 * 2 ** this.zoom) / (2 * Math.PI)) / mix(this.cosLat, 1, this.round); }
+  get scale(): number {
+    return (512 * 2 ** this.zoom) / (2 * Math.PI) / mix(this.cosLat, 1, this.round);
+  }
   /** The pixel of the camera's place. */
-  get middle(): [number, number] { return [this.width / 2 + this.centerOffset.x, this.height / 2 + this.centerOffset.y]; }
-  get mercatorMiddle(): number { return this.mercator0; }
+  get middle(): [number, number] {
+    return [this.width / 2 + this.centerOffset.x, this.height / 2 + this.centerOffset.y];
+  }
+  get mercatorMiddle(): number {
+    return this.mercator0;
+  }
 
   /** The zoom at which the globe has this diameter in pixels. */
   zoomForDiameter(diameter: number): number {
@@ -65,14 +89,22 @@ export class Camera {
 
   private aim(): void {
     const distance = this.height / (2 * Math.tan((FIELD_OF_VIEW / 2) * RADIANS) * this.scale);
-    const tilt = this.pitch * RADIANS, turn = this.bearing * RADIANS;
+    const tilt = this.pitch * RADIANS;
+    const turn = this.bearing * RADIANS;
     const flat = distance * Math.sin(tilt);
     this.eye.position.set(-flat * Math.sin(turn), -flat * Math.cos(turn), distance * Math.cos(tilt));
     this.eye.up.set(Math.sin(turn), Math.cos(turn), 0);
     this.eye.lookAt(0, 0, 0);
     this.eye.near = distance * 0.02;
     this.eye.far = distance * 20 + 4;
-    this.eye.setViewOffset(this.width, this.height, -this.centerOffset.x, -this.centerOffset.y, this.width, this.height);
+    this.eye.setViewOffset(
+      this.width,
+      this.height,
+      -this.centerOffset.x,
+      -this.centerOffset.y,
+      this.width,
+      this.height,
+    );
     this.eye.updateMatrixWorld();
     this.matrix.multiplyMatrices(this.eye.projectionMatrix, this.eye.matrixWorldInverse);
     this.inverse.copy(this.matrix).invert();
@@ -90,11 +122,22 @@ export class Camera {
   }
 
   private toCameraSpace(lon: number, lat: number, alt: number): Vector3 {
-    const l = wrapDegrees(lon - this.lon) * RADIANS, f = lat * RADIANS;
-    const c = Math.cos(f), s = Math.sin(f), r = 1 + alt;
-    const sphere = [r * c * Math.sin(l), r * (this.cosLat * s - this.sinLat * c * Math.cos(l)), r * (this.sinLat * s + this.cosLat * c * Math.cos(l)) - 1] as const;
+    const l = wrapDegrees(lon - this.lon) * RADIANS;
+    const f = lat * RADIANS;
+    const c = Math.cos(f);
+    const s = Math.sin(f);
+    const r = 1 + alt;
+    const sphere = [
+      r * c * Math.sin(l),
+      r * (this.cosLat * s - this.sinLat * c * Math.cos(l)),
+      r * (this.sinLat * s + this.cosLat * c * Math.cos(l)) - 1,
+    ] as const;
     const map = [l * this.cosLat, (mercator(lat) - this.mercator0) * this.cosLat, alt] as const;
-    return this.point.set(mix(map[0], sphere[0], this.round), mix(map[1], sphere[1], this.round), mix(map[2], sphere[2], this.round));
+    return this.point.set(
+      mix(map[0], sphere[0], this.round),
+      mix(map[1], sphere[1], this.round),
+      mix(map[2], sphere[2], this.round),
+    );
   }
 
   private beforeHorizon(p: Vector3): boolean {
@@ -118,14 +161,23 @@ export class Camera {
   }
 
   private onGlobe(eye: Vector3, ray: Vector3): Place | undefined {
-    const ex = eye.x, ey = eye.y, ez = eye.z + 1;
-    const b = ex * ray.x + ey * ray.y + ez * ray.z, c = ex * ex + ey * ey + ez * ez - 1;
+    const ex = eye.x;
+    const ey = eye.y;
+    const ez = eye.z + 1;
+    const b = ex * ray.x + ey * ray.y + ez * ray.z;
+    const c = ex * ex + ey * ey + ez * ez - 1;
     const root = b * b - c;
     if (root < 0) return undefined;
     const t = -b - Math.sqrt(root);
-    const x = ex + ray.x * t, y = ey + ray.y * t, z = ez + ray.z * t;
-    const up = y * this.cosLat + z * this.sinLat, out = z * this.cosLat - y * this.sinLat;
-    return { lon: wrapDegrees(this.lon + Math.atan2(x, out) / RADIANS), lat: Math.atan2(up, Math.hypot(x, out)) / RADIANS };
+    const x = ex + ray.x * t;
+    const y = ey + ray.y * t;
+    const z = ez + ray.z * t;
+    const up = y * this.cosLat + z * this.sinLat;
+    const out = z * this.cosLat - y * this.sinLat;
+    return {
+      lon: wrapDegrees(this.lon + Math.atan2(x, out) / RADIANS),
+      lat: Math.atan2(up, Math.hypot(x, out)) / RADIANS,
+    };
   }
 
   /** Moves the camera so that `place` is at a pixel again, after zooming or while dragging. */

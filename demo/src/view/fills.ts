@@ -1,9 +1,24 @@
 /** Filled areas. Their triangles are small enough to follow the globe. */
-import { BufferAttribute, BufferGeometry, Color, Mesh, NoColorSpace, ShaderMaterial, ShapeUtils, Vector2, type IUniform } from 'three';
+import {
+  BufferAttribute,
+  BufferGeometry,
+  Color,
+  Mesh,
+  NoColorSpace,
+  ShaderMaterial,
+  ShapeUtils,
+  Vector2,
+  type IUniform,
+} from 'three';
 import { RADIANS, wrapDegrees, type Place } from '../geo';
 import { PLACED, type CameraUniforms } from './shaders';
 
-export interface FillStyle { corners: Place[]; color: string; opacity: number; pattern: string }
+export interface FillStyle {
+  corners: Place[];
+  color: string;
+  opacity: number;
+  pattern: string;
+}
 
 const MAX_SIDE = 2.5;
 const PATTERNS = ['plain', 'hatched', 'dotted'];
@@ -37,9 +52,20 @@ export class Fill {
   private readonly uniforms: Record<string, IUniform>;
 
   constructor(camera: CameraUniforms) {
-    this.uniforms = { ...camera.shared, uColor: { value: new Color() }, uOpacity: { value: 0 }, uPattern: { value: 0 } };
+    this.uniforms = {
+      ...camera.shared,
+      uColor: { value: new Color() },
+      uOpacity: { value: 0 },
+      uPattern: { value: 0 },
+    };
     const material = new ShaderMaterial({
-      uniforms: this.uniforms, vertexShader: VERTEX, fragmentShader: FRAGMENT, transparent: true, depthTest: false, depthWrite: false, side: 2,
+      uniforms: this.uniforms,
+      vertexShader: VERTEX,
+      fragmentShader: FRAGMENT,
+      transparent: true,
+      depthTest: false,
+      depthWrite: false,
+      side: 2,
     });
     this.mesh = new Mesh(new BufferGeometry(), material);
     this.mesh.frustumCulled = false;
@@ -66,16 +92,21 @@ function triangles(corners: Place[]): Float32Array<ArrayBuffer> {
   const base = corners[0]!.lon;
   const ring = corners.map(({ lon, lat }) => new Vector2(wrapDegrees(lon - base), lat));
   const out: number[] = [];
-  for (const [a, b, c] of ShapeUtils.triangulateShape(ring, []) as [number, number, number][]) subdivide(ring[a]!, ring[b]!, ring[c]!, out);
+  for (const [a, b, c] of ShapeUtils.triangulateShape(ring, []) as [number, number, number][])
+    subdivide(ring[a]!, ring[b]!, ring[c]!, out);
   const vertices = new Float32Array((out.length / 2) * 3);
-  for (let k = 0; k < out.length / 2; k++) vertices.set([base * RADIANS, out[k * 2]! * RADIANS, out[k * 2 + 1]! * RADIANS], k * 3);
+  for (let k = 0; k < out.length / 2; k++)
+    vertices.set([base * RADIANS, out[k * 2]! * RADIANS, out[k * 2 + 1]! * RADIANS], k * 3);
   return vertices;
 }
 
 function subdivide(a: Vector2, b: Vector2, c: Vector2, out: number[]): void {
   const sides = [a.distanceTo(b), b.distanceTo(c), c.distanceTo(a)];
   const longest = Math.max(...sides);
-  if (longest <= MAX_SIDE) { out.push(a.x, a.y, b.x, b.y, c.x, c.y); return; }
+  if (longest <= MAX_SIDE) {
+    out.push(a.x, a.y, b.x, b.y, c.x, c.y);
+    return;
+  }
   const [p, q, r] = sides[0] === longest ? [a, b, c] : sides[1] === longest ? [b, c, a] : [c, a, b];
   const middle = p.clone().add(q).multiplyScalar(0.5);
   subdivide(p, middle, r, out);

@@ -18,7 +18,12 @@ export interface PointerHandler {
   leave(): void;
 }
 
-export interface Frame { left: number; top: number; right: number; bottom: number }
+export interface Frame {
+  left: number;
+  top: number;
+  right: number;
+  bottom: number;
+}
 
 const CLICK_PIXELS = 4;
 type Mode = 'none' | 'pan' | 'tilt' | 'drag' | 'pinch' | 'frame';
@@ -31,25 +36,49 @@ export class Gestures {
   private speed = { x: 0, y: 0, at: 0 };
   private readonly listening = new AbortController();
 
-  constructor(private readonly stage: Stage, private readonly target: HTMLElement, private readonly handler: PointerHandler) {
-    const on = <K extends keyof HTMLElementEventMap>(type: K, listener: (event: HTMLElementEventMap[K]) => void): void =>
+  constructor(
+    private readonly stage: Stage,
+    private readonly target: HTMLElement,
+    private readonly handler: PointerHandler,
+  ) {
+    const on = <K extends keyof HTMLElementEventMap>(
+      type: K,
+      listener: (event: HTMLElementEventMap[K]) => void,
+    ): void =>
       target.addEventListener(type, listener as EventListener, { signal: this.listening.signal, passive: false });
     on('pointerdown', (event) => this.down(event));
     on('pointermove', (event) => this.move(event));
     on('pointerup', (event) => this.up(event, false));
     on('pointercancel', (event) => this.up(event, true));
-    on('pointerleave', () => { if (this.mode === 'none') handler.leave(); });
+    on('pointerleave', () => {
+      if (this.mode === 'none') handler.leave();
+    });
     on('wheel', (event) => this.wheel(event));
-    on('dblclick', (event) => { const p = this.at(event); this.zoomAt(p.x, p.y, 1.2, 260); });
+    on('dblclick', (event) => {
+      const p = this.at(event);
+      this.zoomAt(p.x, p.y, 1.2, 260);
+    });
     on('contextmenu', (event) => event.preventDefault());
-    window.addEventListener('keydown', (event) => { if (event.key === 'Escape' && (this.mode === 'drag' || this.mode === 'frame')) { event.preventDefault(); this.finish(true); } }, { signal: this.listening.signal });
+    window.addEventListener(
+      'keydown',
+      (event) => {
+        if (event.key === 'Escape' && (this.mode === 'drag' || this.mode === 'frame')) {
+          event.preventDefault();
+          this.finish(true);
+        }
+      },
+      { signal: this.listening.signal },
+    );
   }
 
-  dispose(): void { this.listening.abort(); }
+  dispose(): void {
+    this.listening.abort();
+  }
 
   zoomAt(x: number, y: number, by: number, length: number): void {
     const { camera } = this.stage;
-    const place = camera.unproject(x, y), from = camera.zoom;
+    const place = camera.unproject(x, y);
+    const from = camera.zoom;
     this.stage.stop('flight');
     this.stage.start('zoom', length, (t) => {
       camera.set({ zoom: from + by * (1 - (1 - t) ** 3) });
@@ -80,16 +109,23 @@ export class Gestures {
   private move(event: PointerEvent): void {
     const p = this.at(event);
     const before = this.pointers.get(event.pointerId);
-    if (!before || this.mode === 'none') { this.handler.hover(p.x, p.y, this.stage.camera.unproject(p.x, p.y)); return; }
+    if (!before || this.mode === 'none') {
+      this.handler.hover(p.x, p.y, this.stage.camera.unproject(p.x, p.y));
+      return;
+    }
     if (Math.hypot(p.x - this.start.x, p.y - this.start.y) > CLICK_PIXELS) this.start.moved = true;
     if (this.mode === 'pinch') this.pinch(event.pointerId, p);
     this.pointers.set(event.pointerId, p);
     if (!this.start.moved || this.mode === 'pinch') return;
-    const dx = p.x - this.last.x, dy = p.y - this.last.y;
+    const dx = p.x - this.last.x;
+    const dy = p.y - this.last.y;
     this.last = p;
     if (this.mode === 'pan') this.pan(dx, dy);
     if (this.mode === 'tilt') this.tilt(dx, dy);
-    if (this.mode === 'frame') { this.handler.frame(this.selectionBox(p)); return; }
+    if (this.mode === 'frame') {
+      this.handler.frame(this.selectionBox(p));
+      return;
+    }
     const place = this.stage.camera.unproject(p.x, p.y);
     if (this.mode === 'drag' && place) this.handler.drag(place);
     this.handler.hover(p.x, p.y, place);
@@ -118,11 +154,17 @@ export class Gestures {
 
   private pan(dx: number, dy: number): void {
     const { camera } = this.stage;
-    const now = performance.now(), since = Math.max(1, now - this.speed.at);
+    const now = performance.now();
+    const since = Math.max(1, now - this.speed.at);
     this.speed = { x: this.speed.x * 0.6 + (dx / since) * 0.4, y: this.speed.y * 0.6 + (dy / since) * 0.4, at: now };
-    const turn = (camera.bearing * Math.PI) / 180, degrees = 180 / Math.PI / camera.scale;
-    const east = dx * Math.cos(turn) - dy * Math.sin(turn), south = dx * Math.sin(turn) + dy * Math.cos(turn);
-    camera.set({ lon: camera.lon - (east * degrees) / Math.max(0.15, Math.cos((camera.lat * Math.PI) / 180)), lat: camera.lat + south * degrees });
+    const turn = (camera.bearing * Math.PI) / 180;
+    const degrees = 180 / Math.PI / camera.scale;
+    const east = dx * Math.cos(turn) - dy * Math.sin(turn);
+    const south = dx * Math.sin(turn) + dy * Math.cos(turn);
+    camera.set({
+      lon: camera.lon - (east * degrees) / Math.max(0.15, Math.cos((camera.lat * Math.PI) / 180)),
+      lat: camera.lat + south * degrees,
+    });
     this.stage.invalidate();
   }
 
@@ -145,10 +187,12 @@ export class Gestures {
   }
 
   private pinch(id: number, p: { x: number; y: number }): void {
-    const other = [...this.pointers].find(([key]) => key !== id)?.[1], before = this.pointers.get(id);
+    const other = [...this.pointers].find(([key]) => key !== id)?.[1];
+    const before = this.pointers.get(id);
     if (!other || !before) return;
     const { camera } = this.stage;
-    const grown = Math.hypot(p.x - other.x, p.y - other.y) / Math.max(1, Math.hypot(before.x - other.x, before.y - other.y));
+    const grown =
+      Math.hypot(p.x - other.x, p.y - other.y) / Math.max(1, Math.hypot(before.x - other.x, before.y - other.y));
     const middle = { x: (p.x + other.x) / 2, y: (p.y + other.y) / 2 };
     const place = camera.unproject((before.x + other.x) / 2, (before.y + other.y) / 2);
     camera.set({ zoom: camera.zoom + Math.log2(grown) });

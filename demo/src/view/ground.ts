@@ -1,18 +1,31 @@
 /** The ground: sea, land, the grid of longitudes and latitudes, borders, and the atmosphere around the globe. */
 import {
-  Color, LinearFilter, LinearMipmapLinearFilter, Mesh, NoColorSpace, PlaneGeometry, RedFormat, RepeatWrapping, ShaderMaterial, Texture,
-  type IUniform, type Object3D,
+  Color,
+  LinearFilter,
+  LinearMipmapLinearFilter,
+  Mesh,
+  NoColorSpace,
+  PlaneGeometry,
+  RedFormat,
+  RepeatWrapping,
+  ShaderMaterial,
+  Texture,
+  type IUniform,
+  type Object3D,
 } from 'three';
 import type { Place } from '../geo';
 import { Ribbons, strokeOf } from './ribbons';
 import { PLACED, type CameraUniforms } from './shaders';
 
-const COLUMNS = 160, ROWS = 100;
+const COLUMNS = 160;
+const ROWS = 100;
 const BORDER = { opacity: 0.32, width: 0.8 };
 
 /** How to draw the ground. Colours are final. */
 export interface GroundStyle {
-  sea: string; land: string; air: string;
+  sea: string;
+  land: string;
+  air: string;
   grid: { color: string; opacity: number; step: number };
   light: { azimuth: number; elevation: number; intensity: number; ambient: number };
   fog: { color: string; density: number };
@@ -107,13 +120,23 @@ export class Ground {
     this.uniforms = {
       ...camera.shared,
       uLandAt: { value: null },
-      uSea: { value: new Color() }, uLand: { value: new Color() }, uAir: { value: new Color() },
-      uGridColor: { value: new Color() }, uFogColor: { value: new Color() }, uLight: { value: [0, 0, 1] },
-      uGrid: { value: [0, 1, 0.4, 1] }, uFog: { value: 0 }, uStrength: { value: 0.42 }, uLimb: { value: 1 },
+      uSea: { value: new Color() },
+      uLand: { value: new Color() },
+      uAir: { value: new Color() },
+      uGridColor: { value: new Color() },
+      uFogColor: { value: new Color() },
+      uLight: { value: [0, 0, 1] },
+      uGrid: { value: [0, 1, 0.4, 1] },
+      uFog: { value: 0 },
+      uStrength: { value: 0.42 },
+      uLimb: { value: 1 },
     };
     this.lines = new Ribbons(camera);
     this.parts = [this.air(), this.surface(), this.lines.mesh];
-    this.parts.forEach((part, order) => { part.frustumCulled = false; part.renderOrder = order; });
+    this.parts.forEach((part, order) => {
+      part.frustumCulled = false;
+      part.renderOrder = order;
+    });
   }
 
   /** Adds land and borders. Before that, everything is sea. */
@@ -131,8 +154,14 @@ export class Ground {
     u.uGridColor!.value = color(style.grid.color);
     u.uFogColor!.value = color(style.fog.color);
     u.uFog!.value = style.fog.density;
-    u.uGrid!.value = [style.grid.opacity, (style.grid.step * Math.PI) / 180, style.light.ambient, style.light.intensity];
-    const a = (style.light.azimuth * Math.PI) / 180, e = (style.light.elevation * Math.PI) / 180;
+    u.uGrid!.value = [
+      style.grid.opacity,
+      (style.grid.step * Math.PI) / 180,
+      style.light.ambient,
+      style.light.intensity,
+    ];
+    const a = (style.light.azimuth * Math.PI) / 180;
+    const e = (style.light.elevation * Math.PI) / 180;
     u.uLight!.value = [Math.sin(a) * Math.cos(e), Math.cos(a) * Math.cos(e), Math.sin(e)];
     if (style.grid.color === this.lineColor) return;
     this.lineColor = style.grid.color;
@@ -141,7 +170,11 @@ export class Ground {
 
   private showBorders(): void {
     const stroke = strokeOf(this.lineColor, BORDER.opacity, BORDER.width, 'solid', 'butt');
-    this.lines.show(this.borders.flatMap((line) => line.slice(1).map((to, k) => ({ from: { ...line[k]!, along: 0 }, to: { ...to, along: 0 }, stroke }))));
+    this.lines.show(
+      this.borders.flatMap((line) =>
+        line.slice(1).map((to, k) => ({ from: { ...line[k]!, along: 0 }, to: { ...to, along: 0 }, stroke })),
+      ),
+    );
   }
 
   /** From a finite distance, the visible edge of a globe is smaller than its equator. */
@@ -151,7 +184,14 @@ export class Ground {
   }
 
   private material(vertexShader: string, fragmentShader: string, transparent: boolean): ShaderMaterial {
-    return new ShaderMaterial({ uniforms: this.uniforms, vertexShader, fragmentShader, transparent, depthTest: false, depthWrite: false });
+    return new ShaderMaterial({
+      uniforms: this.uniforms,
+      vertexShader,
+      fragmentShader,
+      transparent,
+      depthTest: false,
+      depthWrite: false,
+    });
   }
 
   private air(): Mesh {

@@ -2,8 +2,15 @@
 import type { ScreenPoint } from './camera';
 import type { LabelStyle } from './labelStyle';
 
-export interface Area { x: number; y: number; width: number; height: number }
-export interface Box extends Area { lines: string[] }
+export interface Area {
+  x: number;
+  y: number;
+  width: number;
+  height: number;
+}
+export interface Box extends Area {
+  lines: string[];
+}
 
 const FAMILIES: Record<string, string> = {
   'sans-serif': "'Inter Variable', 'SF Pro Text', 'Segoe UI', system-ui, sans-serif",
@@ -29,7 +36,9 @@ export function boxOf(context: CanvasRenderingContext2D, style: LabelStyle, spot
   return {
     x: at.x + dx * (gap + width / 2) - width / 2 + style.offset.x,
     y: at.y + dy * (gap + height / 2) - height / 2 + style.offset.y + (dy === -1 ? 4 : 0),
-    width, height, lines,
+    width,
+    height,
+    lines,
   };
 }
 
@@ -66,7 +75,10 @@ function wrapText(context: CanvasRenderingContext2D, style: LabelStyle): { lines
     let line = '';
     for (const word of paragraph.split(' ')) {
       const longer = line ? `${line} ${word}` : word;
-      if (line && context.measureText(longer).width > style.maxWidth) { lines.push(line); line = word; } else line = longer;
+      if (line && context.measureText(longer).width > style.maxWidth) {
+        lines.push(line);
+        line = word;
+      } else line = longer;
     }
     lines.push(line);
   }
@@ -82,7 +94,13 @@ function prepare(context: CanvasRenderingContext2D, style: LabelStyle): void {
   context.textBaseline = 'alphabetic';
 }
 
-export function drawLabel(context: CanvasRenderingContext2D, style: LabelStyle, box: Box, spot: ScreenPoint, alpha: number): void {
+export function drawLabel(
+  context: CanvasRenderingContext2D,
+  style: LabelStyle,
+  box: Box,
+  spot: ScreenPoint,
+  alpha: number,
+): void {
   context.save();
   if (style.badge) drawBadge(context, style, spot, alpha);
   if (style.rotation !== 0) {
@@ -120,7 +138,8 @@ function drawBox(context: CanvasRenderingContext2D, style: LabelStyle, box: Box,
 function drawText(context: CanvasRenderingContext2D, style: LabelStyle, box: Box, alpha: number): void {
   prepare(context, style);
   const { padding, font } = style;
-  const left = box.x + padding.left, right = box.x + box.width - padding.right;
+  const left = box.x + padding.left;
+  const right = box.x + box.width - padding.right;
   const x = style.align === 'left' ? left : style.align === 'right' ? right : (left + right) / 2;
   const step = font.size * style.lineHeight;
   box.lines.forEach((line, k) => {
@@ -135,7 +154,14 @@ function drawText(context: CanvasRenderingContext2D, style: LabelStyle, box: Box
   });
 }
 
-function drawShadow(context: CanvasRenderingContext2D, { shadow, opacity }: LabelStyle, line: string, x: number, y: number, alpha: number): void {
+function drawShadow(
+  context: CanvasRenderingContext2D,
+  { shadow, opacity }: LabelStyle,
+  line: string,
+  x: number,
+  y: number,
+  alpha: number,
+): void {
   context.globalAlpha = shadow!.opacity * opacity * alpha;
   context.filter = shadow!.blur > 0 ? `blur(${shadow!.blur / 2}px)` : 'none';
   context.fillStyle = shadow!.color;
@@ -143,7 +169,14 @@ function drawShadow(context: CanvasRenderingContext2D, { shadow, opacity }: Labe
   context.filter = 'none';
 }
 
-function drawHalo(context: CanvasRenderingContext2D, halo: NonNullable<LabelStyle['halo']>, opacity: number, line: string, x: number, y: number): void {
+function drawHalo(
+  context: CanvasRenderingContext2D,
+  halo: NonNullable<LabelStyle['halo']>,
+  opacity: number,
+  line: string,
+  x: number,
+  y: number,
+): void {
   context.globalAlpha = 0.85 * opacity;
   context.strokeStyle = halo.color;
   context.lineJoin = 'round';
@@ -157,7 +190,8 @@ function drawHalo(context: CanvasRenderingContext2D, halo: NonNullable<LabelStyl
 function drawBadge(context: CanvasRenderingContext2D, style: LabelStyle, spot: ScreenPoint, alpha: number): void {
   const badge = style.badge!;
   const distance = style.icon / 2 + badge.size * 0.2;
-  const x = spot.x + (badge.corner.endsWith('left') ? -distance : distance), y = spot.y + (badge.corner.startsWith('top') ? -distance : distance);
+  const x = spot.x + (badge.corner.endsWith('left') ? -distance : distance);
+  const y = spot.y + (badge.corner.startsWith('top') ? -distance : distance);
   context.font = `600 ${badge.size}px ${FAMILIES['sans-serif']}`;
   context.letterSpacing = '0px';
   const width = Math.max(badge.size * 1.5, context.measureText(badge.text).width + badge.size * 0.8);

@@ -21,12 +21,18 @@ export interface LabelSource {
   occupied(): readonly Area[];
 }
 
-interface PlacedLabel { index: number; style: LabelStyle; box: Box; spot: ScreenPoint }
+interface PlacedLabel {
+  index: number;
+  style: LabelStyle;
+  box: Box;
+  spot: ScreenPoint;
+}
 
 const NOWHERE: Box = { x: -1e6, y: -1e6, width: 0, height: 0, lines: [] };
 const MAX_CANDIDATES = 2500;
 const PIXELS_PER_LABEL = 19_000;
-const FADE_MS = 220, MAX_FRAME_MS = 110;
+const FADE_MS = 220;
+const MAX_FRAME_MS = 110;
 
 export class Labels {
   /** The labels of the last frame, for `probe.ts`. */
@@ -48,9 +54,11 @@ export class Labels {
       const alpha = this.alphas.get(label.index) ?? 1;
       drawLabel(context, label.style, label.box, label.spot, alpha);
       const { index, style } = label;
-      if (style.leader) this.leaders.push(...leaderPieces(style.leader, this.source.lon(index), this.source.lat(index), alpha));
+      if (style.leader)
+        this.leaders.push(...leaderPieces(style.leader, this.source.lon(index), this.source.lat(index), alpha));
     }
-    for (const index of [...this.alphas.keys()]) if (!now.has(index)) moving = this.drawLeaving(context, camera, index, step) || moving;
+    for (const index of [...this.alphas.keys()])
+      if (!now.has(index)) moving = this.drawLeaving(context, camera, index, step) || moving;
     return moving;
   }
 
@@ -63,7 +71,11 @@ export class Labels {
     let tested = 0;
     for (const index of this.source.order()) {
       if (this.placed.length >= budget || tested > MAX_CANDIDATES) break;
-      if (Math.abs(this.source.lat(index) - camera.lat) > near.lat || Math.abs(wrapDegrees(this.source.lon(index) - camera.lon)) > near.lon) continue;
+      if (
+        Math.abs(this.source.lat(index) - camera.lat) > near.lat ||
+        Math.abs(wrapDegrees(this.source.lon(index) - camera.lon)) > near.lon
+      )
+        continue;
       tested++;
       if (!pinned.includes(index)) this.tryPlace(context, camera, index, false);
     }
@@ -71,19 +83,25 @@ export class Labels {
 
   private tryPlace(context: CanvasRenderingContext2D, camera: Camera, index: number, isPinned: boolean): void {
     const spot = camera.project(this.source.lon(index), this.source.lat(index));
-    if (!spot.visible || spot.x < -60 || spot.y < -30 || spot.x > camera.width + 60 || spot.y > camera.height + 30) return;
+    if (!spot.visible || spot.x < -60 || spot.y < -30 || spot.x > camera.width + 60 || spot.y > camera.height + 30)
+      return;
     const style = this.source.style(index);
     if (!style.shown || camera.zoom < style.from || camera.zoom > style.to + 0.01) return;
     if (!style.text && !style.leader && !style.badge) return;
     const box = boxOf(context, style, spot);
-    const covered = !isPinned && style.collide && (this.placed.some((other) => overlaps(box, other.box)) || this.source.occupied().some((area) => overlaps(box, area)));
+    const covered =
+      !isPinned &&
+      style.collide &&
+      (this.placed.some((other) => overlaps(box, other.box)) ||
+        this.source.occupied().some((area) => overlaps(box, area)));
     if (!covered) this.placed.push({ index, style, box, spot });
     else if (style.badge) this.placed.push({ index, style, box: NOWHERE, spot }); // a badge belongs to the icon
   }
 
   /** How far labels fade in this frame. After a pause, they still fade in gradually. */
   private step(): number {
-    const now = performance.now(), since = now - this.drawnAt;
+    const now = performance.now();
+    const since = now - this.drawnAt;
     this.drawnAt = now;
     return Math.min(since, MAX_FRAME_MS) / FADE_MS;
   }
@@ -102,7 +120,10 @@ export class Labels {
     const alpha = (this.alphas.get(index) ?? 0) - step * 1.5;
     const spot = camera.project(this.source.lon(index), this.source.lat(index));
     const style = this.source.style(index);
-    if (alpha <= 0 || !spot.visible || !style.shown) { this.alphas.delete(index); return false; }
+    if (alpha <= 0 || !spot.visible || !style.shown) {
+      this.alphas.delete(index);
+      return false;
+    }
     this.alphas.set(index, alpha);
     drawLabel(context, style, boxOf(context, style, spot), spot, alpha);
     return true;

@@ -11,9 +11,14 @@ export const DASHES = ['solid', 'dashed', 'dotted'] as const;
 
 /** Drawing parameters of a point: lengths in pixels, angles in degrees, final colours. */
 export interface PointStyle {
-  lon: number; lat: number; alt: number;
-  size: number; shape: string; rotation: number;
-  color: string; opacity: number;
+  lon: number;
+  lat: number;
+  alt: number;
+  size: number;
+  shape: string;
+  rotation: number;
+  color: string;
+  opacity: number;
   outline: { color: string; opacity: number; width: number; dash: string };
   glow: { color: string; strength: number; radius: number };
   shadow: { color: string; opacity: number; blur: number; x: number; y: number };
@@ -25,27 +30,44 @@ export interface PointStyle {
 }
 
 export const PLAIN_POINT: PointStyle = {
-  lon: 0, lat: 0, alt: 0, size: 8, shape: 'circle', rotation: 0, color: '#ffffff', opacity: 1,
-  outline: { color: '#000000', opacity: 0, width: 0, dash: 'solid' }, glow: { color: '#ffffff', strength: 0, radius: 0 },
-  shadow: { color: '#000000', opacity: 0, blur: 0, x: 0, y: 0 }, shift: { x: 0, y: 0 }, scale: { near: 1, far: 1 },
-  range: { from: 0, to: 24, fade: 0 }, pulse: { period: 1, reach: 0 }, behind: false,
+  lon: 0,
+  lat: 0,
+  alt: 0,
+  size: 8,
+  shape: 'circle',
+  rotation: 0,
+  color: '#ffffff',
+  opacity: 1,
+  outline: { color: '#000000', opacity: 0, width: 0, dash: 'solid' },
+  glow: { color: '#ffffff', strength: 0, radius: 0 },
+  shadow: { color: '#000000', opacity: 0, blur: 0, x: 0, y: 0 },
+  shift: { x: 0, y: 0 },
+  scale: { near: 1, far: 1 },
+  range: { from: 0, to: 24, fade: 0 },
+  pulse: { period: 1, reach: 0 },
+  behind: false,
 };
 
-interface Column { name: string; items: number; bytes: boolean }
+interface Column {
+  name: string;
+  items: number;
+  bytes: boolean;
+}
 const COLUMNS: Column[] = [
-  { name: 'aPlace', items: 3, bytes: false },   // lon, lat (degrees), metres
-  { name: 'aIcon', items: 4, bytes: false },    // size, outline width, rotation, shape
+  { name: 'aPlace', items: 3, bytes: false }, // lon, lat (degrees), metres
+  { name: 'aIcon', items: 4, bytes: false }, // size, outline width, rotation, shape
   { name: 'aColor', items: 4, bytes: true },
   { name: 'aOutline', items: 4, bytes: true },
   { name: 'aGlow', items: 4, bytes: true },
   { name: 'aShadow', items: 4, bytes: true },
-  { name: 'aSpread', items: 4, bytes: false },  // glow radius, shadow blur, shadow x, y
-  { name: 'aShift', items: 4, bytes: false },   // offset x, y, scale near, far
-  { name: 'aRange', items: 4, bytes: false },   // from zoom, to zoom, fade, dash
-  { name: 'aPulse', items: 3, bytes: false },   // period, reach, behind the horizon too
+  { name: 'aSpread', items: 4, bytes: false }, // glow radius, shadow blur, shadow x, y
+  { name: 'aShift', items: 4, bytes: false }, // offset x, y, scale near, far
+  { name: 'aRange', items: 4, bytes: false }, // from zoom, to zoom, fade, dash
+  { name: 'aPulse', items: 3, bytes: false }, // period, reach, behind the horizon too
 ];
 
-const PLAIN = 0, RICH = 1;
+const PLAIN = 0;
+const RICH = 1;
 /** Maximum number of program changes per frame. With more, all points use the full program. */
 const MAX_DRAW_GROUPS = 500;
 
@@ -62,10 +84,16 @@ export class PointCloud {
   private readonly rich = new Set<number>();
 
   constructor(camera: CameraUniforms, capacity: number) {
-    const material = (defines: Record<string, string>): ShaderMaterial => new ShaderMaterial({
-      uniforms: { ...camera.shared }, vertexShader: POINT_VERTEX, fragmentShader: POINT_FRAGMENT, defines,
-      transparent: true, depthTest: false, depthWrite: false,
-    });
+    const material = (defines: Record<string, string>): ShaderMaterial =>
+      new ShaderMaterial({
+        uniforms: { ...camera.shared },
+        vertexShader: POINT_VERTEX,
+        fragmentShader: POINT_FRAGMENT,
+        defines,
+        transparent: true,
+        depthTest: false,
+        depthWrite: false,
+      });
     this.mesh = new Points(this.geometry, [material({ PLAIN: '' }), material({})]);
     this.mesh.frustumCulled = false;
     this.updateGroups();
@@ -73,7 +101,9 @@ export class PointCloud {
   }
 
   /** Whether any point is animated, so that frames must be drawn continuously. */
-  get animated(): boolean { return this.pulsing.size > 0; }
+  get animated(): boolean {
+    return this.pulsing.size > 0;
+  }
 
   /** Makes room for points 0 to count-1. New points are invisible until they are set. */
   reserve(count: number): void {
@@ -102,14 +132,17 @@ export class PointCloud {
   private updateGroups(): void {
     const groups = this.rich.size > 0 ? this.drawGroups() : [];
     this.geometry.clearGroups();
-    if (groups.length === 0 || groups.length > MAX_DRAW_GROUPS) this.geometry.addGroup(0, Infinity, groups.length === 0 ? PLAIN : RICH);
+    if (groups.length === 0 || groups.length > MAX_DRAW_GROUPS)
+      this.geometry.addGroup(0, Infinity, groups.length === 0 ? PLAIN : RICH);
     else for (const { start, end, program } of groups) this.geometry.addGroup(start, end - start, program);
   }
 
   private drawGroups(): { start: number; end: number; program: number }[] {
-    const order = this.geometry.index?.array, groups: { start: number; end: number; program: number }[] = [];
+    const order = this.geometry.index?.array;
+    const groups: { start: number; end: number; program: number }[] = [];
     for (let at = 0; at < this.geometry.drawRange.count; at++) {
-      const program = this.rich.has(order ? order[at]! : at) ? RICH : PLAIN, last = groups.at(-1);
+      const program = this.rich.has(order ? order[at]! : at) ? RICH : PLAIN;
+      const last = groups.at(-1);
       if (last?.program === program) last.end = at + 1;
       else groups.push({ start: at, end: at + 1, program });
     }
@@ -119,24 +152,43 @@ export class PointCloud {
   /** Sets a point without uploading it, for the initial load. Returns whether its program has changed. */
   write(index: number, style: PointStyle): boolean {
     this.put('aPlace', index, style.lon, style.lat, style.alt);
-    this.put('aIcon', index, style.size, style.outline.width, (style.rotation * Math.PI) / 180, Math.max(0, (SHAPES as readonly string[]).indexOf(style.shape)));
+    this.put(
+      'aIcon',
+      index,
+      style.size,
+      style.outline.width,
+      (style.rotation * Math.PI) / 180,
+      Math.max(0, (SHAPES as readonly string[]).indexOf(style.shape)),
+    );
     this.paint('aColor', index, style.color, style.opacity);
     this.paint('aOutline', index, style.outline.color, style.outline.opacity);
     this.paint('aGlow', index, style.glow.color, style.glow.strength);
     this.paint('aShadow', index, style.shadow.color, style.shadow.opacity);
     this.put('aSpread', index, style.glow.radius, style.shadow.blur, style.shadow.x, style.shadow.y);
     this.put('aShift', index, style.shift.x, style.shift.y, style.scale.near, style.scale.far);
-    this.put('aRange', index, style.range.from, style.range.to, style.range.fade, Math.max(0, (DASHES as readonly string[]).indexOf(style.outline.dash)));
+    this.put(
+      'aRange',
+      index,
+      style.range.from,
+      style.range.to,
+      style.range.fade,
+      Math.max(0, (DASHES as readonly string[]).indexOf(style.outline.dash)),
+    );
     this.put('aPulse', index, style.pulse.period, style.pulse.reach, style.behind ? 1 : 0);
     const pulses = style.pulse.reach > 0 && style.opacity > 0;
     mark(this.pulsing, index, pulses);
     const plain = style.shape === 'circle' || (style.shape === 'diamond' && style.rotation === 0);
-    return mark(this.rich, index, !plain || pulses || style.outline.dash !== 'solid' || style.glow.strength > 0 || style.shadow.opacity > 0);
+    return mark(
+      this.rich,
+      index,
+      !plain || pulses || style.outline.dash !== 'solid' || style.glow.strength > 0 || style.shadow.opacity > 0,
+    );
   }
 
   /** Sets a point that looks like another one at a different position, without uploading it. */
   repeat(source: number, index: number, lon: number, lat: number): void {
-    for (const { array, itemSize } of this.attributes) for (let k = 0; k < itemSize; k++) array[index * itemSize + k] = array[source * itemSize + k]!;
+    for (const { array, itemSize } of this.attributes)
+      for (let k = 0; k < itemSize; k++) array[index * itemSize + k] = array[source * itemSize + k]!;
     const { array } = this.attributes[0]!;
     array[index * 3] = lon;
     array[index * 3 + 1] = lat;
@@ -168,13 +220,31 @@ export class PointCloud {
   }
 
   /** The buffers' contents for a point, for `probe.ts`. */
-  read(index: number): { lon: number; lat: number; size: number; shape: string; rotation: number; color: string; opacity: number; outline: { color: string; width: number; opacity: number }; glow: number } {
-    const place = this.get('aPlace', index), icon = this.get('aIcon', index), color = this.get('aColor', index);
+  read(index: number): {
+    lon: number;
+    lat: number;
+    size: number;
+    shape: string;
+    rotation: number;
+    color: string;
+    opacity: number;
+    outline: { color: string; width: number; opacity: number };
+    glow: number;
+  } {
+    const place = this.get('aPlace', index);
+    const icon = this.get('aIcon', index);
+    const color = this.get('aColor', index);
     const outline = this.get('aOutline', index);
     return {
-      lon: place[0]!, lat: place[1]!, size: icon[0]!, rotation: (icon[2]! * 180) / Math.PI, shape: SHAPES[icon[3]!] ?? 'circle',
-      color: hex(color), opacity: color[3]! / 255,
-      outline: { color: hex(outline), width: icon[1]!, opacity: outline[3]! / 255 }, glow: this.get('aGlow', index)[3]! / 255,
+      lon: place[0]!,
+      lat: place[1]!,
+      size: icon[0]!,
+      rotation: (icon[2]! * 180) / Math.PI,
+      shape: SHAPES[icon[3]!] ?? 'circle',
+      color: hex(color),
+      opacity: color[3]! / 255,
+      outline: { color: hex(outline), width: icon[1]!, opacity: outline[3]! / 255 },
+      glow: this.get('aGlow', index)[3]! / 255,
     };
   }
 
@@ -186,12 +256,15 @@ export class PointCloud {
     const [size, outline] = this.get('aIcon', index) as [number, number];
     const [x, y, near, far] = this.get('aShift', index) as [number, number, number, number];
     const [from, to] = this.get('aRange', index) as [number, number];
-    const t = Math.min(1, Math.max(0, (zoom - 2) / 7)), grow = far + (near - far) * t * t * (3 - 2 * t);
+    const t = Math.min(1, Math.max(0, (zoom - 2) / 7));
+    const grow = far + (near - far) * t * t * (3 - 2 * t);
     const drawn = zoom >= from && zoom <= to && this.get('aColor', index)[3]! > 0;
     return { x: x * grow, y: y * grow, radius: drawn ? (size / 2) * grow + outline : 0 };
   }
 
-  private attribute(name: string): BufferAttribute { return this.geometry.getAttribute(name) as BufferAttribute; }
+  private attribute(name: string): BufferAttribute {
+    return this.geometry.getAttribute(name) as BufferAttribute;
+  }
 
   private put(name: string, index: number, ...values: number[]): void {
     const { array, itemSize } = this.attribute(name);
@@ -239,5 +312,11 @@ export function rgbOf(css: string): [number, number, number] {
 }
 
 function hex(rgb: number[]): string {
-  return '#' + rgb.slice(0, 3).map((v) => v.toString(16).padStart(2, '0')).join('');
+  return (
+    '#' +
+    rgb
+      .slice(0, 3)
+      .map((v) => v.toString(16).padStart(2, '0'))
+      .join('')
+  );
 }

@@ -7,10 +7,29 @@ import { rgbOf } from './points';
 import { PLACED, type CameraUniforms } from './shaders';
 
 /** `along`: the length of the line before this end, in radians of arc; if negative, in pixels. */
-export interface End { lon: number; lat: number; alt?: number; x?: number; y?: number; along: number }
+export interface End {
+  lon: number;
+  lat: number;
+  alt?: number;
+  x?: number;
+  y?: number;
+  along: number;
+}
 /** Dash lengths in pixels. A gap of 0 is a solid line, and `rounded` dashes are dots. */
-export interface Stroke { color: string; opacity: number; width: number; dash: number; gap: number; rounded: boolean; cap: boolean }
-export interface Piece { from: End; to: End; stroke: Stroke }
+export interface Stroke {
+  color: string;
+  opacity: number;
+  width: number;
+  dash: number;
+  gap: number;
+  rounded: boolean;
+  cap: boolean;
+}
+export interface Piece {
+  from: End;
+  to: End;
+  stroke: Stroke;
+}
 
 const VERTEX = /* glsl */ `
   ${PLACED}
@@ -74,8 +93,15 @@ const FRAGMENT = /* glsl */ `
 `;
 
 /** Four values each, as floats or bytes. */
-const COLUMNS = [['aFrom', false], ['aTo', false], ['aOffsets', false], ['aStroke', false], ['aColor', true]] as const;
-const CORNERS = [0, -1, 0, 1, -1, 0, 0, 1, 0, 1, 1, 0], TRIANGLES = [0, 1, 2, 2, 1, 3];
+const COLUMNS = [
+  ['aFrom', false],
+  ['aTo', false],
+  ['aOffsets', false],
+  ['aStroke', false],
+  ['aColor', true],
+] as const;
+const CORNERS = [0, -1, 0, 1, -1, 0, 0, 1, 0, 1, 1, 0];
+const TRIANGLES = [0, 1, 2, 2, 1, 3];
 /** Values per piece in a column: four for each vertex. */
 const VALUES = 16;
 
@@ -86,8 +112,13 @@ export class Ribbons {
 
   constructor(camera: CameraUniforms) {
     const material = new ShaderMaterial({
-      uniforms: { ...camera.shared }, vertexShader: VERTEX, fragmentShader: FRAGMENT,
-      transparent: true, depthTest: false, depthWrite: false, side: 2,
+      uniforms: { ...camera.shared },
+      vertexShader: VERTEX,
+      fragmentShader: FRAGMENT,
+      transparent: true,
+      depthTest: false,
+      depthWrite: false,
+      side: 2,
     });
     this.mesh = new Mesh(this.geometry, material);
     this.mesh.frustumCulled = false;
@@ -120,7 +151,8 @@ export class Ribbons {
   }
 
   private put(name: string, index: number, ...values: number[]): void {
-    const { array } = this.geometry.getAttribute(name) as BufferAttribute, start = index * VALUES;
+    const { array } = this.geometry.getAttribute(name) as BufferAttribute;
+    const start = index * VALUES;
     for (let k = 0; k < VALUES; k++) array[start + k] = values[k % 4]!;
   }
 
@@ -139,15 +171,32 @@ export class Ribbons {
 }
 
 /** Repeats values for each piece, increased by `step` each time. */
-function repeated<A extends Float32Array | Uint32Array>(kind: new (length: number) => A, values: readonly number[], count: number, step = 0): A {
+function repeated<A extends Float32Array | Uint32Array>(
+  kind: new (length: number) => A,
+  values: readonly number[],
+  count: number,
+  step = 0,
+): A {
   const out = new kind(count * values.length);
   for (let k = 0; k < out.length; k++) out[k] = values[k % values.length]! + step * Math.floor(k / values.length);
   return out;
 }
 
 /** Converts a line style of the contract: solid, dashed or dotted. */
-export function strokeOf(color: string, opacity: number, width: number, dash: unknown, cap: unknown, lengths?: { dash: number; gap: number }): Stroke {
+export function strokeOf(
+  color: string,
+  opacity: number,
+  width: number,
+  dash: unknown,
+  cap: unknown,
+  lengths?: { dash: number; gap: number },
+): Stroke {
   const dotted = dash === 'dotted';
-  const [on, off] = dash === 'solid' ? [1, 0] : dotted ? [width, Math.max(width, lengths?.gap ?? width * 1.2)] : [lengths?.dash ?? width * 3, lengths?.gap ?? width * 2];
+  const [on, off] =
+    dash === 'solid'
+      ? [1, 0]
+      : dotted
+        ? [width, Math.max(width, lengths?.gap ?? width * 1.2)]
+        : [lengths?.dash ?? width * 3, lengths?.gap ?? width * 2];
   return { color, opacity, width, dash: on, gap: off, rounded: dotted, cap: cap !== 'butt' && dash === 'solid' };
 }

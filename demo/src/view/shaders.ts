@@ -4,7 +4,9 @@
 import type { Camera } from './camera';
 import { RADIANS } from '../geo';
 
-export interface Uniforms { [name: string]: { value: unknown } }
+export interface Uniforms {
+  [name: string]: { value: unknown };
+}
 
 /** The uniforms that follow the camera. All materials share the same objects. */
 export class CameraUniforms {
@@ -22,7 +24,12 @@ export class CameraUniforms {
 
   follow(camera: Camera, pixelRatio: number): void {
     const u = this.shared;
-    u.uMiddle.value = [camera.lon * RADIANS, camera.lat * RADIANS, Math.sin(camera.lat * RADIANS), Math.cos(camera.lat * RADIANS)];
+    u.uMiddle.value = [
+      camera.lon * RADIANS,
+      camera.lat * RADIANS,
+      Math.sin(camera.lat * RADIANS),
+      Math.cos(camera.lat * RADIANS),
+    ];
     u.uMercator.value = camera.mercatorMiddle;
     u.uRound.value = camera.round;
     u.uZoom.value = camera.zoom;

@@ -14,7 +14,11 @@ const OFFSET_MS = 200;
 /** The browser does not support WebGL 2, because it is too old or has no trusted graphics driver. */
 export class NoWebGL extends Error {}
 
-interface Motion { start: number; duration: number; step: (progress: number) => void }
+interface Motion {
+  start: number;
+  duration: number;
+  step: (progress: number) => void;
+}
 
 export class Stage {
   readonly camera = new Camera();
@@ -55,11 +59,23 @@ export class Stage {
     this.resize();
   }
 
-  add(...parts: Object3D[]): void { this.scene.add(...parts); this.invalidate(); }
-  remove(...parts: Object3D[]): void { this.scene.remove(...parts); this.invalidate(); }
-  overlay(overlay: Overlay): void { this.overlays.push(overlay); }
-  onBeforeFrame(prepare: () => void): void { this.beforeFrame.push(prepare); }
-  animate(needed: () => boolean): void { this.animated.push(needed); }
+  add(...parts: Object3D[]): void {
+    this.scene.add(...parts);
+    this.invalidate();
+  }
+  remove(...parts: Object3D[]): void {
+    this.scene.remove(...parts);
+    this.invalidate();
+  }
+  overlay(overlay: Overlay): void {
+    this.overlays.push(overlay);
+  }
+  onBeforeFrame(prepare: () => void): void {
+    this.beforeFrame.push(prepare);
+  }
+  animate(needed: () => boolean): void {
+    this.animated.push(needed);
+  }
 
   /** Compiles shaders in parallel to everything else at startup. */
   async compile(...examples: Object3D[]): Promise<void> {
@@ -115,8 +131,11 @@ export class Stage {
     this.start('flight', FLIGHT_MS + Math.min(500, far * 6), (t) => {
       const s = t * t * (3 - 2 * t);
       this.camera.set({
-        lon: from.lon + wrapDegrees(to.lon - from.lon) * s, lat: mix(from.lat, to.lat, s),
-        zoom: mix(from.zoom, to.zoom, s) - dip * Math.sin(Math.PI * s), pitch: mix(from.pitch, to.pitch, s), bearing: mix(from.bearing, to.bearing, s),
+        lon: from.lon + wrapDegrees(to.lon - from.lon) * s,
+        lat: mix(from.lat, to.lat, s),
+        zoom: mix(from.zoom, to.zoom, s) - dip * Math.sin(Math.PI * s),
+        pitch: mix(from.pitch, to.pitch, s),
+        bearing: mix(from.bearing, to.bearing, s),
       });
     });
   }
@@ -124,13 +143,19 @@ export class Stage {
   /** Moves the middle of the view away from the middle of the canvas, for example next to a panel. */
   setCenterOffset(x: number, y: number): void {
     const from = this.camera.centerOffset;
-    this.start('aside', this.frames > 0 ? OFFSET_MS : 0, (t) => { this.camera.centerOffset = { x: mix(from.x, x, t), y: mix(from.y, y, t) }; this.camera.update(); });
+    this.start('aside', this.frames > 0 ? OFFSET_MS : 0, (t) => {
+      this.camera.centerOffset = { x: mix(from.x, x, t), y: mix(from.y, y, t) };
+      this.camera.update();
+    });
   }
 
   /** Changes between the globe (1) and the flat map (0). */
   setRoundness(round: number): void {
     const from = this.camera.round;
-    this.start('shape', TURN_MS, (t) => { this.camera.round = mix(from, round, t * t * (3 - 2 * t)); this.camera.update(); });
+    this.start('shape', TURN_MS, (t) => {
+      this.camera.round = mix(from, round, t * t * (3 - 2 * t));
+      this.camera.update();
+    });
   }
 
   /**
@@ -142,8 +167,12 @@ export class Stage {
     this.invalidate();
   }
 
-  stop(name: string): void { this.motions.delete(name); }
-  get still(): boolean { return this.motions.size === 0; }
+  stop(name: string): void {
+    this.motions.delete(name);
+  }
+  get still(): boolean {
+    return this.motions.size === 0;
+  }
 
   dispose(): void {
     cancelAnimationFrame(this.frameRequest);
@@ -183,7 +212,13 @@ export class Stage {
 
 function renderer(canvas: HTMLCanvasElement): WebGLRenderer {
   try {
-    return new WebGLRenderer({ canvas, antialias: false, alpha: true, depth: false, powerPreference: 'high-performance' });
+    return new WebGLRenderer({
+      canvas,
+      antialias: false,
+      alpha: true,
+      depth: false,
+      powerPreference: 'high-performance',
+    });
   } catch (cause) {
     throw new NoWebGL(undefined, { cause: cause });
   }

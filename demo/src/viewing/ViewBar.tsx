@@ -7,10 +7,20 @@ import { useApp } from '../app/context';
 import { useWords } from '../app/words';
 
 export function ViewBar({ viewer }: { viewer: Viewer }): ReactElement {
-  return <><Newer viewer={viewer} /><TrafficMeter viewer={viewer} /><Edit viewer={viewer} /></>;
+  return (
+    <>
+      <Newer viewer={viewer} />
+      <TrafficMeter viewer={viewer} />
+      <Edit viewer={viewer} />
+    </>
+  );
 }
 
-const megabytes = (bytes: number, language: string): string => (bytes / 1e6).toLocaleString(language, { maximumFractionDigits: bytes < 1e7 ? 1 : 0, minimumFractionDigits: bytes < 1e7 ? 1 : 0 });
+const megabytes = (bytes: number, language: string): string =>
+  (bytes / 1e6).toLocaleString(language, {
+    maximumFractionDigits: bytes < 1e7 ? 1 : 0,
+    minimumFractionDigits: bytes < 1e7 ? 1 : 0,
+  });
 
 function TrafficMeter({ viewer }: { viewer: Viewer }): ReactElement {
   const status = useStatus();
@@ -21,14 +31,33 @@ function TrafficMeter({ viewer }: { viewer: Viewer }): ReactElement {
   }, [viewer]);
   const { size } = viewer.snapshot;
   const words = useWords();
-  const title = status.error?.message ?? words.takenHint(traffic.bytes.toLocaleString(words.language), size.toLocaleString(words.language));
+  const title =
+    status.error?.message ??
+    words.takenHint(traffic.bytes.toLocaleString(words.language), size.toLocaleString(words.language));
   return (
-    <span className="status" data-testid="status" data-connection={status.connection} data-version={status.version} data-engine={status.engine}
-      data-bytes={traffic.bytes} data-requests={traffic.requests} data-size={size} title={title}>
-      <i /><b>{words.readOnly}</b>
+    <span
+      className="status"
+      data-testid="status"
+      data-connection={status.connection}
+      data-version={status.version}
+      data-engine={status.engine}
+      data-bytes={traffic.bytes}
+      data-requests={traffic.requests}
+      data-size={size}
+      title={title}
+    >
+      <i />
+      <b>{words.readOnly}</b>
       <span>v{status.version.toLocaleString(words.language)}</span>
-      <span className="taken" style={{ '--share': `${Math.min(100, (traffic.bytes / size) * 100)}%` } as React.CSSProperties}><u /></span>
-      <span>{words.taken(megabytes(traffic.bytes, words.language), megabytes(size, words.language), traffic.requests)}</span>
+      <span
+        className="taken"
+        style={{ '--share': `${Math.min(100, (traffic.bytes / size) * 100)}%` } as React.CSSProperties}
+      >
+        <u />
+      </span>
+      <span>
+        {words.taken(megabytes(traffic.bytes, words.language), megabytes(size, words.language), traffic.requests)}
+      </span>
     </span>
   );
 }
@@ -47,9 +76,19 @@ function Newer({ viewer }: { viewer: Viewer }): ReactElement | null {
   if (!newer) return null;
   const go = (): void => {
     setBusy(true);
-    viewer.refresh().catch((error: Error) => notify(error.message, 'problem')).finally(() => { setBusy(false); setNewer(viewer.newer); });
+    viewer
+      .refresh()
+      .catch((error: Error) => notify(error.message, 'problem'))
+      .finally(() => {
+        setBusy(false);
+        setNewer(viewer.newer);
+      });
   };
-  return <button type="button" className="bar-button" disabled={busy} onClick={go} data-testid="newer">{words.showVersion(newer.version.toLocaleString(words.language))}</button>;
+  return (
+    <button type="button" className="bar-button" disabled={busy} onClick={go} data-testid="newer">
+      {words.showVersion(newer.version.toLocaleString(words.language))}
+    </button>
+  );
 }
 
 /**
@@ -62,11 +101,22 @@ function Edit({ viewer }: { viewer: Viewer }): ReactElement {
   const [percent, setPercent] = useState<number>();
   const join = (): void => {
     setPercent(0);
-    viewer.join({ ...deviceOptions(), progress: (loaded, total) => setPercent(Math.floor((loaded / total) * 100)) })
-      .then(onJoined, (error: Error) => { notify(words.cannotEdit(error.message), 'problem'); setPercent(undefined); });
+    viewer
+      .join({ ...deviceOptions(), progress: (loaded, total) => setPercent(Math.floor((loaded / total) * 100)) })
+      .then(onJoined, (error: Error) => {
+        notify(words.cannotEdit(error.message), 'problem');
+        setPercent(undefined);
+      });
   };
   return (
-    <button type="button" className="bar-button" disabled={percent !== undefined} onClick={join} title={words.editHint} data-testid="join">
+    <button
+      type="button"
+      className="bar-button"
+      disabled={percent !== undefined}
+      onClick={join}
+      title={words.editHint}
+      data-testid="join"
+    >
       {percent === undefined ? words.edit : words.loading(percent)}
     </button>
   );

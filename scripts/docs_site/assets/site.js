@@ -13,23 +13,42 @@ function element(name, properties, ...children) {
 function search(sections, words) {
   const score = ({ title, text, weight }) => {
     const [heading, body] = [title.toLowerCase(), text.toLowerCase()];
-    const scores = words.map((word) => (heading.includes(word) ? 4 + (6 * word.length) / heading.length : 0) + Math.log(body.split(word).length));
+    const scores = words.map(
+      (word) =>
+        (heading.includes(word) ? 4 + (6 * word.length) / heading.length : 0) + Math.log(body.split(word).length),
+    );
     return scores.includes(0) ? 0 : weight * scores.reduce((sum, one) => sum + one);
   };
-  return sections.map((section) => ({ ...section, score: score(section) })).filter(({ score }) => score > 0).sort((a, b) => b.score - a.score);
+  return sections
+    .map((section) => ({ ...section, score: score(section) }))
+    .filter(({ score }) => score > 0)
+    .sort((a, b) => b.score - a.score);
 }
 
 /** Chinese queries have no spaces between their words. */
 function segment(query) {
-  return [...new Intl.Segmenter('zh', { granularity: 'word' }).segment(query)].filter((part) => part.isWordLike).map((part) => part.segment);
+  return [...new Intl.Segmenter('zh', { granularity: 'word' }).segment(query)]
+    .filter((part) => part.isWordLike)
+    .map((part) => part.segment);
 }
 
 function result({ url, page, title, text }, [word]) {
   const start = text.toLowerCase().indexOf(word);
   const end = start + word.length;
-  const excerpt = start < 0 ? [text.slice(0, 140)]
-    : [start > 15 ? `…${text.slice(start - 15, start)}` : text.slice(0, start), element('mark', {}, text.slice(start, end)), text.slice(end, end + 140)];
-  return element('a', { href: url }, element('strong', {}, page === title ? title : `${page} › ${title}`), element('span', {}, ...excerpt));
+  const excerpt =
+    start < 0
+      ? [text.slice(0, 140)]
+      : [
+          start > 15 ? `…${text.slice(start - 15, start)}` : text.slice(0, start),
+          element('mark', {}, text.slice(start, end)),
+          text.slice(end, end + 140),
+        ];
+  return element(
+    'a',
+    { href: url },
+    element('strong', {}, page === title ? title : `${page} › ${title}`),
+    element('span', {}, ...excerpt),
+  );
 }
 
 async function loadIndex() {
@@ -52,7 +71,8 @@ async function showResults() {
   if (query === '') return results.replaceChildren();
   for (const words of [query.split(/\s+/), segment(query)]) {
     const found = words.length > 0 ? search(sections, words) : [];
-    if (found.length > 0) return results.replaceChildren(...found.slice(0, 20).map((section) => result(section, words)));
+    if (found.length > 0)
+      return results.replaceChildren(...found.slice(0, 20).map((section) => result(section, words)));
   }
   results.replaceChildren(element('p', {}, form.dataset.empty));
 }

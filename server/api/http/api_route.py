@@ -30,14 +30,18 @@ class RouteCall:
     """A request with the server that handles it, and the user who sent it."""
 
     def __init__(self, server: Backend, request: Request, identity: Identity) -> None:
-        self.server, self.request, self.identity, self.user = server, request, identity, identity.user
+        self.server = server
+        self.request = request
+        self.identity = identity
+        self.user = identity.user
         #: Of a response with a body; otherwise it is 204.
         self.status = 200
         self.location = ""
 
     def created(self, path: str) -> None:
         """Respond with the status 201 and the path of what was created."""
-        self.status, self.location = 201, self.request.scope.get("root_path", "") + path
+        self.status = 201
+        self.location = self.request.scope.get("root_path", "") + path
 
 
 class ProjectCall(RouteCall):
@@ -50,7 +54,8 @@ class ProjectCall(RouteCall):
     def reauthorize(self, access: Access | None) -> None:
         """Check access after the body was received: meanwhile, the project may have been renamed or deleted. Raises
         NotFound, Forbidden."""
-        authorizer, self.record = self.server.authorizer, self.server.catalog.projects.get(self.record.id)
+        authorizer = self.server.authorizer
+        self.record = self.server.catalog.projects.get(self.record.id)
         if access == "owner":
             authorizer.require_project_role(self.identity, self.record, "owner")
         else:
@@ -81,12 +86,18 @@ class ApiRoute(Route):
         query: type[Struct] | None = None,
         body: Any = None,
     ) -> None:
-        self.method, self.handler, self.access, self.media = method, handler, access, media
-        self.response, self.query, self.body = response, query, body
+        self.method = method
+        self.handler = handler
+        self.access = access
+        self.media = media
+        self.response = response
+        self.query = query
+        self.body = body
         if access is not None:
             hints = get_type_hints(handler)
             self.response = None if hints["return"] is type(None) else hints["return"]
-            self.query, self.body = hints.get("query"), body or hints.get("body")
+            self.query = hints.get("query")
+            self.body = body or hints.get("body")
             self._takes_body = "body" in hints
         respond = handler if access is None else self._respond
         super().__init__(path, respond, methods=[method])

@@ -61,15 +61,18 @@ class Backend:
         filtered_copies: FilteredCopies,
         backup: Backup | None,
     ) -> None:
-        self.catalog, self.authorizer, self.sockets, self.settings, self.metrics = (
-            catalog,
-            authorizer,
-            sockets,
-            settings,
-            metrics,
-        )
-        self.node, self.imports, self.exports, self.filtered_copies = node, imports, exports, filtered_copies
-        self.snapshot_stores, self.signer, self.backup = catalog.snapshot_stores, signer, backup
+        self.catalog = catalog
+        self.authorizer = authorizer
+        self.sockets = sockets
+        self.settings = settings
+        self.metrics = metrics
+        self.node = node
+        self.imports = imports
+        self.exports = exports
+        self.filtered_copies = filtered_copies
+        self.snapshot_stores = catalog.snapshot_stores
+        self.signer = signer
+        self.backup = backup
         self.transactions = InteractiveTransactions()
         self.sql_sockets = SqlSockets(catalog, authorizer, settings, metrics, node)
         self._rates = RateLimiter(settings.limits.requests, settings.limits.requests_burst)
@@ -91,7 +94,8 @@ class Backend:
     async def watch(self, project: Project) -> AsyncIterator[asyncio.Event]:
         """An event that is set after every commit, when the project is closed or deleted, and on shutdown."""
         changed = asyncio.Event()
-        subscription, holder = project.feed.subscribe(changed.set), _FeedHolder(changed)
+        subscription = project.feed.subscribe(changed.set)
+        holder = _FeedHolder(changed)
         self.stream_events.add(changed)
         project.holders.add(holder)
         try:

@@ -68,7 +68,8 @@ async def get_backup(call: RouteCall) -> BackupStatus:
     scheduler = backup.scheduler
     projects = []
     for record in call.server.catalog.projects.ready():
-        position, problem = scheduler.uploaded(record.id), scheduler.problems.get(record.id)
+        position = scheduler.uploaded(record.id)
+        problem = scheduler.problems.get(record.id)
         version, snapshot = (None, None) if position is None else (position.version, position.snapshot)
         projects.append(BackedUpProject(record.id, record.name, version, snapshot, problem))
     lag = asdict(progress(backup))
@@ -80,7 +81,8 @@ async def restore(call: RouteCall, body: RestoreBody) -> RestoredProject:
 
     The restore continues if you disconnect.
     """
-    catalog, restores = call.server.catalog, _backup(call.server).restores
+    catalog = call.server.catalog
+    restores = _backup(call.server).restores
     if body.version is not None and body.at is not None:
         raise BadRequest("give either `version` or `at`, not both")
     if body.replace and body.name is not None:

@@ -46,14 +46,18 @@ async def list_commits(request: Request) -> Response:
     server = backend(request)
     record, identity, _ = await server.authorize(request, "reader")
     parameters = query(request, CommitQuery)
-    after, epoch, digest = parameters.after, parameters.epoch, parameters.digest
+    after = parameters.after
+    epoch = parameters.epoch
+    digest = parameters.digest
     accept = request.headers.get("accept", "")
     live = "text/event-stream" in accept
     if live and (last := request.headers.get("last-event-id")):
         event = EVENT_ID.fullmatch(last)
         if event is None:
             raise BadRequest("Last-Event-ID: must be the id of an event from this address")
-        after, epoch, digest = int(event[1]), event[2] or epoch, event[3] or digest
+        after = int(event[1])
+        epoch = event[2] or epoch
+        digest = event[3] or digest
     async with AsyncExitStack() as stack:
         project = await stack.enter_async_context(server.catalog.hold(record.id))
         if epoch not in (None, project.epoch):

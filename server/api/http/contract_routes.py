@@ -79,7 +79,8 @@ async def put_contract(call: RouteCall, body: dict[str, Any], query: ContractPus
 
     The status is 200 if it is the current version already, otherwise 201.
     """
-    contracts, name = call.server.catalog.contracts, call.request.path_params["name"]
+    contracts = call.server.catalog.contracts
+    name = call.request.path_params["name"]
     before = {record.hash for record in contracts.newest() if record.name == name}
     record, upgrades = await contracts.push(name, body, call.user, dry_run=query.dry_run, lose_data=query.lose_data)
     if not query.dry_run:

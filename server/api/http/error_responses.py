@@ -71,7 +71,8 @@ class HttpError(ShareliteError):
     """An error that occurs only over HTTP."""
 
     def __init__(self, code: str, message: str) -> None:
-        self.code, self.message = code, message
+        self.code = code
+        self.message = message
 
 
 class ErrorDetails(Struct):
@@ -121,7 +122,8 @@ def to_response(scope: Scope, problem: Exception) -> Response:
     error.headers.update(problem.headers or {})
     if "allow" in error.headers:
         # Each method has a route of its own, and Starlette reports only those of the first.
-        path, routes = scope["route"].path, [route for route in scope["app"].routes if isinstance(route, Route)]
+        path = scope["route"].path
+        routes = [route for route in scope["app"].routes if isinstance(route, Route)]
         methods = {method for route in routes if route.path == path for method in route.methods or ()}
         error.headers["allow"] = ", ".join(sorted(methods))
     return error

@@ -19,7 +19,8 @@ from .request_body import Version, query
 from .responses import STREAMING_HEADERS, Stream, prefetch_first
 
 #: Limits for the header that lists what is not exported: number of triggers, and characters of each name and reason.
-MAX_LISTED, MAX_NAME_LENGTH = 20, 100
+MAX_LISTED = 20
+MAX_NAME_LENGTH = 100
 #: File extension and media type of each format. `csv` becomes `zip` for several tables.
 FORMATS = {
     "db": (".db", "application/vnd.sqlite3"),
@@ -47,7 +48,8 @@ async def export(request: Request) -> Response:
     server = backend(request)
     record, _, _ = await server.authorize(request, "reader")
     options = query(request, ExportQuery)
-    form, at = options.format, options.version
+    form = options.format
+    at = options.version
     async with AsyncExitStack() as stack:
         project = await stack.enter_async_context(server.catalog.hold(record.id))
         if form == "csv" and len(project.contract.tables) != 1:
@@ -63,7 +65,8 @@ async def export(request: Request) -> Response:
             content = commit_lines(project, 0, version)
         else:
             result = await server.exports.export(project, form, at)
-            version, content = result.version, await prefetch_first(result.content)
+            version = result.version
+            content = await prefetch_first(result.content)
             skipped_header = _skipped_header(result.skipped)
         name = f"{quote(record.name, safe='')}-{version}{extension}"
         headers = {

@@ -16,7 +16,8 @@ if TYPE_CHECKING:
     from .snapshot_routes import SnapshotBody
 
 #: A gzip header without name and time (RFC 1952 section 2.3), and an empty last block.
-HEADER, END = b"\x1f\x8b\x08\x00\x00\x00\x00\x00\x00\xff", b"\x03\x00"
+HEADER = b"\x1f\x8b\x08\x00\x00\x00\x00\x00\x00\xff"
+END = b"\x03\x00"
 #: Chunks to keep in memory, at 64 KiB at most. They belong to all projects of the server.
 CACHED_CHUNKS = 1024
 
@@ -58,14 +59,17 @@ class CompressedBody:
     """The gzip stream of a whole snapshot, one chunk at a time."""
 
     def __init__(self, body: SnapshotBody, compressor: ChunkCompressor) -> None:
-        self._body, self._compressor = body, compressor
+        self._body = body
+        self._compressor = compressor
         self._checksum = self._size = 0
         self.more = True
 
     async def next(self) -> bytes:
         head = b"" if self._size else HEADER
-        digest, chunk = self._body.digest, await self._body.next()
-        self._checksum, self._size = zlib.crc32(chunk, self._checksum), self._size + len(chunk)
+        digest = self._body.digest
+        chunk = await self._body.next()
+        self._checksum = zlib.crc32(chunk, self._checksum)
+        self._size = self._size + len(chunk)
         blocks = head + await self._compressor.compress(digest, chunk)
         if self._body.more:
             return blocks

@@ -176,7 +176,8 @@ async def remove_name(call: ProjectCall) -> None:
 
 async def rollback(call: ProjectCall, body: RollbackRequest) -> RollbackInfo:
     """Restore all rows of a version with a new commit, or report what that would do."""
-    id, tag = mutation_id(body.id), valid_tag(body.tag)
+    id = mutation_id(body.id)
+    tag = valid_tag(body.tag)
     async with call.project() as project:
         done = await project.history.rollback(
             body.to,
@@ -201,7 +202,8 @@ async def merge(call: ProjectCall, body: MergeRequest) -> MergeInfo:
     call.server.authorizer.require_content_role(call.identity, other, "reader")
     if other.id == call.record.id:
         raise BadRequest("from: a project cannot be merged into itself; name its fork or its origin")
-    id, tag = mutation_id(body.id), valid_tag(body.tag)
+    id = mutation_id(body.id)
+    tag = valid_tag(body.tag)
     async with call.project() as project, catalog.hold(other.id) as source:
         done = await project_merge.merge(
             project,
@@ -241,7 +243,8 @@ def _commit_result(done: RollbackResult | MergeOutcome, types: Mapping[str, Mapp
 
 
 def _conflict(conflict: MergeConflict, types: Mapping[str, Mapping[str, str]]) -> ConflictInfo:
-    change, column = conflict.change, conflict.column
+    change = conflict.change
+    column = conflict.column
     info = ConflictInfo(table=change.table, key=encode_key(change.key), property=column, message=str(conflict))
     if column is not None:
         untyped = types[change.table][column] == "ANY"
@@ -253,7 +256,8 @@ def _conflict(conflict: MergeConflict, types: Mapping[str, Mapping[str, str]]) -
 
 async def diff(call: ProjectCall, query: DiffQuery) -> DiffPage:
     """List the rows that differ between two versions, with the last commit of each property."""
-    start, limit = query.start, query.limit
+    start = query.start
+    limit = query.limit
     async with call.project() as project:
         end = query.end or project.version
         for version in (start, end):
@@ -263,7 +267,8 @@ async def diff(call: ProjectCall, query: DiffQuery) -> DiffPage:
 
         def page(log: apsw.Connection) -> DiffPage:
             found = list(islice(span, query.after, query.after + limit + 1))
-            rows, versions = [], set()
+            rows = []
+            versions = set()
             for change, trace in found[:limit]:
                 columns = (change.new or {}).keys() | (change.old or {}).keys()
                 last = {column: version for column, version in trace.column_versions.items() if column in columns}
@@ -280,7 +285,9 @@ async def diff(call: ProjectCall, query: DiffQuery) -> DiffPage:
 async def list_history(call: ProjectCall, query: HistoryQuery) -> Page:
     """List commits, newest first; optionally only those of one row or property."""
     async with call.project() as project:
-        before, limit, oldest = min(query.before, project.version + 1), query.limit, project.oldest_version
+        before = min(query.before, project.version + 1)
+        limit = query.limit
+        oldest = project.oldest_version
         if not query.table:
             return await project.readers.log(lambda log: commit_page(log, before, limit, oldest))
         try:

@@ -89,7 +89,9 @@ async def upload_piece(call: RouteCall, query: PieceQuery) -> ImportStatus:
 
     A piece at the wrong offset is a conflict; get the import to find the offset at which to continue.
     """
-    name, imports, limits = call.request.path_params["import_id"], call.server.imports, call.server.settings.limits
+    name = call.request.path_params["import_id"]
+    imports = call.server.imports
+    limits = call.server.settings.limits
     imports.find(name, call.user)
     piece = await read_bytes(call.request, limits.piece, limits.body_seconds)
     return _status(call, await imports.append(name, call.user, query.offset, piece))
@@ -100,7 +102,8 @@ async def finish_import(call: RouteCall, body: FinishImport) -> ImportStatus:
 
     The status is 202: get the import to follow the progress.
     """
-    name, imports = call.request.path_params["import_id"], call.server.imports
+    name = call.request.path_params["import_id"]
+    imports = call.server.imports
     call.server.authorizer.require_role(call.identity, "owner", imports.find(name, call.user).name)
     call.status = 202
     return _status(call, await imports.finish(name, call.user, None if body.hash is UNSET else body.hash))

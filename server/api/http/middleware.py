@@ -54,7 +54,9 @@ class RequestGuard:
     """ASGI middleware around the routes."""
 
     def __init__(self, app: ASGIApp, settings: Settings, metrics: Metrics) -> None:
-        self._app, self._settings, self._metrics = app, settings, metrics
+        self._app = app
+        self._settings = settings
+        self._metrics = metrics
         #: Looking up a metric by its labels costs more than counting, so they are kept.
         self._counters: dict[tuple[str, str, int], tuple[Counter, Histogram]] = {}
 
@@ -74,7 +76,8 @@ class RequestGuard:
         size = sum([len(name) + len(value) + 4 for name, value in scope["headers"]]) + len(scope["path"])
         if size + len(scope["query_string"]) > self._settings.limits.header:
             return HttpError("header_too_large", f"headers: at most {self._settings.limits.header:,} bytes")
-        host, hosts = headers.get(b"host", b"").decode("latin-1"), self._settings.hosts
+        host = headers.get(b"host", b"").decode("latin-1")
+        hosts = self._settings.hosts
         if not _is_valid_host(host):
             return BadRequest("the Host header is invalid")
         if hosts is not None and host_name(host) not in hosts:
@@ -93,7 +96,8 @@ class RequestGuard:
 
     def _is_allowed_origin(self, headers: dict[bytes, bytes]) -> bool:
         """Whether the request comes from one of our own pages or an allowed origin. Origins are compared exactly."""
-        origin, host = headers[b"origin"].decode("latin-1"), headers.get(b"host", b"").decode("latin-1")
+        origin = headers[b"origin"].decode("latin-1")
+        host = headers.get(b"host", b"").decode("latin-1")
         return origin in self._settings.origins or origin in (f"http://{host}", f"https://{host}")
 
     def count(self, scope: Scope, status: int, seconds: float) -> None:
@@ -101,7 +105,8 @@ class RequestGuard:
         route = getattr(scope.get("route"), "path", None) or "none"
         method = scope["method"] if scope["method"] in METHODS else "other"
         if (counters := self._counters.get((method, route, status))) is None:
-            requests, durations = self._metrics.requests, self._metrics.request_seconds
+            requests = self._metrics.requests
+            durations = self._metrics.request_seconds
             counters = requests.labels(method, route, str(status)), durations.labels(route)
             self._counters[method, route, status] = counters
         counters[0].inc()
@@ -131,7 +136,9 @@ class _GuardedRequest:
     """A request or websocket that passes through the middleware."""
 
     def __init__(self, guard: RequestGuard, scope: Scope, send: Send) -> None:
-        self._guard, self._scope, self._send = guard, scope, send
+        self._guard = guard
+        self._scope = scope
+        self._send = send
         #: The first value of each header.
         self._headers = headers = dict(reversed(scope["headers"]))
         requested_id = headers.get(b"x-request-id", b"").decode("latin-1")
@@ -141,7 +148,8 @@ class _GuardedRequest:
         self._start = time.perf_counter()
 
     async def run(self, app: ASGIApp, receive: Receive) -> None:
-        scope, headers = self._scope, self._headers
+        scope = self._scope
+        headers = self._headers
         is_preflight = b"access-control-request-method" in headers and b"origin" in headers
         try:
             rejection = self._guard.rejection(scope, headers)

@@ -20,7 +20,8 @@ from .api_route import ApiRoute
 from .error_responses import STATUS, ErrorDetails
 
 JSON = dict[str, Any]
-REF, ERROR = "#/components/schemas/{name}", "#/components/responses/Error"
+REF = "#/components/schemas/{name}"
+ERROR = "#/components/responses/Error"
 ID: JSON = {"type": "string", "pattern": "^[0-9a-f]{32}$"}
 #: Path parameters that are not ids.
 PARAMETERS: Mapping[str, JSON] = {

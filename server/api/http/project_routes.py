@@ -144,7 +144,8 @@ async def get_current_user(call: RouteCall) -> CurrentUser:
 
 async def list_projects(call: RouteCall, query: ProjectQuery) -> ProjectList:
     """List the projects that you can read."""
-    server, identity = call.server, call.identity
+    server = call.server
+    identity = call.identity
     found = server.catalog.projects.ready() if query.name is None else [server.catalog.projects.by_name(query.name)]
     visible = [
         record for record in found if record is not None and server.authorizer.role(identity, record) is not None
@@ -188,7 +189,8 @@ async def _find_earlier_attempt(call: RouteCall, request: str | None) -> Project
 async def _create(call: RouteCall, new: NewProject, request: str | None) -> ProjectRecord:
     """Create an empty project, or copy one. Copying requires read access to the origin; hidden projects are reported as
     not found."""
-    server, origin = call.server, new.origin
+    server = call.server
+    origin = new.origin
     if origin is None:
         if isinstance(new.contract, str):
             server.contract(call.identity, new.contract)
@@ -218,7 +220,8 @@ async def update_project(call: ProjectCall, body: ProjectUpdate) -> ProjectInfo:
 
     You need the role owner for the old and the new name.
     """
-    server, record = call.server, call.record
+    server = call.server
+    record = call.record
     if body.name is not UNSET:
         server.authorizer.require_role(call.identity, "owner", body.name, record.id)
         record = await server.catalog.rename(record.id, body.name, call.user)
@@ -306,7 +309,8 @@ def _require_editor(server: Backend, identity: Identity, record: ProjectRecord) 
 async def _info(server: Backend, record: ProjectRecord, identity: Identity) -> ProjectInfo:
     """A project as the caller sees it. If its files are unreadable, it is listed with the problem."""
     users = server.sockets.connected_users(record.id)
-    copy, problem = record.filtered_copy, server.filtered_copies.problems.get(record.id)
+    copy = record.filtered_copy
+    problem = server.filtered_copies.problems.get(record.id)
     origin = None if copy is None else server.catalog.projects.get_any(copy.origin)
     if origin is None or server.authorizer.role(identity, origin) is None:
         copy = None

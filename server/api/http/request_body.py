@@ -75,7 +75,9 @@ async def read_bytes(request: Request, limit: int, seconds: float) -> bytes:
 
 async def collect(request: Request, limit: int, seconds: float) -> bytes:
     """Read a body of any type. Raises TooLarge, and HttpError if it arrives too slowly."""
-    start, size, chunks = asyncio.get_running_loop().time(), 0, []
+    start = asyncio.get_running_loop().time()
+    size = 0
+    chunks = []
     try:
         async with asyncio.timeout(seconds) as timeout:
             while size <= limit:

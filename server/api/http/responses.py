@@ -43,7 +43,8 @@ class Stream(StreamingResponse):
         headers: Mapping[str, str] = STREAMING_HEADERS,
     ) -> None:
         super().__init__(content, 200, headers, media_type)
-        self._content, self._stack = content, stack.pop_all()
+        self._content = content
+        self._stack = stack.pop_all()
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
         async with self._stack, aclosing(self._content):

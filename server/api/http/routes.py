@@ -37,11 +37,16 @@ PROJECT = "/v1/projects/{project}"
 TRANSACTION = PROJECT + "/transactions/{transaction}"
 NAMED_VERSION = PROJECT + "/versions/{named_version}"
 IMPORT = "/v1/imports/{import_id}"
-DATABASE, EVENTS, NDJSON = "application/vnd.sqlite3", "text/event-stream", "application/x-ndjson"
+DATABASE = "application/vnd.sqlite3"
+EVENTS = "text/event-stream"
+NDJSON = "application/x-ndjson"
 EXPORTS = tuple([kind for _, kind in export_routes.FORMATS.values()])
 
-get, post = partial(ApiRoute, "GET"), partial(ApiRoute, "POST")
-put, patch, delete = partial(ApiRoute, "PUT"), partial(ApiRoute, "PATCH"), partial(ApiRoute, "DELETE")
+get = partial(ApiRoute, "GET")
+post = partial(ApiRoute, "POST")
+put = partial(ApiRoute, "PUT")
+patch = partial(ApiRoute, "PATCH")
+delete = partial(ApiRoute, "DELETE")
 
 
 def all_routes() -> list[BaseRoute]:

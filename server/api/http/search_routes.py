@@ -56,7 +56,8 @@ def _result(hits: Hits) -> SearchResult:
     rows = [SearchHitInfo(hit.path, hit.table, encode_key(hit.key)) for hit in hits.rows]
     for row, hit in zip(rows, hits.rows, strict=True):
         if hit.score is not None:
-            row.score, row.snippet = float(f"{hit.score:.3g}"), hit.snippet
+            row.score = float(f"{hit.score:.3g}")
+            row.snippet = hit.snippet
     return SearchResult(hits.version, rows, hits.more)
 
 

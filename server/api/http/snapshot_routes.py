@@ -114,12 +114,14 @@ class SnapshotFile:
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
         server = backend(Request(scope))
-        project, file = scope["path_params"]["project"], scope["path_params"]["file"]
+        project = scope["path_params"]["project"]
+        file = scope["path_params"]["file"]
         record, caching = await _authorize(server, scope, project)
         match = FILE.match(file)
         if match is None:
             raise NotFound("snapshot", file[:100])
-        version, hash = int(match[1]), match[2]
+        version = int(match[1])
+        hash = match[2]
         if await _oldest_readable_version(server, record) > version:
             await (await _gone_response(server, record, version, hash, scope))(scope, receive, send)
             return
@@ -161,14 +163,13 @@ async def _authorize(server: Backend, scope: Scope, project: str) -> tuple[Proje
     signature = SIGNATURE.search(scope["query_string"])
     if signature is not None:
         now = time.time()
-        visibility, seconds = "public", int(server.signer.check(project, signature[1].decode("latin-1"), now) - now)
+        visibility = "public"
+        seconds = int(server.signer.check(project, signature[1].decode("latin-1"), now) - now)
         record = await server.catalog.find(project)
     else:
         record, _, _ = await server.authorize(Request(scope), "reader")
-        visibility, seconds = (
-            "private" if server.authorizer.role(ANONYMOUS_IDENTITY, record) is None else "public",
-            MAX_AGE,
-        )
+        visibility = "private" if server.authorizer.role(ANONYMOUS_IDENTITY, record) is None else "public"
+        seconds = MAX_AGE
     return (
         record,
         f"{visibility}, max-age={min(seconds, FILTERED_COPY_MAX_AGE if record.is_filtered_copy else MAX_AGE)}",
@@ -266,8 +267,10 @@ class SnapshotBody:
     """The bytes of a response, one chunk at a time."""
 
     def __init__(self, chunks: ChunkStore, snapshot: Snapshot, response: RangeResponse) -> None:
-        self._chunks, self._manifest = chunks, snapshot.manifest
-        self._position, self._end = response.start, response.end
+        self._chunks = chunks
+        self._manifest = snapshot.manifest
+        self._position = response.start
+        self._end = response.end
         self._read_ahead: list[bytes] = []
 
     @property
@@ -426,7 +429,8 @@ async def list_changed_pages(call: ProjectCall, query: PagesQuery) -> ChangedPag
     snapshots = snapshot_stores.of(call.record.id)
 
     def compare() -> ChangedPages:
-        start, end = _find_manifest(snapshots, query.start), _find_manifest(snapshots, query.end)
+        start = _find_manifest(snapshots, query.start)
+        end = _find_manifest(snapshots, query.end)
         return ChangedPages(start.version, end.version, differing(snapshot_stores.chunks, start, end))
 
     return await asyncio.to_thread(compare)

@@ -102,7 +102,8 @@ async def commit(request: Request) -> Response:
     server = backend(request)
     record, identity, _ = await server.authorize(request, "reader")
     options = await request_body.decode(await _read_body(request, server), sql_requests.FinishTransaction)
-    id, tag = sql_requests.mutation_id(options.id), sql_requests.valid_tag(options.tag)
+    id = sql_requests.mutation_id(options.id)
+    tag = sql_requests.valid_tag(options.tag)
     name = request.path_params["transaction"]
     writes = id is not None or server.transactions.is_writing(name)
     server.reauthorize(identity, record.id, "editor" if writes else "reader")

@@ -47,7 +47,9 @@ class LiveConnection:
         self.user = self.counted_as = ""
         self._identity: Identity | None = None
         self.task: asyncio.Task[object] | None = None
-        self._sockets, self._websocket, self._id = sockets, websocket, project
+        self._sockets = sockets
+        self._websocket = websocket
+        self._id = project
         self._project: Project | None = None
         #: Keeps the project open from the greeting until the connection ends.
         self._stack = AsyncExitStack()
@@ -116,7 +118,9 @@ class LiveConnection:
             self._room.wake()
 
     async def _receive_all(self) -> None:
-        websocket, session, time_ = self._websocket, self.session, self._loop.time
+        websocket = self._websocket
+        session = self.session
+        time_ = self._loop.time
         while True:
             message = await websocket.receive()
             if message["type"] == "websocket.disconnect":
@@ -170,7 +174,8 @@ class LiveConnection:
 
     async def _authenticate(self, action: Authenticate) -> None:
         """Verify a token, then admit the client, extend its session or disconnect it."""
-        sockets, session = self._sockets, self.session
+        sockets = self._sockets
+        session = self.session
         try:
             identity = await sockets.authorizer.identify(action.token, self._websocket)
             try:
@@ -178,7 +183,8 @@ class LiveConnection:
             except NotFound:
                 raise Unauthenticated if identity.anonymous else NotFound("project", self._id) from None
             role, edits = self._rights(identity, record)
-            self._identity, expires = identity, None
+            self._identity = identity
+            expires = None
             if identity.expires is not None:
                 expires = self._loop.time() + identity.expires + LEEWAY_SECONDS - time.time()
             if action.after_hello:
@@ -247,7 +253,8 @@ class LiveConnection:
 
     async def _send_all(self) -> None:
         """Send the session's messages as fast as the client reads them."""
-        websocket, take = self._websocket, self.session.take
+        websocket = self._websocket
+        take = self.session.take
         while True:
             item = take()
             self._resume_reading()

@@ -19,7 +19,8 @@ class PresenceRelay:
 
     def __init__(self, links: NodeLinks, rooms: Mapping[str, ProjectRoom]) -> None:
         """`rooms`: the projects that clients of this node are connected to."""
-        self._links, self._rooms = links, rooms
+        self._links = links
+        self._rooms = rooms
         links.handle("presence", self._handle_presence)
         links.handle("signal", self._handle_signal)
         links.handle("who", self._handle_who)
@@ -71,7 +72,8 @@ def _sender(by: Any) -> Sender:
 
 class _NodeForwarder:
     def __init__(self, links: NodeLinks, project: str) -> None:
-        self._links, self._project = links, project
+        self._links = links
+        self._project = project
 
     def presence(self, client: str, by: Sender, state: bytes | None) -> None:
         self._links.notify_all("presence", [self._project, [[client, astuple(by), state]]])

@@ -116,9 +116,11 @@ class ProjectRoom:
 
     def _start_pass(self) -> None:
         """Wake all senders. They run next, in this order, followed by `_finish_pass`."""
-        self._scheduled, self._in_pass = False, True
+        self._scheduled = False
+        self._in_pass = True
         self._started = self._loop.time()
-        shares, project = self.project.scheduler, self.project.id
+        shares = self.project.scheduler
+        project = self.project.id
         connections = list(self.connections)
         _wake(connections[:CLIENTS_PER_ITERATION])
         if len(connections) <= CLIENTS_PER_ITERATION:

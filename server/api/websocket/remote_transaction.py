@@ -29,14 +29,16 @@ class RemoteRejection(ShareliteError):
 
     def __init__(self, body: bytes) -> None:
         self.response: dict[str, Any] = msgspec.json.decode(body)
-        self.code, self.message = str(self.response["error"]["code"]), str(self.response["error"]["message"])
+        self.code = str(self.response["error"]["code"])
+        self.message = str(self.response["error"]["message"])
 
 
 class LeaderClient:
     """The leader of the cluster, as the interface for one project. Responses are JSON."""
 
     def __init__(self, node: ClusterNode, project: str) -> None:
-        self._node, self._project = node, project
+        self._node = node
+        self._project = project
 
     async def request(
         self, identity: Identity, method: str, path: str, body: bytes = b"", wait_until_visible: bool = False
@@ -71,7 +73,8 @@ class RemoteTransaction:
     """One transaction on the leader."""
 
     def __init__(self, leader: LeaderClient, id: str) -> None:
-        self._leader, self.id = leader, id
+        self._leader = leader
+        self.id = id
         #: The reason why it has ended.
         self.ended: LeaseExpired | None = None
 

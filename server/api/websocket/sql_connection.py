@@ -39,7 +39,8 @@ MAX_QUEUED_REQUESTS = 16
 #: Longer requests (in characters) are decoded in a thread, because they would block the event loop.
 LARGE_CHARACTERS = 64 << 10
 #: Limits of the prepared statements of a connection: their number, and the characters of all texts together.
-MAX_PREPARED, MAX_PREPARED_TEXT = 1000, 4 << 20
+MAX_PREPARED = 1000
+MAX_PREPARED_TEXT = 4 << 20
 SHUTTING_DOWN = "the server is shutting down"
 
 
@@ -74,7 +75,10 @@ class SqlSockets:
         metrics: Metrics,
         node: ClusterNode | None = None,
     ) -> None:
-        self.catalog, self.authorizer, self.settings, self.metrics = catalog, authorizer, settings, metrics
+        self.catalog = catalog
+        self.authorizer = authorizer
+        self.settings = settings
+        self.metrics = metrics
         #: The cluster node; None for a standalone server.
         self.node = node
         self._open: set[SqlConnection] = set()
@@ -116,7 +120,9 @@ class SqlConnection:
     """One SQL websocket."""
 
     def __init__(self, sql_sockets: SqlSockets, websocket: WebSocket, project: str) -> None:
-        self._sql_sockets, self._websocket, self._id = sql_sockets, websocket, project
+        self._sql_sockets = sql_sockets
+        self._websocket = websocket
+        self._id = project
         self._messages: asyncio.Queue[str | None] = asyncio.Queue(MAX_QUEUED_REQUESTS)
         self._identity: Identity | None = None
         self._transaction: InteractiveTransaction | RemoteTransaction | None = None
@@ -271,7 +277,8 @@ class SqlConnection:
             request = sql_requests.decode(text, self._prepared)
         if request.writes:
             self._require_role("owner" if request.has_ddl else "editor")
-        transaction, leader = self._transaction, self._leader()
+        transaction = self._transaction
+        leader = self._leader()
         assert self._identity is not None
         if isinstance(transaction, RemoteTransaction):
             request.check_in_transaction()
@@ -345,8 +352,10 @@ class SqlConnection:
     async def _commit(self, message: _SqlMessage) -> None:
         """Commit the open transaction, or return the outcome of a lost one by its id."""
         assert self._identity is not None
-        id, tag = sql_requests.mutation_id(message.id), sql_requests.valid_tag(message.tag)
-        transaction, leader = self._transaction, self._leader()
+        id = sql_requests.mutation_id(message.id)
+        tag = sql_requests.valid_tag(message.tag)
+        transaction = self._transaction
+        leader = self._leader()
         if id is not None or (isinstance(transaction, InteractiveTransaction) and transaction.writing):
             try:
                 self._require_role("editor")
@@ -373,7 +382,8 @@ class SqlConnection:
         await self._send_message("answer", n=message.n, version=outcome.version, changed=outcome.kind == "committed")
 
     async def _rollback(self) -> None:
-        transaction, self._transaction = self._transaction, None
+        transaction = self._transaction
+        self._transaction = None
         if isinstance(transaction, RemoteTransaction):
             assert self._identity is not None
             await transaction.rollback(self._identity)

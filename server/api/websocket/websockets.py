@@ -48,7 +48,10 @@ class WebSockets:
         """`links`: to the other nodes of a cluster."""
         self._rooms: dict[str, ProjectRoom] = {}
         self._relay = None if links is None else PresenceRelay(links, self._rooms)
-        self.catalog, self.authorizer, self.settings, self.metrics = catalog, authorizer, settings, metrics
+        self.catalog = catalog
+        self.authorizer = authorizer
+        self.settings = settings
+        self.metrics = metrics
         self._signer = signer
         self._connections: set[LiveConnection] = set()
         #: The number of connections of each client, see `counted_as`.
@@ -117,7 +120,8 @@ class WebSockets:
         except ForeignClient:
             self._close_if_empty(room)
             raise
-        connection.user, connection.counted_as = sender.user, client
+        connection.user = sender.user
+        connection.counted_as = client
         self._clients[client] = self._clients.get(client, 0) + 1
         return room
 

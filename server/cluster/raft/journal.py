@@ -62,13 +62,17 @@ class Journal:
         """Open and recover a journal, or create one with these members. Raises Damaged, ForeignJournal,
         JournalFailed."""
         self._segments = JournalSegments(disk, folder, identity, sizes.grow)
-        self._sizes, self._config_prefix = sizes, config
-        self.base, self.base_term = 1, 0
+        self._sizes = sizes
+        self._config_prefix = config
+        self.base = 1
+        self.base_term = 0
         self.term = 0
         self.vote: str | None = None
         self.commit = 1
         self.snapshot = JournalSnapshot(1, 0, b"", members)
-        self._positions, self._lengths, self._terms = array("Q"), array("Q"), array("Q")
+        self._positions = array("Q")
+        self._lengths = array("Q")
+        self._terms = array("Q")
         self._configs: list[tuple[int, bytes]] = []
         self._recent: deque[bytes] = deque()
         self._recent_bytes = 0
@@ -144,7 +148,8 @@ class Journal:
 
     def bytes_between(self, after: int, next_index: int) -> int:
         """Size of the entries between two indexes, both exclusive."""
-        first, end = max(after, self.base) - self.base, next_index - self.base - 1
+        first = max(after, self.base) - self.base
+        end = next_index - self.base - 1
         if end <= first:
             return 0
         stop = self._positions[end] if end < len(self._terms) else self._segments.position + self._buffered_bytes
@@ -173,7 +178,8 @@ class Journal:
 
     def set_vote(self, term: int, vote: str | None) -> None:
         """Store term and vote, durably."""
-        self.term, self.vote = term, vote
+        self.term = term
+        self.vote = vote
         self._buffer_record(FrameKind.VOTE, 0, term, (vote or "").encode())
         self.sync()
 
@@ -195,7 +201,8 @@ class Journal:
         there."""
         self.sync()
         self._reset(snapshot.index, snapshot.term)
-        self.snapshot, self.commit = snapshot, snapshot.index
+        self.snapshot = snapshot
+        self.commit = snapshot.index
         old = len(self._segments.all)
         try:
             self._segments.start_segment(self._opening_records(FrameKind.INSTALL))
@@ -270,7 +277,8 @@ class Journal:
     def _reset(self, index: int, term: int) -> None:
         self._truncate(self.base + 1)
         self._configs.clear()
-        self.base, self.base_term = index, term
+        self.base = index
+        self.base_term = term
 
     def _delete_old_segments(self) -> None:
         """Delete segments whose entries are all trimmed, except for the newest `keep` bytes."""
@@ -284,7 +292,8 @@ class Journal:
             count += 1
         if not count:
             return
-        opening, term = segments[count].opening, segments[count].opening_term
+        opening = segments[count].opening
+        term = segments[count].opening_term
         self._segments.drop(count)
         if opening > self.base:
             removed = opening - self.base
@@ -292,7 +301,8 @@ class Journal:
             for _ in range(max(0, excess)):
                 self._recent_bytes -= len(self._recent.popleft())
             del self._positions[:removed], self._lengths[:removed], self._terms[:removed]
-            self.base, self.base_term = opening, term
+            self.base = opening
+            self.base_term = term
 
     def _opening_records(self, kind: FrameKind) -> list[tuple[int, int, int, bytes]]:
         """The first records of a segment. They repeat the current state, so that older segments can be deleted."""
@@ -316,14 +326,16 @@ class Journal:
             self._buffered_entries = 0
             self._evict()
         elif frame.kind == FrameKind.OPENING and len(self._segments.all) == 1:
-            self.base, self.base_term = frame.index, frame.term
+            self.base = frame.index
+            self.base_term = frame.term
         elif frame.kind == FrameKind.OPENING:  # later segments only repeat the position
             if frame.index != self.last:
                 raise Damaged("the journal", f"entry {frame.index + 1} follows entry {self.last}")
         elif frame.kind == FrameKind.INSTALL:
             self._reset(frame.index, frame.term)
         elif frame.kind == FrameKind.VOTE:
-            self.term, self.vote = frame.term, frame.payload.decode() or None
+            self.term = frame.term
+            self.vote = frame.payload.decode() or None
         elif frame.kind == FrameKind.CUT and frame.index > self.base:
             self._truncate(frame.index)
         elif frame.kind == FrameKind.CUT:

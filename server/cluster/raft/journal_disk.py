@@ -45,14 +45,16 @@ class SystemFile:
         parts = []
         while size and (part := system.read_at(self._handle, size, offset)):
             parts.append(part)
-            offset, size = offset + len(part), size - len(part)
+            offset = offset + len(part)
+            size = size - len(part)
         return b"".join(parts)
 
     def write(self, offset: int, data: bytes) -> None:
         rest = memoryview(data)
         while rest:
             done = system.write_at(self._handle, rest, offset)
-            offset, rest = offset + done, rest[done:]
+            offset = offset + done
+            rest = rest[done:]
 
     def sync(self) -> None:
         system.sync(self._handle)

@@ -39,7 +39,9 @@ class ForeignJournal(ShareliteError):
     code = "journal_foreign"
 
     def __init__(self, path: Path, found: JournalIdentity, expected: JournalIdentity) -> None:
-        self.path, self.found, self.expected = path, found, expected
+        self.path = path
+        self.found = found
+        self.expected = expected
 
     def __str__(self) -> str:
         return (
@@ -55,7 +57,8 @@ class JournalFailed(ShareliteError):
     code = "journal_failed"
 
     def __init__(self, path: Path, problem: OSError) -> None:
-        self.path, self.problem = path, problem
+        self.path = path
+        self.problem = problem
 
     def __str__(self) -> str:
         return (
@@ -80,7 +83,10 @@ class JournalSegments:
     """Reads, appends and deletes segments. `chain`, `position` and `durable` describe the end of the journal."""
 
     def __init__(self, disk: Disk, folder: Path, identity: JournalIdentity, grow: int) -> None:
-        self._disk, self._folder, self._identity, self._grow = disk, folder, identity, grow
+        self._disk = disk
+        self._folder = folder
+        self._identity = identity
+        self._grow = grow
         self.all: list[JournalSegment] = []
         self.chain = 0
         self.position = 0
@@ -133,7 +139,8 @@ class JournalSegments:
     def start_segment(self, opening: list[tuple[int, int, int, bytes]]) -> None:
         """Start a new segment with a header and these records. All earlier records must be synced."""
         number = self.all[-1].number + 1 if self.all else 1
-        base, path = self.position, self._path(number)
+        base = self.position
+        path = self._path(number)
         records = [self._header(number), *opening]
         data = b"".join([self.encode_record(*record) for record in records])
         temporary = path.with_name(path.name + ".new")
@@ -161,7 +168,8 @@ class JournalSegments:
 
     def drop(self, count: int) -> None:
         """Delete the oldest segments."""
-        removed, self.all = self.all[:count], self.all[count:]
+        removed = self.all[:count]
+        self.all = self.all[count:]
         try:
             for segment in removed:
                 segment.file.close()
@@ -174,7 +182,8 @@ class JournalSegments:
         """Adjust the segments after entries were removed from the end of the log."""
         for segment in self.all:
             if segment.opening > last:
-                segment.opening, segment.opening_term = last, term
+                segment.opening = last
+                segment.opening_term = term
 
     def close(self) -> None:
         for segment in self.all:
@@ -204,11 +213,14 @@ class JournalSegments:
         header = self._check_header(segment, data, first)
         self.all.append(segment)
         self.position = segment.base + header.end
-        self.chain, at = header.crc, header.end
+        self.chain = header.crc
+        at = header.end
         while (frame := journal_frames.parse(data, at)) is not None and frame.chain == self.chain:
             if frame.kind in (FrameKind.OPENING, FrameKind.INSTALL):
-                segment.opening, segment.opening_term = frame.index, frame.term
-            self.chain, at = frame.crc, frame.end
+                segment.opening = frame.index
+                segment.opening_term = frame.term
+            self.chain = frame.crc
+            at = frame.end
             self.position = segment.base + at
             yield frame
         self._check_tail(segment, data, at, last)

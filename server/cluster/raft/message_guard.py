@@ -68,7 +68,11 @@ class MessageGuard:
         now: Callable[[], float],
         timing: RaftTiming,
     ) -> None:
-        self._node, self._journal, self._send, self._now, self._timing = node, journal, send, now, timing
+        self._node = node
+        self._journal = journal
+        self._send = send
+        self._now = now
+        self._timing = timing
         #: Also set at the start, because a lease may rely on a promise made before a restart.
         self.last_leader_contact = now()
         self.dropped = 0
@@ -107,7 +111,8 @@ class MessageGuard:
     def flush(self) -> None:
         """Sync the journal, then send the acknowledgements that depend on it."""
         self.before_ack()
-        acks, self._acks = self._acks, {}
+        acks = self._acks
+        self._acks = {}
         for peer, waiting in acks.items():
             for ack in merge_acks(waiting):
                 self._send(peer, ack)
@@ -228,7 +233,9 @@ class MessageGuard:
 
     def _on_next_node_idx(self, peer: str, message: Message) -> None:
         """Leader: process a follower's acknowledgement."""
-        term, next_index, sent = self._node.term, message["next_node_idx"], message["round"]
+        term = self._node.term
+        next_index = message["next_node_idx"]
+        sent = message["round"]
         if message["at"] > term:
             self._adopt_term(peer, message["at"])
             return
@@ -254,7 +261,8 @@ class MessageGuard:
         if message["term"] < self._node.term:
             self._hold_ack(peer, {"type": "next_node_idx", "next_node_idx": 1, "reset": False, "success": False})
             return
-        acked, last = message.get("acked"), self._journal.last
+        acked = message.get("acked")
+        last = self._journal.last
         if type(acked) is int and acked > last:
             raise SafetyViolation(
                 f"the journal ends at entry {last}, but this node acknowledged entry {acked}: its files are an older "
@@ -273,9 +281,12 @@ class MessageGuard:
 
     def receive_entries(self, peer: str, message: Message) -> None:
         """Pass only new entries to PySyncObj, so that it never truncates matching ones."""
-        journal, prev, entries = self._journal, message["prevLogIdx"], message["entries"]
+        journal = self._journal
+        prev = message["prevLogIdx"]
+        entries = message["entries"]
         if prev < journal.base:
-            entries, prev = entries[journal.base - prev :], journal.base
+            entries = entries[journal.base - prev :]
+            prev = journal.base
         elif journal.term_at(prev) != message["prevLogTerm"]:
             if prev <= self._node.commit:
                 raise SafetyViolation(
@@ -391,7 +402,8 @@ def is_well_formed(message: object) -> bool:
         return True
     if (snapshot := message.get("snapshot")) is not None:
         return type(snapshot) is list and [type(part) for part in snapshot] == [int, int, bytes, bytes]
-    prev, entries = message.get("prevLogIdx"), message.get("entries")
+    prev = message.get("prevLogIdx")
+    entries = message.get("entries")
     if type(prev) is not int or type(message.get("prevLogTerm")) is not int or type(entries) is not list:
         return False
     for index, entry in enumerate(entries, prev + 1):

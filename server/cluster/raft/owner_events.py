@@ -38,7 +38,8 @@ class DeliveryCursor:
 
     def take(self, limit: int) -> CommittedRecords | JournalManifest | None:
         """The next records or manifest, about `limit` bytes; None if there is nothing new."""
-        journal, commit = self._node.journal, self._node.commit
+        journal = self._node.journal
+        commit = self._node.commit
         if self.cursor < journal.snapshot.index and (self.cursor == 1 or self.cursor < journal.base):
             snapshot = journal.snapshot
             self.cursor = snapshot.index
@@ -62,7 +63,8 @@ class RoleTracker:
     """Role changes as the owner may see them: it leads only after all records of earlier terms were delivered."""
 
     def __init__(self, node: RaftNode, delivery: DeliveryCursor) -> None:
-        self._node, self._delivery = node, delivery
+        self._node = node
+        self._delivery = delivery
         self._lost = False
         self.reported = RaftRole(False, 0, None)
 
@@ -76,7 +78,8 @@ class RoleTracker:
         Lost leadership is reported even if the owner never learned about it, because records may have been appended
         meanwhile.
         """
-        role, lost = self._current_role(), self._lost
+        role = self._current_role()
+        lost = self._lost
         self._lost = False
         if lost and role.leader:
             yield RaftRole(False, role.term, None)
@@ -113,7 +116,8 @@ class ReadBarriers:
     """Read barriers waiting for confirmation of leadership."""
 
     def __init__(self, node: RaftNode, timeout: float) -> None:
-        self._node, self._timeout = node, timeout
+        self._node = node
+        self._timeout = timeout
         self._waiting: deque[ReadBarrier] = deque()
 
     def request(self, strict: bool, resolve: Callable[[int | None], None]) -> None:
@@ -132,11 +136,9 @@ class ReadBarriers:
         node = self._node
         if not self._waiting:
             return
-        is_leader, confirmed_at, now = (
-            node.is_established_leader(),
-            node.guard.quorum_confirmed_at(),
-            pysyncobj_engine.now(),
-        )
+        is_leader = node.is_established_leader()
+        confirmed_at = node.guard.quorum_confirmed_at()
+        now = pysyncobj_engine.now()
         while self._waiting:
             oldest = self._waiting[0]
             if not is_leader or oldest.term != node.term or now - oldest.requested_at > self._timeout:

@@ -6,7 +6,8 @@ import selectors
 from collections.abc import Callable
 
 #: An error or the end of a connection also counts as one of these events.
-READ, WRITE = selectors.EVENT_READ, selectors.EVENT_WRITE
+READ = selectors.EVENT_READ
+WRITE = selectors.EVENT_WRITE
 
 
 class Poller:

@@ -99,7 +99,8 @@ class RaftClient:
             self._is_sending = True
         while True:  # also for callers that arrive meanwhile, which gives few messages and keeps the order
             with self._lock:
-                waiting, self._waiting = self._waiting, []
+                waiting = self._waiting
+                self._waiting = []
                 self._is_sending = bool(waiting)
             if not waiting:
                 return future
@@ -164,9 +165,12 @@ class RaftClient:
             logger.exception("processing a record of the Raft log failed")
             why = f"processing a record of the Raft log failed: {problem!r}"
         with self._lock:
-            self._has_ended, self._failure = True, why
-            proposed, self._proposed = list(self._proposed.values()), {}
-            requests, self._requests = list(self._requests.values()), {}
+            self._has_ended = True
+            self._failure = why
+            proposed = list(self._proposed.values())
+            self._proposed = {}
+            requests = list(self._requests.values())
+            self._requests = {}
         for future, _ in proposed:
             _resolve(future, "unknown")
         self._abandon_appended()
@@ -236,7 +240,8 @@ class RaftClient:
     def _abandon_appended(self) -> None:
         """End proposals that were appended but not delivered; their outcome is unknown."""
         with self._lock:
-            lost, self._appended = list(self._appended.values()), {}
+            lost = list(self._appended.values())
+            self._appended = {}
             self._in_flight -= sum(size for _, _, size in lost)
         for _, future, _ in lost:
             _resolve(future, "unknown")

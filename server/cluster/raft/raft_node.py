@@ -93,7 +93,11 @@ class RaftNode(SyncObj):
         rng: random.Random,
         on_leadership_lost: Callable[[], None],
     ) -> None:
-        self.me, self.journal, self.links, self._timing, self._rng = me, journal, links, timing, rng
+        self.me = me
+        self.journal = journal
+        self.links = links
+        self._timing = timing
+        self._rng = rng
         self.on_leadership_lost = on_leadership_lost
         #: Called when a tick has updated the commit index, before it waits for messages.
         self.on_commit: list[Callable[[], None]] = []
@@ -106,10 +110,8 @@ class RaftNode(SyncObj):
         super().__init__(Peer(me.id), [], _configuration(timing), transport=bridge)
         self._SyncObj__serializer = JournalSnapshots()
         self._SyncObj__raftLog = journal
-        self._SyncObj__raftCurrentTerm, self._SyncObj__votedForNodeId = (
-            max(journal.term, journal.last_term),
-            journal.vote,
-        )
+        self._SyncObj__raftCurrentTerm = max(journal.term, journal.last_term)
+        self._SyncObj__votedForNodeId = journal.vote
         self._SyncObj__raftCommitIndex = self._SyncObj__raftLastApplied = journal.commit
         self.guard: MessageGuard = self.guard_class(self, journal, links.send, pysyncobj_engine.now, timing)
         links.attach(self.guard.incoming, self._on_connect, self._on_disconnect)
@@ -176,7 +178,9 @@ class RaftNode(SyncObj):
         """Append records. Returns the first index and the term, or None if this node may not append."""
         if not self.is_established_leader() or self.is_transferring():
             return None
-        first, term, journal = self.journal.last + 1, self.term, self.journal
+        first = self.journal.last + 1
+        term = self.term
+        journal = self.journal
         for index, payload in enumerate(payloads, first):
             journal.add(members.RECORD + payload, index, term)
         return first, term

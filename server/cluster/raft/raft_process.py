@@ -60,7 +60,8 @@ class RaftProcess:
 
         Raises the errors that prevent a start, such as a damaged journal or an address in use.
         """
-        self._sock, self._outbox = sock, SocketWriter(sock)
+        self._sock = sock
+        self._outbox = SocketWriter(sock)
         self._received = received
         self._parent = parent
         self._poller = Poller()
@@ -131,7 +132,8 @@ class RaftProcess:
             self._send(PipeMessage.ANSWER, call, index)
 
     def _send(self, *message: Any) -> None:
-        deferred, self._deferred = self._deferred, b""
+        deferred = self._deferred
+        self._deferred = b""
         try:
             if not self._outbox.send(deferred + pack_message(*message)):
                 self._update_subscription()
@@ -201,7 +203,8 @@ class RaftProcess:
             case [PipeMessage.TAKEN, size]:
                 self._in_transit -= size
             case [PipeMessage.AWAKE]:
-                self._pinged_at, self._next_ping = None, pysyncobj_engine.now() + PING_SECONDS
+                self._pinged_at = None
+                self._next_ping = pysyncobj_engine.now() + PING_SECONDS
             case [PipeMessage.BARRIER, call, strict]:
                 self._barriers.request(strict, lambda index: self._answer_barrier(call, index))
             case [PipeMessage.TRIM, upto, manifest]:
@@ -236,7 +239,8 @@ class RaftProcess:
             self._confirmed_barriers.append((index, call))
 
     def _status(self) -> Status:
-        node, journal = self.node, self.node.journal
+        node = self.node
+        journal = self.node.journal
         connected = frozenset(peer.rpartition(".")[0] for peer in node.connected())
         matched = {peer.rpartition(".")[0]: index for peer, index in node.match_indexes().items()}
         return Status(
@@ -314,7 +318,8 @@ def main(parent: str) -> None:
     except PipeClosed:
         pass
     except Exception as problem:  # report every error to the serving process
-        status, why = EXIT_FAILURE, str(problem)
+        status = EXIT_FAILURE
+        why = str(problem)
         if not isinstance(problem, (ShareliteError, OSError)):
             traceback.print_exc()
             why = f"{type(problem).__name__}: {problem}"

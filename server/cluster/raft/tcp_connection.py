@@ -29,8 +29,10 @@ class TcpConnection:
         on_bytes: Callable[[bytearray], None],
         on_closed: Callable[[Exception | None], None],
     ) -> None:
-        self._poller, self._sock = poller, sock
-        self._on_bytes, self._on_closed = on_bytes, on_closed
+        self._poller = poller
+        self._sock = sock
+        self._on_bytes = on_bytes
+        self._on_closed = on_closed
         self._received = bytearray()
         self._sending: deque[memoryview] = deque()
         self.queued_bytes = 0

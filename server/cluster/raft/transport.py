@@ -67,7 +67,9 @@ class Transport:
 
     def __init__(self, credentials: Secrets, poller: Poller, now: Callable[[], float]) -> None:
         """Starts to listen immediately, on exactly this node's address. Raises CannotListen."""
-        self._credentials, self._poller, self._now = credentials, poller, now
+        self._credentials = credentials
+        self._poller = poller
+        self._now = now
         self._members: dict[str, Member] = {}
         self._out: dict[str, OutgoingConnection] = {}
         self._in: list[IncomingConnection] = []
@@ -87,7 +89,9 @@ class Transport:
         on_up: Callable[[str], None],
         on_down: Callable[[str], None],
     ) -> None:
-        self._on_message, self._on_up, self._on_down = on_message, on_up, on_down
+        self._on_message = on_message
+        self._on_up = on_up
+        self._on_down = on_down
 
     def send(self, peer: str, message: Message) -> None:
         out = self._out.get(peer)
@@ -116,7 +120,8 @@ class Transport:
                 self._connect(member)
         for out in list(self._out.values()):
             if not out.connection.queued_bytes or out.connection.queued_bytes != out.last_queued_bytes:
-                out.last_queued_bytes, out.progressed_at = out.connection.queued_bytes, now
+                out.last_queued_bytes = out.connection.queued_bytes
+                out.progressed_at = now
             if (not out.up and now - out.since > HANDSHAKE_SECONDS) or now - out.progressed_at > DEAD_SECONDS:
                 out.connection.close(ConnectionRejected("no progress"))
         for incoming in list(self._in):
@@ -233,7 +238,8 @@ class Transport:
             for former in [former for former in self._in if former.peer and former.peer.id == peer.id]:
                 former.connection.close()  # a node has one connection
             incoming.connection.read_size = CHUNK
-            incoming.peer, incoming.last_received = peer, self._now()
+            incoming.peer = peer
+            incoming.last_received = self._now()
             self.incarnations[peer.node] = max(peer.incarnation, self.incarnations.get(peer.node, 0))
             if len(self._non_members()) > MAX_NON_MEMBERS:
                 raise ConnectionRejected("too many nodes that are not members")

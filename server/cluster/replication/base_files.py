@@ -30,7 +30,8 @@ REQUEST_SECONDS = 30.0
 REPLICATE_SECONDS = 1800.0
 FETCH_SECONDS = 60.0
 RETRY_SECONDS = 0.2
-ID, HASH = re.compile(r"[0-9a-f]{32}\Z"), re.compile(r"[0-9a-f]{64}\Z")
+ID = re.compile(r"[0-9a-f]{32}\Z")
+HASH = re.compile(r"[0-9a-f]{64}\Z")
 
 
 class BaseFiles:
@@ -46,7 +47,10 @@ class BaseFiles:
     ) -> None:
         """`other_nodes` returns the other members. `fetch_chunks` fetches the chunks of a snapshot, and raises
         Unavailable."""
-        self._links, self._other_nodes, self._files, self._data = links, other_nodes, files, data
+        self._links = links
+        self._other_nodes = other_nodes
+        self._files = files
+        self._data = data
         self._fetch_chunks = fetch_chunks
         self._loop = asyncio.get_running_loop()
         #: Transfers to nodes that were not needed for the majority.
@@ -168,7 +172,8 @@ def _read(path: Path, offset: int) -> tuple[int, bytes]:
 
 def _hashes(path: Path) -> tuple[str, str]:
     """The hash of a file as an import and as a snapshot. The base of a restored fork is identified by the latter."""
-    file_hash, snapshot_hash = hashlib.sha256(), SnapshotHash()
+    file_hash = hashlib.sha256()
+    snapshot_hash = SnapshotHash()
     with path.open("rb") as file:
         while piece := file.read(PIECE_BYTES):
             file_hash.update(piece)

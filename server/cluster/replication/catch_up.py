@@ -58,13 +58,12 @@ class CatchUp:
         data: Path,
         on_divergence: Callable[[str, str], None],
     ) -> None:
-        self._cluster, self._links, self._catalog, self._replicated_catalog = (
-            cluster,
-            links,
-            catalog,
-            replicated_catalog,
-        )
-        self._files, self._path = files, data / "synced-index"
+        self._cluster = cluster
+        self._links = links
+        self._catalog = catalog
+        self._replicated_catalog = replicated_catalog
+        self._files = files
+        self._path = data / "synced-index"
         self._trimmed_at = asyncio.get_running_loop().time()
         self._copies = FileCopies(
             links,
@@ -218,7 +217,8 @@ class CatchUp:
                 if chain(digest, body) != chained:
                     raise ShareliteError(f"project {id}: another node sent a damaged entry {number}")
                 self._cluster.put(apply_queue, index, item, fetched=True)
-                seq, digest = number, chained
+                seq = number
+                digest = chained
             if sum([len(body) for _, _, _, body, _ in page]) < PAGE_BYTES or self._is_stuck(id):
                 return  # last page; while others write, an empty page may never come
             while apply_queue.first() is not None and apply_queue.bytes > PAGE_BYTES and not self._is_stuck(id):
@@ -251,7 +251,8 @@ class CatchUp:
 
     def _source_nodes(self, sources: frozenset[str] | None) -> list[str]:
         """The other nodes, restricted to `sources`. The leader comes last, because all commits depend on it."""
-        leader, reachable = self._cluster.role.leader_node, self._links.reachable()
+        leader = self._cluster.role.leader_node
+        reachable = self._links.reachable()
         nodes = [node for node in self._links.nodes() if sources is None or node in sources]
         return sorted(nodes, key=lambda node: (node not in reachable, node == leader))
 
@@ -281,7 +282,8 @@ class LogDiverged(ShareliteError):
     """The local log is not a prefix of the cluster's."""
 
     def __init__(self, project: str, seq: int) -> None:
-        self.project, self.seq = project, seq
+        self.project = project
+        self.seq = seq
 
     def __str__(self) -> str:
         return f"project {self.project}: the log of this node differs from the cluster's at entry {self.seq}"

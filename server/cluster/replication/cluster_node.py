@@ -66,11 +66,16 @@ class ClusterNode:
         """`batches` runs the pipelines that propose entries. `after_election` is additional work for a new leader."""
         cluster = ClusterReplicator(port, self, batches.has_waiting)
         batches.on_pause.append(cluster.batcher.send)
-        self._files, self._data = files, data
-        self.config, self.cluster, self.links = config, cluster, links
+        self._files = files
+        self._data = data
+        self.config = config
+        self.cluster = cluster
+        self.links = links
         self._forwarding = Forwarding(cluster, links, lambda id: self.catalog.hold(id))
-        self.submit, self.resubmit = self._forwarding.submit, self._forwarding.resubmit
-        self._stop_server, self._after_election = stop_server, after_election
+        self.submit = self._forwarding.submit
+        self.resubmit = self._forwarding.resubmit
+        self._stop_server = stop_server
+        self._after_election = after_election
         self._loop = asyncio.get_running_loop()
         self._tasks: set[asyncio.Task[None]] = set()
         self._transfer_task: asyncio.Task[None] | None = None

@@ -59,8 +59,12 @@ class Divergence:
         transfer_leadership: Callable[[], Awaitable[None]],
         stop_server: Callable[[str], None],
     ) -> None:
-        self._cluster, self._links, self._catalog, self._catchup = cluster, links, catalog, catchup
-        self._transfer_leadership, self._stop_server = transfer_leadership, stop_server
+        self._cluster = cluster
+        self._links = links
+        self._catalog = catalog
+        self._catchup = catchup
+        self._transfer_leadership = transfer_leadership
+        self._stop_server = stop_server
         #: Called when a project is taken out of service.
         self.on_quarantine: list[Callable[[str, ShareliteError], None]] = []
         #: Comparisons in progress, by project.
@@ -124,7 +128,8 @@ class Divergence:
     async def confirm_snapshot(self, project: str, seq: int) -> None:
         """Called on the leader: wait until a majority has made the same snapshot of an entry. Nodes without one, or
         with another SQLite build, are ignored. Raises NotPublished if the others differ."""
-        others, own = await self._cluster.other_nodes(), self._cluster.apply_queue(project).snapshot_at(seq) or b""
+        others = await self._cluster.other_nodes()
+        own = self._cluster.apply_queue(project).snapshot_at(seq) or b""
         requests = [asyncio.create_task(self._request_snapshot(node, project, seq)) for node in others]
         counts = Counter([own])
         try:
@@ -172,7 +177,9 @@ class Divergence:
 
     async def _repair_until_agreed(self, project: str, seq: int | None) -> None:
         """Compare and repair until this replica agrees with the majority."""
-        notified, rebuilt, reported = False, False, ""
+        notified = False
+        rebuilt = False
+        reported = ""
         while project == CATALOG_ID or self._catalog.projects.get_any(project) is not None:
             repaired = False
             try:
@@ -190,7 +197,8 @@ class Divergence:
                     logger.warning("project %s agrees with the majority again", project)
                     return
                 if verdict.result == "differs":
-                    rows, rebuilt = rebuilt or project in self.replica_choice.chosen, True
+                    rows = rebuilt or project in self.replica_choice.chosen
+                    rebuilt = True
                     await self._repair(project, verdict.majority, rows)
                     repaired = True
                 elif verdict.result == "no_majority" and seq is not None and seq < 0:

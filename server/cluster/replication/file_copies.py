@@ -72,13 +72,13 @@ class FileCopies:
         fetch_base: Callable[[str, str], None],
         close_and_rename: Callable[[str, str], Awaitable[None]],
     ) -> None:
-        self._links, self._files, self._data = links, files, data
-        self._hold_at_index, self._request_log, self._fetch_base, self._close_and_rename = (
-            hold_at_index,
-            request_log,
-            fetch_base,
-            close_and_rename,
-        )
+        self._links = links
+        self._files = files
+        self._data = data
+        self._hold_at_index = hold_at_index
+        self._request_log = request_log
+        self._fetch_base = fetch_base
+        self._close_and_rename = close_and_rename
         links.handle("copy", self._handle_copy)
 
     async def fetch(

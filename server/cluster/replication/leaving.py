@@ -21,7 +21,8 @@ class CannotLeave(ShareliteError):
     code = "cannot_leave"
 
     def __init__(self, data: Path, why: str) -> None:
-        self.data, self.why = data, why
+        self.data = data
+        self.why = why
 
     def __str__(self) -> str:
         return f"{self.data} cannot leave its cluster: {self.why}"

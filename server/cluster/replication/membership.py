@@ -53,14 +53,15 @@ class Membership:
         trim: Callable[[], Awaitable[int]],
         ask_leader: Callable[[str, Any], Awaitable[Any]],
     ) -> None:
-        self._cluster, self._links, self._catalog, self._replicated_catalog = (
-            cluster,
-            links,
-            catalog,
-            replicated_catalog,
-        )
-        self._files, self._path = files, data / MEMBER_FILE
-        self._fetch, self._trim, self._ask_leader = fetch, trim, ask_leader
+        self._cluster = cluster
+        self._links = links
+        self._catalog = catalog
+        self._replicated_catalog = replicated_catalog
+        self._files = files
+        self._path = data / MEMBER_FILE
+        self._fetch = fetch
+        self._trim = trim
+        self._ask_leader = ask_leader
         #: Whether another node reported that this one was removed.
         self.was_removed = False
         links.handle("members", self._handle_members)
@@ -145,7 +146,8 @@ class Membership:
         new member all of it, including what it has already fetched."""
         if not self._cluster.leading:
             raise WrongNode
-        me, port = NodeRecord(*content), self._cluster.port
+        me = NodeRecord(*content)
+        port = self._cluster.port
         member = Member(me.id, me.incarnation, me.raft)
         status = await asyncio.wrap_future(port.status())
         if member not in status.members:

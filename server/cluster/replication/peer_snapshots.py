@@ -34,7 +34,9 @@ class PeerSnapshots:
     """Serves this node's snapshots to other nodes and fetches missing ones from them."""
 
     def __init__(self, links: NodeLinks, snapshot_stores: SnapshotStores, members: Callable[[], Iterable[str]]) -> None:
-        self._links, self._snapshot_stores, self._members = links, snapshot_stores, members
+        self._links = links
+        self._snapshot_stores = snapshot_stores
+        self._members = members
         self._manifests: OrderedDict[Address, Snapshot] = OrderedDict()
         links.handle("snapshot", self._handle_snapshot)
         links.handle("chunks", self._handle_chunks)

@@ -53,8 +53,11 @@ class ReplicaChoice:
         is_suspect: Callable[[str], bool],
         stuck: Mapping[str, str],
     ) -> None:
-        self._cluster, self._links, self._catalog = cluster, links, catalog
-        self._is_suspect, self._stuck = is_suspect, stuck
+        self._cluster = cluster
+        self._links = links
+        self._catalog = catalog
+        self._is_suspect = is_suspect
+        self._stuck = stuck
         #: The chosen node by project.
         self.chosen: dict[str, str] = {}
         links.handle("replica", self._handle_replica)
@@ -95,9 +98,11 @@ class ReplicaChoice:
 
     async def _handle_replica(self, node: str, project: Any) -> Any:
         try:
-            found, problem = await self._catalog.replicas.describe(project), self._stuck.get(project)
+            found = await self._catalog.replicas.describe(project)
+            problem = self._stuck.get(project)
         except (apsw.Error, OSError) as error:
-            found, problem = None, f"its files cannot be read: {error}"
+            found = None
+            problem = f"its files cannot be read: {error}"
         return msgspec.to_builtins(ReplicaState(self._links.me, found, problem))
 
     async def _handle_choose(self, node: str, content: Any) -> None:

@@ -26,7 +26,8 @@ from ..cluster_replicator import ClusterReplicator
 
 logger = logging.getLogger(__name__)
 #: First and longest pause between attempts, in seconds; it doubles each time.
-MIN_PAUSE, MAX_PAUSE = 0.2, 5.0
+MIN_PAUSE = 0.2
+MAX_PAUSE = 5.0
 
 
 class ReplicatedCatalog:
@@ -36,7 +37,9 @@ class ReplicatedCatalog:
     def __init__(
         self, catalog: Catalog, cluster: ClusterReplicator, on_io_error: Callable[[BaseException], None]
     ) -> None:
-        self._catalog, self._cluster, self._on_io_error = catalog, cluster, on_io_error
+        self._catalog = catalog
+        self._cluster = cluster
+        self._on_io_error = on_io_error
         self.on_project_change: list[Callable[[ProjectRecord], None]] = []
         self.on_nodes_change: list[Callable[[], None]] = []
         self._own: Project | None = None
@@ -59,7 +62,8 @@ class ReplicatedCatalog:
         """Delete the files of projects that the catalog's log marks as deleted. The node may have missed a deletion
         or been stopped during one. Files that the log does not mention stay, because their project may be about to
         arrive."""
-        unknown_folders, version = await self._catalog.replicas.unknown_folders(), 0
+        unknown_folders = await self._catalog.replicas.unknown_folders()
+        version = 0
         while unknown_folders and version < own.version:
             for commit in await own.commits(version):
                 for change in decode_commit(commit.json).changes:
@@ -107,7 +111,8 @@ class ReplicatedCatalog:
 
     def _notify(self) -> None:
         """Wake all waiting tasks. Each notification has its own event, so none of them can miss it."""
-        changed, self._changed = self._changed, asyncio.Event()
+        changed = self._changed
+        self._changed = asyncio.Event()
         changed.set()
 
     async def _wait_for_change(self) -> None:
@@ -131,7 +136,9 @@ class ReplicatedCatalog:
 
     async def _apply_entries(self, project: str) -> None:
         """Open a project to apply its entries, or discard them if it does not exist."""
-        apply_queue, pause, reported = self._cluster.apply_queue(project), MIN_PAUSE, ""
+        apply_queue = self._cluster.apply_queue(project)
+        pause = MIN_PAUSE
+        reported = ""
         while apply_queue.wake is None and (first := apply_queue.first()) is not None:
             try:
                 await self.wait_for_index(CATALOG_ID, first.index)  # find out whether the project exists at that point

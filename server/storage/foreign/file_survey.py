@@ -192,7 +192,8 @@ def _has_one_kind(column: _Declared) -> bool:
 
 
 def _few(column: _Declared) -> list[str]:
-    name, kind = quoted(column.name), AFFINE[affinity(column.declared)]
+    name = quoted(column.name)
+    kind = AFFINE[affinity(column.declared)]
     infinite = f"total({name} NOT BETWEEN -{LARGEST} AND {LARGEST})" if kind == "real" else "0"
     other = f"max(typeof({name}) NOT IN ('{kind}','null'))"
     return [other, f"max(typeof({name})='{kind}')", f"max({name} IS NULL)", infinite]

@@ -46,7 +46,8 @@ def range_headers(headers: Iterable[tuple[bytes, bytes]]) -> RangeHeaders:
     for name, value in headers:
         position = NAMES.get(name)
         if position is not None:
-            text, before = value.decode("latin-1"), found[position]
+            text = value.decode("latin-1")
+            before = found[position]
             found[position] = text if before is None else f"{before}, {text}"
     return RangeHeaders(*found)
 
@@ -70,7 +71,8 @@ def matches(header: str, tag: str, weak: bool) -> bool:
     text = header.strip(BLANK)
     if text == "*":
         return True
-    found, position = False, len(text) - len(text.lstrip(BLANK + ","))
+    found = False
+    position = len(text) - len(text.lstrip(BLANK + ","))
     while position < len(text):
         match = TAG.match(text, position)
         if match is None:

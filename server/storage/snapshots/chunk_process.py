@@ -24,7 +24,8 @@ MAX_SCANS = 64
 
 class ChunkBuilder:
     def __init__(self, files: Files, folder: Path) -> None:
-        self._files, self._chunks = files, ChunkStore(files, folder)
+        self._files = files
+        self._chunks = ChunkStore(files, folder)
         self._lock = threading.Lock()
         self._scans: dict[str, tuple[threading.Lock, WalScan]] = {}
 

@@ -44,7 +44,8 @@ class ChunkStore:
     """The chunks of all projects on a node. Thread-safe."""
 
     def __init__(self, files: Files, folder: Path) -> None:
-        self._files, self.folder = files, folder
+        self._files = files
+        self.folder = folder
         self._lock = threading.Lock()
         self._batches: set[ChunkBatch] = set()
         self._checked: OrderedDict[bytes, ChunkStamp] = OrderedDict()
@@ -134,7 +135,8 @@ class ChunkStore:
 
         `named` must hold the chunks of all manifests. Young chunks and chunks of a current batch are kept.
         """
-        wanted, removed = set(named), 0
+        wanted = set(named)
+        removed = 0
         oldest = (time.time() if now is None else now) - YOUNG_SECONDS
         for path in list(self.folder.iterdir()) if self.folder.exists() else ():
             digest = _digest(path.name)
@@ -177,7 +179,9 @@ class ChunkBatch:
     """The chunks written for one snapshot."""
 
     def __init__(self, chunks: ChunkStore, files: Files, everything: bool = False) -> None:
-        self._chunks, self._files, self.everything = chunks, files, everything
+        self._chunks = chunks
+        self._files = files
+        self.everything = everything
         self._token = secrets.token_hex(8)
         self._waiting: dict[bytes, Path] = {}
         self.digests: set[bytes] = set()

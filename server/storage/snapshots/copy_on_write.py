@@ -79,7 +79,8 @@ class CopyOnWrite(SnapshotVfsFile):
     def chunks(self, seq: int, known: Manifest | None, batch: ChunkBatch) -> bytes:
         """Return the hashes of all chunks of a snapshot at `seq`. Chunks that differ from the snapshot below (`known`)
         are written durably."""
-        before, count = b"" if known is None else known.chunks, -(-self._size // CHUNK)
+        before = b"" if known is None else known.chunks
+        count = -(-self._size // CHUNK)
         hashes = bytearray(before[: count * DIGEST_BYTES].ljust(count * DIGEST_BYTES, b"\0"))
         same = 0 if known is None else known.size // CHUNK
         differ = {0, *range(same, count), *(page // PAGES_IN_CHUNK for page in self._written)}

@@ -22,7 +22,8 @@ class DirtyPages:
     """The `changed` file of a project. Used only on the project's worker thread, like checkpoints."""
 
     def __init__(self, files: Files, path: Path) -> None:
-        self._files, self._path = files, path
+        self._files = files
+        self._path = path
         self.pages: set[int] = set()
         #: `seq` of the snapshot to which `pages` are relative; None if unknown.
         self.base: int | None = None
@@ -34,7 +35,9 @@ class DirtyPages:
     def start(self, seq: int) -> None:
         """Start over after a snapshot became durable. Touches no file, so that the write path does not wait for the
         disk. Until pages are added, the old file is still correct: it only lists too many pages."""
-        self.base, self.pages, self._begins = seq, set(), True
+        self.base = seq
+        self.pages = set()
+        self._begins = True
 
     def add(self, pages: Collection[int]) -> None:
         """Record pages durably before they leave the write-ahead log. Raises OSError; the checkpoint must then not
@@ -51,12 +54,15 @@ class DirtyPages:
             self._files.write(self._path, head + before.to_bytes(4, "big") + record)
         else:
             self._files.append(self._path, record)
-        self._begins, self._checksum = False, checksum
+        self._begins = False
+        self._checksum = checksum
         self.pages.update(new)
 
     def invalidate(self) -> None:
         """Discard everything, because the database file was replaced."""
-        self.base, self.pages, self._begins = None, set(), False
+        self.base = None
+        self.pages = set()
+        self._begins = False
         self._files.remove(self._path)
 
     def _load(self) -> None:
@@ -78,4 +84,6 @@ class DirtyPages:
                 return
             pages.update(struct.unpack(f">{count}I", body))
             position += RECORD.size + 4 * count
-        self.base, self.pages, self._checksum = seq, pages, checksum
+        self.base = seq
+        self.pages = pages
+        self._checksum = checksum

@@ -14,7 +14,8 @@ MAX_COMPARED_CHUNKS = 512
 
 def differing(chunks: ChunkStore, one: Manifest, other: Manifest) -> list[int]:
     """Page numbers that may differ, ascending from 1. Reads chunks from disk, so do not call it on the event loop."""
-    page, pages = one.page_size, max(one.size, other.size) // one.page_size
+    page = one.page_size
+    pages = max(one.size, other.size) // one.page_size
     found: list[int] = []
     compared = 0
     for index in range((pages * page + CHUNK - 1) // CHUNK):

@@ -36,7 +36,8 @@ class Snapshots:
     """The snapshots of one project. Thread-safe."""
 
     def __init__(self, files: Files, folder: Path, cache: ManifestCache) -> None:
-        self._files, self._folder = files, folder / FOLDER
+        self._files = files
+        self._folder = folder / FOLDER
         self._cache = cache
         self._lock = threading.Lock()
         #: Published and staged snapshots. The folder is listed only once.
@@ -334,7 +335,8 @@ class SnapshotStores:
     """The snapshots of all projects on a node, which share one chunk store."""
 
     def __init__(self, files: Files, data: Path, chunk_maker: ChunkMaker) -> None:
-        self._files, self._data = files, data
+        self._files = files
+        self._data = data
         self.chunks = ChunkStore(files, data / "chunks")
         self.chunk_maker = chunk_maker
         self._cache = ManifestCache()

@@ -74,7 +74,8 @@ class SnapshotVfsFile:
         while offset < end:
             index, start = divmod(offset, CHUNK)
             piece = self._chunk(index)[start : start + end - offset]
-            found, offset = found + piece, offset + len(piece)
+            found = found + piece
+            offset = offset + len(piece)
         return found
 
     def xFileSize(self) -> int:

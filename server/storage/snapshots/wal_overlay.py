@@ -108,18 +108,22 @@ class WalPages:
             self._handle = -1
 
     def _walked(self) -> WalScan:
-        known, mark = self._known, self.mark
+        known = self._known
+        mark = self.mark
         if known.upto == mark:
             return known
         continues = known.upto.salts == mark.salts and known.upto.frames < mark.frames
         last, size = (known.last, known.size) if continues else ({}, 0)
         new: dict[int, int] = {}
         for frame, number, pages in self._heads(known.upto.frames if continues else 0):
-            new[number], size = frame, pages
+            new[number] = frame
+            size = pages
         if mark.frames and not size:
             raise Damaged(str(self._path), f"frame {mark.frames} does not end a transaction")
         last.update(new)
-        known.last, known.size, known.upto = last, size, mark
+        known.last = last
+        known.size = size
+        known.upto = mark
         return known
 
     def _heads(self, behind: int) -> Iterator[tuple[int, int, int]]:
@@ -149,7 +153,9 @@ def check_synced(path: Path) -> None:
     damaged = forgotten = 0
     with open(path, "rb") as file:
         header = file.read(WAL_HEADER)
-        salts, before, number = header[16:24], header[24:], 0
+        salts = header[16:24]
+        before = header[24:]
+        number = 0
         while len(frame := file.read(FRAME)) == FRAME and frame[8:16] == salts:
             number += 1
             if page_from_frame(frame, before) is None:

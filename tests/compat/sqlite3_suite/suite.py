@@ -31,7 +31,8 @@ class Databases:
     """Maps each file name of a test to a project. The suite deletes its files between tests."""
 
     def __init__(self, url: str) -> None:
-        self._host, self._http = url.removeprefix("http://"), httpx.Client(base_url=url, timeout=60)
+        self._host = url.removeprefix("http://")
+        self._http = httpx.Client(base_url=url, timeout=60)
         self._projects: dict[str, str] = {}
 
     def forget(self) -> None:

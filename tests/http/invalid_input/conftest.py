@@ -10,7 +10,8 @@ import pytest
 from tests.support.raw_client import RawClient
 from tests.support.server_process import RunningServer
 
-TEXT, NUMBER = {"type": "string"}, {"type": "integer"}
+TEXT = {"type": "string"}
+NUMBER = {"type": "integer"}
 COLOR = {"type": "string", "pattern": "^#[0-9a-f]{6}$"}
 CONTRACT: dict[str, Any] = {
     "$schema": "https://json-schema.org/draft/2020-12/schema",

@@ -126,7 +126,8 @@ def test_a_flood_of_messages_ends_the_connection(target: Target) -> None:
     with upgraded_socket(target) as raw:
         raw.sendall(text_frame(HELLO.encode()))
         ping = text_frame(b'{"type":"ping"}') * 1000
-        frames, received = Frames(), b""
+        frames = Frames()
+        received = b""
         frames.feed(b"HTTP/1.1 101\r\n\r\n")
         try:
             for _ in range(20):

@@ -40,7 +40,8 @@ NOW = 1_790_000_000_000
 
 
 def rows(*entries: LogEntry) -> list[LogRow]:
-    chained, found = digests.START, []
+    chained = digests.START
+    found = []
     for entry in entries:
         for each in encode(entry):
             chained = digests.chain(chained, each.body)
@@ -131,9 +132,11 @@ def kept(tmp_path_factory: pytest.TempPathFactory) -> Iterator[tuple[Path, str, 
 
 def test_unreferenced_objects_are_deleted_after_a_day(kept: tuple[Path, str, BackupIndex]) -> None:  # A10
     folder, _, _ = kept
-    backup, policy = open_backup(str(folder)), BackupPolicy(sweep_seconds=0.0)
+    backup = open_backup(str(folder))
+    policy = BackupPolicy(sweep_seconds=0.0)
     before = {each.name for each in backup.names("")}
-    chunk, about = "chunks/ab/" + "ab" * 32, {"sharelite.json", "garbage.json"}
+    chunk = "chunks/ab/" + "ab" * 32
+    about = {"sharelite.json", "garbage.json"}
     backup.put(chunk, b"of a killed upload")
     assert sweep(backup, policy) == 0
     os.utime(folder / "garbage.json", (0, 0))
@@ -173,7 +176,9 @@ def test_backups_can_be_listed(kept: tuple[Path, str, BackupIndex]) -> None:  # 
 
 
 def test_a_deleted_project_is_kept_for_days_by_the_clock_of_the_storage(tmp_path: Path) -> None:  # A10
-    backup, name, policy = FolderStore(tmp_path), index_key("a"), BackupPolicy(grace_seconds=0.0)
+    backup = FolderStore(tmp_path)
+    name = index_key("a")
+    policy = BackupPolicy(grace_seconds=0.0)
     backup.put(name, document(BackupIndex(1, "a", "Plan", "e", deleted=1)))  # 1970 by the clock of the server
     assert [sweep(backup, policy) for _ in range(3)] == [0, 0, 0]
     os.utime(tmp_path / name, (0, 0))
@@ -191,7 +196,8 @@ class ConcurrentlyWrittenStore(FolderStore):
 
 
 def test_a_chunk_reused_during_garbage_collection_is_kept(tmp_path: Path) -> None:  # A10
-    backup, name = ConcurrentlyWrittenStore(tmp_path), chunk_key("ab" * 32)
+    backup = ConcurrentlyWrittenStore(tmp_path)
+    name = chunk_key("ab" * 32)
     backup.put(name, b"of a snapshot that went long ago, and of the one that goes up now")
     for _ in range(2):
         os.utime(tmp_path / name, (0, 0))

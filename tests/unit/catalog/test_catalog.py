@@ -335,7 +335,8 @@ def test_a_project_that_cannot_be_opened_can_be_deleted(tmp_path: Path) -> None:
 
 def test_a_project_deleted_while_it_is_replaced_leaves_no_files(tmp_path: Path) -> None:  # A8
     async def scenario(catalog: Catalog) -> None:
-        record, other = await catalog.create("Rome", SCENE, "ann"), await catalog.create("Oslo", SCENE, "ann")
+        record = await catalog.create("Rome", SCENE, "ann")
+        other = await catalog.create("Oslo", SCENE, "ann")
         restored = tmp_path / RESTORE_FOLDER / record.id
         shutil.copytree(tmp_path / "projects" / other.id, restored)
         with pytest.raises(NotFound):

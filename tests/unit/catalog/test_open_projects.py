@@ -173,7 +173,8 @@ def test_a_failed_open_leaks_no_file_and_can_be_repaired(tmp_path: Path) -> None
     async def scenario(catalog: Catalog) -> None:
         (project,) = await create_projects(catalog, 1)
         log = tmp_path / "projects" / project / "log.db"
-        whole, empty = log.read_bytes(), open_files(tmp_path)
+        whole = log.read_bytes()
+        empty = open_files(tmp_path)
         for broken in (b"", b"x" * 8192, whole[:4096]):
             log.write_bytes(broken)
             with pytest.raises((ShareliteError, apsw.Error)):
@@ -308,7 +309,8 @@ def test_projects_that_were_open_at_a_crash_are_checked_again(tmp_path: Path) ->
 
 def test_the_time_of_the_last_change_survives_a_restart(tmp_path: Path) -> None:  # W10, L24
     async def first(catalog: Catalog) -> list[int]:
-        projects, found = await create_projects(catalog, 3), []
+        projects = await create_projects(catalog, 3)
+        found = []
         for project, length in zip(projects, (0, 10, 2_000_000), strict=True):  # The last one takes several records.
             async with catalog.hold(project) as opened:
                 if length:

@@ -21,7 +21,8 @@ from sharelite.catalog.project_lifecycle import (
 )
 from sharelite.errors import NotFound, Unavailable
 
-MAX_OPEN, IDLE = 2, 60.0
+MAX_OPEN = 2
+IDLE = 60.0
 NAMES = "abcd"
 BROKEN = OSError("the disk says no")
 STOPPED = Unavailable("it stopped")
@@ -192,7 +193,8 @@ class World(RuleBasedStateMachine):
         for _ in range(100):
             for holder in [*self.holders, *self.left_behind]:
                 self.lifecycles.leave(*holder, self.now)
-            self.holders, self.left_behind = [], []
+            self.holders = []
+            self.left_behind = []
             self.busy.clear()
             self.act()
             for name in list(self.opening):

@@ -185,7 +185,8 @@ def test_a_project_is_published_from_a_server_below_a_path(tmp_path: Path, knows
         await inner({**scope, "path": scope["path"].removeprefix("/sharelite"), "root_path": ""}, receive, send)
 
     outer: Any = Starlette(routes=[Mount("/sharelite", inner if knows else bare)])
-    outer.running, outer.disconnect_clients = inner.running, inner.disconnect_clients
+    outer.running = inner.running
+    outer.disconnect_clients = inner.disconnect_clients
     with ServerThread(tmp_path / "data", outer) as server:
         server.http.post("/sharelite/v1/projects", json={"name": "plan"}).raise_for_status()
         answer = run("publish", "plan", tmp_path / "out", "--url", f"{server.url}/sharelite")
@@ -241,8 +242,10 @@ def announced(content: bytes, version: int) -> dict[str, Any]:
 
 @pytest.mark.parametrize("fault", ["kill", "full"])
 def test_latest_json_names_a_complete_file_after_any_interruption(tmp_path: Path, fault: Fault) -> None:  # I19
-    old, new = b"old" * 9000, b"new" * 90_000
-    step, hit = 0, True
+    old = b"old" * 9000
+    new = b"new" * 90_000
+    step = 0
+    hit = True
     while hit:
         step += 1
         folder = tmp_path / str(step)

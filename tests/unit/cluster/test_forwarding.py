@@ -36,7 +36,8 @@ def forward(mutation: Mutation, leader: Leader) -> Outcome:
     lost."""
 
     async def run() -> Outcome:
-        a, b = NodeLinks(bytes(32), "cluster", "a"), NodeLinks(bytes(32), "cluster", "b")
+        a = NodeLinks(bytes(32), "cluster", "a")
+        b = NodeLinks(bytes(32), "cluster", "b")
         attempts = 0
 
         async def mutate(node: str, content: Any) -> bytes:

@@ -20,7 +20,8 @@ from sharelite.errors import BadRequest, TooLarge, Unavailable
 from sharelite.model import Edit, Mutation, MutationId, Operation, Outcome, Rejection, Sql, Statement, ValidationError
 from tests.support.free_ports import free_port
 
-KEY, OTHER = bytes(32), bytes([1]) * 32
+KEY = bytes(32)
+OTHER = bytes([1]) * 32
 
 
 def run_linked(scenario: Callable[[NodeLinks, NodeLinks], Awaitable[None]]) -> None:
@@ -210,7 +211,9 @@ def test_a_node_outside_the_cluster_is_logged_once_on_both_sides(
     key: bytes, cluster: str, caplog: pytest.LogCaptureFixture
 ) -> None:  # K57
     async def run() -> None:
-        here, there, port = NodeLinks(KEY, "cluster", "a"), NodeLinks(key, cluster, "b"), free_port()
+        here = NodeLinks(KEY, "cluster", "a")
+        there = NodeLinks(key, cluster, "b")
+        port = free_port()
         try:
             await here.listen(f"127.0.0.1:{port}")
             there.connect({"a": f"127.0.0.1:{port}"})
@@ -233,7 +236,8 @@ def test_a_node_can_restart_at_another_address() -> None:  # K285
         b.handle("echo", _echo)
         await a.request("b", "echo", 1)
         await b.close()
-        again, port = NodeLinks(KEY, "cluster", "b"), free_port()
+        again = NodeLinks(KEY, "cluster", "b")
+        port = free_port()
         again.handle("echo", _echo)
         try:
             await again.listen(f"127.0.0.1:{port}")

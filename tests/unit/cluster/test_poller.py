@@ -9,7 +9,8 @@ from sharelite.cluster.raft.poller import READ, Poller
 
 
 def test_a_callback_can_unsubscribe_another_ready_socket() -> None:
-    poller, calls = Poller(), []
+    poller = Poller()
+    calls = []
     first, second = ends = socket.socketpair()
 
     def unsubscribe_both(descriptor: int, events: int) -> None:

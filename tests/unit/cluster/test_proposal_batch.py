@@ -44,7 +44,8 @@ def parts(project: str, count: int) -> list[PendingProposal]:
 
 def test_waiting_entries_share_a_record() -> None:  # K50
     port = Port()
-    outbox, tickets = ProposalBatcher(port), [proposal(b"x", str(number)) for number in range(20)]
+    outbox = ProposalBatcher(port)
+    tickets = [proposal(b"x", str(number)) for number in range(20)]
     for each in tickets:
         outbox.add([each])
     assert len(port.proposed) == 1
@@ -54,7 +55,8 @@ def test_waiting_entries_share_a_record() -> None:  # K50
 
 
 def test_imminent_entries_join_the_record() -> None:  # K50
-    port, upcoming = Port(), ["q", "r"]
+    port = Port()
+    upcoming = ["q", "r"]
     outbox = ProposalBatcher(port, lambda: bool(upcoming))
     outbox.add([proposal(b"x")])
     while upcoming:
@@ -108,7 +110,8 @@ def test_the_largest_part_fits_into_a_record() -> None:  # K52
 
 @pytest.mark.parametrize(("full", "outcome"), [(True, "not_leader"), (False, "unknown")])
 def test_a_proposal_reports_the_outcome(full: bool, outcome: str) -> None:  # K53
-    port, reported = Port(), list[int]()
+    port = Port()
+    reported = list[int]()
     port.full = full
     mine = PendingProposal(proposal(b"x").item, lambda: reported.append(1))
     ProposalBatcher(port).add([mine])

@@ -70,7 +70,8 @@ def test_unsynced_records_are_lost_after_a_kill() -> None:
 
 def test_preallocated_space_is_not_a_record() -> None:  # K8
     disk = MemoryDisk()
-    journal, sizes = open_journal(disk), set()
+    journal = open_journal(disk)
+    sizes = set()
     for _ in range(20):
         add(journal, 1)
         journal.sync()
@@ -229,7 +230,8 @@ def test_an_installed_snapshot_replaces_everything_or_nothing() -> None:
 
 @given(st.lists(st.sampled_from(["add", "sync", "cut", "trim", "kill", "vote", "config"]), max_size=60), st.integers())
 def test_random_operations_match_the_model(steps: list[str], seed: int) -> None:  # K8
-    rng, disk = random.Random(seed), MemoryDisk()
+    rng = random.Random(seed)
+    disk = MemoryDisk()
     journal = open_journal(disk)
     for step in steps:
         if step in ("add", "config"):
@@ -247,7 +249,8 @@ def test_random_operations_match_the_model(steps: list[str], seed: int) -> None:
             journal.sync()
         elif step == "kill":
             journal.sync()
-            before, journal = journal, open_journal(disk)
+            before = journal
+            journal = open_journal(disk)
             assert (entries(journal), journal.members) == (entries(before), before.members)
             assert (journal.base, journal.snapshot) == (before.base, before.snapshot)
             assert (journal.term, journal.vote) == (before.term, before.vote)

@@ -34,12 +34,15 @@ from sharelite.cluster.raft_port import Member
 from tests.support.raft_processes import KEY, RealCluster
 
 TIMEOUT = 60.0
-ANN, BOB = Member("ann", 1, "127.0.0.1:1"), Member("bob", 1, "127.0.0.1:2")
+ANN = Member("ann", 1, "127.0.0.1:1")
+BOB = Member("bob", 1, "127.0.0.1:2")
 
 
 def handshake(initiator: Initiator, responder: Responder) -> list[bytes]:
     """Run both ends of a handshake. Returns the dialer's messages. Raises ConnectionRejected of either end."""
-    sent, incoming, back = [initiator.hello], bytearray(initiator.hello), bytearray()
+    sent = [initiator.hello]
+    incoming = bytearray(initiator.hello)
+    back = bytearray()
     while initiator.session is None:
         back += responder.feed(incoming)
         answer = initiator.feed(back)
@@ -154,7 +157,8 @@ def poll_until(endpoints: list[Endpoint], until: Callable[[], Any], seconds: flo
 
 
 def test_messages_arrive_whole_and_in_order(endpoints: Callable[..., Endpoint]) -> None:  # K14
-    ann, bob = endpoints("ann"), endpoints("bob")
+    ann = endpoints("ann")
+    bob = endpoints("bob")
     ann.transport.set_members((bob.member,))
     poll_until([ann, bob], lambda: ann.up)
     sent = [{"type": "x", "n": number, "body": bytes(number * 37 % 90_000)} for number in range(300)]
@@ -167,7 +171,8 @@ def test_messages_arrive_whole_and_in_order(endpoints: Callable[..., Endpoint]) 
 def test_a_transport_without_free_descriptors_tries_again(
     endpoints: Callable[..., Endpoint], monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    ann, bob = endpoints("ann"), endpoints("bob")
+    ann = endpoints("ann")
+    bob = endpoints("bob")
     with monkeypatch.context() as exhausted:
         exhausted.setattr(socket, "socket", exhausted_socket)
         ann.transport.set_members((bob.member,))
@@ -183,7 +188,8 @@ def test_an_unknown_node_gets_responses_while_connected(
     endpoints: Callable[..., Endpoint], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(transports, "NON_MEMBER_SECONDS", 0.2)
-    ann, bob = endpoints("ann"), endpoints("bob")
+    ann = endpoints("ann")
+    bob = endpoints("bob")
     ann.transport.set_members((bob.member,))
     poll_until([ann, bob], lambda: ann.up and bob.up)
     ann.transport.set_members(())
@@ -192,7 +198,8 @@ def test_an_unknown_node_gets_responses_while_connected(
 
 def test_a_removed_member_gets_responses_while_connected(endpoints: Callable[..., Endpoint]) -> None:
     """An uncommitted member list may lack the current leader, which will truncate that entry."""
-    ann, bob = endpoints("ann"), endpoints("bob")
+    ann = endpoints("ann")
+    bob = endpoints("bob")
     ann.transport.set_members((bob.member,))
     bob.transport.set_members((ann.member,))
     poll_until([ann, bob], lambda: ann.up and bob.up)
@@ -206,7 +213,8 @@ def test_the_buffer_of_a_slow_peer_is_bounded(
     endpoints: Callable[..., Endpoint], monkeypatch: pytest.MonkeyPatch
 ) -> None:  # K16
     monkeypatch.setattr(transports, "MAX_QUEUED_BYTES", 2 << 20)
-    ann, bob = endpoints("ann"), endpoints("bob")
+    ann = endpoints("ann")
+    bob = endpoints("bob")
     ann.transport.set_members((bob.member,))
     poll_until([ann, bob], lambda: ann.up)
     for _ in range(100):
@@ -218,7 +226,8 @@ def test_the_buffer_of_a_slow_peer_is_bounded(
 
 
 def test_a_member_that_sends_garbage_is_disconnected_and_can_reconnect(endpoints: Callable[..., Endpoint]) -> None:
-    ann, bob = endpoints("ann"), endpoints("bob")
+    ann = endpoints("ann")
+    bob = endpoints("bob")
     ann.transport.set_members((bob.member,))
     poll_until([ann, bob], lambda: ann.up)
     out = ann.transport._out[bob.member.id]
@@ -284,7 +293,8 @@ def memory(pid: int) -> int:
 def test_an_unauthenticated_connection_is_closed_soon(single_node: RealCluster, name: str) -> None:  # K16
     pid = single_node.handles[0].pid
     assert pid is not None
-    before, record_count = memory(pid), len(single_node.owners[0].records)
+    before = memory(pid)
+    record_count = len(single_node.owners[0].records)
     for _ in range(1 if name in ("nothing", "truncated handshake") else 10):
         assert send_raw(single_node, ATTACKS[name]) in (0, HELLO_BYTES), (
             "an unauthenticated peer receives at most 32 random bytes"

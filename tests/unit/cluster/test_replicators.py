@@ -47,7 +47,8 @@ class Nodes:
     """The nodes on which pipelines run. `pipeline` opens a node's pipeline on its project."""
 
     def __init__(self, folder: Path, cluster: MemoryCluster | None) -> None:
-        self.folder, self.cluster = folder, cluster
+        self.folder = folder
+        self.cluster = cluster
         self.nodes: dict[str, ClusterReplicator] = {}
         self.pipelines: dict[str, WritePipeline] = {}
         for name in "abc" if cluster else "":
@@ -77,7 +78,8 @@ class Nodes:
 
     def follower(self, name: str, version: int) -> WritePipeline:
         """A follower's pipeline that has applied everything up to a version."""
-        apply_queue, found = self.nodes[name].apply_queue(PROJECT), self.pipelines.get(name)
+        apply_queue = self.nodes[name].apply_queue(PROJECT)
+        found = self.pipelines.get(name)
         if found is None:
             wait_for(lambda: apply_queue.peek() is not None)
         pipeline = found or self.pipeline(name)
@@ -280,9 +282,11 @@ def test_a_superseded_entry_is_dry_run_again(cluster: Nodes) -> None:  # K51
     assert Client(pipeline, "c" * 32).do(insert("note", "m")) == Outcome("committed", 2)
     cluster.cluster.elect("a")
     wait_for(lambda: cluster.nodes["a"].leading)
-    apply_queue, executor = cluster.nodes["a"].apply_queue(PROJECT), PipelineInternals(ann.pipeline).executor
+    apply_queue = cluster.nodes["a"].apply_queue(PROJECT)
+    executor = PipelineInternals(ann.pipeline).executor
     dry_run = executor.dry_run
-    seen, apply_queue.peek = apply_queue.peek, lambda: None  # type: ignore[method-assign]
+    seen = apply_queue.peek
+    apply_queue.peek = lambda: None  # type: ignore[method-assign]
 
     def dry_run_too_early(mutations: Any) -> Any:
         created = dry_run(mutations)
@@ -298,7 +302,8 @@ def test_a_full_disk_at_a_follower_loses_nothing(cluster: Nodes) -> None:  # K54
     ann = Client(cluster.pipeline("a"))
     pipeline = cluster.follower("b", 1)
     log = PipelineInternals(pipeline).log
-    receive, log.receive = log.receive, _full
+    receive = log.receive
+    log.receive = _full
     ann.do(insert("note", "n"))
     wait_for(lambda: pipeline.has_unapplied)
     with pytest.raises(Exception, match="disk is full"):

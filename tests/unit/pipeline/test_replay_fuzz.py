@@ -46,11 +46,20 @@ VALUES = [
 class AnyTable:
     """A table that accepts every value that SQLite accepts."""
 
-    singleton, unique, references, tree, length, lists, indexes = False, (), (), None, (0, None), (), ()
+    singleton = False
+    unique = ()
+    references = ()
+    tree = None
+    length = (0, None)
+    lists = ()
+    indexes = ()
     with_initial_value = numeric_columns = frozenset[str]()
 
     def __init__(self, name: str, types: Mapping[str, Any]) -> None:
-        self.name, self.types, self.key, self.rules = name, types, (), self
+        self.name = name
+        self.types = types
+        self.key = ()
+        self.rules = self
 
     def store_key(self, key: Any) -> Key:
         return tuple(key)
@@ -248,7 +257,8 @@ def test_a_key_with_a_nul_is_not_its_prefix(pair: Pair) -> None:  # M1
 
 def test_a_log_replayed_from_the_start_gives_the_same_rows(pair: Pair) -> None:  # L7
     play(pair, 4711)
-    digest, position = pair.pipeline.row_digest, pair.pipeline.position
+    digest = pair.pipeline.row_digest
+    position = pair.pipeline.position
     pair.pipeline.close()
     for suffix in ("", "-wal", "-shm"):
         (pair.folder / f"data.db{suffix}").unlink(missing_ok=True)

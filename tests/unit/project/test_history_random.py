@@ -60,7 +60,8 @@ def edits(random: Random) -> list[Operation]:
     """Layers with conflicting names, notes that cascades delete, and a singleton."""
     some: list[Operation] = []
     for _ in range(random.randint(1, 4)):
-        layer, note = random.choice("lmn"), random.choice("abcde")
+        layer = random.choice("lmn")
+        note = random.choice("abcde")
         some.append(
             random.choice(
                 [
@@ -129,7 +130,8 @@ async def _random_history(folder: Path, random: Random) -> None:
             else:
                 await _roll_back(project, known, contracts, random)
             if project.version > before:
-                known[project.version], contracts[project.version] = await project.read(state), project.contract
+                known[project.version] = await project.read(state)
+                contracts[project.version] = project.contract
         for _ in range(2):
             start, end = sorted(random.choices(sorted(known), k=2))
             changes = [change for change, _ in await project.history.diff(start, end)]
@@ -149,7 +151,8 @@ async def _batch(project: Project, ann: Client, random: Random) -> list[Outcome]
 
 async def _roll_back(project: Project, known: dict[int, State], contracts: dict[int, Contract], random: Random) -> None:
     version = random.choice(sorted(known))
-    now, tables = await project.read(state), project.contract.tables
+    now = await project.read(state)
+    tables = project.contract.tables
     await project.history.rollback(version, "ann", skip_invalid=True)
     expected = upgraded(known[version], contracts[version], project.contract)
     expected |= {name: {} for name in now if tables[name[0]].singleton and name not in expected}

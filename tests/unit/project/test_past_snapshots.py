@@ -15,7 +15,8 @@ from tests.unit.storage.test_snapshots import hash_of, publishing_project
 def test_a_past_version_has_its_original_bytes(tmp_path: Path) -> None:  # H11
     with publishing_project(tmp_path / "here") as here:
         here.write(0, 20)
-        then, whole = here.pipeline.position, hash_of(here.files, here.pipeline.position.seq)
+        then = here.pipeline.position
+        whole = hash_of(here.files, here.pipeline.position.seq)
         here.write(0, 20)
         assert here.publisher.past_snapshots.snapshot(then.version).hash == whole
 

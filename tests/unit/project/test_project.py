@@ -99,7 +99,8 @@ class _PausingReplicator(SingleNode):
     """A replicator that pauses after writing the second entry: it is durable, but not applied or published yet."""
 
     def __init__(self) -> None:
-        self.written, self.proceed = threading.Event(), threading.Event()
+        self.written = threading.Event()
+        self.proceed = threading.Event()
 
     def replicate(self, log: Any, records: Any, entry: Any) -> Any:
         log.append(records, entry)

@@ -43,7 +43,9 @@ def test_a_project_with_stuck_statements_stops_the_reads_of_others_only_once(tmp
 def test_a_cancelled_read_that_outlasts_its_project_closes_its_connection(tmp_path: Path) -> None:  # X5
     """Otherwise it would answer later reads, even from a project that was restored in place."""
     new_pipeline(tmp_path).close()
-    queries, request, source = Queries(), Request(1, print), Source(str(tmp_path / "data.db"))
+    queries = Queries()
+    request = Request(1, print)
+    source = Source(str(tmp_path / "data.db"))
 
     def close_project(statements: StatementRunner, put: None) -> apsw.Connection:
         request.control(CANCEL)

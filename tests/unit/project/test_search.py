@@ -30,7 +30,8 @@ from sharelite.sync.changed_rows import changed_keys
 from tests.support.in_process_workers import workers_on
 from tests.support.write_pipelines import EPOCH, Client, databases, delete, new_pipeline, publisher, put
 
-TEXT, NUMBER = {"type": "string"}, {"type": "number"}
+TEXT = {"type": "string"}
+NUMBER = {"type": "number"}
 SEEDS = range(200) if os.environ.get("SHARELITE_LONG") else range(3)
 Files = dict[Path, bytes]
 NUMBERS = [0, 1, 2.5, -3, 0.1, 16777217, 1e300, -1e300]
@@ -63,7 +64,8 @@ def trees(**more: Any) -> Contract:
 
 @asynccontextmanager
 async def open_project(folder: Path, contract: Contract) -> AsyncIterator[tuple[Project, Client]]:
-    pool, files = ThreadPoolExecutor(4), databases(folder)
+    pool = ThreadPoolExecutor(4)
+    files = databases(folder)
     new = not files.data_path.exists()
     pipeline = (
         new_pipeline(folder, contract.document, files=files) if new else open_pipeline(files, SingleNode(), {}, EPOCH)
@@ -81,11 +83,15 @@ class RandomEditor:
     """Edits rows at random, and compares searches with full scans."""
 
     def __init__(self, project: Project, ann: Client, random: Random) -> None:
-        self.project, self.ann, self.random = project, ann, random
+        self.project = project
+        self.ann = ann
+        self.random = random
 
     async def edit(self) -> None:
-        pick, key = self.random.choice, self.random.choice("pqrs")
-        numbers, words = self.random.choices(NUMBERS, k=6), " ".join(self.random.choices(WORDS, k=2))
+        pick = self.random.choice
+        key = self.random.choice("pqrs")
+        numbers = self.random.choices(NUMBERS, k=6)
+        words = " ".join(self.random.choices(WORDS, k=2))
         line = {"type": "LineString", "coordinates": [numbers[:2], numbers[2:4]]}
         row = pick([
             put("tree", key, rank=pick([words, None]), tags=canonical([words]), **{"at.x": pick([numbers[0], None])}),
@@ -98,7 +104,8 @@ class RandomEditor:
         await self.project.mutate(self.ann.mutation(row if pick("aab") == "a" else delete(row.table, row.key)))
 
     async def check(self) -> None:
-        word, corners = self.random.choice(WORDS)[:3], [sorted(self.random.choices(NUMBERS, k=2)) for _ in "xyz"]
+        word = self.random.choice(WORDS)[:3]
+        corners = [sorted(self.random.choices(NUMBERS, k=2)) for _ in "xyz"]
         for text, axes in ((word, 0), (word, 2), (None, 2), (None, 3)):
             box = tuple(corner[end] for end in (0, 1) for corner in corners[:axes])
             found = await find(self.project, SearchQuery(text, box))
@@ -142,12 +149,15 @@ def intersects(one: Sequence[Any], other: Sequence[Any], box: tuple[float, ...])
 @pytest.mark.parametrize("seed", SEEDS)
 def test_a_search_equals_a_full_scan(tmp_path: Path, seed: int) -> None:  # T1
     """Across edits, restores, upgrades, restarts, and lost or damaged indexes."""
-    random, contract = Random(seed), trees()
+    random = Random(seed)
+    contract = trees()
 
     async def day(contract: Contract, number: int) -> tuple[Contract, Files]:
         """A day of edits. Returns the contract at its end, and the files at noon."""
         async with open_project(tmp_path, contract) as (project, ann):
-            editor, morning, noon = RandomEditor(project, ann, random), project.version, random.randrange(6)
+            editor = RandomEditor(project, ann, random)
+            morning = project.version
+            noon = random.randrange(6)
             for hour in range(6):
                 await asyncio.gather(*[editor.edit() for _ in range(random.randrange(12))])
                 await editor.check()

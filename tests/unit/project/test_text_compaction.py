@@ -33,7 +33,8 @@ def loaded(stored: StoredText) -> Doc[Any]:
 
 
 def typed(doc: Doc[Any], at: int, letters: str, deleted: int = 0) -> bytes:
-    text, before = doc.get("text", type=Text), doc.get_state()
+    text = doc.get("text", type=Text)
+    before = doc.get_state()
     del text[at : min(at + deleted, len(text))]
     text.insert(at, letters)
     return doc.get_update(before)
@@ -41,7 +42,8 @@ def typed(doc: Doc[Any], at: int, letters: str, deleted: int = 0) -> bytes:
 
 @pytest.mark.parametrize("seed", range(20))
 def test_rows_in_any_order_give_the_typed_text_and_stay_few(seed: int) -> None:  # Y2
-    rng, stored = random.Random(seed), EMPTY
+    rng = random.Random(seed)
+    stored = EMPTY
     users: list[Doc[Any]] = [Doc(client_id=number) for number in (1, 2, 3)]
     for _ in range(30):
         updates = []
@@ -96,7 +98,8 @@ def test_attributes_and_formatting_are_kept() -> None:  # Y2
 def test_an_update_waits_for_the_one_that_it_builds_on() -> None:  # Y5
     doc: Doc[Any] = Doc()
     stored = compacted(EMPTY, typed(doc, 0, "one"))
-    first, second = typed(doc, 3, " two"), typed(doc, 0, "O", 1)
+    first = typed(doc, 3, " two")
+    second = typed(doc, 0, "O", 1)
     stored = compacted(stored, second)
     assert (stored.value, compacted(stored, first).value) == ("one", "One two")
 

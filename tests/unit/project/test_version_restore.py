@@ -117,7 +117,8 @@ def test_creating_old_snapshots_leaves_reader_threads_free(tmp_path: Path) -> No
 
 def test_a_snapshot_of_the_current_version_excludes_later_commits(tmp_path: Path) -> None:  # H11
     async def scenario(project: Project, ann: Client) -> None:
-        late, version = ann.mutation(put("note", "a")), project.version
+        late = ann.mutation(put("note", "a"))
+        version = project.version
         (snapshot,) = await _run_after_mutation(project, project.history.snapshot(version), late=late)
         assert (snapshot.manifest.version, project.version) == (version, version + 1)
 

@@ -48,7 +48,8 @@ class _PausedReplicator(SingleNode):
 
     def __init__(self, *entries: int) -> None:
         self.entries = entries or (2,)
-        self.written, self.proceed = threading.Event(), threading.Event()
+        self.written = threading.Event()
+        self.proceed = threading.Event()
 
     def replicate(self, log: Any, records: Any, entry: Any) -> Any:
         log.append(records, entry)
@@ -61,7 +62,9 @@ class _PausedReplicator(SingleNode):
 class _WatchedFiles(ProjectDatabases):
     """Files that report a given length of the write-ahead log, and record checkpoints."""
 
-    reported_pages, checkpoints, closed = 0, 0, False
+    reported_pages = 0
+    checkpoints = 0
+    closed = False
 
     def __init__(self, files: Files, folder: Path, project: str) -> None:
         super().__init__(files, folder, project)
@@ -72,7 +75,8 @@ class _WatchedFiles(ProjectDatabases):
 
     def checkpoint(self) -> None:
         assert not self.closed
-        self.reported_pages, self.checkpoints = 0, self.checkpoints + 1
+        self.reported_pages = 0
+        self.checkpoints = self.checkpoints + 1
         self.checkpointed.set()
 
     def close(self) -> None:
@@ -84,7 +88,8 @@ class _SlowChunkMaker(InProcessChunkMaker):
     """Creates the chunks of a snapshot only when a test allows it."""
 
     def __init__(self) -> None:
-        self.started, self.proceed = threading.Event(), threading.Event()
+        self.started = threading.Event()
+        self.proceed = threading.Event()
 
     def make_chunks(
         self, overlay: WalOverlay, work: ChunkTask, chunks: ChunkStore, stop: threading.Event
@@ -264,7 +269,8 @@ def test_a_pending_result_is_shared_only_with_the_same_user(tmp_path: Path) -> N
     async def scenario(project: Project, ann: Client, files: _WatchedFiles) -> None:
         mutation = ann.mutation(insert("note", "a"))
         stolen_id = Mutation("eve", mutation.body, mutation.id, body_hash=mutation.body_hash)
-        mine, theirs = project.submit(mutation), project.submit(stolen_id)
+        mine = project.submit(mutation)
+        theirs = project.submit(stolen_id)
         assert (await mine).kind == "committed"
         rejection = (await theirs).rejection
         assert rejection is not None and rejection.code == "foreign_client"
@@ -287,7 +293,8 @@ class _FullFile(apsw.VFSFile):
     def __init__(self, disk: _Full, name: Any, flags: list[int]) -> None:
         super().__init__(VFS, name, flags)
         path = name.filename() if isinstance(name, apsw.URIFilename) else name or ""
-        self._disk, self._name = disk, Path(path).name
+        self._disk = disk
+        self._name = Path(path).name
 
     def xWrite(self, data: Any, offset: int) -> None:
         if self._disk.full and self._disk.full == self._name:
@@ -408,7 +415,9 @@ def test_a_push_reports_its_size() -> None:  # M34
 def two_projects(folder: Path, replicator: Any, slots: int = 1) -> Iterator[tuple[list[Project], list[Client]]]:
     """Two projects that share the worker slots. The first one uses the replicator."""
     with ThreadPoolExecutor(4) as pool:
-        workers, projects, clients = workers_on(pool, slots), [], []
+        workers = workers_on(pool, slots)
+        projects = []
+        clients = []
         for name, own in (("a", replicator), ("b", None)):
             job = folder / name
             job.mkdir()
@@ -513,7 +522,9 @@ def test_a_batch_is_answered_before_other_projects_take_its_slot(
 
 @given(st.integers(1, 3), st.lists(st.tuples(st.booleans(), st.integers(0, 5))))
 def test_slots_are_limited_and_never_idle(most: int, steps: list[tuple[bool, int]]) -> None:  # M36
-    slots, waiting, holding = Slots(most), set[int](), set[int]()
+    slots = Slots(most)
+    waiting = set[int]()
+    holding = set[int]()
 
     class Job:
         def __init__(self, number: int) -> None:
@@ -546,7 +557,9 @@ def test_workers_run_each_job_once_in_order(most: int, jobs: list[int]) -> None:
         failures: list[Any] = []
         asyncio.get_running_loop().set_exception_handler(lambda loop, context: failures.append(context["exception"]))
         with ThreadPoolExecutor(4) as threads:
-            pool, started, done = WorkerPool(threads, most), [], asyncio.Event()
+            pool = WorkerPool(threads, most)
+            started = []
+            done = asyncio.Event()
 
             def work(job: int, number: int) -> int:
                 started.append(job)
@@ -578,7 +591,8 @@ class _Notification:
     seconds = 30.0
 
     def __init__(self, when: str, pool: ThreadPoolExecutor) -> None:
-        self._when, self._pool = when, pool
+        self._when = when
+        self._pool = pool
 
     def then(self, proceed: Callable[[], None]) -> None:
         if self._when == "now":
@@ -603,7 +617,8 @@ def test_all_jobs_finish_regardless_of_what_they_wait_for(most: int, prompt: int
 
     async def scenario() -> None:
         with ThreadPoolExecutor(most) as threads, ThreadPoolExecutor(2) as others:
-            pool, done = WorkerPool(threads, most, min(most, prompt)), asyncio.Event()
+            pool = WorkerPool(threads, most, min(most, prompt))
+            done = asyncio.Event()
 
             def then(job: int, result: Any, problem: Any) -> None:
                 assert job not in results
@@ -635,7 +650,8 @@ def test_waiting_steps_are_polled() -> None:
 def test_another_thread_starts_if_one_is_busy_for_long() -> None:
     async def scenario() -> None:
         with ThreadPoolExecutor(2) as threads:
-            freed, ended = threading.Event(), asyncio.Event()
+            freed = threading.Event()
+            ended = asyncio.Event()
             pool = WorkerPool(threads, 2, core_threads=1)
             pool.run(freed.wait, 60, then=lambda result, problem: ended.set() if result else None)
             pool.run(freed.set, then=lambda result, problem: None)
@@ -647,7 +663,8 @@ def test_another_thread_starts_if_one_is_busy_for_long() -> None:
 def test_short_jobs_start_at_once_while_a_long_one_runs(monkeypatch: pytest.MonkeyPatch) -> None:  # K341
     async def scenario() -> None:
         with ThreadPoolExecutor(3) as threads:
-            freed, done = threading.Event(), asyncio.Queue[None]()
+            freed = threading.Event()
+            done = asyncio.Queue[None]()
             pool = WorkerPool(threads, 3, core_threads=1)
             pool.run(freed.wait, 60, then=lambda result, problem: None)
             pool.run(int, then=lambda result, problem: done.put_nowait(None))
@@ -664,7 +681,9 @@ def test_short_jobs_start_at_once_while_a_long_one_runs(monkeypatch: pytest.Monk
 def test_the_worker_pool_reports_when_it_is_idle() -> None:  # K50
     async def scenario() -> None:
         with ThreadPoolExecutor(1) as threads:
-            freed, paused, done = threading.Event(), threading.Event(), asyncio.Event()
+            freed = threading.Event()
+            paused = threading.Event()
+            done = asyncio.Event()
             pool = WorkerPool(threads, 1)
             pool.on_pause.append(paused.set)
             pool.run(freed.wait, 60, then=lambda result, problem: None)

@@ -71,7 +71,8 @@ def validation_cases(draw: st.DrawFn) -> Case:
 @given(validation_cases())
 def test_a_row_is_valid_iff_json_schema_accepts_its_tree(case: Case) -> None:  # C10, C11, C15
     contract, row = case
-    table, schema = contract.tables["t"], contract.document["properties"]["t"]["items"]
+    table = contract.tables["t"]
+    schema = contract.document["properties"]["t"]["items"]
     tree = expected_tree(schema, row, "", True)
     assert table.rules.to_object(row) == tree
     accepted = jsonschema.Draft202012Validator(schema).is_valid(tree)
@@ -126,7 +127,8 @@ def schema_of(connection: apsw.Connection) -> dict[str, Any]:
 
 @st.composite
 def upgraded(draw: st.DrawFn) -> Upgraded:
-    old, new = Contract.parse(draw(documents())), Contract.parse(draw(documents()))
+    old = Contract.parse(draw(documents()))
+    new = Contract.parse(draw(documents()))
     found = draw(st.lists(rows_of(old.tables["t"]), max_size=3, unique_by=lambda row: row["id"]))
     return old, new, found
 
@@ -145,7 +147,8 @@ def test_an_upgrade_leads_to_the_tables_of_a_new_project(case: Upgraded) -> None
 
 def keep_their_values(old: Contract, new: Contract, before: dict[Any, Row], after: dict[Any, Row]) -> None:
     """Unchanged properties keep their values, except in objects that become or cease to be optional."""
-    one, other = old.tables["t"], new.tables["t"]
+    one = old.tables["t"]
+    other = new.tables["t"]
     steady = {group.path: group.sparse for group in one.root.groups}
     moved = [group.path for group in other.root.groups if steady.get(group.path, group.sparse) != group.sparse]
     assert before.keys() == after.keys()

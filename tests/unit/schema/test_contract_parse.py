@@ -122,7 +122,8 @@ def test_an_index_on_an_unsuitable_property_is_an_error(sql: Any) -> None:  # T2
 
 def searched(sql: Any, properties: Any) -> Any:
     """A table with texts, numbers and a JSON value."""
-    number, text = {"type": "number"}, {"type": "string"}
+    number = {"type": "number"}
+    text = {"type": "string"}
     inner = {"type": "object", "properties": {"c": text}}
     columns = {"a": text, "b": inner, "x": number, "y": number, "shape": {"type": "object"}}
     return one_table(columns | properties, sql)

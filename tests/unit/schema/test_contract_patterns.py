@@ -71,7 +71,9 @@ class Backtracking:
     """A backtracking matcher like that of a browser, which counts its steps."""
 
     def __init__(self, text: str, most: int) -> None:
-        self.text, self.most, self.steps = text, most, 0
+        self.text = text
+        self.most = most
+        self.steps = 0
 
     def match(self, node: Node, at: int, then: Callable[[int], bool]) -> bool:
         if isinstance(node, CharacterSet):

@@ -173,6 +173,7 @@ def test_a_property_under_a_condition_needs_the_whole_row() -> None:  # C16
 def test_patterns_match_the_same_texts_as_in_a_browser() -> None:  # C5
     pattern = "^\\d\\w.\\s\\u{e9}$"
     table = Contract.parse(one_table({"a": {"type": "string", "pattern": pattern}})).tables["t"]
-    good, bad = ["1a\t\ufeffé", "0_x\u2028é"], ["٣ax é", "1éx é", "1a\u2028 é", "1ax é\n", "1ax\u200bé"]
+    good = ["1a\t\ufeffé", "0_x\u2028é"]
+    bad = ["٣ax é", "1éx é", "1a\u2028 é", "1ax é\n", "1ax\u200bé"]
     assert [table.rules.check_cell("a", text) for text in good] == [(), ()]
     assert all(table.rules.check_cell("a", text) for text in bad)

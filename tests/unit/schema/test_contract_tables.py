@@ -100,7 +100,8 @@ def test_list_and_table_limits_are_checked_by_count() -> None:  # C8
 
 
 def test_names_and_defaults_with_special_characters_are_quoted() -> None:  # C6, C10
-    name, default = 'select "x"; --', 'it\'s \0 "so"\n'
+    name = 'select "x"; --'
+    default = 'it\'s \0 "so"\n'
     created = Contract.parse(one_table({name: {"type": "string", "default": default}}))
     connection = database(created)
     insert(connection, "t", {"id": "a"})

@@ -74,7 +74,8 @@ def test_all_invalid_values_of_a_tree_are_reported_with_pointers() -> None:  # C
     }  # fmt: skip
     with pytest.raises(Rejected) as rejected:
         flatten(everything().tables, "person", tree, iter("abcdef").__next__)
-    row, items = ["/name", "/nothing", "/address", "/photo"], ["/children/0/toys/1", "/children/0/toys/2/what"]
+    row = ["/name", "/nothing", "/address", "/photo"]
+    items = ["/children/0/toys/1", "/children/0/toys/2/what"]
     assert [error.pointer for error in rejected.value.errors] == [*row, *items, "/children/1/code"]
 
 

@@ -15,7 +15,9 @@ from sharelite.schema.contract_upgrade import Upgrade, plan
 from sharelite.sync.schema_steps import rewrites_rows, run_steps
 from tests.support.contract_files import database, everything, insert, one_table, rows
 
-TXT, INT, NUM = {"type": "string"}, {"type": "integer"}, {"type": "number"}
+TXT = {"type": "string"}
+INT = {"type": "integer"}
+NUM = {"type": "number"}
 PAIR = {"a": TXT, "b": TXT}
 ABSENT = {"type": "object", "required": ["a"]}
 SINGLE = {"type": "object", "properties": {"id": TXT}}
@@ -28,7 +30,8 @@ NODE = {"type": "object", "properties": {**BELOW, "n": TXT}}
 
 def upgrade(old: dict[str, Any], new: dict[str, Any], *before: Row) -> tuple[Upgrade, list[Row]]:
     """The upgrade plan, and the rows of `t` after its steps."""
-    one, other = Contract.parse(old), Contract.parse(new)
+    one = Contract.parse(old)
+    other = Contract.parse(new)
     connection = database(one)
     for row in before:
         insert(connection, "t", row)
@@ -112,7 +115,8 @@ LOSING: dict[str, tuple[dict[str, Any], dict[str, Any], str]] = {
 @pytest.mark.parametrize("case", LOSING)
 def test_only_values_that_exist_can_be_lost(case: str) -> None:  # C22
     old, new, reason = LOSING[case]
-    planned, connection = plan(Contract.parse(old), Contract.parse(new)), database(Contract.parse(old))
+    planned = plan(Contract.parse(old), Contract.parse(new))
+    connection = database(Contract.parse(old))
     assert lost_values(connection, planned.losses) == ([], [])
     for table in old["properties"]:
         insert(connection, table, {"id": "k"})
@@ -191,7 +195,9 @@ def test_rows_keep_their_values_when_a_default_changes() -> None:  # C22, C23
     assert after == [{"id": "k", "a": 1, "b": 1, "c": 5}, {"id": "l", "a": 2, "b": 3, "c": 5}]
 
 
-BOOL, EITHER, LIST = {"type": "boolean"}, {"type": ["string", "number"]}, {"type": "array"}
+BOOL = {"type": "boolean"}
+EITHER = {"type": ["string", "number"]}
+LIST = {"type": "array"}
 CONVERTED: list[tuple[dict[str, Any], dict[str, Any], dict[Any, Any]]] = [
     (TXT, NUM, {"0": 0.0, "3.2": 3.2, "-6.4": -6.4, "3.20": 3.2, "1e3": 1000.0, " 5 ": 5.0}),
     (TXT, NUM, {"high": None, "": None, "3 m": None, "3,2": None, "0x10": None, "1e999": None, "-1e999": None}),
@@ -247,8 +253,10 @@ def test_a_new_singleton_gets_its_row() -> None:  # C9, C21
 
 def test_a_rewritten_parent_keeps_its_nested_rows() -> None:  # C23
     nested = {"type": "array", "items": {"type": "object", "properties": {"x": NUM}}}
-    old, new = t({"a": TXT, "l": nested}), t({"a": INT, "l": nested})
-    one, other = Contract.parse(old), Contract.parse(new)
+    old = t({"a": TXT, "l": nested})
+    new = t({"a": INT, "l": nested})
+    one = Contract.parse(old)
+    other = Contract.parse(new)
     connection = database(one)
     insert(connection, "t", {"id": "k", "a": "1"})
     insert(connection, "t.l", {"_parent.id": "k", "_id": "i", "x": 1.5})
@@ -314,7 +322,8 @@ def test_a_name_can_be_taken_over(case: str) -> None:  # C23
 
 
 def test_all_tables_can_be_dropped_and_added_again() -> None:  # C23
-    nothing, whole = Contract.parse(t({})), everything()
+    nothing = Contract.parse(t({}))
+    whole = everything()
     connection = database(whole)
     for one, other in ((whole, nothing), (nothing, whole)):
         run_steps(connection, plan(one, other).steps)

@@ -14,7 +14,8 @@ from sharelite.schema.edit_translation import Translation
 from sharelite.sync.schema_steps import run_steps
 from tests.support.contract_files import database, insert, rows
 
-TXT, NUM = {"type": "string"}, {"type": "number"}
+TXT = {"type": "string"}
+NUM = {"type": "number"}
 
 
 def table(properties: dict[str, Any], **sql: Any) -> dict[str, Any]:
@@ -79,7 +80,8 @@ SCHEMA = "SELECT type, name, tbl_name FROM sqlite_schema ORDER BY 1, 2"
 
 
 def test_renamed_parts_keep_their_values_and_copy_no_rows() -> None:  # C300
-    connection, upgrade = filled(), plan(BEFORE, AFTER)
+    connection = filled()
+    upgrade = plan(BEFORE, AFTER)
     assert (upgrade.reasons, upgrade.losses) == ([], ())
     assert not any(step.startswith(("INSERT", "DROP TABLE")) for step in upgrade.steps)
     run_steps(connection, upgrade.steps)
@@ -107,7 +109,8 @@ def test_returning_to_the_former_contract_returns_to_the_former_names() -> None:
 def test_a_renamed_property_can_change_its_type_and_place() -> None:  # C300, C270
     old = contract(t=table({**ID, "a": TXT, "b": TXT}))
     new = contract(t=table({**ID, "b": TXT, "size": was(NUM, "a")}))
-    connection, upgrade = database(old), plan(old, new)
+    connection = database(old)
+    upgrade = plan(old, new)
     insert(connection, "t", {"id": "1", "a": "3.2", "b": "x"})
     insert(connection, "t", {"id": "2", "a": "high"})
     assert [row[1:] for row in connection.execute(upgrade.losses[0].query)] == [("high", "2")]
@@ -116,7 +119,8 @@ def test_a_renamed_property_can_change_its_type_and_place() -> None:  # C300, C2
 
 
 def test_a_name_that_differs_only_in_case_is_a_new_name() -> None:  # C300
-    old, new = contract(todo=table({**ID, "a": TXT})), contract(Todo=was(table({**ID, "A": was(TXT, "a")}), "todo"))
+    old = contract(todo=table({**ID, "a": TXT}))
+    new = contract(Todo=was(table({**ID, "A": was(TXT, "a")}), "todo"))
     connection = database(old)
     insert(connection, "todo", {"id": "1", "a": "x"})
     run_steps(connection, plan(old, new).steps)
@@ -161,7 +165,8 @@ def test_an_edit_for_the_former_contract_writes_the_renamed_properties() -> None
 
 
 def test_an_edit_for_the_former_type_is_converted() -> None:  # C302, M23
-    old, new = contract(t=table({**ID, "a": TXT})), contract(t=table({**ID, "size": was(NUM, "a")}))
+    old = contract(t=table({**ID, "a": TXT}))
+    new = contract(t=table({**ID, "size": was(NUM, "a")}))
 
     def translated(value: str) -> Any:
         return Translation(old, new)(Edit((Operation("u", "t", ("1",), {"a": value}),))).operations[0].values

@@ -6,7 +6,8 @@ import { SchemaValidator } from '../../../client-js/dist/validate/validator.js';
 const accepts = ([schema, value]) => {
   const accepted = new SchemaValidator(new Document(schema)).holds(schema, value);
   const { pattern } = schema;
-  if (typeof value === 'string' && pattern !== undefined && accepted !== new RegExp(pattern, 'u').test(value)) throw new Error(`RegExp differs: ${pattern}`);
+  if (typeof value === 'string' && pattern !== undefined && accepted !== new RegExp(pattern, 'u').test(value))
+    throw new Error(`RegExp differs: ${pattern}`);
   return accepted;
 };
 process.stdout.write(JSON.stringify(JSON.parse(readFileSync(0, 'utf8')).map(accepts)));

@@ -25,7 +25,8 @@ def evaluate(connection: apsw.Connection, sql: str, values: tuple[Any, ...]) -> 
 
 @pytest.mark.parametrize(("name", "count"), list(FUNCTIONS))
 def test_replaced_functions_return_the_same_results_as_those_of_sqlite(name: str, count: int) -> None:  # Q8
-    own, ours = apsw.Connection(":memory:"), apsw.Connection(":memory:")
+    own = apsw.Connection(":memory:")
+    ours = apsw.Connection(":memory:")
     limit_slow_functions(ours)
     sql = f"SELECT {name}({', '.join('?' * count)})"
     for values in product(VALUES, repeat=count):

@@ -76,7 +76,8 @@ def faulty(folder: Path, step: int, fault: str) -> ChunkWorker:
 def test_an_interrupted_snapshot_is_not_published(
     tmp_path: Path, fault: str, message: str, stride: int
 ) -> None:  # I21, I15
-    step, broken = 1, True
+    step = 1
+    broken = True
     with publishing_project(tmp_path / "here") as here:
         here.write(0, 20, any="x" * 20_000)
         here.publish()
@@ -142,7 +143,8 @@ def test_cancelled_snapshots_are_not_created(tmp_path: Path) -> None:  # I21
         pinned = here.begin()
         mark = pinned.overlay.mark
         work = ChunkTask(str(here.files.data_path), mark.salts, mark.frames, pinned.seq, None)
-        builder, request = ChunkBuilder(Files(), tmp_path / "chunks"), Request(1, lambda *_: None)
+        builder = ChunkBuilder(Files(), tmp_path / "chunks")
+        request = Request(1, lambda *_: None)
         assert builder.make_chunks(request, work).chunks
         request.control(CANCEL)
         with pytest.raises(Cancelled):
@@ -207,7 +209,8 @@ def test_chunks_in_use_by_another_process_are_not_deleted(tmp_path: Path) -> Non
     with publishing_project(tmp_path / "here") as here:
         here.write(0, 10)
         snapshot = here.publish()
-        chunks, snapshots = here.publisher.chunks, here.publisher.snapshots
+        chunks = here.publisher.chunks
+        snapshots = here.publisher.snapshots
         snapshots.retire(snapshots.names()[0])
         with chunks.batch(everything=True):
             assert chunks.sweep(snapshots.all_chunks(), now=1e12) == 0

@@ -55,7 +55,8 @@ class PublishingProject:
     ) -> None:
         folder.mkdir(exist_ok=True)
         self._written = 0 if make else 1000
-        self.folder, self.files = folder, ProjectDatabases(files or Files(), folder, PROJECT)
+        self.folder = folder
+        self.files = ProjectDatabases(files or Files(), folder, PROJECT)
         if make:
             self.pipeline = new_pipeline(folder, files=self.files)
         else:
@@ -253,7 +254,8 @@ def test_a_large_copy_is_written_back_gradually(tmp_path: Path, monkeypatch: pyt
         here.write(0, 300, any="x" * 20_000)
         snapshot = here.publish()
         here.publisher.chunks.assemble(snapshot.manifest, tmp_path / "fork.db")
-        there, sizes[:] = sizes[:], [0]
+        there = sizes[:]
+        sizes[:] = [0]
         Files().copy(tmp_path / "fork.db", tmp_path / "copy.db", snapshot.hash, snapshot=True)
     for recorded in (there, sizes):
         assert max(after - before for before, after in pairwise([*recorded, snapshot.manifest.size])) <= WRITEBACK_BYTES
@@ -310,7 +312,8 @@ def test_a_truncated_or_foreign_write_ahead_log_is_not_published(tmp_path: Path)
         here.write(0, 20)
         wal = tmp_path / "data.db-wal"
         for damage in ("short", "other"):
-            pinned, whole = here.begin(), wal.read_bytes()
+            pinned = here.begin()
+            whole = wal.read_bytes()
             wal.write_bytes(whole[:-5000] if damage == "short" else whole[:40] + bytes(8) + whole[48:])
             with pytest.raises(Mismatch, match=r"frame \d+ of \d+ belongs to an earlier write-ahead log"):
                 here.publisher.build_snapshot(pinned)
@@ -323,9 +326,11 @@ def test_changed_pages_are_listed(tmp_path: Path) -> None:  # I9
     with publishing_project(tmp_path) as here:
         for start in range(0, 2000, 200):
             here.write(start, 200)
-        first, before = (snapshot := here.publish()), here.content(snapshot)
+        first = here.publish()
+        before = here.content(first)
         here.write(1000, 1)
-        second, after = (snapshot := here.publish()), here.content(snapshot)
+        second = here.publish()
+        after = here.content(second)
         changed = differing(here.publisher.chunks, first.manifest, second.manifest)
     pages = range(max(len(before), len(after)) // 4096)
     real = [n + 1 for n in pages if before[n * 4096 : (n + 1) * 4096] != after[n * 4096 : (n + 1) * 4096]]
@@ -339,7 +344,9 @@ class Replica:
     def __init__(self, folder: Path, log: ProjectLog, rng: random.Random) -> None:
         self.vfs = f"replica-{id(self)}"
         self.disk = Disk(self.vfs)
-        self.folder, self.log, self.rng = folder, log, rng
+        self.folder = folder
+        self.log = log
+        self.rng = rng
         self.hashes: dict[int, str] = {}
         folder.mkdir()
         self._open()

@@ -46,7 +46,8 @@ def test_a_new_commit_is_in_the_next_frame_of_an_old_cursor() -> None:  # F1
 
 
 def test_a_new_commit_wakes_waiting_subscribers() -> None:  # F1
-    feed, woken = Changefeed(0), []
+    feed = Changefeed(0)
+    woken = []
     stays = feed.subscribe(lambda: woken.append("stays"))
     leaves = feed.subscribe(lambda: woken.append("leaves"))
     leaves.close()
@@ -91,7 +92,8 @@ def test_a_frame_holds_no_more_than_its_limit() -> None:  # F5
 
 def test_a_commit_above_the_frame_limit_comes_in_parts() -> None:  # F6
     pad = '"ä😀\\' * 200_000
-    feed, large = Changefeed(0), EncodedCommit(1, json.dumps({"v": 1, "pad": pad}, ensure_ascii=False).encode())
+    feed = Changefeed(0)
+    large = EncodedCommit(1, json.dumps({"v": 1, "pad": pad}, ensure_ascii=False).encode())
     feed.announce([large])
     frame = feed.frame(0)
     assert frame is not None and frame.cursor == 1

@@ -16,7 +16,8 @@ from sharelite.sync.client_session import ClientSession
 from sharelite.sync.presence import MAX_DEPARTED, PresenceFeed
 from sharelite.sync.session_actions import AdmitMutation, Authenticate, CloseSession, Greeting, ReadLog, WakeSessions
 
-ADA, BOB = "a" * 32, "b" * 32
+ADA = "a" * 32
+BOB = "b" * 32
 EPOCH = "e" * 32
 ADA_EDITS = {"user": "ada", "role": "editor"}
 
@@ -30,7 +31,8 @@ class Room:
 
     def __init__(self, versions: int = 3, **limits: Any) -> None:
         self.limits = Limits(**limits)
-        self.feed, self.audience = Changefeed(0), PresenceFeed(self.limits)
+        self.feed = Changefeed(0)
+        self.audience = PresenceFeed(self.limits)
         self.commit(versions)
 
     def commit(self, count: int = 1, id: list[Any] | None = None) -> None:
@@ -225,7 +227,8 @@ def test_an_unprocessed_push_is_reported_for_resending(problem: Any) -> None:  #
 def test_unanswered_pushes_are_answered_after_a_reset() -> None:  # W6
     room = Room(3)
     session = room.join(cursor=3)
-    before, during = push(session, 1), push(session, 2)
+    before = push(session, 1)
+    during = push(session, 2)
     received(session)
     room.commit(id=[ADA, 1])
     session.answer(before.id, before.seen, Outcome("committed", 4))
@@ -332,7 +335,8 @@ def test_a_ping_is_answered() -> None:  # W2
 
 def test_other_clients_receive_only_the_newest_presence() -> None:  # W8
     room = Room()
-    ada, bob = room.join(ADA), room.join(BOB)
+    ada = room.join(ADA)
+    bob = room.join(BOB)
     received(ada), received(bob)
     for x in range(5):
         assert isinstance(send(ada, "presence", state={"x": x}), WakeSessions)
@@ -354,7 +358,8 @@ def test_clients_receive_presence_and_departures() -> None:  # W8
 
 def test_a_client_receives_all_presence_again_after_a_reset() -> None:  # W8
     room = Room(3)
-    ada, bob = room.join(), room.join(BOB)
+    ada = room.join()
+    bob = room.join(BOB)
     send(ada, "presence", state=1)
     received(bob)
     bob.reset(CursorGone("test"))
@@ -377,7 +382,8 @@ def test_clients_that_left_are_forgotten_even_if_another_one_stays_in_reset() ->
 
 def test_closing_the_older_socket_of_a_client_keeps_its_presence() -> None:  # W8
     room = Room()
-    older, bob = room.join(ADA), room.join(BOB)
+    older = room.join(ADA)
+    bob = room.join(BOB)
     newer = room.join(ADA)
     send(newer, "presence", state=1)
     received(bob)
@@ -398,7 +404,8 @@ def test_departed_clients_are_forgotten_after_all_were_notified() -> None:  # W8
 
 def test_a_signal_is_delivered_but_not_stored() -> None:  # W8
     room = Room()
-    ada, bob = room.join(ADA), room.join(BOB)
+    ada = room.join(ADA)
+    bob = room.join(BOB)
     received(ada), received(bob)
     assert isinstance(send(ada, "signal", topic="look", data={"at": [1, 2]}), WakeSessions)
     assert received(bob) == [{"type": "signal", "from": ADA, "by": ADA_EDITS, "topic": "look", "data": {"at": [1, 2]}}]
@@ -408,7 +415,8 @@ def test_a_signal_is_delivered_but_not_stored() -> None:  # W8
 
 def test_the_server_sets_the_sender_of_a_message() -> None:  # W230
     room = Room()
-    ada, bob = room.join(ADA, role="reader"), room.join(BOB)
+    ada = room.join(ADA, role="reader")
+    bob = room.join(BOB)
     received(bob)
     forged: dict[str, Any] = {
         "from": BOB,
@@ -451,7 +459,8 @@ def test_a_limited_number_of_readers_is_shown() -> None:  # W231
 
 def test_signals_to_a_slow_client_are_bounded() -> None:  # W8
     room = Room(signals_burst=10_000)
-    ada, bob = room.join(ADA), room.join(BOB)
+    ada = room.join(ADA)
+    bob = room.join(BOB)
     for number in range(1000):
         send(ada, "signal", topic="n", data=number)
     assert [message["data"] for message in received(bob)[1:]] == list(range(744, 1000))
@@ -515,7 +524,8 @@ def test_a_second_hello_cannot_change_the_user() -> None:  # P8
 
 
 def test_a_slow_handshake_does_not_time_out_after_hello() -> None:  # W2
-    room, session = Room(3), ClientSession(Limits(), 0.0)
+    room = Room(3)
+    session = ClientSession(Limits(), 0.0)
     send(session, "hello", protocol=1, client=ADA)
     session.tick(60.0)
     room.greet(session)
@@ -523,7 +533,8 @@ def test_a_slow_handshake_does_not_time_out_after_hello() -> None:  # W2
 
 
 def test_a_client_disconnected_during_the_handshake_gets_no_welcome() -> None:  # W9
-    room, session = Room(3), ClientSession(Limits(), 0.0)
+    room = Room(3)
+    session = ClientSession(Limits(), 0.0)
     send(session, "hello", protocol=1, client=ADA)
     session.shut_down(2.0)
     room.greet(session)

@@ -313,7 +313,8 @@ def test_a_superseded_batch_is_dry_run_again_with_the_same_ids(tmp_path: Path) -
 
 def test_a_repeated_mutation_has_one_effect_and_result(pipeline: WritePipeline, tmp_path: Path) -> None:  # M18
     ann = Client(pipeline)
-    good, bad = ann.mutation(insert("note", "a")), ann.mutation(insert("note", "a"))
+    good = ann.mutation(insert("note", "a"))
+    bad = ann.mutation(insert("note", "a"))
     first = pipeline.run([good, bad]).answers
     assert pipeline.run([good, bad]).answers == first
     pipeline.close()
@@ -354,7 +355,8 @@ def test_a_gap_in_the_counters_is_not_a_rejection(pipeline: WritePipeline) -> No
 
 def test_a_rejection_consumes_its_counter(pipeline: WritePipeline) -> None:  # M21
     ann = Client(pipeline)
-    bad, good = ann.mutation(insert("note", "a", size=-1)), ann.mutation(insert("note", "a"))
+    bad = ann.mutation(insert("note", "a", size=-1))
+    good = ann.mutation(insert("note", "a"))
     answers = pipeline.run([bad, good]).answers
     assert isinstance(answers[0], Outcome) and code(answers[0]) == "invalid"
     assert answers[1] == Outcome("committed", 2)
@@ -439,7 +441,8 @@ def test_rejections_do_not_slow_down_reading_commits(pipeline: WritePipeline, tm
 
 
 def test_the_log_of_a_busy_project_is_preallocated(pipeline: WritePipeline, tmp_path: Path) -> None:  # L28
-    ann, wal = Client(pipeline), tmp_path / "log.db-wal"
+    ann = Client(pipeline)
+    wal = tmp_path / "log.db-wal"
     ann.do(insert("note", "a"))
     assert wal.stat().st_size < MIN_LOG_BYTES
     moved = (tmp_path / "log.db").stat().st_mtime_ns

@@ -137,7 +137,8 @@ def test_threads_end_with_their_event_loop(tmp_path: Path) -> None:  # M222
 
 def test_stopping_a_function_that_has_just_ended_stops_no_other_thread() -> None:  # M222
     """The system gives the id of an ended thread to a new one."""
-    proceed, over = threading.Event(), threading.Event()
+    proceed = threading.Event()
+    over = threading.Event()
 
     def late(transaction: Transaction, args: Any) -> None:
         proceed.wait(30)

@@ -137,7 +137,8 @@ def test_a_push_with_too_many_operations_is_rejected() -> None:  # M28
 
 def test_other_threads_run_while_a_large_push_is_decoded() -> None:  # M28
     changes = "[" + ",".join(['["d","t",["a"]]'] * (MAX_OPERATIONS + 1)) + "]"
-    decoding, ticks = threading.Thread(target=push, args=[changes]), 0
+    decoding = threading.Thread(target=push, args=[changes])
+    ticks = 0
     decoding.start()
     while decoding.is_alive():
         time.sleep(0.001)
@@ -177,7 +178,8 @@ def test_a_partly_unreadable_push_is_rejected_under_its_id(fault: str) -> None: 
 
 
 def test_the_hash_of_a_push_covers_its_content() -> None:  # M19
-    one, two = push('[["d","t",["a"]]]'), push('[["d","t",["b"]]]')
+    one = push('[["d","t",["a"]]]')
+    two = push('[["d","t",["b"]]]')
     assert one.body_hash == push('[["d","t",["a"]]]').body_hash != two.body_hash
     assert push('[["d","t",["a"]]]', tag="drag").body_hash != one.body_hash
 

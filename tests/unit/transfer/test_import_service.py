@@ -19,7 +19,8 @@ from tests.unit.catalog.test_catalog import run
 
 
 def test_an_import_can_be_finished_once_the_disk_has_space_again(tmp_path: Path) -> None:  # J8
-    content, steps = database_bytes(tmp_path / "sample.db", SAMPLE), Steps(fault="full")
+    content = database_bytes(tmp_path / "sample.db", SAMPLE)
+    steps = Steps(fault="full")
 
     async def scenario(catalog: Catalog) -> None:
         with ThreadPoolExecutor(2) as pool:

@@ -114,7 +114,8 @@ def databases(draw: st.DrawFn) -> list[str]:
         parts += [f"PRIMARY KEY({', '.join(key)})"] if key else []
         statements.append(f"CREATE TABLE t{table}({', '.join(parts)}){options}")
         if draw(st.booleans()):
-            kind, indexed = draw(st.sampled_from(["UNIQUE INDEX", "INDEX"])), draw(st.sampled_from(columns))
+            kind = draw(st.sampled_from(["UNIQUE INDEX", "INDEX"]))
+            indexed = draw(st.sampled_from(columns))
             statements += [f"CREATE {kind} i{table} ON t{table}({indexed})"] if [indexed] != key else []
         for row in draw(st.lists(st.tuples(*[CELLS for _ in columns]), max_size=4)):
             statements.append(f"INSERT OR IGNORE INTO t{table} VALUES({', '.join(map(apsw.format_sql_value, row))})")

@@ -3,7 +3,11 @@ import { COLORS, addNote, deleteNote, dragNote, nudgeNote, updateNote, type Poin
 import { store } from './store';
 import { texts } from './texts';
 
-function element<Tag extends keyof HTMLElementTagNameMap>(tag: Tag, properties: Partial<HTMLElementTagNameMap[Tag]>, ...children: (Node | string)[]) {
+function element<Tag extends keyof HTMLElementTagNameMap>(
+  tag: Tag,
+  properties: Partial<HTMLElementTagNameMap[Tag]>,
+  ...children: (Node | string)[]
+) {
   const created = document.createElement(tag);
   Object.assign(created, properties);
   created.append(...children);
@@ -21,13 +25,16 @@ const redo = element('button', { onclick: () => steps.redo() }, texts.redo);
 const status = element('span', { role: 'status' });
 const board = element('main', {});
 const pointers = element('div', {});
-const header = element('header', {},
+const header = element(
+  'header',
+  {},
   element('h1', {}, texts.title),
   element('button', { className: 'primary', onclick: addNote }, texts.add),
   undo,
   redo,
   element('a', { href: '.', target: '_blank' }, texts.secondWindow),
-  status);
+  status,
+);
 document.getElementById('app')!.append(header, board, pointers);
 
 function showHeader() {
@@ -41,7 +48,9 @@ function createNote(id: string) {
   const note = () => store.get(`note/${id}`)!;
   const text = element('textarea', { maxLength: 500, placeholder: texts.placeholder });
   text.oninput = () => updateNote(note(), { text: text.value });
-  return element('article', { id },
+  return element(
+    'article',
+    { id },
     element('button', {
       className: 'handle',
       ariaLabel: texts.move,
@@ -49,9 +58,19 @@ function createNote(id: string) {
       onkeydown: (event) => nudgeNote(note(), event),
     }),
     text,
-    element('footer', {},
-      ...COLORS.map((color) => element('button', { className: `swatch ${color}`, ariaLabel: texts.colors[color], onclick: () => updateNote(note(), { color }) })),
-      element('button', { className: 'delete', ariaLabel: texts.delete, onclick: () => deleteNote(note()) }, '×')));
+    element(
+      'footer',
+      {},
+      ...COLORS.map((color) =>
+        element('button', {
+          className: `swatch ${color}`,
+          ariaLabel: texts.colors[color],
+          onclick: () => updateNote(note(), { color }),
+        }),
+      ),
+      element('button', { className: 'delete', ariaLabel: texts.delete, onclick: () => deleteNote(note()) }, '×'),
+    ),
+  );
 }
 
 /** Reuses the elements, so that the user keeps the focus while others edit. */
@@ -72,7 +91,11 @@ store.on('status', showHeader);
 steps.subscribe(showHeader);
 store.presence.subscribe((peers) => {
   const states = [...peers.values()].map(({ state }) => state as Pointer | null);
-  pointers.replaceChildren(...states.flatMap((state) => (state?.name ? place(element('span', { className: 'pointer' }, state.name), state) : [])));
+  pointers.replaceChildren(
+    ...states.flatMap((state) =>
+      state?.name ? place(element('span', { className: 'pointer' }, state.name), state) : [],
+    ),
+  );
 });
 showNotes();
 showHeader();

@@ -10,14 +10,26 @@ export function App() {
     <>
       <header>
         <h1>{texts.title}</h1>
-        <button className="primary" onClick={addNote}>{texts.add}</button>
-        <button disabled={!canUndo} onClick={undo}>{texts.undo}</button>
-        <button disabled={!canRedo} onClick={redo}>{texts.redo}</button>
-        <a href="." target="_blank">{texts.secondWindow}</a>
-        <span role="status" className={`status ${connection}`}>{texts.connection[connection]}</span>
+        <button className="primary" onClick={addNote}>
+          {texts.add}
+        </button>
+        <button disabled={!canUndo} onClick={undo}>
+          {texts.undo}
+        </button>
+        <button disabled={!canRedo} onClick={redo}>
+          {texts.redo}
+        </button>
+        <a href="." target="_blank">
+          {texts.secondWindow}
+        </a>
+        <span role="status" className={`status ${connection}`}>
+          {texts.connection[connection]}
+        </span>
       </header>
       <main>
-        {notes.map((note) => <StickyNote key={note.id} note={note} />)}
+        {notes.map((note) => (
+          <StickyNote key={note.id} note={note} />
+        ))}
         <Pointers />
       </main>
     </>
@@ -41,9 +53,16 @@ function StickyNote({ note }: { note: Note }) {
       />
       <footer>
         {COLORS.map((color) => (
-          <button key={color} className={`swatch ${color}`} aria-label={texts.colors[color]} onClick={() => updateNote(note, { color })} />
+          <button
+            key={color}
+            className={`swatch ${color}`}
+            aria-label={texts.colors[color]}
+            onClick={() => updateNote(note, { color })}
+          />
         ))}
-        <button className="delete" aria-label={texts.delete} onClick={() => deleteNote(note)}>×</button>
+        <button className="delete" aria-label={texts.delete} onClick={() => deleteNote(note)}>
+          ×
+        </button>
       </footer>
     </article>
   );
@@ -51,7 +70,12 @@ function StickyNote({ note }: { note: Note }) {
 
 function Pointers() {
   const [peers] = usePresence<Pointer | null>();
-  return [...peers].map(([client, { state }]) => state?.name && (
-    <span key={client} className="pointer" style={{ left: state.x, top: state.y }}>{state.name}</span>
-  ));
+  return [...peers].map(
+    ([client, { state }]) =>
+      state?.name && (
+        <span key={client} className="pointer" style={{ left: state.x, top: state.y }}>
+          {state.name}
+        </span>
+      ),
+  );
 }

@@ -8,12 +8,20 @@ export type Note = ValueAt<Project, 'note'>[number];
 export type Pointer = { name: string; x: number; y: number };
 
 export const COLORS = ['yellow', 'green', 'blue', 'pink'] as const;
-const ARROWS: Record<string, [number, number]> = { ArrowLeft: [-24, 0], ArrowRight: [24, 0], ArrowUp: [0, -24], ArrowDown: [0, 24] };
+const ARROWS: Record<string, [number, number]> = {
+  ArrowLeft: [-24, 0],
+  ArrowRight: [24, 0],
+  ArrowUp: [0, -24],
+  ArrowDown: [0, 24],
+};
 
 const position = (x: number, y: number) => ({ x: Math.max(0, Math.round(x)), y: Math.max(64, Math.round(y)) });
 
 export function addNote() {
-  const place = position(scrollX + Math.random() * (innerWidth - 240), scrollY + 80 + Math.random() * (innerHeight - 360));
+  const place = position(
+    scrollX + Math.random() * (innerWidth - 240),
+    scrollY + 80 + Math.random() * (innerHeight - 360),
+  );
   store.transact((t) => t.insert('note', { id: newId(), ...place }));
 }
 
@@ -33,12 +41,30 @@ export function dragNote({ id, x, y }: Note, start: PointerEvent) {
   shareDraft(store, draft);
   const drag = new AbortController();
   const { signal } = drag;
-  addEventListener('pointermove', ({ pageX, pageY }) => {
-    // Another user may have deleted the note.
-    if (store.get(`note/${id}`)) draft.set(`note/${id}`, position(x + pageX - start.pageX, y + pageY - start.pageY));
-  }, { signal });
-  addEventListener('pointerup', () => { drag.abort(); draft.save(); }, { signal });
-  addEventListener('pointercancel', () => { drag.abort(); draft.cancel(); }, { signal });
+  addEventListener(
+    'pointermove',
+    ({ pageX, pageY }) => {
+      // Another user may have deleted the note.
+      if (store.get(`note/${id}`)) draft.set(`note/${id}`, position(x + pageX - start.pageX, y + pageY - start.pageY));
+    },
+    { signal },
+  );
+  addEventListener(
+    'pointerup',
+    () => {
+      drag.abort();
+      draft.save();
+    },
+    { signal },
+  );
+  addEventListener(
+    'pointercancel',
+    () => {
+      drag.abort();
+      draft.cancel();
+    },
+    { signal },
+  );
 }
 
 export function nudgeNote(note: Note, event: KeyboardEvent) {
@@ -51,14 +77,24 @@ export function nudgeNote(note: Note, event: KeyboardEvent) {
 // Show the drags of other users, and share this user's pointer. Neither is stored.
 showDrafts(store);
 const name = `${texts.guest} ${Math.ceil(Math.random() * 99)}`;
-addEventListener('pointermove', ({ pageX, pageY }) => store.presence.set({ name, x: pageX, y: pageY } satisfies Pointer));
+addEventListener('pointermove', ({ pageX, pageY }) =>
+  store.presence.set({ name, x: pageX, y: pageY } satisfies Pointer),
+);
 
 // A hot update of this file would add the listeners above a second time.
 import.meta.hot?.accept(() => location.reload());
 
 // A new project is at version 1.
 if (store.status.version === 1) {
-  store.transact((t) => texts.welcome.forEach((text, index) => {
-    t.insert('note', { id: `welcome-${index}`, text, color: COLORS[index], x: 72 + 264 * index, y: 120 + 48 * (index % 2) });
-  }));
+  store.transact((t) =>
+    texts.welcome.forEach((text, index) => {
+      t.insert('note', {
+        id: `welcome-${index}`,
+        text,
+        color: COLORS[index],
+        x: 72 + 264 * index,
+        y: 120 + 48 * (index % 2),
+      });
+    }),
+  );
 }

@@ -5,7 +5,9 @@ import { texts } from './texts';
 
 // From here on, TypeScript checks and completes every path and value.
 declare module 'sharelite' {
-  interface Register { project: Project }
+  interface Register {
+    project: Project;
+  }
 }
 
 export const store = await openStore({
