@@ -12,9 +12,10 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from ..errors import NotLeading, Rejected
-from ..model import Change, Key, MergeSource, Mutation, MutationId, Outcome, PreparedChanges, Row, ValidationError
+from ..model import Change, MergeSource, Mutation, MutationId, Outcome, PreparedChanges, ValidationError
+from ..sql.reads import consistent_read
 from ..sql.statement_runner import StatementRunner
-from ..sync.database_diff import row_reader
+from ..sync.database_diff import StoredRows
 from ..sync.open_transaction import OpenTransaction
 from ..sync.row_history import find_merges
 from ..sync.row_merge import MergeConflict, MergeResult, Prefer, merge_changes
@@ -85,19 +86,25 @@ async def _merge(
     async with min(project, other, key=lambda each: each.id).history.merge_lock:
         source = MergeSource(other.id, other.epoch, other.version)
         theirs = await _changes_since_base(project, other, source.version)
-        deleted_rows = await _deleted_in_project(project, other, theirs) if prefer == "theirs" else {}
-        contract = project.contract.hash
+        contract = project.contract
 
         async def changes(transaction: OpenTransaction) -> Callable[[], list[Change]]:
-            return partial(work, transaction)
+            def compare(reader: StatementRunner) -> MergeResult:
+                with consistent_read(reader):
+                    their_rows = StoredRows(reader.connection)
+                    return merge_changes(contract.tables, theirs, transaction.dry_run.rows(), their_rows, prefer)
 
-        def work(transaction: OpenTransaction) -> list[Change]:
             nonlocal result
-            if project.contract.hash != contract:
+            if is_unchanged():
+                result = await other.readers.query(compare)
+            return work
+
+        def is_unchanged() -> bool:
+            return project.contract.hash == other.contract.hash == contract.hash
+
+        def work() -> list[Change]:
+            if not is_unchanged():
                 raise Rejected("conflict", "the contract has changed in the meantime; repeat the merge")
-            result = merge_changes(
-                theirs, transaction.dry_run.row_reader(), lambda table, key: deleted_rows.get((table, key)), prefer
-            )
             if result.conflicts and prefer is None and not dry_run:
                 errors = [
                     ValidationError(str(each), each.change.table, encode_key(each.change.key))
@@ -147,20 +154,6 @@ def _read_changes(start: int, end: int, before: Sequence[Change], log: apsw.Conn
         raise Rejected("contract_changed", f"{why}, so earlier changes cannot be merged")
     changes = [change for change, _ in diff]
     return combine_changes(before, changes) if before else changes
-
-
-async def _deleted_in_project(
-    project: Project, other: Project, theirs: Sequence[Change]
-) -> dict[tuple[str, Key], Row | None]:
-    """The complete rows that `other` has changed and `project` has deleted."""
-    changed = [(change.table, change.key) for change in theirs if change.op == "u"]
-
-    def rows(names: Sequence[tuple[str, Key]], reader: StatementRunner) -> dict[tuple[str, Key], Row | None]:
-        read_row = row_reader(reader.connection)
-        return {name: read_row(*name) for name in names}
-
-    deleted = [name for name, row in (await project.readers.query(partial(rows, changed))).items() if row is None]
-    return await other.readers.query(partial(rows, deleted)) if deleted else {}
 
 
 def _last_merge(merges: Mapping[int, MergeSource], other: Project) -> tuple[int, int]:

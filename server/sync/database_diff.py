@@ -6,7 +6,7 @@ Rollbacks need this if a schema change rewrote tables in between, because the lo
 from __future__ import annotations
 
 import time
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Iterator, Mapping
 
 import apsw
 
@@ -14,6 +14,7 @@ from ..errors import Rejected
 from ..model import Change, Key, Row
 from ..schema.contract_upgrade import EarlierTable
 from ..sql_syntax import quoted
+from . import row_sql
 from .stored_tables import StoredTable, read_tables
 from .version_diff import row_change, without_nulls
 
@@ -49,10 +50,20 @@ def changes_back_to(
                 yield Change("i", name, key, without_nulls(row), None)
 
 
-def row_reader(connection: apsw.Connection) -> Callable[[str, Key], Row | None]:
-    """Return a function that reads one row by table and key; it returns None if there is no such row."""
-    tables = {name: _stored(shape) for name, shape in read_tables(connection).items()}
-    return lambda table, key: _row(connection, tables[table], key)
+class StoredRows:
+    """Reads the current rows of a database by key or by other columns."""
+
+    def __init__(self, connection: apsw.Connection) -> None:
+        self._connection = connection
+        self._tables = {name: _stored(shape) for name, shape in read_tables(connection).items()}
+
+    def get(self, table: str, key: Key) -> Row | None:
+        """The cells outside the key, or None if there is no such row."""
+        return _row(self._connection, self._tables[table], key)
+
+    def find(self, table: str, columns: tuple[str, ...], values: Key) -> list[Key]:
+        """The keys of the rows that have these values."""
+        return self._connection.execute(row_sql.select(table, columns, self._tables[table].key), values).fetchall()
 
 
 def _stored(shape: StoredTable) -> EarlierTable:

@@ -35,7 +35,7 @@ from . import row_sql
 from .apply_changes import ChangeWriter
 from .change_capture import ChangeCapture
 from .commit_limits import check_commit_limits
-from .database_diff import row_reader
+from .database_diff import StoredRows
 from .edit_rights import check_edit_rights
 from .exact_writes import exact_writes, without_stored_triggers, write_back
 from .function_transaction import Runner, Transaction, run_sql
@@ -181,9 +181,9 @@ class DryRun:
         except (Rejected, UnicodeDecodeError) as problem:
             return ExecutionResult(rejection=_as_rejected(problem).rejection())
 
-    def row_reader(self) -> Callable[[str, Key], Row | None]:
-        """Return a function that reads current rows of the interactive transaction by table and key."""
-        return row_reader(self._connection)
+    def rows(self) -> StoredRows:
+        """Return the current rows of the interactive transaction."""
+        return StoredRows(self._connection)
 
     def restore(self, changes: Sequence[Change], skip_invalid: bool = False) -> tuple[ValidationError, ...]:
         """Within the interactive transaction, restore earlier rows without firing cascades or stored triggers.

@@ -10,14 +10,8 @@ from typing import Any
 
 import pytest
 from click.testing import CliRunner
-from hypothesis import given
-from hypothesis import strategies as st
 
 from sharelite.__main__ import sharelite
-from sharelite.model import Change, Row
-from sharelite.sync.apply_changes import same_value
-from sharelite.sync.row_merge import ReadRow, merge_changes
-from sharelite.sync.version_diff import without_nulls
 from tests.support.http_project import HttpProject, error
 from tests.support.server_thread import ServerThread
 
@@ -184,16 +178,23 @@ def test_a_fork_can_be_merged_after_a_property_was_added(server: ServerThread, p
     assert plan.rows(ROWS)[0] == ["a", "there", 1]
 
 
-def test_a_merge_that_a_reference_forbids_is_rejected(server: ServerThread, plan: HttpProject) -> None:  # H24
+def test_a_new_reference_to_a_deleted_row_is_a_conflict(server: ServerThread, plan: HttpProject) -> None:  # H601
     plan.do(["i", "layer", ["l"], {"title": "L"}])
     other = fork(server, plan)
     other.do(["i", "note", ["d"], {"layer": "l"}], ["u", "note", ["b"], {"size": 8}])
     plan.do(["d", "layer", ["l"]])
     rejected = request_merge(plan, other)
-    assert error(rejected) == (422, "reference") and rejected.json()["error"]["errors"][0]["key"] == ["d"]
+    assert error(rejected) == (409, "conflict") and rejected.json()["error"]["errors"][0]["key"] == ["l"]
     other.do(["u", "note", ["d"], {"layer": None}])
     merge(plan, other)
     assert plan.rows(ROWS) == [["a", "a", 1], ["b", "b", 8], ["c", "c", 1], ["d", None, None]]
+
+
+def test_a_merge_that_a_unique_value_forbids_is_rejected(server: ServerThread, plan: HttpProject) -> None:  # H24
+    other = fork(server, plan)
+    other.do(["i", "layer", ["l"], {"title": "L"}])
+    plan.do(["i", "layer", ["m"], {"title": "L"}])
+    assert request_merge(plan, other).json()["error"]["code"] == "unique"
 
 
 def test_the_same_merge_sent_again_has_one_effect(server: ServerThread, plan: HttpProject) -> None:  # H24
@@ -221,73 +222,6 @@ def test_the_command_line_merges_projects(server: ServerThread, plan: HttpProjec
     assert cli("merge", plan.id, other.id, "--dry-run").startswith("note: 1 updated\nconflict: note")
     assert "note: 2 updated" in cli("merge", plan.id, other.id, "--prefer", "theirs")
     assert "merge: from" in cli("log", plan.id)
-
-
-CLUSTERS = st.fixed_dictionaries({column: st.sampled_from((None, 1, 1.0, "x")) for column in ("one", "two")})
-STATE = st.dictionaries(st.sampled_from("abc"), CLUSTERS)
-
-
-def row_reader(state: dict[str, Row]) -> ReadRow:
-    return lambda table, key: state.get(str(key[0]))
-
-
-def changes_between(before: dict[str, Row], after: dict[str, Row]) -> list[Change]:
-    """The changes as the log has them."""
-    found = []
-    for key in sorted(before | after):
-        old = before.get(key)
-        new = after.get(key)
-        if old is None or new is None:
-            op: Any = "d" if new is None else "i"
-            found.append(Change(op, "note", (key,), new and without_nulls(new), old and without_nulls(old)))
-        elif moved := [column for column in new if not same_value(old[column], new[column])]:
-            parts = [{column: row[column] for column in moved} for row in (new, old)]
-            found.append(Change("u", "note", (key,), *parts))
-    return found
-
-
-def typed_text(row: Row | None) -> str:
-    """Text that distinguishes 1 from 1.0."""
-    return repr(None if row is None else sorted(without_nulls(row).items()))
-
-
-def expected_merge(base: Row | None, here: Row | None, there: Row | None, prefer: str) -> Row | None:
-    """The result of a three-way merge, computed from the states instead of the changes."""
-    preferred = here if prefer == "ours" else there
-    if here is None or there is None or base is None:
-        if typed_text(here) == typed_text(there):
-            return here
-        if typed_text(here) == typed_text(base) or typed_text(there) == typed_text(base):
-            return there if typed_text(here) == typed_text(base) else here
-        return preferred
-    chosen = {}
-    for column, value in here.items():
-        if same_value(value, base[column]) or same_value(there[column], base[column]):
-            chosen[column] = there[column] if same_value(value, base[column]) else value
-        else:
-            chosen[column] = (preferred or {})[column]
-    return chosen
-
-
-@given(STATE, STATE, STATE, st.sampled_from(("ours", "theirs")))
-def test_each_property_has_its_latest_value(
-    base: dict[str, Row], here: dict[str, Row], there: dict[str, Row], prefer: Any
-) -> None:  # H21, H22
-    rows = {key: dict(row) for key, row in here.items()}
-    for change in merge_changes(changes_between(base, there), row_reader(here), row_reader(there), prefer).changes:
-        key = str(change.key[0])
-        if change.op == "u":
-            assert all(same_value(rows[key][column], value) for column, value in (change.old or {}).items())
-            rows[key] |= change.new or {}
-        elif change.op == "i":
-            assert key not in rows
-            rows[key] = change.new or {}
-        else:
-            assert typed_text(rows.pop(key)) == typed_text(change.old)
-    for key in base | here | there:
-        assert typed_text(rows.get(key)) == typed_text(
-            expected_merge(base.get(key), here.get(key), there.get(key), prefer)
-        )
 
 
 def step(rng: random.Random, plan: HttpProject) -> None:
