@@ -34,7 +34,6 @@ from .backup.backup_worker import BackupWorker
 from .backup.restore_service import RestoreService
 from .catalog.catalog import Catalog
 from .catalog.catalog_records import NodeRecord
-from .catalog.filtered_copies import FilteredCopies
 from .catalog.snapshot_maintenance import SnapshotMaintenance
 from .catalog.text_compaction import TextCompaction
 from .cluster.cluster_config import ClusterConfig
@@ -274,8 +273,7 @@ class Sharelite(Starlette):
         imports = ImportService(catalog, files, data, workers, settings.limits)
         exports = ExportService(files, data)
         maintenance = SnapshotMaintenance(catalog, settings.snapshots, workers.reads)
-        filtered_copies = FilteredCopies(catalog)
-        backup = None if settings.backup is None else self._backup(settings.backup, catalog, filtered_copies)
+        backup = None if settings.backup is None else self._backup(settings.backup, catalog)
         sockets = WebSockets(
             catalog, self._authorizer, settings, self.metrics, signer, None if node is None else node.links
         )
@@ -289,7 +287,6 @@ class Sharelite(Starlette):
             node,
             imports,
             exports,
-            filtered_copies,
             backup,
         )
         catalog.on_stop.append(backend.on_project_stopped)
@@ -301,24 +298,21 @@ class Sharelite(Starlette):
         stack.push_async_callback(exports.close)
         stack.push_async_callback(imports.close)
         texts = TextCompaction(catalog)
-        for service in (maintenance, filtered_copies, texts, *(() if backup is None else (backup.scheduler,))):
+        for service in (maintenance, texts, *(() if backup is None else (backup.scheduler,))):
             service.start()
             stack.push_async_callback(service.close)
         return backend
 
-    def _backup(self, address: str, catalog: Catalog, filtered_copies: FilteredCopies) -> Backup:
+    def _backup(self, address: str, catalog: Catalog) -> Backup:
         data = self.settings.data
         policy = self.settings.backup_policy
         worker = BackupWorker(address, data, policy)
         scheduler = BackupScheduler(catalog, worker, data, policy)
-
-        def replaced(project: str) -> None:
-            scheduler.invalidate(project)
-            filtered_copies.invalidate(project)
-
         catalog.on_missing_rows.append(scheduler.fetch_rows)
         catalog.on_close.append(scheduler.on_project_closed)
-        return Backup(scheduler, RestoreService(catalog, data, worker.restore, scheduler.upload_now, replaced))
+        return Backup(
+            scheduler, RestoreService(catalog, data, worker.restore, scheduler.upload_now, scheduler.invalidate)
+        )
 
     @asynccontextmanager
     async def _standalone(self, workers: Workers, snapshots: SnapshotStores) -> AsyncIterator[_Parts]:

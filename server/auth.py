@@ -14,7 +14,7 @@ from typing import Literal, Protocol
 from msgspec import Struct
 from starlette.requests import HTTPConnection
 
-from .errors import Forbidden, NotFound, ReadOnlyCopy, Unauthenticated
+from .errors import Forbidden, NotFound, Unauthenticated
 from .names import folded
 
 Role = Literal["reader", "editor", "owner"]
@@ -100,8 +100,6 @@ class NamedProject(Protocol):
     def name(self) -> str: ...
     @property
     def public(self) -> bool: ...
-    @property
-    def is_filtered_copy(self) -> bool: ...
 
 
 class Authorizer:
@@ -124,24 +122,12 @@ class Authorizer:
         return max(identity.role(project.name, project.id), public_role, key=RANK.__getitem__)
 
     def edits(self, identity: Identity, project: NamedProject) -> tuple[str, ...]:
-        """What a reader may edit in a project. Nothing in a filtered copy, which is edited through its origin."""
-        return () if project.is_filtered_copy else identity.may_edit(project.name, project.id)
-
-    def require_content_role(self, identity: Identity, project: NamedProject, needed: Role) -> Role:
-        """The user's role for the content of a project. Filtered copies are read-only.
-
-        Raises NotFound for projects that the user may not read, as if they did not exist, Forbidden, Unauthenticated,
-        ReadOnlyCopy.
-        """
-        if not project.is_filtered_copy:
-            return self.require_project_role(identity, project, needed)
-        self.require_project_role(identity, project, "reader")
-        if needed != "reader":
-            raise ReadOnlyCopy
-        return "reader"
+        """What a reader may edit in a project."""
+        return identity.may_edit(project.name, project.id)
 
     def require_project_role(self, identity: Identity, project: NamedProject, needed: Role) -> Role:
-        """The user's role for the project as a whole: renaming, sharing, deleting. Raises as `require_content_role`."""
+        """The user's role for a project. Raises Forbidden, Unauthenticated, and NotFound for projects that the user
+        may not read, as if they did not exist."""
         role = self.role(identity, project)
         if role is None:
             raise Unauthenticated if identity.anonymous else NotFound("project", project.id)

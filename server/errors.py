@@ -197,13 +197,6 @@ class Forbidden(ShareliteError):
         self.message = f"this requires the role {needed}; your token grants {role or 'no role'}"
 
 
-class ReadOnlyCopy(ShareliteError):
-    """Filtered copies are read-only."""
-
-    code = "forbidden"
-    message = "filtered copies are read-only; edit the original project"
-
-
 class CursorGone(ShareliteError):
     """The feed cannot resume from this cursor. Load the database again and continue from its version."""
 
@@ -212,13 +205,6 @@ class CursorGone(ShareliteError):
     def __init__(self, reason: str) -> None:
         self.reason = reason
         self.message = f"the feed cannot continue from this cursor: {reason}. Load the project again"
-
-
-class CursorBeforeRemoval(CursorGone):
-    """A filtered copy has since lost rows that the commits after this cursor still contain."""
-
-    def __init__(self, oldest: int) -> None:
-        super().__init__(f"version {oldest} removed rows or columns from this filtered copy")
 
 
 class ContractInvalid(ShareliteError):

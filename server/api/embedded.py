@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import AsyncGenerator
 from typing import TYPE_CHECKING
 
-from ..errors import CursorGone, ReadOnlyCopy, Restoring, Unavailable
+from ..errors import CursorGone, Restoring, Unavailable
 from ..model import Commit, Mutation, Outcome, Result, Sql, Statement
 from ..project.project_sql import StatementRejected, check, read_results
 from ..sql.sql_requests import SqlRequest
@@ -68,8 +68,6 @@ async def run(
         read = await read_results(opened, statements)
         if read is not None:
             return read
-        if record.is_filtered_copy:
-            raise ReadOnlyCopy
         outcome: Outcome = await opened.mutate(Mutation(user, Sql(statements, answered=True), tag=tag))
     if outcome.rejection is not None:
         raise StatementRejected(outcome)

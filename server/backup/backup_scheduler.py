@@ -365,9 +365,7 @@ class BackupScheduler:
                 stack.enter_context(snapshots.reading(snapshot))
                 self._next_snapshot[project] = now + snapshot.manifest.count() * SECONDS_PER_CHUNK
             task = UploadTask(
-                project, str(self._data / "projects" / project), record.name, record.contract,
-                # A filtered copy that is restored as a new project exposes its whole log.
-                record.public and not record.is_filtered_copy,
+                project, str(self._data / "projects" / project), record.name, record.contract, record.public,
                 record.created, record.by, None if snapshot is None else str(snapshots.path(snapshot)),
                 self._catalog.in_cluster,
             )  # fmt: skip

@@ -5,10 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any
 
-import msgspec
 from msgspec import Struct
-
-from ..schema.contract_filter import TableFilter
 
 CONTRACT: dict[str, Any] = {
     "$schema": "https://json-schema.org/draft/2020-12/schema",
@@ -29,7 +26,6 @@ CONTRACT: dict[str, Any] = {
                     "state": {"enum": ["creating", "ready", "deleting"], "type": "string"},
                     "created": {"type": "integer"},
                     "by": {"type": "string"},
-                    "filtered_copy": {"type": "object"},
                     "request": {"type": "string"},
                 },
             },
@@ -81,13 +77,6 @@ CONTRACT: dict[str, Any] = {
 }
 
 
-class FilteredCopy(Struct, frozen=True):
-    """Defines a filtered copy: the id of its origin, and the tables, columns and rows that it includes."""
-
-    origin: str
-    only: dict[str, TableFilter]
-
-
 class ProjectRecord(Struct, frozen=True):
     """A project in the catalog. `contract`: the named contract that it uses, or None if it has its own; `request`: the
     id of the request that created it, if it had one."""
@@ -99,13 +88,7 @@ class ProjectRecord(Struct, frozen=True):
     by: str
     contract: str | None = None
     public: bool = False
-    filtered_copy: FilteredCopy | None = None
     request: str | None = None
-
-    @property
-    def is_filtered_copy(self) -> bool:
-        """Whether the project is a filtered copy, which clients cannot change."""
-        return self.filtered_copy is not None
 
 
 def record_fields(row: Mapping[str, Any]) -> dict[str, Any]:
@@ -113,8 +96,6 @@ def record_fields(row: Mapping[str, Any]) -> dict[str, Any]:
     found = {name: value for name, value in row.items() if name in ProjectRecord.__struct_fields__}
     if "public" in found:
         found["public"] = bool(found["public"])
-    if found.get("filtered_copy") is not None:
-        found["filtered_copy"] = msgspec.json.decode(found["filtered_copy"], type=FilteredCopy)
     return found
 
 

@@ -138,7 +138,6 @@ class OpenProjects:
         self._lifecycles.retire(project, error, self._now())
         self._run_actions()
         if project in self._projects:
-            self._projects[project].readers.end_comparisons(error)
             for listener in self.on_stop:
                 listener(project, error)
         await asyncio.shield(closed)
@@ -148,7 +147,6 @@ class OpenProjects:
         if self._projects.get(opened.id) is opened:
             self._lifecycles.stopped(opened.id, problem, self._now())
             self._run_actions()
-            opened.readers.end_comparisons(problem)
             for listener in self.on_stop:
                 listener(opened.id, problem)
 

@@ -6,7 +6,6 @@ from collections.abc import Iterable, Mapping, Sequence
 from typing import Any, Literal
 
 import apsw
-import msgspec
 
 from ..errors import NotFound
 from ..model import Operation
@@ -32,13 +31,11 @@ class ProjectIndex:
     def __init__(self) -> None:
         self._records: dict[str, ProjectRecord] = {}
         self._names: dict[str, str] = {}
-        self._filtered_copies: dict[str, ProjectRecord] = {}
 
     def load(self, records: Iterable[ProjectRecord]) -> None:
         """Replace all records."""
         self._records.clear()
         self._names.clear()
-        self._filtered_copies.clear()
         for record in records:
             self.put(record)
 
@@ -47,22 +44,13 @@ class ProjectIndex:
         self._drop_name(record.id)
         self._records[record.id] = record
         self._names[folded(record.name)] = record.id
-        if record.is_filtered_copy and record.state == "ready":
-            self._filtered_copies[record.id] = record
-        else:
-            self._filtered_copies.pop(record.id, None)
 
     def drop(self, project: str) -> None:
         self._drop_name(project)
         self._records.pop(project, None)
-        self._filtered_copies.pop(project, None)
 
     def ready(self) -> Sequence[ProjectRecord]:
         return [record for record in self._records.values() if record.state == "ready"]
-
-    def filtered_copies(self) -> Sequence[ProjectRecord]:
-        """The filtered copies."""
-        return list(self._filtered_copies.values())
 
     def unfinished(self) -> Sequence[ProjectRecord]:
         """Projects that are being created or deleted."""
@@ -102,6 +90,4 @@ def project_operation(op: Literal["i", "u"], project: str, fields: Mapping[str, 
     values = {name: value for name, value in fields.items() if name != "id"}
     if "name" in values:
         values["fold"] = folded(values["name"])
-    if values.get("filtered_copy") is not None:
-        values["filtered_copy"] = msgspec.json.encode(values["filtered_copy"]).decode()
     return Operation(op, "project", (project,), values)

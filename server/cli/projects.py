@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import json
-import re
 from pathlib import Path
 from typing import Any
 
@@ -11,8 +10,6 @@ import click
 
 from .remote_server import RemoteServer, pass_server, server_options
 from .text_table import print_table
-
-WHERE = re.compile(r"\swhere\s", re.IGNORECASE)
 
 
 @click.group()
@@ -28,7 +25,6 @@ def projects(context: click.Context, url: str, token: str | None) -> None:
       sharelite projects create plan --contract contracts/todo.schema.json
       sharelite projects create shop
       sharelite projects fork plan "Plan B" --version 41
-      sharelite projects filtered-copy plan "Plan for guests" place "note where public"
       sharelite projects delete plan
     """
     context.obj = context.with_resource(RemoteServer(url, token))
@@ -87,36 +83,6 @@ def fork(server: RemoteServer, project: str, name: str, version: str | None, pub
     if version is not None:
         origin["version"] = int(version) if version.isdecimal() else version
     click.echo(server.request("POST", "/v1/projects", {"name": name, "public": public, "from": origin})["id"])
-
-
-@projects.command()
-@click.argument("project")
-@click.argument("name")
-@click.argument("parts", metavar="TABLE...", nargs=-1, required=True)
-@click.option("--public", is_flag=True, help="Let anyone read the project.")
-@pass_server
-def filtered_copy(server: RemoteServer, project: str, name: str, parts: tuple[str, ...], public: bool) -> None:
-    """Create a filtered copy NAME of a project and print its id.
-
-    A filtered copy is read-only, contains only the selected tables, properties and rows, and follows later changes. Its
-    file, changefeed and history reveal nothing else. Each TABLE is a table name, optionally followed by a colon and the
-    properties to include, and by `where` and an SQL condition.
-
-    \b
-    Examples:
-      sharelite projects filtered-copy plan "Plan for guests" place route
-      sharelite projects filtered-copy plan Prices "item: title, price where public" --public
-    """
-    only = {}
-    for part in parts:
-        selection, *condition = WHERE.split(part, maxsplit=1)
-        table, colon, names = selection.partition(":")
-        chosen: dict[str, Any] = {"where": condition[0].strip()} if condition else {}
-        if colon:
-            chosen["properties"] = [name.strip() for name in names.split(",") if name.strip()]
-        only[table.strip()] = chosen
-    origin = {"project": server.project(project)["id"], "only": only}
-    click.echo(server.request("POST", "/v1/projects", {"name": name, "public": public, "from": origin}, None)["id"])
 
 
 @projects.command()

@@ -148,8 +148,8 @@ class History:
                 raise Rejected("not_found", f"there is no named version {version!r}")
             version = found.version
         await self._project.catch_up_to(version)
-        if not max(1, self._project.oldest_version) <= version <= self._project.version:
-            raise VersionGone(version, self._project.version, self._project.oldest_version)
+        if not 1 <= version <= self._project.version:
+            raise VersionGone(version, self._project.version)
         return version
 
     async def snapshot(self, version: int) -> Snapshot:

@@ -252,9 +252,6 @@ class WorkerPool:
 
 #: Snapshots of past versions that are built at the same time.
 MAX_PAST_SNAPSHOTS = 2
-#: Filtered copies that are compared with their origins at the same time. A slow condition can occupy a reader thread
-#: for minutes; the remaining threads stay free for other projects.
-MAX_COMPARISONS = 2
 
 
 class Workers(Struct, frozen=True):
@@ -262,8 +259,8 @@ class Workers(Struct, frozen=True):
 
     `writes` executes all pipeline work: `batches` of mutations, limited by `slots`, and `appliers`, which apply entries
     from the cluster and run checkpoints. `reads` executes readers. `past_snapshot_limit` limits how many snapshots of
-    past versions are built at once, `comparisons` how many filtered copies are compared with their origins. `queries`
-    runs SQL reads from clients. `scheduler` divides the event loop between projects.
+    past versions are built at once. `queries` runs SQL reads from clients. `scheduler` divides the event
+    loop between projects.
     """
 
     writes: Executor
@@ -272,7 +269,6 @@ class Workers(Struct, frozen=True):
     appliers: WorkerPool
     slots: Slots
     past_snapshot_limit: asyncio.Semaphore
-    comparisons: asyncio.Semaphore
     queries: QueryRunner
     scheduler: FairScheduler
 
@@ -293,8 +289,9 @@ class Workers(Struct, frozen=True):
             WorkerPool(writes, MAX_BATCH_THREADS, core_threads),
             WorkerPool(writes, APPLY_THREADS, min(core_threads, APPLY_THREADS)),
         )
-        limits = asyncio.Semaphore(MAX_PAST_SNAPSHOTS), asyncio.Semaphore(MAX_COMPARISONS)
-        return cls(writes, reads, *pools, Slots(replicating), *limits, queries, FairScheduler())
+        return cls(
+            writes, reads, *pools, Slots(replicating), asyncio.Semaphore(MAX_PAST_SNAPSHOTS), queries, FairScheduler()
+        )
 
     async def run_on_pipeline_thread(self, function: Callable[..., T], *args: object) -> T:
         """Run a function on a pipeline thread. If the caller is cancelled, this raises CancelledError only after the

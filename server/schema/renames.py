@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterator, Mapping
 from dataclasses import replace
 
 from ..sql_syntax import quoted
@@ -109,21 +109,6 @@ class Renames:
             indexes=tuple(index._replace(columns=renamed(index.columns)) for index in table.indexes),
             lists=tuple(limit._replace(table=self.tables.get(limit.table, limit.table)) for limit in table.lists),
         )  # fmt: skip
-
-
-def current_path(tables: Tables, path: Sequence[str]) -> list[str]:
-    """Replace the former names in the path of a table or property. Unknown names stay."""
-    found: list[str] = []
-    names = _top_level_names(tables)
-    group = None
-    for step in path:
-        name = next((name for name, former in names.items() if step == name or step in former), step)
-        member = tables.get(name) if group is None else group.members.get(name)
-        table = tables[member.table] if isinstance(member, NestedList) else member
-        group = table.root if isinstance(table, Table) else table if isinstance(table, ObjectLayout) else None
-        names = {} if group is None else _member_names(group, tables)
-        found.append(name)
-    return found
 
 
 def check_former_names(tables: Tables, errors: ContractErrors) -> None:

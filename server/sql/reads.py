@@ -38,14 +38,10 @@ class VersionGone(ShareliteError):
 
     code = "version_gone"
 
-    def __init__(self, requested: int, current: int, oldest: int = 0) -> None:
+    def __init__(self, requested: int, current: int) -> None:
         self.requested = requested
         self.current = current
-        self.oldest = oldest
-        first = f"its oldest readable version is {oldest or 1}"
-        if oldest:
-            first += ", the last one that removed data from this filtered copy"
-        self.message = f"version {requested} is not available: the project is at version {current}, and {first}"
+        self.message = f"version {requested} is not available: the project is at version {current}"
 
 
 @contextmanager

@@ -94,7 +94,6 @@ class SqlGuard(AbstractContextManager["SqlGuard"]):
         #: Estimated bytes of memory that the statement has taken.
         self.memory_used = 0.0
         self._deadline = 0.0
-        self._ended: str | None = None
         self._is_read_only = connection.readonly("main")
         connection.authorizer = self._authorize
         connection.create_scalar_function("is_by_sql", lambda *_: int(self.strict), 0, flags=apsw.SQLITE_INNOCUOUS)
@@ -106,7 +105,7 @@ class SqlGuard(AbstractContextManager["SqlGuard"]):
 
     def __enter__(self) -> SqlGuard:
         self.denied = None
-        self.exceeded = self._ended
+        self.exceeded = None
         self._deadline = time.monotonic() + self.seconds
         self.memory_used = 0.0
         self._watchdog.add(self)
@@ -129,11 +128,6 @@ class SqlGuard(AbstractContextManager["SqlGuard"]):
     def stop(self, why: str) -> None:
         """Interrupt the running statement. Any thread."""
         self._watchdog.stop(self, why)
-
-    def end(self, why: str) -> None:
-        """Interrupt the running statement and all later ones. Any thread."""
-        self._ended = why
-        self.stop(why)
 
     def check_limits(self, now: float, growth: float) -> None:
         """Interrupt the statement if its time is over. `growth`: its share of the memory taken since the last check.

@@ -133,10 +133,6 @@ class ProjectDatabases:
         """Attach the search indexes to a reader of `data.db`, as schema `search`."""
         self._files.attach(reader, str(self.search_path), "search")
 
-    def attach(self, reader: apsw.Connection) -> None:
-        """Attach this project's rows to another project's reader, as schema `other`."""
-        self._files.attach(reader, str(self.data_path), "other")
-
     @property
     def search_path(self) -> Path:
         """The search indexes. New ones get a new file, because readers may still have the previous one open."""

@@ -13,7 +13,7 @@ from collections.abc import Sequence
 from msgspec import Raw
 
 from ..config import Limits
-from ..errors import BadRequest, CursorBeforeRemoval, CursorGone, NotProcessed, RateLimited, ShareliteError, TooLarge
+from ..errors import BadRequest, CursorGone, NotProcessed, RateLimited, ShareliteError, TooLarge
 from ..model import EncodedCommit, MutationId, Outcome, Rejection
 from . import session_messages
 from .changefeed import BehindTail, Changefeed, FeedMessage, build_frame
@@ -183,8 +183,6 @@ class ClientSession:
         elif not 0 <= self.cursor <= greeting.feed.version:
             gone = CursorGone(f"version {self.cursor} is ahead of the project, which is at {greeting.feed.version}")
             self.reset(gone, greeting.snapshot)
-        elif self.cursor < greeting.oldest:
-            self.reset(CursorBeforeRemoval(greeting.oldest), greeting.snapshot)
         elif greeting.gone is not None:
             self.reset(greeting.gone, greeting.snapshot)
 
@@ -223,11 +221,6 @@ class ClientSession:
     def sender(self) -> session_messages.Sender:
         """How other clients see this one."""
         return session_messages.Sender(self.user, self.role, self.edits)
-
-    @property
-    def loaded(self) -> str | None:
-        """The `Sharelite-Rights` value that came with the file that the client has loaded."""
-        return None if self._hello is None else self._hello.loaded
 
     @property
     def requested_cursor(self) -> tuple[int, str | None]:

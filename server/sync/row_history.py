@@ -67,21 +67,19 @@ def find_merges(after: int, end: int, log: apsw.Connection) -> dict[int, MergeSo
     return found
 
 
-def commit_page(log: apsw.Connection, before: int, limit: int, after: int = 0) -> Page:
-    """Return up to `limit` commits between two versions, with the number of changed rows per table."""
+def commit_page(log: apsw.Connection, before: int, limit: int) -> Page:
+    """Return up to `limit` commits before a version, with the number of changed rows per table."""
 
     def describe(each: EncodedCommit) -> dict[str, Any]:
         commit = _decode_with_changes(each.json)
         rows = Counter(table for table, _ in {(change[1], repr(change[2])) for change in commit.changes})
         return {**msgspec.to_builtins(_decode_summary(each.json)), "rows": dict(sorted(rows.items()))}
 
-    return _scan_backwards(log, before, limit, after, describe)
+    return _scan_backwards(log, before, limit, describe)
 
 
-def row_commits(
-    log: apsw.Connection, table: str, key: Key, before: int, limit: int, column: str | None = None, after: int = 0
-) -> Page:
-    """Return up to `limit` commits between two versions that changed a row, with the changes of that row only.
+def row_commits(log: apsw.Connection, table: str, key: Key, before: int, limit: int, column: str | None = None) -> Page:
+    """Return up to `limit` commits before a version that changed a row, with the changes of that row only.
 
     `column` selects commits that changed this column. The time limit can end a page early, even without any commits;
     continue with `next`.
@@ -97,7 +95,7 @@ def row_commits(
             changes = [each for each in changes if each[0] != "u" or column in each[3]]
         return {**msgspec.to_builtins(_decode_summary(commit.json)), "changes": changes} if changes else None
 
-    return _scan_backwards(log, before, limit, after, describe)
+    return _scan_backwards(log, before, limit, describe)
 
 
 def commit_summaries(log: apsw.Connection, versions: Iterable[int]) -> dict[int, CommitSummary]:
@@ -109,21 +107,18 @@ def _scan_backwards(
     log: apsw.Connection,
     before: int,
     limit: int,
-    after: int,
     describe: Callable[[EncodedCommit], dict[str, Any] | None],
 ) -> Page:
     found: list[dict[str, Any]] = []
     deadline = time.monotonic() + PAGE_SECONDS
-    while before > after + 1 and len(found) < limit and time.monotonic() < deadline:
+    while before > 1 and len(found) < limit and time.monotonic() < deadline:
         for each in reversed(_commits_before(log, before, PAGE)):
-            if each.version <= after:
-                return Page(found, None)
             before = each.version
             if (one := describe(each)) is not None:
                 found.append(one)
                 if len(found) >= limit:
                     break
-    return Page(found, before if before > after + 1 else None)
+    return Page(found, before if before > 1 else None)
 
 
 def _commits_before(log: apsw.Connection, before: int, count: int) -> list[EncodedCommit]:

@@ -100,8 +100,6 @@ class Greeting(Struct, frozen=True):
     expires: float | None
     snapshot: Raw = Raw(b"null")
     edits: tuple[str, ...] = ()
-    #: The feed cannot start before this version.
-    oldest: int = 0
     gone: CursorGone | None = None
 
 

@@ -31,7 +31,7 @@ class Hello(Message, frozen=True, tag="hello"):
     """The first message.
 
     `cursor`: the version that the client has; null: send only new commits. `digest`: the log digest received with that
-    version. `loaded`: the `Sharelite-Rights` header of the database file that the client started from.
+    version.
     """
 
     protocol: int
@@ -41,7 +41,6 @@ class Hello(Message, frozen=True, tag="hello"):
     epoch: str | None = None
     contract: str | None = None
     token: str | None = None
-    loaded: str | None = None
 
 
 class PushMessage(Message, frozen=True, tag="push"):

@@ -116,25 +116,6 @@ def test_the_console_merges_a_fork(server: RunningServer, open_window: Open) -> 
     expect(column(page, "text")).to_have_text(["three", "new"])
 
 
-def test_the_console_creates_a_filtered_copy(server: RunningServer, open_window: Open) -> None:  # E1
-    project = write(server, server.create("Bridge", NOTES), a="one", b="two")
-    page = open_window(f"{server.url}/#/projects/{project}/settings")
-    button(page, "Create a filtered copy").click()
-    button(page, "Create").click()
-    expect(page.get_by_role("alert")).to_have_text("Select at least one table.")
-    page.get_by_label("note", exact=True).check()
-    page.get_by_label("Only rows where").fill("id = 'a' OR")
-    button(page, "Create").click()
-    expect(page.get_by_role("alert")).to_contain_text("note: where")
-    page.get_by_label("Only rows where").fill("id = 'a'")
-    submit(page)
-    expect(column(page, "id")).to_have_text(["a"])
-    expect(page.locator("main header")).to_contain_text("Filtered copy")
-    expect(button(page, "Add row")).to_have_count(0)
-    follow(page, "Projects")
-    expect(page.get_by_role("row", name="Bridge (filtered)")).to_contain_text("filtered copy of Bridge")
-
-
 def test_the_console_creates_changes_and_deletes_a_project(
     server: RunningServer, open_window: Open, tmp_path: Path
 ) -> None:  # W41, N7

@@ -38,7 +38,7 @@ def test_pages_load_only_files_of_the_site_in_both_languages(docs: str, open_win
 @pytest.mark.parametrize(
     ("folder", "query", "heading"),
     [
-        ("", "filtered cop", "Filtered copies"),
+        ("", "read-only view", "Read-only viewers"),
         ("", "createUndoManager", "createUndoManager()"),
         ("zh/", "断点续传", "导入与导出"),
         ("zh/", "集群调整", "调整集群"),

@@ -3,13 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from functools import partial
 from typing import Any
 
 import pytest
 
-from tests.http.test_filtered_copies import wait_for_value
-from tests.support.http_project import HttpProject, error
+from tests.support.http_project import HttpProject
 from tests.support.in_process_cluster import InProcessCluster, in_process_cluster
 
 NOTES = "SELECT id, text FROM note ORDER BY id"
@@ -66,19 +64,3 @@ def test_merges_work_at_any_node(cluster: InProcessCluster) -> None:  # H16, H21
     for plan in plans:
         plan.get("versions", level="strict")
         assert plan.rows(NOTES) == [["a", "forked"]]
-
-
-def test_filtered_copies_work_at_any_node(cluster: InProcessCluster) -> None:  # E8
-    project = cluster.project()
-    a, b, c = (HttpProject.existing(cluster[node], project) for node in "abc")
-    b.do(["i", "note", ["a"], {"text": "one"}])
-    only = {"note": {"properties": ["text"], "where": "text <> 'hidden'"}}
-    created = c.http.post("/v1/projects", json={"name": "part", "from": {"project": project, "only": only}})
-    assert created.status_code == 201, created.text
-    parts = [HttpProject.existing(cluster[node], created.json()["id"]) for node in "abc"]
-    assert parts[2].rows(NOTES) == [["a", "one"]], "visible at once on every node"
-    b.do(["i", "note", ["b"], {"text": "hidden"}], ["i", "note", ["c"], {"text": "two"}])
-    for part in parts:
-        wait_for_value(partial(part.rows, NOTES), [["a", "one"], ["c", "two"]])
-        assert error(part.http.post(f"{part.at}/mutations", json={"changes": [["d", "note", ["a"]]]}))[0] == 403
-    assert a.http.delete(a.at).status_code == 204

@@ -156,21 +156,6 @@ def test_one_of_two_concurrent_restores_is_rejected(server: ServerThread) -> Non
     assert server.http.get(f"/v1/projects/{project}").json()["version"] == answers[200]["version"]
 
 
-def test_a_filtered_copy_matches_its_origin_after_either_is_restored(server: ServerThread) -> None:  # E5
-    origin = HttpProject(server)
-    origin.do(["i", "note", ["a"], {"text": "public"}])
-    body = {"name": server.new_name(), "from": {"project": origin.id, "only": {"note": {}}}}
-    part = server.http.post("/v1/projects", json=body).json()["id"]
-    origin.do(["i", "note", ["b"], {"text": "salaries"}])
-    wait_for(lambda: len(texts(server, part)) == 2)
-    assert restore(server, project=part, version=2, replace=True).status_code == 200
-    wait_for(lambda: len(texts(server, part)) == 2)
-    assert restore(server, project=origin.id, version=2, replace=True).status_code == 200
-    wait_for(lambda: texts(server, part) == {"a": "public"})
-    origin.do(["i", "note", ["c"], {"text": "next"}])
-    wait_for(lambda: texts(server, part) == {"a": "public", "c": "next"})
-
-
 @pytest.mark.parametrize("point", [{"version": 10**25}, {"version": 0}, {"at": 10**25}, {"at": -1}])
 def test_an_invalid_restore_point_is_a_bad_request(server: ServerThread, point: dict[str, int]) -> None:  # W23
     assert error(restore(server, project="nothing", **point)) == (400, "bad_request")

@@ -104,12 +104,6 @@ def test_other_write_requests_require_an_editor(server: ServerThread, plan: str)
     )
 
 
-def test_edit_rights_do_not_apply_to_filtered_copies(server: ServerThread, plan: str) -> None:  # E6, P15
-    body = {"name": f"plan {server.new_name()}", "from": {"project": plan, "only": {"comment": {}}}}
-    part = server.http.post("/v1/projects", json=body).raise_for_status().json()["id"]
-    assert post_changes(server, part, "eva", ["u", "comment", ["e"], {"text": "x"}]).status_code == 403
-
-
 def test_a_websocket_reports_and_enforces_edit_rights(server: ServerThread, plan: str) -> None:  # P15, P17
     with server.open(plan, token="eva") as ws:
         assert (ws.welcome["role"], ws.welcome["edits"]) == ("reader", EDITS["eva"])
@@ -134,7 +128,6 @@ def test_a_database_download_states_the_edit_rights(server: ServerThread, plan: 
         "user": "eva",
         "role": "reader",
         "edits": EDITS["eva"],
-        "loaded": None,
     }
 
 

@@ -44,12 +44,12 @@ def write(server: ServerThread, project: str, texts: list[str]) -> None:
         assert server.http.post(f"/v1/projects/{project}/mutations", json=body).status_code == 200
 
 
-@pytest.mark.parametrize("origin", [{}, {"only": {"note": {}}}, None])
+@pytest.mark.parametrize("is_fork", [True, False])
 def test_a_repeated_creation_answers_with_the_first_project(
-    server: ServerThread, project: str, origin: Any
+    server: ServerThread, project: str, is_fork: bool
 ) -> None:  # L350
     body: dict[str, Any] = {"name": server.new_name(), "id": [secrets.token_hex(16), 1]}
-    body |= {} if origin is None else {"from": {"project": project, **origin}}
+    body |= {"from": {"project": project}} if is_fork else {}
     first = server.http.post("/v1/projects", json=body)
     assert first.status_code == 201, first.text
     server.http.patch(f"/v1/projects/{first.json()['id']}", json={"name": server.new_name()})

@@ -121,14 +121,6 @@ def test_the_leader_compacts_what_was_typed_at_any_node(tmp_path: Path) -> None:
             wait_for(plan, "abc")
 
 
-def test_a_filtered_copy_gets_the_text_without_its_updates(server: ServerThread, plan: HttpProject) -> None:  # Y1
-    body = {"name": server.new_name(), "from": {"project": plan.id, "only": {"note": {}}}}
-    copy = HttpProject.existing(server, server.http.post("/v1/projects", json=body).json()["id"])
-    plan.do(*typed("one"))
-    wait_for(copy, "one")
-    assert copy.rows("SELECT name FROM sqlite_schema WHERE name LIKE '%updates'") == []
-
-
 def test_a_csv_export_has_the_updates(plan: HttpProject) -> None:  # Y1
     plan.do(*typed("one"))
     with ZipFile(BytesIO(export_bytes(plan.http, plan.id, "csv"))) as archive:

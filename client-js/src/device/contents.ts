@@ -17,8 +17,6 @@ export interface SnapshotFile {
   project: string;
   epoch: string;
   version: number;
-  /** The token that the server sent with the file (`Http.loaded`). */
-  loaded?: string | undefined;
 }
 
 /** The newest state of a draft with a name. `project`: the id of the project. */

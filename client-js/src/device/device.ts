@@ -117,7 +117,7 @@ export class Device implements Journal {
     try {
       loaded = LoadedProject.load(started, snapshot.bytes, snapshot.project);
       loaded.catchUp(commits);
-      return { loaded, who, continuation: snapshot.loaded };
+      return { loaded, who };
     } catch (error) {
       report(error);
       loaded?.core.close();
@@ -164,9 +164,9 @@ export class Device implements Journal {
   }
 
   /** Replaces the stored file. The bytes are transferred and cannot be used any more. */
-  storeFile({ core, project }: LoadedProject, bytes: Uint8Array<ArrayBuffer>, loaded: string | undefined): void {
+  storeFile({ core, project }: LoadedProject, bytes: Uint8Array<ArrayBuffer>): void {
     const { epoch, version } = core.position;
-    this.port.send({ type: 'snapshot', snapshot: { project, epoch, version, loaded }, bytes }, [bytes.buffer]);
+    this.port.send({ type: 'snapshot', snapshot: { project, epoch, version }, bytes }, [bytes.buffer]);
   }
 
   storeRights(who: Identity): void {

@@ -24,8 +24,6 @@ import { LiveStore } from './store.js';
 export interface OpenedProject {
   loaded: LoadedProject;
   who: Identity;
-  /** See `Http.loaded`. */
-  continuation: string | undefined;
 }
 
 /** Like `openStore`, with your own WebSocket, `fetch` or timers. Tests and Node use it. */
@@ -45,20 +43,19 @@ export async function openStoreOn(options: OpenOptions, overrides: Partial<Platf
     : undefined;
   try {
     const download = async (id: string): Promise<OpenedProject> => {
-      const { bytes, who, loaded: continuation } = await http.file(id);
+      const { bytes, who } = await http.file(id);
       device?.mustAccept(who);
       const loaded = LoadedProject.load(await engine(), bytes, id);
       device?.storeRights(who);
-      device?.storeFile(loaded, bytes, continuation);
-      return { loaded, who, continuation };
+      device?.storeFile(loaded, bytes);
+      return { loaded, who };
     };
     const stored = await device?.load(engine);
-    const { loaded, who, continuation } = stored ?? (await download(await http.project(options)));
+    const { loaded, who } = stored ?? (await download(await http.project(options)));
     const { project } = loaded;
-    http.loaded = continuation;
     const outbox = new Outbox(client, project, device);
     const store = new LiveStore(loaded, (await engine()).name, outbox, platform, who);
-    const reload = new Reload(store, http, () => download(project), platform);
+    const reload = new Reload(store, () => download(project), platform);
     const place = { servers, project, renewable: typeof options.token !== 'string' };
     const socket = device?.connect(store) ?? platform.socket;
     store.link = new Link({ ...platform, socket }, place, token, http, outbox, hooks(store, reload, device));
@@ -120,7 +117,6 @@ class Reload {
 
   constructor(
     private readonly store: LiveStore,
-    private readonly http: Http,
     private readonly download: () => Promise<OpenedProject>,
     private readonly platform: Platform,
   ) {
@@ -142,9 +138,8 @@ class Reload {
       this.tried = true;
       if (this.store.closed) return;
       try {
-        const { loaded, continuation } = await this.download();
+        const { loaded } = await this.download();
         if (this.store.closed) return loaded.core.close();
-        this.http.loaded = continuation;
         this.store.replace(loaded);
         // A subscriber may have closed the store.
         if (!this.store.closed) this.store.link.start();

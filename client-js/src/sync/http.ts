@@ -15,12 +15,6 @@ type Json = Record<string, unknown>;
 const FAILOVER_TIMEOUT_MS = 10_000;
 
 export class Http {
-  /**
-   * The token that the server sent with the file that the store uses. The changefeed of a filtered copy can only
-   * continue with it.
-   */
-  loaded: string | undefined;
-
   constructor(
     readonly servers: Servers,
     private readonly fetch: Fetch,
@@ -39,11 +33,11 @@ export class Http {
   }
 
   /** Loads the whole database. The file contains its version; the header only repeats it. */
-  async file(project: string): Promise<{ bytes: Uint8Array<ArrayBuffer>; who: Identity; loaded: string | undefined }> {
+  async file(project: string): Promise<{ bytes: Uint8Array<ArrayBuffer>; who: Identity }> {
     return this.request('GET', `/projects/${encodeURIComponent(project)}/db`, async (response) => {
       const rights = JSON.parse(response.headers.get('sharelite-rights') ?? '{}') as Json;
       const bytes = new Uint8Array(await response.arrayBuffer());
-      return { bytes, who: identity(rights), loaded: typeof rights.loaded === 'string' ? rights.loaded : undefined };
+      return { bytes, who: identity(rights) };
     });
   }
 

@@ -76,7 +76,7 @@ export class Link {
     private readonly platform: Platform,
     private readonly place: ProjectAddress,
     private readonly token: Token,
-    private readonly http: Http,
+    http: Http,
     private readonly outbox: Outbox,
     private readonly hooks: LinkHooks,
   ) {
@@ -163,7 +163,6 @@ export class Link {
         protocol: 1,
         client: this.outbox.client,
         ...position,
-        loaded: this.http.loaded,
         token,
       }),
     );

@@ -82,7 +82,7 @@ export class Replica {
     const isHere = (other: Key): boolean => keyText(other.slice(0, key.length)) === keyText(key);
     this.cell = db.get(cellSql(place.table, node), key)?.[0];
     if (table === undefined) {
-      // For example in a filtered copy. Editors of both kinds show the value.
+      // The property is not a shared text. Editors of both kinds show the value.
       const value = this.cell === undefined ? '' : String(this.cell ?? node.default ?? '');
       if (value !== '')
         for (const isRich of [false, true]) updates.set(`${isRich} ${value}`, () => firstUpdate(value, isRich));

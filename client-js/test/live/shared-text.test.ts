@@ -243,19 +243,6 @@ describe.concurrent('a shared text', { timeout: 300_000 }, () => {
     },
   );
 
-  it('is shown in a filtered copy (Y10)', async () => {
-    const { ada, project, name } = await createNote('one');
-    const { id } = (await server.request('POST', '/projects', {
-      name: `${name} copy`,
-      from: { project, only: { note: {} } },
-    })) as { id: string };
-    const guest = await join(id);
-    expect([guest.text.value, guest.text.readOnly]).toEqual(['one', true]);
-    ada.text.set('one two');
-    await expectText('one two', guest);
-    expect(guest.docs.at(-1)!.getXmlFragment('default').toString()).toBe('<paragraph>one two</paragraph>');
-  });
-
   it('shows a past version (Y10)', async () => {
     const { ada, project } = await createNote('one');
     ada.text.set('one two');

@@ -29,8 +29,6 @@ export interface ProjectInfo {
   connections: number;
   users: string[];
   problem: string | null;
-  follows: boolean;
-  filtered_copy: { origin: string } | null;
   version: number | null;
   size: number | null;
   updated: number | null;

@@ -52,7 +52,6 @@ export const chinese = {
   public: '公开',
   'by {user}': '由 {user} 创建',
   'own contract': '自定义契约',
-  'filtered copy of {name}': '{name} 的筛选副本',
   'None: create tables with SQL': '不使用契约，用 SQL 建表',
   'Paste a document…': '粘贴契约内容…',
   'Anyone can read it': '任何人都可以读取',
@@ -83,15 +82,6 @@ export const chinese = {
   Snapshots: '快照',
   'Read-only SQLite files that the server publishes after changes. You can download any other version from the history.':
     '服务器在数据变更后发布的只读 SQLite 文件。其他版本可以在“历史”中下载。',
-  'Filtered copy': '筛选副本',
-  'Create a filtered copy': '创建筛选副本',
-  'A read-only project that contains only what you select, and follows later changes.':
-    '只包含所选内容的只读项目，会持续同步之后的修改。',
-  '{name} (filtered)': '{name}（筛选）',
-  'Select at least one table.': '请至少选择一张表。',
-  'Only these properties': '只包含这些属性',
-  'Only rows where': '只包含满足条件的行',
-  'an SQL condition': 'SQL 条件',
   'Delete project': '删除项目',
   'Delete “{name}”?': '删除“{name}”？',
   'This deletes the project with its whole history and disconnects its users. It cannot be undone.':

@@ -47,12 +47,12 @@ function Project({ project, error }: { project: ProjectInfo; error: Error | null
     id,
     section.name === 'data' ? Number(query.at) || undefined : undefined,
   );
-  const { partial, error: storeError } = usePartialStore(id, size !== null && !project.follows);
+  const { partial, error: storeError } = usePartialStore(id, size !== null);
   const store = partial?.store;
   const history = useMemo(() => createHistory(clientOptions(id)), [id]);
   // Queries that failed while the server was away run again when it is back.
   useLiveQueries(id, error ? null : project.version, store);
-  const isEditor = project.role !== 'reader' && !project.follows;
+  const isEditor = project.role !== 'reader';
   const clientLanguage = language.get() === 'zh' ? 'zh' : 'en';
   return (
     <div className="project">
@@ -91,7 +91,6 @@ function Project({ project, error }: { project: ProjectInfo; error: Error | null
           ) : (
             <span className="badge">{t(project.role)}</span>
           )}
-          {project.follows && <span className="badge">{t('Filtered copy')}</span>}
           <span className="soft grow">
             {project.contract === 'annotation' && (
               <a href={`demo/?project=${id}`} target="_blank" rel="noopener">
@@ -114,7 +113,7 @@ function Project({ project, error }: { project: ProjectInfo; error: Error | null
           </StoreProvider>
         )}
         {!section.Page ? (
-          <SettingsPage project={project} schema={schema} />
+          <SettingsPage project={project} />
         ) : schema ? (
           <ProjectContext value={{ project, schema, history, partial, isEditor }}>
             <ErrorBoundary key={`${section.name} ${query.table}`}>

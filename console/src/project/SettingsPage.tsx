@@ -1,13 +1,10 @@
 import { useState } from 'react';
-import { download, json, request, usePolled, useUser, type ProjectInfo } from '../app/api';
+import { download, request, usePolled, type ProjectInfo } from '../app/api';
 import { formatBytes, formatTime, t } from '../app/text';
-import { topTables } from '../data/DataPage';
-import { openProject } from '../projects/ProjectList';
 import { ActionButton } from '../ui/controls';
 import { DialogButton, Form, NameField, PublicField } from '../ui/Dialog';
 import { Icon } from '../ui/Icon';
 import { ErrorMessage } from '../ui/messages';
-import type { Schema } from './context';
 
 const EXPORTS = {
   db: 'Plain SQLite file',
@@ -17,8 +14,7 @@ const EXPORTS = {
   ndjson: 'History (NDJSON)',
 } as const;
 
-export function SettingsPage({ project, schema }: { project: ProjectInfo; schema: Schema | undefined }) {
-  const canCreate = useUser().data?.can_create;
+export function SettingsPage({ project }: { project: ProjectInfo }) {
   const isOwner = project.role === 'owner';
   const update = (change: object) => request('PATCH', `v1/projects/${project.id}`, change);
   return (
@@ -83,19 +79,6 @@ export function SettingsPage({ project, schema }: { project: ProjectInfo; schema
         </div>
       </section>
       <Snapshots project={project} />
-      {canCreate && schema && (
-        <section className="card padded">
-          <div className="row spread">
-            <h2>{t('Filtered copy')}</h2>
-            <DialogButton title={t('Create a filtered copy')}>
-              <FilteredCopy project={project} schema={schema} />
-            </DialogButton>
-          </div>
-          <p className="soft">
-            {t('A read-only project that contains only what you select, and follows later changes.')}
-          </p>
-        </section>
-      )}
       {isOwner && (
         <section className="card padded">
           <div className="row spread">
@@ -137,65 +120,6 @@ function Snapshots({ project }: { project: ProjectInfo }) {
         ))}
       </div>
     </section>
-  );
-}
-
-function FilteredCopy({ project, schema }: { project: ProjectInfo; schema: Schema }) {
-  const [selected, setSelected] = useState<string[]>([]);
-  const create = (field: (name: string) => string) => {
-    if (selected.length === 0) throw new Error(t('Select at least one table.'));
-    const only = Object.fromEntries(
-      selected.map((table) => {
-        const properties = field(`properties ${table}`)
-          .split(/[,，]/)
-          .map((name) => name.trim())
-          .filter(Boolean);
-        return [
-          table,
-          { properties: properties.length > 0 ? properties : undefined, where: field(`where ${table}`) || undefined },
-        ];
-      }),
-    );
-    return json<ProjectInfo>('POST', 'v1/projects', {
-      name: field('name'),
-      public: field('public') !== '',
-      from: { project: project.id, only },
-    });
-  };
-  return (
-    <Form action={t('Create')} onSubmit={create} onSuccess={({ id }) => openProject(id)}>
-      <NameField value={t('{name} (filtered)', { name: project.name })} />
-      {topTables(schema).map(({ name, root, singleton }) => (
-        <fieldset key={name}>
-          <label className="check">
-            <input
-              type="checkbox"
-              onChange={({ target }) =>
-                setSelected(target.checked ? [...selected, name] : selected.filter((other) => other !== name))
-              }
-            />
-            {name}
-          </label>
-          {selected.includes(name) && (
-            <label>
-              {t('Only these properties')}
-              <input
-                name={`properties ${name}`}
-                spellCheck={false}
-                placeholder={[...root.properties.keys()].join(', ')}
-              />
-            </label>
-          )}
-          {selected.includes(name) && !singleton && (
-            <label>
-              {t('Only rows where')}
-              <input name={`where ${name}`} spellCheck={false} placeholder={t('an SQL condition')} />
-            </label>
-          )}
-        </fieldset>
-      ))}
-      <PublicField />
-    </Form>
   );
 }
 

@@ -28,7 +28,7 @@ interface OpenProject {
   /** Of the version that is shown. */
   schema: Schema;
   history: History;
-  /** Undefined while it opens, and for filtered copies. */
+  /** Undefined while it opens. */
   partial: PartialStore | undefined;
   /** Whether the user may change all of the content. */
   isEditor: boolean;

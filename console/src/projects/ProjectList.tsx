@@ -99,11 +99,7 @@ export function ProjectList() {
               </thead>
               <tbody>
                 {matches.slice(0, limit).map((project) => (
-                  <ProjectRow
-                    key={project.id}
-                    project={project}
-                    origin={projects.find(({ id }) => id === project.filtered_copy?.origin)}
-                  />
+                  <ProjectRow key={project.id} project={project} />
                 ))}
               </tbody>
             </table>
@@ -119,12 +115,8 @@ export function ProjectList() {
   );
 }
 
-function ProjectRow({ project, origin }: { project: ProjectInfo; origin: ProjectInfo | undefined }) {
-  const source = origin
-    ? t('filtered copy of {name}', { name: origin.name })
-    : project.follows
-      ? t('Filtered copy')
-      : (project.contract ?? t('own contract'));
+function ProjectRow({ project }: { project: ProjectInfo }) {
+  const source = project.contract ?? t('own contract');
   return (
     <tr>
       <td>

@@ -47,19 +47,18 @@ class RouteCall:
 class ProjectCall(RouteCall):
     """A request for a project that the user may access."""
 
-    def __init__(self, server: Backend, request: Request, identity: Identity, record: ProjectRecord) -> None:
+    def __init__(
+        self, server: Backend, request: Request, identity: Identity, record: ProjectRecord, needed: Role
+    ) -> None:
         super().__init__(server, request, identity)
         self.record = record
+        self._needed = needed
 
-    def reauthorize(self, access: Access | None) -> None:
+    def reauthorize(self) -> None:
         """Check access after the body was received: meanwhile, the project may have been renamed or deleted. Raises
         NotFound, Forbidden."""
-        authorizer = self.server.authorizer
         self.record = self.server.catalog.projects.get(self.record.id)
-        if access == "owner":
-            authorizer.require_project_role(self.identity, self.record, "owner")
-        else:
-            authorizer.require_content_role(self.identity, self.record, "editor" if access == "editor" else "reader")
+        self.server.authorizer.require_project_role(self.identity, self.record, self._needed)
 
     def project(self) -> AbstractAsyncContextManager[Project]:
         """The open project."""
@@ -112,7 +111,7 @@ class ApiRoute(Route):
         if self._takes_body:
             arguments["body"] = await read_json(request, self.body)
             if isinstance(call, ProjectCall):
-                call.reauthorize(self.access)
+                call.reauthorize()
         result = await self.handler(call, **arguments)
         if result is None:
             return Response(status_code=204)
@@ -125,8 +124,8 @@ class ApiRoute(Route):
         """Raises as `Backend.authorize`."""
         match self.access:
             case ("reader" | "editor" | "owner") as role if self.path.startswith("/v1/projects/{project}"):
-                record, identity, _ = await server.authorize(request, role, project_level=role == "owner")
-                return ProjectCall(server, request, identity, record)
+                record, identity, _ = await server.authorize(request, role)
+                return ProjectCall(server, request, identity, record, role)
         identity = await server.identity(request)
         if self.access == "user":
             server.authorizer.require_user(identity)

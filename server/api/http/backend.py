@@ -10,7 +10,6 @@ from typing import TYPE_CHECKING, NamedTuple
 from starlette.requests import Request
 
 from ...auth import Authorizer, Identity, Role, rate_limit_key
-from ...catalog.filtered_copies import FilteredCopies
 from ...config import Settings
 from ...errors import BadRequest, NotFound, ProjectStopped, RateLimited, ShareliteError, Unauthenticated, Unavailable
 from ...metrics import Metrics
@@ -58,7 +57,6 @@ class Backend:
         node: ClusterNode | None,
         imports: ImportService,
         exports: ExportService,
-        filtered_copies: FilteredCopies,
         backup: Backup | None,
     ) -> None:
         self.catalog = catalog
@@ -69,7 +67,6 @@ class Backend:
         self.node = node
         self.imports = imports
         self.exports = exports
-        self.filtered_copies = filtered_copies
         self.snapshot_stores = catalog.snapshot_stores
         self.signer = signer
         self.backup = backup
@@ -130,13 +127,10 @@ class Backend:
         self.charge(request, identity, 1.0)
         return identity
 
-    async def authorize(
-        self, request: Request, needed: Role, project_level: bool = False
-    ) -> tuple[ProjectRecord, Identity, Role]:
+    async def authorize(self, request: Request, needed: Role) -> tuple[ProjectRecord, Identity, Role]:
         """The project in the URL, if the caller has the required role and this node is as recent as requested.
-        `project_level`: for operations on the project as a whole, such as renaming. Raises Unauthenticated, Forbidden,
-        NotFound (also for hidden projects), BadRequest, or Unavailable if this node cannot reach or prove the
-        consistency level."""
+        Raises Unauthenticated, Forbidden, NotFound (also for hidden projects), BadRequest, or Unavailable if this node
+        cannot reach or prove the consistency level."""
         identity = await self.identity(request)
         project = request.path_params["project"]
         level = _option(request, "level") or "any"
@@ -148,9 +142,7 @@ class Backend:
         name = project.removeprefix("name:")
         try:
             record = await (self.catalog.find(project) if name == project else self.catalog.find_named(name))
-            role = (self.authorizer.require_project_role if project_level else self.authorizer.require_content_role)(
-                identity, record, needed
-            )
+            role = self.authorizer.require_project_role(identity, record, needed)
         except NotFound:  # the same for hidden projects, whose ids are not revealed
             raise Unauthenticated if identity.anonymous else NotFound("project", project[:64]) from None
         if self.node is not None and index is not None:
@@ -165,7 +157,7 @@ class Backend:
 
     def reauthorize(self, identity: Identity, project: str, needed: Role) -> Role:
         """Like `authorize`, once the body has arrived: the user may have lost access meanwhile (SPEC P360)."""
-        return self.authorizer.require_content_role(identity, self.catalog.projects.get(project), needed)
+        return self.authorizer.require_project_role(identity, self.catalog.projects.get(project), needed)
 
     def contracts(self, identity: Identity) -> Sequence[ContractRecord]:
         """The newest version of each contract that the caller can see: all for owners of `*`, otherwise those of

@@ -14,7 +14,7 @@ from starlette.requests import Request
 from starlette.responses import Response
 
 from ...auth import LEEWAY_SECONDS
-from ...errors import BadRequest, CursorBeforeRemoval, CursorGone, Restoring, ShareliteError
+from ...errors import BadRequest, CursorGone, Restoring, ShareliteError
 from .backend import Backend, backend
 from .request_body import NonNegative, query
 from .responses import Stream
@@ -64,8 +64,6 @@ async def list_commits(request: Request) -> Response:
             raise CursorGone(f"the project was restored, and version {after} belongs to its earlier log")
         await project.catch_up_to(after)  # the client may have this version from another node
         await project.check_cursor(after, digest)
-        if after < project.oldest_version:
-            raise CursorBeforeRemoval(project.oldest_version)
         response: Response
         if live:
             response = Stream(_events(server, project, after, identity), "text/event-stream", stack)
@@ -96,7 +94,7 @@ async def _events(server: Backend, project: Project, cursor: int, identity: Iden
     try:
         async with server.watch(project) as changed:
             while not server.stopping and (expires is None or time.time() < expires):
-                server.authorizer.require_content_role(identity, server.catalog.require_available(project), "reader")
+                server.authorizer.require_project_role(identity, server.catalog.require_available(project), "reader")
                 changed.clear()
                 page = await project.commits(cursor, server.settings.limits.commits)
                 if page:

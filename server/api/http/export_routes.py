@@ -12,7 +12,6 @@ from msgspec import Struct
 from starlette.requests import Request
 from starlette.responses import Response
 
-from ...sql.reads import VersionGone
 from .backend import backend
 from .commit_routes import commit_lines
 from .request_body import Version, query
@@ -60,8 +59,6 @@ async def export(request: Request) -> Response:
         skipped_header: dict[str, str] = {}
         if form == "ndjson":
             version = at or project.version
-            if project.oldest_version:
-                raise VersionGone(1, project.version, project.oldest_version)
             content = commit_lines(project, 0, version)
         else:
             result = await server.exports.export(project, form, at)

@@ -199,7 +199,7 @@ async def merge(call: ProjectCall, body: MergeRequest) -> MergeInfo:
     """Merge the changes of another project since the common version, or report what that would do."""
     catalog = call.server.catalog
     other = await catalog.find(body.origin)
-    call.server.authorizer.require_content_role(call.identity, other, "reader")
+    call.server.authorizer.require_project_role(call.identity, other, "reader")
     if other.id == call.record.id:
         raise BadRequest("from: a project cannot be merged into itself; name its fork or its origin")
     id = mutation_id(body.id)
@@ -287,18 +287,15 @@ async def list_history(call: ProjectCall, query: HistoryQuery) -> Page:
     async with call.project() as project:
         before = min(query.before, project.version + 1)
         limit = query.limit
-        oldest = project.oldest_version
         if not query.table:
-            return await project.readers.log(lambda log: commit_page(log, before, limit, oldest))
+            return await project.readers.log(lambda log: commit_page(log, before, limit))
         try:
             key = decode_key(msgspec.json.decode(query.key, type=list[Any]), query.table)
             if query.table in project.contract.tables:
                 key = project.contract.tables[query.table].rules.store_key(key)
         except (msgspec.DecodeError, Rejected, UnicodeError, RecursionError) as problem:
             raise BadRequest(f'key: expected the key of a row as JSON, like ["a1"]: {problem}') from None
-        return await project.readers.log(
-            lambda log: row_commits(log, query.table, key, before, limit, query.property, oldest)
-        )
+        return await project.readers.log(lambda log: row_commits(log, query.table, key, before, limit, query.property))
 
 
 def _named_version_id(call: ProjectCall) -> int:

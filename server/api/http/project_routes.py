@@ -13,9 +13,8 @@ from starlette.requests import Request
 from starlette.responses import Response
 
 from ...auth import Identity, Role
-from ...catalog.catalog_records import FilteredCopy, ProjectRecord
-from ...errors import AlreadyExists, BadRequest, Forbidden, ReadOnlyCopy, ShareliteError, Unauthenticated
-from ...schema.contract_filter import TableFilter
+from ...catalog.catalog_records import ProjectRecord
+from ...errors import AlreadyExists, BadRequest, Forbidden, ShareliteError, Unauthenticated
 from ...schema.contract_inference import empty_contract
 from ...sync.edit_rights import authorize_mutation
 from ...sync.wire_format import decode_push
@@ -35,12 +34,8 @@ PROJECTS_PER_REQUEST = 20
 
 class ProjectInfo(Struct):
     """A project. `size`: bytes; `created`, `updated`: milliseconds since 1970; `connections`, `users`: open websockets
-    and whose they are; `problem`: why the project is unreadable or does not follow its origin. `outdated`: it uses an
-    older version of its contract; `sharelite contract push` shows why.
-
-    `follows` is true for a filtered copy, which is read-only. `filtered_copy` has its origin and selection, for users
-    who can read the origin.
-    """
+    and whose they are; `problem`: why the project is unreadable. `outdated`: it uses an older version of its
+    contract; `sharelite contract push` shows why."""
 
     id: str
     name: str
@@ -51,9 +46,7 @@ class ProjectInfo(Struct):
     role: Role | None
     connections: int
     users: list[str]
-    problem: str | None
-    follows: bool
-    filtered_copy: FilteredCopy | None
+    problem: str | None = None
     version: int | None = None
     size: int | None = None
     updated: int | None = None
@@ -65,12 +58,10 @@ class ProjectQuery(Struct):
 
 
 class Origin(Struct, forbid_unknown_fields=True):
-    """The project to copy. `version`: a number, the name of a version, or null for the current one. `only`: create a
-    filtered copy with this selection, which follows the project."""
+    """The project to copy. `version`: a number, the name of a version, or null for the current one."""
 
     project: str
     version: Version | str | None = None
-    only: dict[str, TableFilter] | None = None
 
 
 class NewProject(Struct, forbid_unknown_fields=True):
@@ -161,7 +152,7 @@ async def list_projects(call: RouteCall, query: ProjectQuery) -> ProjectList:
 
 
 async def create_project(call: RouteCall, body: NewProject) -> ProjectInfo:
-    """Create a project, fork one, or create a filtered copy."""
+    """Create a project, or fork one."""
     server = call.server
     server.authorizer.require_role(call.identity, "owner", body.name)
     request = None if body.id is None else f"{body.id[0]}:{body.id[1]}"
@@ -179,11 +170,8 @@ async def create_project(call: RouteCall, body: NewProject) -> ProjectInfo:
 
 
 async def _find_earlier_attempt(call: RouteCall, request: str | None) -> ProjectRecord | None:
-    """The project that an earlier attempt of this request has created, complete and up to date, or None."""
-    record = None if request is None else await call.server.catalog.find_by_request(call.user, request)
-    if record is not None and record.is_filtered_copy:
-        await call.server.filtered_copies.update(record)
-    return record
+    """The project that an earlier attempt of this request has created, or None."""
+    return None if request is None else await call.server.catalog.find_by_request(call.user, request)
 
 
 async def _create(call: RouteCall, new: NewProject, request: str | None) -> ProjectRecord:
@@ -197,12 +185,8 @@ async def _create(call: RouteCall, new: NewProject, request: str | None) -> Proj
         return await server.catalog.create(new.name, new.contract, call.user, new.public, request=request)
     if new.contract != empty_contract():
         raise BadRequest("contract: a copy has the contract of its origin; omit this member")
-    if origin.only is not None and origin.version is not None:
-        raise BadRequest("from: a filtered copy (`only`) follows its origin; omit `version`")
     record = await server.catalog.find(origin.project)
-    server.authorizer.require_content_role(call.identity, record, "reader")
-    if origin.only is not None:
-        return await server.filtered_copies.create(record.id, origin.only, new.name, call.user, new.public, request)
+    server.authorizer.require_project_role(call.identity, record, "reader")
     version = origin.version
     if version is not None:
         async with server.catalog.hold(record.id) as project:
@@ -269,7 +253,7 @@ async def push_mutation(request: Request) -> Response:
     record, identity, _ = await server.authorize(request, "reader")
     try:
         _require_editor(server, identity, record)
-    except (Forbidden, ReadOnlyCopy) as problem:
+    except Forbidden as problem:
         # With a version, the answer is about the mutation: the client does not send it again.
         version = (await server.catalog.summary(record.id)).version
         return error_responses.plain(problem.code, str(problem), version=version)
@@ -301,26 +285,25 @@ async def push_mutation(request: Request) -> Response:
 
 def _require_editor(server: Backend, identity: Identity, record: ProjectRecord) -> tuple[Role, tuple[str, ...]]:
     """The role of a user who may edit the project, and what a reader may edit. Raises as
-    `Authorizer.require_content_role`."""
+    `Authorizer.require_project_role`."""
     edits = server.authorizer.edits(identity, record)
-    return server.authorizer.require_content_role(identity, record, "reader" if edits else "editor"), edits
+    return server.authorizer.require_project_role(identity, record, "reader" if edits else "editor"), edits
 
 
 async def _info(server: Backend, record: ProjectRecord, identity: Identity) -> ProjectInfo:
     """A project as the caller sees it. If its files are unreadable, it is listed with the problem."""
     users = server.sockets.connected_users(record.id)
-    copy = record.filtered_copy
-    problem = server.filtered_copies.problems.get(record.id)
-    origin = None if copy is None else server.catalog.projects.get_any(copy.origin)
-    if origin is None or server.authorizer.role(identity, origin) is None:
-        copy = None
-        if problem is not None:  # its details may reveal filtered data
-            problem = "no longer follows its origin" + (", which was deleted" if origin is None else "")
     info = ProjectInfo(
-        id=record.id, name=record.name, contract=record.contract, public=record.public, created=record.created,
-        by=record.by, role=server.authorizer.role(identity, record), connections=len(users), users=sorted(set(users)),
-        follows=record.is_filtered_copy, filtered_copy=copy, problem=problem,
-    )  # fmt: skip
+        id=record.id,
+        name=record.name,
+        contract=record.contract,
+        public=record.public,
+        created=record.created,
+        by=record.by,
+        role=server.authorizer.role(identity, record),
+        connections=len(users),
+        users=sorted(set(users)),
+    )
     try:
         summary = await server.catalog.summary(record.id)
     except Exception as error:

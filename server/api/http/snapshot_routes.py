@@ -48,8 +48,6 @@ MEDIA_TYPE = b"application/vnd.sqlite3"
 #: Proxies that compress everything (nginx with `gzip_types *`) skip responses with an explicit encoding.
 IDENTITY_ENCODING = (b"content-encoding", b"identity")
 MAX_AGE = 31_536_000
-#: Cache lifetime for snapshots of filtered copies, whose rows may be removed at any time.
-FILTERED_COPY_MAX_AGE = 300
 #: Chunks that are read together if they are not cached.
 READ_AHEAD_CHUNKS = 8
 #: Pieces that are sent before other connections get a turn. A fast client never makes us wait.
@@ -122,9 +120,6 @@ class SnapshotFile:
             raise NotFound("snapshot", file[:100])
         version = int(match[1])
         hash = match[2]
-        if await _oldest_readable_version(server, record) > version:
-            await (await _gone_response(server, record, version, hash, scope))(scope, receive, send)
-            return
         snapshots = server.snapshot_stores.of(record.id)
         snapshot = snapshots.cached(version, hash) or await asyncio.to_thread(snapshots.find, version, hash)
         if snapshot is None:
@@ -170,28 +165,12 @@ async def _authorize(server: Backend, scope: Scope, project: str) -> tuple[Proje
         record, _, _ = await server.authorize(Request(scope), "reader")
         visibility = "private" if server.authorizer.role(ANONYMOUS_IDENTITY, record) is None else "public"
         seconds = MAX_AGE
-    return (
-        record,
-        f"{visibility}, max-age={min(seconds, FILTERED_COPY_MAX_AGE if record.is_filtered_copy else MAX_AGE)}",
-    )
-
-
-async def _oldest_readable_version(server: Backend, record: ProjectRecord) -> int:
-    """The first version whose snapshot may be read."""
-    if not record.is_filtered_copy:
-        return 0
-    async with server.catalog.hold(record.id) as project:
-        return project.oldest_version
+    return record, f"{visibility}, max-age={seconds}"
 
 
 async def newest_snapshot(server: Backend, record: ProjectRecord) -> Snapshot | None:
-    """The newest snapshot that may be read; None if there is none yet. Raises Damaged."""
-    snapshot = await asyncio.to_thread(server.snapshot_stores.of(record.id).newest)
-    return (
-        None
-        if snapshot is None or snapshot.manifest.version < await _oldest_readable_version(server, record)
-        else snapshot
-    )
+    """The newest snapshot; None if there is none yet. Raises Damaged."""
+    return await asyncio.to_thread(server.snapshot_stores.of(record.id).newest)
 
 
 async def send_snapshot(
@@ -320,9 +299,6 @@ async def _gone_response(server: Backend, record: ProjectRecord, version: int, h
     """410 for a snapshot that was published once, with the newest one; 404 for unknown snapshots. Raises NotFound, or
     Unavailable if an unreachable cluster node may have the snapshot."""
     newest = await newest_snapshot(server, record)
-    if newest is None and record.is_filtered_copy:
-        async with server.catalog.hold(record.id) as project:
-            newest = await project.snapshot()
     peers = None if server.node is None else server.node.peer_snapshots
     known = await server.catalog.was_published(record.id, version, hash)
     retired = known and newest is not None and newest.manifest.version >= version
@@ -351,7 +327,7 @@ class Database:
     """Download the database of a project, or a byte range of it.
 
     The response header Sharelite-Version is the cursor at which the changefeed continues. Sharelite-Rights contains
-    your rights as in `welcome`, and for filtered copies `loaded`, which clients repeat in `hello`.
+    your rights as in `welcome`.
     """
 
     def __init__(self) -> None:
@@ -363,12 +339,7 @@ class Database:
         record, identity, role = await server.authorize(request, "reader")
         snapshot = await self._snapshot(server, record, query(request, VersionQuery).version)
         manifest = snapshot.manifest
-        loaded = (
-            server.signer.sign_loaded(record.id, manifest.epoch, manifest.version) if record.is_filtered_copy else None
-        )
-        rights = json.dumps(
-            {"user": identity.user, "role": role, "edits": server.authorizer.edits(identity, record), "loaded": loaded}
-        )
+        rights = json.dumps({"user": identity.user, "role": role, "edits": server.authorizer.edits(identity, record)})
         headers = [
             (b"cache-control", b"no-cache, no-transform" if record.public else b"private, no-cache, no-transform"),
             (b"sharelite-version", str(manifest.version).encode()),
@@ -414,8 +385,7 @@ async def get_snapshot(call: ProjectCall, query: VersionQuery) -> SnapshotInfo:
 async def list_snapshots(call: ProjectCall) -> SnapshotList:
     """List the published snapshots that this node stores, newest first."""
     names = await asyncio.to_thread(call.server.snapshot_stores.of(call.record.id).names)
-    oldest = await _oldest_readable_version(call.server, call.record)
-    return SnapshotList([ListedSnapshot(name.version, name.hash) for name in reversed(names) if name.version >= oldest])
+    return SnapshotList([ListedSnapshot(name.version, name.hash) for name in reversed(names)])
 
 
 async def _past_snapshot(server: Backend, record: ProjectRecord, version: int) -> Snapshot:

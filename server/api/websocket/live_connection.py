@@ -201,7 +201,7 @@ class LiveConnection:
     def _rights(self, identity: Identity, record: ProjectRecord) -> tuple[str, tuple[str, ...]]:
         """The role, and what a reader may edit. Raises an error if access is denied."""
         authorizer = self._sockets.authorizer
-        return authorizer.require_content_role(identity, record, "reader"), authorizer.edits(identity, record)
+        return authorizer.require_project_role(identity, record, "reader"), authorizer.edits(identity, record)
 
     async def _greet(self, identity: Identity, expires: float | None) -> None:
         if self._project is None:
@@ -216,9 +216,7 @@ class LiveConnection:
         except CursorGone as problem:
             cursor_gone = problem
         root = self._websocket.scope.get("root_path", "")
-        snapshot = await self._sockets.snapshot(
-            self._sockets.catalog.projects.get(self._id), root, project.oldest_version
-        )
+        snapshot = await self._sockets.snapshot(self._sockets.catalog.projects.get(self._id), root)
         # Changes of the rights are sent only to clients in the room. From here on this client is one of them.
         role, edits = self._rights(identity, self._sockets.catalog.require_available(project))
         if self._room is None:
@@ -244,7 +242,6 @@ class LiveConnection:
                 expires=expires,
                 snapshot=Raw(snapshot),
                 edits=edits,
-                oldest=self._sockets.oldest_cursor(project, self.session.loaded),
                 gone=cursor_gone,
             )
         )

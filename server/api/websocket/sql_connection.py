@@ -221,7 +221,7 @@ class SqlConnection:
             record = self._sql_sockets.catalog.projects.get(self._id)
         except NotFound:
             raise Unauthenticated if self._identity.anonymous else NotFound("project", self._id) from None
-        role = self._sql_sockets.authorizer.require_content_role(self._identity, record, "reader")
+        role = self._sql_sockets.authorizer.require_project_role(self._identity, record, "reader")
         if RANK[role] < RANK[needed]:
             raise Forbidden(needed, role)
         return role

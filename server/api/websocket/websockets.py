@@ -73,27 +73,15 @@ class WebSockets:
             self._connections.discard(connection)
             self.metrics.sockets.dec()
 
-    async def snapshot(self, record: ProjectRecord, root: str, oldest: int) -> bytes:
-        """The newest snapshot of a project as JSON; `null` if there is none, or it is damaged. `oldest`: the first
-        version that may be read."""
+    async def snapshot(self, record: ProjectRecord, root: str) -> bytes:
+        """The newest snapshot of a project as JSON; `null` if there is none, or it is damaged."""
         snapshots = self.catalog.snapshot_stores.of(record.id)
         try:
             snapshot = snapshots.newest() if snapshots.is_newest_cached else await asyncio.to_thread(snapshots.newest)
         except Damaged:
             snapshot = None
-        if snapshot is not None and snapshot.manifest.version < oldest:
-            snapshot = None
         public = self.authorizer.role(ANONYMOUS_IDENTITY, record) is not None
         return msgspec.json.encode(snapshot and self._signer.describe(snapshot, public, time.time(), root))
-
-    def oldest_cursor(self, project: Project, loaded: str | None) -> int:
-        """The oldest version from which this client may continue the changefeed.
-
-        A client that has loaded a database file could have received all commits since then, so they need not be hidden
-        from it. `loaded`: the signed value that the client got with the file.
-        """
-        since = self._signer.loaded(project.id, project.epoch, loaded or "")
-        return project.oldest_version if since is None else min(since, project.oldest_version)
 
     def connected_users(self, project: str) -> list[str]:
         """The users connected to a project, one entry for each connection."""

@@ -67,19 +67,6 @@ class Signer:
             raise SignatureInvalid("this URL has expired")
         return int(expiry)
 
-    def sign_loaded(self, project: str, epoch: str, version: int) -> str:
-        """Sign a proof that a client received the file of this version."""
-        return f"{version}.{self._mac(f'{project} {epoch}', version)}"
-
-    def loaded(self, project: str, epoch: str, proof: str) -> int | None:
-        """Return the version from a proof made by `sign_loaded`, or None if the proof is invalid."""
-        version, _, mac = proof[:MAX_LENGTH].partition(".")
-        known = version.isascii() and version.isdecimal() and len(version) <= 16
-        right = hmac.compare_digest(
-            self._mac(f"{project} {epoch}", int(version) if known else 0).encode(), mac.encode()
-        )
-        return int(version) if known and right else None
-
     def describe(
         self, snapshot: Snapshot, public: bool, now: float, root: str = "", signature: str | None = None
     ) -> dict[str, Any]:

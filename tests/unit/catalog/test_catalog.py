@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 import shutil
-import threading
 from collections.abc import Awaitable, Callable
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
@@ -184,26 +183,6 @@ def test_a_name_conflict_means_that_the_project_is_listed(tmp_path: Path) -> Non
         assert twin is not None and catalog.projects.get(twin.id).state == "ready"
         results = await asyncio.gather(*created, return_exceptions=True)
         assert sum(isinstance(each, AlreadyExists) for each in results) == 2
-
-    run(tmp_path, scenario)
-
-
-def test_updating_filtered_copies_leaves_reader_threads_free(tmp_path: Path) -> None:  # E287
-    async def scenario(catalog: Catalog) -> None:
-        created = [await catalog.create(name, SCENE, "ann") for name in ("origin", "copy", "other")]
-        done = threading.Event()
-        async with catalog.hold(created[0].id) as origin, catalog.hold(created[1].id) as copy:
-            slow = [
-                asyncio.create_task(origin.readers.with_attached(copy.readers, lambda *_: done.wait(30)))
-                for _ in range(20)
-            ]
-            await asyncio.sleep(0.1)
-            try:
-                async with catalog.hold(created[2].id) as other, asyncio.timeout(10):
-                    assert await other.read(lambda connection: connection.execute("SELECT 1").get) == 1
-            finally:
-                done.set()
-                assert all(await asyncio.gather(*slow))
 
     run(tmp_path, scenario)
 
