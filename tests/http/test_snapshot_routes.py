@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import gzip
 import hashlib
+import re
 import sqlite3
 import time
 from collections.abc import Iterator
@@ -19,11 +20,13 @@ import pytest
 from sharelite.auth import Identity
 from sharelite.catalog.snapshot_maintenance import SnapshotState, is_due
 from sharelite.config import SnapshotPolicy
-from sharelite.storage.snapshots.signed_urls import LIFE_SECONDS, SignatureInvalid, Signer
+from sharelite.storage.snapshots.signed_urls import SignatureInvalid, Signer
 from tests.support.server_thread import ServerThread
 
 
 async def login(token: str | None, connection: Any) -> Identity | None:
+    if token == "leaving":
+        return Identity(token, (("*", "reader"),), time.time() + 10)
     return Identity(token, (("*", "owner"),)) if token == "ann" else None
 
 
@@ -51,6 +54,16 @@ def snapshot(server: ServerThread, project: str) -> dict[str, Any]:
     answer = server.http.get(f"/v1/projects/{project}/snapshot")
     assert answer.status_code == 200, answer.text
     described: dict[str, Any] = answer.json()
+    return described
+
+
+def retire_snapshot(server: ServerThread, project: str) -> dict[str, Any]:
+    """Replace the newest snapshot by one of a later version, and delete it. Returns the deleted one."""
+    described = snapshot(server, project)
+    write(server, project, 1, "later")
+    server.http.head(f"/v1/projects/{project}/db")
+    snapshots = server.app.state.backend.snapshot_stores.of(project)
+    snapshots.retire_old(SnapshotPolicy(keep_unread_seconds=0, keep_read_seconds=0), 1e12)
     return described
 
 
@@ -164,12 +177,13 @@ def test_snapshots_can_be_read_from_any_origin(server: ServerThread, project: st
     assert "access-control-allow-origin" not in closed.headers
 
 
-def test_a_signature_is_valid_for_all_snapshots_of_its_project(server: ServerThread, project: str) -> None:  # I7
+def test_a_signature_opens_one_snapshot_only(server: ServerThread, project: str) -> None:  # I7
     first = snapshot(server, project)["url"]
     write(server, project, 1, "later")
     server.http.head(f"/v1/projects/{project}/db")
     second = snapshot(server, project)["url"]
-    assert anonymous(server, second.partition("?")[0] + "?" + first.partition("?")[2]).status_code == 200
+    assert anonymous(server, first).status_code == anonymous(server, second).status_code == 200
+    assert code(anonymous(server, second.partition("?")[0] + "?" + first.partition("?")[2])) == (403, "forbidden")
     other = snapshot(server, server.project())["url"]
     assert code(anonymous(server, second.partition("?")[0] + "?" + other.partition("?")[2])) == (403, "forbidden")
 
@@ -188,20 +202,47 @@ def test_an_unsigned_private_snapshot_requires_a_token(server: ServerThread, pro
     answer = server.http.get(bare)
     assert answer.headers["cache-control"] == "private, max-age=31536000, immutable, no-transform"
     signed = anonymous(server, snapshot(server, project)["url"]).headers["cache-control"]
-    assert signed.startswith("public, max-age=4") and signed.endswith("immutable, no-transform")
+    seconds = re.fullmatch(r"public, max-age=(\d+), immutable, no-transform", signed)
+    assert seconds is not None and 500 < int(seconds[1]) <= 900
 
 
-def test_a_signature_expires_and_belongs_to_one_key() -> None:  # I7
+def test_a_signature_expires_and_belongs_to_one_key() -> None:  # I7, I660
     signer = Signer(b"k" * 32)
-    now = 1_800_000_000.0
-    signature = signer.sign("p", now)
-    assert signer.check("p", signature, now + LIFE_SECONDS) > now + LIFE_SECONDS
-    assert signer.sign("p", now + 1) == signature
-    for project, text, later in (("q", signature, 0), ("p", signature, LIFE_SECONDS + 3600), ("p", "x" + signature, 0)):
+    now = 1_800_000_001.0
+    signature = signer.sign("p", "f", now, None)
+    assert signer.check("p", "f", signature, now + 600) == 1_800_000_900
+    assert signer.sign("p", "f", now + 1, now + 86_400) == signature
+    for project, text, later in (("q", signature, 0), ("p", signature, 900), ("p", "x" + signature, 0)):
         with pytest.raises(SignatureInvalid):
-            signer.check(project, text, now + later)
+            signer.check(project, "f", text, now + later)
     with pytest.raises(SignatureInvalid):
-        Signer(b"j" * 32).check("p", signature, now)
+        Signer(b"j" * 32).check("p", "f", signature, now)
+
+
+def test_every_signed_url_expires_soon_after_its_token(server: ServerThread, project: str) -> None:  # I660
+    retired = retire_snapshot(server, project)
+    newest = snapshot(server, project)
+    leaving = {"authorization": "Bearer leaving"}
+    routes = ["snapshot", "snapshot?version=1", f"snapshot?version={newest['version']}&hash={newest['hash']}"]
+    described = [server.http.get(f"/v1/projects/{project}/{route}", headers=leaving).json() for route in routes]
+    described.append(server.http.get(retired["url"].partition("?")[0], headers=leaving).json()["snapshot"])
+    with server.open(project, "leaving") as ws:
+        described.append(ws.welcome["snapshot"])
+    for each in described:
+        assert int(each["url"].partition("?s=")[2].partition(".")[0]) <= time.time() + 10 + 120
+
+
+def test_the_url_of_an_older_snapshot_is_renewed_while_it_is_stored(server: ServerThread, project: str) -> None:  # I661
+    retired = retire_snapshot(server, project)
+    older = snapshot(server, project)
+    write(server, project, 1, "newest")
+    server.http.head(f"/v1/projects/{project}/db")
+    address = f"/v1/projects/{project}/snapshot"
+    renewed = server.http.get(address, params={"version": older["version"], "hash": older["hash"]}).json()
+    assert anonymous(server, renewed["url"]).headers["etag"] == f'"{older["hash"]}"'
+    assert code(server.http.get(address, params={"version": 2, "hash": retired["hash"]})) == (410, "gone")
+    assert code(server.http.get(address, params={"hash": older["hash"]})) == (400, "bad_request")
+    assert code(anonymous(server, f"{address}?version=3&hash={older['hash']}")) == (401, "unauthenticated")
 
 
 def test_an_unknown_snapshot_is_404(server: ServerThread, project: str) -> None:  # I8
@@ -222,24 +263,15 @@ def test_a_retired_snapshot_returns_the_url_of_the_newest(server: ServerThread, 
     snapshots = server.app.state.backend.snapshot_stores.of(project)
     assert len(snapshots.retire_old(SnapshotPolicy(keep_unread_seconds=0, keep_read_seconds=0), 1e12)) == 5
     for url in old:
-        answer = anonymous(server, url, range="bytes=0-99")
+        answer = server.http.get(url.partition("?")[0], headers={"range": "bytes=0-99"})
         assert code(answer) == (410, "gone")
         newest = answer.json()["snapshot"]
         assert anonymous(server, newest["url"]).headers["etag"] == f'"{newest["hash"]}"'
 
 
-def test_the_successor_url_of_a_retired_snapshot_does_not_extend_access(
-    server: ServerThread, project: str
-) -> None:  # I8
-    bare = snapshot(server, project)["url"].partition("?")[0]
-    write(server, project, 1, "later")
-    server.http.head(f"/v1/projects/{project}/db")
-    backend = server.app.state.backend
-    backend.snapshot_stores.of(project).retire_old(SnapshotPolicy(keep_unread_seconds=0, keep_read_seconds=0), 1e12)
-    expiring = backend.signer.sign(project, time.time() - LIFE_SECONDS + 3600)
-    answer = anonymous(server, f"{bare}?s={expiring}")
-    assert code(answer) == (410, "gone")
-    assert answer.json()["snapshot"]["url"].partition("?s=")[2] == expiring
+def test_a_signed_url_of_a_retired_snapshot_names_no_other(server: ServerThread, project: str) -> None:  # I8
+    answer = anonymous(server, retire_snapshot(server, project)["url"])
+    assert (code(answer), answer.json()["snapshot"]) == ((410, "gone"), None)
 
 
 @pytest.mark.parametrize("damage", ["lost", "flipped", "swapped", "exchanged"])
@@ -279,7 +311,7 @@ def test_a_damaged_older_snapshot_is_gone_and_names_its_successor(
     path.unlink()
     assert code(anonymous(server, url)) == (500, "damaged")
     assert code(anonymous(server, url)) == (410, "gone")
-    assert anonymous(server, anonymous(server, url).json()["snapshot"]["url"]).status_code == 200
+    assert anonymous(server, server.http.get(url.partition("?")[0]).json()["snapshot"]["url"]).status_code == 200
 
 
 def test_an_edited_project_is_snapshotted_automatically(tmp_path: Path) -> None:  # I13

@@ -3,7 +3,7 @@ import { StoreError } from '../errors.js';
 import { snapshotHashAsync } from './snapshot-hash.js';
 import { missingSpans } from './missing-ranges.js';
 import { TRANSIENT_CODES, type RangeResponse, type Piece, type Span } from './verify-responses.js';
-import type { SnapshotReader } from './snapshot-reader.js';
+import type { Download, SnapshotReader } from './snapshot-reader.js';
 
 /**
  * Sends an asynchronous request. Bodies larger than `maxBytes` are cut off. Rejects with StoreError `unreachable` or
@@ -27,9 +27,15 @@ export async function downloadFile(
   progress: (bytes: number) => void,
 ): Promise<Uint8Array> {
   const { snapshot } = reader;
-  const file = new Uint8Array(snapshot.size);
-  if (reader.file !== undefined) file.set(reader.file);
-  else await fill(file, reader, request, progress);
+  const download = reader.interruptedDownload ?? startDownload(reader);
+  reader.interruptedDownload = undefined;
+  try {
+    await fill(download, reader, request, progress);
+  } catch (error) {
+    if (error instanceof StoreError && error.code === 'forbidden') reader.interruptedDownload = download;
+    throw error;
+  }
+  const { file } = download;
   if ((await snapshotHashAsync(file)) === snapshot.hash) return file;
   reader.clear();
   throw new StoreError(
@@ -38,24 +44,27 @@ export async function downloadFile(
   );
 }
 
+function startDownload(reader: SnapshotReader): Download {
+  if (reader.file !== undefined) return { file: new Uint8Array(reader.file), missing: [] };
+  const file = new Uint8Array(reader.size);
+  const cached = [...reader.blocks.entries()];
+  for (const [number, bytes] of cached) file.set(bytes, number * reader.blockSize);
+  const numbers = cached.map(([number]) => number);
+  return { file, missing: missingSpans(file.length, reader.blockSize, numbers) };
+}
+
 async function fill(
-  file: Uint8Array,
+  { file, missing }: Download,
   reader: SnapshotReader,
   request: AsyncTransport,
   progress: (bytes: number) => void,
 ): Promise<void> {
-  const cached = [...reader.blocks.entries()];
-  for (const [number, bytes] of cached) file.set(bytes, number * reader.blockSize);
-  const spans = missingSpans(
-    file.length,
-    reader.blockSize,
-    cached.map(([number]) => number),
-  );
-  let remaining = spans.reduce((sum, { from, to }) => sum + to - from, 0);
-  for (const span of spans) {
+  let remaining = missing.reduce((sum, { from, to }) => sum + to - from, 0);
+  for (const span of [...missing]) {
     progress(file.length - remaining);
     const { from, bytes } = await fetchSpan(reader, request, span, reader.snapshot.size);
     file.set(bytes, from);
+    missing.shift();
     if (bytes.length === file.length) break;
     remaining -= bytes.length;
   }

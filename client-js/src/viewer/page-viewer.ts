@@ -237,13 +237,12 @@ export class LazyViewer implements Viewer {
   }
 
   private async renew(): Promise<void> {
-    const newest = await this.source.newest(false);
-    const url = new URL(this.snapshot.url);
-    // The signature is valid for the whole project, so it also opens older snapshots.
-    url.search = new URL(newest.url).search;
-    if (url.href === this.snapshot.url) return;
-    this.snapshot = { ...this.snapshot, url: url.href };
-    await this.calls.call<'address'>({ op: 'address', url: url.href });
+    const expired = this.snapshot;
+    const url = await this.source.renewUrl(expired);
+    // `refresh` may have switched to another snapshot meanwhile.
+    if (this.snapshot !== expired || url === expired.url) return;
+    this.snapshot = { ...expired, url };
+    await this.calls.call<'address'>({ op: 'address', url });
   }
 
   /** Cached data can be read even if the snapshot is lost. Only new requests show that it is available again. */

@@ -23,6 +23,12 @@ export interface ReaderOptions {
   sameOrigin: boolean;
 }
 
+/** The whole file, and the parts of it that are not loaded yet. */
+export interface Download {
+  file: Uint8Array;
+  missing: Span[];
+}
+
 const MIN_BLOCK_BYTES = 4096;
 const FIRST_FETCH_BYTES = 32_768;
 const MAX_FETCH_BYTES = 262_144;
@@ -36,6 +42,8 @@ export class SnapshotReader {
   readonly maxDownloadBytes: number;
   /** URL of the snapshot. It may expire and be replaced by another URL of the same snapshot. */
   url: string;
+  /** A download of the whole file that stopped because the URL expired. The next one continues it. */
+  interruptedDownload: Download | undefined;
   /** Counts the traffic of the current query. */
   meter = new Meter();
   /** Called before every request. May throw to stop. */

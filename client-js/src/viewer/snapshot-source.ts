@@ -10,6 +10,8 @@ export interface SnapshotSource {
   readonly etagIsHash: boolean;
   /** `current`: get the current version, which the server publishes first if necessary. Rejects with StoreError. */
   newest(current: boolean): Promise<Snapshot>;
+  /** A URL for this snapshot that has not expired. Rejects with StoreError; `retired` if it is no longer served. */
+  renewUrl(snapshot: Snapshot): Promise<string>;
   /** The numbers of pages that may differ; undefined if unknown. */
   changedPages(from: Snapshot, to: Snapshot): Promise<number[] | undefined>;
 }
@@ -29,6 +31,15 @@ export class ServerSource implements SnapshotSource {
     const { url, body } = await this.getJson('/snapshot');
     if (body === null) throw new StoreError('no_snapshot', 'no snapshot of this project has been published yet');
     return readSnapshot(this.withBaseUrl(body as object), url, this.project);
+  }
+
+  async renewUrl({ version, hash }: Snapshot): Promise<string> {
+    try {
+      const { url, body } = await this.getJson(`/snapshot?version=${version}&hash=${hash}`);
+      return readSnapshot(this.withBaseUrl(body as object), url, this.project).url;
+    } catch (error) {
+      throw error instanceof StoreError && error.code === 'gone' ? retiredError(version) : error;
+    }
   }
 
   /** The server returns a path from its own root. A proxy may serve it below another path. */
@@ -101,6 +112,11 @@ export class FolderSource implements SnapshotSource {
     return readSnapshot(await json(this.fetch, this.url, { cache: 'no-cache' }), this.url);
   }
 
+  async renewUrl({ url, hash }: Snapshot): Promise<string> {
+    const newest = await this.newest();
+    return newest.hash === hash ? newest.url : url;
+  }
+
   async changedPages(): Promise<undefined> {
     return undefined;
   }
@@ -115,6 +131,10 @@ async function checkedFetch(fetch: Fetch, url: string, init: RequestInit): Promi
   const response = await fetch(url, init).catch((error: Error) => Promise.reject(unreachable(url, error)));
   if (response.ok) return response;
   throw await readError(response, url);
+}
+
+function retiredError(version: number): StoreError {
+  return new StoreError('retired', `version ${version} is no longer served; call refresh() for a newer one`);
 }
 
 function unreachable(url: string, { message }: Error): StoreError {

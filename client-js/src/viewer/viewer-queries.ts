@@ -11,6 +11,8 @@ import type { Budget } from './traffic.js';
 
 /** Milliseconds before each further attempt. */
 const RETRY_DELAYS_MS = [300, 1500];
+/** Ends a request whose host rejects every new URL too. */
+const MAX_RENEWALS = 20;
 
 /** A URL that resolves until `end` is called. */
 export interface CancelToken {
@@ -73,21 +75,32 @@ export class ViewerQueries {
   /** Also used for operations that are not queries, such as opening the snapshot or loading the rest of the file. */
   async withRetries<T>(attempt: () => Promise<T>, aborted: Promise<never> = new Promise(() => undefined)): Promise<T> {
     for (let tries = 0; ; tries++) {
-      const address = this.internals.address();
       try {
-        const answer = await attempt();
+        const answer = await this.withValidUrl(attempt, aborted);
         this.internals.onSuccess();
         return answer;
       } catch (error) {
         if (!(error instanceof StoreError)) throw error;
         this.internals.onFailure(error);
-        if (!(await Promise.race([aborted, this.prepareRetry(error.code, tries, address)]))) throw error;
+        if (!(await Promise.race([aborted, this.prepareRetry(error.code, tries)]))) throw error;
       }
     }
   }
 
-  private async prepareRetry(code: string, tries: number, address: string): Promise<boolean> {
-    if (code === 'forbidden') return tries === 0 && this.internals.renewUrl(address);
+  /** Signed URLs expire within minutes, so that is not a failure, and a long download needs several of them. */
+  private async withValidUrl<T>(attempt: () => Promise<T>, aborted: Promise<never>): Promise<T> {
+    for (let renewals = 0; ; renewals++) {
+      const address = this.internals.address();
+      try {
+        return await attempt();
+      } catch (error) {
+        const hasExpired = error instanceof StoreError && error.code === 'forbidden' && renewals < MAX_RENEWALS;
+        if (!hasExpired || !(await Promise.race([aborted, this.internals.renewUrl(address)]))) throw error;
+      }
+    }
+  }
+
+  private async prepareRetry(code: string, tries: number): Promise<boolean> {
     const wait = RETRY_DELAYS_MS[tries];
     if (!TRANSIENT_CODES.has(code) || wait === undefined) return false;
     await new Promise<void>((resolve) => void this.internals.timers.after(wait, resolve));

@@ -64,7 +64,10 @@ export class Publisher {
     // A request for one byte asks for the client's rights.
     if (new Headers(init?.headers).has('range'))
       return new Response(this.newest.file.slice(0, 1), { status: 206, headers: this.server.rights });
-    const { version, size, pageSize, hash, url: address } = this.newest.snapshot;
+    const host = this.snapshots.find(({ snapshot }) => snapshot.hash === searchParams.get('hash')) ?? this.newest;
+    if (searchParams.has('hash') && this.retired.has(host))
+      return Response.json({ error: { code: 'gone', message: 'it no longer exists', errors: [] } }, { status: 410 });
+    const { version, size, pageSize, hash, url: address } = host.snapshot;
     const announcement = {
       project: PROJECT,
       version,
@@ -119,7 +122,7 @@ export class Publisher {
   private hostFor(url: string): Pick<FileHost, 'transport' | 'asyncTransport'> {
     if (!this.reachable) throw new StoreError('unreachable', 'the host is unreachable');
     const host = this.snapshots.find(({ snapshot }) => snapshot.url === url.replace(/\?.*/, ''))!;
-    const fault = this.retired.has(host) ? 'responds 410' : url.endsWith(this.signature) ? undefined : 'responds 403';
+    const fault = !url.endsWith(this.signature) ? 'responds 403' : this.retired.has(host) ? 'responds 410' : undefined;
     if (fault === undefined) return host;
     const failing = new FileHost(host.file);
     failing.permanentFault = fault;

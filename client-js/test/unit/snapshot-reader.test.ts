@@ -367,6 +367,19 @@ describe('the missing part of a snapshot', () => {
     expect(snapshot.total.bytes - before).toBe(host.file.length - before);
   });
 
+  it('continues where the URL expired (V12)', async () => {
+    const host = new FileHost(bytes(9 * KIB * KIB));
+    const snapshot = reader(host);
+    const expireAfterFirstPart = (loaded: number): void => {
+      if (loaded > 0) host.faults.push('responds 403');
+    };
+    await expect(
+      downloadFile(snapshot, host.asyncTransport, expireAfterFirstPart).then(() => 'loaded'),
+    ).rejects.toMatchObject({ code: 'forbidden' });
+    expectSame(await downloadFile(snapshot, host.asyncTransport, () => undefined), host.file);
+    expect(host.requests.map(({ from }) => from / KIB / KIB)).toEqual([0, 8, 8]);
+  });
+
   it('is rejected if one part belongs to another file (V10)', async () => {
     const host = new FileHost(bytes(200 * 4096));
     const snapshot = reader(host);

@@ -193,6 +193,27 @@ describe('a viewer', () => {
     expect(viewer.snapshot.url).toBe(`http://fake/v1/snapshots/${PROJECT}/${viewer.snapshot.version}-snapshot.db?s=2`);
   });
 
+  it('stays online while it renews its URL (V12)', async () => {
+    const publisher = new Publisher(createServer());
+    const viewer = await publisher.open();
+    const onStatus = vi.fn();
+    viewer.on('status', onStatus);
+    publisher.signature = '?s=2';
+    expect(await viewer.query('SELECT id FROM todo WHERE id = 300')).toEqual([{ id: 300 }]);
+    expect(onStatus).not.toHaveBeenCalled();
+  });
+
+  it('reports a snapshot that was retired after its URL expired (V9)', async () => {
+    const publisher = new Publisher(createServer());
+    const viewer = await publisher.open();
+    publisher.retired.add(publisher.newest);
+    publisher.server.commit([['u', 'todo', [3], { title: 'Later' }]]);
+    publisher.publish();
+    publisher.signature = '?s=2';
+    await expect(viewer.query('SELECT id FROM todo WHERE id = 300')).rejects.toMatchObject({ code: 'retired' });
+    expect(await viewer.refresh()).toBe(true);
+  });
+
   it('answers all waiting queries after the URL expired (V12)', async () => {
     const publisher = new Publisher(createServer());
     publisher.signature = '?s=1';

@@ -13,16 +13,16 @@ import re
 import time
 from collections.abc import Iterator
 from itertools import islice
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Annotated, Any
 from urllib.parse import quote
 
-from msgspec import Struct, convert, field
+from msgspec import Meta, Struct, convert, field
 from starlette.datastructures import Headers
 from starlette.requests import Request
 from starlette.responses import Response
 from starlette.types import Receive, Scope, Send
 
-from ...auth import ANONYMOUS_IDENTITY
+from ...auth import ANONYMOUS_IDENTITY, Identity
 from ...errors import BadRequest, Damaged, NotFound, ShareliteError, Unavailable
 from ...storage.snapshots.byte_ranges import COMPRESSED, RangeResponse, evaluate, range_headers
 from ...storage.snapshots.chunk_store import ChunkStore
@@ -79,6 +79,12 @@ class SnapshotList(Struct):
     snapshots: list[ListedSnapshot]
 
 
+class SnapshotQuery(VersionQuery):
+    """Without `version`: the newest snapshot. With `hash` too: exactly that snapshot, to renew its URL."""
+
+    hash: Annotated[str, Meta(pattern="^[0-9a-f]{64}$")] | None = None
+
+
 class PagesQuery(Struct):
     """Two snapshots as VERSION-HASH, as in their URLs. A version can have another snapshot after an old copy of the
     data directory was restored."""
@@ -96,7 +102,7 @@ class ChangedPages(Struct):
 
 
 class SnapshotGone(ShareliteError):
-    """The snapshot was published once and is deleted. The response names the newest one."""
+    """The snapshot was published once and is deleted."""
 
     code = "gone"
 
@@ -107,14 +113,15 @@ class SnapshotGone(ShareliteError):
 class SnapshotFile:
     """Download a snapshot or a byte range of it.
 
-    The content of a URL never changes. If the snapshot has been deleted, the 410 response names the newest one.
+    The content of a URL never changes. If the snapshot has been deleted, the 410 response names the newest one,
+    except for signed URLs.
     """
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
         server = backend(Request(scope))
         project = scope["path_params"]["project"]
         file = scope["path_params"]["file"]
-        record, caching = await _authorize(server, scope, project)
+        record, identity, caching = await _authorize(server, scope, project, file)
         match = FILE.match(file)
         if match is None:
             raise NotFound("snapshot", file[:100])
@@ -125,7 +132,7 @@ class SnapshotFile:
         if snapshot is None:
             snapshot = await _fetch_from_peer(server, record, version, hash, scope)
         if snapshot is None:
-            await (await _gone_response(server, record, version, hash, scope))(scope, receive, send)
+            await (await _gone_response(server, record, identity, version, hash, scope))(scope, receive, send)
             return
         headers = [(b"cache-control", f"{caching}, immutable, no-transform".encode())]
         await send_snapshot(server, snapshots, snapshot, headers, scope, receive, send)
@@ -149,23 +156,26 @@ async def _fetch_from_peer(
     return snapshot
 
 
-async def _authorize(server: Backend, scope: Scope, project: str) -> tuple[ProjectRecord, str]:
-    """The project, if the caller can read its snapshots, and the Cache-Control value for them.
+async def _authorize(
+    server: Backend, scope: Scope, project: str, file: str
+) -> tuple[ProjectRecord, Identity | None, str]:
+    """The project, if the caller can read this snapshot, the caller's identity, and the Cache-Control value.
 
-    A signature in the URL is sufficient. An invalid one is rejected before the project is looked up, so that the
-    response does not reveal whether it exists.
+    A signature in the URL is sufficient, and the identity is then None. An invalid one is rejected before the project
+    is looked up, so that the response does not reveal whether it exists.
     """
+    identity = None
     signature = SIGNATURE.search(scope["query_string"])
     if signature is not None:
         now = time.time()
         visibility = "public"
-        seconds = int(server.signer.check(project, signature[1].decode("latin-1"), now) - now)
+        seconds = int(server.signer.check(project, file, signature[1].decode("latin-1"), now) - now)
         record = await server.catalog.find(project)
     else:
-        record, _, _ = await server.authorize(Request(scope), "reader")
+        record, identity, _ = await server.authorize(Request(scope), "reader")
         visibility = "private" if server.authorizer.role(ANONYMOUS_IDENTITY, record) is None else "public"
         seconds = MAX_AGE
-    return record, f"{visibility}, max-age={seconds}"
+    return record, identity, f"{visibility}, max-age={seconds}"
 
 
 async def newest_snapshot(server: Backend, record: ProjectRecord) -> Snapshot | None:
@@ -295,9 +305,12 @@ def _range_error(response: RangeResponse, size: int, snapshot: Snapshot) -> Resp
     return rejection
 
 
-async def _gone_response(server: Backend, record: ProjectRecord, version: int, hash: str, scope: Scope) -> Response:
-    """410 for a snapshot that was published once, with the newest one; 404 for unknown snapshots. Raises NotFound, or
-    Unavailable if an unreachable cluster node may have the snapshot."""
+async def _gone_response(
+    server: Backend, record: ProjectRecord, identity: Identity | None, version: int, hash: str, scope: Scope
+) -> Response:
+    """410 for a snapshot that was published once, with the newest one. A caller without an identity may have lost
+    access, and learns nothing about later versions. Raises NotFound for unknown snapshots, or Unavailable if an
+    unreachable cluster node may have the snapshot."""
     newest = await newest_snapshot(server, record)
     peers = None if server.node is None else server.node.peer_snapshots
     known = await server.catalog.was_published(record.id, version, hash)
@@ -306,21 +319,18 @@ async def _gone_response(server: Backend, record: ProjectRecord, version: int, h
         raise Unavailable("the node that may have this snapshot cannot be reached", 2.0)
     if not known and (peers is None or not peers.has_unreachable_nodes()):
         raise NotFound("snapshot", f"{version}-{hash}.db")
-    # Callers with a signed URL are not authenticated, so they get the old signature: a new one would extend their
-    # access.
-    match = SIGNATURE.search(scope["query_string"])
-    signature = match and match[1].decode("latin-1")
-    return error_responses.response(
-        SnapshotGone(version), snapshot=newest and describe_snapshot(server, record, newest, scope, signature)
-    )
+    if identity is None or newest is None:
+        return error_responses.response(SnapshotGone(version), snapshot=None)
+    successor = describe_snapshot(server, record, identity, newest, scope)
+    return error_responses.response(SnapshotGone(version), snapshot=successor)
 
 
 def describe_snapshot(
-    server: Backend, record: ProjectRecord, snapshot: Snapshot, scope: Scope, signature: str | None = None
+    server: Backend, record: ProjectRecord, identity: Identity, snapshot: Snapshot, scope: Scope
 ) -> dict[str, Any]:
     """A snapshot with a URL that this caller can use."""
     public = server.authorizer.role(ANONYMOUS_IDENTITY, record) is not None
-    return server.signer.describe(snapshot, public, time.time(), scope.get("root_path", ""), signature)
+    return server.signer.describe(snapshot, public, time.time(), identity.expires, scope.get("root_path", ""))
 
 
 class Database:
@@ -367,25 +377,42 @@ class Database:
             return snapshot
 
 
-async def get_snapshot(call: ProjectCall, query: VersionQuery) -> SnapshotInfo:
+async def get_snapshot(call: ProjectCall, query: SnapshotQuery) -> SnapshotInfo:
     """Get the URL of the newest snapshot, or of that of an earlier version.
 
-    A missing snapshot is created.
+    A missing snapshot is created, unless you name its hash.
     """
-    if query.version is not None:
-        snapshot: Snapshot | None = await _past_snapshot(call.server, call.record, query.version)
+    snapshot: Snapshot | None
+    if query.hash is not None:
+        if query.version is None:
+            raise BadRequest("hash: also give the version of the snapshot")
+        snapshot = await _existing_snapshot(call.server, call.record, query.version, query.hash)
+    elif query.version is not None:
+        snapshot = await _past_snapshot(call.server, call.record, query.version)
     else:
         snapshot = await newest_snapshot(call.server, call.record)
     if snapshot is None:
         async with call.project() as project:
             snapshot = await project.snapshot()
-    return convert(describe_snapshot(call.server, call.record, snapshot, call.request.scope), SnapshotInfo)
+    return convert(
+        describe_snapshot(call.server, call.record, call.identity, snapshot, call.request.scope), SnapshotInfo
+    )
 
 
 async def list_snapshots(call: ProjectCall) -> SnapshotList:
     """List the published snapshots that this node stores, newest first."""
     names = await asyncio.to_thread(call.server.snapshot_stores.of(call.record.id).names)
     return SnapshotList([ListedSnapshot(name.version, name.hash) for name in reversed(names)])
+
+
+async def _existing_snapshot(server: Backend, record: ProjectRecord, version: int, hash: str) -> Snapshot:
+    """A snapshot that this node or another one stores. Raises SnapshotGone, Unavailable."""
+    snapshot = await asyncio.to_thread(server.snapshot_stores.of(record.id).find, version, hash)
+    if snapshot is None and server.node is not None:
+        snapshot = await server.node.peer_snapshots.fetch_manifest(record.id, version, hash)
+    if snapshot is None:
+        raise SnapshotGone(version)
+    return snapshot
 
 
 async def _past_snapshot(server: Backend, record: ProjectRecord, version: int) -> Snapshot:

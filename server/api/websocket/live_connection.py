@@ -216,7 +216,7 @@ class LiveConnection:
         except CursorGone as problem:
             cursor_gone = problem
         root = self._websocket.scope.get("root_path", "")
-        snapshot = await self._sockets.snapshot(self._sockets.catalog.projects.get(self._id), root)
+        snapshot = await self._sockets.snapshot(self._sockets.catalog.projects.get(self._id), identity, root)
         # Changes of the rights are sent only to clients in the room. From here on this client is one of them.
         role, edits = self._rights(identity, self._sockets.catalog.require_available(project))
         if self._room is None:

@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING
 import msgspec
 from starlette.websockets import WebSocket
 
-from ...auth import ANONYMOUS_IDENTITY, Authorizer
+from ...auth import ANONYMOUS_IDENTITY, Authorizer, Identity
 from ...config import Settings
 from ...errors import Damaged, RateLimited, ShareliteError
 from ...metrics import Metrics
@@ -73,7 +73,7 @@ class WebSockets:
             self._connections.discard(connection)
             self.metrics.sockets.dec()
 
-    async def snapshot(self, record: ProjectRecord, root: str) -> bytes:
+    async def snapshot(self, record: ProjectRecord, identity: Identity, root: str) -> bytes:
         """The newest snapshot of a project as JSON; `null` if there is none, or it is damaged."""
         snapshots = self.catalog.snapshot_stores.of(record.id)
         try:
@@ -81,7 +81,9 @@ class WebSockets:
         except Damaged:
             snapshot = None
         public = self.authorizer.role(ANONYMOUS_IDENTITY, record) is not None
-        return msgspec.json.encode(snapshot and self._signer.describe(snapshot, public, time.time(), root))
+        return msgspec.json.encode(
+            snapshot and self._signer.describe(snapshot, public, time.time(), identity.expires, root)
+        )
 
     def connected_users(self, project: str) -> list[str]:
         """The users connected to a project, one entry for each connection."""

@@ -1,7 +1,6 @@
 """Signed URLs for snapshots of private projects. Anyone with the URL can read until it expires (SPEC I).
 
-A signature is `<expiry>.<hmac>` over the project and expiry time, but not over the version. It is valid for every
-version of the project, so a cache may exclude it from its key.
+A signature is `<expiry>.<hmac>` over the project, the file name and the expiry time, so it opens one snapshot only.
 """
 
 from __future__ import annotations
@@ -9,6 +8,7 @@ from __future__ import annotations
 import base64
 import hashlib
 import hmac
+import math
 import os
 import secrets
 from functools import lru_cache
@@ -20,15 +20,17 @@ from ..files import Files
 from .manifest import Snapshot, describe
 
 KEY_BYTES = 32
-#: A URL is valid for at least this long, rounded up to a full hour. All clients within an hour get the same URL, which
+#: A URL is valid for at least this long, rounded up to a step. All clients within a step get the same URL, which
 #: improves cache hit rates.
-LIFE_SECONDS = 12 * 3600
-STEP_SECONDS = 3600
+LIFE_SECONDS = 600
+STEP_SECONDS = 300
+#: A URL outlives its token by at least this long, rounded up to the same step, so that a client has time to use it.
+TOKEN_GRACE_SECONDS = 60
 MAX_LENGTH = 80
 
 
 class SignatureInvalid(ShareliteError):
-    """The signature has expired, was altered or belongs to another project."""
+    """The signature has expired, was altered or belongs to another snapshot."""
 
     code = "forbidden"
 
@@ -50,17 +52,19 @@ class Signer:
         """Derive the key from the cluster's shared secret, so that all nodes have the same key."""
         return cls(hmac.digest(secret, b"sharelite snapshots", hashlib.sha256))
 
-    def sign(self, project: str, now: float) -> str:
-        """Sign the snapshot URLs of a project."""
-        expiry = (int(now + LIFE_SECONDS) // STEP_SECONDS + 1) * STEP_SECONDS
-        return f"{expiry}.{self._mac(project, expiry)}"
+    def sign(self, project: str, file: str, now: float, token_expires: float | None) -> str:
+        """Sign the URL of one snapshot, for a user whose token expires at this time (None: never)."""
+        expiry = _round_up(now + LIFE_SECONDS, STEP_SECONDS)
+        if token_expires is not None and token_expires < expiry:
+            expiry = min(expiry, _round_up(token_expires + TOKEN_GRACE_SECONDS, TOKEN_GRACE_SECONDS))
+        return f"{expiry}.{self._mac(f'{project}/{file}', expiry)}"
 
-    def check(self, project: str, signature: str, now: float) -> int:
+    def check(self, project: str, file: str, signature: str, now: float) -> int:
         """Return the expiry time in seconds since 1970. Raises SignatureInvalid."""
         expiry, _, mac = signature[:MAX_LENGTH].partition(".")
         known = expiry.isascii() and expiry.isdecimal() and len(expiry) <= 12
         # Always compare, in constant time, so that timing does not reveal what is wrong.
-        right = hmac.compare_digest(self._mac(project, int(expiry) if known else 0).encode(), mac.encode())
+        right = hmac.compare_digest(self._mac(f"{project}/{file}", int(expiry) if known else 0).encode(), mac.encode())
         if not (right and known and len(signature) <= MAX_LENGTH):
             raise SignatureInvalid("the signature of this URL is invalid")
         if int(expiry) <= now:
@@ -68,21 +72,24 @@ class Signer:
         return int(expiry)
 
     def describe(
-        self, snapshot: Snapshot, public: bool, now: float, root: str = "", signature: str | None = None
+        self, snapshot: Snapshot, public: bool, now: float, token_expires: float | None, root: str = ""
     ) -> dict[str, Any]:
-        """Describe a snapshot with its URL, which is unsigned for public projects. `signature` reuses an existing
-        signature."""
+        """Describe a snapshot with its URL, which is unsigned for public projects."""
         project = snapshot.manifest.project
-        query = "" if public else f"?s={signature or self.sign(project, now)}"
+        query = "" if public else f"?s={self.sign(project, snapshot.file, now, token_expires)}"
         return describe(snapshot, f"{root}/v1/snapshots/{project}/{snapshot.file}{query}")
 
-    def _mac(self, project: str, number: int) -> str:
-        return _mac(self._key, project, number)
+    def _mac(self, subject: str, number: int) -> str:
+        return _mac(self._key, subject, number)
+
+
+def _round_up(seconds: float, step: int) -> int:
+    return math.ceil(seconds / step) * step
 
 
 @lru_cache(4096)  # every range request carries a signature
-def _mac(key: bytes, project: str, number: int) -> str:
-    message = f"sharelite snapshot\n{project}\n{number}".encode()
+def _mac(key: bytes, subject: str, number: int) -> str:
+    message = f"sharelite snapshot\n{subject}\n{number}".encode()
     return base64.urlsafe_b64encode(hmac.digest(key, message, hashlib.sha256)).decode().rstrip("=")
 
 
