@@ -12,7 +12,7 @@ from collections.abc import Collection, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing, contextmanager, suppress
 from pathlib import Path
-from typing import Literal
+from typing import BinaryIO, Literal, Protocol
 from urllib.parse import quote
 
 import apsw
@@ -78,13 +78,21 @@ class MainFile:
         self._file.xClose()
 
 
+class Syncs(Protocol):
+    """The system calls that make files and their names durable. Simulated disks observe them."""
+
+    def sync(self, handle: int) -> None: ...
+    def sync_folder(self, path: Path) -> None: ...
+
+
 class Files:
     """The files of a node. `vfs` is the name of a SQLite VFS that verifies checksums.
 
     With `in_cluster`, the cluster's Raft journal makes commits durable, and commits to `log.db` are not synced.
     """
 
-    def __init__(self, vfs: str = VFS, *, in_cluster: bool = False) -> None:
+    def __init__(self, vfs: str = VFS, *, in_cluster: bool = False, syncs: Syncs = system) -> None:
+        self._syncs = syncs
         self.vfs = vfs
         self.in_cluster = in_cluster
 
@@ -236,12 +244,27 @@ class Files:
         self.rename(temporary, path)
         self.sync_folder(path.parent)
 
+    @contextmanager
+    def write_large(self, path: Path) -> Iterator[BinaryIO]:
+        """Like `write`, for content that the `with` block writes in pieces. If the block raises, nothing changes."""
+        temporary = path.with_name(path.name + ".new")
+        try:
+            with open(temporary, "wb") as file:
+                yield file
+                file.flush()
+                self._syncs.sync(file.fileno())
+        except BaseException:
+            temporary.unlink(missing_ok=True)
+            raise
+        self.rename(temporary, path)
+        self.sync_folder(path.parent)
+
     def append(self, path: Path, content: bytes) -> None:
         """Append to a file and sync it. After a crash the last append may be incomplete."""
         with open(path, "ab") as file:
             file.write(content)
             file.flush()
-            system.sync(file.fileno())
+            self._syncs.sync(file.fileno())
 
     def extend(self, path: Path, size: int) -> None:
         """Extend a file with zeros to a given size, without waiting for the disk. Raises OSError; the file may then be
@@ -264,7 +287,7 @@ class Files:
 
     def sync(self, path: Path) -> None:
         with open(path, "r+b", buffering=0) as file:
-            system.sync(file.fileno())
+            self._syncs.sync(file.fileno())
 
     def sync_all(self, paths: Collection[Path]) -> None:
         """Sync several files in parallel, which the disk combines. Measured for 12 files: 9 ms instead of 62 ms.
@@ -302,7 +325,7 @@ class Files:
             while piece := file.read(COPY_BYTES):
                 file.seek(-len(piece), os.SEEK_CUR)
                 file.write(piece)
-            system.sync(file.fileno())
+            self._syncs.sync(file.fileno())
 
     def read(self, path: Path) -> bytes | None:
         """Read a small file, which others may delete meanwhile. Returns None if it does not exist."""
@@ -315,22 +338,16 @@ class Files:
     def copy(self, source: Path, target: Path, digest: str, snapshot: bool = False) -> None:
         """Copy a file atomically and durably, verifying its SHA-256, or with `snapshot` its snapshot hash. Raises
         Damaged."""
-        temporary = target.with_name(target.name + ".new")
         hasher = SnapshotHash() if snapshot else hashlib.sha256()
         if not source.exists():
             raise Damaged(str(source), "is missing, and the log starts from it; restore the project from its backup")
-        with open(source, "rb") as reader, open(temporary, "wb") as writer:
+        with open(source, "rb") as reader, self.write_large(target) as writer:
             while piece := reader.read(WRITEBACK_BYTES):
                 hasher.update(piece)
                 writer.write(piece)
                 system.start_writeback(writer.fileno(), wait=True)
-            writer.flush()
-            system.sync(writer.fileno())
-        if hasher.hexdigest() != digest:
-            temporary.unlink()
-            raise Damaged(str(source), f"is damaged: its hash is {hasher.hexdigest()}, not {digest}")
-        os.replace(temporary, target)
-        self.sync_folder(target.parent)
+            if hasher.hexdigest() != digest:
+                raise Damaged(str(source), f"is damaged: its hash is {hasher.hexdigest()}, not {digest}")
 
     def move(self, source: Path, target: Path) -> None:
         """Move a synced file to another folder on the same disk, durably."""
@@ -354,4 +371,4 @@ class Files:
 
     def sync_folder(self, path: Path) -> None:
         """Make file names in a folder durable."""
-        system.sync_folder(path)
+        self._syncs.sync_folder(path)

@@ -232,7 +232,7 @@ class ProjectDatabases:
         """Replace data.db with a copy of the base. Raises Damaged if the base does not match its hash, and OSError."""
         self._close_writer()
         for suffix in ("-wal", "-shm", ""):
-            self.data_path.with_name(self.data_path.name + suffix).unlink(missing_ok=True)
+            self._files.unlink(self.data_path.with_name(self.data_path.name + suffix))
         self.delete_search()
         self.generation += 1
         self._files.sync_folder(self.data_path.parent)

@@ -7,12 +7,14 @@ from __future__ import annotations
 
 import os
 import random
-from collections.abc import Collection, Iterable
+from collections.abc import Collection, Iterable, Iterator
+from contextlib import contextmanager
 from pathlib import Path
-from typing import Any, Literal, NamedTuple
+from typing import Any, BinaryIO, Literal, NamedTuple
 
 import apsw
 
+from sharelite.platforms import system
 from sharelite.storage.checksums import PAGE_SIZE, VFS, write_checksum
 from sharelite.storage.files import Files
 
@@ -51,16 +53,30 @@ class _File(apsw.VFSFile):
 
 
 class Disk(apsw.VFS):
-    """A SQLite VFS, registered under its name, on top of real files."""
+    """A SQLite VFS, registered under its name, on top of real files. As the `syncs` of `Files`, it also records the
+    syncs that really reach the system."""
 
     def __init__(self, name: str) -> None:
         super().__init__(name, VFS)
         self.name = name
         self.steps: list[Step] = []
+        self._paths: set[str] = set()
 
     def note(self, step: Step) -> None:
         if step.path:
             self.steps.append(step)
+            self._paths.add(step.data.decode() if step.kind == "rename" else step.path)
+
+    def sync(self, handle: int) -> None:
+        system.sync(handle)
+        synced = os.fstat(handle)
+        for path in list(self._paths):
+            if os.path.exists(path) and os.path.samestat(os.stat(path), synced):
+                self.note(Step("sync", path))
+
+    def sync_folder(self, path: Path) -> None:
+        system.sync_folder(path)
+        self.note(Step("names", str(path)))
 
     def syncing(self, path: str) -> None:
         """Called before each sync. Override it to raise, as a failing disk does."""
@@ -76,9 +92,16 @@ class Disk(apsw.VFS):
 class DiskFiles(Files):
     """`Files` on a recording disk, for the files that SQLite does not write."""
 
-    def __init__(self, name: str) -> None:
-        super().__init__(name)
+    def __init__(self, name: str, *, in_cluster: bool = False) -> None:
         self.disk = Disk(name)
+        super().__init__(name, in_cluster=in_cluster, syncs=self.disk)
+
+    @contextmanager
+    def write_large(self, path: Path) -> Iterator[BinaryIO]:
+        with super().write_large(path) as file:
+            yield file
+            file.flush()
+            self.disk.note(Step("make", file.name, 0, Path(file.name).read_bytes()))
 
     def create(self, path: Path, content: bytes) -> None:
         self.disk.note(Step("make", str(path), 0, content))
@@ -88,16 +111,11 @@ class DiskFiles(Files):
         size = path.stat().st_size if path.exists() else 0
         self.disk.note(Step("append", str(path), size, content))
         super().append(path, content)
-        self.disk.note(Step("sync", str(path)))
 
     def extend(self, path: Path, size: int) -> None:
         there = path.stat().st_size
         self.disk.note(Step("write", str(path), there, bytes(max(0, size - there))))
         super().extend(path, size)
-
-    def sync(self, path: Path) -> None:
-        super().sync(path)
-        self.disk.note(Step("sync", str(path)))
 
     def sync_all(self, paths: Collection[Path]) -> None:
         """Sync one file after the other, so that steps have a fixed order."""
@@ -115,10 +133,6 @@ class DiskFiles(Files):
     def remove(self, path: Path) -> None:
         self.unlink(path)
         self.sync_folder(path.parent)
-
-    def sync_folder(self, path: Path) -> None:
-        super().sync_folder(path)
-        self.disk.note(Step("names", str(path)))
 
 
 class _Names:

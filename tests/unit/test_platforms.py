@@ -75,12 +75,16 @@ def test_a_file_is_locked_by_one_process_and_can_be_read_by_all(handle: int, pat
     assert path.read_bytes() == b"123\n"
 
 
-def test_files_and_folders_are_synced(handle: int, path: Path) -> None:
+def test_syncing_reaches_the_operating_system(handle: int, path: Path) -> None:  # L1
     system.write_at(handle, b"x", 0)
     system.start_writeback(handle)
     system.start_writeback(handle, wait=True)
     system.sync(handle)
     system.sync_folder(path.parent)
+    closed = os.dup(handle)
+    os.close(closed)
+    with pytest.raises(OSError):
+        system.sync(closed)
 
 
 def test_a_file_is_appended_to_another(handle: int, path: Path) -> None:

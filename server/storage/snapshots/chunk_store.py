@@ -112,16 +112,12 @@ class ChunkStore:
 
         Raises Damaged and OSError.
         """
-        temporary = target.with_name(target.name + ".new")
-        with open(temporary, "wb", buffering=0) as written:
+        with self._files.write_large(target) as written:
             for index in range(manifest.count()):
                 with self._opened(manifest.chunk(index)) as handle:
                     system.append(handle, written.fileno())
                 if (index + 1) % (WRITEBACK_BYTES // CHUNK) == 0:
                     system.start_writeback(written.fileno(), wait=True)
-            system.sync(written.fileno())
-        self._files.rename(temporary, target)
-        self._files.sync_folder(target.parent)
 
     def names(self, prefix: str = "") -> Iterator[bytes]:
         """Digests of the stored chunks, from their file names."""
