@@ -34,6 +34,7 @@ from sharelite.storage.files import Files
 from sharelite.storage.snapshots.manifest import CHUNK
 from sharelite.storage.snapshots.snapshot_store import SnapshotStores
 from sharelite.sync.apply_changes import Mismatch
+from sharelite.sync.project_log import read_records
 from tests.support.foreign_databases import SAMPLE, database_bytes
 from tests.support.import_export import import_file
 from tests.support.in_process_cluster import InProcessCluster, in_process_cluster
@@ -89,6 +90,28 @@ def test_missing_entries_are_requested_from_the_leader_last(cluster: InProcessCl
     wait_for(lambda: cluster.node("a").cluster.role.leader_node == "b")
     wait_for(lambda: len(cluster.node("a").links.reachable()) == 2)
     assert [cluster.node("a").catchup._source_nodes(right) for right in (None, frozenset("b"))] == [["c", "b"], ["b"]]
+
+
+def test_a_damaged_entry_from_another_node_is_fetched_again(
+    cluster: InProcessCluster, monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
+) -> None:  # K62
+    project = cluster.project()
+    take_offline(cluster, "c")
+    write(cluster, "a", project, "sound")
+    trim(cluster, "a", "b")
+    damaged_pages = []
+
+    def damage_once(reader: Any, after: int, max_bytes: int) -> Any:
+        base, page = read_records(reader, after, max_bytes)
+        if damaged_pages or not any(b"sound" in body for _, _, _, body, _ in page):
+            return base, page
+        damaged_pages.append(page)
+        return base, [(*head, body.replace(b"sound", b"wrong"), digest) for *head, body, digest in page]
+
+    monkeypatch.setattr(catch_up, "read_records", damage_once)
+    cluster.start("c")
+    assert texts(cluster, "c", project, "?level=strict") == ["sound"]
+    assert "another node sent a damaged entry 2" in caplog.text
 
 
 def test_a_lagging_project_prevents_trimming(cluster: InProcessCluster) -> None:  # K61
