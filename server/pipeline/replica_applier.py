@@ -111,7 +111,8 @@ class ReplicaApplier:
 
     def _apply_one(self, inbox: Inbox, record: DeliveredRecord, delivered: Delivered) -> None:
         files = self._files
-        if files.database.position.seq <= files.log.position.seq:
+        # An empty log has no rows to compare. After a power cut, data.db may already be a copy of its base.
+        if files.log.position.seq and files.database.position.seq <= files.log.position.seq:
             files.update_data()
             self._compare(inbox, record.rows)
         if record.kind == "base" and (base := decode_base(record.body)) is not None:
