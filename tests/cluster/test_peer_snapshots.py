@@ -46,7 +46,7 @@ def test_a_snapshot_url_works_at_every_node(cluster: InProcessCluster) -> None: 
 
 def test_a_snapshot_that_no_node_serves_is_missing_or_unavailable(cluster: InProcessCluster) -> None:  # K74
     project, snapshot, _ = publish_on_one_node(cluster, "c")
-    other = snapshot["url"].replace(snapshot["hash"], hashlib.sha256(b"").hexdigest())
+    other = snapshot["url"].partition("?")[0].replace(snapshot["hash"], hashlib.sha256(b"").hexdigest())
     assert cluster["a"].http.get(other).status_code in (404, 410)
     for chunk in (cluster.folder / "c" / "chunks").iterdir():
         chunk.write_bytes(b"spoilt" + chunk.read_bytes())
@@ -73,5 +73,5 @@ def test_a_request_waits_briefly_for_the_only_node_with_a_snapshot(
     assert cluster["b"].http.get(snapshot["url"]).status_code == 410
     newer = cluster["b"].http.get(f"/v1/projects/{project}/snapshot").json()
     assert cluster["b"].http.get(newer["url"]).content == content
-    other = snapshot["url"].replace(snapshot["hash"], hashlib.sha256(b"").hexdigest())
+    other = snapshot["url"].partition("?")[0].replace(snapshot["hash"], hashlib.sha256(b"").hexdigest())
     assert cluster["b"].http.get(other).json()["snapshot"]["version"] == newer["version"]
