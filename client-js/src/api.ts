@@ -9,20 +9,12 @@
  *   `scene` , `scene/title`        a singleton and one of its properties (singletons have no key segment)
  * Key segments are percent-encoded (encodeURIComponent). The parts of a composite key are joined with `,`.
  */
-import type { Json, WireChange } from './capture/wire.js';
 import type { InputAt, ItemAt, PathOf, Registered, Tag, ValueAt } from './typed.js';
+import type { Json, Tree, Value, WireChange, Key } from './values.js';
 
 export type { InputAt, ItemAt, PathOf, Register, Registered, Tag, ValueAt } from './typed.js';
+export type { Key, Tree, Value } from './values.js';
 
-/** A value as SQLite stores it. A bigint only if a number would lose precision. */
-export type Value = null | number | bigint | string | Uint8Array;
-/**
- * A JSON-like tree: nested objects and arrays with defaults filled in, booleans as booleans and bytes as base64 text.
- * Trees returned by the store are frozen. Items of a list without a key have the row's `_id`.
- */
-export type Tree = null | boolean | number | bigint | string | Uint8Array | Tree[] | { [property: string]: Tree };
-/** The key of a row: one value for each key column, in the contract's order. */
-export type Key = Value[];
 /** Ends the subscription. Further calls do nothing. */
 export type Unsubscribe = () => void;
 

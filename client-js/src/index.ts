@@ -4,7 +4,7 @@ import { openStoreOn } from './store/open-store.js';
 
 export type * from './api.js';
 export { StoreError } from './errors.js';
-export { pinContract } from './contract/pin-contract.js';
+export { pinContract } from './store/pin-contract.js';
 export { deviceCopy } from './device/copy.js';
 export { createSharedValue, type SharedValue } from './device/shared-value.js';
 export { shareDraft, showDrafts } from './drafts/share.js';
@@ -21,7 +21,8 @@ export { showPastVersion } from './history/past-version.js';
 export type * from './search/search-api.js';
 export { createSearch } from './search/search.js';
 export { openStoreOn } from './store/open-store.js';
-export type { Platform, Socket, Timers } from './sync/platform.js';
+export type { Platform, Socket } from './sync/platform.js';
+export type { Timers } from './sync/timers.js';
 
 /** Opens a project and keeps it in sync. Rejects with StoreError if it cannot be loaded. */
 export const openStore: OpenStore = (options) => openStoreOn(options);

@@ -3,7 +3,7 @@
  *
  * Paths are parsed one segment at a time. `K` is the type of the path in a call, such as `todo/${string}/title`.
  */
-import type { Tree } from './api.js';
+import type { Tree } from './values.js';
 
 /**
  * Declares the types of an application for all stores and hooks that have no type arguments:

@@ -6,10 +6,10 @@
 import type { Key, MutationId, Value } from '../api.js';
 import type { Change, ColumnType, ServerCommit, Operation, Row } from '../core/core-types.js';
 import { type Cell, Real } from '../engine/types.js';
+import type { Json, WireChange } from '../values.js';
 import { fromBase64, toBase64 } from './base64.js';
 
-export type Json = null | boolean | number | string | Json[] | { [property: string]: Json };
-export type WireChange = [string, string, Json[], ...Json[]];
+export type { Json, WireChange } from '../values.js';
 
 /** A message of the server does not have the expected format. */
 export class WireError extends Error {

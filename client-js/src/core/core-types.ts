@@ -94,6 +94,3 @@ export interface Writer {
   /** Runs a single SQL statement and returns its rows. */
   sql(sql: string, params?: readonly Cell[]): Value[][];
 }
-
-/** The interface between the core and the store. */
-export type CoreApi = import('./core.js').Core;

@@ -4,11 +4,11 @@
  * Each window has a log of its own. `Contents` combines all of them. Their order hardly matters, because versions and
  * mutation ids say what belongs together, so a record that was written twice or too late does no harm.
  */
-import type { MutationId, RejectedEdit } from '../api.js';
-import { isNewer } from '../store/revision.js';
+import type { MutationId, RejectedEdit, Draft, Rejection, ValidationError } from '../api.js';
+import { isNewer, type SharedRevision } from '../sync/revision.js';
 import type { Identity } from '../sync/server-messages.js';
 import type { StoredPush } from '../sync/outbox.js';
-import type { StoredDraft } from './device-drafts.js';
+import type { DraftState } from '../store/draft.js';
 
 /** A completely stored database file. */
 export interface SnapshotFile {
@@ -196,3 +196,16 @@ export class Contents {
     this.done.add(id);
   }
 }
+
+/** The state of a draft, as other windows and later pages get it. */
+export interface DraftMessage extends DraftState {
+  shared: SharedRevision;
+  state: Draft['state'];
+  /** The id of the draft in which this one is nested. */
+  parent: string | undefined;
+  invalid: readonly (readonly [path: string, error: ValidationError])[];
+  rejection: Rejection | undefined;
+}
+
+/** A closed draft has no content. */
+export type StoredDraft = Pick<DraftMessage, 'shared' | 'state'> & Partial<DraftMessage>;

@@ -4,11 +4,12 @@ import { StoreError } from '../errors.js';
 import { mutationOf } from '../store/rejected.js';
 import { Http } from '../sync/http.js';
 import { within } from '../sync/timeouts.js';
-import { platform as world, type Platform } from '../sync/platform.js';
+import { platform as world } from '../sync/platform.js';
 import { Servers } from '../sync/servers.js';
 import { tokenOf } from '../sync/token.js';
 import type { FromDeviceWorker, StoredEdits, ToDeviceWorker } from './device-messages.js';
 import type { WindowMessage } from './windows.js';
+import type { DevicePlatform } from './device-platform.js';
 
 /** Milliseconds that the worker may take to read or delete all projects. */
 const WORKER_TIMEOUT = 60_000;
@@ -20,9 +21,9 @@ const WORKER_TIMEOUT = 60_000;
  */
 export async function deviceCopy(
   options: Partial<Pick<OpenOptions, 'url' | 'token' | 'device' | 'project'>>,
-  overrides: Partial<Platform> = {},
+  overrides: Partial<DevicePlatform> = {},
 ): Promise<DeviceCopy> {
-  const platform = world(overrides);
+  const platform: DevicePlatform = world(overrides);
   // Loaded on demand, like in `openStore`.
   const { channelOf, folderOf, ownWorker, userOf } = await import('./device.js');
   const http = new Http(new Servers(options.url), platform.fetch, tokenOf(options.token, platform.timers));

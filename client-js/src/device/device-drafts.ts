@@ -3,15 +3,16 @@
  * at most once per frame, and the newest content wins. Closing a window closes no drafts. Every window also stores them
  * on the device, for later pages.
  */
-import type { Draft, ValidationError, Rejection } from '../api.js';
+import type { Draft } from '../api.js';
 import { guarded } from '../reactive/reactive.js';
-import { LocalDraft, type DraftState } from '../store/draft.js';
+import { LocalDraft } from '../store/draft.js';
 import type { Drafts } from '../store/drafts.js';
-import type { WindowChannel } from '../store/internals.js';
 import { Throttle } from '../store/throttle.js';
-import { closing, isNewer, type SharedRevision } from '../store/revision.js';
-import type { LiveStore } from '../store/store.js';
-import { on, type Timers } from '../sync/platform.js';
+import { closing, isNewer, type SharedRevision } from '../sync/revision.js';
+import type { LiveStore, WindowChannel } from '../store/store.js';
+import { on } from '../sync/platform.js';
+import type { DraftMessage, StoredDraft } from './contents.js';
+import type { Timers } from '../sync/timers.js';
 
 export const DRAFTS = 'drafts';
 /** Asks the other windows for their open drafts. */
@@ -21,19 +22,6 @@ const FRAME = 16;
 /** A little less than a frame, because input is not quite regular. */
 const SEND_EVERY = 14;
 const STORE_EVERY = 333;
-
-/** The state of a draft, as other windows and later pages get it. */
-export interface DraftMessage extends DraftState {
-  shared: SharedRevision;
-  state: Draft['state'];
-  /** The id of the draft in which this one is nested. */
-  parent: string | undefined;
-  invalid: readonly (readonly [path: string, error: ValidationError])[];
-  rejection: Rejection | undefined;
-}
-
-/** A closed draft has no content. */
-export type StoredDraft = Pick<DraftMessage, 'shared' | 'state'> & Partial<DraftMessage>;
 
 /** `stored`: the open drafts on the device. `record` stores a new state. */
 export function followDrafts(

@@ -8,7 +8,6 @@
 import type { Status } from '../api.js';
 import { sha256 } from '../core/sha256.js';
 import { report } from '../errors.js';
-import type { Timers } from '../sync/platform.js';
 import { Contents, type SnapshotFile, type LogRecord } from './contents.js';
 import type { Files, Output } from './device-files.js';
 import {
@@ -20,6 +19,7 @@ import {
   type ToDeviceWorker,
 } from './device-messages.js';
 import { crc32, decodeRecords, encodeRecords } from './records.js';
+import type { Timers } from '../sync/timers.js';
 
 /** What the store needs from its worker. */
 export interface DeviceStoreHost {

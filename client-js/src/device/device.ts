@@ -2,15 +2,13 @@
 import type { OpenOptions, Outcome } from '../api.js';
 import type { Engine } from '../engine/types.js';
 import { StoreError, report } from '../errors.js';
-import { LoadedProject } from '../store/loaded.js';
-import { idOf, mutationOf } from '../store/rejected.js';
-import type { OpenedProject } from '../store/open-store.js';
+import { LoadedProject, type OpenedProject } from '../store/loaded.js';
+import { mutationOf, idOf } from '../store/rejected.js';
 import type { LiveStore } from '../store/store.js';
 import type { Http } from '../sync/http.js';
 import type { Identity } from '../sync/server-messages.js';
 import type { Journal, StoredPush } from '../sync/outbox.js';
 import { within } from '../sync/timeouts.js';
-import type { Platform } from '../sync/platform.js';
 import { subjectOf } from '../sync/token.js';
 import type { LogRecord } from './contents.js';
 import {
@@ -20,7 +18,8 @@ import {
   type DeviceWorkerPort,
   type StoredProject,
 } from './device-messages.js';
-import { Windows, type Channel } from './windows.js';
+import { Windows } from './windows.js';
+import type { Channel, DevicePlatform } from './device-platform.js';
 
 /** Milliseconds after which the project is opened without the device. */
 const OPEN_TIMEOUT = 10_000;
@@ -35,7 +34,7 @@ export async function openDevice(
   { device, project }: OpenOptions,
   http: Http,
   client: string,
-  platform: Platform,
+  platform: DevicePlatform,
 ): Promise<Device | undefined> {
   let copy: Device | undefined;
   const server = http.servers.base;
@@ -127,7 +126,7 @@ export class Device implements Journal {
   }
 
   /** Returns the function with which the store opens its sockets. Call it before `follow`. */
-  connect(store: LiveStore): Platform['socket'] {
+  connect(store: LiveStore): DevicePlatform['socket'] {
     return this.windows.connect(store);
   }
 
@@ -204,7 +203,7 @@ export class Device implements Journal {
 /** Connects the windows in which a user has opened a project. */
 export function channelOf(
   folder: readonly string[],
-  { channel = (name) => new BroadcastChannel(name) }: Platform,
+  { channel = (name) => new BroadcastChannel(name) }: DevicePlatform,
 ): Channel {
   return channel([FORMAT, ...folder].join(' '));
 }

@@ -11,7 +11,7 @@ import type { LiveStore } from '../store/store.js';
 import { Alarms } from '../sync/alarms.js';
 import type { Platform, Socket } from '../sync/platform.js';
 import { sender } from '../sync/server-messages.js';
-import { isNewer, type SharedRevision } from '../store/revision.js';
+import { isNewer, type SharedRevision } from '../sync/revision.js';
 import { SharedPresence } from './shared-presence.js';
 
 /** Milliseconds between two heartbeats. They are counted instead of timed, because this window may have been asleep. */

@@ -2,8 +2,8 @@
 import type { Tree } from '../api.js';
 import { isObject } from '../capture/wire.js';
 import { Throttle } from '../store/throttle.js';
-import type { Timers } from '../sync/platform.js';
 import { exceedsBytes } from '../sync/push-sender.js';
+import type { Timers } from '../sync/timers.js';
 
 /** Minimum milliseconds between two updates, however many windows there are. */
 const MIN_INTERVAL = 20;

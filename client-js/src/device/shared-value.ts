@@ -1,7 +1,7 @@
 /** State of the application that is the same in all windows of a user, but is not part of the project (SPEC S415). */
 import type { Store, Unsubscribe } from '../api.js';
-import { Callbacks } from '../store/callbacks.js';
-import { isNewer, type SharedRevision } from '../store/revision.js';
+import { Callbacks } from '../callbacks.js';
+import { isNewer, type SharedRevision } from '../sync/revision.js';
 import { randomHex } from '../sync/platform.js';
 import { FORMAT } from './device-messages.js';
 

@@ -3,15 +3,15 @@
  * so it also works offline, and a window that is frozen or killed does not hold up the others.
  */
 import type { MutationId } from '../api.js';
-import { Callbacks } from '../store/callbacks.js';
+import { Callbacks } from '../callbacks.js';
 import type { LiveStore } from '../store/store.js';
 import type { StoredPush } from '../sync/outbox.js';
-import type { Platform } from '../sync/platform.js';
-import type { LogRecord } from './contents.js';
-import { ASK, DRAFTS, followDrafts, type DraftMessage } from './device-drafts.js';
+import type { LogRecord, DraftMessage } from './contents.js';
+import { ASK, DRAFTS, followDrafts } from './device-drafts.js';
 import { recordMessage, type StoredProject, type ToDeviceWorker } from './device-messages.js';
 import { SharedConnection, type ConnectionMessage } from './shared-connection.js';
 import { WindowLocks } from './window-locks.js';
+import type { Channel, DevicePlatform } from './device-platform.js';
 
 type RejectedRecord = Extract<LogRecord, { type: 'rejected' | 'dropped' }>;
 
@@ -29,9 +29,6 @@ export type WindowMessage = { project?: string; client?: string } & (
   | { type: 'topic'; topic: string; data: unknown }
 );
 
-/** The part of a BroadcastChannel that is used. */
-export type Channel = Pick<BroadcastChannel, 'postMessage' | 'onmessage' | 'close'>;
-
 /** Milliseconds that another window gets to send its mutations. Afterwards this one sends them too. */
 const TIMEOUT = 5_000;
 
@@ -46,7 +43,7 @@ export class Windows {
 
   constructor(
     private readonly channel: Channel,
-    private readonly platform: Platform,
+    private readonly platform: DevicePlatform,
   ) {
     this.locks = new WindowLocks(platform.locks ?? globalThis.navigator?.locks);
     channel.onmessage = ({ data }) => this.receive(data as WindowMessage);
@@ -58,7 +55,7 @@ export class Windows {
     this.channel.postMessage({ ...message, ...this.sender });
   }
 
-  connect(store: LiveStore): Platform['socket'] {
+  connect(store: LiveStore): DevicePlatform['socket'] {
     this.connection = new SharedConnection(store, this.platform, (message) =>
       this.broadcast({ type: 'connection', message }),
     );

@@ -1,6 +1,6 @@
 /** Delays or cuts the requests and websockets of one store. */
 import type { Unsubscribe } from '../api.js';
-import { Callbacks } from '../store/callbacks.js';
+import { Callbacks } from '../callbacks.js';
 import { platform, type Platform, type Socket } from '../sync/platform.js';
 
 export interface NetworkConditions {

@@ -7,7 +7,7 @@ import { keyText, decodeChange, type WireChange, WireError } from '../capture/wi
 import { changedPaths } from '../paths/build-paths.js';
 import type { Change, DraftId } from '../core/core-types.js';
 import { StoreError, invalid } from '../errors.js';
-import { Callbacks } from '../store/callbacks.js';
+import { Callbacks } from '../callbacks.js';
 import { internalsOf, type StoreInternals } from '../store/internals.js';
 import { LocalDraft } from '../store/draft.js';
 import { Rights } from '../store/rights.js';

@@ -12,7 +12,7 @@ import { put, showBranch, showLeaf, type Fields } from '../contract/rows-to-tree
 import { cellOf } from '../contract/trees-to-rows.js';
 import { StoreError, invalid } from '../errors.js';
 import { internalsOf } from '../store/internals.js';
-import { query } from '../store/queries.js';
+import { query } from '../reactive/queries.js';
 import type { RowOf, TableOf } from '../typed.js';
 
 /** The names of the scalar properties of a row, nested ones with dots: `text.font.size`. */

@@ -17,8 +17,8 @@ import type {
 import type { WireChange } from '../capture/wire.js';
 import type { DraftId } from '../core/core-types.js';
 import { StoreError, invalid } from '../errors.js';
-import { Callbacks } from './callbacks.js';
-import type { SharedRevision } from './revision.js';
+import { Callbacks } from '../callbacks.js';
+import type { SharedRevision } from '../sync/revision.js';
 
 /** A draft in the form in which it is stored on the device and sent to other windows. */
 export interface DraftState {

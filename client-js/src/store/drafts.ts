@@ -11,27 +11,26 @@ import type {
   WriteOptions,
 } from '../api.js';
 import { decodeChange, encodeChange, encodeKey, type WireChange } from '../capture/wire.js';
-import type { Contract, Table } from '../contract/model.js';
+import type { Contract } from '../contract/model.js';
 import { renamed } from '../contract/renames.js';
-import { showLeaf } from '../contract/rows-to-trees.js';
 import { pointerOf, storeLeaf } from '../contract/trees-to-rows.js';
 import { CannotApply } from '../core/core-errors.js';
 import { toUnapplied } from '../core/core-draft.js';
 import { pick } from '../core/net-changes.js';
-import type { Cell, Change, Check, DraftId, Key, Operation, RebaseResult, TouchedRows } from '../core/core-types.js';
+import type { Change, Check, DraftId, Operation, RebaseResult, TouchedRows } from '../core/core-types.js';
 import { defined } from '../defined.js';
 import { StoreError, invalid } from '../errors.js';
 import { withPaths } from '../paths/error-paths.js';
-import { keySegment } from '../paths/key.js';
-import { changedPaths, names, rowPath } from '../paths/build-paths.js';
-import { Callbacks } from './callbacks.js';
+import { changedPaths } from '../paths/build-paths.js';
+import { Callbacks } from '../callbacks.js';
 import { LocalDraft, type DraftInternals, type DraftState } from './draft.js';
 import type { LoadedProject } from './loaded.js';
 import { idOf, type Rejected } from './rejected.js';
 import type { Rights } from './rights.js';
-import { closing } from './revision.js';
+import { closing } from '../sync/revision.js';
 import { asStoreError } from './transaction.js';
 import type { WritePath } from './writing.js';
+import { cellPath, shown } from './cells.js';
 
 /** What drafts need from their store. */
 export interface DraftHost {
@@ -322,19 +321,6 @@ export class Drafts implements DraftInternals {
   }
 }
 
-/** The path of a row or property. If the contract no longer has the table, its name and the whole key stand for the row. */
-export function cellPath(contract: Contract, table: string, key: Key, column?: string): string {
-  const at = contract.tables.get(table);
-  const row = at === undefined ? `${table}/${keySegment(key)}` : rowPath(at, key);
-  return [row, ...(column === undefined ? [] : names(column))].join('/');
-}
-
 function isWithin(path: string, above: string): boolean {
   return above === '' || path === above || path.startsWith(`${above}/`);
-}
-
-export function shown(table: Table | undefined, column: string, cell: Cell): LostEdit['value'] {
-  const leaf = table?.root.leaves.find((one) => one.column === column);
-  const value = typeof cell === 'object' && cell !== null && 'value' in cell ? cell.value : cell;
-  return leaf === undefined ? value : showLeaf(leaf, value);
 }

@@ -1,34 +1,16 @@
 /** The internal interface of a store, used by undo, shared drafts and similar modules. Applications do not need it. */
-import type { MutationId, Sent, Store, Unsubscribe, WriteOptions } from '../api.js';
+import type { Sent, Store, Unsubscribe, WriteOptions } from '../api.js';
 import type { Leaf } from '../contract/model.js';
-import type { Change, Clients, ServerCommit, Writer } from '../core/core-types.js';
+import type { Change, ServerCommit, Writer } from '../core/core-types.js';
 import { StoreError } from '../errors.js';
 import type { Reactive } from '../reactive/reactive.js';
 import type { StoredPush } from '../sync/outbox.js';
-import type { Timers } from '../sync/platform.js';
 import type { Drafts } from './drafts.js';
 import type { LoadedProject } from './loaded.js';
-import type { LiveStore } from './store.js';
-
-/** A mutation of this store that was just added to the outbox. */
-export interface AddedMutation {
-  id: MutationId;
-  origin: 'local' | 'draft' | 'undo';
-  tag?: string;
-  /** Its net changes. */
-  changes: Change[];
-}
-
-/** The device: what it stores, and messages between the windows in which the same user has opened the project. */
-export interface WindowChannel {
-  /** The ids of this user's windows. */
-  readonly clients: Clients;
-  broadcast(topic: string, data: unknown): void;
-  listen(topic: string, callback: (data: unknown) => void): Unsubscribe;
-  /** The undo steps that are stored on the device. */
-  readonly steps: string | undefined;
-  keepSteps(steps: string): void;
-}
+import type { LiveStore, WindowChannel } from './store.js';
+import type { AddedMutation } from './writing.js';
+import { INTERNALS } from './store.js';
+import type { Timers } from '../sync/timers.js';
 
 export interface StoreInternals {
   /** The currently loaded project. */
@@ -55,8 +37,6 @@ export interface StoreInternals {
   /** Only with `device`. */
   readonly channel: WindowChannel | undefined;
 }
-
-export const INTERNALS = Symbol('sharelite: internals');
 
 /** The property at a path; undefined if there is none or the store was not created by this package. */
 export function leafAt(store: Store, path: string): Leaf | undefined {

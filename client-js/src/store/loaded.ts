@@ -9,7 +9,7 @@ import type { Db, Engine } from '../engine/types.js';
 import { StoreError, attempt } from '../errors.js';
 import { readPlace } from '../paths/read-tree.js';
 import { Paths, type Place } from '../paths/place.js';
-import { readCommits } from '../sync/server-messages.js';
+import { readCommits, type Identity } from '../sync/server-messages.js';
 import { EditRules } from '../validate/edit.js';
 
 const POSITION = 'SELECT project FROM main."_sharelite" WHERE id=1';
@@ -92,4 +92,10 @@ export class LoadedProject {
     const place = this.findOrWarn(path);
     return place && readPlace(this.db, place);
   }
+}
+
+/** A project that was downloaded or read from the device. */
+export interface OpenedProject {
+  loaded: LoadedProject;
+  who: Identity;
 }

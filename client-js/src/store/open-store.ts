@@ -11,23 +11,17 @@ import { StoreError, report } from '../errors.js';
 import { Backoff } from '../sync/backoff.js';
 import { Http } from '../sync/http.js';
 import { Link, type LinkHooks } from '../sync/link.js';
-import type { Identity } from '../sync/server-messages.js';
 import { Outbox } from '../sync/outbox.js';
 import { ENGINE_WITHIN, within } from '../sync/timeouts.js';
 import { platform as world, type Platform } from '../sync/platform.js';
 import { Servers } from '../sync/servers.js';
 import { tokenOf } from '../sync/token.js';
-import { LoadedProject } from './loaded.js';
+import { LoadedProject, type OpenedProject } from './loaded.js';
 import { LiveStore } from './store.js';
-
-/** A project that was downloaded or read from the device. */
-export interface OpenedProject {
-  loaded: LoadedProject;
-  who: Identity;
-}
+import type { DevicePlatform } from '../device/device-platform.js';
 
 /** Like `openStore`, with your own WebSocket, `fetch` or timers. Tests and Node use it. */
-export async function openStoreOn(options: OpenOptions, overrides: Partial<Platform> = {}): Promise<Store> {
+export async function openStoreOn(options: OpenOptions, overrides: Partial<DevicePlatform> = {}): Promise<Store> {
   const platform = world(overrides);
   const servers = new Servers(options.url);
   const token = tokenOf(options.token, platform.timers);

@@ -1,10 +1,10 @@
 /** Presence: the latest state of each client. Our own state is sent at a limited rate. */
 import type { Presence, Sender, Tree, Unsubscribe } from '../api.js';
 import type { Clients } from '../core/core-types.js';
-import type { Timers } from '../sync/platform.js';
 import { mustFit } from '../sync/text.js';
-import { Callbacks } from './callbacks.js';
+import { Callbacks } from '../callbacks.js';
 import { Throttle } from './throttle.js';
+import type { Timers } from '../sync/timers.js';
 
 type Peers = Presence['peers'];
 

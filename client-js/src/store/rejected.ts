@@ -19,11 +19,11 @@ import type { UnappliedEdit } from '../core/core-draft.js';
 import type { Check, EditResult, Operation } from '../core/core-types.js';
 import { defined } from '../defined.js';
 import { StoreError, invalid } from '../errors.js';
-import type { Platform } from '../sync/platform.js';
-import { Callbacks } from './callbacks.js';
-import { cellPath, shown, type Drafts } from './drafts.js';
+import { Callbacks } from '../callbacks.js';
 import type { LoadedProject } from './loaded.js';
 import type { WritePath } from './writing.js';
+import type { Platform } from '../sync/platform.js';
+import { cellPath, shown } from './cells.js';
 
 /** A decoded mutation message without its type and id. */
 export type Mutation = RejectedEdit['mutation'];
@@ -32,7 +32,7 @@ export interface RejectedHost {
   readonly loaded: LoadedProject;
   readonly platform: Platform;
   readonly writing: WritePath;
-  readonly localDrafts: Drafts;
+  readonly localDrafts: { reopen(changes: readonly WireChange[], options: DraftOptions): Draft };
 }
 
 const CHANGES = { i: 'inserted', u: 'updated', d: 'deleted' } as const;

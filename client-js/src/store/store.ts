@@ -21,7 +21,7 @@ import type {
   WriteOptions,
 } from '../api.js';
 import { keyText } from '../capture/wire.js';
-import type { ServerCommit, RebaseResult } from '../core/core-types.js';
+import type { ServerCommit, RebaseResult, Clients } from '../core/core-types.js';
 import { defined } from '../defined.js';
 import { withPaths } from '../paths/error-paths.js';
 import { changedPaths } from '../paths/build-paths.js';
@@ -33,14 +33,13 @@ import type { Outbox, StoredPush } from '../sync/outbox.js';
 import type { Platform } from '../sync/platform.js';
 import { mustFit } from '../sync/text.js';
 import { memo } from '../memo.js';
-import { Callbacks } from './callbacks.js';
-import { INTERNALS, type WindowChannel } from './internals.js';
+import { Callbacks } from '../callbacks.js';
 import { Drafts } from './drafts.js';
 import type { LoadedProject } from './loaded.js';
 import { StorePresence } from './presence.js';
-import { query, rejectWriting } from './queries.js';
+import { query, rejectWriting } from '../reactive/queries.js';
 import { aboutBatch, hitsOf, isOf } from './change-origin.js';
-import { Rejected, idOf, mutationOf, operationOf } from './rejected.js';
+import { Rejected, mutationOf, operationOf, idOf } from './rejected.js';
 import { Rights } from './rights.js';
 import { asStoreError } from './transaction.js';
 import { warmUp } from './warm-up.js';
@@ -48,6 +47,19 @@ import { WritePath } from './writing.js';
 
 type RejectedOutcome = Extract<Outcome, { kind: 'rejected' }>;
 type Query = { sql: string; params?: Value[] };
+
+/** The device: what it stores, and messages between the windows in which the same user has opened the project. */
+export interface WindowChannel {
+  /** The ids of this user's windows. */
+  readonly clients: Clients;
+  broadcast(topic: string, data: unknown): void;
+  listen(topic: string, callback: (data: unknown) => void): Unsubscribe;
+  /** The undo steps that are stored on the device. */
+  readonly steps: string | undefined;
+  keepSteps(steps: string): void;
+}
+
+export const INTERNALS = Symbol('sharelite: internals');
 
 export class LiveStore implements Store {
   readonly presence: StorePresence;

@@ -1,6 +1,5 @@
-import type { Timers } from '../sync/platform.js';
-
 /** Limits how often something is done: soon after a longer pause, otherwise at most once in each interval. */
+import type { Timers } from '../sync/timers.js';
 export class Throttle {
   private last = -Infinity;
   private stop: (() => void) | undefined;

@@ -10,7 +10,7 @@ import type { Place } from '../paths/place.js';
 import type { Target } from '../paths/target.js';
 import { deletePlace, insertRow, setPlace, keyToJson } from '../paths/write-tree.js';
 import type { LoadedProject } from './loaded.js';
-import { query } from './queries.js';
+import { query } from '../reactive/queries.js';
 
 export class TransactionBody implements Transaction {
   private open = true;

@@ -2,7 +2,7 @@
  * The write path of the client: applies one edit at a time, validates it and adds it to the outbox before subscribers
  * are called.
  */
-import type { Outcome, Sent, WriteOptions } from '../api.js';
+import type { Outcome, Sent, WriteOptions, MutationId } from '../api.js';
 import type { Change, Check, EditResult, Writer } from '../core/core-types.js';
 import { defined } from '../defined.js';
 import { StoreError, invalid } from '../errors.js';
@@ -11,12 +11,11 @@ import type { DescribeChange } from '../reactive/reactive.js';
 import type { Outbox } from '../sync/outbox.js';
 import type { Platform } from '../sync/platform.js';
 import { textOf } from '../sync/text.js';
-import { Callbacks } from './callbacks.js';
-import type { AddedMutation } from './internals.js';
+import { Callbacks } from '../callbacks.js';
 import type { LoadedProject } from './loaded.js';
 import { pushBody, validateOptions } from './push.js';
 import type { Rights } from './rights.js';
-import type { SharedRevision } from './revision.js';
+import type { SharedRevision } from '../sync/revision.js';
 import { TransactionBody, asStoreError } from './transaction.js';
 
 /** What writing needs from its store. */
@@ -134,4 +133,13 @@ export class WritePath {
     if (!(error instanceof StoreError) || error.errors.length === 0) return error;
     return new StoreError(error.code, error.message, withPaths(this.host.loaded.contract, error.errors));
   }
+}
+
+/** A mutation of this store that was just added to the outbox. */
+export interface AddedMutation {
+  id: MutationId;
+  origin: 'local' | 'draft' | 'undo';
+  tag?: string;
+  /** Its net changes. */
+  changes: Change[];
 }

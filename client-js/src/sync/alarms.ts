@@ -1,5 +1,5 @@
 /** Named timers. Setting one again replaces it, and all can be cancelled at once. */
-import type { Timers } from './platform.js';
+import type { Timers } from './timers.js';
 
 export class Alarms {
   private readonly stops = new Map<string, () => void>();

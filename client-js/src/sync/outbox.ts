@@ -5,7 +5,7 @@
  */
 import type { MutationId, Outcome, Sent } from '../api.js';
 import { isSameId } from '../capture/wire.js';
-import type { SharedRevision } from '../store/revision.js';
+import type { SharedRevision } from './revision.js';
 import type { Clients } from '../core/core-types.js';
 
 /** What is needed to send a mutation again, also from another page. */

@@ -1,9 +1,8 @@
 /** What the client needs from its environment. Tests and Node can replace each part. */
 import { toHex } from '../capture/base64.js';
 import type { ServerCommit } from '../core/core-types.js';
-import type { DeviceWorkerPort } from '../device/device-messages.js';
-import type { Channel } from '../device/windows.js';
 import { withTimeouts, type Fetch } from './timeouts.js';
+import type { Timers } from './timers.js';
 
 export type { Fetch } from './timeouts.js';
 
@@ -25,18 +24,6 @@ export interface Socket {
   onerror: ((event: unknown) => void) | null;
 }
 
-/** Clock, timers and random numbers. */
-export interface Timers {
-  /** Milliseconds since 1970. */
-  now(): number;
-  /** Milliseconds since any fixed moment. Does not change when the user sets the clock. */
-  elapsed(): number;
-  /** Calls `fn` once after `ms` milliseconds. Call the returned function to cancel. */
-  after(ms: number, fn: () => void): () => void;
-  /** A random number from 0 up to, but not including, 1. */
-  random(): number;
-}
-
 /** The environment of a store. `openStoreOn` accepts replacements for its parts. */
 export interface Platform {
   fetch: Fetch;
@@ -53,12 +40,6 @@ export interface Platform {
   offline(fn: () => void): () => void;
   /** Returns random hexadecimal digits from a secure source. */
   randomHex(digits: number): string;
-  /** Starts the component that stores the project on the device. Default: a worker. */
-  deviceWorker?: () => DeviceWorkerPort;
-  /** Connects the windows of the browser. Default: a BroadcastChannel. */
-  channel?: (name: string) => Channel;
-  /** Detects when another window has closed. Default: `navigator.locks`. */
-  locks?: Pick<LockManager, 'request'>;
   /**
    * Chooses the changes to apply, for a store that has only some rows (`partial/`).
    * @internal

@@ -1,6 +1,6 @@
 /** Time limits: every request ends with a response or with StoreError `unreachable`. */
 import { StoreError } from '../errors.js';
-import type { Timers } from './platform.js';
+import type { Timers } from './timers.js';
 
 /**
  * Like the platform's `fetch`. `timeout`: maximum milliseconds of silence before the response and between its parts.

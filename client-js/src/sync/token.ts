@@ -1,7 +1,7 @@
 /** Authentication tokens: how to get one, and when it expires. */
 import type { OpenOptions } from '../api.js';
 import { within } from './timeouts.js';
-import type { Timers } from './platform.js';
+import type { Timers } from './timers.js';
 
 /**
  * Time limit for a token function in milliseconds. If users must log in first, the application should return the same

@@ -7,7 +7,7 @@ import { pastOverlays } from '../drafts/overlay.js';
 import { StoreError, attempt, invalid } from '../errors.js';
 import { newId } from '../lists/move.js';
 import type { LeafPlace } from '../paths/place.js';
-import { Callbacks } from '../store/callbacks.js';
+import { Callbacks } from '../callbacks.js';
 import type { LocalDraft } from '../store/draft.js';
 import { internalsOf, type StoreInternals } from '../store/internals.js';
 import { readContent, writeContent } from './content.js';

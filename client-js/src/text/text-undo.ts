@@ -6,11 +6,11 @@ import type { Change } from '../core/core-types.js';
 import { newId } from '../lists/move.js';
 import { memo } from '../memo.js';
 import { rowPath } from '../paths/build-paths.js';
-import { cellPath } from '../store/drafts.js';
 import { internalsOf, type StoreInternals } from '../store/internals.js';
 import { textUndos } from '../undo/plan.js';
 import { plainOf, readContent, richOf } from './content.js';
 import { Replica } from './replica.js';
+import { cellPath } from '../store/cells.js';
 
 /** The number of texts whose deleted letters are remembered. */
 const MAX_REPLICAS = 200;

@@ -7,7 +7,7 @@ import { memo } from '../memo.js';
 import { rowPath } from '../paths/build-paths.js';
 import type { LeafPlace } from '../paths/place.js';
 import { internalsOf, type StoreInternals } from '../store/internals.js';
-import { idOf, mutationOf, operationOf, type Mutation } from '../store/rejected.js';
+import { mutationOf, operationOf, type Mutation, idOf } from '../store/rejected.js';
 import { readContent } from './content.js';
 import type { Replica } from './replica.js';
 import { textUndoOf } from './text-undo.js';

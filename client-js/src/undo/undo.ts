@@ -8,13 +8,14 @@ import { idOf, net } from '../core/net-changes.js';
 import type { Change, ServerCommit, MutationId } from '../core/core-types.js';
 import { StoreError } from '../errors.js';
 import { changedPaths } from '../paths/build-paths.js';
-import { Callbacks } from '../store/callbacks.js';
-import { internalsOf, type StoreInternals, type AddedMutation } from '../store/internals.js';
+import { Callbacks } from '../callbacks.js';
+import { internalsOf, type StoreInternals } from '../store/internals.js';
 import { Throttle } from '../store/throttle.js';
 import { on } from '../sync/platform.js';
 import { plan, textUndos, withStoredLists, withoutInvalid, type UndoPlan, type SkippedChange } from './plan.js';
 import { decode, encode } from './storage.js';
 import { confirm, removeWrite, reverse, type Step } from './steps.js';
+import type { AddedMutation } from '../store/writing.js';
 
 const DEFAULT_DEPTH = 200;
 const CAPTURE_TIMEOUT = 1000;

@@ -5,7 +5,7 @@ import { report } from '../errors.js';
 import type { Place } from '../paths/place.js';
 import { merge, mergeList, sameTree } from '../reactive/difference.js';
 import type { QueryRows } from '../reactive/query-watch.js';
-import { Callbacks } from '../store/callbacks.js';
+import { Callbacks } from '../callbacks.js';
 import type { Snapshot } from './snapshot.js';
 
 /** The current value, which is the same object if nothing differs, and the paths of all differences. */

@@ -6,7 +6,7 @@ import { StoreError, attempt, invalid, report } from '../errors.js';
 import { Paths, type Place } from '../paths/place.js';
 import type { QueryRows } from '../reactive/query-watch.js';
 import type { QueryCallback, PathCallback, RowsCallback } from '../reactive/subscriptions.js';
-import { Callbacks } from '../store/callbacks.js';
+import { Callbacks } from '../callbacks.js';
 import type { OpenedSnapshot, OpenRequest } from '../worker/worker-messages.js';
 import type { JoinOptions, QueryOptions, Viewer } from './viewer-api.js';
 import { ViewerQueries, type ViewerInternals } from './viewer-queries.js';

@@ -2,12 +2,12 @@
  * Sends queries to the worker. Repeats them after temporary errors, and with a new URL after the old one has expired.
  */
 import { StoreError } from '../errors.js';
-import type { Timers } from '../sync/platform.js';
 import type { ViewerResults } from '../worker/worker-messages.js';
 import type { QueryOptions } from './viewer-api.js';
 import type { WorkerCalls, RequestOf } from './worker-calls.js';
 import { TRANSIENT_CODES } from './verify-responses.js';
 import type { Budget } from './traffic.js';
+import type { Timers } from '../sync/timers.js';
 
 /** Milliseconds before each further attempt. */
 const RETRY_DELAYS_MS = [300, 1500];

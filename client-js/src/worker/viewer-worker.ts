@@ -15,7 +15,7 @@ import { Meter, type Budget, type Traffic } from '../viewer/traffic.js';
 import { FILE_NAME, FILE_SYSTEM, SnapshotFileSystem } from '../viewer/vfs.js';
 import { Paths } from '../paths/place.js';
 import { readPlace } from '../paths/read-tree.js';
-import { query } from '../store/queries.js';
+import { query } from '../reactive/queries.js';
 import { ENGINE_WITHIN, within } from '../sync/timeouts.js';
 import { timers } from '../sync/platform.js';
 import type {

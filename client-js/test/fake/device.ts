@@ -2,8 +2,9 @@
 import type { Files, Output } from '../../src/device/device-files.js';
 import { DeviceStore, type DeviceStoreHost } from '../../src/device/device-store.js';
 import type { DeviceWorkerPort } from '../../src/device/device-messages.js';
-import type { Channel } from '../../src/device/windows.js';
-import type { Platform, Socket, Timers } from '../../src/sync/platform.js';
+import type { Socket } from '../../src/sync/platform.js';
+import type { Timers } from '../../src/sync/timers.js';
+import type { Channel, DevicePlatform } from '../../src/device/device-platform.js';
 
 type Lock = { held: boolean; waiting: (() => void)[] };
 
@@ -47,9 +48,9 @@ export class FakeDevice {
    * `resume`.
    */
   window(
-    connect?: Platform['socket'],
-  ): Partial<Platform> &
-    Required<Pick<Platform, 'deviceWorker' | 'channel'>> &
+    connect?: DevicePlatform['socket'],
+  ): Partial<DevicePlatform> &
+    Required<Pick<DevicePlatform, 'deviceWorker' | 'channel'>> &
     Record<'kill' | 'freeze' | 'resume', () => void> {
     const held = new Set<Lock>();
     const sockets: Socket[] = [];

@@ -4,7 +4,7 @@ import type { Db } from '../engine/types.js';
 import { StoreError } from '../errors.js';
 import { memo } from '../memo.js';
 import { SqlError } from '../engine/sql-error.js';
-import { rowsOf, type QueryRows } from '../reactive/query-watch.js';
+import { rowsOf, type QueryRows } from './query-watch.js';
 
 export function query(db: Db, sql: string, params: Value[] = []): QueryRows {
   try {

@@ -2,8 +2,8 @@
  * Callbacks of one event. Exceptions are reported and do not stop the others. Callbacks removed during a call are
  * skipped.
  */
-import type { Unsubscribe } from '../api.js';
-import { report } from '../errors.js';
+import type { Unsubscribe } from './api.js';
+import { report } from './errors.js';
 
 export class Callbacks<Args extends unknown[]> {
   private readonly all = new Set<(...args: Args) => void>();

@@ -1,10 +1,10 @@
 /** Shows values in the types that a page was written for (SPEC C304). */
 import type { Store } from '../api.js';
-import { internalsOf } from '../store/internals.js';
-import { readContract } from './read-contract.js';
-import { acceptFormer } from './renames.js';
-import { freeze } from './rows-to-trees.js';
-import { coerce } from './trees-to-rows.js';
+import { internalsOf } from './internals.js';
+import { readContract } from '../contract/read-contract.js';
+import { acceptFormer } from '../contract/renames.js';
+import { freeze } from '../contract/rows-to-trees.js';
+import { coerce } from '../contract/trees-to-rows.js';
 
 /**
  * Declares the contract that the page was written for. If a property has another type in the project, now or later, the
