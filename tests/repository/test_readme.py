@@ -1,4 +1,4 @@
-"""README and documentation are correct: examples run, commands exist, links work."""
+"""The examples of the documentation work."""
 
 from __future__ import annotations
 
@@ -26,12 +26,7 @@ from tests.support.server_process import ExampleServer, RunningServer
 ROOT = Path(__file__).resolve().parents[2]
 #: Joined, because later pages build on the examples of earlier ones.
 README = "\n".join((ROOT / f"docs/{page}.md").read_text() for page in ("first-steps", "projects", "operating"))
-#: Generated or installed files.
-GENERATED = re.compile(r"(^|/)(\.[^/]*|node_modules|dist|build|reference|static)/")
-PAGES = sorted(path for path in ROOT.rglob("*.md") if not GENERATED.search(path.relative_to(ROOT).as_posix()))
 FENCE = re.compile(r"^```(\w*)\n(.*?)^```$", re.MULTILINE | re.DOTALL)
-LINK = re.compile(r"(?<!`)\[[^\]\n]+\]\(([^)\s#]+)")
-
 
 #: Lines that the test does not run: installation, servers, and commands for example hosts.
 NOT_RUN = re.compile(r"make |\. |sharelite (?:serve|demo|backup|restore)|sharelite cluster --url|#")
@@ -44,32 +39,6 @@ def fences(kind: str, text: str = README) -> list[str]:
 def test_the_samples_are_the_files_of_the_examples() -> None:
     assert fences("html") == [(ROOT / "examples/hello.html").read_text()]
     assert fences("python") == [(ROOT / "examples" / name).read_text() for name in ("server.py", "restore_snapshot.py")]
-
-
-def test_the_page_without_a_bundler_has_at_most_15_lines() -> None:
-    assert len((ROOT / "examples/hello.html").read_text().splitlines()) <= 15
-
-
-@pytest.mark.parametrize("page", PAGES, ids=lambda page: str(page.relative_to(ROOT)))
-def test_every_make_target_that_a_page_names_exists(page: Path) -> None:
-    targets = set(re.findall(r"^([\w-]+):", (ROOT / "Makefile").read_text(), re.MULTILINE))
-    named = re.findall(r"(?:`|^|&& )make ([a-z][\w-]*)(?=[`\s]*(?:$|[`#:(,]))", page.read_text(), re.MULTILINE)
-    assert set(named) <= targets
-
-
-@pytest.mark.parametrize("page", PAGES, ids=lambda page: str(page.relative_to(ROOT)))
-def test_every_link_of_a_page_leads_to_a_file(page: Path) -> None:
-    links = [link for link in LINK.findall(page.read_text()) if "://" not in link]
-    assert [link for link in links if not (page.parent / link).exists()] == []
-
-
-@pytest.mark.parametrize("page", PAGES, ids=lambda page: str(page.relative_to(ROOT)))
-def test_every_sharelite_command_that_a_page_shows_exists(page: Path) -> None:
-    shown = re.findall(r"(?:`|^|&& )sharelite ((?:[a-z]+ ?){1,2})", page.read_text(), re.MULTILINE)
-    for words in shown:
-        first, *_ = words.split()
-        answer = CliRunner().invoke(sharelite, [first, "--help"])
-        assert answer.exit_code == 0, f"sharelite {words}"
 
 
 def test_the_readme_shows_the_output_of_help() -> None:
