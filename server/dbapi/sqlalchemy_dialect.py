@@ -16,6 +16,7 @@ from sqlalchemy.engine.characteristics import ConnectionCharacteristic
 from sqlalchemy.engine.default import DefaultDialect
 from sqlalchemy.engine.interfaces import DBAPIConnection, DBAPICursor, Dialect
 from sqlalchemy.engine.reflection import cache
+from sqlalchemy.types import NullType
 
 from ..sql_syntax import first_word
 from .connection import LEVELS, Connection
@@ -126,11 +127,13 @@ class ShareliteDialect(_SQLite):  # type: ignore[misc]
     def get_columns(self, connection: Any, table_name: str, schema: str | None = None, **options: Any) -> Any:
         """Take the declared types and NOT NULL from the contract, because SQLite's tables do not have them."""
         found = super().get_columns(connection, table_name, schema, **options)
-        items = self._contract(connection, **options)["properties"].get(table_name, {}).get("items", {})
+        items = self._part(connection, table_name).get("items", {})
         for column in found:
             definition = items.get("properties", {}).get(column["name"], {})
             if declared := definition.get("x-sql", {}).get("declared"):
                 column["type"] = self._resolve_type_affinity(declared)
+            elif definition.get("x-sql", {}).get("any"):
+                column["type"] = NullType()
             if column["name"] in items.get("required", ()) and "default" not in definition:
                 column["nullable"] = False
         return found
@@ -139,15 +142,13 @@ class ShareliteDialect(_SQLite):  # type: ignore[misc]
     def get_pk_constraint(self, connection: Any, table_name: str, schema: str | None = None, **options: Any) -> Any:
         """Includes keys that only the contract records, because they cannot identify rows in a project (BLOB)."""
         found = super().get_pk_constraint(connection, table_name, schema, **options)
-        part = self._contract(connection, **options)["properties"].get(table_name, {})
-        return {
-            **found,
-            "constrained_columns": found["constrained_columns"] or part.get("x-sql", {}).get("primary", []),
-        }
+        sql = self._part(connection, table_name).get("x-sql", {})
+        columns = found["constrained_columns"] or sql.get("primary", [])
+        return {"name": _constraint_name(sql, "key", columns), "constrained_columns": columns}
 
     @cache
     def get_indexes(self, connection: Any, table_name: str, schema: str | None = None, **options: Any) -> Any:
-        """Only named indexes. A unique index is also listed as a unique constraint, as in MySQL."""
+        """Omits the indexes that the server creates for unique constraints and references."""
         found = super().get_indexes(connection, table_name, schema, **options)
         return [index for index in found if not index["name"].startswith("_")]
 
@@ -157,29 +158,45 @@ class ShareliteDialect(_SQLite):  # type: ignore[misc]
     ) -> Any:
         # the extra argument gives this call its own entry in the reflection cache
         found = super().get_indexes(connection, table_name, schema, include_auto_indexes=True, **options)
-        return [_constraint(index) for index in found if index["unique"] and not index["name"].startswith("sqlite_")]
+        sql = self._part(connection, table_name).get("x-sql", {})
+        groups = [index["column_names"] for index in found if index["unique"] and index["name"].startswith("_")]
+        constraints = [
+            {"name": _constraint_name(sql, "unique", columns), "column_names": columns}
+            for columns in groups
+            if columns != sql.get("primary")
+        ]
+        return sorted(constraints, key=lambda each: each["name"] or "~")
 
     @cache
     def get_foreign_keys(self, connection: Any, table_name: str, schema: str | None = None, **options: Any) -> Any:
         """Omits `deferrable` and `initially`: the server always checks references at the end of a commit."""
         found = super().get_foreign_keys(connection, table_name, schema, **options)
+        sql = self._part(connection, table_name).get("x-sql", {})
         for each in found:
+            each["name"] = _constraint_name(sql, "references", each["constrained_columns"])
             each["options"] = {name: each["options"][name] for name in ACTIONS if name in each["options"]}
         return found
 
     @cache
     def get_table_options(self, connection: Any, table_name: str, schema: str | None = None, **options: Any) -> Any:
-        """Omits STRICT: the server adds it to every table."""
+        """The options as they were declared: in SQLite's schema, every table of a project is STRICT."""
         super().get_table_options(connection, table_name, schema, **options)  # raises NoSuchTableError
-        return {}
+        sql = self._part(connection, table_name).get("x-sql", {})
+        found = {"sqlite_autoincrement": True} if sql.get("autoincrement") else {}
+        if "STRICT" in sql.get("options", ""):
+            found["sqlite_strict"] = True
+        if "WITHOUT ROWID" in sql.get("options", ""):
+            found["sqlite_with_rowid"] = False
+        return found
 
     @cache
     def get_schema_names(self, connection: Any, **options: Any) -> list[str]:
         """Only `main`. SQLite's list would reveal the path of the server's file."""
         return ["main"]
 
-    def _contract(self, connection: Any, **options: Any) -> Any:
-        return connection.connection.dbapi_connection.contract()
+    def _part(self, connection: Any, table_name: str) -> Any:
+        """The part of the contract that defines a table."""
+        return connection.connection.dbapi_connection.contract()["properties"].get(table_name, {})
 
 
 class SafeDialect(ShareliteDialect):
@@ -209,10 +226,10 @@ def address(url: URL) -> str:
     return f"{scheme}://{quote(str(token), safe='') + '@' if token else ''}{hosts}/{project}{ca}"
 
 
-def _constraint(index: dict[str, Any]) -> dict[str, Any]:
-    if index["name"].startswith("_"):
-        return {"name": None, "column_names": index["column_names"]}
-    return {"name": index["name"], "column_names": index["column_names"], "duplicates_index": index["name"]}
+def _constraint_name(options: dict[str, Any], kind: str, columns: Sequence[str]) -> str | None:
+    """Look up a constraint in the options of its table. References list their columns in the order of the target."""
+    names = [each for each in options.get("constraintNames", []) if each["kind"] == kind]
+    return next((each["name"] for each in names if sorted(each["columns"]) == sorted(columns)), None)
 
 
 def _commit_before_ddl(cursor: Any, statement: str) -> None:

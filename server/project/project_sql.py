@@ -20,7 +20,7 @@ from ..sql.row_spool import Spool
 from ..sql.sql_requests import SqlRequest
 from ..sql.statement_kind import kind, names
 from ..sql.statement_runner import Description
-from .sql_definitions import apply_ddl
+from .sql_definitions import apply_ddl, may_lose_data
 
 if TYPE_CHECKING:
     from .project import Project
@@ -89,7 +89,7 @@ async def _run_ddl(project: Project, request: SqlRequest, user: str) -> bytes:
         start = time.perf_counter()
         try:
             if kind(statement.sql) == "schema":
-                await project.redefine(partial(apply_ddl, sql=statement.sql), user)
+                await project.redefine(partial(apply_ddl, sql=statement.sql), user, may_lose_data(statement.sql))
             results.append(sql_responses.result(Result((), (), [], 0, None, time.perf_counter() - start)))
         except Rejected as rejected:
             if request.atomic:

@@ -14,13 +14,18 @@ from typing import Any, NamedTuple
 import apsw
 
 from ..errors import ContractInvalid, FileRejected, Rejected
+from ..imported_schema import affinity
+from ..schema import contract_edits
 from ..schema.contract import Contract
+from ..schema.contract_column import Column
+from ..schema.contract_edits import entries, set_option
 from ..schema.contract_inference import infer
 from ..schema.initial_values import initial_value
 from ..schema.stored_triggers import trigger_definition
-from ..schema.table_ddl import create_steps, create_table
+from ..schema.table_ddl import create_index, create_steps, create_table
+from ..schema.table_options import DECLARED
 from ..sql import statement_kind
-from ..sql_syntax import first_word, is_blank, unquoted
+from ..sql_syntax import BLANK, first_word, is_blank, quoted, unquoted
 from ..storage.files import LIMITS
 from ..storage.foreign.file_survey import survey
 from ..storage.foreign.foreign_database import Clock
@@ -29,7 +34,9 @@ Document = dict[str, Any]
 TIMEOUT_SECONDS = 5.0
 SCHEMA = "SELECT type, name, tbl_name, sql FROM main.sqlite_schema WHERE name NOT GLOB 'sqlite_*' AND sql IS NOT NULL"
 COLUMNS = "SELECT name, \"notnull\", dflt_value FROM pragma_table_xinfo(?, 'main') ORDER BY cid"
+DECLARED_TYPES = "SELECT name, type FROM pragma_table_xinfo(?, 'main')"
 INDEX_COLUMNS = "SELECT cid, name, \"desc\", coll FROM pragma_index_xinfo(?, 'main') WHERE key=1 ORDER BY seqno"
+UNIQUE_CONSTRAINTS = "SELECT name FROM pragma_index_list(?, 'main') WHERE origin='u' ORDER BY seq DESC"
 INDEX_FLAGS = "SELECT \"unique\", partial FROM pragma_index_list(?, 'main') WHERE name=?"
 #: SQL features that a contract cannot express, and the alternative. Unquoted, these keywords are never names.
 UNSUPPORTED = {
@@ -44,10 +51,19 @@ _DENIED_ACTIONS = {
     apsw.SQLITE_TRANSACTION, apsw.SQLITE_SAVEPOINT,
 }  # fmt: skip
 _NAME = re.compile(r"""[^\W\d][\w$]*|"(?:[^"]|"")+"|`(?:[^`]|``)+`|\[[^\]]+\]""")
-_UNIQUE = re.compile(
-    rf"CONSTRAINT\s+(?P<name>{_NAME.pattern})\s+UNIQUE\s*\((?P<columns>\s*(?:{_NAME.pattern})(?:\s*,\s*(?:{_NAME.pattern}))*\s*)\)",
-    re.IGNORECASE,
+_CONSTRAINT = re.compile(
+    rf"""CONSTRAINT \s+ (?P<name>{_NAME.pattern}) \s+ (?P<kind>UNIQUE|PRIMARY|FOREIGN) (?:\s+KEY)? \s*
+        \( (?P<columns> \s* (?:{_NAME.pattern}) (?:\s*,\s*(?:{_NAME.pattern}))* ) \s* \)""",
+    re.IGNORECASE | re.VERBOSE,
 )
+_CONSTRAINT_KINDS = {"UNIQUE": "unique", "PRIMARY": "key", "FOREIGN": "references"}
+#: Sharelite's own statement: what follows is the rest of a CREATE TABLE statement.
+_REBUILD = re.compile(
+    rf"{BLANK.pattern}ALTER\s+TABLE\s+(?:main\.)?(?P<table>{_NAME.pattern})\s+REBUILD\s*(?=\()",
+    re.IGNORECASE | re.DOTALL,
+)
+#: The options of a table that its SQL definition determines. REBUILD keeps all others.
+_DEFINED_OPTIONS = ("key", "primary", "autoincrement", "unique", "references", "constraintNames", "options")
 
 
 class CatalogItem(NamedTuple):
@@ -70,8 +86,12 @@ def apply_ddl(contract: Contract, sql: str) -> Contract:
     try:
         before = _items(scratch)
         columns = {item.name: _columns(scratch, item.name) for item in before.values() if item.kind == "table"}
-        _run(scratch, sql)
-        document = _ContractEditor(contract, scratch, before, columns, sql).document()
+        editor = _ContractEditor(contract, scratch, before, columns, sql)
+        if rebuild := _REBUILD.match(sql):
+            document = editor.rebuild(unquoted(rebuild["table"]), sql[rebuild.end() :])
+        else:
+            _run(scratch, sql)
+            document = editor.document()
     finally:
         scratch.close()
     if document == contract.document:
@@ -82,6 +102,11 @@ def apply_ddl(contract: Contract, sql: str) -> Contract:
         return Contract.parse(document)
     except ContractInvalid as invalid:
         raise Rejected("invalid", f"the result is not a valid contract: {invalid}", invalid.errors) from None
+
+
+def may_lose_data(sql: str) -> bool:
+    """Whether a statement may delete values. DROP asks for that; REBUILD must fail instead."""
+    return _REBUILD.match(sql) is None
 
 
 def _scratch(contract: Contract) -> apsw.Connection:
@@ -177,10 +202,13 @@ class _ContractEditor:
         after = _items(self._scratch)
         dropped = [item for name, item in self._before.items() if name not in after]
         created = [item for name, item in after.items() if name not in self._before]
-        if any(item.kind == "table" for item in dropped) and any(item.kind == "table" for item in created):
-            raise Rejected(
-                "invalid", "tables cannot be renamed: create the new table, copy the rows, and drop the old table"
-            )
+        old_tables = [item.name for item in dropped if item.kind == "table"]
+        new_tables = [item.name for item in created if item.kind == "table"]
+        if old_tables and new_tables:
+            self._part(old_tables[0])
+            contract_edits.rename_table(self._new, old_tables[0], new_tables[0])
+            self._read_triggers()
+            return self._new
         for item in dropped:
             if item.kind == "table":
                 self._part(item.name)
@@ -191,7 +219,8 @@ class _ContractEditor:
                 self._drop_index(item)
         for item in created:
             if item.kind == "table":
-                self._create_table(item)
+                contract_edits.release_name(self._new, item.name)
+                self._parts[item.name] = self._define_table(item.name)
             elif item.kind == "trigger":
                 triggers = self._new.setdefault("x-sql", {}).setdefault("triggers", {})
                 triggers[item.name] = trigger_definition(item.name, item.sql)
@@ -202,9 +231,61 @@ class _ContractEditor:
                 self._alter(name, columns, _columns(self._scratch, name))
         if altered and self._new == self._contract.document:
             raise Rejected(
-                "invalid", "ALTER TABLE can only add and drop columns; change everything else in the contract"
+                "invalid",
+                "ALTER TABLE can add, drop and rename columns and rename tables; for other changes, use "
+                "ALTER TABLE name REBUILD (definitions as in CREATE TABLE)",
             )
         return self._new
+
+    def rebuild(self, name: str, definition: str) -> Document:
+        """Replace the definition of a table. It keeps its rows, indexes and triggers, and the references to it."""
+        table = next((each for each in self._contract.tables.values() if each.name.lower() == name.lower()), None)
+        if table is None:
+            raise Rejected("failed", f"no such table: {name}")
+        part = self._part(table.name)
+        options = part.setdefault("x-sql", {})
+        self._scratch.execute(f"DROP TABLE {quoted(table.name)}")
+        _run(self._scratch, f"CREATE TABLE {quoted(table.name)}{definition}")
+        declared: list[Any] = self._scratch.execute(DECLARED_TYPES, (table.name,)).fetchall()
+        types = dict(declared)
+        unique_indexes = [index for index in table.indexes if index.unique and not index.name.startswith("_")]
+        for index in unique_indexes:  # a reference may need it
+            if set(index.columns) <= types.keys():
+                self._scratch.execute(create_index(table, index))
+        defined = self._define_table(table.name)
+        if options.get("primary") and options["primary"] == defined["x-sql"]["key"]:
+            # The import has found values in this primary key that cannot identify a row.
+            defined["x-sql"] |= {"key": options["key"], "primary": options["primary"]}
+            defined["x-sql"]["unique"] = [options["primary"], *defined["x-sql"].get("unique", [])]
+        columns = defined["items"]["properties"]
+        key = entries(defined["x-sql"], "key")
+        for column, schema in columns.items():
+            if column in table.columns:
+                is_same_role = (column in key) == (column in table.key)
+                old = part["items"]["properties"][column]
+                columns[column] = _redefined(table.columns[column], old, schema, types[column], is_same_role)
+        for column in columns.keys() - table.columns.keys():
+            contract_edits.release_name(defined["items"], column)
+        indexes = [entry for entry in entries(options, "unique") if isinstance(entry, dict)]
+        for word in _DEFINED_OPTIONS:
+            set_option(options, word, defined["x-sql"].get(word))
+        set_option(options, "unique", [*self._unique_constraints(table.name, options), *indexes])
+        part["items"]["properties"] = columns
+        set_option(part["items"], "required", defined["items"].get("required"))
+        contract_edits.align_reference_types(self._new)
+        return self._new
+
+    def _unique_constraints(self, table: str, options: Document) -> list[list[str]]:
+        """The columns of each UNIQUE in the definition of a table, and of a primary key that is not its key."""
+        names: list[Any] = self._scratch.execute(UNIQUE_CONSTRAINTS, (table,)).fetchall()
+        groups = [[row[1] for row in self._scratch.execute(INDEX_COLUMNS, name)] for name in names]
+        return [options["primary"], *groups] if "primary" in options else groups
+
+    def _read_triggers(self) -> None:
+        """SQLite has replaced a renamed table or column in the triggers that use it."""
+        for item in _items(self._scratch).values():
+            if item.kind == "trigger" and item != self._before["trigger", item.name]:
+                self._new["x-sql"]["triggers"][item.name] = trigger_definition(item.name, item.sql)
 
     def _drop_index(self, item: CatalogItem) -> None:
         sql = self._part(item.table).setdefault("x-sql", {})
@@ -222,30 +303,18 @@ class _ContractEditor:
             f"the index {item.name} belongs to a UNIQUE constraint or a reference and cannot be dropped alone",
         )
 
-    def _create_table(self, item: CatalogItem) -> None:
+    def _define_table(self, table: str) -> Document:
+        """The contract of the table that the statement defines."""
         _check_keywords(self._sql)
-        part = self._infer_table(item.name)
-        self._name_unique(part["x-sql"])
+        part = self._infer_table(table)
         required = part["items"].get("required", [])
-        columns: list[Any] = self._scratch.execute(COLUMNS, (item.name,)).fetchall()
+        columns: list[Any] = self._scratch.execute(COLUMNS, (table,)).fetchall()
         for name, not_null, default in columns:
             self._add_constraints(part, required, name, bool(not_null), default)
         if required:
             part["items"] = {"type": "object", "required": required, "properties": part["items"]["properties"]}
-        self._parts[item.name] = part
-
-    def _name_unique(self, sql: Document) -> None:
-        """Keep the index name of `CONSTRAINT name UNIQUE (...)`, unless it is taken."""
-        taken = {item.name.lower() for item in _items(self._scratch).values()}
-        for found in _UNIQUE.finditer(self._sql):
-            name = unquoted(found["name"])
-            columns = [unquoted(each) for each in _NAME.findall(found["columns"])]
-            fits = not name.startswith("_") and not name.lower().startswith("sqlite_") and name.lower() not in taken
-            for number, group in enumerate(sql.get("unique", [])):
-                if fits and isinstance(group, list) and [each.lower() for each in columns] == [*map(str.lower, group)]:
-                    sql["unique"][number] = {"columns": group, "name": name}
-                    taken.add(name.lower())
-                    break
+        set_option(part["x-sql"], "constraintNames", _constraint_names(self._sql, [row[0] for row in columns]))
+        return part
 
     def _add_constraints(
         self, part: Document, required: list[str], name: str, not_null: bool, default: str | None
@@ -264,16 +333,15 @@ class _ContractEditor:
         added = [name for name in after if name not in before]
         if not dropped and not added:
             return
-        if dropped and added:
-            raise Rejected(
-                "invalid",
-                "columns cannot be renamed: add the new column, copy the values with UPDATE, and drop the old column",
-            )
         part = self._part(table)
         items = part["items"]
         for name in dropped:
             if name not in items["properties"]:
                 raise Rejected("invalid", f"{name} is part of an object in {table}; change it in the contract")
+            if added:
+                contract_edits.rename_column(self._new, table, name, added[0])
+                self._read_triggers()
+                return
             del items["properties"][name]
             items["required"] = [each for each in items.get("required", []) if each != name]
         columns: list[Any] = self._scratch.execute(COLUMNS, (table,)).fetchall()
@@ -286,14 +354,14 @@ class _ContractEditor:
     def _add_column(self, table: str, part: Document, name: str, not_null: int, default: str | None) -> None:
         found = self._infer_table(table)
         items = part["items"]
+        contract_edits.release_name(items, name)
         items["properties"] |= {name: found["items"]["properties"].get(name)}
         required = items.setdefault("required", [])
         self._add_constraints(part, required, name, bool(not_null), default)
         links = [link for link in found["x-sql"].get("references", []) if link["columns"] == [name]]
         if links:
             sql = part.setdefault("x-sql", {})
-            existing = sql.get("references", [])
-            sql["references"] = [*(existing if isinstance(existing, list) else [existing]), *links]
+            sql["references"] = [*entries(sql, "references"), *links]
 
     def _create_index(self, item: CatalogItem) -> None:
         rows: list[Any] = self._scratch.execute(INDEX_COLUMNS, (item.name,)).fetchall()
@@ -301,15 +369,9 @@ class _ContractEditor:
         if partial or any(cid < 0 or desc or coll != "BINARY" for cid, _, desc, coll in rows):
             raise Rejected("invalid", "indexes must be over whole columns in ascending order, without a WHERE clause")
         columns = [name for _, name, _, _ in rows]
-        table = self._contract.tables[item.table]
-        duplicate = next((index.name for index in table.indexes if list(index.columns) == columns), None)
-        if duplicate is not None or tuple(columns) == table.key:
-            raise Rejected("invalid", f"these columns already have an index: {duplicate or 'the primary key'}")
         sql = self._part(item.table).setdefault("x-sql", {})
         keyword = "unique" if unique else "index"
-        existing = sql.get(keyword, [])
-        entry = {"columns": columns, "name": item.name}
-        sql[keyword] = [*(existing if isinstance(existing, list) else [existing]), entry]
+        sql[keyword] = [*entries(sql, keyword), {"columns": columns, "name": item.name}]
 
     def _part(self, table: str) -> Document:
         part = self._parts.get(table)
@@ -339,6 +401,43 @@ class _ContractEditor:
                     "referenced columns as its primary key or UNIQUE",
                 )
         return part
+
+
+def _constraint_names(sql: str, columns: list[str]) -> list[Document]:
+    """The names in `CONSTRAINT name UNIQUE (...)` and the like. SQLite has them only in the text of the statement."""
+    spelling = {column.lower(): column for column in columns}
+    names = []
+    for found in _CONSTRAINT.finditer(sql):
+        group = [unquoted(each).lower() for each in _NAME.findall(found["columns"])]
+        if set(group) <= spelling.keys():
+            kind = _CONSTRAINT_KINDS[found["kind"].upper()]
+            names.append({"name": unquoted(found["name"]), "kind": kind, "columns": [spelling[each] for each in group]})
+    return names
+
+
+def _redefined(column: Column, old: Document, new: Document, declared: str, is_same_role: bool) -> Document:
+    """The schema of a column that stays in a rebuilt table, with what SQL cannot say about it.
+
+    It keeps its type unless its affinity changes, or it joins or leaves the key: an import infers types from the
+    values, which the new definition does not know.
+    """
+    stored = "" if column.type == "ANY" else column.type
+    options = dict(old.get("x-sql", {}))
+    defined = new.get("x-sql", {})
+    for word in ("initial", "declared", "unique", "references", "onDelete", "onUpdate"):
+        options.pop(word, None)
+    if is_same_role and affinity(declared) == affinity(stored if column.declared is None else column.declared):
+        schema = dict(old)
+        if declared != stored and DECLARED.fullmatch(declared):
+            options["declared"] = declared
+        if "initial" in defined:
+            options["initial"] = defined["initial"]
+    else:
+        schema = {word: value for word, value in old.items() if word not in ("type", "contentEncoding")} | new
+        options.pop("any", None)
+        options |= defined
+    set_option(schema, "x-sql", options)
+    return schema
 
 
 def _check_keywords(sql: str) -> None:

@@ -79,7 +79,7 @@ class Table:
 
     @cached_property
     def unique(self) -> tuple[tuple[str, ...], ...]:
-        return tuple(index.columns for index in self.indexes if index.unique)
+        return tuple(dict.fromkeys(index.columns for index in self.indexes if index.unique))
 
     @cached_property
     def references(self) -> tuple[Reference, ...]:

@@ -45,7 +45,7 @@ def columns_to_check(old: Table, new: Table) -> Collection[str] | None:
 
 def _is_stricter(old: Column | None, new: Column) -> bool:
     if old is None:
-        return new.needs_value or (new.initial is not None and not new.has_time_default)
+        return new.needs_value or new.initial is not None
     keywords = (old.schema.keys() | new.schema.keys()) - ANNOTATIONS
     return (new.needs_value and not old.needs_value) or _differs(old.schema, new.schema, keywords)
 

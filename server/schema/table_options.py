@@ -201,7 +201,6 @@ class TableBuilder:
             columns = tuple(f"_parent.{name}" for name in target)
             foreign_keys.insert(0, ForeignKey(columns, table.parent, target, "CASCADE", "NO ACTION"))
         indexes = [*self._table_indexes(rows, table)]
-        named = self._index_names(rows, table)
         for column in rows.root.leaves:
             sql = column.schema.get("x-sql", {})
             where = join(column.location, "x-sql")
@@ -216,7 +215,9 @@ class TableBuilder:
             if column.form == "any" and column.schema.keys() - ANNOTATIONS:
                 self._errors.add(join(where, "any"), "`any` cannot be combined with a type or a condition")
             indexes += [
-                ((column.name,), keyword == "unique") for keyword in ("unique", "index") if sql.get(keyword) is True
+                Index("", (column.name,), keyword == "unique")
+                for keyword in ("unique", "index")
+                if sql.get(keyword) is True
             ]
         for group in rows.root.groups[1:]:
             sql = group.schema.get("x-sql", {})
@@ -225,6 +226,7 @@ class TableBuilder:
                 self._errors.add_unknown(join(where, keyword), keyword, OBJECT_OPTIONS, "an x-sql option of an object")
             self._former_names(sql, join(where, "renamedFrom"))
         self._check_import_options(rows.sql, self._option_pointer(rows, "name"))
+        self._check_constraint_names(rows)
         search = (
             rows.sql,
             {leaf.name: leaf for leaf in rows.root.leaves},
@@ -233,14 +235,14 @@ class TableBuilder:
         )
         if table.tree and not any(foreign_key.columns == (table.tree,) for foreign_key in foreign_keys):
             foreign_keys.append(ForeignKey((table.tree,), table.name, table.key, "NO ACTION", "NO ACTION"))
-        for columns, unique in indexes:
-            for name in columns if unique else ():
+        for index in indexes:
+            for name in index.columns if index.unique else ():
                 self._forbid_default(table.columns[name], "unique")
         foreign_keys = [
             foreign_key for foreign_key in foreign_keys if self._check_foreign_key(table, foreign_key, rows)
         ]
         self.tables[table.name] = replace(
-            table, foreign_keys=tuple(foreign_keys), indexes=_indexes(table, indexes, foreign_keys, named),
+            table, foreign_keys=tuple(foreign_keys), indexes=_indexes(table, indexes, foreign_keys),
             fulltext=fulltext_columns(*search), spatial=spatial_columns(*search),
         )  # fmt: skip
 
@@ -252,6 +254,15 @@ class TableBuilder:
             self._errors.add(where, "`declared` must be an SQL type such as VARCHAR(20)")
         if sql.get("any", True) is not True:
             self._errors.add(where, "`any` must be true or absent")
+
+    def _check_constraint_names(self, rows: RowLayout) -> None:
+        match rows.sql.get("constraintNames", []):
+            case list(names) if all(map(_is_constraint_name, names)):
+                return
+        self._errors.add(
+            self._option_pointer(rows, "constraintNames"),
+            "must be a list of {name, kind, columns}, where `kind` is key, unique or references",
+        )
 
     def _check_initial(self, table: Table, column: Column, sql: Schema, where: str) -> None:
         """Check that `initial` is a valid value of the column."""
@@ -273,23 +284,17 @@ class TableBuilder:
             except InvalidValue as problem:
                 self._errors.add(join(where, "initial"), str(problem))
 
-    def _index_names(self, rows: RowLayout, table: Table) -> dict[tuple[str, ...], str]:
-        """Index names chosen in SQL, written as `{"columns": [...], "name": "..."}` instead of a list."""
-        names: dict[tuple[str, ...], str] = {}
-        for keyword in ("unique", "index"):
-            for number, entry in enumerate(_as_list(rows.sql.get(keyword, []))):
-                if not isinstance(entry, dict):
-                    continue
-                name = str(entry.get("name", ""))
-                reserved = name.startswith("_") or name.lower().startswith("sqlite_")
-                if reserved or entry.keys() != {"columns", "name"} or not 0 < len(name) <= MAX_NAME:
-                    where = join(self._option_pointer(rows, keyword), number)
-                    self._errors.add(
-                        where, "a named index must be {columns, name}, and its name cannot begin with _ or sqlite_"
-                    )
-                else:
-                    names[_index_columns(entry)] = name
-        return names
+    def _index_name(self, entry: Any, where: str) -> str:
+        """The name of an index that is written as `{"columns": [...], "name": "..."}` instead of a list."""
+        if not isinstance(entry, dict):
+            return ""
+        name = str(entry.get("name", ""))
+        reserved = name.startswith("_") or name.lower().startswith("sqlite_")
+        if reserved or entry.keys() != {"columns", "name"} or not 0 < len(name) <= MAX_NAME:
+            self._errors.add(
+                where, "a named index must be {columns, name}, and its name cannot begin with _ or sqlite_"
+            )
+        return name
 
     def _table_foreign_keys(self, rows: RowLayout, table: Table) -> Iterable[ForeignKey]:
         option = rows.sql.get("references", [])
@@ -374,16 +379,16 @@ class TableBuilder:
             self._errors.add(where, f"{column.name} is required, so `set null` is not possible")
         self._forbid_default(column, "references")
 
-    def _table_indexes(self, rows: RowLayout, table: Table) -> Iterable[tuple[tuple[str, ...], bool]]:
+    def _table_indexes(self, rows: RowLayout, table: Table) -> Iterable[Index]:
         for keyword in ("unique", "index"):
             for number, entry in enumerate(_as_list(rows.sql.get(keyword, []))):
+                where = join(self._option_pointer(rows, keyword), number)
                 columns = _index_columns(entry)
                 missing = [name for name in columns if name not in table.columns]
                 if missing or not columns:
-                    message = f"unknown column: {', '.join(missing) or 'none given'}"
-                    self._errors.add(join(self._option_pointer(rows, keyword), number), message)
+                    self._errors.add(where, f"unknown column: {', '.join(missing) or 'none given'}")
                 else:
-                    yield columns, keyword == "unique"
+                    yield Index(self._index_name(entry, where), columns, keyword == "unique")
 
     def _option_pointer(self, rows: RowLayout, keyword: str) -> str:
         location = rows.location if keyword in rows.schema.get("x-sql", {}) else rows.root.location
@@ -396,6 +401,13 @@ def _as_names(option: Any) -> tuple[str, ...]:
     return tuple(option) if isinstance(option, list) and all(isinstance(name, str) for name in option) else ()
 
 
+def _is_constraint_name(entry: Any) -> bool:
+    match entry:
+        case {"name": str(), "kind": "key" | "unique" | "references", "columns": list(columns), **others}:
+            return bool(_as_names(columns)) and not others
+    return False
+
+
 def _index_columns(entry: Any) -> tuple[str, ...]:
     return _as_names(entry.get("columns") if isinstance(entry, dict) else entry)
 
@@ -404,23 +416,26 @@ def _as_list(option: Any) -> list[Any]:
     return option if isinstance(option, list) else [option]
 
 
-def _indexes(
-    table: Table,
-    requested: Iterable[tuple[tuple[str, ...], bool]],
-    foreign_keys: Iterable[ForeignKey],
-    named: Mapping[tuple[str, ...], str],
-) -> tuple[Index, ...]:
-    """Deduplicate indexes, and index all referring columns. Without such an index, deleting a referenced row would scan
-    the whole table."""
-    found: dict[tuple[str, ...], bool] = {}
-    for columns, unique in sorted(requested, key=lambda index: not index[1]):
-        if columns != table.key:
-            found.setdefault(columns, unique)
+def _indexes(table: Table, requested: Iterable[Index], foreign_keys: Iterable[ForeignKey]) -> tuple[Index, ...]:
+    """Name and deduplicate the indexes without a name, and index all referring columns. Without such an index, deleting
+    a referenced row would scan the whole table.
+
+    An index with a name is created even if it is redundant, because migrations look for it and drop it.
+    """
+
+    def unnamed(columns: tuple[str, ...], unique: bool) -> Index:
+        return Index(f"_{'unique' if unique else 'index'}.{table.name}({','.join(columns)})", columns, unique)
+
+    found: list[Index] = []
+    taken = {table.key}
+    for index in sorted(requested, key=lambda index: not index.unique):
+        if index.name:
+            found.append(index)
+        elif index.columns not in taken:
+            taken.add(index.columns)
+            found.append(unnamed(index.columns, index.unique))
     for foreign_key in foreign_keys:
-        if not any(columns[: len(foreign_key.columns)] == foreign_key.columns for columns in (table.key, *found)):
-            found[foreign_key.columns] = False
-    indexes = []
-    for columns, unique in found.items():
-        name = f"_{'unique' if unique else 'index'}.{table.name}({','.join(columns)})"
-        indexes.append(Index(named.get(columns) or name, columns, unique))
-    return tuple(indexes)
+        indexed = (table.key, *(index.columns for index in found))
+        if not any(columns[: len(foreign_key.columns)] == foreign_key.columns for columns in indexed):
+            found.append(unnamed(foreign_key.columns, False))
+    return tuple(found)

@@ -8,14 +8,17 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from dataclasses import replace
+from datetime import UTC, datetime
 
+from ..imported_schema import affinity
 from ..sql_syntax import literal, quoted
 from .contract_column import SCALARS, Column
-from .contract_table import Table
+from .contract_table import ROWID, Table
 from .table_ddl import create_table, value_with_default
 
 _PREFIX = "_new."
 _INFINITY = "9e999"
+_TIME_FORMATS = {"date": "%Y-%m-%d", "time": "%H:%M:%S", "timestamp": "%Y-%m-%d %H:%M:%S"}
 
 
 def conversion_sql(value: str, old: Column, new: Column) -> str:
@@ -38,6 +41,8 @@ def conversion_sql(value: str, old: Column, new: Column) -> str:
     if new.form == "boolean":
         return f"CASE WHEN {value} IN (1,'1','true') THEN 1 WHEN {value} IN (0,'0','false') THEN 0 END"
     if new.type == "ANY":
+        if old.type == "TEXT" and new.declared and affinity(new.declared) in ("INTEGER", "NUMERIC"):
+            return f"CASE WHEN CAST({value} AS NUMERIC)={value} THEN CAST({value} AS NUMERIC) ELSE {value} END"
         return value
     # Postal codes and telephone numbers are texts, even if they have only digits.
     is_number = f"{value} NOT GLOB '[+0][0-9]*'"
@@ -86,15 +91,24 @@ def _from_json(value: str) -> str:
 
 
 def can_rebuild(old: Table, new: Table) -> bool:
-    """Whether every old row can be copied, which requires that the old table has all columns of the new key."""
+    """Whether every old row can be copied, which requires that the old table has all columns of the new key.
+
+    The exception is a new integer key beside the columns of the old one: SQLite numbers the rows.
+    """
     same_kind = old.singleton == new.singleton and (old.parent is None) == (new.parent is None)
-    return same_kind and all(name in old.columns for name in new.key)
+    is_integer = [(column.type, column.form) for column in new.key_columns] == [("INTEGER", "plain")]
+    is_numbered = is_integer and all(name in new.columns or name == ROWID for name in old.key)
+    return same_kind and (is_numbered or all(name in old.columns for name in new.key))
 
 
 def rebuild(old: Table, new: Table) -> list[str]:
     target = quoted(_PREFIX + new.name)
     name = quoted(new.name)
     values = upgraded_values(old, new, {})
+    now = datetime.now(UTC)  # a literal, so that all nodes and browsers store the same time
+    for column in new.columns.values():
+        if column.name not in old.columns and isinstance(column.initial, dict):
+            values[column.name] = literal(now.strftime(_TIME_FORMATS[column.initial["now"]]))
     columns = ", ".join(map(quoted, values))
     order = ", ".join(map(quoted, old.key))
     steps = [create_table(new, _PREFIX + new.name)]
@@ -118,7 +132,7 @@ def upgraded_values(old: Table, new: Table, names: Mapping[str, str]) -> dict[st
             value = conversion_sql(value_before_upgrade(old, before, column), before, column)
             same = before.has_same_default(column) or column.default is None
             values[column.name] = value if same else f"nullif({value},{literal(column.default)})"
-        elif column.has_time_default:  # the current time would differ between nodes
+        elif column.has_time_default:  # otherwise SQLite would insert the current time
             values[column.name] = "NULL"
     return values
 

@@ -7,7 +7,7 @@ from typing import NamedTuple
 
 from ..sql_syntax import quoted
 from .contract_column import Column
-from .contract_table import Table
+from .contract_table import ROWID, Table
 from .table_rebuild import conversion_sql, value_before_upgrade
 
 
@@ -32,7 +32,7 @@ def losses(old: Table, new: Table | None, names: dict[str, str]) -> Iterator[Los
     for column in old.columns.values():
         after = None if new is None else new.columns.get(names.get(column.name, column.name))
         value = quoted(column.name)
-        if after is None and column.name != "_id":
+        if after is None and column.name not in ("_id", ROWID):
             yield Loss(old.name, column, "cannot be kept", _query(old, value, f"{value} IS NOT NULL"))
         elif after is not None and not column.has_same_type(after):
             value = value_before_upgrade(old, column, after)

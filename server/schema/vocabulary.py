@@ -184,6 +184,10 @@ TABLE_OPTIONS: Keywords = {
     ),
     "name": Keyword('"name": "My signs"', "The name of the table in the imported file, for exports."),
     "primary": Keyword('"key": "_rowid_", "primary": ["name"]', "The PRIMARY KEY in the imported file, for exports."),
+    "constraintNames": Keyword(
+        '"constraintNames": [{"name": "pk_sign", "kind": "key", "columns": ["id"]}]',
+        "The names that SQL gave to the `key`, `unique` sets and `references`, for SQLAlchemy and Alembic.",
+    ),
     "options": Keyword('"options": "STRICT"', "The table options in the imported file, for exports."),
 }
 PROPERTY_OPTIONS: Keywords = {

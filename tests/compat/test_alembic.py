@@ -9,8 +9,12 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+import sqlalchemy as sa
 from alembic import command
+from alembic.autogenerate import compare_metadata
 from alembic.config import Config
+from alembic.migration import MigrationContext
+from alembic.operations import Operations
 from alembic.util import CommandError
 from sqlalchemy import create_engine, exc, inspect, text
 
@@ -145,7 +149,8 @@ def test_batch_operations_rebuild_and_rename_tables(server: ServerThread, tmp_pa
     assert [(column["name"], str(column["type"]), column["nullable"]) for column in found.get_columns("chamber")] == [
         ("id", "INTEGER", False), ("house", "INTEGER", True), ("size", "INTEGER", False), ("note", "TEXT", True),
     ]  # fmt: skip
-    assert sorted(index["name"] or "" for index in found.get_indexes("chamber")) == ["one_size", "room_size"]
+    assert [index["name"] for index in found.get_indexes("chamber")] == ["room_size"]
+    assert [each["name"] for each in found.get_unique_constraints("chamber")] == ["one_size"]
     assert found.get_foreign_keys("chamber")[0]["referred_table"] == "house"
     with engine.connect() as connection:
         assert connection.execute(text("SELECT house, size FROM chamber")).all() == [(1, 12)]
@@ -170,14 +175,11 @@ def test_offline_migrations_print_sql(server: ServerThread, tmp_path: Path) -> N
     config = environment(tmp_path, server, "nowhere", written)
     command.upgrade(config, "r2", sql=True)
     assert "CREATE TABLE room" in written.getvalue()
-    with pytest.raises(CommandError, match="requires a connection|batch"):
+    with pytest.raises(CommandError, match="copy_from"):
         command.upgrade(config, "r2:r3", sql=True)
 
 
 def test_a_model_that_was_migrated_has_nothing_left_to_migrate(server: ServerThread, tmp_path: Path) -> None:  # D17
-    from alembic.autogenerate import compare_metadata
-    from alembic.migration import MigrationContext
-
     from tests.compat.test_sqlalchemy_dialect import Base
 
     engine = create_engine(address(server, create_project(server)))
@@ -185,3 +187,141 @@ def test_a_model_that_was_migrated_has_nothing_left_to_migrate(server: ServerThr
     with engine.connect() as connection:
         assert compare_metadata(MigrationContext.configure(connection), Base.metadata) == []
     engine.dispose()
+
+
+class Chats:
+    """A project in which messages refer to chats, and chats to each other."""
+
+    def __init__(self, connection: sa.Connection) -> None:
+        self.connection = connection
+        self.op = Operations(MigrationContext.configure(connection))
+        self.run(
+            "CREATE TABLE chat(id INTEGER PRIMARY KEY AUTOINCREMENT, mode VARCHAR(20), code TEXT, extra, parent INT,"
+            " CONSTRAINT one_code UNIQUE (code), CONSTRAINT chat_parent FOREIGN KEY (parent) REFERENCES chat(id))",
+            "CREATE TABLE message(id INTEGER PRIMARY KEY, chat INTEGER REFERENCES chat(id) ON DELETE CASCADE)",
+            "CREATE INDEX by_mode ON chat(mode)",
+            "INSERT INTO chat VALUES (1, 'open', '9.50', x'00', NULL), (2, 'closed', '12', '007', 1)",
+            "INSERT INTO message VALUES (1, 1), (2, 2)",
+        )
+
+    def run(self, *statements: str) -> None:
+        for statement in statements:
+            self.connection.exec_driver_sql(statement)
+        self.connection.commit()
+
+    def rows(self, query: str) -> list[tuple[Any, ...]]:
+        found = [tuple(row) for row in self.connection.exec_driver_sql(query)]
+        self.connection.commit()
+        return found
+
+
+@pytest.fixture
+def connection(server: ServerThread) -> Iterator[sa.Connection]:
+    engine = create_engine(address(server, create_project(server)))
+    with engine.connect() as connected:
+        yield connected
+    engine.dispose()
+
+
+@pytest.fixture
+def chats(connection: sa.Connection) -> Chats:
+    return Chats(connection)
+
+
+def test_a_rebuilt_table_keeps_its_rows_indexes_triggers_and_references(chats: Chats) -> None:  # D700
+    chats.run("CREATE TRIGGER greet AFTER INSERT ON chat BEGIN INSERT INTO message(chat) VALUES (NEW.id); END")
+    chats.run("INSERT INTO chat(mode) VALUES ('x')", "DELETE FROM chat WHERE id = 3")
+    with chats.op.batch_alter_table("chat") as batch:
+        batch.alter_column("mode", nullable=False)
+    assert chats.rows("SELECT * FROM chat") == [(1, "open", "9.50", b"\0", None), (2, "closed", "12", "007", 1)]
+    assert [index["name"] for index in inspect(chats.connection).get_indexes("chat")] == ["by_mode"]
+    chats.run("DELETE FROM chat WHERE id = 2", "INSERT INTO chat(mode) VALUES ('new')")
+    assert chats.rows("SELECT chat FROM message") == [(1,), (4,)]
+    with pytest.raises(exc.IntegrityError):
+        chats.run("INSERT INTO chat(mode) VALUES (NULL)")
+
+
+def test_references_follow_a_renamed_table_and_its_renamed_and_converted_key(chats: Chats) -> None:  # D700
+    chats.op.rename_table("chat", "room")
+    with chats.op.batch_alter_table("room", table_kwargs={"sqlite_autoincrement": False}) as batch:
+        batch.alter_column("id", new_column_name="key", type_=sa.String(10))
+    assert chats.rows("SELECT key, parent FROM room") == [("1", None), ("2", "1")]
+    chats.run("DELETE FROM room WHERE key = '2'")
+    assert chats.rows("SELECT * FROM message") == [(1, "1")]
+
+
+@pytest.mark.parametrize(
+    ("column", "change", "reason"),
+    [("parent", {"nullable": False}, "existing rows violate"), ("code", {"type_": sa.Integer}, "cannot be converted")],
+)
+def test_a_batch_that_rows_do_not_fit_changes_nothing(
+    chats: Chats, column: str, change: dict[str, Any], reason: str
+) -> None:  # D700
+    before = chats.rows("SELECT sql FROM sqlite_schema"), chats.rows("SELECT * FROM chat")
+    with pytest.raises(exc.DBAPIError, match=reason), chats.op.batch_alter_table("chat") as batch:
+        batch.drop_column("extra")
+        batch.alter_column("mode", new_column_name="state")
+        batch.alter_column(column, **change)
+    assert (chats.rows("SELECT sql FROM sqlite_schema"), chats.rows("SELECT * FROM chat")) == before
+
+
+def test_one_batch_swaps_replaces_drops_and_adds_columns(chats: Chats) -> None:  # D17
+    with chats.op.batch_alter_table("chat") as batch:
+        batch.drop_index("by_mode")
+        batch.alter_column("mode", new_column_name="code")
+        batch.alter_column("code", new_column_name="mode", type_=sa.Numeric(10, 2))
+        batch.drop_column("parent")
+        batch.drop_column("extra")
+        batch.add_column(sa.Column("extra", sa.Integer, server_default="5", index=True))
+        batch.add_column(sa.Column("seen", sa.DateTime, server_default=sa.func.now(), nullable=False))
+    recent = "unixepoch() - unixepoch(seen) BETWEEN 0 AND 600"
+    assert chats.rows(f"SELECT code, mode, extra, {recent} FROM chat") == [("open", 9.5, 5, 1), ("closed", 12, 5, 1)]
+    found = inspect(chats.connection)
+    assert [(index["name"], index["column_names"]) for index in found.get_indexes("chat")] == [
+        ("ix_chat_extra", ["extra"])
+    ]
+    assert found.get_unique_constraints("chat") == [{"name": "one_code", "column_names": ["mode"]}]
+
+
+def test_constraints_are_added_and_dropped_by_name_also_outside_a_batch(chats: Chats) -> None:  # D701
+    chats.op.drop_constraint("one_code", "chat")
+    chats.op.drop_constraint("chat_parent", "chat")
+    chats.run("UPDATE chat SET code = 'same', parent = 9")
+    with pytest.raises(exc.DBAPIError, match="does not exist"):
+        chats.op.create_foreign_key("again", "chat", "chat", ["parent"], ["id"])
+    chats.op.create_unique_constraint(None, "chat", ["mode"])
+    chats.op.add_column("message", sa.Column("answers", sa.Integer, sa.ForeignKey("message.id", name="answer")))
+    found = inspect(chats.connection)
+    assert [each["column_names"] for each in found.get_unique_constraints("chat")] == [["mode"]]
+    assert {each["name"] for each in found.get_foreign_keys("message")} == {None, "answer"}
+
+
+def test_a_new_integer_key_numbers_the_rows(chats: Chats) -> None:  # C700
+    chats.run("CREATE TABLE tag(name TEXT)", "INSERT INTO tag VALUES ('b'), ('a')")
+    with chats.op.batch_alter_table("tag") as batch:
+        batch.add_column(sa.Column("id", sa.Integer, nullable=False))
+        batch.create_primary_key("tag_key", ["id"])
+    assert chats.rows("SELECT id, name FROM tag") == [(1, "b"), (2, "a")]
+
+
+@pytest.mark.parametrize("convention", [None, {"uq": "uq_%(column_0_N_name)s", "fk": "fk_%(column_0_name)s"}])
+def test_autogenerate_finds_exactly_the_changed_constraints(connection: sa.Connection, convention: Any) -> None:  # D702
+    def models(is_unique: bool) -> sa.MetaData:
+        described = sa.MetaData(naming_convention=convention and {**convention, "ix": "ix_%(column_0_label)s"})
+        sa.Table(
+            "person", described, sa.Column("id", sa.Integer, primary_key=True, index=True), sa.UniqueConstraint("id"),
+            sa.Column("login", sa.String(50), unique=True), sa.Index("by_login", "login", unique=True),
+            sa.Column("email", sa.String(50), unique=True, index=True),
+            sa.Column("boss", sa.ForeignKey("person.id", deferrable=True, initially="DEFERRED"), index=True),
+            *([sa.UniqueConstraint("boss", "login", name="one_login")] if is_unique else []),
+        )  # fmt: skip
+        return described
+
+    models(True).create_all(connection)
+    context = MigrationContext.configure(connection)
+    assert compare_metadata(context, models(True)) == []
+    assert [(what, item.name) for what, item in compare_metadata(context, models(False))] == [
+        ("remove_constraint", "one_login")
+    ]
+    Operations(context).drop_constraint("one_login", "person")
+    assert compare_metadata(context, models(False)) == []

@@ -108,7 +108,8 @@ def test_reflection_returns_the_declared_tables(empty: Engine) -> None:  # D13
         (each.name, str(each.type), bool(each.nullable)) for each in room.columns
     ]
     assert found.get_table_names() == ["house", "room"] and found.get_view_names() == []
-    assert [each["name"] for each in found.get_indexes("room")] == ["ix_room_floor", "one_name"]
+    assert [each["name"] for each in found.get_indexes("room")] == ["ix_room_floor"]
+    assert found.get_unique_constraints("room") == [{"name": "one_name", "column_names": ["name", "house"]}]
     assert found.get_foreign_keys("room")[0]["options"] == {"ondelete": "CASCADE"}
 
 

@@ -113,15 +113,17 @@ def test_an_explicit_contract_is_not_changed(server: ServerThread) -> None:  # Q
      ("ALTER TABLE person ADD COLUMN a INT CHECK(a > 1)", "CHECK"), ("ALTER TABLE person ADD CHECK(id > 1)", "CHECK"),
      ("ALTER TABLE person ADD COLUMN a INT AS (id + 1)", "generated"),
      ("ALTER TABLE person ADD COLUMN a TEXT COLLATE NOCASE", "collation"),
-     ("ALTER TABLE person ALTER COLUMN born SET NOT NULL", "only add and drop columns"),
+     ("ALTER TABLE person ALTER COLUMN born SET NOT NULL", "REBUILD"),
      ("CREATE TABLE t AS SELECT 1 AS a", "AS SELECT"), ("CREATE TABLE t AS VALUES(zeroblob(1 << 40))", "AS SELECT"),
      ("CREATE TABLE t(id TEXT PRIMARY KEY COLLATE NOCASE)", "collation"),
      ("CREATE TABLE t(id INTEGER PRIMARY KEY, a TEXT DEFAULT (random()))", "literal"),
      ("CREATE TABLE _t(id INTEGER PRIMARY KEY)", "name"), ("CREATE TABLE t(id INTEGER PRIMARY KEY, _a TEXT)", "name"),
-     ("ALTER TABLE person RENAME TO people", "renamed"), ("ALTER TABLE person RENAME COLUMN name TO n", "renamed"),
+     ("ALTER TABLE person RENAME TO _p", "_p"), ("ALTER TABLE person RENAME COLUMN name TO _n", "_n"),
+     ("ALTER TABLE nowhere REBUILD (a)", "no such table"), ("ALTER TABLE person REBUILD (a CHECK(a))", "CHECK"),
+     ("ALTER TABLE person REBUILD (id INT); DROP TABLE person", "one"),
      ("CREATE INDEX i ON person(name) WHERE name > 'a'", "whole columns"),
      ("CREATE INDEX i ON person(lower(name))", "whole"),
-     ("CREATE INDEX i ON person(name DESC)", "whole columns"), ("CREATE UNIQUE INDEX i ON person(id)", "key"),
+     ("CREATE INDEX i ON person(name DESC)", "whole columns"),
      ("CREATE VIEW v AS SELECT 1", "views"), ("CREATE TEMP TABLE t(a)", "temporary"),
      ("DROP TABLE nowhere", "no such table"), ("CREATE TABLE t_full(id INTEGER PRIMARY KEY)", "_full"),
      ("CREATE TABLE t(id INTEGER PRIMARY KEY, p INT REFERENCES nowhere(id))", "create the referenced table first"),
@@ -260,6 +262,49 @@ def test_a_stored_trigger_runs_once_for_every_kind_of_write(sql: Sql) -> None:  
     sql.run("DROP TRIGGER audited")
     sql.run("INSERT INTO item(name) VALUES ('untold')")
     assert sql.rows("SELECT count(*) FROM audit") == [[2]]
+
+
+def test_triggers_and_references_follow_renames_and_old_names_can_be_used_again(sql: Sql) -> None:  # Q700
+    sql.run(*AUDIT, "CREATE TABLE part(item INT REFERENCES item ON DELETE CASCADE)", "CREATE INDEX i ON item(name)")
+    sql.run("INSERT INTO item VALUES (1, 'a')", "INSERT INTO part VALUES (1)")
+    sql.run(
+        "ALTER TABLE item RENAME TO thing", "ALTER TABLE audit RENAME TO log", "ALTER TABLE thing RENAME id TO number",
+        "ALTER TABLE thing RENAME COLUMN name TO title", "ALTER TABLE thing ADD COLUMN name TEXT",
+        "CREATE TABLE item(id INTEGER PRIMARY KEY)", "ALTER TABLE log RENAME TO audit",
+    )  # fmt: skip
+    sql.run("INSERT INTO thing(title) VALUES ('b')")
+    assert sql.rows("SELECT number, title, name FROM thing") == [[1, "a", None], [2, "b", None]]
+    assert sql.rows("SELECT what FROM audit") == [["a"], ["b"]]
+    assert sql.rows("SELECT item FROM part UNION ALL SELECT id FROM item") == [[1]]
+    sql.run("DELETE FROM thing")
+    assert sql.rows("SELECT item FROM part") == []
+
+
+def test_a_rebuild_is_one_commit_that_loses_no_value(sql: Sql) -> None:  # Q701
+    sql.run("CREATE TABLE t(id INTEGER PRIMARY KEY, size TEXT)")
+    sql.run("INSERT INTO t VALUES (1, '12'), (2, 'large')")
+    for definition in (
+        "id INTEGER PRIMARY KEY, size INT",
+        "id INTEGER PRIMARY KEY",
+        "id INT, size, k TEXT PRIMARY KEY",
+    ):
+        assert sql.rejected(f"ALTER TABLE t REBUILD ({definition})")[1] == "destructive"
+    sql.run("DELETE FROM t WHERE id = 2")
+    version = sql.version()
+    sql.run("alter table T rebuild(size INT NOT NULL, id INTEGER PRIMARY KEY, unit TEXT DEFAULT 'm');")
+    assert sql.rows("SELECT * FROM t") == [[12, 1, "m"]]
+    assert sql.version() == version + 1
+
+
+def test_a_rebuild_keeps_what_sql_cannot_say() -> None:  # Q701
+    document = contract_after(PERSON).document
+    document["properties"]["person"]["x-sql"]["fulltext"] = ["name"]
+    document["properties"]["person"]["items"]["properties"]["name"]["maxLength"] = 9
+    rebuild = PERSON.replace("CREATE TABLE person", "ALTER TABLE person REBUILD").replace("20", "30")
+    changed = contract_after(rebuild, "ALTER TABLE person RENAME name TO title", contract=Contract.parse(document))
+    title = changed.tables["person"].columns["title"]
+    assert (title.declared, title.schema["maxLength"]) == ("VARCHAR(30)", 9)
+    assert changed.tables["person"].fulltext == ("title",)
 
 
 def test_triggers_are_kept_when_tables_change(sql: Sql) -> None:  # Q19

@@ -10,15 +10,9 @@ from sqlalchemy.ext.compiler import compiles
 from sqlalchemy.testing import provision
 from sqlalchemy.testing.plugin.pytestplugin import *  # noqa: F403
 
+from tests.compat import dialect_suites
 from tests.compat.excluded_tests import reasons
-from tests.compat.sqlalchemy_suite.requirements import CLOSED, all_closed
-
-LEFT_OUT = reasons("Excluded tests")
-
-
-@provision.generate_driver_url.for_db("sharelite")
-def one_driver(url: Any, driver: str, query: str) -> Any:
-    return url
+from tests.compat.sqlalchemy_suite.requirements import CLOSED, Requirements
 
 
 @provision.temp_table_keyword_args.for_db("sharelite")
@@ -32,16 +26,15 @@ def left_out(element: Any, compiler: Any, **options: Any) -> None:
 
 
 def pytest_collection_finish(session: pytest.Session) -> None:
-    """Fail unless the closed requirements are exactly those that the README lists."""
-    assert all_closed() == set(CLOSED), f"server/dbapi/README.md differs: {sorted(all_closed() ^ set(CLOSED))}"
+    dialect_suites.check_closed(Requirements(), CLOSED)
 
 
 def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
     """Deselect the tests that the README lists. Fails if one of its lines matches no test."""
     names = {item: re.sub(r"_sharelite\+[^:]*", "", item.nodeid.partition("::")[2]) for item in items}
-    wanted = {pattern: pattern.replace("[", "[[]") for pattern in LEFT_OUT}
+    wanted = {pattern: pattern.replace("[", "[[]") for pattern in reasons("Excluded tests")}
     for pattern, glob in wanted.items():
         assert any(fnmatchcase(name, glob) for name in names.values()), f"there is no test {pattern}"
-    out = [item for item, name in names.items() if any(fnmatchcase(name, glob) for glob in wanted.values())]
-    config.hook.pytest_deselected(items=out)
-    items[:] = [item for item in items if item not in set(out)]
+    out = {item for item, name in names.items() if any(fnmatchcase(name, glob) for glob in wanted.values())}
+    config.hook.pytest_deselected(items=list(out))
+    items[:] = [item for item in items if item not in out]

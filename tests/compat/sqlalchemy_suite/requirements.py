@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from typing import Any
 
-from sqlalchemy.testing import exclusions
 from sqlalchemy.testing.requirements import SuiteRequirements
 
+from tests.compat.dialect_suites import set_requirements
 from tests.compat.excluded_tests import reasons
 
 #: In addition to those that are open by default for every dialect.
@@ -20,7 +20,7 @@ OPEN = frozenset(
     percent_schema_names precision_numerics_enotation_small precision_numerics_retains_significant_digits
     reflect_table_options savepoints server_defaults skip_autocommit_rollback supports_bitwise_and supports_bitwise_not
     supports_bitwise_or supports_bitwise_shift table_ddl_if_exists tuple_in unicode_ddl
-    unique_constraints_reflect_as_index unique_index_reflect_as_unique_constraints update_from window_functions
+    named_constraints foreign_key_constraint_name_reflection reflects_pk_names update_from window_functions
     window_range window_range_non_numeric window_range_numeric""".split()
 )
 CLOSED = reasons("Requirements that are closed")
@@ -31,22 +31,4 @@ class Requirements(SuiteRequirements):
         return {"default": "SERIALIZABLE", "supported": ["SERIALIZABLE", "AUTOCOMMIT"]}
 
 
-def closed(requirement: Any) -> bool:
-    """Whether it is always closed, not only on some machines."""
-    skips = getattr(requirement, "skips", ())
-    return isinstance(skips, set) and any(
-        isinstance(each, exclusions.BooleanPredicate) and each.value is True for each in skips
-    )
-
-
-def all_closed() -> set[str]:
-    """All requirements that are closed for this dialect."""
-    found = Requirements()
-    names = [name for name in dir(Requirements) if isinstance(getattr(Requirements, name), property)]
-    return {name for name in names if closed(getattr(found, name))}
-
-
-for _name in OPEN:
-    setattr(Requirements, _name, property(lambda self: exclusions.open()))
-for _name in CLOSED:
-    setattr(Requirements, _name, property(lambda self: exclusions.closed()))
+set_requirements(Requirements, OPEN, CLOSED)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+from datetime import UTC, datetime, timedelta
 from typing import Any
 
 import apsw
@@ -267,12 +268,14 @@ def test_a_rewritten_parent_keeps_its_nested_rows() -> None:  # C23
     assert connection.execute('PRAGMA foreign_key_list("t.l")').fetchall()[0][2] == "t"
 
 
-def test_a_new_time_default_applies_to_new_rows() -> None:  # C21, C24
+def test_a_new_time_default_gives_existing_rows_the_time_of_the_upgrade() -> None:  # C21, C23, C24
     made = {"made": {**TXT, "x-sql": {"initial": {"now": "timestamp"}}}}
     for more in ({}, {"a": INT}):  # A table that is rebuilt for another reason.
         planned, after = upgrade(t({"a": TXT}), t({"a": TXT, **made, **more}), {"id": "k"})
         assert [loss.why for loss in planned.losses] == (["cannot be converted to integer"] if more else [])
-        assert after == [{"id": "k", "a": None, "made": None}]
+        (row,) = after
+        assert abs(datetime.now(UTC) - datetime.fromisoformat(f"{row['made']!s}Z")) < timedelta(hours=1)
+        assert any(f"'{row['made']!s}'" in step for step in planned.steps), "all nodes store the same time"
     assert plan(Contract.parse(t({})), Contract.parse(t(made, required=["id", "made"]))).to_check == {"t": ["made"]}
 
 
