@@ -247,8 +247,13 @@ export interface SkippedPath {
 
 /** The result of an undo or redo. */
 export interface UndoResult {
-  /** Whether anything was undone or redone. */
+  /** Whether anything was undone or redone in this page. Like any edit, this is visible before the server answers. */
   done: boolean;
+  /**
+   * Resolves to whether the server has applied it. After a conflict with another user, the rest of the step is sent
+   * again, and this waits for that answer.
+   */
+  confirmed: Promise<boolean>;
   /** The tag of the step, if it had one. */
   tag?: Tag;
   /** The paths that were changed. */

@@ -259,8 +259,10 @@ class ClientSession:
             self.goodbye(outcome)
         elif outcome.rejection is not None:
             self._answers.append((outcome.version, session_messages.rejected(id, outcome.version, outcome.rejection)))
-        elif outcome.kind == "no_op" or outcome.version <= max(seen, self._start) or self.state == "reset":
+        elif outcome.kind == "no_op":
             self._answers.append((outcome.version, session_messages.no_op(id, outcome.version)))
+        elif outcome.version <= max(seen, self._start) or self.state == "reset":
+            self._answers.append((outcome.version, session_messages.committed(id, outcome.version)))
         else:
             if outcome.version > self.cursor:
                 self._own_commits.append((outcome.version, id))
@@ -286,7 +288,7 @@ class ClientSession:
         """
         self.state = "reset"
         self._outbox.append(session_messages.reset(gone.reason, snapshot))
-        self._answers.extend((0, session_messages.no_op(id, version)) for version, id in self._own_commits)
+        self._answers.extend((0, session_messages.committed(id, version)) for version, id in self._own_commits)
         self._own_commits.clear()
 
     def goodbye(self, problem: ShareliteError, retry_after: float | None = None) -> None:

@@ -149,6 +149,8 @@ class RowOperations:
         else:
             expected = table.rules.store(key, expectation.cells)
             found = self.read(table, key, tuple(expected))
+            if found is not None:  # SQL can store the same value in another form: a default, or JSON with spaces
+                found = tuple(table.rules.store(key, dict(zip(expected, found, strict=True))).values())
             holds = found is not None and all(map(same_value, found, expected.values()))
         if not holds:
             error = ValidationError(f"the expectation {expectation.kind!r} is not met", table.name, encode_key(key))

@@ -145,6 +145,11 @@ def no_op(id: MutationId, version: int) -> str:
     return encode({"type": "no_op", "id": id, "version": version})
 
 
+def committed(id: MutationId, version: int) -> str:
+    """Answer a push whose commit the feed does not send: it has passed the commit, or was reset."""
+    return encode({"type": "committed", "id": id, "version": version})
+
+
 def rights(role: str, edits: tuple[str, ...]) -> str:
     return encode({"type": "rights", "role": role, "edits": edits})
 

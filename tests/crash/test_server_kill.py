@@ -97,10 +97,12 @@ def assert_once(writers: list[Writer], commits: list[dict[str, Any]]) -> None:
     for writer in writers:
         assert writer.unanswered == []
         answers = writer.answers.items()
-        acknowledged = {(writer.client, counter): version for counter, (kind, version) in answers if kind == "no_op"}
+        acknowledged = {
+            (writer.client, counter): version for counter, (kind, version) in answers if kind == "committed"
+        }
         mine = {id: version for id, version in versions.items() if id[0] == writer.client}
         assert mine.items() <= acknowledged.items()
-        assert {kind for kind, _ in writer.answers.values()} == {"no_op", "invalid"}
+        assert {kind for kind, _ in writer.answers.values()} == {"committed", "invalid"}
 
 
 def assert_rows(rows: set[str], commits: list[dict[str, Any]]) -> None:

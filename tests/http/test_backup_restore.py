@@ -210,7 +210,7 @@ def test_an_unacknowledged_mutation_is_applied_once_after_a_restore(server: Serv
     with server.open(project, client=client) as again:
         again.counter = 1
         again.push("two", text="two")  # The log has it, so it is acknowledged but not applied again.
-        assert again.receive()["type"] == "no_op"
+        assert again.receive()["type"] == "committed"
         again.push("three", text="three")  # Only the old log had it.
         assert again.receive()["commits"][0]["v"] == 4
         again.counter = 7

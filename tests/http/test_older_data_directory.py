@@ -134,6 +134,6 @@ def test_an_unacknowledged_mutation_is_applied_once(restored: Any) -> None:  # M
     serving, project, client = restored(write)
     with serving as server, server.open(project, client=client) as ws:
         assert push(ws, 5, acked=3)["code"] == "out_of_order"
-        assert [push(ws, counter, acked=3)["type"] for counter in (4, 5, 5)] == ["commits", "commits", "no_op"]
+        assert [push(ws, counter, acked=3)["type"] for counter in (4, 5, 5)] == ["commits", "commits", "committed"]
         rows = server.http.post(f"/v1/projects/{project}/sql", json={"statements": ["SELECT id FROM note"]}).json()
         assert rows["results"][0]["rows"] == [["n4"], ["n5"], ["old"]]

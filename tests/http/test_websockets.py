@@ -177,7 +177,7 @@ def test_the_socket_accepts_another_hello_after_a_reset(server: ServerThread, pr
     with server.open(project, cursor=1, epoch="f" * 32) as ws:
         assert ws.receive()["type"] == "reset"
         ws.push("a", text="x")
-        assert ws.receive()["type"] == "no_op"
+        assert ws.receive()["type"] == "committed"
         ws.send("hello", protocol=1, client=ws.client, cursor=1, epoch=ws.welcome["epoch"])
         assert ws.receive()["type"] == "welcome"
         assert versions(ws, 2) == [2]

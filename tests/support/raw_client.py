@@ -13,7 +13,7 @@ from websockets.sync.client import connect
 
 from tests.support.server_process import TIMEOUT, RunningServer
 
-ANSWERS = {"no_op", "rejected", "goodbye"}
+ANSWERS = {"committed", "no_op", "rejected", "goodbye"}
 
 
 class RawClient:
@@ -45,7 +45,7 @@ class RawClient:
         return json.loads(self.socket.recv(TIMEOUT))
 
     def push(self, changes: object, counter: int | None = None, **more: object) -> dict[str, Any]:
-        """Send a push. Returns the response: the message with its commit, `no_op`, `rejected` or `goodbye`."""
+        """Send a push. Returns the response: the message with its commit, or one of `ANSWERS`."""
         if counter is None:
             counter = self.counter = self.counter + 1
         text = changes if isinstance(changes, str) else json.dumps(changes)

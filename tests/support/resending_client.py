@@ -99,8 +99,8 @@ class Writer:
             case "commits":
                 for commit in message["commits"]:
                     self._commit(commit)
-            case "no_op":
-                self._answer(message["id"], "no_op", message["version"])
+            case "committed" | "no_op":
+                self._answer(message["id"], message["type"], message["version"])
             case "rejected":
                 self._answer(message["id"], message["code"], message["version"])
             case other:
@@ -110,7 +110,7 @@ class Writer:
         assert self._cursor is not None and commit["v"] == self._cursor + 1, "a gap or a repeat in the feed"
         self._cursor = commit["v"]
         if commit.get("id", [None])[0] == self.client:
-            self._answer(commit["id"], "no_op", commit["v"])
+            self._answer(commit["id"], "committed", commit["v"])
 
     def _answer(self, id: list[Any], kind: str, version: int) -> None:
         client, counter = id

@@ -187,7 +187,7 @@ export class SharedConnection {
       if (session.hasFollowers && type !== 'goodbye' && type !== 'reset')
         this.post({ type: 'from server', claim: this.leader!, text });
     }
-    if ((type === 'rejected' || type === 'no_op') && id && !outbox.isSent(id)) return;
+    if ((type === 'committed' || type === 'no_op' || type === 'rejected') && id && !outbox.isSent(id)) return;
     // Signals of this user's windows have arrived directly.
     if (type === 'signal' && from === this.id) return;
     if (type === 'commits') session.isInCommit = part !== of;

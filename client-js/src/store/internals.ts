@@ -24,9 +24,13 @@ export interface StoreInternals {
   onCommits(callback: (commits: ServerCommit[]) => void): Unsubscribe;
   /**
    * Writes a mutation with origin `undo` below all drafts. `edit` may still fill `options.expect`. Returns undefined if
-   * nothing changed, in which case nothing is sent.
+   * nothing changed, in which case nothing is sent. `arrange` chooses the order in which the server applies the changes.
    */
-  mutate(options: WriteOptions, edit: (writer: Writer) => void): { sent: Sent; changes: Change[] } | undefined;
+  mutate(
+    options: WriteOptions,
+    edit: (writer: Writer) => void,
+    arrange?: (changes: Change[]) => Change[],
+  ): { sent: Sent; changes: Change[] } | undefined;
   onWritten(callback: (written: AddedMutation) => void): Unsubscribe;
   /** Called with this client's commits, as the server applied them. */
   onOwn(callback: (commit: ServerCommit) => void): Unsubscribe;
@@ -59,7 +63,10 @@ export function internalsOf(store: Store): StoreInternals {
     reactive: live.subscriptions.reactive,
     pending: () => live.outbox.stored,
     onCommits: (callback) => live.onCommits.add(callback),
-    mutate: (options, edit) => live.writing.write('undo', options, (check) => live.loaded.core.edit(edit, check)),
+    mutate: (options, edit, arrange = (changes) => changes) =>
+      live.writing.write('undo', options, (check) =>
+        live.loaded.core.edit(edit, (edited) => check({ ...edited, changes: arrange(edited.changes) })),
+      ),
     onWritten: (callback) => live.writing.onWritten.add(callback),
     onOwn: (callback) => live.onOwn.add(callback),
     onRestored: (callback) => live.onRestored.add(callback),

@@ -346,7 +346,7 @@ export class LiveStore implements Store {
   answered(outcome: Outcome): void {
     // A subscriber may have closed the store before this action was due. Other windows report their own rejections.
     if (this.closed || (outcome.kind === 'rejected' && this.outbox.isElsewhere(outcome.id))) return;
-    if (outcome.kind === 'no_op' && outcome.version > this.loaded.core.version)
+    if (outcome.kind !== 'rejected' && outcome.version > this.loaded.core.version)
       return this.since(outcome.version, () => this.answered(outcome));
     if (outcome.kind === 'rejected')
       outcome.rejection.errors = withPaths(this.loaded.contract, outcome.rejection.errors);
@@ -355,7 +355,7 @@ export class LiveStore implements Store {
     this.rebased(this.loaded.core.receive([], [outcome.id]), () => ({ origin: 'rebase' }));
     if (!push.undo && outcome.kind === 'rejected')
       this.rejected.add(mutationOf(push.body), outcome.rejection, idOf(outcome.id));
-    if (!push.undo && outcome.kind === 'no_op') this.checkSkipped(push.body, outcome.id);
+    if (!push.undo && outcome.kind !== 'rejected') this.checkSkipped(push.body, outcome.id);
     if (outcome.kind === 'rejected') this.onRejected.emit(outcome);
     this.onStatus.emit(this.status);
   }

@@ -42,13 +42,11 @@ export class Http {
   }
 
   /**
-   * Sends an encoded mutation unchanged, in a request of its own. Resolves to the version, or rejects with
-   * StoreError if the server rejects it.
+   * Sends an encoded mutation unchanged, in a request of its own. Rejects with StoreError if the server rejects it.
    */
-  async mutate(project: string, push: string): Promise<number> {
-    return Number(
-      (await this.request('POST', `/projects/${encodeURIComponent(project)}/mutations`, json, push)).version,
-    );
+  async mutate(project: string, push: string): Promise<{ version: number; changed: boolean }> {
+    const result = await this.request('POST', `/projects/${encodeURIComponent(project)}/mutations`, json, push);
+    return { version: Number(result.version), changed: result.changed !== false };
   }
 
   private async byName(name: string): Promise<string | undefined> {

@@ -27,7 +27,7 @@ export interface LinkHooks {
   welcome(who: Identity): void;
   /** `digest`: digest of the server's log after these commits. `text`: the message that contained them. */
   commits(commits: ServerCommit[], digest: string, text: string): void;
-  /** A no-op or rejection. Commits are answered by the changefeed. */
+  /** An answer outside the changefeed. It may be for a commit that the feed has passed or cannot deliver. */
   answered(outcome: Outcome): void;
   presence(peers: Record<string, Tree>, users: Record<string, Sender>): void;
   signal(topic: string, data: unknown, from: string, by: Sender): void;
@@ -193,8 +193,9 @@ export class Link {
         const assembled = this.incoming!.part(message);
         return assembled && this.commits(assembled.commits, message.digest, assembled.text);
       }
+      case 'committed':
       case 'no_op':
-        return this.sender.answered({ kind: 'no_op', id: message.id, version: message.version });
+        return this.sender.answered({ kind: message.type, id: message.id, version: message.version });
       case 'rejected':
         return this.sender.rejected(message);
       case 'reset':

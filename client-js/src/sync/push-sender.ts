@@ -24,7 +24,7 @@ export interface Wire {
   readonly live: boolean;
   /** Returns whether the message could be sent. */
   send(text: string): boolean;
-  /** A no-op or rejection. */
+  /** An answer outside the changefeed. */
   answered(outcome: Outcome): void;
   cursor(): number;
 }
@@ -91,16 +91,13 @@ export class PushSender {
     return this.posted !== undefined && this.outbox.isWaiting(this.posted);
   }
 
-  /**
-   * If there is a commit, it arrives with the changefeed. Otherwise, the mutation is a no-op as soon as the feed has
-   * passed the version.
-   */
+  /** The response counts when the changefeed has reached its version without delivering the commit. */
   private async post(id: MutationId, text: string): Promise<void> {
     this.posted = id;
     this.outbox.markSent(id);
     try {
-      const version = await this.http.mutate(this.project, text);
-      this.wire.answered({ kind: 'no_op', id, version });
+      const { version, changed } = await this.http.mutate(this.project, text);
+      this.wire.answered({ kind: changed ? 'committed' : 'no_op', id, version });
     } catch (error) {
       const answer = error instanceof StoreError ? error : undefined;
       // For example, the token function has failed.

@@ -45,7 +45,7 @@ export type FromServer =
   | Part
   | { type: 'commits'; commits: ServerCommit[]; digest: string }
   | { type: 'rejected'; id: MutationId; version: number; rejection: Rejection; retryAfter: number }
-  | { type: 'no_op'; id: MutationId; version: number }
+  | { type: 'committed' | 'no_op'; id: MutationId; version: number }
   | { type: 'reset'; reason: string }
   | { type: 'presence'; peers: Record<string, Tree>; users: Record<string, Sender> }
   | { type: 'signal'; from: string; by: Sender; topic: string; data: unknown }
@@ -94,6 +94,7 @@ const READERS: Record<string, (json: Json) => FromServer> = {
     rejection: readRejection(json),
     retryAfter: retryAfter(json),
   }),
+  committed: (json) => ({ type: 'committed', id: mutationId(json), version: integer(json, 'version') }),
   no_op: (json) => ({ type: 'no_op', id: mutationId(json), version: integer(json, 'version') }),
   reset: (json) => ({ type: 'reset', reason: String(json.reason ?? 'no reason given') }),
   presence: (json) => ({

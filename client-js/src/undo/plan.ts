@@ -6,7 +6,10 @@ import type { Expectation, Store, Value } from '../api.js';
 import { sameCell } from '../capture/capture.js';
 import { allEqual, quoted } from '../capture/quote-sql.js';
 import { keyText, row } from '../capture/wire.js';
+import { canonical } from '../contract/canonical.js';
+import { sqlOf } from '../contract/contract-schema.js';
 import type { Contract } from '../contract/model.js';
+import { storedValue } from '../contract/rows-to-trees.js';
 import { idOf } from '../core/net-changes.js';
 import { properties } from '../core/write-statements.js';
 import type { Change, Key, Operation, Row, TableInfo } from '../core/core-types.js';
@@ -100,20 +103,52 @@ export function withStoredLists(contract: Contract, rows: ConfirmedRows, change:
 }
 
 /** `excluded`: rows (by `idOf`) to leave unchanged. */
-export function plan(changes: readonly Change[], rows: ConfirmedRows, excluded: ReadonlySet<string>): UndoPlan {
+export function plan(
+  contract: Contract,
+  changes: readonly Change[],
+  rows: ConfirmedRows,
+  excluded: ReadonlySet<string>,
+): UndoPlan {
   const result: UndoPlan = { operations: [], expect: [], skipped: [] };
   const deleted = new Set(changes.filter((change) => change[0] === 'd' && !excluded.has(idOf(change))).map(idOf));
   const updated = new Map<string, Row>();
   for (const change of changes) {
+    const isSame = sameValues(contract, change[1]);
     if (excluded.has(idOf(change))) result.skipped.push({ change, reason: 'rejected' });
     else if (rows.tables.get(change[1])?.key.length !== change[2].length)
       result.skipped.push({ change, reason: 'unknown' });
-    else if (change[0] === 'u') updated.set(idOf(change), planUpdate(result, rows, change));
+    else if (change[0] === 'u') updated.set(idOf(change), planUpdate(result, rows, change, isSame));
     else if (change[0] === 'i') planInsert(result, rows, change);
-    else if (!isTextUpdate(change[1])) planDelete(result, rows, change, deleted, updated);
+    else if (!isTextUpdate(change[1])) planDelete(result, rows, change, deleted, updated, isSame);
     else if (!changes.some((other) => deletesText(other, change))) result.skipped.push({ change, reason: 'changed' });
   }
   return result;
+}
+
+/**
+ * Stored triggers also fire for an undo. The values that they computed for the step must be restored after that, or
+ * the effect counts twice. So updates are sent last and in their original order, except those of references.
+ */
+export function effectsLast({ document }: Contract, { references }: ConfirmedRows, changes: Change[]): Change[] {
+  if (sqlOf(document).triggers === undefined) return changes;
+  const all = [...references.incoming.values()].flat();
+  const isLate = ([op, table, , now]: Change): boolean =>
+    op === 'u' && !all.some((one) => one.table === table && one.columns.some((column) => column in now));
+  return [...changes.filter((change) => !isLate(change)), ...changes.filter(isLate).reverse()];
+}
+
+type SameValues = (column: string, one: Row, other: Row) => boolean;
+
+/** SQL and triggers can store the default for which edits store NULL. */
+function sameValues({ tables }: Contract, table: string): SameValues {
+  return (column, one, other) => {
+    const cells = [one[column] ?? null, other[column] ?? null] as const;
+    if (sameCell(...cells)) return true;
+    const leaf = tables.get(table)?.root.leaves.find((each) => each.column === column);
+    if (leaf?.default === undefined || !cells.includes(null)) return false;
+    const cell = cells[0] ?? cells[1];
+    return canonical(storedValue(leaf, cell instanceof Real ? cell.value : cell)) === canonical(leaf.default);
+  };
 }
 
 function deletesText([op, table, key]: Change, update: Change): boolean {
@@ -121,7 +156,12 @@ function deletesText([op, table, key]: Change, update: Change): boolean {
 }
 
 /** Returns the values that will be written. */
-function planUpdate(result: UndoPlan, rows: ConfirmedRows, change: Extract<Change, ['u', ...unknown[]]>): Row {
+function planUpdate(
+  result: UndoPlan,
+  rows: ConfirmedRows,
+  change: Extract<Change, ['u', ...unknown[]]>,
+  isSame: SameValues,
+): Row {
   const [, table, key, restored, written] = change;
   const current = rows.row(table, key);
   const skip = (columns: string[], reason: Reason): void => {
@@ -129,9 +169,7 @@ function planUpdate(result: UndoPlan, rows: ConfirmedRows, change: Extract<Chang
       result.skipped.push({ change: ['u', table, key, pick(restored, columns), pick(written, columns)], reason });
   };
   const columns = Object.keys(restored);
-  const unchanged = columns.filter(
-    (column) => current !== undefined && sameCell(current[column] ?? null, written[column] ?? null),
-  );
+  const unchanged = columns.filter((column) => current !== undefined && isSame(column, current, written));
   skip(
     columns.filter((column) => !unchanged.includes(column)),
     current === undefined ? 'not_found' : 'changed',
@@ -159,6 +197,7 @@ function planDelete(
   change: Extract<Change, ['d', ...unknown[]]>,
   deleted: Set<string>,
   updated: ReadonlyMap<string, Row>,
+  isSame: SameValues,
 ): void {
   const [, table, key, , written] = change;
   const current = rows.row(table, key);
@@ -167,7 +206,7 @@ function planDelete(
   const columns = [...new Set([...Object.keys(current), ...Object.keys(written)])].filter((column) =>
     types.has(column),
   );
-  const unchanged = columns.every((column) => sameCell(current[column] ?? null, written[column] ?? null));
+  const unchanged = columns.every((column) => isSame(column, current, written));
   const isReferenced = (): boolean =>
     referrers(rows, table, key, current).some(([name, own, reference]) => {
       const id = idOf(['d', name, own]);

@@ -8,7 +8,7 @@ import { sameCell } from '../capture/capture.js';
 import { isSameId, keyText } from '../capture/wire.js';
 import type { Contract } from '../contract/model.js';
 import { renamed } from '../contract/renames.js';
-import { idOf, NetChanges, net, reversed } from '../core/net-changes.js';
+import { idOf, NetChanges, reversed } from '../core/net-changes.js';
 import type { Change, MutationId } from '../core/core-types.js';
 
 /** One mutation of a step. */
@@ -38,9 +38,23 @@ export function changesOf(step: Step, contract: Contract): Change[] {
   const all = new NetChanges();
   for (const change of step.writes.flatMap((write) => translateWrite(write, contract))) {
     dropOverwritten(all, change);
-    all.add(change);
+    addInOrder(all, change);
   }
   return all.changes();
+}
+
+/** Net changes with each update where its row was last written, so that the effects of triggers follow their causes. */
+export function netInOrder(changes: readonly Change[]): Change[] {
+  const all = new NetChanges();
+  for (const change of changes) addInOrder(all, change);
+  return all.changes();
+}
+
+function addInOrder(all: NetChanges, change: Change): void {
+  all.add(change);
+  const id = idOf(change);
+  const entry = all.entries.get(id);
+  if (entry?.before && all.entries.delete(id)) all.entries.set(id, entry);
 }
 
 /** If another client wrote in between, the value that this change found becomes the old value. */
@@ -67,7 +81,7 @@ export function confirm(steps: readonly Step[], id: MutationId, changes: readonl
   for (const { writes } of steps.toReversed()) {
     const write = writes.findLast((one) => isSameId(one.id, id));
     // If the contract has changed since the write, the commit may have been made for either one.
-    if (write?.contract?.hash === contract.hash) write.changes = net(changes);
+    if (write?.contract?.hash === contract.hash) write.changes = netInOrder(changes);
     if (write !== undefined) return;
   }
 }

@@ -12,10 +12,18 @@ import { Callbacks } from '../callbacks.js';
 import { internalsOf, type StoreInternals } from '../store/internals.js';
 import { Throttle } from '../store/throttle.js';
 import { on } from '../sync/platform.js';
-import { plan, textUndos, withStoredLists, withoutInvalid, type UndoPlan, type SkippedChange } from './plan.js';
+import {
+  effectsLast,
+  plan,
+  textUndos,
+  withStoredLists,
+  withoutInvalid,
+  type UndoPlan,
+  type SkippedChange,
+} from './plan.js';
 import { decode, encode } from './storage.js';
-import { confirm, removeWrite, reverse, type Step } from './steps.js';
 import type { AddedMutation } from '../store/writing.js';
+import { confirm, netInOrder, removeWrite, reverse, type Step } from './steps.js';
 
 const DEFAULT_DEPTH = 200;
 const CAPTURE_TIMEOUT = 1000;
@@ -53,6 +61,10 @@ class UndoHistory implements UndoManager {
   /** The newest rollback or merge. */
   private restored: ServerCommit | undefined;
   private readonly retries = new WeakMap<Step, number>();
+  /** The steps that were put back after the server rejected their undo. */
+  private readonly kept = new WeakSet<Step>();
+  /** For an undo that was rejected because of a conflict, the result of its next attempt. */
+  private readonly repeated = new WeakMap<Step, Promise<boolean>>();
   private readonly callbacks = new Callbacks<[SkippedPath[]]>();
   private readonly cleanup: (() => void)[];
   private readonly persistThrottle: Throttle;
@@ -156,7 +168,7 @@ class UndoHistory implements UndoManager {
 
   private move(from: StackName, to: StackName): UndoResult {
     const step = this[from].at(-1);
-    if (step === undefined) return { done: false, paths: [], skipped: [] };
+    if (step === undefined) return { done: false, confirmed: Promise.resolve(false), paths: [], skipped: [] };
     const undone = this.revertStep(step, to);
     this[from] = this[from].filter((one) => one !== step);
     this.isCapturing = false;
@@ -188,14 +200,24 @@ class UndoHistory implements UndoManager {
       let planned: UndoPlan = { operations: [], expect: [], skipped: [] };
       try {
         const options = { missing: 'skip' as const, expect: planned.expect, ...tagged(step) };
-        const mutated = this.internals.mutate(options, (writer) => {
-          planned = plan(changes, core, new Set(excluded.keys()));
-          options.expect = planned.expect;
-          if (planned.operations.length > 0) writer.applyAll(planned.operations);
-        });
-        if (mutated !== undefined) this[to].splice(at, 0, this.inverseStep(step, mutated.sent.id, mutated.changes));
+        const mutated = this.internals.mutate(
+          options,
+          (writer) => {
+            planned = plan(contract, changes, core, new Set(excluded.keys()));
+            options.expect = planned.expect;
+            if (planned.operations.length > 0) writer.applyAll(planned.operations);
+          },
+          (applied) => effectsLast(contract, core, applied),
+        );
+        let confirmed = Promise.resolve(false);
+        if (mutated !== undefined) {
+          const inverse = this.inverseStep(step, mutated.sent.id, mutated.changes);
+          this[to].splice(at, 0, inverse);
+          confirmed = mutated.sent.confirmed.then(({ kind }) => this.repeated.get(inverse) ?? kind === 'committed');
+        }
         return {
           done: mutated !== undefined,
+          confirmed,
           paths: this.paths(mutated?.changes ?? []),
           skipped: this.describeSkipped([...invalid, ...planned.skipped], excluded),
           ...tagged(step),
@@ -315,7 +337,7 @@ class UndoHistory implements UndoManager {
   private onCommit({ id, kind, changes, tag }: ServerCommit): void {
     if (id === undefined) return;
     if (kind === 'call')
-      this.record({ id, origin: 'local', changes: net(changes), ...(tag === undefined ? {} : { tag }) });
+      this.record({ id, origin: 'local', changes: netInOrder(changes), ...(tag === undefined ? {} : { tag }) });
     else {
       confirm([...this.undos, ...this.redos], id, changes, this.internals.loaded.contract);
       this.schedulePersist();
@@ -342,7 +364,7 @@ class UndoHistory implements UndoManager {
 
   /**
    * The server rejected an undo. After a conflict with another user's commit, undoes what is still possible; otherwise
-   * restores the step.
+   * puts the step back, but only once, so that it cannot block older steps.
    */
   private onUndoRejected(step: Step, original: Step, side: StackName, other: StackName, code: string): void {
     const at = this[side].indexOf(step);
@@ -350,7 +372,8 @@ class UndoHistory implements UndoManager {
     const tries = (this.retries.get(original) ?? 0) + 1;
     this.retries.set(original, tries);
     if (code !== 'conflict' || tries > MAX_RETRIES) {
-      this[other] = [...this[other], original];
+      if (!this.kept.has(original)) this[other] = [...this[other], original];
+      this.kept.add(original);
       return this.notify(
         this.describeSkipped(
           reverse(original, this.internals.loaded.contract).map(
@@ -360,7 +383,8 @@ class UndoHistory implements UndoManager {
         ),
       );
     }
-    const { skipped } = this.revertStep(original, side, at);
+    const { skipped, confirmed } = this.revertStep(original, side, at);
+    this.repeated.set(step, confirmed);
     this.notify(skipped);
   }
 

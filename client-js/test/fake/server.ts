@@ -223,7 +223,7 @@ export class FakeServer {
       if (!['unavailable', 'out_of_order', 'foreign_client'].includes(code)) this.record(id, { version, code });
       return { type: 'rejected', id, version, code, message: `rejected: ${code}`, errors: this.errors };
     }
-    if (recorded !== undefined) return { type: 'no_op', id, version };
+    if (recorded !== undefined) return { type: this.hasCommit(id) ? 'committed' : 'no_op', id, version };
     const counter = this.counters.get(id[0]) ?? 0;
     if (id[1] <= counter) return this.reject(id, 'expired_id');
     if (id[1] > Math.max(counter, push.acked as number) + 1)
@@ -236,6 +236,10 @@ export class FakeServer {
         errors: [],
       };
     return this.run(push, id);
+  }
+
+  private hasCommit(id: MutationId): boolean {
+    return this.history.some((commit) => String(commit.id) === String(id));
   }
 
   private run(push: Message, id: MutationId): object | undefined {
@@ -327,7 +331,7 @@ export class FakeServer {
         { error: { code: rejection.code, message: rejection.message, errors: [] }, version: this.version },
         { status: 422 },
       );
-    return Response.json({ version: this.version });
+    return Response.json({ version: this.version, changed: this.hasCommit(push.id as unknown as MutationId) });
   }
 }
 

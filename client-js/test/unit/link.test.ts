@@ -368,7 +368,7 @@ describe('a faulty server', () => {
       await waitForIdle();
       await waitForIdle();
       expect(server.requests.filter((request) => request.endsWith('/db'))).toHaveLength(2);
-      expect(await sent.confirmed).toMatchObject({ kind: expect.stringMatching(/committed|no_op/) });
+      expect(await sent.confirmed).toMatchObject({ kind: 'committed' });
       expect(seen).toEqual([]);
       expect([store.get('annotation/a1/x'), store.get('annotation/a2/x'), store.status.pending]).toEqual([0, 7, 0]);
       expect(store.status).toMatchObject({ connection: 'online', version: server.version });

@@ -66,3 +66,18 @@ describe.each(ENGINES)('a store on $name', (engine) => {
     ]);
   });
 });
+
+it.each([
+  ['a message', 10],
+  ['POST', 300_000],
+])('reports a write by %s as committed if the feed is reset before its commit arrives (S604)', async (_, length) => {
+  const server = new FakeServer(ENGINES[0]!, SCENE);
+  const store = await connectStore(server);
+  server.intercept = (text) => (text.includes('"type":"commits"') ? '{"type":"reset","reason":"too large"}' : text);
+  const { confirmed } = store.transact(
+    (t) => void t.insert('annotation', { id: 'a', name: 'A', note: 'x'.repeat(length) }),
+  );
+  await waitForIdle();
+  await server.clock.advance(5000);
+  expect(await confirmed).toMatchObject({ kind: 'committed', version: server.version });
+});

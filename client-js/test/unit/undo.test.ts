@@ -46,7 +46,7 @@ describe.each(ENGINES)('undo on $name', (engine) => {
     expect([store.get(X), store.get('annotation/a1/count'), undo.undo()]).toEqual([
       0,
       undefined,
-      { done: false, paths: [], skipped: [] },
+      { done: false, confirmed: expect.any(Promise), paths: [], skipped: [] },
     ]);
   });
 
@@ -225,6 +225,24 @@ describe.each(ENGINES)('undo on $name', (engine) => {
       false,
       [{ path: X, reason: 'rejected' }],
     ]);
+  });
+
+  it('removes a step whose undo the server rejects twice, so that older steps can be undone (U6, U607)', async () => {
+    const { server, store, undo } = await setUp();
+    store.set('annotation/a1/count', 2);
+    await store.set(X, 5).confirmed;
+    server.rejectionOf = (push) => (JSON.stringify(push.changes).includes('"x"') ? 'conflict' : undefined);
+    expect([await undo.undo().confirmed, await undo.undo().confirmed]).toEqual([false, false]);
+    expect(await undo.undo().confirmed).toBe(true);
+    expect([store.get(X), store.get('annotation/a1/count'), undo.canUndo]).toEqual([5, undefined, false]);
+  });
+
+  it('confirms an undo whose second attempt is accepted (U607)', async () => {
+    const { server, store, undo } = await setUp();
+    await store.set(X, 5).confirmed;
+    server.rejectionOf = () => (server.pushes.length === 2 ? 'conflict' : undefined);
+    const { sent, confirmed } = undo.undo();
+    expect([(await sent!.confirmed).kind, await confirmed, store.get(X)]).toEqual(['rejected', true, 0]);
   });
 
   it('omits what the contract no longer allows, and reports why (U6)', async () => {

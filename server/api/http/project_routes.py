@@ -23,7 +23,7 @@ from .api_route import ProjectCall, RouteCall
 from .backend import Backend, backend
 from .request_body import Version, VersionQuery
 from .responses import json_response
-from .wire_types import MutationId
+from .wire_types import MutationId, PushResult
 
 logger = logging.getLogger(__name__)
 #: Projects whose details are read concurrently for a list.
@@ -278,7 +278,7 @@ async def push_mutation(request: Request) -> Response:
     extra = {"mutation": name, "project": record.id, "user": identity.user, "version": outcome.version}
     logger.info("mutation %s", result, extra=extra)
     if outcome.rejection is None:
-        return json_response({"version": outcome.version})
+        return json_response(PushResult(outcome.version, changed=outcome.kind == "committed"))
     rejection = outcome.rejection
     return error_responses.plain(rejection.code, rejection.message, rejection.errors, version=outcome.version)
 

@@ -102,9 +102,13 @@ class CommitPage(Struct):
     digest: str
 
 
-class PushResult(Struct):
+class PushResult(Struct, omit_defaults=True):
+    """`version`: of the commit. If the mutation was a no-op, `changed` is false."""
+
     version: int
+    changed: bool = True
 
 
-class TransactionResult(PushResult):
+class TransactionResult(Struct):
+    version: int
     changed: bool

@@ -196,11 +196,11 @@ def test_a_commit_already_sent_in_the_feed_gets_no_second_response() -> None:  #
     assert received(session) == []
 
 
-def test_a_repeated_push_behind_the_cursor_is_a_no_op_with_its_version() -> None:  # W4
+def test_a_repeated_push_behind_the_cursor_is_answered_with_its_version() -> None:  # W4
     session = Room(3).join(cursor=3)
     admit = push(session)
     session.answer(admit.id, admit.seen, Outcome("committed", 2))
-    assert received(session)[1] == {"type": "no_op", "id": [ADA, 1], "version": 2}
+    assert received(session)[1] == {"type": "committed", "id": [ADA, 1], "version": 2}
 
 
 def test_a_rejection_follows_the_commits_that_caused_it() -> None:  # W5
@@ -236,12 +236,12 @@ def test_unanswered_pushes_are_answered_after_a_reset() -> None:  # W6
     assert isinstance(session.take(), ReadLog)
     session.receive_log([EncodedCommit(4, b'{"pad":"' + b"x" * 9_000_000 + b'"}')])
     session.answer(during.id, during.seen, Outcome("rejected", 5, Rejection("invalid", "no")))
-    reset, no_op, rejected = received(session)
-    assert (reset["type"], no_op["type"], rejected["type"]) == ("reset", "no_op", "rejected")
-    assert (no_op["id"], rejected["id"]) == ([ADA, 1], [ADA, 2])
+    reset, committed, rejected = received(session)
+    assert (reset["type"], committed["type"], rejected["type"]) == ("reset", "committed", "rejected")
+    assert (committed["id"], rejected["id"]) == ([ADA, 1], [ADA, 2])
 
 
-def test_a_push_completed_after_a_reset_is_a_no_op() -> None:  # W6
+def test_a_push_completed_after_a_reset_is_answered_as_committed() -> None:  # W6
     room = Room(3)
     session = room.join(cursor=3)
     admit = push(session)
@@ -250,7 +250,7 @@ def test_a_push_completed_after_a_reset_is_a_no_op() -> None:  # W6
     send(session, "hello", protocol=1, client=ADA, cursor=5)
     room.greet(session)
     session.answer(admit.id, admit.seen, Outcome("committed", 4))
-    assert received(session)[-1] == {"type": "no_op", "id": [ADA, 1], "version": 4}
+    assert received(session)[-1] == {"type": "committed", "id": [ADA, 1], "version": 4}
 
 
 def test_answers_that_a_client_does_not_read_are_limited() -> None:  # W7

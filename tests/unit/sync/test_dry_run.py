@@ -185,6 +185,14 @@ def test_expectations_guard_a_mutation(ann: Client) -> None:  # M9
     assert code(ann.do(update("note", "n1", text="y"), expect=(absent,))) == "conflict"
 
 
+@pytest.mark.parametrize("expected", [12, None])
+def test_an_expectation_accepts_a_default_that_sql_stored(ann: Client, expected: int | None) -> None:  # M603
+    ann.sql("UPDATE note SET size=12 WHERE id='n1'")
+    default = Expectation("=", "note", ("n1",), {"size": expected})
+    assert ann.do(update("note", "n1", size=3), expect=(default,)).kind == "committed"
+    assert code(ann.do(update("note", "n1", size=4), expect=(default,))) == "conflict"
+
+
 def test_an_expectation_since_a_version_sees_the_log_and_the_batch(ann: Client, pipeline: WritePipeline) -> None:  # M9
     version = pipeline.position.version
     since = Expectation("since", "note", ("n1",), {}, version)
