@@ -245,10 +245,12 @@ class Sharelite(Starlette):
         cluster = self._cluster
         async with AsyncExitStack() as stack:
             stack.enter_context(DirectoryLock(data))
-            queries = await stack.enter_async_context(QueryProcesses())
+            queries = await stack.enter_async_context(QueryProcesses(self.settings.limits.sql_processes))
             writes = stack.enter_context(ThreadPoolExecutor(WRITE_THREADS, "write"))
             reads = stack.enter_context(ThreadPoolExecutor(READ_THREADS, "read"))
-            workers = Workers.create(writes, reads, queries, in_cluster=cluster is not None)
+            workers = Workers.create(
+                writes, reads, queries, in_cluster=cluster is not None, limits=self.settings.limits
+            )
             chunk_worker = stack.enter_context(closing(ChunkWorker(data / "chunks")))
             finish_leaving(Files(), data)
             snapshots = SnapshotStores(Files(in_cluster=cluster is not None), data, chunk_worker)

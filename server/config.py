@@ -55,6 +55,13 @@ class Limits(Struct, frozen=True):
     #: Sockets per project, and per user (per address without a token) in total.
     sockets: int = 5_000
     sockets_per_user: int = 2_000
+    #: Processes that run SQL from clients, with at most 640 MiB of memory each.
+    sql_processes: int = 8
+    #: Memory for the bodies of requests and the rows of responses that are in transit. One client, or one project for
+    #: its rows, gets half of it.
+    transit_memory: int = 1024 * MIB
+    #: Temporary files for rows that clients have not read yet. One project gets half of it.
+    transit_disk: int = 8 * 1024 * MIB
     #: Commits in one page of the log.
     commits: int = 1_000
     #: Projects open at once, with about nine files each. Beyond this, the least recently used one is closed.

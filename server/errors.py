@@ -84,6 +84,13 @@ class Unavailable(NotProcessed):
         self.message = f"{why}; try again in {retry_after:g} s"
 
 
+class BatchTooLarge(Unavailable):
+    """The mutations of a batch together exceed a limit that each of them may meet. Run them one by one."""
+
+    def __init__(self) -> None:
+        super().__init__("the mutations of this batch exceed a limit together")
+
+
 class DiskError(Unavailable):
     """The disk does not allow opening or writing files. An operator has to fix it."""
 

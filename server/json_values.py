@@ -114,3 +114,10 @@ def _change(change: list[Any]) -> Change:
 
 def _cells(cells: dict[str, Any] | None) -> Row | None:
     return None if cells is None else {column: decode_value(value) for column, value in cells.items()}
+
+
+def decoded_size(text: bytes | str) -> int:
+    """Estimate the bytes of memory that a JSON text needs with its decoded values, without decoding it. `[],` takes 3
+    bytes as text and 64 as a list."""
+    values = sum(map(text.count, b",[{")) if isinstance(text, bytes) else sum(map(text.count, ",[{"))
+    return 3 * len(text) + 48 * values

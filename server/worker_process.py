@@ -115,6 +115,18 @@ class WorkerProcess:
         run = self._current
         return None if run is None or run.ended else run.process.pid
 
+    @property
+    def is_ready(self) -> bool:
+        """Whether the process is running and can take requests."""
+        run = self._current
+        return run is not None and not run.ended and run.ready.is_set()
+
+    @property
+    def is_cancelling(self) -> bool:
+        """Whether the process still works on a cancelled request. Requires `cancel_seconds`."""
+        run = self._current
+        return run is not None and not run.ended and run.is_cancelling
+
     def start(self) -> _ProcessHandle:
         """Start the process if it is not running, and wait until it can take requests. Raises ProcessEnded after
         `close`."""
@@ -265,6 +277,11 @@ class _ProcessHandle:
         self._timers: dict[int, threading.Timer] = {}
         self.reader = threading.Thread(target=self._read, name="child process", daemon=True)
         self.reader.start()
+
+    @property
+    def is_cancelling(self) -> bool:
+        with self._lock:
+            return any(self._timers)
 
     def request(self, deliver: Deliver, method: str, arguments: tuple[Any, ...]) -> int:
         """Send a request and return its number. Raises ProcessEnded, TooLarge."""
@@ -499,7 +516,7 @@ class _Server:
             result = getattr(self._service, method)(request, *arguments)
             answer = _encode(request.number, RESULT, result)
         except Exception as problem:
-            if not isinstance(problem, ShareliteError | OSError | apsw.Error):
+            if not isinstance(problem, ShareliteError | OSError | MemoryError | apsw.Error):
                 logger.exception("%s failed", method)
             answer = _encode(request.number, ERROR, _sendable(problem))
         del self._requests[request.number]

@@ -30,7 +30,7 @@ SERVER_LAYERS: Layers = (
     ("child_process", "worker_process"),
     (
         "model", "errors", "constraint_codes", "json_values", "imported_schema", "config", "logs", "metrics", "names",
-        "platforms", "sql_syntax", "tcp_keepalive",
+        "budget", "platforms", "sql_syntax", "tcp_keepalive",
     ),
 )  # fmt: skip
 CLIENT_LAYERS: Layers = (

@@ -120,6 +120,13 @@ def start_service(context: click.Context, option: click.Parameter, log: Path | N
     help="Maximum number of open projects, with nine files each. Idle projects are closed first.",
 )
 @click.option(
+    "--sql-processes",
+    default=DEFAULT_LIMITS.sql_processes,
+    show_default=True,
+    type=click.IntRange(2),
+    help="Maximum number of processes that run SQL from clients, with at most 640 MiB of memory each.",
+)
+@click.option(
     "--idle-seconds",
     default=DEFAULT_LIMITS.idle_seconds,
     show_default=True,
@@ -156,6 +163,7 @@ def serve(
     backup_days: float,
     backup_idle_days: float | None,
     open_projects: int,
+    sql_processes: int,
     idle_seconds: float,
     form: logs.LogFormat | None,
     log_level: str,
@@ -183,7 +191,7 @@ def serve(
     cluster = None if config is None else InCluster(read_cluster_config(config), raft_port)
     if port is None:
         port = DEFAULT_PORT if cluster is None else cluster.config.me.port or DEFAULT_PORT
-    limits = Limits(open_projects=open_projects, idle_seconds=idle_seconds)
+    limits = Limits(open_projects=open_projects, sql_processes=sql_processes, idle_seconds=idle_seconds)
     app = create_app(
         data,
         contracts=contracts,

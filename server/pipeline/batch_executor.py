@@ -4,21 +4,26 @@ from __future__ import annotations
 
 import time
 from collections.abc import Callable, Mapping, Sequence
+from concurrent.futures import Future
+from contextlib import suppress
 from typing import Any
 
 import msgspec
 
-from ..model import Commit, CommitKind, Edit, EncodedCommit, FunctionCall, Key, Mutation, Outcome, PreparedChanges
+from ..errors import BatchTooLarge, Rejected
+from ..model import Commit, CommitKind, Edit, EncodedCommit, FunctionCall, Key, Mutation, Outcome, PreparedChanges, Sql
 from ..schema.contract import Contract
 from ..sql.statement_runner import StatementRunner
 from ..storage.project_databases import ProjectDatabases
 from ..sync import wire_format
-from ..sync.dry_run import DryRun, ExecutionResult
+from ..sync.dry_run import DryRun, ExecutionResult, under_older_contract
 from ..sync.log_entry import LogEntry, PreparedEntry, RecordedOutcome, encode
 from ..sync.open_transaction import WriteConflict
 from ..sync.project_log import ProjectLog, read_commits
 from ..sync.recent_changes import RecentChanges
 from ..sync.server_functions import ServerFunction
+from .isolated_dry_run import Touched
+from .steps import Steps, wait_for
 
 SCAN_COMMITS = 1000
 SCAN_BYTES = 8 << 20
@@ -28,6 +33,8 @@ MAX_CACHED_TRANSLATORS = 32
 #: Given an older contract document and the current one, returns a function that translates edits made under the older
 #: contract.
 Translations = Callable[[dict[str, Any], Contract], Callable[[Edit], Edit]]
+#: Starts `IsolatedDryRun.run` in a query process. Any thread.
+Isolate = Callable[[Contract, Sequence[Mutation], set[Touched]], Future[list[ExecutionResult]]]
 
 
 class BatchExecutor:
@@ -62,7 +69,7 @@ class BatchExecutor:
         """The dry run on the current data.db, opened on first use."""
         if self._dry_run is None:
             assert self.contract is not None, "set_contract() comes first"
-            runner = StatementRunner(self._databases.data("dry_run"))
+            runner = StatementRunner(self._databases.dry_run())
             self._dry_run = DryRun(runner, self.contract, self._functions, self._touched_since, self._translate)
         return self._dry_run
 
@@ -72,11 +79,20 @@ class BatchExecutor:
             self._dry_run.close()
             self._dry_run = None
 
-    def dry_run(self, mutations: Sequence[Mutation]) -> tuple[PreparedEntry, list[Outcome]]:
-        """Run the mutations, roll them back, and build the log entry that holds their commits and outcomes."""
+    def dry_run(
+        self, mutations: Sequence[Mutation], isolate: Isolate | None
+    ) -> Steps[tuple[PreparedEntry, list[Outcome]]]:
+        """Run the mutations, roll them back, and build the log entry that holds their commits and outcomes. SQL and
+        stored triggers run through `isolate`; without it, on this thread. Raises BatchTooLarge."""
+        assert self.contract is not None, "set_contract() comes first"
         self.recent.trim()
         body = mutations[0].body
-        results = [self._prepared_result(body)] if isinstance(body, PreparedChanges) else self.dry_runner.run(mutations)
+        if isinstance(body, PreparedChanges):
+            results = [self._prepared_result(body)]
+        elif isolate is not None and _runs_foreign_sql(mutations, self.contract):
+            results = yield from self._run_isolated(mutations, self.contract, isolate)
+        else:
+            results = self.dry_runner.run(mutations)
         at = now()
         version = self.log.position.version
         commits: list[Commit] = []
@@ -95,7 +111,6 @@ class BatchExecutor:
             for mutation, outcome in zip(mutations, outcomes, strict=True)
             if mutation.id is not None
         ]
-        assert self.contract is not None, "set_contract() comes first"
         return self.prepare_entry(at, commits, self.contract, recorded), outcomes
 
     def prepare_entry(
@@ -107,6 +122,32 @@ class BatchExecutor:
         encoded = tuple([wire_format.encode_commit(commit, types) for commit in commits])
         entry = LogEntry(position.seq + 1, position.version, at, encoded, tuple(recorded))
         return PreparedEntry(entry, tuple(encode(entry)), tuple(commits))
+
+    def _run_isolated(
+        self, mutations: Sequence[Mutation], contract: Contract, isolate: Isolate
+    ) -> Steps[list[ExecutionResult]]:
+        mutations = [self._translated(mutation, contract) for mutation in mutations]
+        touched: set[Touched] = set()
+        for expectation in (each for one in mutations if isinstance(one.body, Edit) for each in one.body.expect):
+            if expectation.kind == "since" and (table := contract.tables.get(expectation.table)) is not None:
+                with suppress(Rejected):  # the dry run reports an invalid key
+                    row = table.name, table.rules.store_key(expectation.key), expectation.version
+                    if self._touched_since(*row):
+                        touched.add(row)
+        try:
+            return (yield from wait_for(isolate(contract, mutations, touched)))
+        except Rejected as rejected:  # at a limit of the process, which cannot tell whose fault it is
+            if len(mutations) > 1:
+                raise BatchTooLarge from None
+            return [ExecutionResult(rejection=rejected.rejection())]
+
+    def _translated(self, mutation: Mutation, contract: Contract) -> Mutation:
+        if mutation.rejection or not isinstance(mutation.body, Edit) or mutation.contract in (None, contract.hash):
+            return mutation
+        try:
+            return msgspec.structs.replace(mutation, body=self._translate(str(mutation.contract), mutation.body))
+        except Rejected as rejected:
+            return msgspec.structs.replace(mutation, rejection=under_older_contract(rejected.rejection()))
 
     def _prepared_result(self, prepared: PreparedChanges) -> ExecutionResult:
         """Return the changes of a finished interactive transaction, or a conflict if another commit came first."""
@@ -141,6 +182,14 @@ class BatchExecutor:
 
 def _types(contract: Contract) -> wire_format.Types:
     return {name: table.types for name, table in contract.tables.items()}
+
+
+def _runs_foreign_sql(mutations: Sequence[Mutation], contract: Contract) -> bool:
+    """Server functions are code of this process. The write queue gives them batches of their own."""
+    bodies = [mutation.body for mutation in mutations]
+    if any(isinstance(body, FunctionCall) for body in bodies):
+        return False
+    return bool(contract.triggers) or any(isinstance(body, Sql) and body.statements for body in bodies)
 
 
 def _is_merge(mutation: Mutation) -> bool:

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Mapping, Sequence
-from typing import Any
 
 import apsw
 from msgspec import Struct
@@ -13,15 +12,11 @@ from ..model import ValidationError
 from ..schema.contract import Contract
 from ..schema.contract_table import Table
 from ..schema.table_ddl import create_index
-from ..sql.statement_runner import StatementRunner
 from ..sql_syntax import quoted
 from ..storage.project_databases import ProjectDatabases
 from ..sync import row_sql, wire_format
 from ..sync.row_checks import TreeCheck, check_lengths, dangling_condition
 from ..sync.schema_steps import run_steps
-from ..sync.stored_tables import read_tables
-
-TABLES_WITH_TRIGGERS = "SELECT DISTINCT tbl_name FROM main.sqlite_schema WHERE type='trigger'"
 
 
 class SchemaChange(Struct, frozen=True):
@@ -42,8 +37,7 @@ def schema_change(
 
 def try_steps(databases: ProjectDatabases, change: SchemaChange) -> None:
     """Run the steps in a transaction that is rolled back. Raises Rejected if existing rows violate the contract."""
-    statements = StatementRunner(databases.data("dry_run"))
-    connection = statements.connection
+    connection = databases.data("dry_run")
     try:
         connection.execute("PRAGMA foreign_keys=OFF").fetchall()
         connection.execute("BEGIN IMMEDIATE")
@@ -55,30 +49,11 @@ def try_steps(databases: ProjectDatabases, change: SchemaChange) -> None:
             message = f"{first.table} {first.key}: {first.pointer}: {first.message}"
             raise Rejected("invalid", f"existing rows violate the new contract: {message}", tuple(errors))
         run_steps(connection, unique)
-        _check_triggers(statements)
         connection.execute("ROLLBACK")
     except (apsw.SQLError, apsw.ConstraintError, apsw.AuthError) as problem:
         raise Rejected("invalid", f"the tables of the contract cannot be created: {problem}") from problem
     finally:
-        statements.close()
-
-
-def _check_triggers(statements: StatementRunner) -> None:
-    """Reject stored triggers that do anything forbidden to client SQL.
-
-    Triggers run with every mutation, so they are checked once, here: SQLite compiles a statement together with the
-    triggers that it would fire. Raises Rejected.
-    """
-    triggered: list[Any] = statements.connection.execute(TABLES_WITH_TRIGGERS).fetchall()
-    tables = read_tables(statements.connection)
-    for (table,) in triggered:
-        if table not in tables:
-            raise Rejected("invalid", f"a trigger refers to {table}, which is not a table")
-        name = quoted(table)
-        columns = (*tables[table].key, *tables[table].columns)
-        sets = ", ".join(f"{quoted(column)}={quoted(column)}" for column in columns)
-        for text in (f"INSERT INTO {name} DEFAULT VALUES", f"UPDATE {name} SET {sets}", f"DELETE FROM {name}"):
-            statements.describe(text)
+        connection.close()
 
 
 def _duplicates(connection: apsw.Connection, contract: Contract, steps: Collection[str]) -> list[ValidationError]:

@@ -24,7 +24,7 @@ from ..sync.mutation_ids import MutationIds
 from ..sync.open_transaction import OpenTransaction, WriteConflict
 from ..sync.project_log import LogPosition, ProjectLog, with_digest
 from ..sync.server_functions import ServerFunction
-from .batch_executor import BatchExecutor, Translations, now
+from .batch_executor import BatchExecutor, Isolate, Translations, now
 from .interfaces import Inbox, Replicator
 from .project_files import ProjectFiles
 from .replica_applier import Delivered, ReplicaApplier
@@ -113,8 +113,8 @@ class WritePipeline:
         """Run `steps` to the end on this thread."""
         return run_to_end(self.steps(batch))
 
-    def steps(self, batch: Sequence[Mutation]) -> Steps[BatchResult]:
-        """Take a batch through the whole write path.
+    def steps(self, batch: Sequence[Mutation], isolate: Isolate | None = None) -> Steps[BatchResult]:
+        """Take a batch through the whole write path. `isolate` runs SQL from clients in another process.
 
         Raises apsw errors if a file is broken; the caller must then close the project.
         """
@@ -129,7 +129,7 @@ class WritePipeline:
                     result = yield from self._confirm_leadership()  # confirm that the known answers are still valid
                 else:
                     self._files.update_data()
-                    prepared, outcomes = self._dry_run(list(pending.values()))
+                    prepared, outcomes = yield from self._dry_run(list(pending.values()), isolate)
                     result = yield from self._replicate(prepared)  # durable and ordered when this returns
                 if result == "committed":
                     if pending:
@@ -289,15 +289,17 @@ class WritePipeline:
             answers.append(answer)
         return answers, pending
 
-    def _dry_run(self, mutations: Sequence[Mutation]) -> tuple[PreparedEntry, list[Outcome]]:
+    def _dry_run(
+        self, mutations: Sequence[Mutation], isolate: Isolate | None
+    ) -> Steps[tuple[PreparedEntry, list[Outcome]]]:
         """Dry-run the mutations. If data.db turns out to be damaged, rebuild it and try once more."""
         try:
-            return self._executor.dry_run(mutations)
+            return (yield from self._executor.dry_run(mutations, isolate))
         except apsw.Error as problem:
             if not is_damage(problem):
                 raise
             self._files.rebuild(describe_file_error(problem))
-            return self._executor.dry_run(mutations)
+            return (yield from self._executor.dry_run(mutations, isolate))
 
     def _commit(self, prepared: PreparedEntry, superseded: type[NotProcessed] = NotLeading) -> None:
         """Replicate a single entry outside a batch. Raises the reason if it was not committed."""

@@ -178,7 +178,7 @@ def allow_open_files(limit: int) -> None:
 
 
 def limit_resources(
-    seconds: int, *, memory: int | None = None, file_size: int | None = None, files: int | None = None
+    seconds: int | None, *, memory: int | None = None, file_size: int | None = None, files: int | None = None
 ) -> None:
     """Limit this process for good: processor time, bytes of memory, bytes of each file it writes, and open files."""
     for what, value in (

@@ -211,11 +211,13 @@ def allow_open_files(limit: int) -> None: ...
 
 
 def limit_resources(
-    seconds: int, *, memory: int | None = None, file_size: int | None = None, files: int | None = None
+    seconds: int | None, *, memory: int | None = None, file_size: int | None = None, files: int | None = None
 ) -> None:
     """Windows has no limits for the size of files and the number of open ones. Children end with this process."""
-    flags = JOB_OBJECT_LIMIT_PROCESS_TIME | JOB_OBJECT_LIMIT_KILL_ON_JOB_CLOSE
-    limits = JobLimits(process_time=seconds * 10_000_000, flags=flags)
+    limits = JobLimits(flags=JOB_OBJECT_LIMIT_KILL_ON_JOB_CLOSE)
+    if seconds is not None:
+        limits.flags |= JOB_OBJECT_LIMIT_PROCESS_TIME
+        limits.process_time = seconds * 10_000_000
     if memory is not None:
         limits.flags |= JOB_OBJECT_LIMIT_PROCESS_MEMORY
         limits.process_memory = memory

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable
+from collections.abc import Iterable
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
@@ -18,6 +18,7 @@ from ..schema.contract_column import describe_value
 from ..schema.contract_upgrade import plan, summary
 from ..schema.upgrade_losses import Loss
 from ..sync.wire_format import encode_key
+from .sql_definitions import check_triggers, derive_contract
 from .worker_pool import Workers, uncancelled
 
 if TYPE_CHECKING:
@@ -45,18 +46,19 @@ async def upgrade_contract(
     project: Project,
     pipeline: WritePipeline,
     workers: Workers,
-    target: Contract | Callable[[Contract], Contract],
+    target: Contract | str,
     by: str,
     lose_data: bool,
     dry_run: bool = False,
 ) -> UpgradeReport:
-    """Upgrade to `target`: a contract, or a function that derives it from the current one on a worker. Raises
+    """Upgrade to `target`: a contract, or a statement that derives it from the current one. Raises
     Rejected."""
     async with project.exclusive():
         await project.catch_up()
-        contract = (
-            target if isinstance(target, Contract) else await workers.run_on_pipeline_thread(target, project.contract)
-        )
+        if isinstance(target, str):
+            contract = await derive_contract(workers.queries, project.id, project.contract, target)
+        else:
+            contract = target
         if contract.hash == project.contract.hash:
             return UpgradeReport(project.version)
         upgrade = plan(project.contract, contract)
@@ -66,12 +68,14 @@ async def upgrade_contract(
         change = schema_change(contract, upgrade.steps, upgrade.to_check)
         if dry_run:
             try:
+                await check_triggers(workers.queries, project.id, contract)
                 await project.run_exclusive(partial(pipeline.try_schema, change))
             except Rejected as rejected:
                 return structs.replace(report, problem=str(rejected), errors=rejected.errors)
             return report
         if report.losses and not lose_data:
             raise Rejected("destructive", f"this upgrade loses data: {'; '.join(report.losses)}", report.lost)
+        await check_triggers(workers.queries, project.id, contract)
         result = await project.run_exclusive(partial(pipeline.change_schema, change, by, first=upgrade.changes))
         project.contract = contract
         project.announce(result)

@@ -1,8 +1,8 @@
 """Interactive transactions: read one state of the project, then hold the write pipeline until commit or rollback.
 
 Before its first write, a transaction reads in `query_process.py` and blocks no other client. The first write leases the
-pipeline. It fails with a conflict if anything was committed since the state that the transaction has read. On commit,
-all changes become one mutation.
+pipeline, and the transaction continues as a dry run in a query process. That fails with a conflict if anything was
+committed since the state that the transaction has read. On commit, all changes become one mutation.
 """
 
 from __future__ import annotations
@@ -11,28 +11,35 @@ import asyncio
 import hashlib
 import secrets
 from collections import deque
-from collections.abc import AsyncIterator, Callable
+from collections.abc import AsyncIterator, Coroutine
 from contextlib import asynccontextmanager
-from functools import partial
+from typing import Any, TypeVar
 
 import apsw
 
-from ..errors import BadRequest, DiskFull, RateLimited, Rejected, ShareliteError
+from ..errors import BadRequest, DiskFull, MutationOutcomeUnknown, RateLimited, Rejected, ShareliteError
 from ..model import Mutation, MutationId, Outcome, PreparedChanges, Result, Sql, Statement
-from ..sql import sql_responses, statement_kind
+from ..pipeline.isolated_dry_run import IsolatedDryRun
+from ..sql import sql_guard, sql_responses, statement_kind
 from ..sql.reads import OnRows, VersionGone, read_in_transaction
 from ..sql.sql_requests import Mode, SqlRequest
+from ..sql.statement_runner import check_response_size
 from ..sql.transaction_lease import READING, WRITING, Lease, LeaseExpired
-from ..sync.open_transaction import OpenTransaction, WriteConflict, savepoint_number
+from ..sync.open_transaction import WriteConflict, savepoint_number
 from .project import Project
-from .project_sql import SEARCH_NEEDS_READ_ONLY, StatementRejected, encode_results, uses_search_index
+from .project_sql import SEARCH_NEEDS_READ_ONLY, StatementRejected, uses_search_index
+from .query_process import Function
 from .worker_pool import uncancelled
+
+T = TypeVar("T")
 
 #: Limits for HTTP: open transactions in total and per client, and ended ones that are remembered to report why.
 MAX_OPEN = 1000
 MAX_PER_CLIENT = 64
 MAX_REMEMBERED = 200
 STOP_SECONDS = 0.05
+#: Characters in the names of the savepoints that a transaction sets before it writes.
+MAX_SAVEPOINT_NAMES = 32 << 10
 
 
 class InteractiveTransaction:
@@ -52,15 +59,16 @@ class InteractiveTransaction:
         self._lease = Lease(self._loop.time(), READING)
         self._lock = asyncio.Lock()
         self._busy = False
-        #: Names the read session; None before the first read.
+        #: Names its session in a query process; None before the first statement.
         self._session: str | None = None
         self._has_search_indexes = False
-        self._read_task: asyncio.Task[tuple[int, bytes]] | None = None
-        #: Why the last read was stopped.
+        self._running: asyncio.Task[Any] | None = None
+        #: Why the last statement was stopped.
         self._stop_reason = ""
         #: The version that it reads; None before the first read.
         self._base: int | None = None
-        self._transaction: OpenTransaction | None = None
+        #: Whether it has leased the pipeline. Its session then is a dry run.
+        self.writing = False
         self._savepoints: list[str] = []
         self._timer: asyncio.TimerHandle | None = None
         project.holders.add(self)
@@ -82,13 +90,7 @@ class InteractiveTransaction:
     @property
     def version(self) -> int:
         """The version that it reads; before the first read, the current one."""
-        if self._transaction is not None:
-            return self._transaction.base
         return self._project.version if self._base is None else self._base
-
-    @property
-    def writing(self) -> bool:
-        return self._transaction is not None
 
     @uncancelled
     async def _begin_writing(self) -> None:
@@ -101,9 +103,15 @@ class InteractiveTransaction:
         does not stop them. Raises Rejected, LeaseExpired, NotProcessed; check `ended` to see whether the transaction is
         over."""
         async with self._statement():
-            results = [
-                await self._execute(statement, index, on_rows) for index, statement in enumerate(request.statements)
-            ]
+            results: list[bytes] = []
+            size = 0
+            for index, statement in enumerate(request.statements):
+                try:
+                    check_response_size(size)
+                except Rejected as rejected:
+                    raise rejected.at(f"/statements/{index}") from None
+                results.append(await self._execute(statement, index, on_rows))
+                size += len(results[-1])
             return sql_responses.response_body(
                 self.version, results, b',"writing":true' if self.writing else b',"writing":false'
             )
@@ -171,13 +179,13 @@ class InteractiveTransaction:
                     "failed", "tables cannot be changed in a transaction; send the statement in a separate request"
                 )
             searches = await uses_search_index(self._project, (statement,))
-            if searches and (self._transaction is not None or kind != "read"):
+            if searches and (self.writing or kind != "read"):
                 raise Rejected("failed", SEARCH_NEEDS_READ_ONLY)
-            if self._transaction is None and kind in ("read", "empty"):
+            if not self.writing and kind in ("read", "empty"):
                 return await self._read(statement, index, on_rows, searches)
-            if self._transaction is None:
+            if not self.writing:
                 await self._lease_pipeline()
-            (found,) = await encode_results([await self._write(statement)])
+            found: bytes = await self._write(IsolatedDryRun.statement, statement, statements=(statement,))
             return found
         except WriteConflict:
             raise
@@ -191,19 +199,13 @@ class InteractiveTransaction:
             self._session = secrets.token_hex(8)
             self._has_search_indexes = searches
         readers = self._project.readers
-        self._read_task = asyncio.ensure_future(
-            readers.query_in_process(
-                read_in_transaction, self._base, statement, index,
-                searches=self._has_search_indexes, session=str(self._session), on_rows=on_rows,
-            )
+        reading = readers.query_in_process(
+            read_in_transaction, self._base, statement, index,
+            searches=self._has_search_indexes, session=str(self._session), on_rows=on_rows,
         )  # fmt: skip
         try:
-            self._base, answer = await self._read_task
+            self._base, answer = await self._interruptibly(reading)
             return answer
-        except asyncio.CancelledError:
-            if not self._stop_reason:
-                raise
-            raise Rejected("over_budget", self._stop_reason) from None
         except VersionGone as gone:
             if searches and previous_session != self._session:
                 await readers.end_session(str(self._session))
@@ -217,28 +219,50 @@ class InteractiveTransaction:
             await self._end(ended)
             raise ended from None
         finally:
-            self._read_task = None
             if previous_session is not None and previous_session != self._session:
                 await readers.end_session(previous_session)
 
-    async def _write(self, statement: Statement) -> Result:
-        assert self._transaction is not None, "it has leased the pipeline"
-        dry_run = self._transaction.dry_run
-
-        def run() -> Result:
-            try:
-                return dry_run.statement(statement)
-            except UnicodeDecodeError:
-                raise Rejected("invalid", "a text value is not valid UTF-8; read it with CAST(... AS BLOB)") from None
-            except apsw.FullError:
-                raise DiskFull from None
-
+    async def _interruptibly(self, request: Coroutine[Any, Any, T]) -> T:
+        """Wait for a request to a query process. Raises Rejected if `_interrupt` cancels it."""
+        running = asyncio.create_task(request)
+        self._running = running
         try:
-            return await self._project.run_exclusive(run)
+            return await running
+        except asyncio.CancelledError:
+            if not self._stop_reason:
+                raise
+            raise Rejected("over_budget", self._stop_reason) from None
+        finally:
+            self._running = None
+
+    async def _write(self, method: Function, *arguments: Any, statements: tuple[Statement, ...] = ()) -> Any:
+        """Run a statement in the dry run. Raises Rejected, and like `_dry_run`."""
+        answer, is_open = await self._dry_run(method, *arguments, statements=statements)
+        if not is_open:
+            await self._end(LeaseExpired(f"a statement rolled it back ({answer})"))
+        if isinstance(answer, Rejected):
+            raise answer
+        return answer
+
+    async def _dry_run(self, method: Function, *arguments: Any, statements: tuple[Statement, ...] = ()) -> Any:
+        """Call a method of `IsolatedDryRun`. Every error ends the transaction; one of the files stops the project."""
+        project = self._project
+        request = project.dry_runs.run(project.contract, str(self._session), method, *arguments, statements=statements)
+        failure: ShareliteError
+        try:
+            return await self._interruptibly(request)
         except ShareliteError as problem:
-            if not await self._project.run_exclusive(lambda: dry_run.is_open):
-                await self._end(LeaseExpired(f"a statement rolled it back ({problem})"))
-            raise
+            failure = problem
+        except apsw.FullError:
+            failure = DiskFull()
+        except Exception as problem:
+            project.stop_after(problem)
+            failure = MutationOutcomeUnknown()
+        if self._stop_reason:
+            failure = LeaseExpired(self._stop_reason)
+        is_expired = isinstance(failure, LeaseExpired)
+        await self._end(failure if is_expired else LeaseExpired(f"a statement rolled it back ({failure})"))
+        raise failure
 
     async def _lease_pipeline(self) -> None:
         """Lease the pipeline for the first write. Raises Rejected, WriteConflict, Unavailable."""
@@ -246,31 +270,34 @@ class InteractiveTransaction:
             raise Rejected("forbidden", "this transaction is read-only; begin another one to write")
         await self._project.lease()
         try:
-            transaction = await self._project.begin_transaction(self._base)
+            await self._project.refresh()
+            if self._base not in (None, self._project.version):
+                raise WriteConflict(self.version, self._project.version)
         except BaseException as problem:
             self._project.release()
             if isinstance(problem, WriteConflict):
                 await self._end(problem)
             raise
-        self._transaction = transaction
+        self.writing = True
+        self._base = self._project.version
+        await self._end_session()
+        self._session = secrets.token_hex(8)
+        await self._dry_run(IsolatedDryRun.begin, sql_guard.WRITE_SECONDS, self._base)
         self._lease.begin(self._loop.time(), WRITING)
         self._set_timeout()
-        await self._end_reads()
         for name in self._savepoints:
-            await self._project.run_exclusive(partial(transaction.savepoint, name))
+            await self._write(IsolatedDryRun.savepoint, "SAVEPOINT", name)
 
     async def _savepoint(self, sql: str) -> Result:
         found = statement_kind.savepoint(sql)
         if found is None:
             raise BadRequest("COMMIT and ROLLBACK are not statements of a transaction; use its own requests")
         verb, name = found
-        transaction = self._transaction
-        if transaction is not None:
-            work: Callable[[str], None] = {
-                "SAVEPOINT": transaction.savepoint, "RELEASE": transaction.release, "ROLLBACK": transaction.rollback_to,
-            }[verb]  # fmt: skip
-            await self._project.run_exclusive(lambda: work(name))
+        if self.writing:
+            await self._write(IsolatedDryRun.savepoint, verb, name)
         elif verb == "SAVEPOINT":
+            if sum(map(len, self._savepoints)) + len(name) > MAX_SAVEPOINT_NAMES:
+                raise Rejected("over_budget", "the transaction has too many savepoints; release some")
             self._savepoints.append(name)
         else:
             index = savepoint_number(self._savepoints, name)
@@ -278,20 +305,12 @@ class InteractiveTransaction:
         return Result((), (), [], 0, None, 0.0)
 
     async def _commit_changes(self, id: MutationId | None, tag: str | None) -> Outcome:
-        transaction = self._transaction
-        if transaction is None:
+        if not self.writing:
             if id is None:
                 return Outcome("no_op", self.version)
             return await self._project.mutate(Mutation(self.user, Sql(()), id, None, tag, body_hash(self.id)))
-        try:
-            prepared = await self._project.run_exclusive(transaction.finish)
-            self._transaction = None
-            return await self._project.commit_transaction(
-                Mutation(self.user, prepared, id, None, tag, body_hash(self.id))
-            )
-        finally:
-            if self._transaction is None:
-                self._project.release()
+        prepared = await self._dry_run(IsolatedDryRun.finish)
+        return await self._project.commit_transaction(Mutation(self.user, prepared, id, None, tag, body_hash(self.id)))
 
     async def _end(self, why: ShareliteError) -> None:
         """End the transaction: discard its changes and release the reader and the pipeline. Later calls raise `why`."""
@@ -300,18 +319,15 @@ class InteractiveTransaction:
         self.ended = why
         if self._timer is not None:
             self._timer.cancel()
-        transaction = self._transaction
-        self._transaction = None
         try:
-            if transaction is not None:
-                await self._project.run_exclusive(transaction.dry_run.end)
+            await self._end_session()
         finally:
-            if transaction is not None:
+            if self.writing:
+                self.writing = False
                 self._project.release()
-            await self._end_reads()
             self._project.holders.discard(self)
 
-    async def _end_reads(self) -> None:
+    async def _end_session(self) -> None:
         session = self._session
         self._session = None
         if session is not None:
@@ -332,11 +348,9 @@ class InteractiveTransaction:
         ending.add_done_callback(lambda done: done.cancelled() or done.exception())
 
     def _interrupt(self, why: str) -> None:
-        if self._read_task is not None:
+        if self._running is not None:
             self._stop_reason = why
-            self._read_task.cancel()
-        if self._transaction is not None:
-            self._transaction.dry_run.stop(why)
+            self._running.cancel()
 
 
 class InteractiveTransactions:

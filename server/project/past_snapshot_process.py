@@ -8,7 +8,7 @@ from pathlib import Path
 import apsw
 from msgspec import Struct
 
-from ..errors import Damaged
+from ..errors import Damaged, Rejected
 from ..platforms import system
 from ..storage.files import Files
 from ..storage.snapshots.chunk_store import ChunkStore
@@ -18,6 +18,8 @@ from ..storage.snapshots.snapshot_vfs import SnapshotVfsFile
 from ..sync.apply_changes import DatabaseWriter, Mismatch, create_position_table
 from ..sync.past_rows import PastState, apply_until
 from ..worker_process import Request, serve
+
+MAX_MEMORY_BYTES = 2 << 30
 
 
 class PastSnapshotTask(Struct, frozen=True):
@@ -48,11 +50,14 @@ class PastSnapshot(Struct, frozen=True):
 class PastSnapshotBuilder:
     def build(self, request: Request, task: PastSnapshotTask) -> PastSnapshot:
         """Build the snapshot. Raises Rejected, Damaged, OSError. The process is killed when its time is up."""
-        system.limit_resources(task.seconds)
+        system.limit_resources(task.seconds, memory=MAX_MEMORY_BYTES)
         try:
             return _build(task)
         except Mismatch as problem:
             raise Damaged(task.log, f"does not lead there: {problem}") from None
+        except (MemoryError, apsw.NoMemError):
+            why = f"version {task.target.version} needs more than {MAX_MEMORY_BYTES >> 30} GiB of memory to be rebuilt"
+            raise Rejected("over_budget", why) from None
         except apsw.FullError:
             raise OSError(errno.ENOSPC, "the disk is full") from None
 

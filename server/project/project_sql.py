@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING
 
 from msgspec import structs
 
+from ..budget import Reservation
 from ..errors import BadRequest, NotProcessed, PartlyCommitted, Rejected, ShareliteError, Unavailable
 from ..model import Mutation, Outcome, Rejection, Result, Sql, Statement
 from ..sql import reads, sql_responses
@@ -19,8 +20,8 @@ from ..sql.reads import OnRows, VersionGone, timeout_for
 from ..sql.row_spool import Spool
 from ..sql.sql_requests import SqlRequest
 from ..sql.statement_kind import kind, names
-from ..sql.statement_runner import Description
-from .sql_definitions import apply_ddl, may_lose_data
+from ..sql.statement_runner import Description, approximate_size, check_response_size
+from .sql_definitions import may_lose_data
 
 if TYPE_CHECKING:
     from .project import Project
@@ -57,7 +58,7 @@ async def run(project: Project, request: SqlRequest, user: str) -> bytes:
         return await _run_ddl(project, request, user)
     if request.reads and request.id is None:
         await wait_for_consistency(project, request)
-        return await read_quickly(project, request) or await _read_in_process(project, request, reads.read, None)
+        return await _read_in_process(project, request, reads.read, None)
     if await uses_search_index(project, request.statements):
         raise Rejected("failed", SEARCH_NEEDS_READ_ONLY)
     if request.at is not None:
@@ -89,7 +90,7 @@ async def _run_ddl(project: Project, request: SqlRequest, user: str) -> bytes:
         start = time.perf_counter()
         try:
             if kind(statement.sql) == "schema":
-                await project.redefine(partial(apply_ddl, sql=statement.sql), user, may_lose_data(statement.sql))
+                await project.redefine(statement.sql, user, may_lose_data(statement.sql))
             results.append(sql_responses.result(Result((), (), [], 0, None, time.perf_counter() - start)))
         except Rejected as rejected:
             if request.atomic:
@@ -122,17 +123,6 @@ async def wait_for_version(project: Project, version: int) -> None:
                 await project.wait_for_version(version)
         except TimeoutError:
             raise Unavailable(f"this node is at version {project.version}, not yet at {version}") from None
-
-
-async def read_quickly(project: Project, request: SqlRequest) -> bytes | None:
-    """Run short read-only statements in this process and return the response body. Returns None if they need a query
-    process. Raises Rejected."""
-    statements = request.statements
-    if request.at is not None or not all(map(reads.may_be_quick, statements)):
-        return None
-    if await uses_search_index(project, statements):
-        return None
-    return await project.readers.query(partial(reads.read_quickly, statements=statements))
 
 
 async def _read_in_process(
@@ -194,16 +184,18 @@ async def read_results(project: Project, statements: Sequence[Statement]) -> tup
 
 def stream_results(project: Project, request: SqlRequest) -> AsyncGenerator[bytes]:
     """Stream the rows of long reads, then the response body."""
-    return stream(lambda spool: _read_in_process(project, request, reads.read, spool.put))
+    return stream(project, lambda spool: _read_in_process(project, request, reads.read, spool.put))
 
 
 def stream_lines(project: Project, request: SqlRequest) -> AsyncGenerator[bytes]:
     """Stream the rows of read-only statements, one line each. An error before the first line is raised; a later one
     becomes the last line."""
-    return _with_error_line(stream(lambda spool: _read_in_process(project, request, reads.read_lines, spool.put)))
+    return _with_error_line(
+        stream(project, lambda spool: _read_in_process(project, request, reads.read_lines, spool.put))
+    )
 
 
-async def stream(begin: Callable[[Spool], Awaitable[bytes]]) -> AsyncGenerator[bytes]:
+async def stream(project: Project, begin: Callable[[Spool], Awaitable[bytes]]) -> AsyncGenerator[bytes]:
     """Stream what a reader writes to a spool, then its return value. A slow consumer does not slow the reader down."""
     loop = asyncio.get_running_loop()
     progressed = asyncio.Event()
@@ -211,8 +203,13 @@ async def stream(begin: Callable[[Spool], Awaitable[bytes]]) -> AsyncGenerator[b
     def wake() -> None:
         loop.call_soon_threadsafe(progressed.set)
 
-    spool = Spool(wake)
-    reading = asyncio.ensure_future(begin(spool))
+    async def read() -> None:
+        if last := await begin(spool):
+            spool.put_last(last)
+
+    holder = f"project {project.id}"
+    spool = Spool(wake, Reservation(project.memory, holder), Reservation(project.disk, holder))
+    reading = asyncio.ensure_future(read())
     reading.add_done_callback(lambda done: _on_read_done(done, progressed))
     try:
         while True:
@@ -223,8 +220,7 @@ async def stream(begin: Callable[[Spool], Awaitable[bytes]]) -> AsyncGenerator[b
                 break
             else:
                 await progressed.wait()
-        if last := await reading:
-            yield last
+        await reading
     finally:
         spool.abandon()
         reading.cancel()
@@ -243,7 +239,7 @@ async def _with_error_line(pieces: AsyncGenerator[bytes]) -> AsyncGenerator[byte
         yield sql_responses.error(problem) + b"\n"
 
 
-def _on_read_done(done: asyncio.Future[bytes], progressed: asyncio.Event) -> None:
+def _on_read_done(done: asyncio.Future[None], progressed: asyncio.Event) -> None:
     """Retrieve the exception, so that asyncio does not log it if the consumer has gone."""
     if not done.cancelled():
         done.exception()
@@ -273,19 +269,33 @@ async def _run_separately(project: Project, request: SqlRequest, user: str) -> b
     """Run each statement separately. An error in one does not stop the others."""
     encoded_results: list[bytes] = []
     version = project.version
+    size = 0
+    seconds_left = timeout_for(request.statements)
     for index, statement in enumerate(request.statements):
         try:
+            check_response_size(size)
             if kind(statement.sql) == "read":
+                if seconds_left <= 0:
+                    raise Rejected("over_budget", "the reads before this statement have used up the request's time")
                 searches = await uses_search_index(project, (statement,))
-                seconds = timeout_for((statement,))
-                encoded_results.append(
-                    await project.readers.query_in_process(
-                        reads.read_one, statement, index, searches=searches, seconds=seconds
+                start = time.monotonic()
+                try:
+                    encoded_results.append(
+                        await project.readers.query_in_process(
+                            reads.read_one, statement, index, searches=searches, seconds=timeout_for((statement,))
+                        )
                     )
-                )
+                finally:
+                    seconds_left -= time.monotonic() - start
+                size += len(encoded_results[-1])
                 continue
             results: list[Result] = []
             for number, piece in enumerate(_split_statement(statement)):
+                try:
+                    check_response_size(size)
+                except Rejected as rejected:
+                    rejected.message += f" (the first {number * SETS_PER_MUTATION:,} parameter sets are committed)"
+                    raise
                 mutation = Mutation(user, Sql((piece,), answered=True), tag=request.tag, size=request.size)
                 try:
                     outcome = await project.mutate(mutation)
@@ -300,6 +310,7 @@ async def _run_separately(project: Project, request: SqlRequest, user: str) -> b
                         )
                     )
                 results += outcome.results or ()
+                size += approximate_size(results[-1].rows)
             first = results[0]
             rows = [row for result in results for row in result.rows]
             affected = sum(result.affected for result in results)

@@ -1,7 +1,7 @@
-"""The process that runs SQL reads from clients (SPEC Q221).
+"""The process that runs SQL from clients: reads, dry runs and changes of tables (SPEC Q640).
 
-A single step of SQLite (`trim`, LIKE, a search with many words) can take hours, and only killing the process stops it.
-`queries.py` is the parent's side.
+SQLite looks for an interrupt only between the steps of a loop, and counts memory only for the whole process. So only
+the limits of a process, and killing it, bound a statement. `queries.py` is the parent's side.
 """
 
 from __future__ import annotations
@@ -9,15 +9,18 @@ from __future__ import annotations
 import os
 import threading
 from collections.abc import Callable
+from contextlib import nullcontext
+from functools import partial
 from pathlib import Path
 from typing import Any, NamedTuple
 
 import apsw
 from msgspec import Struct
 
-from ..errors import Unavailable
+from ..errors import Rejected, Unavailable
 from ..platforms import system
 from ..schema.tokenizer import register_tokenizer
+from ..sql.sql_guard import MAX_MEMORY_BYTES
 from ..sql.statement_runner import StatementRunner
 from ..storage.checksums import VFS
 from ..storage.files import Files
@@ -30,6 +33,10 @@ Function = Callable[..., Any]
 
 #: Idle connections that stay open, over all projects.
 MAX_IDLE = 100
+#: SQLite's memory for idle connections and open transactions, in addition to that of the running request.
+RESERVE_BYTES = 64 << 20
+#: Memory of the process, including Python's copies of rows and changes.
+PROCESS_BYTES = 640 << 20
 SELECT_SEQ = 'SELECT seq FROM main."_sharelite" WHERE id=1'
 SELECT_INDEXED_SEQ = 'SELECT seq FROM search."_stamp"'
 
@@ -48,6 +55,30 @@ class Source(Struct, frozen=True):
     chunks: str = ""
     #: SQLite VFS. Tests that run queries in their own process use another one.
     vfs: str = VFS
+    #: For a dry run: the class `IsolatedDryRun` and the hash of the current contract. A process imports the class only
+    #: when it arrives, because that takes as long as its start.
+    dry_run: Callable[[StatementRunner], object] | None = None
+    contract: str = ""
+    #: The function makes its own database in memory, and gets no connection. `data` only names the project.
+    scratch: bool = False
+
+    @property
+    def writes(self) -> bool:
+        return self.dry_run is not None or self.scratch
+
+
+class MemoryInUse(Unavailable):
+    """The request ran out of memory because of others in its process."""
+
+    def __init__(self) -> None:
+        super().__init__("open transactions are using the memory for SQL")
+
+
+def out_of_memory() -> Rejected:
+    limit = f"its memory limit of {MAX_MEMORY_BYTES >> 20} MiB"
+    return Rejected(
+        "over_budget", f"the statement exceeded {limit}; read or write fewer rows or shorter values at once"
+    )
 
 
 class SearchIndexOutdated(Unavailable):
@@ -58,11 +89,12 @@ class SearchIndexOutdated(Unavailable):
 
 
 class Reader(NamedTuple):
-    """A connection and its statements. `vfs` is set when it reads a snapshot."""
+    """A connection and its statements. `vfs` is set when it reads a snapshot, `dry_run` when it writes."""
 
     source: Source
     statements: StatementRunner
     vfs: SingleFileVfs | None
+    dry_run: object | None = None
 
     @classmethod
     def open(cls, source: Source) -> Reader:
@@ -71,6 +103,9 @@ class Reader(NamedTuple):
             manifest = read_manifest(source.snapshot)
             vfs = SingleFileVfs(SnapshotVfsFile(manifest, ChunkStore(files, Path(source.chunks))))
             return cls(source, StatementRunner(files.snapshot(vfs.name, NAME), killable=True), vfs)
+        if source.dry_run is not None:
+            statements = StatementRunner(files.dry_run(Path(source.data)), killable=True)
+            return cls(source, statements, None, source.dry_run(statements))
         connection = files.data(Path(source.data), "read")
         if source.search is not None:
             register_tokenizer(connection)
@@ -102,28 +137,63 @@ class Queries:
         function: Function,
         *arguments: Any,
     ) -> Any:
-        """Call a function of `sql/reads.py` with a reader. `session` names a transaction that stays open, or is "".
-        `streams`: send parts of a long result early."""
+        """Call a function of `sql/reads.py` with a reader or, if the source is for a dry run, a method of
+        `IsolatedDryRun`. `session` names a transaction that stays open, or is "". `streams`: send parts of a long
+        result early."""
+        reader = self._take(source, session)
+        with nullcontext() if source.scratch else system.using(os.path.dirname(source.data)):
+            try:
+                if source.scratch:
+                    return function(*arguments)
+                reader = reader or Reader.open(source)
+                return self._call(reader, request, session, seconds, streams, function, arguments)
+            except (MemoryError, apsw.NoMemError):
+                if reader is not None:
+                    reader.close()
+                    reader = None
+            finally:
+                if reader is not None:
+                    self._release(reader, session, request)
+        raise MemoryInUse if apsw.memory_used() > RESERVE_BYTES else out_of_memory()
+
+    def _call(
+        self,
+        reader: Reader,
+        request: Request,
+        session: str,
+        seconds: float,
+        streams: bool,
+        function: Function,
+        arguments: tuple[Any, ...],
+    ) -> Any:
+        statements = reader.statements
+        cancel = partial(statements.guard.stop, "the query was cancelled")
+        try:
+            if reader.dry_run is not None:
+                request.on_cancel(cancel)
+                return function(reader.dry_run, *arguments)
+            if (session or reader.source.search) and not statements.connection.in_transaction:
+                _begin(statements.connection, reader.source)
+            with statements.guard.within(seconds):
+                request.on_cancel(cancel)
+                return function(statements, request.send if streams else None, *arguments)
+        finally:
+            request.on_cancel(None)
+
+    def _take(self, source: Source, session: str) -> Reader | None:
+        """Take the connection of a session, or an idle one. Makes the others give up memory beyond their reserve."""
         with self._lock:
             reader = self._sessions.pop(session, None)
             if reader is None:
                 reader = next((each for each in reversed(self._idle) if each.source == source), None)
                 if reader is not None:
                     self._idle.remove(reader)
-        with system.using(os.path.dirname(source.data)):
-            reader = reader or Reader.open(source)
-            statements = reader.statements
-            try:
-                if (session or source.search) and not statements.connection.in_transaction:
-                    _begin(statements.connection, source)
-                with statements.guard.within(seconds):
-                    request.on_cancel(lambda: statements.guard.stop("the query was cancelled"))
-                    try:
-                        return function(statements, request.send if streams else None, *arguments)
-                    finally:
-                        request.on_cancel(None)
-            finally:
-                self._release(reader, session, request)
+            while self._idle and apsw.memory_used() > RESERVE_BYTES // 2:
+                self._idle.pop(0).close()
+            if apsw.memory_used() > RESERVE_BYTES // 2:
+                for other in self._sessions.values():
+                    other.statements.connection.release_memory()
+            return reader
 
     def end(self, request: Request | None, session: str) -> None:
         """End an open transaction."""
@@ -168,4 +238,7 @@ def _begin(connection: apsw.Connection, source: Source) -> None:
 
 
 def main() -> None:
+    system.limit_memory_arenas()  # each arena reserves 64 MiB of addresses, which count towards the limit
+    system.limit_resources(None, memory=PROCESS_BYTES)
+    apsw.hard_heap_limit(MAX_MEMORY_BYTES + RESERVE_BYTES)
     serve(Queries())

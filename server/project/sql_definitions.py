@@ -1,14 +1,17 @@
 """Translates CREATE, ALTER and DROP statements into changes of a project's contract (SPEC Q17).
 
 Only inferred contracts can be changed this way, not handwritten ones. The statement runs on an empty database with the
-same tables, and the new contract is read from the result.
+same tables, and the new contract is read from the result. Like all SQL from clients it runs in a query process:
+compiling a statement or a trigger can take any time and memory, even without rows.
 """
 
 from __future__ import annotations
 
+import asyncio
 import copy
 import json
 import re
+from contextlib import closing
 from typing import Any, NamedTuple
 
 import apsw
@@ -25,14 +28,20 @@ from ..schema.stored_triggers import trigger_definition
 from ..schema.table_ddl import create_index, create_steps, create_table
 from ..schema.table_options import DECLARED
 from ..sql import statement_kind
+from ..sql.statement_runner import StatementRunner
 from ..sql_syntax import BLANK, first_word, is_blank, quoted, unquoted
 from ..storage.files import LIMITS
 from ..storage.foreign.file_survey import survey
 from ..storage.foreign.foreign_database import Clock
+from ..sync.schema_steps import run_steps
+from ..sync.stored_tables import read_tables
+from .queries import QueryRunner
+from .query_process import Source
 
 Document = dict[str, Any]
 TIMEOUT_SECONDS = 5.0
 SCHEMA = "SELECT type, name, tbl_name, sql FROM main.sqlite_schema WHERE name NOT GLOB 'sqlite_*' AND sql IS NOT NULL"
+TABLES_WITH_TRIGGERS = "SELECT DISTINCT tbl_name FROM main.sqlite_schema WHERE type='trigger'"
 COLUMNS = "SELECT name, \"notnull\", dflt_value FROM pragma_table_xinfo(?, 'main') ORDER BY cid"
 DECLARED_TYPES = "SELECT name, type FROM pragma_table_xinfo(?, 'main')"
 INDEX_COLUMNS = "SELECT cid, name, \"desc\", coll FROM pragma_index_xinfo(?, 'main') WHERE key=1 ORDER BY seqno"
@@ -73,6 +82,46 @@ class CatalogItem(NamedTuple):
     name: str
     table: str
     sql: str
+
+
+async def derive_contract(queries: QueryRunner, project: str, contract: Contract, sql: str) -> Contract:
+    """Run `apply_ddl` in a query process. Raises like it, and like `QueryRunner.run`."""
+    source = Source(project, scratch=True)
+    document = await queries.run(source, "", 2 * TIMEOUT_SECONDS, None, _derive_document, contract.document, sql)
+    return contract if document == contract.document else await asyncio.to_thread(Contract.parse, document)
+
+
+async def check_triggers(queries: QueryRunner, project: str, contract: Contract) -> None:
+    """Reject stored triggers that do anything forbidden to client SQL. Raises Rejected, and like `QueryRunner.run`."""
+    if contract.triggers:
+        source = Source(project, scratch=True)
+        await queries.run(source, "", 2 * TIMEOUT_SECONDS, None, _compile_triggers, contract.document)
+
+
+def _derive_document(document: Document, sql: str) -> Document:
+    return apply_ddl(Contract.parse(document), sql).document
+
+
+def _compile_triggers(document: Document) -> None:
+    """Triggers run with every mutation, so they are checked once, here: SQLite compiles a statement together with the
+    triggers that it would fire."""
+    try:
+        scratch = _scratch(Contract.parse(document))
+    except (apsw.SQLError, apsw.AuthError) as problem:
+        raise Rejected("invalid", f"the tables of the contract cannot be created: {problem}") from None
+    scratch.config(apsw.SQLITE_DBCONFIG_TRUSTED_SCHEMA, 0)  # as in the dry run
+    scratch.config(apsw.SQLITE_DBCONFIG_DQS_DML, 0)
+    with closing(StatementRunner(scratch)) as statements:
+        triggered: list[Any] = scratch.execute(TABLES_WITH_TRIGGERS).fetchall()
+        tables = read_tables(scratch)
+        for (table,) in triggered:
+            if table not in tables:
+                raise Rejected("invalid", f"a trigger refers to {table}, which is not a table")
+            name = quoted(table)
+            columns = (*tables[table].key, *tables[table].columns)
+            sets = ", ".join(f"{quoted(column)}={quoted(column)}" for column in columns)
+            for text in (f"INSERT INTO {name} DEFAULT VALUES", f"UPDATE {name} SET {sets}", f"DELETE FROM {name}"):
+                statements.describe(text)
 
 
 def apply_ddl(contract: Contract, sql: str) -> Contract:
@@ -117,8 +166,7 @@ def _scratch(contract: Contract) -> apsw.Connection:
     scratch.config(apsw.SQLITE_DBCONFIG_DQS_DDL, 0)
     # The project's own tables are all STRICT, and a STRICT table takes no column of a type such as VARCHAR(10).
     ordinary = {create_table(table) for table in contract.tables.values() if "STRICT" not in table.options}
-    for step in create_steps(contract):
-        scratch.execute(step.removesuffix(" STRICT") if step in ordinary else step)
+    run_steps(scratch, [step.removesuffix(" STRICT") if step in ordinary else step for step in create_steps(contract)])
     return scratch
 
 
@@ -142,6 +190,8 @@ def _run(scratch: apsw.Connection, sql: str) -> None:
             "only tables, indexes and triggers can be created, altered or dropped, not views, temporary tables or "
         )
         raise Rejected("forbidden", message + f"virtual tables: {sql[:200]}") from None
+    except apsw.NoMemError:
+        raise
     except apsw.Error as problem:
         more = "; add it without, then CREATE UNIQUE INDEX" if "add a UNIQUE column" in str(problem) else ""
         raise Rejected("failed", f"{problem}{more}: {sql[:200]}") from None

@@ -18,6 +18,8 @@ from typing import Any, ParamSpec, TypeVar
 
 from msgspec import Struct
 
+from ..budget import ByteBudget
+from ..config import Limits
 from ..pipeline.steps import Steps, Wait
 from .fairness import FairScheduler
 from .queries import QueryRunner
@@ -252,6 +254,8 @@ class WorkerPool:
 
 #: Snapshots of past versions that are built at the same time.
 MAX_PAST_SNAPSHOTS = 2
+#: Search indexes that are updated at the same time. The other reader threads stay free.
+MAX_INDEX_UPDATES = 4
 
 
 class Workers(Struct, frozen=True):
@@ -259,8 +263,8 @@ class Workers(Struct, frozen=True):
 
     `writes` executes all pipeline work: `batches` of mutations, limited by `slots`, and `appliers`, which apply entries
     from the cluster and run checkpoints. `reads` executes readers. `past_snapshot_limit` limits how many snapshots of
-    past versions are built at once. `queries` runs SQL reads from clients. `scheduler` divides the event
-    loop between projects.
+    past versions are built at once, `index_updates` how many search indexes. `queries` runs SQL from clients.
+    `scheduler` divides the event loop between projects. `memory` and `disk` limit requests and responses in transit.
     """
 
     writes: Executor
@@ -269,8 +273,11 @@ class Workers(Struct, frozen=True):
     appliers: WorkerPool
     slots: Slots
     past_snapshot_limit: asyncio.Semaphore
+    index_updates: asyncio.Semaphore
     queries: QueryRunner
     scheduler: FairScheduler
+    memory: ByteBudget
+    disk: ByteBudget
 
     @classmethod
     def create(
@@ -281,6 +288,7 @@ class Workers(Struct, frozen=True):
         batches: int = BATCH_THREADS,
         *,
         in_cluster: bool = False,
+        limits: Limits | None = None,
     ) -> Workers:
         """In a cluster, batches do not wait for the disk, and they release their thread while they wait for other
         nodes. So one thread serves them all, and more batches can run than there are threads."""
@@ -289,9 +297,11 @@ class Workers(Struct, frozen=True):
             WorkerPool(writes, MAX_BATCH_THREADS, core_threads),
             WorkerPool(writes, APPLY_THREADS, min(core_threads, APPLY_THREADS)),
         )
-        return cls(
-            writes, reads, *pools, Slots(replicating), asyncio.Semaphore(MAX_PAST_SNAPSHOTS), queries, FairScheduler()
-        )
+        semaphores = asyncio.Semaphore(MAX_PAST_SNAPSHOTS), asyncio.Semaphore(MAX_INDEX_UPDATES)
+        limits = limits or Limits()
+        memory = ByteBudget("memory for requests and responses", limits.transit_memory, limits.transit_memory // 2)
+        disk = ByteBudget("space for unread rows", limits.transit_disk, limits.transit_disk // 2)
+        return cls(writes, reads, *pools, Slots(replicating), *semaphores, queries, FairScheduler(), memory, disk)
 
     async def run_on_pipeline_thread(self, function: Callable[..., T], *args: object) -> T:
         """Run a function on a pipeline thread. If the caller is cancelled, this raises CancelledError only after the

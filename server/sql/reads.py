@@ -6,7 +6,6 @@ results must be serializable.
 
 from __future__ import annotations
 
-import re
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from typing import Any
@@ -16,7 +15,7 @@ import apsw
 from ..errors import Rejected, ShareliteError
 from ..model import Result, Statement
 from . import sql_responses
-from .statement_runner import BULK_SECONDS, Description, Rows, StatementRunner
+from .statement_runner import BULK_SECONDS, Description, StatementRunner
 
 #: Receives part of the rows of a long read.
 OnRows = Callable[[bytes], None]
@@ -24,13 +23,6 @@ POSITION = 'SELECT version FROM main."_sharelite" WHERE id=1'
 
 #: Time limit for all statements of one request.
 TIMEOUT_SECONDS = 30.0
-#: Limits of `read_quickly`: steps of SQLite's virtual machine per statement (about a millisecond), and bytes of rows
-#: per request.
-QUICK_STEPS = 20_000
-QUICK_BYTES = 256 << 10
-#: Functions whose run time does not depend on their arguments. `IN` is not a function, but looks like one.
-_CHEAP = re.compile(r"\b(?:in|count|sum|min|max|avg|total|coalesce|ifnull|nullif)\s*\(", re.IGNORECASE)
-_NOT_QUICK = re.compile(r"\w\s*\(|[\"'`\]/]\s*\(|\|\||->|\b(?:like|glob|match|regexp|pragma|explain)\b", re.IGNORECASE)
 
 
 class VersionGone(ShareliteError):
@@ -137,56 +129,3 @@ def read_in_transaction(
     if base is not None and base != version:
         raise VersionGone(base, version)
     return version, as_json(runner, statement, index, put)
-
-
-def may_be_quick(statement: Statement) -> bool:
-    """Whether every step of a statement is fast for all values, because it calls no expensive function."""
-    return (
-        statement.many is None and len(statement.sql) < 10_000 and not _NOT_QUICK.search(_CHEAP.sub("", statement.sql))
-    )
-
-
-def read_quickly(runner: StatementRunner, statements: Sequence[Statement]) -> bytes | None:
-    """Like `read`, for statements that are `may_be_quick`. Returns None if they exceed the limits for quick reads."""
-    connection = runner.connection
-    size = 0
-
-    def take(index: int) -> Callable[[Rows, int], None]:
-        def collect(rows: Rows, chunk_size: int) -> None:
-            nonlocal size
-            size += chunk_size
-            if size > QUICK_BYTES:
-                raise _TooSlow
-            collected[index] += rows
-
-        return collect
-
-    def on_step_limit() -> bool:
-        nonlocal size
-        size = QUICK_BYTES + 1
-        return True
-
-    collected: list[Rows] = [[] for _ in statements]
-    try:
-        with consistent_read(runner) as version, runner.guard.within(TIMEOUT_SECONDS):
-            # SQLite adds up the steps of all runs of a prepared statement. So the handler would sooner or later also
-            # interrupt the statements that begin and end the transaction.
-            connection.set_progress_handler(on_step_limit, QUICK_STEPS)
-            try:
-                results = [run_one(runner, each, index, take=take(index)) for index, each in enumerate(statements)]
-            finally:
-                connection.set_progress_handler(None)
-    except _TooSlow:
-        return None
-    except Rejected:
-        if size > QUICK_BYTES:
-            return None
-        raise
-    return sql_responses.response_body(
-        version,
-        [sql_responses.result(each, sql_responses.rows(rows)) for each, rows in zip(results, collected, strict=True)],
-    )
-
-
-class _TooSlow(Exception):
-    """The statements exceed the limits for quick reads."""

@@ -1,8 +1,8 @@
-"""Safe versions of slow SQLite functions, for connections that write.
+"""Safe versions of slow SQLite functions, for connections in the server's own process.
 
 A single call of `trim`, LIKE or `replace` with two long texts can take minutes, and `interrupt` only works between
-calls. These versions check the lengths first. Read-only SQL does not need them: it runs in a process that can be killed
-(`project/query_process.py`).
+calls. These versions check the lengths first. They protect the SQL of server functions, whose arguments come from
+clients. SQL from clients does not need them: it runs in a process that can be killed (`project/query_process.py`).
 """
 
 from __future__ import annotations
@@ -46,7 +46,7 @@ def _bounded(name: str, count: int, max_product: int) -> Callable[..., Value]:
         lengths = [*map(_length, values)]
         if lengths[0] * lengths[1] > max_product or sum(lengths) > MAX_COPIED:
             raise apsw.TooBigError(
-                f"{name}() takes too long with values of this length in a statement that writes; "
+                f"{name}() takes too long with values of this length in a server function; "
                 "compute the result in your program and pass it as a parameter"
             )
         connection: apsw.Connection | None = getattr(_thread_local, "connection", None)

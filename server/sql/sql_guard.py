@@ -17,11 +17,11 @@ from ..errors import Rejected
 
 #: Time limit of a mutation, which blocks other writers. Reads have more time (`reads.py`).
 WRITE_SECONDS = 5.0
-#: Memory limit of a statement, for sorting, temporary tables and long values.
+#: Memory limit of a statement, for sorting, temporary tables and long values. A query process has SQLite enforce it.
 #:
-#: SQLite only reports the memory of the whole process. So each increase is divided equally between the running
-#: statements, and the one with the largest total above this limit is interrupted. Statements below it are never
-#: interrupted, but of two that started together, the wrong one may be first.
+#: Server functions run in the server, and SQLite only reports the memory of the whole process. So there each increase
+#: is divided equally between the running statements, and the one with the largest total above this limit is
+#: interrupted.
 MAX_MEMORY_BYTES = 256 << 20
 #: Seconds between two checks of the running statements.
 CHECK_SECONDS = 0.05
@@ -88,7 +88,12 @@ class SqlGuard(AbstractContextManager["SqlGuard"]):
         self._killable = killable
         self.denied: str | None = None
         self.exceeded: str | None = None
+        #: Time limit of a `with` block without `within`.
+        self.default_seconds = WRITE_SECONDS
+        self._next_seconds: float | None = None
         self.seconds = WRITE_SECONDS
+        #: Approximate bytes of the rows that the statements of this `with` block have returned.
+        self.row_bytes = 0
         self._watchdog = watchdog or WATCHDOG
         self.strict = False
         #: Estimated bytes of memory that the statement has taken.
@@ -100,12 +105,15 @@ class SqlGuard(AbstractContextManager["SqlGuard"]):
 
     def within(self, seconds: float) -> SqlGuard:
         """Set the time limit of the next `with` block."""
-        self.seconds = seconds
+        self._next_seconds = seconds
         return self
 
     def __enter__(self) -> SqlGuard:
         self.denied = None
         self.exceeded = None
+        self.seconds = self._next_seconds or self.default_seconds
+        self._next_seconds = None
+        self.row_bytes = 0
         self._deadline = time.monotonic() + self.seconds
         self.memory_used = 0.0
         self._watchdog.add(self)
@@ -115,7 +123,6 @@ class SqlGuard(AbstractContextManager["SqlGuard"]):
         self, kind: type[BaseException] | None, value: BaseException | None, trace: TracebackType | None
     ) -> None:
         self._watchdog.discard(self)
-        self.seconds = WRITE_SECONDS
         if isinstance(value, apsw.InterruptError):
             # The limit was reached between two statements, while the server was reading the changes of the first one.
             raise Rejected("over_budget", self.exceeded or "the statement was interrupted") from None
@@ -132,7 +139,8 @@ class SqlGuard(AbstractContextManager["SqlGuard"]):
     def check_limits(self, now: float, growth: float) -> None:
         """Interrupt the statement if its time is over. `growth`: its share of the memory taken since the last check.
         The watchdog calls this while it holds its lock."""
-        self.memory_used = max(0.0, self.memory_used + growth)
+        if not self._killable:
+            self.memory_used = max(0.0, self.memory_used + growth)
         if now > self._deadline:
             self.exceeded = f"the statement exceeded its time limit of {self.seconds:g} s"
         if self.exceeded:

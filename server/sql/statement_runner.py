@@ -28,10 +28,9 @@ OnColumns = Callable[[tuple[str, ...], tuple[str | None, ...]], None]
 
 #: Maximum bytes of rows in one response. Larger results must be read as JSON lines.
 MAX_BYTES = 16 << 20
-#: Limits of a chunk: bytes (approximate) and rows. The first chunk has only a few rows, to learn their size.
+#: Limits of a chunk: bytes (approximate) and rows. The first chunk has only one row, to learn its size.
 CHUNK_BYTES = 128 << 10
 MAX_ROWS = 1000
-FIRST_CHUNK_ROWS = 8
 #: Functions whose run time grows with the square of the value's length, and the maximum bytes of a value or row in
 #: statements that write and use them. It takes about a second.
 PATCHES = re.compile("jsonb?_patch", re.IGNORECASE)
@@ -45,7 +44,8 @@ _LIMIT = re.compile(r"too (?:large|many|complex|big)|at most \d+|stack overflow|
 _BINDINGS = re.compile(r"uses (\d+) and there are (?:only )?(\d+)")
 #: Matches the error of INSERT without column names into a table that has a hidden key column.
 _UNNAMED = re.compile(r"has \d+ columns but \d+ values were supplied")
-FILE_ERRORS = (apsw.IOError, apsw.FullError, apsw.CorruptError)
+#: Errors that concern the connection or the process, not only the statement.
+FATAL_ERRORS = (apsw.IOError, apsw.FullError, apsw.CorruptError, apsw.NoMemError)
 
 
 #: The keyword REPLACE, not the function `replace()`.
@@ -124,7 +124,9 @@ class StatementRunner:
         self._reads = True
         self._columns = self._types = ()
         self._inserted.begin_statement()
-        collector = _RowCollector()
+        if not self._killable:  # the rows go to a server function, not into one response
+            self.guard.row_bytes = 0
+        collector = _RowCollector(self.guard)
         with self._recursion.around(statement.sql), self._limit_patches(statement.sql):
             self.guard.strict = True
             try:
@@ -178,6 +180,8 @@ class StatementRunner:
         self.guard.strict = True
         try:
             info = query_info(self.connection, self._text)
+        except FATAL_ERRORS:
+            raise
         except apsw.Error as problem:
             raise self._rejected(problem) from None
         finally:
@@ -219,17 +223,17 @@ class StatementRunner:
             cursor.execute(self._text, params or None)
             if head is not None:
                 head(self._columns, self._types)
-            count = FIRST_CHUNK_ROWS
+            count = 1
             while chunk := list(islice(cursor, count)):
-                size = _approximate_size(chunk)
+                size = approximate_size(chunk)
                 if size <= MAX_BYTES:
                     take(chunk, size)
                 else:  # together they may be too long for a message between processes
                     for row in chunk:
-                        take([row], _approximate_size([row]))
+                        take([row], approximate_size([row]))
                 count = max(1, min(MAX_ROWS, 8 * count, CHUNK_BYTES * len(chunk) // size))
         except apsw.Error as problem:
-            if isinstance(problem, FILE_ERRORS):
+            if isinstance(problem, FATAL_ERRORS):
                 raise
             raise self._rejected(problem) from None
         except KeyError as problem:
@@ -265,7 +269,7 @@ class StatementRunner:
             return Rejected("forbidden", f"{action} is not allowed here: {self._excerpt}")
         if isinstance(problem, apsw.InterruptError):
             return Rejected("over_budget", f"{self.guard.exceeded or 'the statement was interrupted'}: {self._excerpt}")
-        if isinstance(problem, apsw.TooBigError | apsw.NoMemError):
+        if isinstance(problem, apsw.TooBigError):
             is_short = self.connection.limit(apsw.SQLITE_LIMIT_LENGTH) == MAX_PATCH_BYTES
             limit = "128 KiB where json_patch() writes" if is_short else "64 MiB"
             return Rejected("over_budget", f"{problem}, the limit for one value or row is {limit}: {self._excerpt}")
@@ -283,22 +287,27 @@ class StatementRunner:
 class _RowCollector:
     """Collects the rows of one response. Raises Rejected if they are too large."""
 
-    def __init__(self) -> None:
+    def __init__(self, guard: SqlGuard) -> None:
         self.rows: Rows = []
-        self._size = 0
+        self._guard = guard
 
     def take(self, chunk: Rows, size: int) -> None:
-        self._size += size
-        if self._size > MAX_BYTES:
-            raise Rejected(
-                "over_budget",
-                f"the rows exceed {MAX_BYTES >> 20} MiB, the limit for one response; "
-                "request application/x-ndjson, or fewer rows with LIMIT",
-            )
+        self._guard.row_bytes += size
+        check_response_size(self._guard.row_bytes)
         self.rows += chunk
 
 
-def _approximate_size(rows: Rows) -> int:
+def check_response_size(size: int) -> None:
+    """Raises Rejected if a response has more bytes of rows than allowed."""
+    if size > MAX_BYTES:
+        raise Rejected(
+            "over_budget",
+            f"the rows exceed {MAX_BYTES >> 20} MiB, the limit for one response; "
+            "request application/x-ndjson, or fewer rows with LIMIT",
+        )
+
+
+def approximate_size(rows: Rows) -> int:
     size = 0
     for column in zip(*rows, strict=True):
         size += 8 * len(column)

@@ -21,6 +21,7 @@ from ..errors import Damaged, is_damage
 from ..platforms import system
 from .checksums import PAGE_SIZE, RESERVED, VFS
 from .snapshots.manifest import SnapshotHash
+from .temporary_files import TemporaryFileVfs
 
 #: Purpose of a connection. `dry_run` enables foreign keys and stored triggers; `apply` disables both, and CHECK
 #: constraints; `read` is read-only.
@@ -33,6 +34,8 @@ LOCK_PAGE = (1 << 30) // PAGE_SIZE + 1
 COPY_BYTES = 1 << 20
 #: Bytes of a large file to write between requests to start writing them to disk.
 WRITEBACK_BYTES = 2 << 20
+#: More pages than any cache holds.
+NEVER_SPILL = 2**31 - 1
 #: SQLite limits. The commonly recommended 100 columns and trigger depth of 10 would break ordinary contracts and
 #: cascades.
 LIMITS = {
@@ -120,6 +123,17 @@ class Files:
         connection = self._open(path, read_only=role == "read")
         connection.config(apsw.SQLITE_DBCONFIG_ENABLE_TRIGGER, int(role == "dry_run"))
         return self._configure(connection, path, pragmas, create=role != "read")
+
+    def dry_run(self, path: Path) -> apsw.Connection:
+        """Open `data.db` for the dry run of mutations. Its temporary files are limited, and so is its memory: changed
+        pages are copied to the file of a savepoint first, and captured changes spill into a file."""
+        vfs = TemporaryFileVfs(self.vfs)
+        try:
+            connection = Files(vfs.name).data(path, "dry_run")
+        finally:
+            vfs.unregister()  # the connection keeps it
+        connection.execute(f"PRAGMA main.cache_spill={NEVER_SPILL}").fetchall()  # turns it on for the schema `temp`
+        return connection
 
     def log(self, path: Path, *, read_only: bool = False) -> apsw.Connection:
         """Open `log.db`. On a single node, a commit here makes a mutation durable."""

@@ -76,6 +76,10 @@ class ProjectDatabases:
         """Open data.db. The caller closes `dry_run` and `read` connections."""
         return self._files.data(self.data_path, role)
 
+    def dry_run(self) -> apsw.Connection:
+        """Open data.db for mutations (see `Files.dry_run`). The caller closes the connection."""
+        return self._files.dry_run(self.data_path)
+
     def snapshot(self, vfs: str, name: str) -> apsw.Connection:
         """Open a snapshot (see `Files.snapshot`). The caller closes the connection."""
         return self._files.snapshot(vfs, name)

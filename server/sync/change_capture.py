@@ -14,6 +14,7 @@ import apsw
 
 from ..model import Change, Key, Row
 from ..sql_syntax import literal, quoted
+from .commit_limits import MAX_BYTES, OVERHEAD_BYTES, too_large
 from .stored_tables import StoredTable
 
 IS_ENABLED = "(SELECT v FROM temp._cap WHERE k=1)"
@@ -45,9 +46,13 @@ class ChangeCapture:
             "CREATE TEMP TABLE _cap(k INTEGER PRIMARY KEY, v); INSERT INTO _cap VALUES(1,1);"
             "CREATE TEMP TABLE _num(v NUMERIC); INSERT INTO _num VALUES(NULL)"
         )
-        self._select = (
-            f"SELECT seq, tbl, op, col, old, new, {columns} FROM temp._chg WHERE seq>? {SKIP_NULLS} ORDER BY seq"
-        )
+        # The size of a row is at most what `check_commit_limits` counts for it, where numbers have no length.
+        key = "+".join(map(_length, self._keys))
+        size = f"{OVERHEAD_BYTES}+{_length('old')}+{_length('new')}+iif(col IS NULL, {key}, 0)"
+        cells = f"{size}, seq, tbl, op, col, old, new, {columns}"
+        self._select = f"SELECT {cells} FROM temp._chg WHERE seq>? {SKIP_NULLS} ORDER BY seq"
+        #: Approximate bytes of the changes that were read. The dry run resets it for each mutation.
+        self.size = 0
 
     def watch(self, shape: StoredTable) -> None:
         """Create the triggers of a table once. Call this outside the dry run's transaction, or they are rolled back."""
@@ -60,9 +65,28 @@ class ChangeCapture:
         self._connection.execute("UPDATE temp._cap SET v=? WHERE k=1", (int(on),))
 
     def changes_since(self, seq: int) -> tuple[list[Change], int]:
-        """Return the changes captured after `seq`, in order, and the last seq."""
-        rows: list[Any] = self._connection.execute(self._select, (seq,)).fetchall()
-        return group_changes(rows), rows[-1][0] if rows else seq
+        """Return the changes captured after `seq`, in order, and the last seq. Raises Rejected as soon as they are too
+        large for a commit."""
+
+        def rows() -> Iterator[tuple[Any, ...]]:
+            nonlocal seq
+            cursor: Any = self._connection.execute(self._select, (seq,))
+            try:
+                for row in cursor:
+                    self.size += row[0]
+                    if self.size > MAX_BYTES:
+                        raise too_large()
+                    seq = row[1]
+                    yield row[1:]
+            finally:
+                cursor.close(True)
+
+        return group_changes(rows()), seq
+
+
+def _length(column: str) -> str:
+    """Texts and blobs sort after all numbers."""
+    return f"iif({column}>='', octet_length({column}), 0)"
 
 
 def group_changes(rows: Iterable[tuple[Any, ...]]) -> list[Change]:

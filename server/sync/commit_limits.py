@@ -18,8 +18,8 @@ OVERHEAD_BYTES = 24
 LONG_TEXT = 1_000
 
 
-def check_commit_limits(changes: Sequence[Change]) -> None:
-    """Reject changes that a commit cannot hold, and turn -0.0 into 0.0.
+def check_commit_limits(changes: Sequence[Change]) -> int:
+    """Reject changes that a commit cannot hold, and turn -0.0 into 0.0. Returns their approximate size.
 
     Rejects infinities, which SQL can produce but JSON cannot express, and mutations that are too large, including their
     cascades.
@@ -27,6 +27,8 @@ def check_commit_limits(changes: Sequence[Change]) -> None:
     size = 0
     for change in changes:
         size += OVERHEAD_BYTES
+        for part in change.key:
+            size += _json_length(part) if type(part) is str or type(part) is bytes else 0
         for column, value in (*(change.new or {}).items(), *(change.old or {}).items()):
             size += OVERHEAD_BYTES + len(column)
             if type(value) is not float:
@@ -41,11 +43,16 @@ def check_commit_limits(changes: Sequence[Change]) -> None:
                 )
                 raise Rejected("invalid", f"{change.table}: {column}: is not a finite number", (error,))
     if size > MAX_BYTES:
-        raise Rejected(
-            "too_large",
-            f"the mutation changes about {size >> 20} MiB, including old values; the limit is {MAX_BYTES >> 20} MiB. "
-            "Split it into several mutations",
-        )
+        raise too_large()
+    return size
+
+
+def too_large() -> Rejected:
+    return Rejected(
+        "too_large",
+        f"the mutation changes too much; including old values, the limit is {MAX_BYTES >> 20} MiB. "
+        "Split it into several mutations",
+    )
 
 
 def _json_length(value: str | bytes) -> int:

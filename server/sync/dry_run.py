@@ -14,7 +14,7 @@ from typing import NamedTuple
 import apsw
 from msgspec import Struct
 
-from ..errors import Rejected
+from ..errors import BatchTooLarge, Rejected
 from ..model import (
     Body,
     Change,
@@ -34,7 +34,7 @@ from ..sql_syntax import quoted
 from . import row_sql
 from .apply_changes import ChangeWriter
 from .change_capture import ChangeCapture
-from .commit_limits import check_commit_limits
+from .commit_limits import MAX_BYTES, check_commit_limits
 from .database_diff import StoredRows
 from .edit_rights import check_edit_rights
 from .exact_writes import exact_writes, without_stored_triggers, write_back
@@ -48,6 +48,7 @@ from .wire_format import encode_key
 
 #: Maximum number of rows that a rollback may leave out.
 MAX_SKIPPED = 1000
+LIMIT_CODES = ("over_budget", "too_large")
 
 
 HAS_TRIGGERS = "SELECT 1 FROM main.sqlite_schema WHERE type='trigger' LIMIT 1"
@@ -104,12 +105,14 @@ class DryRun:
         self._affected = _affected_tables(self._shapes, contract)
         self._seq = 0
         self._changes: list[Change] = []
+        self._batch_bytes = 0
 
     def run(self, mutations: Sequence[Mutation]) -> list[ExecutionResult]:
         """Run a batch in order. Each mutation sees the effects of the accepted ones before it.
 
         Some errors roll back the whole transaction (OR ROLLBACK, an interrupted statement). The mutation that caused it
-        is rejected, and the batch runs again without it.
+        is rejected, and the batch runs again without it. Raises BatchTooLarge if the changes of several mutations
+        together exceed the limit for one.
         """
         for mutation in mutations:
             self._watch(mutation)
@@ -124,6 +127,8 @@ class DryRun:
                         if index in rejected
                         else self._run_mutation(index, mutation)
                     )
+                    if self._batch_bytes > MAX_BYTES:
+                        raise BatchTooLarge
                 return results
             except _RolledBack as rolled_back:
                 rejected[rolled_back.index] = rolled_back.rejection
@@ -151,25 +156,29 @@ class DryRun:
         mark = self.savepoint("statement")
         try:
             with self._runner.guard:
-                return self._runner.run(statement)
+                result = self._runner.run(statement)
+            self._collect_changes()
+            return result
         except Exception as problem:
-            is_undone = isinstance(problem, Rejected) and problem.code != "over_budget" and statement.many is None
-            if self.is_open and not is_undone:
+            is_undone = isinstance(problem, Rejected) and problem.code not in LIMIT_CODES and statement.many is None
+            if self.is_open and is_undone:
+                self._collect_changes()
+            elif self.is_open:
                 self.rollback_to("statement", mark)
             raise
         finally:
             if self.is_open:
                 self.release("statement")
-                self._collect_changes()
 
     def savepoint(self, name: str) -> DryRunMark:
         self._connection.execute(f"SAVEPOINT {quoted(name)}")
-        return DryRunMark(len(self._changes), self._seq)
+        return DryRunMark(len(self._changes), self._seq, self._capture.size)
 
     def rollback_to(self, name: str, mark: DryRunMark) -> None:
         self._connection.execute(f"ROLLBACK TO {quoted(name)}")
         del self._changes[mark.changes :]
         self._seq = mark.seq
+        self._capture.size = mark.size
 
     def release(self, name: str) -> None:
         self._connection.execute(f"RELEASE {quoted(name)}")
@@ -217,12 +226,8 @@ class DryRun:
         """Whether the interactive transaction is still open. Some errors roll it back."""
         return bool(self._connection.in_transaction)
 
-    def stop(self, why: str) -> None:
-        """Interrupt the current statement. May be called from any thread."""
-        self._runner.stop(why)
-
     def _begin(self) -> None:
-        self._seq = 0
+        self._seq = self._batch_bytes = self._capture.size = 0
         self._changed_in_batch.clear()
         self._connection.execute("BEGIN IMMEDIATE")
         if self._has_restrict:
@@ -230,6 +235,7 @@ class DryRun:
 
     def end(self) -> None:
         """Roll everything back."""
+        self._changes = []
         if self._connection.in_transaction:
             self._connection.execute("ROLLBACK")
 
@@ -258,6 +264,7 @@ class DryRun:
             self._runner.begin()
         self._connection.execute("SAVEPOINT mutation")
         start = self._seq
+        self._capture.size = 0
         self._changes = []
         body = mutation.body
         is_current = mutation.contract in (None, self._contract.hash)
@@ -278,11 +285,7 @@ class DryRun:
             self._connection.execute("ROLLBACK TO mutation")
             self._connection.execute("RELEASE mutation")
             self._seq = start
-            if rejection.code == "invalid" and not is_current:
-                errors = rejection.errors or (ValidationError("the contract has changed"),)
-                message = f"the contract has changed: {rejection.message}"
-                rejection = Rejection("contract_changed", message, errors)
-            return ExecutionResult(rejection=rejection)
+            return ExecutionResult(rejection=rejection if is_current else under_older_contract(rejection))
         self._connection.execute("RELEASE mutation")
         self._changed_in_batch |= {(change.table, change.key) for change in changes}
         return ExecutionResult(tuple(changes), tuple(skipped), results=results)
@@ -296,8 +299,9 @@ class DryRun:
             if not self._checks.load_touched(touched):
                 # SQLite reports some changes out of order, for example if a cascade changes a key in its own table.
                 changes = self._derive_changes([(table, key) for table, key, _ in touched], start)
-        check_commit_limits(changes)
+        size = check_commit_limits(changes)
         self._checks.check_rows(changes)
+        self._batch_bytes += size
         return changes
 
     def _execute(self, body: Body) -> tuple[list[tuple[str, Key]], tuple[Result, ...] | None]:
@@ -358,10 +362,11 @@ class DryRun:
 
 
 class DryRunMark(NamedTuple):
-    """A savepoint of the interactive transaction: the number of changes and the last captured seq."""
+    """A savepoint of the interactive transaction: the number of changes, the last captured seq and their bytes."""
 
     changes: int
     seq: int
+    size: int
 
 
 def _affected_tables(tables: Iterable[str], contract: Contract) -> dict[str, tuple[str, ...]]:
@@ -378,6 +383,14 @@ def _affected_tables(tables: Iterable[str], contract: Contract) -> dict[str, tup
             found += referring[name] - set(found)
         affected[start] = tuple(found)
     return affected
+
+
+def under_older_contract(rejection: Rejection) -> Rejection:
+    """The rejection of an edit that was made under another contract."""
+    if rejection.code != "invalid":
+        return rejection
+    errors = rejection.errors or (ValidationError("the contract has changed"),)
+    return Rejection("contract_changed", f"the contract has changed: {rejection.message}", errors)
 
 
 def _as_rejected(problem: Rejected | UnicodeDecodeError) -> Rejected:

@@ -14,6 +14,7 @@ from click.testing import CliRunner
 
 import sharelite
 from sharelite.__main__ import sharelite as command
+from sharelite.budget import ByteBudget, Reservation
 from sharelite.cluster.single_node import SingleNode
 from sharelite.errors import Unavailable
 from sharelite.platforms import system
@@ -175,7 +176,7 @@ def test_a_result_that_does_not_fit_on_the_disk_is_an_error(monkeypatch: pytest.
         raise OSError(errno.ENOSPC, "No space left on device")
 
     monkeypatch.setattr(system, "write_at", full)
-    spool = Spool(lambda: None)
+    spool = Spool(lambda: None, *[Reservation(ByteBudget("space", 1 << 30, 1 << 30), "") for _ in range(2)])
     spool.put(b"x" * MEMORY_BYTES)
     with pytest.raises(Unavailable, match="no space"):
         spool.put(b"x")

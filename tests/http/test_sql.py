@@ -340,15 +340,6 @@ def test_a_read_is_retried_if_its_process_was_killed(sql: Sql) -> None:  # Q221
         assert slow.result() == [[3_000_000]]
 
 
-def test_json_patch_writes_short_values_only(sql: Sql) -> None:  # Q222
-    sql.run("""INSERT INTO note(id, text) VALUES ('a', json_patch('{"a": 1}', '{"b": 2}'))""")
-    assert sql.rows("SELECT text FROM note") == [['{"a":1,"b":2}']]
-    long = {"sql": "UPDATE note SET text = json_patch(text, ?)", "params": [json.dumps({"c": "x" * 200_000})]}
-    status, code, message = sql.rejected(long)
-    assert (status, code) == (422, "over_budget") and "128 KiB" in message
-    assert sql.rows("SELECT length(json_patch('{}', ?))", long["params"][0]) == [[200_008]]
-
-
 @pytest.mark.parametrize("text", ["BEGIN", "COMMIT", "ROLLBACK", "SAVEPOINT mutation", " /* x */ ; RELEASE mutation"])
 def test_transaction_statements_are_rejected_with_a_hint(sql: Sql, text: str) -> None:  # Q7
     status, code, message = sql.rejected(text)

@@ -66,7 +66,7 @@ class QueryThreads:
             request.control(CANCEL)
             raise
 
-    async def end(self, data: str, session: str) -> None:
+    async def end(self, session: str) -> None:
         await asyncio.get_running_loop().run_in_executor(self._pool, self._queries.end, None, session)
 
     async def close_connections(self, data: str) -> None:

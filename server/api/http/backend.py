@@ -4,12 +4,13 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import AsyncIterator, Sequence
-from contextlib import asynccontextmanager
+from contextlib import ExitStack, asynccontextmanager
 from typing import TYPE_CHECKING, NamedTuple
 
 from starlette.requests import Request
 
-from ...auth import Authorizer, Identity, Role, rate_limit_key
+from ...auth import ANONYMOUS_IDENTITY, Authorizer, Identity, Role, rate_limit_key
+from ...budget import Reservation
 from ...config import Settings
 from ...errors import BadRequest, NotFound, ProjectStopped, RateLimited, ShareliteError, Unauthenticated, Unavailable
 from ...metrics import Metrics
@@ -32,6 +33,9 @@ if TYPE_CHECKING:
 
 #: Scope key for the identity in requests forwarded by another cluster node. Clients cannot set it.
 IDENTITY = "sharelite.identity"
+#: Scope keys for the client's name in limits, once it is known, and for the ExitStack that ends with the request.
+CLIENT = "sharelite.client"
+CLEANUP = "sharelite.cleanup"
 #: Consistency levels of reads, set by query or header.
 LEVELS = ("any", "session", "linearizable", "strict")
 
@@ -125,6 +129,7 @@ class Backend:
             raise Unauthenticated
         identity = await self.authorizer.identify(token.strip() or None, request)
         self.charge(request, identity, 1.0)
+        request.scope[CLIENT] = rate_limit_key(identity, request)
         return identity
 
     async def authorize(self, request: Request, needed: Role) -> tuple[ProjectRecord, Identity, Role]:
@@ -179,6 +184,12 @@ class Backend:
             if record.name == name and version in (None, record.version):
                 return record
         raise NotFound("contract", name if version is None else f"{name} version {version}")
+
+    def reserve_memory(self, request: Request) -> Reservation:
+        """An empty reservation that is released when the response has been sent."""
+        client = request.scope.get(CLIENT) or rate_limit_key(request.scope.get(IDENTITY, ANONYMOUS_IDENTITY), request)
+        cleanup: ExitStack = request.scope[CLEANUP]
+        return cleanup.enter_context(Reservation(self.catalog.memory, client))
 
     def charge(self, request: Request, identity: Identity, requests: float) -> None:
         """Count a request of a client; an expensive one counts several times. Raises RateLimited."""

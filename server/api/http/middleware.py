@@ -10,6 +10,7 @@ import logging
 import os
 import posixpath
 import time
+from contextlib import ExitStack
 from urllib.parse import urlsplit
 
 from prometheus_client import Counter, Histogram
@@ -23,7 +24,7 @@ from ...logs import REQUEST_ID, request_id
 from ...metrics import Metrics
 from ...sync.session_actions import TRY_LATER
 from . import error_responses
-from .backend import IDENTITY
+from .backend import CLEANUP, IDENTITY
 from .error_responses import HttpError
 
 logger = logging.getLogger(__name__)
@@ -40,6 +41,8 @@ PREFLIGHT_HEADERS = [
 ]
 #: Requests that take longer, and those that fail, are logged at level INFO; all others at level DEBUG.
 SLOW_SECONDS = 1.0
+#: Longer response bodies are sent in pieces.
+PIECE_BYTES = 1 << 20
 #: Headers of every response, besides its request id.
 COMMON_HEADERS = ((b"x-content-type-options", b"nosniff"), (b"referrer-policy", b"same-origin"))
 EXPOSED_HEADERS = (
@@ -61,15 +64,16 @@ class RequestGuard:
         self._counters: dict[tuple[str, str, int], tuple[Counter, Histogram]] = {}
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
-        if scope["type"] not in ("http", "websocket") or IDENTITY in scope:  # checked by another node
-            await self._app(scope, receive, send)
-            return
-        request = _GuardedRequest(self, scope, send)
-        token = request_id.set(request.id)
-        try:
-            await request.run(self._app, receive)
-        finally:
-            request_id.reset(token)
+        with ExitStack() as scope[CLEANUP]:
+            if scope["type"] not in ("http", "websocket") or IDENTITY in scope:  # checked by another node
+                await self._app(scope, receive, send)
+                return
+            request = _GuardedRequest(self, scope, send)
+            token = request_id.set(request.id)
+            try:
+                await request.run(self._app, receive)
+            finally:
+                request_id.reset(token)
 
     def rejection(self, scope: Scope, headers: dict[bytes, bytes]) -> ShareliteError | None:
         """The reason to reject a request, if any."""
@@ -182,6 +186,12 @@ class _GuardedRequest:
             if b"origin" in self._headers and self._origin != b"*":
                 MutableHeaders(raw=headers).add_vary_header("Origin")
             message = {**message, "headers": headers}
+        elif message["type"] == "http.response.body" and len(body := message.get("body", b"")) > PIECE_BYTES:
+            # `send` waits only for earlier data. In pieces, the request keeps its reservation until the client reads.
+            *starts, last = range(0, len(body), PIECE_BYTES)
+            for start in starts:
+                await self._send({**message, "body": body[start : start + PIECE_BYTES], "more_body": True})
+            message = {**message, "body": body[last:]}
         elif message["type"] == "websocket.accept":
             self._status = 101
         elif message["type"] == "websocket.close" and not self._status:

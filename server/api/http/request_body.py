@@ -9,8 +9,8 @@ import msgspec
 from msgspec import Meta, Struct
 from starlette.requests import Request
 
-from ...errors import BadRequest, TooLarge
-from ...json_values import SAFE_INTEGER
+from ...errors import BadRequest, TooLarge, Unavailable
+from ...json_values import SAFE_INTEGER, decoded_size
 from .backend import backend
 from .error_responses import HttpError
 
@@ -22,6 +22,8 @@ Version = Annotated[int, Meta(ge=1, lt=SAFE_INTEGER)]
 MIN_BYTES_PER_SECOND = 100 * 1024
 #: Larger bodies are decoded in a thread, because they would block the event loop.
 LARGE_BYTES = 256 * 1024
+#: Memory that one JSON body may need.
+MAX_DECODED_BYTES = 384 * 1024 * 1024
 DRAIN_BYTES = 64 * 1024 * 1024
 DRAIN_SECONDS = 10.0
 
@@ -62,7 +64,12 @@ async def read(request: Request, limit: int, seconds: float) -> bytes:
         if b"expect" not in headers:
             await _drain(request)
         raise TooLarge("the request body", int(size), limit)
-    return await collect(request, limit, seconds)
+    raw = await collect(request, limit, seconds)
+    needed = await asyncio.to_thread(decoded_size, raw) if len(raw) > LARGE_BYTES else decoded_size(raw)
+    if needed > MAX_DECODED_BYTES:
+        raise TooLarge("the request body, with its many values decoded,", needed, MAX_DECODED_BYTES)
+    backend(request).reserve_memory(request).add(needed - len(raw))
+    return raw
 
 
 async def read_bytes(request: Request, limit: int, seconds: float) -> bytes:
@@ -74,10 +81,11 @@ async def read_bytes(request: Request, limit: int, seconds: float) -> bytes:
 
 
 async def collect(request: Request, limit: int, seconds: float) -> bytes:
-    """Read a body of any type. Raises TooLarge, and HttpError if it arrives too slowly."""
+    """Read a body of any type. Raises TooLarge, Unavailable, and HttpError if it arrives too slowly."""
     start = asyncio.get_running_loop().time()
     size = 0
     chunks = []
+    memory = backend(request).reserve_memory(request)
     try:
         async with asyncio.timeout(seconds) as timeout:
             while size <= limit:
@@ -86,11 +94,19 @@ async def collect(request: Request, limit: int, seconds: float) -> bytes:
                     raise BadRequest("the connection closed before the end of the body")
                 chunks.append(message.get("body", b""))
                 size += len(chunks[-1])
-                if not message.get("more_body", False):
+                has_more = message.get("more_body", False)
+                memory.add(len(chunks[-1]))
+                if not has_more:
                     break
                 timeout.reschedule(start + seconds + size / MIN_BYTES_PER_SECOND)
     except TimeoutError:
         raise HttpError("timeout", f"the request body arrived too slowly; got {size:,} bytes") from None
+    except Unavailable:
+        chunks.clear()
+        memory.release()
+        if has_more:
+            await _drain(request)
+        raise
     if size > limit:
         await _drain(request)
         raise TooLarge("the request body", size, limit)

@@ -11,7 +11,7 @@ from starlette.responses import Response
 
 from ...auth import rate_limit_key
 from ...cluster.replication.forwarded_requests import FROM_WEBSOCKET, forward_to_leader
-from ...errors import BadRequest, ShareliteError
+from ...errors import BadRequest, MutationOutcomeUnknown, ShareliteError, Unavailable
 from ...model import MutationId, Outcome
 from ...project import project_sql
 from ...project.interactive_transactions import InteractiveTransaction, allowed_mode, resolve_lost_commit
@@ -45,9 +45,14 @@ async def run(request: Request) -> Response:
             return await _ndjson_response(await stack.enter_async_context(server.catalog.hold(record.id)), sql, stack)
     async with server.catalog.hold(record.id) as project:
         try:
-            return json_bytes(await project_sql.run(project, sql, identity.user))
+            body = await project_sql.run(project, sql, identity.user)
         except project_sql.StatementRejected as rejected:
             return error_responses.response(rejected)
+    try:
+        server.reserve_memory(request).add(len(body))
+    except Unavailable as problem:
+        raise MutationOutcomeUnknown if sql.writes else problem from None
+    return json_bytes(body)
 
 
 async def _define_on_leader(node: ClusterNode, record: ProjectRecord, identity: Identity, raw: bytes) -> Response:
@@ -92,7 +97,13 @@ async def run_in_transaction(request: Request) -> Response:
     sql.check_in_transaction()
     authorize_sql(server, identity, record.id, sql)
     try:
-        return json_bytes(await transaction.run(sql))
+        body = await transaction.run(sql)
+        try:
+            server.reserve_memory(request).add(len(body))
+        except Unavailable as problem:
+            await transaction.abort(problem.why)  # its statements have run, so the client cannot repeat them
+            raise
+        return json_bytes(body)
     except ShareliteError as problem:
         return error_responses.response(problem, transaction="open" if transaction.ended is None else "gone")
 

@@ -9,17 +9,19 @@ from __future__ import annotations
 import asyncio
 import logging
 import time
-from collections.abc import AsyncIterator
-from contextlib import AsyncExitStack, suppress
+from collections.abc import AsyncGenerator
+from contextlib import AsyncExitStack, aclosing, suppress
 from typing import TYPE_CHECKING, Any
 
 import msgspec
 from msgspec import Struct
 from starlette.websockets import WebSocket, WebSocketDisconnect
 
-from ...auth import LEEWAY_SECONDS, RANK, Authorizer, Identity, rate_limit_key
+from ...auth import ANONYMOUS_IDENTITY, LEEWAY_SECONDS, RANK, Authorizer, Identity, rate_limit_key
+from ...budget import Reservation
 from ...config import Settings
-from ...errors import BadRequest, Forbidden, NotFound, RateLimited, ShareliteError, Unauthenticated
+from ...errors import BadRequest, Forbidden, NotFound, RateLimited, ShareliteError, Unauthenticated, Unavailable
+from ...json_values import decoded_size
 from ...metrics import Metrics
 from ...project import project_sql
 from ...project.interactive_transactions import InteractiveTransaction, allowed_mode, resolve_lost_commit
@@ -123,7 +125,7 @@ class SqlConnection:
         self._sql_sockets = sql_sockets
         self._websocket = websocket
         self._id = project
-        self._messages: asyncio.Queue[str | None] = asyncio.Queue(MAX_QUEUED_REQUESTS)
+        self._messages: asyncio.Queue[tuple[str | None, int]] = asyncio.Queue(MAX_QUEUED_REQUESTS)
         self._identity: Identity | None = None
         self._transaction: InteractiveTransaction | RemoteTransaction | None = None
         self._prepared: dict[int, str] = {}
@@ -132,6 +134,9 @@ class SqlConnection:
         self._stack = AsyncExitStack()
         self._opened: Project | None = None
         self._disconnect_reason: ShareliteError | None = None
+        #: For the messages that wait or are processed, prepared statements, and the last message that was sent.
+        self._memory = Reservation(sql_sockets.catalog.memory, rate_limit_key(ANONYMOUS_IDENTITY, websocket))
+        self._processing_bytes = self._sent_bytes = 0
 
     async def run(self) -> None:
         tasks = [asyncio.create_task(self._receive()), asyncio.create_task(self._process_messages())]
@@ -141,6 +146,7 @@ class SqlConnection:
             for task in tasks:
                 task.cancel()
             await asyncio.wait(tasks)
+            self._memory.release()
             await self._abandon("its connection was closed")
             if self._identity is not None:
                 self._sql_sockets.leave(rate_limit_key(self._identity, self._websocket))
@@ -156,7 +162,7 @@ class SqlConnection:
         if self._opened is not None and self._opened.id == project:
             self._disconnect_reason = problem
             with suppress(asyncio.QueueFull):  # the queue has messages, so the worker wakes anyway
-                self._messages.put_nowait(None)
+                self._messages.put_nowait((None, 0))
 
     async def _receive(self) -> None:
         """Receive ahead of the worker, so that a disconnect interrupts the running statement."""
@@ -164,7 +170,20 @@ class SqlConnection:
             message = await self._websocket.receive()
             if message["type"] == "websocket.disconnect":
                 return
-            await self._messages.put(message.get("text"))
+            text = message.get("text")
+            size = decoded_size(text or "")
+            if not await self._reserve(size):
+                return
+            await self._messages.put((text, size))
+
+    async def _reserve(self, size: int) -> bool:
+        """Reserve memory, or close the connection. An error message could not say whether a write has taken effect."""
+        try:
+            self._memory.add(size)
+        except Unavailable as problem:
+            await self._close(close_code(problem.code), problem.code)
+            return False
+        return True
 
     async def _process_messages(self) -> None:
         try:
@@ -182,7 +201,8 @@ class SqlConnection:
             await self._close(1011, "internal")
 
     async def _next_message(self) -> str:
-        text = await self._messages.get()
+        self._memory.release(self._processing_bytes)
+        text, self._processing_bytes = await self._messages.get()
         if self._disconnect_reason is not None:
             raise self._disconnect_reason.with_traceback(None)
         if text is None:
@@ -201,6 +221,7 @@ class SqlConnection:
         identity = await self._sql_sockets.authorizer.identify(hello.token, self._websocket)
         self._sql_sockets.enter(rate_limit_key(identity, self._websocket))
         self._identity = identity
+        self._memory.transfer(rate_limit_key(identity, self._websocket))
         with suppress(NotFound):  # _require_role raises the proper error
             await self._sql_sockets.catalog.find(self._id)
         role = self._require_role("reader")
@@ -243,7 +264,7 @@ class SqlConnection:
                 case "prepare":
                     await self._prepare(message)
                 case "finalize":
-                    self._prepared.pop(message.prepared, None)
+                    self._memory.release(len(self._prepared.pop(message.prepared, "")))
                     await self._send_message("answer", n=message.n)
                 case "begin":
                     await self._begin(message)
@@ -287,16 +308,14 @@ class SqlConnection:
             return
         if transaction is not None:
             request.check_in_transaction()
-            await self._send_stream(message.n, project_sql.stream(lambda spool: transaction.run(request, spool.put)))
+            pieces = project_sql.stream(await self._project(), lambda spool: transaction.run(request, spool.put))
+            await self._send_stream(message.n, pieces)
             return
         project = await self._project()
         if request.reads and request.id is None:
             project_sql.check(request)
             await project_sql.wait_for_consistency(project, request)
-            if answer := await project_sql.read_quickly(project, request):
-                await self._send_answer(message.n, answer)
-            else:
-                await self._send_stream(message.n, project_sql.stream_results(project, request))
+            await self._send_stream(message.n, project_sql.stream_results(project, request))
             return
         if request.has_ddl and leader is not None:
             body = await leader.define(self._identity, sql_requests.inline_prepared(text, self._prepared))
@@ -312,13 +331,14 @@ class SqlConnection:
     async def _send_answer(self, n: int, body: bytes) -> None:
         await self._send_text(b'{"type":"answer","n":%d,%b' % (n, body[1:]))
 
-    async def _send_stream(self, n: int, pieces: AsyncIterator[bytes]) -> None:
+    async def _send_stream(self, n: int, pieces: AsyncGenerator[bytes]) -> None:
         """Send rows as they arrive, then the final response."""
-        async for piece in pieces:
-            if piece.startswith(b"{"):
-                await self._send_answer(n, piece)
-            else:
-                await self._send_text(b'{"type":"rows","n":%d,%b}' % (n, piece))
+        async with aclosing(pieces):
+            async for piece in pieces:
+                if piece.startswith(b"{"):
+                    await self._send_answer(n, piece)
+                else:
+                    await self._send_text(b'{"type":"rows","n":%d,%b}' % (n, piece))
 
     async def _prepare(self, message: _SqlMessage) -> None:
         size = sum(map(len, self._prepared.values())) + len(message.sql)
@@ -329,6 +349,7 @@ class SqlConnection:
             project = await self._project()
             await project_sql.wait_for_version(project, message.version)
             more = (await project_sql.describe(project, message.sql))._asdict()
+        self._memory.add(len(message.sql))
         self._last_prepared_id += 1
         self._prepared[self._last_prepared_id] = message.sql
         await self._send_message("answer", n=message.n, prepared=self._last_prepared_id, **more)
@@ -409,8 +430,12 @@ class SqlConnection:
 
     async def _send_text(self, text: bytes) -> None:
         """Raises TimeoutError if the client does not read."""
+        if not await self._reserve(len(text)):
+            raise WebSocketDisconnect
         async with asyncio.timeout(self._sql_sockets.settings.limits.slow_seconds):
             await self._websocket.send({"type": "websocket.send", "text": text.decode()})
+        self._memory.release(self._sent_bytes)  # `send` has waited for the previous message, but not for this one
+        self._sent_bytes = len(text)
 
     async def _close(self, code: int, reason: str) -> None:
         with suppress(WebSocketDisconnect, RuntimeError):

@@ -9,33 +9,63 @@ import apsw
 import pytest
 
 from sharelite.errors import Rejected
-from sharelite.project.queries import QueryProcesses
+from sharelite.project.queries import CANCEL_SECONDS, QueryProcesses
 from sharelite.project.query_process import Queries, Source
 from sharelite.sql.statement_runner import StatementRunner
 from sharelite.worker_process import CANCEL, Request
-from tests.support.queries import process_id, stuck
+from tests.support.queries import process_id, stuck, stuck_once
 from tests.support.write_pipelines import new_pipeline
 
 
-def test_a_project_with_stuck_statements_stops_the_reads_of_others_only_once(tmp_path: Path) -> None:  # Q221
+@pytest.fixture
+def sources(tmp_path: Path) -> list[Source]:
+    """Three projects, as far as the processes can tell."""
     new_pipeline(tmp_path).close()
-    mine, *others = [Source(f"{tmp_path}/{'./' * number}data.db") for number in range(9)]
+    return [Source(f"{tmp_path}/{'./' * number}data.db") for number in range(3)]
+
+
+async def wait_for_start(path: Path) -> None:
+    while not path.exists():
+        await asyncio.sleep(0.01)
+
+
+def test_a_project_with_stuck_statements_stops_the_transactions_of_others_only_once(
+    sources: list[Source],
+) -> None:  # Q221
+    async def scenario() -> None:
+        async with QueryProcesses(2) as queries:
+            with pytest.raises(Rejected, match="time limit"):
+                await queries.run(sources[0], "", 0.1, None, stuck)
+            await asyncio.sleep(CANCEL_SECONDS + 0.1)
+            before = await queries.run(sources[1], "session", 60, None, process_id)
+
+            assert await queries.run(sources[0], "", 60, None, process_id) != before
+            assert await queries.run(sources[1], "session", 60, None, process_id) == before
+
+    asyncio.run(scenario())
+
+
+def test_the_reads_of_a_project_take_at_most_half_of_the_processes(sources: list[Source]) -> None:  # Q642
+    async def scenario() -> None:
+        async with QueryProcesses(2) as queries:
+            reads = [queries.run(sources[0], "", 60, None, process_id) for _ in range(6)]
+
+            assert len(set(await asyncio.gather(*reads))) == 1
+
+    asyncio.run(scenario())
+
+
+def test_a_long_request_gives_way_and_is_repeated(sources: list[Source], tmp_path: Path) -> None:  # Q643
+    started = tmp_path / "started"
 
     async def scenario() -> None:
-        async with QueryProcesses() as queries:
+        async with QueryProcesses(1) as queries:
+            long = asyncio.create_task(queries.run(sources[0], "", 600, None, stuck_once, started))
+            await wait_for_start(started)
 
-            async def run_stuck() -> None:
-                with pytest.raises(Rejected, match="longer than"):
-                    await queries.run(mine, "", 0.1, None, stuck)
+            process = await queries.run(sources[1], "", 60, None, process_id)
 
-            async def processes() -> list[int]:
-                return [await queries.run(other, "", 60, None, process_id) for other in others]
-
-            await run_stuck()
-            await run_stuck()  # begins in the same process, which is then killed
-            before = await processes()
-            await run_stuck()
-            assert await processes() == before
+            assert await long == process
 
     asyncio.run(scenario())
 

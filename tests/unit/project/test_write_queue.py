@@ -19,6 +19,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from sharelite.budget import ByteBudget, Reservation
 from sharelite.cluster.single_node import SingleNode
 from sharelite.errors import Rejected, Unavailable
 from sharelite.model import Edit, Mutation, MutationId, Outcome
@@ -168,10 +169,17 @@ def test_cancelling_the_caller_does_not_cancel_an_upgrade(tmp_path: Path) -> Non
     run(tmp_path, scenario, paused)
 
 
+def queue_without_project() -> WriteQueue:
+    missing: Any = None
+    return WriteQueue(
+        missing, missing, missing, missing, missing, Reservation(ByteBudget("memory", 1, 1), ""), None, None
+    )
+
+
 def test_a_cancelled_waiter_delays_no_other() -> None:  # C54
     async def scenario() -> None:
         batches: list[bool] = []
-        queue: Any = WriteQueue(*[None] * 6)  # type: ignore[arg-type]
+        queue: Any = queue_without_project()
         queue.dispatch = lambda: batches.append(queue._exclusive_waiters > 0)
         queue._begin()
         upgrade = asyncio.create_task(queue.exclusive().__aenter__())
@@ -701,7 +709,7 @@ def test_a_cancelled_caller_leaves_no_error_in_the_log() -> None:
 
     async def scene() -> None:
         asyncio.get_running_loop().set_exception_handler(lambda loop, context: results.append(context))
-        waiting = WriteQueue(*[None] * 6)  # type: ignore[arg-type]
+        waiting = queue_without_project()
         stays = waiting.submit(Mutation("ann", Edit(())))
         waiting.submit(Mutation("bob", Edit(())))
         waiting.end(Unavailable("the project is being closed"))

@@ -1,0 +1,74 @@
+"""Limits the bytes of memory or disk that requests hold at the same time."""
+
+from __future__ import annotations
+
+import threading
+from collections import Counter
+
+from .errors import Unavailable
+
+#: Bytes of each reservation that do not count, so that large requests cannot keep small ones out.
+FREE_BYTES = 512 << 10
+
+
+class ByteBudget:
+    """`total` bytes, of which one holder (a client, a project) gets at most `share`. Thread-safe."""
+
+    def __init__(self, what: str, total: int, share: int) -> None:
+        self._what = what
+        self._total = total
+        self._share = share
+        self._lock = threading.Lock()
+        self._used = 0
+        self._held: Counter[str] = Counter()
+
+    def take(self, holder: str, size: int) -> None:
+        """Call this before the bytes are spent. Raises Unavailable."""
+        with self._lock:
+            if self._used + size > self._total or self._held[holder] + size > self._share:
+                raise Unavailable(f"other requests are using the server's {self._what}")
+            self._used += size
+            self._held[holder] += size
+
+    def give_back(self, holder: str, size: int) -> None:
+        with self._lock:
+            self._used -= size
+            self._held[holder] -= size
+            if not self._held[holder]:
+                del self._held[holder]
+
+
+class Reservation:
+    """What one request has taken from a budget. Use it on one thread at a time."""
+
+    def __init__(self, budget: ByteBudget, holder: str) -> None:
+        self._budget = budget
+        self._holder = holder
+        self.size = 0
+
+    def add(self, size: int) -> None:
+        """Raises Unavailable."""
+        if (counted := min(size, self.size + size - FREE_BYTES)) > 0:
+            self._budget.take(self._holder, counted)
+        self.size += size
+
+    def release(self, size: int | None = None) -> None:
+        """Give back some bytes, or all."""
+        size = self.size if size is None else size
+        if (counted := min(size, self.size - FREE_BYTES)) > 0:
+            self._budget.give_back(self._holder, counted)
+        self.size -= size
+
+    def transfer(self, holder: str) -> None:
+        """Count the bytes for another holder. Raises Unavailable, and then keeps them."""
+        counted = max(0, self.size - FREE_BYTES)
+        if counted:
+            self._budget.take(holder, counted)
+            self._budget.give_back(self._holder, counted)
+        self._holder = holder
+
+    def __enter__(self) -> Reservation:
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self.release()
