@@ -4,8 +4,9 @@ from __future__ import annotations
 
 import secrets
 import time
-from collections.abc import Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from contextlib import closing, contextmanager
+from functools import partial
 from pathlib import Path
 from typing import Any
 
@@ -16,7 +17,7 @@ from ..cluster.apply_queue import ApplyQueue
 from ..errors import Damaged, NotFound, Unavailable
 from ..model import Base, MergeSource
 from ..pipeline.interfaces import Replicator
-from ..pipeline.log_rebuild import rebuild_log
+from ..pipeline.log_rebuild import has_hidden_commits, rebuild_log
 from ..pipeline.write_pipeline import WritePipeline
 from ..platforms import system
 from ..project.open_pipeline import commit_first_version, open_pipeline
@@ -25,9 +26,9 @@ from ..project.project_interfaces import LeaderAccess
 from ..project.snapshot_publisher import Publisher
 from ..project.worker_pool import Workers
 from ..schema.contract import Contract
-from ..storage.disk_errors import disk_errors_explained
+from ..storage.disk_errors import check_disk, disk_errors_explained
 from ..storage.files import Files
-from ..storage.project_databases import ProjectDatabases
+from ..storage.project_databases import HISTORY_LOST_MARKER, ProjectDatabases
 from ..storage.project_summaries import ProjectSummary
 from ..storage.snapshots.manifest import Manifest, encode
 from ..storage.snapshots.snapshot_store import FOLDER, SnapshotStores
@@ -94,6 +95,8 @@ class ProjectFolders:
         self._leader = leader
         self._snapshot_stores = snapshot_stores
         self._accepted: set[str] = set()
+        #: Projects that had a `HISTORY_LOST_MARKER`. A restore or an operator may have removed it since.
+        self._history_lost: set[str] = set()
 
     def create(
         self,
@@ -171,8 +174,10 @@ class ProjectFolders:
         path = self._databases(project).data_path
         return path.with_name(LOG_ONLY_MARKER).exists() and not path.exists()
 
-    def keep_only_log(self, project: str) -> None:
-        """Delete everything but the log of a closed project. All else can be rebuilt from it."""
+    def keep_only_log(self, project: str) -> bool:
+        """Delete everything but the log of a closed project. Returns False if the log cannot rebuild the rest."""
+        if self._has_lost_history(project):
+            return False
         databases = self._databases(project)
         self._files.write(databases.data_path.with_name(LOG_ONLY_MARKER), b"")
         with system.replacing(databases.data_path.parent):
@@ -181,6 +186,23 @@ class ProjectFolders:
                 self._files.remove(databases.data_path.with_name(databases.data_path.name + suffix))
             self._files.remove_folder(databases.data_path.parent / FOLDER)
         self._snapshot_stores.remove(project)
+        return True
+
+    def find_lost_history(self) -> None:
+        """Look for projects whose log has lost entries before this start."""
+        markers = (self._data / "projects").glob(f"*/{HISTORY_LOST_MARKER}")
+        self._history_lost.update(marker.parent.name for marker in markers)
+
+    def lost_history(self) -> list[str]:
+        """The projects whose log has lost entries."""
+        return [project for project in sorted(self._history_lost) if self._has_lost_history(project)]
+
+    def _has_lost_history(self, project: str) -> bool:
+        return (self._folder(project) / HISTORY_LOST_MARKER).exists()
+
+    def check_disk(self) -> None:
+        """Raises DiskError if nothing can be written now."""
+        check_disk(self._files, self._data)
 
     def finish_restores(self) -> None:
         """Complete or undo interrupted restores. Call it before any project is opened."""
@@ -201,14 +223,26 @@ class ProjectFolders:
         """Open a project and apply what the cluster has delivered. On a single node, a damaged log.db is rebuilt first.
         Raises NotFound or, in a cluster, FilesNotHere; DiskError, Damaged, apsw errors. After an error, all files are
         closed."""
+        with disk_errors_explained(self._folder(project)):
+            if apply_queue is not None:
+                return self._open(self._databases(project), apply_queue)
+            opened = self._open_repairing_log(project, partial(self._open, apply_queue=None))
+        if self._has_lost_history(project):
+            self._history_lost.add(project)
+        return opened
+
+    def _open_repairing_log(self, project: str, open: Callable[[ProjectDatabases], Project]) -> Project:
+        """Open a project on a single node, where no other copy of a damaged log exists."""
         databases = self._databases(project)
-        with disk_errors_explained(databases.data_path.parent):
-            try:
-                return self._open(databases, apply_queue)
-            except Exception as problem:
-                if apply_queue is not None or not has_wrong_content(problem) or not rebuild_log(databases):
-                    raise
-            return self._open(self._databases(project), apply_queue)
+        databases.finish_new_log()
+        if has_hidden_commits(databases):
+            rebuild_log(databases)
+        try:
+            return open(databases)
+        except Exception as problem:
+            if not has_wrong_content(problem) or not rebuild_log(databases):
+                raise
+        return open(self._databases(project))
 
     def _open(self, databases: ProjectDatabases, apply_queue: ApplyQueue | None) -> Project:
         project = databases.project
@@ -248,18 +282,22 @@ class ProjectFolders:
 
     def open_catalog(self) -> Project:
         """Open the catalog's project on a single node, creating it if necessary. Raises DiskError."""
-        databases = self._databases(CATALOG_ID)
-        with disk_errors_explained(databases.data_path.parent):
-            self._files.make_folder(databases.data_path.parent)
-            pipeline = self._new_pipeline(databases, secrets.token_hex(16), None)
-            try:
-                if pipeline.position.version == 0:
-                    commit_first_version(pipeline, Contract.parse(CONTRACT, "catalog"), "sharelite")
-                    self._files.sync_folder(databases.data_path.parent)
-                return self._build_project(pipeline, databases, None)
-            except BaseException:
-                pipeline.close()
-                raise
+        with disk_errors_explained(self._folder(CATALOG_ID)):
+            return self._open_repairing_log(CATALOG_ID, self._open_catalog)
+
+    def _open_catalog(self, databases: ProjectDatabases) -> Project:
+        self._files.make_folder(databases.data_path.parent)
+        if databases.data_path.exists() and databases.log_path.exists():
+            databases.log_reader().close()  # raises for an emptied file, which the writer would take for a new log
+        pipeline = self._new_pipeline(databases, secrets.token_hex(16), None)
+        try:
+            if pipeline.position.version == 0:
+                commit_first_version(pipeline, Contract.parse(CONTRACT, "catalog"), "sharelite")
+                self._files.sync_folder(databases.data_path.parent)
+            return self._build_project(pipeline, databases, None)
+        except BaseException:
+            pipeline.close()
+            raise
 
     def create_catalog(self, apply_queue: ApplyQueue) -> None:
         """Create the catalog of a new cluster. Raises MutationOutcomeUnknown, and NotLeading also if another node was

@@ -16,7 +16,7 @@ from typing import Literal
 
 from msgspec import Struct
 
-from ..errors import DiskError, ShareliteError, Unavailable
+from ..errors import Damaged, DiskError, ShareliteError, Unavailable
 
 State = Literal["opening", "open", "closing", "failed"]
 STATES: tuple[State, ...] = ("opening", "open", "closing", "failed")
@@ -81,7 +81,7 @@ class _Lifecycle:
         self.holders = self.waiting = self.failures = self.generation = 0
         self.not_before = 0.0
         self.problem: Exception | None = None
-        #: Why it stopped, or the disk error that prevents opening it. Cleared when it is open again.
+        #: Why it stopped, or the disk error or damage that prevents opening it. Cleared when it is open again.
         self.failure: ShareliteError | None = None
         #: The error for new users, once the project must not be opened again.
         self.retired: ShareliteError | None = None
@@ -195,7 +195,7 @@ class ProjectLifecycles:
         self._open_count -= 1
         lifecycle.state = "failed"
         lifecycle.problem = problem
-        if isinstance(problem, DiskError):  # reported to operators, and retried automatically
+        if isinstance(problem, DiskError | Damaged):  # reported to operators, and retried automatically
             lifecycle.failure = problem
         # Unavailable errors have their own retry time.
         pause = 0.0 if isinstance(problem, Unavailable) else FIRST_PAUSE * 2 ** min(lifecycle.failures, 20)

@@ -10,9 +10,12 @@ from pathlib import Path
 
 import apsw
 
-from ..errors import DiskFull, NotWritable
+from ..errors import DiskError, DiskFull, NotWritable
+from .files import Files
 
 DISK_FULL_CODES = (errno.ENOSPC, errno.EDQUOT)
+#: About what it takes to open a project and commit to it.
+PROBE_BYTES = 256 << 10
 
 
 @contextmanager
@@ -27,6 +30,23 @@ def disk_errors_explained(folder: Path) -> Iterator[None]:
         if denied is None:
             raise
         raise NotWritable(str(denied)) from problem
+
+
+def check_disk(files: Files, folder: Path) -> None:
+    """Raise DiskError unless a file can be written to the folder now.
+
+    Unlike the number of free bytes, a real write also shows quotas, missing inodes and a read-only file system. The
+    file is deleted before the system writes it to the disk.
+    """
+    probe = folder / "disk-probe"
+    try:
+        with disk_errors_explained(folder):
+            try:
+                files.create(probe, bytes(PROBE_BYTES))
+            finally:
+                files.unlink(probe)
+    except OSError as problem:
+        raise DiskError(f"the data directory cannot be written: {problem.strerror}", 5.0) from problem
 
 
 def _denied(folder: Path) -> Path | None:

@@ -154,6 +154,15 @@ class Files:
         with system.using(folder), closing(self.log(folder / "log.db", read_only=True)) as reader:
             yield reader
 
+    def unverified(self, path: Path) -> apsw.Connection:
+        """Open a damaged database read-only, ignoring page checksums and unreadable parts of its schema. The caller
+        must verify what it reads."""
+        connection = apsw.Connection(str(path), flags=apsw.SQLITE_OPEN_READONLY)
+        connection.config(apsw.SQLITE_DBCONFIG_WRITABLE_SCHEMA, 1)
+        connection.limit(apsw.SQLITE_LIMIT_LENGTH, LIMITS[apsw.SQLITE_LIMIT_LENGTH])
+        connection.pragma("cell_size_check", True)
+        return connection
+
     def search(self, path: Path, data: Path) -> apsw.Connection:
         """Open search indexes with `data.db` attached read-only as schema `data`.
 

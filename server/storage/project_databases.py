@@ -5,6 +5,7 @@ from __future__ import annotations
 import errno
 import json
 import logging
+import time
 from collections.abc import Iterator
 from contextlib import ExitStack, closing, contextmanager
 from pathlib import Path
@@ -21,12 +22,14 @@ from .snapshots.chunking import Since
 from .snapshots.dirty_pages import DirtyPages
 from .snapshots.manifest import decode
 from .snapshots.snapshot_store import BASE_SNAPSHOT, FOLDER
-from .snapshots.wal_overlay import NO_MARK, WalMark, WalOverlay, WalPages, WalScan, check_synced
+from .snapshots.wal_overlay import NO_MARK, WalMark, WalOverlay, WalPages, WalScan, hidden_commits
 from .wal_preallocation import WalPreallocator
 
 logger = logging.getLogger(__name__)
 
 TRUNCATE_MS = 200
+#: Marks a project whose log was rebuilt without some of its entries.
+HISTORY_LOST_MARKER = "history-lost"
 #: The WHERE clause lets SQLite find the newest version through the index instead of scanning the log.
 NEWEST = "SELECT coalesce(max(version), 0) FROM entries WHERE version IS NOT NULL"
 
@@ -107,27 +110,51 @@ class ProjectDatabases:
     def new_log(self) -> Iterator[apsw.Connection]:
         """Write a new log.db, which replaces the closed one at the end of the `with` block.
 
-        Raises Damaged if the old one still has a write-ahead log.
+        The old one is kept as `log.db.damaged-<time>`. After a crash, `finish_new_log` completes the replacement.
         """
         new = self.log_path.with_name("log.db.new")
-        wal = self.log_path.with_name("log.db-wal")
-        if wal.exists() and wal.stat().st_size:
-            raise Damaged(str(wal), "has commits that are not in log.db")
-        for path in (new, new.with_name("log.db.new-wal"), new.with_name("log.db.new-shm")):
-            self._files.unlink(path)
-        with closing(self._files.log(new)) as connection:
-            yield connection
-            connection.wal_checkpoint(mode=apsw.SQLITE_CHECKPOINT_TRUNCATE)
-        self._files.sync(new)
-        with system.replacing(new.parent):
-            for path in (wal, self.log_path.with_name("log.db-shm"), new.with_name("log.db.new-wal")):
-                self._files.unlink(path)
-            self._files.rename(new, self.log_path)
-        self._files.sync_folder(new.parent)
+        self._remove_database(new)
+        try:
+            with closing(self._files.log(new)) as connection:
+                yield connection
+                connection.wal_checkpoint(mode=apsw.SQLITE_CHECKPOINT_TRUNCATE)
+            self._files.sync(new)
+            self._files.rename(new, new.with_name(f"log.db.rebuilt-{time.time_ns() // 1_000_000}"))
+        finally:
+            self._remove_database(new)
+        self.finish_new_log()
+
+    def finish_new_log(self) -> None:
+        """Put a complete new log in place, if there is one. The old write-ahead log must never meet the new file."""
+        folder = self.log_path.parent
+        for rebuilt in list(folder.glob("log.db.rebuilt-*")):
+            self._files.sync_folder(folder)
+            with system.replacing(folder):
+                for suffix in ("", "-wal", "-shm"):
+                    if (old := folder / f"log.db{suffix}").exists():
+                        self._files.rename(old, folder / (rebuilt.name.replace("rebuilt", "damaged") + suffix))
+                self._files.sync_folder(folder)
+                self._files.rename(rebuilt, self.log_path)
+            self._files.sync_folder(folder)
+
+    def _remove_database(self, path: Path) -> None:
+        for suffix in ("-wal", "-shm", ""):
+            self._files.unlink(path.with_name(path.name + suffix))
 
     def log_reader(self) -> apsw.Connection:
         """Open log.db read-only. The caller closes the connection."""
         return self._files.log(self.log_path, read_only=True)
+
+    def unverified_log_reader(self) -> apsw.Connection:
+        """Open a damaged log.db (see `Files.unverified`). The caller closes the connection."""
+        return self._files.unverified(self.log_path)
+
+    def hidden_commits(self) -> int:
+        """The number of commits that a damaged frame hides in the write-ahead log of the closed log.db."""
+        return hidden_commits(self.log_path.with_name("log.db-wal"))
+
+    def mark_history_lost(self) -> None:
+        self._files.write(self.log_path.with_name(HISTORY_LOST_MARKER), b"")
 
     def search(self) -> apsw.Connection:
         """Open the search indexes for writing, with `data.db` attached read-only. The caller closes the connection."""
@@ -178,10 +205,8 @@ class ProjectDatabases:
         """Rewrite and sync the write-ahead logs. Call before opening any connection.
 
         After a failed sync, the operating system may show data that is not on disk, and the next sync does not report
-        it. Recovery must rely only on data that is on disk. Raises Damaged if a synced commit cannot be read.
+        it. Recovery must rely only on data that is on disk.
         """
-        if not self._files.in_cluster:
-            check_synced(self.log_path.with_name(self.log_path.name + "-wal"))
         for path in (self.log_path, self.data_path):
             self._files.rewrite(path.with_name(path.name + "-wal"))
 
@@ -235,8 +260,7 @@ class ProjectDatabases:
     def reset_to_base(self, base: Base) -> None:
         """Replace data.db with a copy of the base. Raises Damaged if the base does not match its hash, and OSError."""
         self._close_writer()
-        for suffix in ("-wal", "-shm", ""):
-            self._files.unlink(self.data_path.with_name(self.data_path.name + suffix))
+        self._remove_database(self.data_path)
         self.delete_search()
         self.generation += 1
         self._files.sync_folder(self.data_path.parent)

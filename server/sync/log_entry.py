@@ -171,6 +171,14 @@ def part_count(body: bytes) -> int:
     return int(_unpack_part(body)[4])
 
 
+def part_number(body: bytes) -> tuple[int, int]:
+    """Return which part of how many a record is; (1, 1) for a whole entry."""
+    if _head(body)[1] != "part":
+        return 1, 1
+    _, _, _, number, count, _ = _unpack_part(body)
+    return number, count
+
+
 def _unpack_part(body: bytes) -> list[Any]:
     fields: list[Any] = msgpack.unpackb(body, max_bin_len=1 << 30)
     return fields

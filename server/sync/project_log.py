@@ -7,7 +7,6 @@ mutation is durable once the log has committed.
 from __future__ import annotations
 
 import json
-import logging
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager, nullcontext
 from typing import Any, NamedTuple, cast
@@ -15,14 +14,12 @@ from typing import Any, NamedTuple, cast
 import apsw
 import msgspec
 
-from ..errors import Damaged, is_damage
+from ..errors import Damaged
 from ..model import Base, EncodedCommit, MutationId, NamedVersion, Outcome, Rejection
 from . import digests, named_versions
 from .log_entry import OUTCOME_KINDS, LogEntry, LogRecord, Published, decode, entry_time, join, part_count
 from .sqlite_transaction import transaction
 from .wire_format import decode_commit
-
-logger = logging.getLogger(__name__)
 
 SCHEMA = """
 CREATE TABLE IF NOT EXISTS identity(
@@ -74,7 +71,8 @@ SELECT 1 FROM entries WHERE version=(SELECT min(version) FROM entries WHERE vers
 PUBLISHED = "SELECT body FROM entries WHERE kind='published' ORDER BY seq"
 #: The first entry of the last version contains its commits.
 LAST_COMMIT_ENTRY = """
-SELECT seq, kind, body FROM entries WHERE version=(SELECT max(version) FROM entries WHERE version IS NOT NULL)
+SELECT seq, kind, body FROM entries WHERE kind!='lost' AND version=
+  (SELECT version FROM entries WHERE version IS NOT NULL AND kind!='lost' ORDER BY version DESC LIMIT 1)
 ORDER BY seq LIMIT 1
 """
 BODY_AT = "SELECT body FROM entries WHERE seq=?"
@@ -85,6 +83,14 @@ PRUNE_INTERVAL = 4096
 BASE = "SELECT body FROM entries WHERE seq=1 AND kind='base'"
 
 _decode_rejection = msgspec.json.Decoder(Rejection).decode
+
+
+class EntryLost(Damaged):
+    """A rebuilt log has a placeholder for this entry. The commits after `version` can be read again."""
+
+    def __init__(self, path: str, seq: int, version: int) -> None:
+        super().__init__(path, f"entry {seq} was lost to disk damage; the history continues after version {version}")
+        self.version = version
 
 
 class LogPosition(NamedTuple):
@@ -123,13 +129,7 @@ class ProjectLog:
             )
         self.position = last_position(connection)
         #: Time of the last commit in milliseconds since 1970, by the clock of the leader that made it. 0: no commits.
-        self.updated = 0
-        try:
-            self.updated = last_commit_time(connection)
-        except apsw.IOError as problem:
-            if not is_damage(problem):
-                raise
-            logger.error("%s: the newest commit is damaged and can no longer be read; its rows are in data.db", path)
+        self.updated = last_commit_time(connection)
 
     def link(self, previous: bytes, body: bytes) -> bytes:
         """Return the log digest after one more entry."""
@@ -203,6 +203,12 @@ class ProjectLog:
         self.position = LogPosition(new[-1].seq, version, log_digest)
         if entry is not None and entry.commits:
             self.updated = entry.at
+
+    def append_lost(self, log_digests: Sequence[bytes], version: int) -> None:
+        """Write placeholders for records that cannot be read. `version` is the version after the last of them."""
+        for log_digest in log_digests:
+            self._connection.execute(ADD_ENTRY, (self.position.seq + 1, "lost", version, log_digest, b""))
+            self.position = LogPosition(self.position.seq + 1, version, log_digest)
 
     def _index_entry(self, entry: LogEntry) -> None:
         """Store the outcomes of an entry, its contract and its named version."""
@@ -288,6 +294,8 @@ def entries_after(reader: apsw.Connection, after: int, path: str) -> Iterator[tu
     previous = digests.START if row is None else row[0]
     for found in reader.execute(ENTRIES_AFTER, (after,)):
         seq, kind, version, log_digest, body = cast(tuple[int, str, int | None, bytes, bytes], found)
+        if kind == "lost":
+            raise EntryLost(path, seq, version or 0)
         if digests.chain(previous, body) != log_digest:
             raise Damaged(path, f"entry {seq} does not match its digest")
         previous = log_digest
@@ -301,7 +309,7 @@ def entries_after(reader: apsw.Connection, after: int, path: str) -> Iterator[tu
 def read_commits(reader: apsw.Connection, after: int, limit: int, max_bytes: int) -> list[EncodedCommit]:
     """Return commits after a version, up to `limit` commits or `max_bytes`, but at least one if there is any.
 
-    Raises Damaged if an entry does not match its digest.
+    Raises Damaged if an entry does not match its digest, and EntryLost.
     """
     found: list[EncodedCommit] = []
     size = 0
@@ -309,6 +317,8 @@ def read_commits(reader: apsw.Connection, after: int, limit: int, max_bytes: int
     while row := reader.execute(NEXT_VERSION, (reached,)).fetchone():
         entry: Any = row
         seq, reached, kind, log_digest, before, body = entry
+        if kind == "lost":
+            raise EntryLost(reader.filename, seq, reached)
         if digests.chain(before or digests.START, body) != log_digest:
             raise Damaged(reader.filename, f"entry {seq} does not match its digest")
         if kind == "part":
@@ -387,9 +397,11 @@ def last_commit_time(reader: apsw.Connection) -> int:
 
 
 def read_entries(reader: apsw.Connection) -> Iterator[tuple[list[LogRecord], LogEntry]]:
-    """Yield all entries in order with their records. Records of incomplete entries come with the next complete one."""
+    """Yield all readable entries with their records. Records of incomplete entries come with the next complete one."""
     pending: list[LogRecord] = []
     for seq, kind, version, _, body in reader.execute(ENTRIES_AFTER, (0,)):
+        if kind == "lost":
+            continue
         pending.append(LogRecord(seq, kind, version, body))
         if version is not None:
             parts = pending[-part_count(body) :] if kind == "part" else []

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 
 from ..model import EncodedCommit, Key
+from .project_log import EntryLost
 from .wire_format import decode_commit
 
 #: How far to look back, in versions and in bytes of commits. Older rows count as changed.
@@ -34,7 +35,12 @@ class RecentChanges:
             self._changed_at = {}
             self._from = since
             self._to = since
-        return not self._catch_up(version) or self._changed_at.get((table, key), 0) > since
+        try:
+            return not self._catch_up(version) or self._changed_at.get((table, key), 0) > since
+        except EntryLost as lost:
+            self._changed_at = {}
+            self._horizon = lost.version
+            return True
 
     def trim(self) -> None:
         """Limit the cache. Call this between batches."""

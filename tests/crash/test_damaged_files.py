@@ -1,5 +1,5 @@
 """Damaged files on a single server (SPEC L210 to L213): it never returns a wrong value, and repairs itself.
-`cluster/test_cluster_disks.py` has the tests for clusters."""
+`test_damaged_log.py` has the tests for log.db, `cluster/test_cluster_disks.py` those for clusters."""
 
 from __future__ import annotations
 
@@ -7,17 +7,15 @@ import time
 from collections.abc import Callable
 from pathlib import Path
 from shutil import copytree
-from typing import Any
 
 import pytest
 
 from sharelite.errors import Damaged
-from sharelite.pipeline.log_rebuild import rebuild_log
 from sharelite.storage.checksums import PAGE_SIZE
 from tests.support.http_project import Sql
 from tests.support.server_process import TIMEOUT
 from tests.support.server_thread import ServerThread
-from tests.support.write_pipelines import Client, databases, insert, new_pipeline, reopen_pipeline, rows
+from tests.support.write_pipelines import Client, insert, new_pipeline, reopen_pipeline, rows
 from tests.unit.project.test_search import TEXT as STRING
 from tests.unit.project.test_search import table
 
@@ -138,17 +136,6 @@ def test_a_damaged_search_index_is_rebuilt(tmp_path: Path) -> None:  # L210, T1
         assert rows_when_available(sql_for(server, sql.project), find) == [[len(words)]]
 
 
-def test_a_damaged_log_is_reported_and_keeps_the_rows(tmp_path: Path) -> None:  # L212
-    id, folder = project(tmp_path / "data")
-    damage(folder / "log.db", flip_bit)
-    with ServerThread(tmp_path / "data") as server:
-        sql = sql_for(server, id)
-        assert rows_when_available(sql, "SELECT id, text FROM note ORDER BY id") == ALL
-        answer = server.http.get(f"/v1/projects/{id}/commits", params={"after": 0})
-        assert answer.status_code == 500 and answer.json()["error"]["code"] == "damaged", answer.text
-        assert rows_when_available(sql, "SELECT count(*) FROM note") == [[ROWS]]
-
-
 def test_a_damaged_catalog_is_rebuilt_at_the_start(tmp_path: Path) -> None:  # L211
     id, _ = project(tmp_path / "data")
     damage(
@@ -158,9 +145,9 @@ def test_a_damaged_catalog_is_rebuilt_at_the_start(tmp_path: Path) -> None:  # L
         assert server.http.get(f"/v1/projects/{id}").status_code == 200
 
 
-def damage_wal(folder: Path, name: str = "data") -> None:
+def damage_wal(folder: Path) -> None:
     """Damage a text in a page that is only in the write-ahead log."""
-    path = folder / f"{name}.db-wal"
+    path = folder / "data.db-wal"
     at = path.read_bytes().index(TEXT.encode())
     with path.open("r+b") as file:
         file.seek(at)
@@ -189,62 +176,3 @@ def test_rows_lost_in_a_damaged_write_ahead_log_are_replayed_from_the_log(tmp_pa
     assert rows(tmp_path / "left", "SELECT any FROM note") == [(TEXT,)]
     again.close()
     pipeline.close()
-
-
-def test_synced_commits_after_a_damaged_frame_are_kept(tmp_path: Path) -> None:  # L214
-    (tmp_path / "killed").mkdir()
-    pipeline = new_pipeline(tmp_path / "killed")
-    ann = Client(pipeline)
-    for name in "abc":
-        ann.do(insert("note", name, any=TEXT))
-    copytree(tmp_path / "killed", tmp_path / "left")
-    pipeline.close()
-    damage_wal(tmp_path / "left", "log")
-    with pytest.raises(Damaged, match=r"log.db-wal: frame \d+ is damaged, so \d+ commits cannot be read"):
-        databases(tmp_path / "left").resync()
-
-
-def damage_root(folder: Path, name: str) -> None:
-    """Damage the root page of a table or index in log.db."""
-    log = databases(folder).log_reader()
-    page: Any = log.execute("SELECT rootpage FROM sqlite_schema WHERE name=?", (name,)).get
-    log.close()
-    with (folder / "log.db").open("r+b") as file:
-        file.seek(page * PAGE_SIZE - 100)
-        file.write(b"\x01")
-
-
-@pytest.mark.parametrize("name", ["outcomes", "clients", "entries_version"])
-def test_a_damaged_log_with_intact_entries_is_rebuilt(tmp_path: Path, name: str) -> None:  # L215
-    pipeline = new_pipeline(tmp_path)
-    ann = Client(pipeline)
-    mutation = ann.mutation(insert("note", "a", any=TEXT))
-    answer = pipeline.run([mutation]).answers
-    position = pipeline.position
-    pipeline.close()
-    damage_root(tmp_path, name)
-    assert rebuild_log(databases(tmp_path))
-    again = reopen_pipeline(tmp_path)
-    assert again.position == position and again.run([mutation]).answers == answer
-    again.close()
-
-
-@pytest.mark.parametrize("name", ["outcomes", "clients", "entries_version"])
-def test_a_project_with_a_damaged_log_opens_if_the_entries_are_readable(tmp_path: Path, name: str) -> None:  # L215
-    id, folder = project(tmp_path / "data")
-    damage_root(folder, name)
-    with ServerThread(tmp_path / "data") as server:
-        assert rows_when_available(sql_for(server, id), "SELECT count(*) FROM note") == [[ROWS]]
-        assert server.http.get(f"/v1/projects/{id}/commits", params={"after": 0}).status_code == 200
-
-
-def test_a_log_in_which_a_reader_finds_damage_is_rebuilt_on_close(tmp_path: Path) -> None:  # L215
-    id, folder = project(tmp_path / "data")
-    with ServerThread(tmp_path / "data") as server:
-        assert rows_when_available(sql_for(server, id), "SELECT count(*) FROM note") == [[ROWS]]
-        damage_root(folder, "entries_version")
-        answer = server.http.get(f"/v1/projects/{id}/commits", params={"after": 0})
-        assert answer.json()["error"]["code"] == "damaged"
-    log = databases(folder).log_reader()
-    assert log.pragma("quick_check") == "ok"
-    log.close()

@@ -4,8 +4,10 @@ from __future__ import annotations
 
 import asyncio
 import base64
+import errno
 import json
 import logging
+import os
 from collections.abc import Iterator, Mapping
 from contextlib import ExitStack, asynccontextmanager, contextmanager
 from pathlib import Path
@@ -26,6 +28,7 @@ from sharelite.config import Limits
 from sharelite.errors import Unavailable
 from sharelite.logs import JsonFormatter
 from sharelite.storage.directory_lock import DirectoryInUse
+from sharelite.storage.files import Files
 from sharelite.tokens import issue, load_keys
 from tests.support.pipeline_internals import PipelineInternals
 from tests.support.server_thread import NOTES, LiveSocket, ServerThread, location
@@ -423,6 +426,36 @@ def test_requests_before_startup_are_unavailable(tmp_path: Path) -> None:  # W19
 
     answer = asyncio.run(send_requests())
     assert (answer.status_code, answer.json()["error"]["code"]) == (503, "unavailable")
+
+
+@pytest.mark.parametrize(
+    ("number", "message"), [(errno.ENOSPC, "disk is full"), (errno.EDQUOT, "disk is full"), (errno.EIO, "be written")]
+)
+def test_a_disk_that_rejects_writes_makes_the_server_unready(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, number: int, message: str
+) -> None:  # L662
+    def create(files: Files, path: Path, content: bytes) -> None:
+        raise OSError(number, os.strerror(number))
+
+    with ServerThread(tmp_path) as server:
+        with monkeypatch.context() as patch:
+            patch.setattr(Files, "create", create)
+            answer = server.http.get("/readyz")
+        assert answer.status_code == 503 and message in answer.json()["error"]["message"]
+        assert server.http.get("/readyz").json() == {"status": "ready"}
+
+
+def test_a_stopped_catalog_becomes_ready_without_other_requests(tmp_path: Path) -> None:  # L18
+    async def send_requests() -> list[int]:
+        app = create_app(tmp_path)
+        inside = httpx.AsyncClient(transport=httpx.ASGITransport(app), base_url="http://localhost")
+        async with app.running(), inside as http:
+            asyncio.get_running_loop().set_exception_handler(lambda loop, context: None)
+            PipelineInternals(app.state.backend.catalog.own).break_log()
+            created = await http.post("/v1/projects", json={"name": "x", "contract": NOTES})
+            return [created.status_code, (await http.get("/readyz")).status_code]
+
+    assert asyncio.run(send_requests()) == [503, 200]
 
 
 def test_a_stopped_project_makes_the_server_unready_until_it_reopens(tmp_path: Path) -> None:  # L18

@@ -97,16 +97,18 @@ async def healthz(request: Request) -> Response:
 
 
 async def readyz(request: Request) -> Response:
-    """Whether the server can handle requests. Raises Unavailable if it cannot, or if a project is stopped. Backup
-    problems are reported but do not count."""
+    """Whether the server can handle requests. Raises Unavailable if it cannot, if its disk is full, or if a project is
+    out of service. Backup problems and lost history are reported but do not count."""
     server = backend(request)
     if server.node is not None and (problems := server.node.problems()):
         raise Unavailable("; ".join(problems))
-    for project, stopped in server.catalog.failed_projects().items():
-        raise Unavailable(f"project {project}: {stopped}")
-    if server.backup is None:
-        return json_response({"status": "ready"})
-    return json_response({"status": "ready", "backup": progress(server.backup)})
+    await server.catalog.check_ready()
+    report: dict[str, object] = {"status": "ready"}
+    if lost := await server.catalog.lost_history():
+        report["history_lost"] = lost
+    if server.backup is not None:
+        report["backup"] = progress(server.backup)
+    return json_response(report)
 
 
 async def metrics(request: Request) -> Response:

@@ -142,30 +142,26 @@ class WalPages:
         return Damaged(str(self._path), f"frame {frame} of {self.mark.frames} belongs to an earlier write-ahead log")
 
 
-def check_synced(path: Path) -> None:
-    """Detect damage in a write-ahead log whose commits were all synced. Call it before SQLite opens the log.
+def hidden_commits(path: Path) -> int:
+    """Count the commits of a write-ahead log from its first damaged frame on. Call it before SQLite writes to the log.
 
-    SQLite treats a damaged frame as the end of the log after a power failure, and drops everything after it. Raises
-    Damaged if more than the last commit would be lost.
+    SQLite treats a damaged frame as the end of the log after a power failure, and drops everything after it. If all
+    commits were synced, a power failure explains only one.
     """
     if not path.exists():
-        return
-    damaged = forgotten = 0
+        return 0
+    is_damaged = False
+    hidden = 0
     with open(path, "rb") as file:
         header = file.read(WAL_HEADER)
         salts = header[16:24]
         before = header[24:]
-        number = 0
         while len(frame := file.read(FRAME)) == FRAME and frame[8:16] == salts:
-            number += 1
-            if page_from_frame(frame, before) is None:
-                damaged = damaged or number
+            is_damaged = is_damaged or page_from_frame(frame, before) is None
             _, commit, _ = HEAD.unpack_from(frame)
-            forgotten += bool(damaged and commit)
+            hidden += bool(is_damaged and commit)
             before = frame[16:24]
-    if forgotten > 1:
-        lost = f"frame {damaged} is damaged, so {forgotten} commits cannot be read"
-        raise Damaged(str(path), f"{lost}; restore the project from its backup, or delete this file to lose them")
+    return hidden
 
 
 class WalOverlay:

@@ -291,7 +291,8 @@ def test_an_unopenable_project_does_not_stop_a_migration(tmp_path: Path) -> None
         assert (tmp_path / "projects" / broken / "data.db").exists()
 
     broken = run(tmp_path, created)
-    (tmp_path / "projects" / broken / "log.db").write_bytes(b"")
+    for name in ("log.db", "data.db"):
+        (tmp_path / "projects" / broken / name).write_bytes(b"")
     run(tmp_path, scenario)
 
 
@@ -308,7 +309,8 @@ def test_a_project_that_cannot_be_opened_can_be_deleted(tmp_path: Path) -> None:
         assert opening.exception() is not None
 
     broken = run(tmp_path, created)
-    (tmp_path / "projects" / broken / "log.db").write_bytes(b"")
+    for name in ("log.db", "data.db"):
+        (tmp_path / "projects" / broken / name).write_bytes(b"")
     run(tmp_path, scenario)
 
 

@@ -177,6 +177,7 @@ def test_a_failed_open_leaks_no_file_and_can_be_repaired(tmp_path: Path) -> None
         empty = open_files(tmp_path)
         for broken in (b"", b"x" * 8192, whole[:4096]):
             log.write_bytes(broken)
+            log.with_name("data.db").unlink()  # with its rows, the project would open
             with pytest.raises((ShareliteError, apsw.Error)):
                 async with catalog.hold(project):
                     pass
