@@ -99,7 +99,7 @@ def test_a_damaged_entry_from_another_node_is_fetched_again(
     take_offline(cluster, "c")
     write(cluster, "a", project, "sound")
     trim(cluster, "a", "b")
-    damaged_pages = []
+    damaged_pages: list[object] = []
 
     def damage_once(reader: Any, after: int, max_bytes: int) -> Any:
         base, page = read_records(reader, after, max_bytes)
