@@ -57,7 +57,8 @@ def open_replica(files: Files, folder: Path, node: ClusterReplicator) -> WritePi
 def lead(files: Files, folder: Path, base: Base | None) -> list[ProposedEntry]:
     """Create a project on a leader and edit it. Returns the entries of the journal."""
     with MemoryCluster("a", "b").running() as cluster:
-        leader, follower = cluster.replicator("a"), cluster.replicator("b")
+        leader = cluster.replicator("a")
+        follower = cluster.replicator("b")
         leader.start()
         follower.start()
         wait_for(lambda: leader.leading)
