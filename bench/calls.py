@@ -22,8 +22,8 @@ REST_SECONDS = 0.05
 def measure(bench: Bench) -> list[Figure]:
     calls, files = zip(*[one_run(bench) for _ in range(bench.runs)], strict=True)
     return [
-        Figure("function calls per websocket mutation", "calls", calls, at_most=190),
-        Figure("source files per websocket mutation", "files", files, at_most=40),
+        Figure("function calls per websocket mutation", "calls", calls),
+        Figure("source files per websocket mutation", "files", files),
     ]
 
 

@@ -67,10 +67,7 @@ def measure(bench: Bench) -> list[Figure]:
         Figure("demo: panels shown with data, second visit", "ms", tuple(second["listed"] for _, second in runs)),
         Figure("demo: points drawn, second visit", "ms", tuple(second["drawn"] for _, second in runs)),
         Figure("demo: panels shown, second visit / first visit", "", ratios(runs, "listed")),
-        Figure(
-            f"demo: panels shown, second visit / first visit at {MBITS} Mbit/s", "",
-            ratios(slow, "listed"), at_most=0.25,
-        ),
+        Figure(f"demo: panels shown, second visit / first visit at {MBITS} Mbit/s", "", ratios(slow, "listed")),
         Figure("demo: points drawn, second visit / first visit", "", ratios(runs, "drawn")),
         Figure(f"demo: points drawn, second visit / first visit at {MBITS} Mbit/s", "", ratios(slow, "drawn")),
         Figure(

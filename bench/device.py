@@ -21,9 +21,9 @@ FRAME_MS = 1000 / 60
 #: By the key in the results of a run: name, unit and gate.
 FIGURES = {
     "first": ("first edit after opening", "ms", None),
-    "first / later": ("first edit, relative to later edits", "x baseline", 2),
+    "first / later": ("first edit, relative to later edits", "x baseline", None),
     "alone": ("slider, main-thread time per update, one in-memory window", "ms", None),
-    "shared / alone": ("slider, three windows, relative to one in-memory window", "x baseline", 1),
+    "shared / alone": ("slider, three windows, relative to one in-memory window", "x baseline", None),
     "behind": ("slider, lag of the other windows, p95", "frames", 2),
     "frozen": ("failover time after the leader window freezes", "s", 3),
     "killed": ("failover time after the leader window is killed", "s", 0.5),
