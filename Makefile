@@ -1,7 +1,7 @@
 # Each target first installs what it needs. Steps that are up to date are skipped, without network access.
 RUN := @sh scripts/python.sh
 
-.PHONY: install develop demo cluster release docs test test-long bench clean
+.PHONY: install develop demo cluster release docs format lint test test-slow test-all test-long record-slow-tests bench clean
 
 install:      ## Python environment, browser client and demo, ready to serve
 	$(RUN) scripts/install.py
@@ -22,11 +22,26 @@ docs: install ## the documentation, which the server has at /docs; prints its fo
 develop:      ## like install, and all that the tests need: pytest, linters, a browser, nginx
 	$(RUN) scripts/install.py --for-tests
 
-test: develop ## every test of every language, after linters and type checkers
-	@.venv/bin/python scripts/test.py
+format: develop ## format Python and TypeScript, and apply the linters' safe repairs
+	@.venv/bin/ruff format --quiet && .venv/bin/ruff check --fix --quiet && npm run --silent format
 
-test-long: develop ## the long tests: more seeds, every crash point, many killed nodes
-	@.venv/bin/python scripts/test.py --long
+lint: develop ## check formatting, layers and prose
+	@.venv/bin/python scripts/test.py lint
+
+test: develop ## linters, type checkers and the quick tests of every package
+	@.venv/bin/python scripts/test.py quick
+
+test-slow: develop ## the tests that `make test` leaves out: real servers, clusters, browsers, more seeds
+	@.venv/bin/python scripts/test.py slow browser
+
+test-all: develop ## both; run this before you merge
+	@.venv/bin/python scripts/test.py quick slow browser
+
+test-long: develop ## the long tests: other projects' suites, every crash point, many killed nodes
+	@.venv/bin/python scripts/test.py long
+
+record-slow-tests: develop ## measure which tests are too slow for `make test`; needs an idle machine
+	@.venv/bin/python scripts/test.py record
 
 bench: develop ## run all benchmarks and compare the results with their gates
 	@.venv/bin/python -m bench

@@ -5,8 +5,12 @@ const TIMEOUT_MS = process.env['SHARELITE_LONG'] ? 1_800_000 : 60_000;
 
 export default defineConfig({
   test: {
-    include: ['test/**/*.test.ts'],
     testTimeout: TIMEOUT_MS,
     hookTimeout: 60_000,
+    // The lanes of tests/README.md.
+    projects: [
+      { extends: true, test: { name: 'quick', include: ['test/unit/*.test.ts'] } },
+      { extends: true, test: { name: 'slow', include: ['test/**/*.test.ts'], exclude: ['test/unit/*.test.ts'] } },
+    ],
   },
 });

@@ -163,7 +163,7 @@ def pack_places() -> None:
 
 
 def build_documentation() -> None:
-    """Build the site at /docs. Missing comments in the client fail `make test`, not the installation."""
+    """Build the site at /docs. Missing comments in the client fail `make test-all`, not the installation."""
     client = ROOT / "client-js"
     typedoc = ["npm", "run", "--silent", "docs", "--", "--treatValidationWarningsAsErrors", "false"]
     api = digest([*source_files(client), client / "typedoc.json"])

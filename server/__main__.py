@@ -6,6 +6,7 @@ import errno
 import gc
 import io
 import sys
+from collections.abc import Sequence
 from importlib import import_module
 from importlib.util import find_spec
 from typing import NoReturn
@@ -77,14 +78,14 @@ def sharelite() -> None:
     """
 
 
-def main() -> None:
+def main(arguments: Sequence[str] | None = None) -> None:
     """Run the command line. Expected errors are printed in one line, with exit status 1 and no traceback."""
     for stream in (sys.stdin, sys.stdout, sys.stderr):
         if isinstance(stream, io.TextIOWrapper) and not stream.isatty():  # Windows: otherwise without most alphabets
             stream.reconfigure(encoding="utf-8", errors=stream.errors)
     try:
         # On Windows, click would replace 'team-*' with file names, and '%path%' in SQL with a variable.
-        sharelite(prog_name="sharelite", windows_expand_args=False)
+        sharelite(arguments, prog_name="sharelite", windows_expand_args=False)
     except ShareliteError as problem:
         _fail(str(problem))
     except OSError as problem:

@@ -1,9 +1,9 @@
-# Fuzzers, crash points, Wine, emulated ARM and the files in deploy/.
+# Other projects' suites, fuzzers, crash points, Wine, emulated ARM and the files in deploy/.
 name: Long tests
 
 on:
   schedule:
-    - cron: "17 2 * * 6"
+    - cron: "17 2 * * *"
   workflow_dispatch:
 
 permissions:
@@ -24,4 +24,5 @@ jobs:
         with:
           init-shell: none
       - run: git config --global --add safe.directory "$PWD"
+      - run: apt-get update && apt-get install --yes --no-install-recommends "lib$(py3versions -d)-testsuite"
       - run: make test-long

@@ -19,12 +19,13 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        include:
+        lane: [quick, slow, browser]
+        machine:
           - { runner: ubuntu-24.04, image: "node:20-bookworm" } # the oldest Node and Python (3.11)
           - { runner: ubuntu-24.04-arm, image: "node:22-trixie" }
-    runs-on: ${{ matrix.runner }}
+    runs-on: ${{ matrix.machine.runner }}
     container:
-      image: ${{ matrix.image }}
+      image: ${{ matrix.machine.image }}
       options: --init --privileged --shm-size 6g
     timeout-minutes: 90
     steps:
@@ -32,8 +33,8 @@ jobs:
         with:
           persist-credentials: false
       - run: git config --global --add safe.directory "$PWD"
-      - run: apt-get update && apt-get install --yes --no-install-recommends "lib$(py3versions -d)-testsuite"
-      - run: .ci/run
+      - run: make develop
+      - run: .venv/bin/python scripts/test.py ${{ matrix.lane }}
 
   windows-and-macos:
     strategy:
@@ -59,7 +60,7 @@ jobs:
         with:
           node-version: 22
       - run: python scripts/install.py --for-tests
-      - run: ${{ matrix.bin }}/python scripts/test.py
+      - run: ${{ matrix.bin }}/python scripts/test.py quick slow
 
   container:
     runs-on: ubuntu-24.04

@@ -5,10 +5,8 @@ The browser is module-scoped, because Playwright runs an event loop on this thre
 
 from __future__ import annotations
 
-import os
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
-from pathlib import Path
 
 import pytest
 from playwright.sync_api import Browser, Page, sync_playwright
@@ -24,32 +22,6 @@ ENGINES_OF_MAPS = ("sqlite-wasm", pytest.param("sqljs", marks=pytest.mark.long))
 #: Default timeout in milliseconds, for a busy machine without a GPU.
 TIMEOUT = 60_000
 Open = Callable[[str], Page]
-
-
-#: One for every two workers: a browser without a GPU uses two cores.
-BROWSERS = max(1, int(os.environ.get("PYTEST_XDIST_WORKER_COUNT", "1")) // 2)
-
-
-@pytest.hookimpl(tryfirst=True)
-def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
-    """Distribute the modules of browser tests over BROWSERS groups, each of which stays on one worker.
-
-    Runs first, because xdist reads the groups in the same hook."""
-    modules = sorted({item.path for item in items if is_browser_test(item)})
-    for item in items:
-        if is_browser_test(item):
-            item.add_marker(pytest.mark.xdist_group(f"browser{modules.index(item.path) % BROWSERS}"))
-
-
-def pytest_collection_finish(session: pytest.Session) -> None:
-    """Fail if the groups are missing, as with a pytest version that xdist does not support."""
-    if session.config.getoption("loadgroup", False):
-        lost = [item.nodeid for item in session.items if is_browser_test(item) and "@browser" not in item.nodeid]
-        assert not lost, f"pytest-xdist did not keep the browser tests together: {lost[:3]}"
-
-
-def is_browser_test(item: pytest.Item) -> bool:
-    return item.path.is_relative_to(Path(__file__).parent)
 
 
 @pytest.fixture(scope="module")

@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 from playwright.sync_api import Page, expect
 
-from tests.browser.conftest import ENGINES, TIMEOUT, Open
+from tests.browser.conftest import TIMEOUT, Open
 from tests.support.server_process import ROOT, ExampleServer
 
 
@@ -35,7 +35,7 @@ def add(page: Page, title: str) -> None:
     page.get_by_role("button", name="Add").click()
 
 
-@pytest.mark.parametrize("engine", ENGINES)
+@pytest.mark.parametrize("engine", [pytest.param("sqlite-wasm", marks=pytest.mark.quick), "sqljs"])
 def test_two_windows_share_a_list(engine: str, tmp_path: Path, open_window: Open) -> None:
     expect.set_options(timeout=TIMEOUT)
     with SERVERS[engine](tmp_path / "data") as server:

@@ -3,8 +3,6 @@
 from __future__ import annotations
 
 import json
-import subprocess
-import sys
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
@@ -13,6 +11,7 @@ import pytest
 from playwright.sync_api import Page, expect
 
 from tests.browser.conftest import TIMEOUT, Open
+from tests.support.command_line import output_of
 from tests.support.scene_editor import Scene
 from tests.support.server_process import ROOT, RunningServer
 
@@ -86,9 +85,8 @@ def test_the_demo_sends_a_token_to_a_server_with_keys(tmp_path: Path, open_windo
     keys = tmp_path / "keys.json"
 
     def token(role: str, expires: str = "1h") -> str:
-        command = [sys.executable, "-m", "sharelite", "token", "--key", str(keys), "--create", "--user", "ada"]
-        command += ["--project", "*", "--role", role, "--expires", expires]
-        return subprocess.run(command, capture_output=True, text=True, check=True).stdout.strip()
+        rights = ("--project", "*", "--role", role, "--expires", expires)
+        return output_of("token", "--key", keys, "--create", "--user", "ada", *rights).strip()
 
     owner = token("owner")
     reader = token("reader")

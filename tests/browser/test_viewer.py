@@ -4,8 +4,6 @@ from __future__ import annotations
 
 import re
 import shutil
-import subprocess
-import sys
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
@@ -15,6 +13,7 @@ from playwright.sync_api import Browser, Page
 
 from tests.browser.conftest import TIMEOUT, window_opener
 from tests.support import large_project
+from tests.support.command_line import output_of
 from tests.support.nginx_proxy import caching_proxy
 from tests.support.server_process import ROOT, RunningServer
 from tests.support.server_thread import NOTES
@@ -107,8 +106,7 @@ def test_a_published_folder_is_readable_without_the_server(chromium: Browser, tm
         for first in range(0, 6000, 2000):
             rows = [["i", "note", [f"n{n}"], {"text": f"{n} " + "x" * 2000}] for n in range(first, first + 2000)]
             assert server.request("POST", f"/v1/projects/{project}/mutations", {"changes": rows})[0] == 200
-        command = [sys.executable, "-m", "sharelite", "publish", "Harbour plan", str(tmp_path / "public"), "--viewer"]
-        subprocess.run([*command, "--url", server.url], check=True, capture_output=True, timeout=TIMEOUT)
+        output_of("publish", "Harbour plan", tmp_path / "public", "--viewer", "--url", server.url)
     with (
         serve_files(client=tmp_path / "public/client", public=tmp_path / "public") as host,
         window_opener(chromium) as open_one,

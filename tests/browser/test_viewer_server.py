@@ -3,8 +3,6 @@
 from __future__ import annotations
 
 import json
-import subprocess
-import sys
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
@@ -15,6 +13,7 @@ from playwright.sync_api import Browser, Page
 from sharelite.config import SnapshotPolicy
 from tests.browser.conftest import window_opener
 from tests.browser.test_viewer import evaluate
+from tests.support.command_line import output_of
 from tests.support.nginx_proxy import caching_proxy
 from tests.support.server_process import RunningServer
 from tests.support.server_thread import ServerThread
@@ -174,8 +173,7 @@ def test_a_private_project_requires_a_signed_url_or_a_token(chromium: Browser, t
     keys = tmp_path / "keys.json"
 
     def token(*rights: str) -> str:
-        command = [sys.executable, "-m", "sharelite", "token", "--key", str(keys), "--create", "--user", "ada", *rights]
-        return subprocess.run(command, capture_output=True, text=True, check=True).stdout.strip()
+        return output_of("token", "--key", keys, "--create", "--user", "ada", *rights).strip()
 
     owner = {"authorization": f"Bearer {token('--project', '*', '--role', 'owner')}"}
     with RunningServer(tmp_path / "data", "--keys", str(keys)) as server, window_opener(chromium) as open_one:

@@ -7,8 +7,6 @@ import os
 import random
 import signal
 import sqlite3
-import subprocess
-import sys
 import time
 from collections.abc import Iterator
 from contextlib import closing
@@ -16,6 +14,7 @@ from pathlib import Path
 
 import pytest
 
+from tests.support.command_line import output_of
 from tests.support.counting_proxy import CountingProxy
 from tests.support.server_process import ROOT, RunningServer
 from tests.support.window_processes import BrowserProcess, Window, frozen, leader_of, running_browser
@@ -55,8 +54,7 @@ FIRST_VERSION = 2
 
 
 def token_of(user: str, keys: Path) -> str:
-    command = [sys.executable, "-m", "sharelite", "token", "--key", str(keys), "--create", "--user", user]
-    return subprocess.check_output([*command, "--project", "*", "--role", "owner"], text=True).strip()
+    return output_of("token", "--key", keys, "--create", "--user", user, "--project", "*", "--role", "owner").strip()
 
 
 class User:

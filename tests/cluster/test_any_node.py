@@ -18,6 +18,8 @@ from tests.support.in_process_cluster import InProcessCluster, in_process_cluste
 from tests.support.replicas import texts, wait_until_deleted, write
 from tests.support.server_thread import NOTES, TIMEOUT
 
+pytestmark = pytest.mark.quick
+
 
 @pytest.fixture(scope="module")
 def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[InProcessCluster]:

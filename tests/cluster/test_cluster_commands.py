@@ -18,6 +18,7 @@ import pytest
 from sharelite.catalog.project_folders import WITHDRAWN_MARKER
 from sharelite.cluster.cluster_config import read_cluster_config
 from tests.support.cluster_workload import position
+from tests.support.command_line import error_of, output_of
 from tests.support.foreign_databases import SAMPLE, database_bytes
 from tests.support.free_ports import free_port
 from tests.support.import_export import import_file
@@ -39,13 +40,13 @@ class GrowingCluster:
     def init(self) -> None:
         a = self.nodes["a"]
         ports = self.ports(a)
-        run("cluster", "init", self.configs, "--data", a.data, "--node", "a=127.0.0.1", *ports)
+        output_of("cluster", "init", self.configs, "--data", a.data, "--node", "a=127.0.0.1", *ports)
         a.command += ["--cluster", str(self.configs / "a.toml")]
         a.start()
 
     def add(self, name: str) -> None:
         node = self.nodes[name] = RunningServer(self.folder / name, "--cluster", str(self.configs / f"{name}.toml"))
-        run("cluster", "add", self.configs / "a.toml", f"{name}=127.0.0.1", *self.ports(node))
+        output_of("cluster", "add", self.configs / "a.toml", f"{name}=127.0.0.1", *self.ports(node))
         node.start()
 
     @property
@@ -59,14 +60,7 @@ class GrowingCluster:
         return "--raft-port", str(raft), "--peer-port", str(peer), "--http-port", str(node.port)
 
     def status(self, node: str) -> str:
-        return run("cluster", "--url", self.nodes[node].url, "status")
-
-
-def run(*args: object) -> str:
-    command = [sys.executable, "-m", "sharelite", *map(str, args)]
-    done = subprocess.run(command, capture_output=True, text=True, timeout=120)
-    assert not done.returncode, done.stderr
-    return done.stdout
+        return output_of("cluster", "--url", self.nodes[node].url, "status")
 
 
 @pytest.fixture
@@ -130,13 +124,6 @@ def test_a_single_server_becomes_a_cluster_and_keeps_its_data(growing: GrowingCl
     assert position(growing.nodes["b"].data, project)[0] == place[0], "the epoch is the same"
 
 
-def run_failing(*args: object) -> str:
-    command = [sys.executable, "-m", "sharelite", *map(str, args)]
-    done = subprocess.run(command, capture_output=True, text=True, timeout=120)
-    assert done.returncode == 1 and "Traceback" not in done.stderr, done.stderr
-    return done.stderr
-
-
 def in_a_cluster(growing: GrowingCluster) -> tuple[RunningServer, str]:
     """A former single server, now stopped as the first node of a cluster, and its project."""
     first = growing.nodes["a"]
@@ -152,10 +139,10 @@ def test_the_last_node_of_a_cluster_becomes_a_single_server(growing: GrowingClus
     answers = [edit(a, project, counter) for counter in range(1, 21)]
     a.kill()
     for words in (("serve", a.data), ("cluster", "leave", a.data)):
-        assert "with --cluster" in run_failing(*words)
+        assert "with --cluster" in error_of(*words)
     a.start()
     a.stop()
-    run("cluster", "leave", a.data)
+    output_of("cluster", "leave", a.data)
     del a.command[-2:]  # --cluster CONFIG
     a.start()
     assert [edit(a, project, counter) for counter in range(1, 21)] == answers
@@ -167,11 +154,11 @@ def test_a_node_with_a_project_out_of_service_cannot_leave(growing: GrowingClust
     a.stop()
     marker = a.data / "projects" / project / WITHDRAWN_MARKER
     marker.write_text("no majority of the nodes has the same data")
-    assert f"project {project} is out of service" in run_failing("cluster", "leave", a.data)
+    assert f"project {project} is out of service" in error_of("cluster", "leave", a.data)
     a.start()  # the only member is a majority
     wait_for(lambda: not marker.exists())
     a.stop()
-    run("cluster", "leave", a.data)
+    output_of("cluster", "leave", a.data)
 
 
 def test_a_node_can_continue_alone_after_losing_its_cluster(growing: GrowingCluster) -> None:  # K93
@@ -183,14 +170,14 @@ def test_a_node_can_continue_alone_after_losing_its_cluster(growing: GrowingClus
     for node in growing.nodes.values():
         node.kill()
     assert (
-        "a, c may have newer data" in (message := run_failing("cluster", "leave", b.data))
+        "a, c may have newer data" in (message := error_of("cluster", "leave", b.data))
         and "--without-others" in message
     )
-    assert "start it with --cluster" in run_failing("cluster", "leave", b.data, "--without-others", "--yes")
+    assert "start it with --cluster" in error_of("cluster", "leave", b.data, "--without-others", "--yes")
     b.start()
     assert [edit(b, project, counter) for counter in range(1, 21)] == answers
     b.stop()
-    run("cluster", "leave", b.data)
+    output_of("cluster", "leave", b.data)
     del b.command[-2:]  # --cluster CONFIG
     b.start()
     assert [edit(b, project, counter) for counter in range(1, 22)] == [*answers, (200, {"version": 22})]
@@ -214,12 +201,12 @@ def test_a_node_killed_while_leaving_continues_alone(growing: GrowingCluster, in
 def test_a_data_directory_joins_a_cluster_only_once(growing: GrowingCluster) -> None:  # K89
     alone = growing.nodes["a"]
     alone.start()
-    assert "in use" in run_failing("cluster", "init", growing.configs, "--data", alone.data, "--node", "a=127.0.0.1")
+    assert "in use" in error_of("cluster", "init", growing.configs, "--data", alone.data, "--node", "a=127.0.0.1")
     alone.stop()
     growing.configs.mkdir()
     (growing.configs / "cluster.key").touch()
     before = (alone.data / "node.json").read_bytes()
-    assert "already exists" in run_failing(
+    assert "already exists" in error_of(
         "cluster", "init", growing.configs, "--data", alone.data, "--node", "b=127.0.0.1"
     )
     assert (alone.data / "node.json").read_bytes() == before
@@ -227,14 +214,14 @@ def test_a_data_directory_joins_a_cluster_only_once(growing: GrowingCluster) -> 
     growing.init()
     alone.stop()
     other = growing.folder / "other"
-    assert "node a of a cluster" in run_failing("cluster", "init", other, "--data", alone.data, "--node", "b=127.0.0.1")
+    assert "node a of a cluster" in error_of("cluster", "init", other, "--data", alone.data, "--node", "b=127.0.0.1")
     assert not other.exists()
 
 
 @pytest.mark.parametrize("hosts", ["ab", "abcd", "abcdef", "aab"])
 def test_a_cluster_starts_with_one_three_or_five_nodes(tmp_path: Path, hosts: str) -> None:  # K89
     nodes = [arg for name in hosts for arg in ("--node", f"{name}=10.0.0.1")]
-    message = run_failing("cluster", "init", tmp_path / "configs", *nodes)
+    message = error_of("cluster", "init", tmp_path / "configs", *nodes)
     assert "same name" in message if hosts == "aab" else "3 or 5" in message
     assert not (tmp_path / "configs").exists()
 
@@ -245,9 +232,9 @@ def test_a_used_cluster_port_is_reported(tmp_path: Path, which: str) -> None:  #
         port = taken.getsockname()[1]
         ports = {"raft": free_port(), "peer": free_port(), "http": free_port(), which: port}
         named = [arg for name, number in ports.items() for arg in (f"--{name}-port", str(number))]
-        run("cluster", "init", tmp_path / "configs", "--node", "a=127.0.0.1", *named)
+        output_of("cluster", "init", tmp_path / "configs", "--node", "a=127.0.0.1", *named)
         config = tmp_path / "configs" / "a.toml"
-        message = run_failing("serve", tmp_path / "data", "--port", ports["http"], "--cluster", config)
+        message = error_of("serve", tmp_path / "data", "--port", ports["http"], "--cluster", config)
     assert f"127.0.0.1:{port}" in message and "in use" in message, message
 
 

@@ -6,6 +6,8 @@ import secrets
 from pathlib import Path
 from typing import Any
 
+import pytest
+
 from tests.support.cluster_processes import cluster_processes
 
 ROWS = 100_000
@@ -24,6 +26,7 @@ CONTRACT: dict[str, Any] = {
 }
 
 
+@pytest.mark.long
 def test_a_hundred_thousand_rows_are_committed_on_every_node(tmp_path: Path) -> None:  # K280
     client = secrets.token_hex(16)
     with cluster_processes(tmp_path) as cluster:

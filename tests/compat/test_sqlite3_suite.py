@@ -8,6 +8,8 @@ import sys
 from importlib.util import find_spec
 from pathlib import Path
 
+import pytest
+
 from tests.support.server_thread import ServerThread
 
 SECONDS = 900.0
@@ -17,6 +19,7 @@ INSTALLED = find_spec("test") is not None and find_spec("test.test_sqlite3") is 
 
 if INSTALLED:
 
+    @pytest.mark.long
     def test_the_test_suite_of_sqlite3_passes(tmp_path: Path) -> None:  # D260
         with ServerThread(tmp_path / "data") as server:
             command = [sys.executable, "-m", "tests.compat.sqlite3_suite.suite", server.url]

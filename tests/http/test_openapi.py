@@ -59,6 +59,7 @@ def project(server: ServerThread) -> str:
     return server.project()
 
 
+@pytest.mark.long
 @SCHEMA.parametrize()
 @settings(
     max_examples=25,

@@ -23,7 +23,7 @@ def quiet() -> Iterator[None]:
     logging.disable(logging.NOTSET)
 
 
-@pytest.mark.parametrize("part", range(PARTS))
+@pytest.mark.parametrize("part", [pytest.param(0, marks=pytest.mark.quick), *range(1, PARTS)])
 def test_simulated_faults_lose_no_acknowledged_entry(part: int) -> None:  # K12
     acked = crashes = 0
     for seed in range(part * SEEDS // PARTS, (part + 1) * SEEDS // PARTS):

@@ -1,0 +1,107 @@
+"""Finds the expensive resources that a test uses. They decide whether `make test` runs it; see tests/README.md."""
+
+from __future__ import annotations
+
+import inspect
+import re
+from collections import defaultdict
+from collections.abc import Iterable, Iterator
+from functools import cache
+from pathlib import Path
+from statistics import mean
+from types import CodeType, FunctionType, ModuleType
+from typing import Any
+
+import pytest
+
+#: The resource that a module, class or function provides, by its qualified name. Each resource is also a marker.
+PROVIDERS = {
+    "playwright.sync_api.sync_playwright": "browser",
+    "subprocess": "processes",
+    "subprocess.Popen": "processes",
+    "subprocess.run": "processes",
+    "pty": "processes",
+    "tests.support.in_process_cluster.InProcessCluster": "cluster",
+}
+#: The search follows names into modules with these prefixes. The server's own child processes do not count.
+TEST_CODE = ("test_", "conftest.", "tests.", "scripts.", "bench.")
+#: Processor time is a resource too, but only a run shows it.
+SLOW_TESTS = Path(__file__).resolve().parents[1] / "slow_tests.txt"
+SLOW_SECONDS = 0.5
+
+
+def resources_of(item: pytest.Function) -> set[str]:
+    """The resources that a test names, in its own code or through fixtures, parameters and helpers."""
+    fixtures = [each.func for definitions in item._fixtureinfo.name2fixturedefs.values() for each in definitions]
+    parameters = item.callspec.params.values() if hasattr(item, "callspec") else ()
+    return {resource for start in _code_among([item.function, *fixtures, *parameters]) for resource in _reach(start)}
+
+
+def name_of(node_id: str) -> str:
+    """A test function as SLOW_TESTS lists it: without its parameters and its group of xdist."""
+    return re.split(r"[\[@]", node_id)[0]
+
+
+@cache
+def recorded_slow_tests() -> frozenset[str]:
+    return frozenset(line for line in SLOW_TESTS.read_text("utf-8").splitlines() if not line.startswith("#"))
+
+
+def record_slow_tests(reports: Iterable[pytest.TestReport]) -> None:
+    """Rewrite SLOW_TESTS. The cases of a function count with their mean duration."""
+    durations = defaultdict(list)
+    for report in reports:
+        durations[name_of(report.nodeid)].append(report.duration)
+    slow = sorted(name for name, seconds in durations.items() if mean(seconds) > SLOW_SECONDS)
+    heading = (
+        f"# Written by `make record-slow-tests`: tests that took more than {SLOW_SECONDS} s."
+    )
+    SLOW_TESTS.write_text("".join(f"{line}\n" for line in (heading, *slow)), "utf-8")
+
+
+@cache
+def _reach(start: Any) -> frozenset[str]:
+    found = set()
+    seen = {start}
+    waiting = [start]
+    while waiting:
+        current = waiting.pop()
+        name = current.__name__ if isinstance(current, ModuleType) else f"{current.__module__}.{current.__qualname__}"
+        if name in PROVIDERS:
+            found.add(PROVIDERS[name])
+        elif name.startswith(TEST_CODE):
+            new = set(_code_among(_named_by(current))) - seen
+            seen |= new
+            waiting += new
+    return frozenset(found)
+
+
+def _named_by(code: Any) -> Iterator[object]:
+    if isinstance(code, type):
+        yield from (*code.__bases__, *vars(code).values())
+    elif isinstance(code, FunctionType):
+        names = set(_names(code.__code__))
+        for value in (code.__globals__[name] for name in names if name in code.__globals__):
+            yield value
+            if isinstance(value, ModuleType):
+                yield from (member for name, member in vars(value).items() if name in names)
+
+
+def _names(code: CodeType) -> Iterator[str]:
+    yield from code.co_names
+    for inner in code.co_consts:
+        if isinstance(inner, CodeType):
+            yield from _names(inner)
+
+
+def _code_among(values: Iterable[object]) -> Iterator[Any]:
+    """The modules, classes and functions, also in tables and behind decorators."""
+    for value in values:
+        if isinstance(value, dict | list | tuple):
+            members = value.values() if isinstance(value, dict) else value
+            yield from (member for member in members if isinstance(member, type | FunctionType))
+        elif isinstance(value, FunctionType | classmethod | staticmethod):
+            hypothesis = getattr(value, "hypothesis", None)
+            yield inspect.unwrap(hypothesis.inner_test if hypothesis else value)
+        elif isinstance(value, ModuleType | type):
+            yield value
