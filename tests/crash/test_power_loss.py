@@ -71,7 +71,7 @@ class Workload:
         return client.mutation(upsert("note", key, text=f"t{rng.randint(0, 999)}", size=rng.randint(0, 100)))
 
 
-@pytest.fixture(scope="module", params=range(3))
+@pytest.fixture(scope="module", params=[pytest.param(0, marks=pytest.mark.quick), 1, 2])
 def workload(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory) -> Workload:
     return Workload(tmp_path_factory.mktemp("workload"), request.param)
 
