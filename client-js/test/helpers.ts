@@ -1,6 +1,6 @@
 /** Helpers for the fuzzers and the tests on the real server. */
 import type { Status, Store } from '../src/api.js';
-import { rowDigest } from '../src/core/digest.js';
+import { rowDigest } from './row-digest.js';
 import { StoreError } from '../src/errors.js';
 import { ENGINES } from './engines.js';
 

@@ -1,7 +1,7 @@
 /**
  * The subset of MessagePack that digests need: arrays, text, bytes, integers and float64, each in its shortest form.
  */
-import { type Cell, Real } from '../engine/types.js';
+import { type Cell, Real } from '../src/engine/types.js';
 
 export class Packer {
   private bytes = new Uint8Array(256);

@@ -1,12 +1,13 @@
 /** The row digest (SPEC L6): a number that is equal for equal rows, regardless of the order in which they were written. */
-import { quoted } from '../capture/quote-sql.js';
-import { readTables } from '../capture/tables.js';
-import type { Value } from '../api.js';
-import type { Db } from '../engine/types.js';
+import { sha256 } from '@noble/hashes/sha2.js';
+import { quoted } from '../src/capture/quote-sql.js';
+import { readTables } from '../src/capture/tables.js';
+import type { Value } from '../src/api.js';
+import type { Db } from '../src/engine/types.js';
 import { Packer } from './msgpack.js';
-import { sha256 } from './sha256.js';
-import { properties } from './write-statements.js';
-import type { TableInfo } from './core-types.js';
+import { properties } from '../src/core/write-statements.js';
+import type { TableInfo } from '../src/core/core-types.js';
+import { toHex } from '../src/capture/base64.js';
 
 const MODULUS = 1n << 128n;
 
@@ -39,6 +40,6 @@ function pack(packer: Packer, isReal: Value, value: Value): void {
   packer.cell(value!, isReal === 1);
 }
 
-function first128(words: Uint32Array): bigint {
-  return words.subarray(0, 4).reduce((sum, word) => (sum << 32n) | BigInt(word), 0n as bigint);
+function first128(hash: Uint8Array): bigint {
+  return BigInt(`0x${toHex(hash.subarray(0, 16))}`);
 }

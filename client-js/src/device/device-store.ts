@@ -5,8 +5,8 @@
  * others into it and deletes those of closed windows. Locks only tell which windows are open. If they are wrong, mutations are
  * sent twice, which their ids make harmless.
  */
+import { sha256 } from '@noble/hashes/sha2.js';
 import type { Status } from '../api.js';
-import { sha256 } from '../core/sha256.js';
 import { report } from '../errors.js';
 import { Contents, type SnapshotFile, type LogRecord } from './contents.js';
 import type { Files, Output } from './device-files.js';
@@ -20,6 +20,7 @@ import {
 } from './device-messages.js';
 import { crc32, decodeRecords, encodeRecords } from './records.js';
 import type { Timers } from '../sync/timers.js';
+import { toHex } from '../capture/base64.js';
 
 /** What the store needs from its worker. */
 export interface DeviceStoreHost {
@@ -450,5 +451,5 @@ const windowOf = (name: string): string => name.split('-')[2]!;
 
 /** File names may not contain every character, and not many. */
 function nameOf(text: string): string {
-  return Array.from(sha256(new TextEncoder().encode(text)), (word) => word.toString(16).padStart(8, '0')).join('');
+  return toHex(sha256(new TextEncoder().encode(text)));
 }

@@ -42,7 +42,6 @@ import { aboutBatch, hitsOf, isOf } from './change-origin.js';
 import { Rejected, mutationOf, operationOf, idOf } from './rejected.js';
 import { Rights } from './rights.js';
 import { asStoreError } from './transaction.js';
-import { warmUp } from './warm-up.js';
 import { WritePath } from './writing.js';
 
 type RejectedOutcome = Extract<Outcome, { kind: 'rejected' }>;
@@ -99,7 +98,10 @@ export class LiveStore implements Store {
     this.localDrafts = new Drafts(this);
     const sendMessage = (message: Record<string, unknown>): boolean => this.link.sendMessage(message);
     this.presence = new StorePresence(platform.timers, outbox.own, sendMessage, () => this.link.limits.presence);
-    platform.idle(() => void (this.canWrite() && warmUp(this.loaded, this.writing)));
+    // Installing the triggers takes long for wide tables, and would otherwise delay the first edit.
+    platform.idle(() => {
+      if (this.canWrite()) this.loaded.core.prepareCapture();
+    });
   }
 
   // The public API.

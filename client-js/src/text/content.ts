@@ -1,6 +1,6 @@
 /** The content of a shared text in a Yjs document. The server reads it in the same way. */
+import { sha256 } from '@noble/hashes/sha2.js';
 import * as Y from 'yjs';
-import { sha256 } from '../core/sha256.js';
 
 export const plainOf = (doc: Y.Doc): Y.Text => doc.getText('text');
 /** Tiptap uses this name by default. */
@@ -62,7 +62,7 @@ function splitsPair(text: string, at: number): boolean {
 /** The update that turns a value into a shared text. It depends only on the value, so Yjs applies it once for all users. */
 export function firstUpdate(value: string, isRich: boolean): Uint8Array {
   const doc = new Y.Doc();
-  doc.clientID = sha256(new TextEncoder().encode(`${Number(isRich)}${value}`))[0]!;
+  doc.clientID = new DataView(sha256(new TextEncoder().encode(`${Number(isRich)}${value}`)).buffer).getUint32(0);
   writeContent(doc, isRich, value);
   return Y.encodeStateAsUpdate(doc);
 }

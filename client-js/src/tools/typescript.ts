@@ -1,12 +1,13 @@
 /**
  * Generates TypeScript types for the trees of a contract, as the store returns them (SPEC C26).
  */
+import { sha256 } from '@noble/hashes/sha2.js';
 import { canonical } from '../contract/canonical.js';
 import type { Branch, Contract, Leaf, Node, Table } from '../contract/model.js';
 import { readContract } from '../contract/read-contract.js';
 import { isObject } from '../capture/wire.js';
 import { Document, sqlOf, propertiesOf, type Schema } from '../contract/contract-schema.js';
-import { sha256 } from '../core/sha256.js';
+import { toHex } from '../capture/base64.js';
 
 const IDENTIFIER = /^[A-Za-z_$][\p{L}\p{N}_$]*$/u;
 const SCALARS: Record<string, string> = {
@@ -23,7 +24,7 @@ const MAX_DEPTH = 8;
  * which everything with a default is optional. `Project` combines those of all tables.
  */
 export function typesOf(document: Schema, name: string): string {
-  const hash = hex(sha256(new TextEncoder().encode(canonical(document))));
+  const hash = toHex(sha256(new TextEncoder().encode(canonical(document))));
   return `${[...new Writer(readContract(document, hash), name).lines()].join('\n')}\n`;
 }
 
@@ -199,8 +200,4 @@ function* comment(schema: Schema, indent: string): Generator<string> {
   const sentence = text && defaultText && !/[.!?]$/.test(text) ? `${text}.` : text;
   const shown = [sentence, defaultText && `Default: ${defaultText}.`].filter(Boolean).join(' ').replaceAll('*/', '* /');
   if (shown) yield `${indent}/** ${shown} */`;
-}
-
-function hex(words: Uint32Array): string {
-  return [...words].map((word) => word.toString(16).padStart(8, '0')).join('');
 }

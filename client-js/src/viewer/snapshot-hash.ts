@@ -1,11 +1,12 @@
 /** The hash of a snapshot: SHA-256 over the SHA-256 hashes of its 64 KiB chunks, in order. */
-import { sha256 } from '../core/sha256.js';
+import { sha256 } from '@noble/hashes/sha2.js';
+import { toHex } from '../capture/base64.js';
 
 const CHUNK = 65_536;
 
 /** Synchronous, for callers that cannot wait. */
 export function snapshotHash(file: Uint8Array): string {
-  return hex(toBytes(sha256(concat(chunks(file).map((chunk) => toBytes(sha256(chunk)))))));
+  return toHex(sha256(concat(chunks(file).map((chunk) => sha256(chunk)))));
 }
 
 /** Uses the browser's SHA-256 if available (only in secure contexts), which is ten times faster. */
@@ -14,7 +15,7 @@ export async function snapshotHashAsync(file: Uint8Array): Promise<string> {
   if (subtle === undefined) return snapshotHash(file);
   const digest = async (bytes: Uint8Array): Promise<Uint8Array> =>
     new Uint8Array(await subtle.digest('SHA-256', bytes as BufferSource));
-  return hex(await digest(concat(await Promise.all(chunks(file).map(digest)))));
+  return toHex(await digest(concat(await Promise.all(chunks(file).map(digest)))));
 }
 
 function chunks(file: Uint8Array): Uint8Array[] {
@@ -22,18 +23,8 @@ function chunks(file: Uint8Array): Uint8Array[] {
   return Array.from({ length: pieces }, (_, at) => file.subarray(at * CHUNK, (at + 1) * CHUNK));
 }
 
-function toBytes(state: Uint32Array): Uint8Array {
-  const bytes = new DataView(new ArrayBuffer(32));
-  state.forEach((word, at) => bytes.setUint32(at * 4, word));
-  return new Uint8Array(bytes.buffer);
-}
-
 function concat(parts: Uint8Array[]): Uint8Array {
   const all = new Uint8Array(parts.length * 32);
   parts.forEach((part, at) => all.set(part, at * 32));
   return all;
-}
-
-function hex(bytes: Uint8Array): string {
-  return Array.from(bytes, (byte) => byte.toString(16).padStart(2, '0')).join('');
 }

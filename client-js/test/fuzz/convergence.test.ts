@@ -1,7 +1,7 @@
 /** Stores on both engines and a bad network against the real server: in the end all have the server's rows. */
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import type { Draft, Store } from '../../src/api.js';
-import { rowDigest } from '../../src/core/digest.js';
+import { rowDigest } from '../row-digest.js';
 import { openStoreOn } from '../../src/store/open-store.js';
 import { ENGINES } from '../engines.js';
 import { attempt, until } from '../helpers.js';

@@ -1,7 +1,7 @@
 /** Several clients and an in-memory server: once every push is acknowledged, all show the same rows. */
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
-import { rowDigest } from '../../src/core/digest.js';
+import { rowDigest } from '../row-digest.js';
 import type { Operation, Writer } from '../../src/core/core-types.js';
 import { ENGINES } from '../engines.js';
 import { dump, TABLES_WITH_IMMEDIATE_KEYS, projectFile, TABLES } from '../project.js';

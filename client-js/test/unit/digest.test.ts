@@ -1,7 +1,5 @@
-import { createHash } from 'node:crypto';
 import { describe, expect, it } from 'vitest';
-import { rowDigest } from '../../src/core/digest.js';
-import { sha256 } from '../../src/core/sha256.js';
+import { rowDigest } from '../row-digest.js';
 import { type Cell, Real } from '../../src/engine/types.js';
 import { ENGINES } from '../engines.js';
 
@@ -66,12 +64,4 @@ describe.each(ENGINES)('the row digest on $name', (engine) => {
     });
     expect(digests[0]).toBe(digests[1]);
   });
-});
-
-it('computes SHA-256 correctly (S16)', () => {
-  for (const length of [0, 1, 55, 56, 63, 64, 65, 119, 120, 1000]) {
-    const bytes = new Uint8Array(length).map((_, i) => i * 7);
-    const words = [...sha256(bytes)].map((word) => word.toString(16).padStart(8, '0')).join('');
-    expect(words).toBe(createHash('sha256').update(bytes).digest('hex'));
-  }
 });

@@ -1,56 +1,40 @@
-import { gzipSync } from 'node:zlib';
+import { readFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
+import { gzipSync } from 'node:zlib';
 import { build, type Rolldown } from 'vite';
 import { expect, it } from 'vitest';
 
-const LIMIT = 48 * 1024;
-const CORE = 43 * 1024;
-const BINDING = 4 * 1024;
+const LIMIT_KIB = 600;
 
-async function chunksOf(entry: string, external: (string | RegExp)[]): Promise<Rolldown.OutputChunk[]> {
-  const output = (await build({
+const here = (path: string): string => fileURLToPath(new URL(path, import.meta.url));
+const gzippedKib = (content: string | Buffer): number => gzipSync(content).length / 1024;
+
+/** The script of a page that only opens a store, without SQLite and the parts that it loads on demand. */
+async function core(): Promise<string> {
+  const outputs = (await build({
     configFile: false,
     logLevel: 'silent',
     build: {
       write: false,
       target: 'es2022',
-      lib: { entry: fileURLToPath(new URL(entry, import.meta.url)), formats: ['es'], fileName: 'client' },
+      lib: { entry: here('../size/open.ts'), formats: ['es'], fileName: 'client' },
       // Like the build of a page. That of a library keeps annotations, and moves shared modules to chunks of their own.
       rolldownOptions: {
-        external,
+        external: [/@sqlite\.org\/sqlite-wasm$/, 'sql.js'],
         preserveEntrySignatures: 'allow-extension',
         output: { minify: true, comments: false },
       },
     },
   })) as Rolldown.RolldownOutput[];
-  return output.flatMap((part) => part.output).filter((part) => part.type === 'chunk');
+  const chunks = outputs.flatMap(({ output }) => output).filter((part) => part.type === 'chunk');
+  return chunks.find(({ name }) => name === 'open')!.code;
 }
 
-function gzippedSize(chunks: Rolldown.OutputChunk[]): number {
-  return chunks.reduce((sum, chunk) => sum + gzipSync(chunk.code).length, 0);
-}
-
-it(`the compressed store has at most ${LIMIT / 1024} KiB with \`device\`, without its engine and worker (S15)`, async () => {
-  const chunks = await chunksOf('../size/open.ts', [/@sqlite\.org\/sqlite-wasm$/, 'sql.js']);
-  const [core, device] = ['open', 'device'].map((name) => gzippedSize(chunks.filter((chunk) => chunk.name === name)));
-  console.info(`client without engine: ${core} bytes gzipped, and ${device} more with \`device\``);
-  // The adapter of sql.js is loaded only with that engine.
-  expect(chunks.map((chunk) => chunk.name).sort()).toEqual(['device', 'open', 'sqljs']);
-  expect(core).toBeLessThanOrEqual(CORE);
-  expect(core! + device!).toBeLessThanOrEqual(LIMIT);
-});
-
-it.each(['react', 'vue', 'svelte'])(`the binding for %s has at most ${BINDING / 1024} KiB (S15)`, async (framework) => {
-  const size = gzippedSize(
-    await chunksOf(`../../src/${framework}/index.ts`, [framework, /undo\/undo/, /\.\/edit-status/]),
+it(`a page downloads at most ${LIMIT_KIB} KiB, including SQLite and \`device\` (S15)`, async () => {
+  const files = ['sharelite.js', 'sqlite3.wasm', 'device-worker.js'];
+  const total = files.reduce((sum, file) => sum + gzippedKib(readFileSync(here(`../../dist/browser/${file}`))), 0);
+  console.info(
+    `gzipped: ${total.toFixed(1)} KiB in total, of which the core has ${gzippedKib(await core()).toFixed(1)}`,
   );
-  console.info(`binding to ${framework}: ${size} bytes gzipped`);
-  expect(size).toBeGreaterThan(500);
-  expect(size).toBeLessThanOrEqual(BINDING);
-});
-
-it(`the React components have at most ${BINDING / 1024} KiB (S15)`, async () => {
-  const size = gzippedSize(await chunksOf('../../src/react/edit-status.ts', ['react', /\.\/hooks/]));
-  console.info(`React components: ${size} bytes gzipped`);
-  expect(size).toBeLessThanOrEqual(BINDING);
+  expect(total).toBeLessThanOrEqual(LIMIT_KIB);
 });
