@@ -10,7 +10,7 @@ from collections import Counter
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from pathlib import Path
-from typing import Any
+from typing import Any, Literal
 from urllib.parse import quote
 
 import click
@@ -78,7 +78,14 @@ def _check_encoding(context: click.Context, option: click.Parameter, encoding: s
     help="Also import the triggers of a SQLite file. With --into: run the project's triggers.",
 )
 @click.option(
-    "--encoding", callback=_check_encoding, help="With --into: the text encoding, unless it is UTF-8 or UTF-16."
+    "--encoding",
+    callback=_check_encoding,
+    help="With --into: the text encoding, unless it is UTF-8 or UTF-16. For Excel: gbk (Chinese), cp1252 (Western).",
+)
+@click.option(
+    "--decimal",
+    type=click.Choice(["point", "comma"]),
+    help="With --into: the decimal mark in a CSV file, if its numbers do not show it.",
 )
 @click.option("--replace", is_flag=True, help="With --into: update rows whose key exists instead of rejecting them.")
 @server_options
@@ -90,6 +97,7 @@ def import_(
     table: str | None,
     triggers: bool,
     encoding: str | None,
+    decimal: Literal["point", "comma"] | None,
     replace: bool,
     url: str,
     token: str,
@@ -98,6 +106,8 @@ def import_(
 
     From a SQLite file, all ordinary tables are imported with their rows, keys, references and types where the data
     allows. Everything that cannot be imported is listed. Run the same command again to resume an interrupted import.
+
+    CSV files may have commas, semicolons or tabs between their cells. Rows without an id get a new one.
 
     With --replace, existing rows are updated with every property that the file contains, including null and default
     values. Lists in the file replace the existing ones. In a CSV file, the first line names the columns. Other
@@ -127,7 +137,7 @@ def import_(
                 raise CommandFailed(
                     "--name creates a new project and --into fills an existing one: use only one of them"
                 )
-            import_rows(server, file, into, table, "s" if replace else "i", encoding, triggers)
+            import_rows(server, file, into, table, "s" if replace else "i", encoding, triggers, decimal)
         elif is_database:
             _import_database(server, file, name or file.stem, public, triggers)
         elif extension == ".sql":

@@ -18,6 +18,7 @@ from .remote_server import RemoteServer
 
 if TYPE_CHECKING:
     from ..schema.contract_table import Table
+    from ..transfer.csv_numbers import DecimalMark
     from ..transfer.import_documents import DocumentRow
 
 MAX_CHANGES = 1000
@@ -38,6 +39,7 @@ def import_rows(
     op: str,
     encoding: str | None,
     triggers: bool = False,
+    decimal: DecimalMark | None = None,
 ) -> None:
     """Fill one table, or without `table` all tables that a document contains.
 
@@ -45,8 +47,10 @@ def import_rows(
     document. Raises CommandFailed, InvalidDocument, ServerError.
     """
     from ..schema.contract import Contract
+    from ..sync.wire_format import decode_value
     from ..transfer import import_documents
     from ..transfer.documents import as_utf8
+    from ..transfer.new_keys import KeyFactory, last_integer_sql
 
     form = import_documents.FORMATS.get(file.suffix.lower())
     if form is None:
@@ -59,12 +63,15 @@ def import_rows(
         raise CommandFailed("omit --table: each file in the archive is a table")
     project = server.project(into)["id"]
     contract = Contract.parse(server.request("GET", f"/v1/projects/{project}/contract")["document"])
-    new = import_documents.KeyFactory(lambda: secrets.token_hex(16), lambda: secrets.randbits(52))
+    query = {"statements": [last_integer_sql(contract.tables.get(table or ""))], "level": "linearizable"}
+    ((largest,),) = server.request("POST", f"/v1/projects/{project}/sql", query)["results"][0]["rows"]
+    used = server.request("GET", f"/v1/projects/{project}/tables")["autoincrement"].get(table, 0)
+    new = KeyFactory(last_integer=max(int(decode_value(largest) or 0), used))
     content = file.read_bytes() if form == "zip" else as_utf8(file.read_bytes(), encoding)
     with progress_bar(ROWS) as progress:
         bar = progress.add_task("checking", total=None)
         found = import_documents.read_rows(
-            content, form, contract, table, op, new, lambda rows: progress.update(bar, completed=rows)
+            content, form, contract, table, op, new, lambda rows: progress.update(bar, completed=rows), decimal
         )
     changes, size = (MAX_PROJECT_CHANGES, MAX_PROJECT_BYTES) if table is None else (MAX_CHANGES, MAX_BYTES)
     if op == "s":

@@ -1,6 +1,7 @@
 """CSV (RFC 4180) that round-trips: an empty cell is NULL, and a quoted cell is text.
 
-An empty text is written as `""`. In columns that accept both texts and numbers, texts are always quoted.
+An empty text is written as `""`. In columns that accept both texts and numbers, texts are always quoted. Exports have
+commas between the cells; imports may have other separators.
 """
 
 from __future__ import annotations
@@ -14,18 +15,16 @@ import apsw
 
 from ..errors import ShareliteError
 from ..schema.contract_column import ColumnType
-from ..sql_syntax import quoted
+from ..sql_syntax import literal, quoted
 from .sql_lines import concat_sql
 
-#: Bytes to collect before writing, and before scanning for special characters.
+#: Bytes to collect before writing.
 PIECE = 1 << 20
-SCAN_BYTES = 1 << 13
-CELL = re.compile(r'(?:"((?:[^"]++|"")*+)"|([^",\r\n][^,\r\n]*+|))(,|\r\n|\r|\n|\Z)')
-#: Placeholders for separators, until a piece is written. These bytes never occur in UTF-8, so a single scan of many
-#: rows shows whether any text needs quotes.
-COMMA = b"\xff"
-QUOTE = b"\xfe"
-END = b"\xfd"
+#: A spreadsheet runs a cell as a formula if it begins with one of these characters (OWASP, CSV Injection). Where it
+#: expects semicolons between the cells, a cell also begins after a semicolon or a line break inside of the quotes.
+#: Apostrophes that are already there get another one, so that the change can be undone.
+FORMULA = re.compile(r"(?:\A|(?<=[;\r\n]))(?=[' \t\"]*+[-+=@])")
+ESCAPED_FORMULA = re.compile(r"(?:\A|(?<=[;\r\n]))'(?=[' \t\"]*+[-+=@])")
 BREAK = re.compile(r"\r\n|\r|\n")
 
 
@@ -55,73 +54,48 @@ class CsvHeading(NamedTuple):
     any_bytes: bool
 
 
-def generate(connection: apsw.Connection, table: str, headings: Sequence[CsvHeading]) -> Iterator[bytes]:
-    """Write a table as CSV in large pieces: a header line, then its rows."""
+def generate(
+    connection: apsw.Connection, table: str, headings: Sequence[CsvHeading], for_excel: bool = False
+) -> Iterator[bytes]:
+    """Write a table as CSV in large pieces: a header line, then its rows.
+
+    `for_excel` adds a byte order mark, without which Excel does not read UTF-8, and an apostrophe before formulas.
+    """
     connection.create_scalar_function("base64", _base64, 1, deterministic=True)
-    yield (",".join(map(_header_cell, headings)) + "\r\n").encode()
-    texts = [index for index, heading in enumerate(headings) if heading.type == "TEXT"]
-    cells = concat_sql([_cell_sql(heading) for heading in headings], separator=_literal(COMMA))
-    rows = connection.execute(f"SELECT CAST({cells} AS BLOB) FROM {quoted(table)}")
+    connection.create_scalar_function("escape_formula", _escape_formula, 1, deterministic=True)
+    names = [_escape_formula(heading.name) if for_excel else heading.name for heading in headings]
+    yield (",".join(map(_header_cell, names)) + "\r\n").encode("utf-8-sig" if for_excel else "utf-8")
+    cells = concat_sql([_cell_sql(heading, for_excel) for heading in headings])
     buffer = bytearray()
-    for batch in _batches(rows):
-        combined = END.join(batch)
-        buffer += END.join([_quote_texts(line, texts) for line in batch]) if _needs_quotes(combined) else combined
-        buffer += END
+    lines: Any = connection.execute(f"SELECT CAST({cells} AS BLOB) FROM {quoted(table)}")
+    for (line,) in lines:
+        buffer += line
+        buffer += b"\r\n"
         if len(buffer) > PIECE:
-            yield _replace_placeholders(buffer)
+            yield bytes(buffer)
             buffer.clear()
     if buffer:
-        yield _replace_placeholders(buffer)
+        yield bytes(buffer)
 
 
-def _batches(rows: Iterable[Any]) -> Iterator[list[bytes]]:
-    """Group the values of a single-column result."""
-    batch: list[bytes] = []
-    size = 0
-    for (line,) in rows:
-        batch.append(line)
-        size += len(line)
-        if size > SCAN_BYTES:
-            yield batch
-            batch = []
-            size = 0
-    if batch:
-        yield batch
-
-
-def _replace_placeholders(buffer: bytearray) -> bytes:
-    return bytes(buffer).replace(COMMA, b",").replace(QUOTE, b'"').replace(END, b"\r\n")
-
-
-def _needs_quotes(text: bytes) -> bool:
-    return b"," in text or b'"' in text or b"\n" in text or b"\r" in text
-
-
-def _quote_texts(line: bytes, texts: Sequence[int]) -> bytes:
-    """Quote the texts of a row that need it."""
-    cells = line.split(COMMA)
-    for position in texts:
-        if _needs_quotes(cells[position]):
-            cells[position] = QUOTE + cells[position].replace(b'"', QUOTE * 2) + QUOTE
-    return COMMA.join(cells)
-
-
-def read(text: str) -> Iterator[tuple[int, list[CsvCell]]]:
+def read(text: str, separator: str = ",") -> Iterator[tuple[int, list[CsvCell]]]:
     """Yield the rows of a CSV text with their line numbers. An empty line is a row with one empty cell. Raises
     InvalidCsv."""
+    mark = re.escape(separator)
+    cell = re.compile(rf'(?:"((?:[^"]++|"")*+)"|([^"{mark}\r\n][^{mark}\r\n]*+|))({mark}|\r\n|\r|\n|\Z)')
     position = 0
     line = 1
     row: list[CsvCell] = []
     start = 1
     while position < len(text) or row:
-        match = CELL.match(text, position)
+        match = cell.match(text, position)
         if match is None:
-            raise InvalidCsv(line, _syntax_error(text, position))
+            raise InvalidCsv(line, _syntax_error(text, position, separator))
         inside, bare, end = match.groups()
         row.append(CsvCell(bare, False) if inside is None else CsvCell(inside.replace('""', '"'), True))
         line += len(BREAK.findall(inside)) if inside else 0
         position = match.end()
-        if end != ",":
+        if end != separator:
             yield start, row
             row = []
             line = line + 1
@@ -144,34 +118,36 @@ def file_names(names: Iterable[str]) -> list[str]:
     return out
 
 
-def _syntax_error(text: str, position: int) -> str:
+def _syntax_error(text: str, position: int, separator: str) -> str:
     """Describe a syntax error. Only cells that start with a quote can be invalid."""
     closed = re.compile(r'"(?:[^"]++|"")*+"').match(text, position)
     if closed is None:
         return "the quote that opens here is never closed"
-    return f"expected a comma or the end of the line after the closing quote, got {text[closed.end()]!r}"
+    return f"expected {separator!r} or the end of the line after the closing quote, got {text[closed.end()]!r}"
 
 
-def _header_cell(heading: CsvHeading) -> str:
-    special = not heading.name or any(letter in heading.name for letter in '",\r\n')
-    return '"' + heading.name.replace('"', '""') + '"' if special else heading.name
+def _header_cell(name: str) -> str:
+    special = not name or any(letter in name for letter in '",\r\n')
+    return '"' + name.replace('"', '""') + '"' if special else name
 
 
-def _cell_sql(heading: CsvHeading) -> str:
-    """SQL expression that formats a cell. Cells of text columns are quoted later, if necessary."""
+def _cell_sql(heading: CsvHeading, for_excel: bool) -> str:
+    """SQL expression that formats a cell."""
     name = quoted(heading.name)
-    quote = _literal(QUOTE)
-    in_quotes = f"""concat({quote},replace({name},'"',{_literal(QUOTE * 2)}),{quote})"""
+    text = f"escape_formula({name})" if for_excel else name
+    encoded = f"escape_formula(base64({name}))" if for_excel else f"base64({name})"
+    in_quotes = f"""concat('"',replace({text},'"','""'),'"')"""
     match heading.type:
         case "INTEGER":
             return f"ifnull({name},'')"
         case "REAL":
             return f"CASE WHEN {name} IS NULL THEN '' ELSE quote({name}) END"
         case "BLOB":
-            return f"CASE WHEN {name} IS NULL THEN '' ELSE base64({name}) END"
+            return f"CASE WHEN {name} IS NULL THEN '' ELSE {encoded} END"
         case "TEXT":
-            return f"CASE {name} WHEN '' THEN {_literal(QUOTE * 2)} ELSE ifnull({name},'') END"
-    blob = f"'x''' || lower(hex({name})) || ''''" if heading.any_bytes else f"base64({name})"
+            special = " OR ".join(f"instr({name},{literal(letter)})" for letter in ',"\r\n')
+            return f"CASE WHEN {name} IS NULL THEN '' WHEN {name}='' OR {special} THEN {in_quotes} ELSE {text} END"
+    blob = f"'x''' || lower(hex({name})) || ''''" if heading.any_bytes else encoded
     return (
         f"CASE typeof({name}) WHEN 'text' THEN {in_quotes} WHEN 'integer' THEN {name} "
         f"WHEN 'real' THEN quote({name}) WHEN 'blob' THEN {blob} ELSE '' END"
@@ -182,5 +158,5 @@ def _base64(*arguments: Any) -> str:
     return base64.b64encode(arguments[0]).decode() or '""'
 
 
-def _literal(value: bytes) -> str:
-    return f"x'{value.hex()}'"
+def _escape_formula(*arguments: Any) -> str:
+    return FORMULA.sub("'", arguments[0])

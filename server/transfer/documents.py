@@ -12,6 +12,12 @@ from msgspec import Struct
 from ..errors import ShareliteError
 
 MAX_ERRORS = 20
+NOT_UTF8 = (
+    "is not UTF-8 text; save the file as UTF-8, or pass the encoding with --encoding or the option `encoding`: "
+    "gbk for Chinese files from Excel, cp1252 for Western European ones"
+)
+#: Encodings that Windows has extended under the same name.
+SUPERSETS = {"gb2312": "gb18030", "gbk": "gb18030", "shift_jis": "cp932", "euc_kr": "cp949", "big5": "cp950"}
 #: Rows of a document as JSON objects, each with its location.
 Trees = Iterator[tuple[str, Any]]
 
@@ -48,9 +54,11 @@ def as_utf8(content: bytes, encoding: str | None) -> bytes:
     if encoding is None:
         return content
     try:
-        return content.decode(encoding).encode()
+        return content.decode(SUPERSETS.get(codecs.lookup(encoding).name, encoding)).encode()
     except UnicodeDecodeError as problem:
         raise InvalidDocument([DocumentError(f"byte {problem.start}", f"is not {encoding} text")]) from None
+    except (LookupError, ValueError):
+        raise InvalidDocument([DocumentError("encoding", f"cannot read the file as {encoding!r}")]) from None
 
 
 def read_json(content: bytes, errors: list[DocumentError]) -> Any:
@@ -58,7 +66,7 @@ def read_json(content: bytes, errors: list[DocumentError]) -> Any:
     try:
         return json.loads(content.decode("utf-8-sig"), parse_constant=reject_constant)
     except UnicodeDecodeError as problem:
-        errors.append(DocumentError(f"byte {problem.start}", "is not UTF-8 text"))
+        errors.append(DocumentError(f"byte {problem.start}", NOT_UTF8))
     except json.JSONDecodeError as problem:
         errors.append(DocumentError(f"line {problem.lineno}, column {problem.colno}", problem.msg))
     except (ValueError, RecursionError) as problem:

@@ -25,7 +25,9 @@ PIECE = 1 << 20
 CONTRACT = 'SELECT contract FROM "_sharelite" WHERE id=2'
 
 
-def write(source: Path, form: str, out: IO[bytes], report_progress: Callable[[SkippedTriggers], None]) -> None:
+def write(
+    source: Path, form: str, out: IO[bytes], report_progress: Callable[[SkippedTriggers], None], for_excel: bool = False
+) -> None:
     """Write a copy of data.db as `db`, `sql`, `json`, `csv` (its only table) or `zip` (one CSV file per table).
 
     Before the first byte, `report_progress` receives what is left out. Uses the folder of the copy for temporary files.
@@ -51,14 +53,14 @@ def write(source: Path, form: str, out: IO[bytes], report_progress: Callable[[Sk
         connection = open_with_views(source, clean, contract)[0]
         tables = list(contract.tables.values())
         if form == "zip":
-            _zip(connection, tables, out)
+            _zip(connection, tables, out, for_excel)
         else:
             (only,) = tables
-            out.writelines(_csv(connection, only))
+            out.writelines(_csv(connection, only, for_excel))
     out.flush()
 
 
-def _zip(connection: apsw.Connection, tables: Sequence[Table], out: IO[bytes]) -> None:
+def _zip(connection: apsw.Connection, tables: Sequence[Table], out: IO[bytes], for_excel: bool) -> None:
     """Write an archive with one CSV file per table. Compression runs in parallel with reading."""
     files = csv_format.file_names(map(plain_name, tables))
     with (
@@ -68,7 +70,7 @@ def _zip(connection: apsw.Connection, tables: Sequence[Table], out: IO[bytes]) -
         for table, file in zip(tables, files, strict=True):
             with archive.open(file, "w", force_zip64=True) as entry:
                 pending: Future[int] | None = None
-                for piece in _csv(connection, table):
+                for piece in _csv(connection, table, for_excel):
                     if pending is not None:
                         pending.result()
                     pending = compressor.submit(entry.write, piece)
@@ -76,9 +78,9 @@ def _zip(connection: apsw.Connection, tables: Sequence[Table], out: IO[bytes]) -
                     pending.result()
 
 
-def _csv(connection: apsw.Connection, table: Table) -> Iterator[bytes]:
+def _csv(connection: apsw.Connection, table: Table, for_excel: bool) -> Iterator[bytes]:
     headings = [
         csv_format.CsvHeading(column.original_name, column.type, column.form == "any")
         for column in exported_columns(table)
     ]
-    return csv_format.generate(connection, plain_name(table), headings)
+    return csv_format.generate(connection, plain_name(table), headings, for_excel)

@@ -65,7 +65,7 @@ class ExportService:
         """Remove files left by a crash."""
         self._files.remove_folder(self._folder)
 
-    async def export(self, project: Project, form: Form, at: int | None = None) -> Export:
+    async def export(self, project: Project, form: Form, at: int | None = None, for_excel: bool = False) -> Export:
         """Start an export. `at` selects an earlier version. Closing the content stops the work.
 
         Raises Unavailable if there is no disk space, and ExportFailed, which reading the content may also raise.
@@ -84,7 +84,7 @@ class ExportService:
                 if at is not None:
                     await project.history.snapshot(at)
                 version = await project.readers.query(copy, at)
-                call = await process.request("export", str(folder / "copy.db"), form)
+                call = await process.request("export", str(folder / "copy.db"), form, for_excel)
                 skipped = await _next_part(call)
         except BaseException:
             await self._clean_up(folder, process)

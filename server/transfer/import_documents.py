@@ -23,11 +23,15 @@ from ..schema.plain_tables import plain_name
 from ..schema.row_trees import flatten
 from ..sync import wire_format
 from . import csv_format, csv_rows, geojson_rows
+from .csv_numbers import DecimalMark
 from .documents import DocumentError, InvalidDocument, Trees, read_json, reject_constant
+from .new_keys import KeyFactory, with_keys
 
 Form = Literal["csv", "json", "ndjson", "geojson", "zip"]
 FORMATS: dict[str, Form] = {
     ".csv": "csv",
+    ".tsv": "csv",
+    ".txt": "csv",
     ".json": "json",
     ".ndjson": "ndjson",
     ".jsonl": "ndjson",
@@ -53,13 +57,6 @@ class DocumentRow(Struct, frozen=True):
     lists: tuple[str, ...] = ()
 
 
-class KeyFactory(Struct, frozen=True):
-    """Generates hidden keys for rows without one."""
-
-    text: Callable[[], str]
-    number: Callable[[], int]
-
-
 def read_rows(
     content: bytes,
     form: Form,
@@ -68,14 +65,15 @@ def read_rows(
     op: str,
     keys: KeyFactory,
     progress: Callable[[int], None] = lambda rows: None,
+    decimal: DecimalMark | None = None,
 ) -> list[DocumentRow]:
     """Convert and validate a document. Without `table`, it contains a whole project. Parents come first.
 
     `op` is `i` to insert rows, or `s` to also update existing ones (SPEC J25). `progress` receives the number of
-    validated rows. Raises InvalidDocument.
+    validated rows. Rows that are inserted into one table get a key if they have none (J702). Raises InvalidDocument.
     """
     errors: list[DocumentError] = []
-    reader = _DocumentReader(contract, op, keys, errors)
+    reader = _DocumentReader(contract, op, keys, decimal, errors)
     found: list[DocumentRow] = []
     locations: dict[tuple[str, bytes], str] = {}
     if table is not None:
@@ -100,10 +98,13 @@ def read_rows(
 class _DocumentReader:
     """Reads the rows of a document and adds what is wrong with them to `errors`."""
 
-    def __init__(self, contract: Contract, op: str, keys: KeyFactory, errors: list[DocumentError]) -> None:
+    def __init__(
+        self, contract: Contract, op: str, keys: KeyFactory, decimal: DecimalMark | None, errors: list[DocumentError]
+    ) -> None:
         self._contract = contract
         self._op = op
         self._keys = keys
+        self._decimal = decimal
         self._errors = errors
 
     def table(self, content: bytes, form: Form, name: str) -> Iterator[DocumentRow]:
@@ -113,8 +114,13 @@ class _DocumentReader:
         if table is None or (table.parent is not None and form != "csv"):
             names = ", ".join(each.name for each in self._contract.tables.values() if each.parent is None)
             hint = f"it has {names}" if names else "it has none yet; create one with `sharelite sql` or in the contract"
-            raise InvalidDocument([DocumentError("--table", f"the contract has no table {name!r}; {hint}")])
-        return self._items(table, READERS[form](content, table, self._errors))
+            raise InvalidDocument([DocumentError("table", f"the contract has no table {name!r}; {hint}")])
+        if form == "csv":
+            rows = csv_rows.rows(content, table, self._errors, self._decimal)
+        else:
+            rows = JSON_READERS[form](content, table, self._errors)
+        # An import that updates rows can be repeated, which would add the rows without a key again.
+        return self._items(table, with_keys(table, rows, self._keys) if self._op == "i" else rows)
 
     def tree(self, content: bytes) -> Iterator[DocumentRow]:
         document = read_json(content, self._errors)
@@ -154,7 +160,7 @@ class _DocumentReader:
         nested = [table for table in tables.values() if table.parent is not None]
         for table in [*_parents_first(self._contract), *nested]:
             if (file := files[table.name]) in members:
-                rows = csv_rows.rows(archive.read(file), table, self._errors)
+                rows = csv_rows.rows(archive.read(file), table, self._errors, self._decimal, is_export=True)
                 yield from self._items(table, ((f"{file}, {location}", tree) for location, tree in rows))
 
     def _items(self, table: Table, rows: Iterable[tuple[str, Any]]) -> Iterator[DocumentRow]:
@@ -268,8 +274,7 @@ def _ndjson_rows(content: bytes, table: Table, errors: list[DocumentError]) -> T
             errors.append(DocumentError(f"line {number}", str(problem)))
 
 
-READERS: dict[str, Callable[[bytes, Table, list[DocumentError]], Trees]] = {
-    "csv": csv_rows.rows,
+JSON_READERS: dict[str, Callable[[bytes, Table, list[DocumentError]], Trees]] = {
     "json": _json_rows,
     "ndjson": _ndjson_rows,
     "geojson": geojson_rows.rows,

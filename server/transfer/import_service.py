@@ -39,7 +39,7 @@ from ..imported_schema import SkippedItem
 from ..names import valid_project_name
 from ..platforms import system
 from ..schema.contract import Contract
-from . import transfer_worker
+from . import csv_import, transfer_worker
 
 if TYPE_CHECKING:
     from ..catalog.catalog import Catalog
@@ -56,6 +56,8 @@ EXPIRY_SECONDS = 24 * 3600
 SPACE_FACTOR = 4
 #: Files converted in parallel.
 CONCURRENCY = 2
+#: CSV files that are converted or wait for that, in memory.
+MAX_CSV_FILES = 8
 PIECE = 1 << 20
 
 
@@ -104,6 +106,20 @@ class ImportService:
         self._locks: dict[str, asyncio.Lock] = {}
         self._tasks: dict[str, asyncio.Task[None]] = {}
         self._slots = asyncio.Semaphore(CONCURRENCY)
+        self._csv_files = 0
+
+    async def import_csv(
+        self, project: str, content: bytes, options: csv_import.CsvOptions, user: str
+    ) -> csv_import.CsvImported:
+        """Add the rows of a CSV file to a table. Raises as `csv_import.import_csv`, and RateLimited."""
+        if self._csv_files >= MAX_CSV_FILES:
+            raise RateLimited("imports of CSV files at once", 5.0)
+        self._csv_files += 1
+        try:
+            async with self._slots, self._catalog.hold(project) as opened:
+                return await csv_import.import_csv(opened, content, options, user, self._limits.mutation)
+        finally:
+            self._csv_files -= 1
 
     def start(self) -> None:
         """Resume imports after a restart, and remove old ones."""

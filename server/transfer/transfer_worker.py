@@ -57,7 +57,7 @@ async def build(source: Path, target: Path, report_progress: ReportProgress) -> 
     except TimeoutError:
         raise FileRejected(TOO_LONG) from None
     except ProcessEnded as problem:
-        raise _ended_early(problem) from None
+        raise ended_early(problem) from None
     except OSError as problem:
         raise Unavailable(f"the import failed on the disk ({problem.strerror or problem})", 30.0) from None
     finally:
@@ -81,13 +81,13 @@ def infer(source: Path) -> InferredContract:
             except NoProgress:
                 raise FileRejected(TOO_LONG) from None
             except ProcessEnded as problem:
-                raise _ended_early(problem) from None
+                raise ended_early(problem) from None
 
 
 def _cpu_seconds(source: Path) -> float:
     return SECONDS + SECONDS_PER_MIB * source.stat().st_size / (1 << 20)
 
 
-def _ended_early(problem: ProcessEnded) -> FileRejected:
+def ended_early(problem: ProcessEnded) -> FileRejected:
     why = "it needed too much memory or time" if problem.was_killed else f"exit status {problem.status}"
     return FileRejected(f"the process that was reading it ended early: {problem.cause or why}")

@@ -16,7 +16,7 @@ from tests.browser.conftest import TIMEOUT, Open
 from tests.support.foreign_databases import SAMPLE, database_bytes
 from tests.support.import_export import content
 from tests.support.server_process import RunningServer
-from tests.support.web_console import button, follow
+from tests.support.web_console import button, follow, submit
 
 PROJ = Path(pyproj.datadir.get_data_dir()) / "proj.db"
 NAME = "metre, as two people know it"
@@ -96,6 +96,25 @@ def test_a_dropped_database_is_imported_and_other_files_are_rejected(
     page.locator(".import button").click()
     drop(page, "notes.txt", b"no database")
     expect(page.locator(".import [role=alert]")).to_contain_text("This is not a SQLite file")
+
+
+def test_a_spreadsheet_is_imported_and_exported(
+    server: RunningServer, open_window: Open, tmp_path: Path
+) -> None:  # J707
+    expect.set_options(timeout=TIMEOUT)
+    page = open_window(server.url)
+    drop(page, "sheet.db", database_bytes(tmp_path / "sheet.db", "CREATE TABLE t(id INTEGER PRIMARY KEY, a TEXT)"))
+    follow(page, "sheet")
+    (tmp_path / "in.csv").write_bytes("a\r\n=北京\r\n".encode("gbk"))
+    button(page, "Import CSV").click()
+    page.locator("dialog [type=file]").set_input_files(tmp_path / "in.csv")
+    page.locator("dialog [name=encoding]").select_option("gbk")
+    submit(page)
+    expect(page.get_by_role("grid")).to_contain_text("=北京")
+    follow(page, "Settings")
+    with page.expect_download() as downloading:
+        button(page, "CSV for Excel").click()
+    assert downloading.value.path().read_bytes() == "\ufeffid,a\r\n1,'=北京\r\n".encode()
 
 
 def test_each_form_of_an_export_is_downloaded(server: RunningServer, open_window: Open, tmp_path: Path) -> None:  # J19

@@ -75,6 +75,16 @@ def test_csv_can_have_another_encoding(server: ServerThread, tmp_path: Path) -> 
     assert run(server, *fill, "--encoding", "excel").exit_code == 2
 
 
+def test_imported_rows_are_numbered_and_exported_for_excel(server: ServerThread, tmp_path: Path) -> None:  # J702, J704
+    server.http.post("/v1/projects", json={"name": "sheet"}).raise_for_status()
+    run_ok(server, "sql", "sheet", "-c", "CREATE TABLE t(id INTEGER PRIMARY KEY AUTOINCREMENT, a TEXT, b INT)")
+    run_ok(server, "sql", "sheet", "-c", "INSERT INTO t(id) VALUES (5); DELETE FROM t")
+    (tmp_path / "in.txt").write_bytes("a\tb\r\n=1+1\t-2.000\r\n".encode("utf-16"))
+    run_ok(server, "import", str(tmp_path / "in.txt"), "--into", "sheet", "--table", "t", "--decimal", "comma")
+    run_ok(server, "export", "sheet", "--excel", "-o", str(tmp_path / "out.csv"))
+    assert (tmp_path / "out.csv").read_bytes() == "\ufeffid,a,b\r\n6,'=1+1,-2000\r\n".encode()
+
+
 def test_checking_a_long_document_shows_progress(server: ServerThread, tmp_path: Path) -> None:  # J18
     server.http.post("/v1/projects", json={"name": "long", "contract": NOTES}).raise_for_status()
     file = tmp_path / "long.ndjson"

@@ -44,7 +44,7 @@ def main(file: Path, folder: Path, count: int, seed: int) -> None:
 
 
 def _read(path: Path, target: Path) -> int:
-    limit_resources(path, SECONDS)
+    limit_resources(path.stat().st_size, SECONDS)
     try:
         import_database.build(path, target, SECONDS, lambda phase, done, of: None)
         return IMPORTED

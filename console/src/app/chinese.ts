@@ -60,8 +60,8 @@ export const chinese = {
   'Uploading…': '正在上传…',
   'Importing…': '正在导入…',
   '{n} not imported exactly': '{n} 项未能原样导入',
-  'This is not a SQLite file. To import rows from other files, use “sharelite import FILE --into PROJECT”.':
-    '这不是 SQLite 文件。要从其他文件导入数据，请使用“sharelite import FILE --into PROJECT”。',
+  'This is not a SQLite file. To import a CSV file, open a table of a project and select “Import CSV”.':
+    '这不是 SQLite 文件。要导入 CSV 文件，请打开项目中的表，然后选择“导入 CSV”。',
   'Open demo': '打开演示',
 
   // Settings
@@ -78,6 +78,20 @@ export const chinese = {
   'SQL text': 'SQL 文本',
   'JSON tree': 'JSON 树',
   CSV: 'CSV',
+  'CSV for Excel': 'CSV（用于 Excel）',
+  'Import CSV': '导入 CSV',
+  Import: '导入',
+  'File with the property names in its first line': '文件（第一行为属性名）',
+  Encoding: '编码',
+  'UTF-8 or UTF-16': 'UTF-8 或 UTF-16',
+  'Simplified Chinese (GBK)': '简体中文（GBK）',
+  'Traditional Chinese (Big5)': '繁体中文（Big5）',
+  'Japanese (Shift JIS)': '日文（Shift JIS）',
+  'Western European (Windows-1252)': '西欧（Windows-1252）',
+  'Decimal mark': '小数点符号',
+  Automatic: '自动',
+  'Update rows whose key exists': '更新主键已存在的行',
+  'Imported {n} row|Imported {n} rows': '已导入 {n} 行',
   'History (NDJSON)': '历史（NDJSON）',
   Snapshots: '快照',
   'Read-only SQLite files that the server publishes after changes. You can download any other version from the history.':

@@ -6,6 +6,7 @@ import { useProject, type Schema } from '../project/context';
 import { DialogButton, Form } from '../ui/Dialog';
 import { Icon, IconButton } from '../ui/Icon';
 import { Empty, ErrorMessage } from '../ui/messages';
+import { ImportCsv } from './ImportCsv';
 import { isComparison, OPERATORS, type Filter, type Operator, type View } from './rows';
 import { TableView } from './TableView';
 
@@ -18,7 +19,7 @@ export function currentTable(schema: Schema, name: string | undefined): Table | 
 }
 
 export function DataPage() {
-  const { project, schema } = useProject();
+  const { project, schema, isEditor } = useProject();
   const { query } = route.use();
   const table = currentTable(schema, query.table);
   const filters = parseFilters(query.filter);
@@ -80,6 +81,7 @@ export function DataPage() {
         >
           <FilterForm table={table} onAdd={(filter) => setFilters([...filters, filter])} />
         </DialogButton>
+        {isEditor && !at && <ImportCsv project={project.id} table={table.name} />}
         {filters.map(([column, operator, text], index) => (
           <span key={index} className="chip">
             {column} {operatorName(operator)} {text}

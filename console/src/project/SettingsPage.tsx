@@ -76,6 +76,9 @@ export function SettingsPage({ project }: { project: ProjectInfo }) {
               {t(label)}
             </ActionButton>
           ))}
+          <ActionButton action={() => download(project, 'export?format=csv&excel=true', 'csv')}>
+            {t('CSV for Excel')}
+          </ActionButton>
         </div>
       </section>
       <Snapshots project={project} />

@@ -32,7 +32,7 @@ async function start(file: File): Promise<void> {
   try {
     if (!(await isDatabase(file)))
       throw new Error(
-        t('This is not a SQLite file. To import rows from other files, use “sharelite import FILE --into PROJECT”.'),
+        t('This is not a SQLite file. To import a CSV file, open a table of a project and select “Import CSV”.'),
       );
     const { report } = await importFile(
       file,

@@ -12,6 +12,7 @@ from msgspec import Struct
 from starlette.requests import Request
 from starlette.responses import Response
 
+from ...errors import BadRequest
 from .backend import backend
 from .commit_routes import commit_lines
 from .request_body import Version, query
@@ -32,10 +33,12 @@ FORMATS = {
 
 
 class ExportQuery(Struct):
-    """Without `version`: the current one."""
+    """Without `version`: the current one. `excel`: add a byte order mark to CSV files, and an apostrophe before texts
+    that a spreadsheet would run as formulas."""
 
     format: Literal["db", "sql", "json", "csv", "zip", "ndjson"] = "db"
     version: Version | None = None
+    excel: bool = False
 
 
 async def export(request: Request) -> Response:
@@ -49,6 +52,8 @@ async def export(request: Request) -> Response:
     options = query(request, ExportQuery)
     form = options.format
     at = options.version
+    if options.excel and form not in ("csv", "zip"):
+        raise BadRequest("query: excel: requires the format csv or zip")
     async with AsyncExitStack() as stack:
         project = await stack.enter_async_context(server.catalog.hold(record.id))
         if form == "csv" and len(project.contract.tables) != 1:
@@ -61,7 +66,7 @@ async def export(request: Request) -> Response:
             version = at or project.version
             content = commit_lines(project, 0, version)
         else:
-            result = await server.exports.export(project, form, at)
+            result = await server.exports.export(project, form, at, options.excel)
             version = result.version
             content = await prefetch_first(result.content)
             skipped_header = _skipped_header(result.skipped)

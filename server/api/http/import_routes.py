@@ -1,4 +1,5 @@
-"""Imports: a client uploads a SQLite file in pieces, a separate process reads it, and a new project is created."""
+"""Imports: a client uploads a SQLite file in pieces, a separate process reads it, and a new project is created.
+CSV files fill a table of an existing project."""
 
 from __future__ import annotations
 
@@ -7,8 +8,9 @@ from typing import Annotated
 
 from msgspec import UNSET, Meta, Struct, UnsetType
 
+from ...transfer.csv_import import MAX_FILE_BYTES, CsvImported, CsvOptions
 from ...transfer.import_service import Import, ImportReport, State
-from .api_route import RouteCall
+from .api_route import ProjectCall, RouteCall
 from .request_body import NonNegative, read_bytes
 
 logger = logging.getLogger(__name__)
@@ -112,6 +114,17 @@ async def finish_import(call: RouteCall, body: FinishImport) -> ImportStatus:
 async def cancel_import(call: RouteCall) -> None:
     """Cancel an import."""
     await call.server.imports.cancel(call.request.path_params["import_id"], call.user)
+
+
+async def import_csv(call: ProjectCall, query: CsvOptions) -> CsvImported:
+    """Add the rows of a CSV file of up to 8 MiB to a table, in one commit.
+
+    The first line names the columns. Commas, semicolons and tabs can separate the cells. Rows without an id get a new
+    one. If any row is invalid, none is written, and the error names the lines.
+    """
+    content = await read_bytes(call.request, MAX_FILE_BYTES, call.server.settings.limits.body_seconds)
+    call.reauthorize()
+    return await call.server.imports.import_csv(call.record.id, content, query, call.user)
 
 
 def _status(call: RouteCall, found: Import) -> ImportStatus:

@@ -18,6 +18,7 @@ from ...errors import AlreadyExists, BadRequest, Forbidden, ShareliteError, Unau
 from ...schema.contract_inference import empty_contract
 from ...sync.edit_rights import authorize_mutation
 from ...sync.wire_format import decode_push
+from ...transfer.new_keys import autoincrement_numbers
 from . import error_responses, request_body
 from .api_route import ProjectCall, RouteCall
 from .backend import Backend, backend
@@ -111,10 +112,12 @@ class TableInfo(Struct):
 
 
 class TableList(Struct):
-    """`contract`: the hash of the contract that defines the tables."""
+    """`contract`: the hash of the contract that defines the tables. `autoincrement`: the largest key that each table
+    with this option has had until now."""
 
     contract: str
     tables: list[TableInfo]
+    autoincrement: dict[str, int]
 
 
 class CurrentUser(Struct):
@@ -237,11 +240,13 @@ async def list_tables(call: ProjectCall, query: VersionQuery) -> TableList:
     """List the tables of a project with their keys and references."""
     async with call.project() as project:
         contract = await project.history.contract(query.version)
+        counts = any(table.autoincrement for table in contract.tables.values())
+        numbers = await project.read(autoincrement_numbers) if counts else {}
     tables = []
     for table in contract.tables.values():
         references = [TableReference(link.columns, link.table, link.target) for link in table.foreign_keys]
         tables.append(TableInfo(table.name, table.key, table.fulltext, references))
-    return TableList(contract.hash, tables)
+    return TableList(contract.hash, tables, numbers)
 
 
 async def push_mutation(request: Request) -> Response:

@@ -83,6 +83,7 @@ def all_routes() -> list[BaseRoute]:
         get(PROJECT + "/snapshots", snapshot_routes.list_snapshots, "reader"),
         get(PROJECT + "/pages", snapshot_routes.list_changed_pages, "reader"),
         get(PROJECT + "/export", export_routes.export, query=export_routes.ExportQuery, media=EXPORTS),
+        post(PROJECT + "/csv", import_routes.import_csv, "editor", body=bytes),
         get(PROJECT + "/search", search_routes.search, "reader"),
         get(PROJECT + "/versions", history_routes.list_named_versions, "reader"),
         post(PROJECT + "/versions", history_routes.name_version, "editor"),

@@ -10,9 +10,9 @@ from typing import Any
 import pytest
 
 from sharelite.schema.contract import Contract
-from sharelite.transfer import csv_rows
-from sharelite.transfer.documents import InvalidDocument
-from sharelite.transfer.import_documents import DocumentRow, Form, KeyFactory, batches, locate_errors, read_rows
+from sharelite.transfer.documents import NOT_UTF8, InvalidDocument
+from sharelite.transfer.import_documents import DocumentRow, Form, batches, locate_errors, read_rows
+from sharelite.transfer.new_keys import KeyFactory
 from tests.support.write_pipelines import SCENE
 
 GIS = Path(__file__).resolve().parents[3] / "contracts/gis-feature.schema.json"
@@ -111,16 +111,13 @@ def test_unknown_columns_are_reported_with_the_valid_names() -> None:  # J11
     assert "it has place, keyless" in errors("id\n", "csv", table="plaec")[0]
 
 
-def test_a_wrong_separator_is_reported_once() -> None:  # J11
-    (error,) = errors("id;name;a\na;b;1\nb;c;2\n", "csv")
-    assert error.startswith("line 1: place has no property 'id;name;a'; it has id, name, people")
-    assert error.endswith("; columns must be separated by commas, not by ';'")
+def test_an_empty_csv_file_is_reported() -> None:  # J11
     assert errors("\n", "csv") == errors("", "csv") == ["line 1: the first line must contain the column names"]
 
 
 def test_invalid_utf8_is_reported_with_its_line() -> None:  # J11
-    assert errors(b"id,name\na,b\nb,\xff\n", "csv") == [f"line 3: {csv_rows.NOT_UTF8}"]
-    assert errors(b'[{"id": "\xff"}]', "json") == ["byte 9: is not UTF-8 text"]
+    assert errors(b"id,name\na,b\nb,\xff\n", "csv") == [f"line 3: {NOT_UTF8}"]
+    assert errors(b'[{"id": "\xff"}]', "json") == [f"byte 9: {NOT_UTF8}"]
 
 
 def test_json_rows_have_locations_in_the_document() -> None:  # J11

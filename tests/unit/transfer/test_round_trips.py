@@ -7,7 +7,6 @@ import io
 import json
 import random
 import tempfile
-import zipfile
 from contextlib import suppress
 from itertools import count
 from pathlib import Path
@@ -23,7 +22,8 @@ from sharelite.sync import wire_format
 from sharelite.transfer import csv_format, json_tree
 from sharelite.transfer.export_files import write
 from sharelite.transfer.import_database import build
-from sharelite.transfer.import_documents import DocumentRow, KeyFactory, read_rows
+from sharelite.transfer.import_documents import DocumentRow, read_rows
+from sharelite.transfer.new_keys import KeyFactory
 from tests.support.contract_files import database, everything, insert
 from tests.support.contract_strategies import documents, rows_of
 from tests.support.import_export import content
@@ -201,16 +201,11 @@ def values(connection: apsw.Connection, contract: Contract) -> dict[str, list[st
 
 
 def from_csv(contract: Contract, exported: bytes) -> apsw.Connection:
-    """A new project whose tables are filled from their CSV files."""
+    """A new project whose tables are filled from an archive of CSV files."""
     numbers = count(1)
     new = KeyFactory(lambda: f"n{next(numbers)}", lambda: next(numbers))
-    texts = [exported]
-    if len(contract.tables) > 1:
-        backup = zipfile.ZipFile(io.BytesIO(exported))
-        texts = [backup.read(name) for name in backup.namelist()]
     connection = database(contract)
-    for table, text in zip(contract.tables.values(), texts, strict=True):
-        written_in(connection, contract, read_rows(text, "csv", contract, table.name, "i", new))
+    written_in(connection, contract, read_rows(exported, "zip", contract, None, "i", new))
     return connection
 
 
@@ -223,7 +218,7 @@ def test_a_random_file_round_trips_through_csv(given: list[Any]) -> None:  # J11
         created = build(folder / "in.db", folder / "base.db", 60.0, lambda phase, done, of: None)
         contract = Contract.parse(created.contract)
         with open(folder / "out", "wb") as out:
-            write(folder / "base.db", "csv" if len(contract.tables) == 1 else "zip", out, lambda skipped: None)
+            write(folder / "base.db", "zip", out, lambda skipped: None)
         before = apsw.Connection(str(folder / "base.db"))
         after = from_csv(contract, (folder / "out").read_bytes())
         assert values(after, contract) == values(before, contract)
