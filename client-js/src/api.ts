@@ -482,12 +482,15 @@ export interface OpenOptions {
    * may do so.
    */
   project: string;
-  /** Contract for a new project: the name of a contract on the server, or a contract document. */
+  /**
+   * Contract for a new project: the name of a contract on the server, or a contract document. A copy on the device that
+   * has this document opens without asking the server for a newer one.
+   */
   contract?: string | Record<string, unknown>;
   /** JWT or API key. A function is called again for each connection. */
   token?: string | (() => string | Promise<string>);
   /**
-   * Keeps the project and the user's edits on this device. Next time, the store opens at once, also without a network,
+   * Keeps the project and the user's edits on this device. Next time, the store opens from there, also without a network,
    * and downloads only what has changed. Each user has a copy of their own. The user is `user`, or the subject of the
    * token; otherwise the server is asked. To start offline with a cookie login, pass the user's name on the server as
    * `user`. Default false.
@@ -500,7 +503,7 @@ export interface OpenOptions {
 
 /** An edit on the device that the server has not accepted, or an unsaved draft, as plain JSON. */
 export interface UnsentEdit {
-  /** Id or name, as the project was opened. */
+  /** The id of the project. */
   project: string;
   mutation: RejectedEdit['mutation'];
   /** Only if the server rejected the edit. */

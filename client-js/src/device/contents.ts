@@ -28,7 +28,6 @@ export interface DraftRecord {
 
 /** A record of a log. The server's messages with commits are stored unchanged. */
 export type LogRecord =
-  | { type: 'project'; project: string }
   | { type: 'snapshot'; snapshot: SnapshotFile }
   | { type: 'who'; who: Identity }
   | { type: 'push'; push: StoredPush }
@@ -48,8 +47,6 @@ interface Commits {
 }
 
 export class Contents {
-  /** Id or name, as the project was opened. */
-  project: string | undefined;
   snapshot: SnapshotFile | undefined;
   who: Identity | undefined;
   readonly pushes = new Map<string, StoredPush>();
@@ -81,9 +78,6 @@ export class Contents {
 
   add(record: LogRecord, text: string, epoch = this.snapshot?.epoch ?? ''): void {
     switch (record.type) {
-      case 'project':
-        this.project = record.project;
-        return;
       case 'snapshot':
         return this.addSnapshot(record.snapshot);
       case 'who':
@@ -135,14 +129,13 @@ export class Contents {
 
   /** The records of a new log with these contents. What they do not include is forgotten. */
   compact(): string[] {
-    const { project, snapshot, who } = this;
+    const { snapshot, who } = this;
     this.commits = this.contiguous;
     this.done = new Set([...this.done].filter((id) => this.listed.has(id)));
     for (const [id, { draft }] of this.drafts)
       if (draft.state !== 'open' && !this.listed.has(id)) this.drafts.delete(id);
     this.listed.clear();
     const records: LogRecord[] = [
-      ...(project === undefined ? [] : [{ type: 'project' as const, project }]),
       ...(snapshot === undefined ? [] : [{ type: 'snapshot' as const, snapshot }]),
       ...(who === undefined ? [] : [{ type: 'who' as const, who }]),
       ...[...this.pushes.values()].map((push) => ({ type: 'push' as const, push })),

@@ -7,7 +7,8 @@ import { within } from '../sync/timeouts.js';
 import { platform as world } from '../sync/platform.js';
 import { Servers } from '../sync/servers.js';
 import { tokenOf } from '../sync/token.js';
-import type { FromDeviceWorker, StoredEdits, ToDeviceWorker } from './device-messages.js';
+import { chooseCopy, sharesUrl, type CopyIdentity } from './copy-identity.js';
+import { askWorker, type FromDeviceWorker, type StoredEdits, type ToDeviceWorker } from './device-messages.js';
 import type { WindowMessage } from './windows.js';
 import type { DevicePlatform } from './device-platform.js';
 
@@ -25,40 +26,39 @@ export async function deviceCopy(
 ): Promise<DeviceCopy> {
   const platform: DevicePlatform = world(overrides);
   // Loaded on demand, like in `openStore`.
-  const { channelOf, folderOf, ownWorker, userOf } = await import('./device.js');
+  const { channelOf, ownWorker, userOf } = await import('./device.js');
   const http = new Http(new Servers(options.url), platform.fetch, tokenOf(options.token, platform.timers));
-  const user = folderOf(http.servers.base, await userOf(options.device, http));
-  const folder = options.project === undefined ? [user] : [user, options.project];
+  const user = await userOf(options.device, http);
 
-  const ask = async (message: ToDeviceWorker): Promise<FromDeviceWorker> => {
+  const ask = <T extends FromDeviceWorker['type']>(message: ToDeviceWorker, answer: T) => {
     const port = (platform.deviceWorker ?? ownWorker)();
-    const answer = new Promise<FromDeviceWorker>((resolve) => {
-      port.onMessage = resolve;
-      port.broken = () => resolve({ type: 'failed', message: 'its worker did not start' });
-    });
-    port.send(message);
-    const reply = await within(WORKER_TIMEOUT, platform.timers, 'the worker for the device', answer).finally(() =>
-      port.send({ type: 'close' }),
-    );
-    if (reply.type === 'failed')
-      throw new StoreError('unavailable', `the copy on the device cannot be read: ${reply.message}`);
-    return reply;
+    return within(
+      WORKER_TIMEOUT,
+      platform.timers,
+      'the worker for the device',
+      askWorker(port, message, answer),
+    ).finally(() => port.send({ type: 'close' }));
   };
-  const find = async (): Promise<StoredEdits[]> => {
-    const reply = await ask({ type: 'find', folder });
-    return reply.type === 'found' ? reply.projects : [];
+  const find = async (): Promise<CopyIdentity[]> => {
+    const { copies } = await ask({ type: 'list', user }, 'listed');
+    const chosen = await Promise.all(copies.map((copy) => isChosen(copy, options.project, http)));
+    return copies.filter((_, at) => chosen[at]);
   };
 
+  const unsent: UnsentEdit[] = [];
+  for (const { folder, project } of await find())
+    unsent.push(...unsentOf(project, (await ask({ type: 'find', user, folder }, 'found')).edits));
   return {
-    unsent: (await find()).flatMap(unsentOf),
+    unsent,
     delete: async () => {
-      for (const { project } of await find()) {
-        const channel = channelOf([user, project], platform);
+      let isComplete = true;
+      for (const { folder } of await find()) {
+        const channel = channelOf(user, folder, platform);
         channel.postMessage({ type: 'delete copy' } satisfies WindowMessage);
         channel.close();
+        if (!(await ask({ type: 'delete', user, folder }, 'deleted')).complete) isComplete = false;
       }
-      const reply = await ask({ type: 'delete', folder });
-      if (reply.type !== 'deleted' || !reply.complete)
+      if (!isComplete)
         throw new StoreError(
           'unavailable',
           'another window still uses the copy on the device; close it, then delete the copy again',
@@ -67,7 +67,18 @@ export async function deviceCopy(
   };
 }
 
-function unsentOf({ project, pushes, rejected, drafts }: StoredEdits): UnsentEdit[] {
+/** Whether `openStore` would open this copy for `project`, or without one, for any project of the server. */
+async function isChosen(copy: CopyIdentity, project: string | undefined, http: Http): Promise<boolean> {
+  if (sharesUrl(copy, http) && (project ?? copy.project) === copy.project) return true;
+  try {
+    return (await chooseCopy([copy], { project: project ?? copy.project }, http)).identity.folder === copy.folder;
+  } catch {
+    // The server does not have the project, or cannot confirm it. The copy may be that of another server.
+    return false;
+  }
+}
+
+function unsentOf(project: string, { pushes, rejected, drafts }: StoredEdits): UnsentEdit[] {
   return [
     ...pushes.map(({ body }) => ({ project, mutation: mutationOf(body) })),
     ...rejected.map(({ mutation, reason }) => ({ project, mutation, reason })),

@@ -1,15 +1,23 @@
 /** Messages between a page and the worker that stores its project on this device. */
 import type { RejectedEdit, Status } from '../api.js';
+import { StoreError } from '../errors.js';
 import type { Identity } from '../sync/server-messages.js';
 import type { StoredPush } from '../sync/outbox.js';
 import type { DraftRecord, SnapshotFile, LogRecord } from './contents.js';
+import type { CopyIdentity } from './copy-identity.js';
 
 /** Part of all names. Versions of the client with another format do not see each other. */
 export const FORMAT = 'sharelite 1';
 
 export type ToDeviceWorker =
-  /** The first message. `folder`: the user on their server, and the project. */
-  | { type: 'open'; folder: readonly string[] }
+  /** Asks for the copies of a user. Answered by `listed`. */
+  | { type: 'list'; user: string }
+  /** Asks for the edits in a copy. Answered by `found`. */
+  | { type: 'find'; user: string; folder: string }
+  /** Deletes a copy. Answered by `deleted`. */
+  | { type: 'delete'; user: string; folder: string }
+  /** Answered by `opened`. The following messages are about this copy. */
+  | { type: 'open'; user: string; identity: CopyIdentity }
   | { type: 'record'; text: string }
   /** The undo steps, which replace the former ones. */
   | { type: 'steps'; steps: StoredSteps }
@@ -18,10 +26,6 @@ export type ToDeviceWorker =
   | { type: 'drop rows' }
   /** The user has deleted the copy: from now on, this window stores nothing. */
   | { type: 'delete copy' }
-  /** Without `open`: asks for the edits in a folder, or in all folders of a user. Answered by `found`. */
-  | { type: 'find'; folder: readonly string[] }
-  /** Deletes a folder. Answered by `deleted`. */
-  | { type: 'delete'; folder: readonly string[] }
   | { type: 'close' };
 
 /** The message that adds a record to the log. */
@@ -34,15 +38,14 @@ export type FromDeviceWorker =
   | { type: 'storage'; storage: Status['storage'] }
   /** The log has become long: a newer file would make the next opening faster. */
   | { type: 'long' }
-  | { type: 'found'; projects: StoredEdits[] }
+  | { type: 'listed'; copies: CopyIdentity[] }
+  | { type: 'found'; edits: StoredEdits }
   /** `complete`: false if another window still writes there. */
   | { type: 'deleted'; complete: boolean }
   | { type: 'failed'; message: string };
 
-/** The edits of a project that the server has not accepted, and its open drafts. */
+/** Edits that the server has not accepted, and open drafts. */
 export interface StoredEdits {
-  /** Id or name, as the project was opened. */
-  project: string;
   pushes: StoredPush[];
   rejected: RejectedEdit[];
   drafts: DraftRecord[];
@@ -76,4 +79,22 @@ export interface DeviceWorkerPort {
   onMessage: (message: FromDeviceWorker) => void;
   /** Called when the worker has failed and will not answer any more. */
   broken: () => void;
+}
+
+/** Sends a request that comes before `open`. Rejects with StoreError `unavailable` if the worker fails. */
+export function askWorker<T extends FromDeviceWorker['type']>(
+  port: DeviceWorkerPort,
+  message: ToDeviceWorker,
+  answer: T,
+): Promise<Extract<FromDeviceWorker, { type: T }>> {
+  return new Promise((resolve, reject) => {
+    const fail = (why: string): void =>
+      reject(new StoreError('unavailable', `the copy on the device cannot be read: ${why}`));
+    port.onMessage = (reply) => {
+      if (reply.type === 'failed') fail(reply.message);
+      if (reply.type === answer) resolve(reply as Extract<FromDeviceWorker, { type: T }>);
+    };
+    port.broken = () => fail('its worker did not start');
+    port.send(message);
+  });
 }

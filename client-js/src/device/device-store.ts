@@ -9,6 +9,7 @@ import { sha256 } from '@noble/hashes/sha2.js';
 import type { Status } from '../api.js';
 import { report } from '../errors.js';
 import { Contents, type SnapshotFile, type LogRecord } from './contents.js';
+import { withAddressesOf, type CopyIdentity } from './copy-identity.js';
 import type { Files, Output } from './device-files.js';
 import {
   FORMAT,
@@ -44,10 +45,12 @@ const DELETE_AGAIN_AFTER = 100;
 const LOG = 'log';
 const SNAPSHOT = 'snapshot';
 const STEPS = 'steps';
+const IDENTITY = 'identity';
 
 export class DeviceStore {
   private readonly window: string;
   private files: Files | undefined;
+  private identity: CopyIdentity | undefined;
   private storage: Status['storage'] = 'memory';
   /** Undefined while nothing can be written. Existing files can still be read. */
   private log: Output | undefined;
@@ -86,7 +89,7 @@ export class DeviceStore {
   private async handle(message: Exclude<ToDeviceWorker, { type: 'record' }>): Promise<void> {
     switch (message.type) {
       case 'open':
-        return this.open(message.folder);
+        return this.open(message.user, message.identity);
       case 'snapshot':
         return this.storeSnapshot(message.snapshot, message.bytes);
       case 'steps':
@@ -95,20 +98,24 @@ export class DeviceStore {
         return this.makeRoom();
       case 'delete copy':
         return this.deleteOwnFiles();
+      case 'list':
+        return this.answer(async () => ({ type: 'listed', copies: await this.list(message.user) }));
       case 'find':
-        return this.answer(async () => ({ type: 'found', projects: await this.find(message.folder) }));
+        return this.answer(async () => ({ type: 'found', edits: await this.find(message.user, message.folder) }));
       case 'delete':
-        return this.answer(async () => ({ type: 'deleted', complete: await this.delete(message.folder) }));
+        return this.answer(async () => ({
+          type: 'deleted',
+          complete: await this.delete(message.user, message.folder),
+        }));
       case 'close':
         return this.close();
     }
   }
 
-  private async open(folder: readonly string[]): Promise<void> {
-    const path = pathOf(folder);
-    this.contents.project = folder[1];
+  private async open(user: string, identity: CopyIdentity): Promise<void> {
+    this.identity = identity;
     await this.holdLock();
-    const storage = await this.openFiles(path);
+    const storage = await this.openFiles(pathOf(user, identity.folder));
     const stored = await this.stored(storage);
     this.send({ type: 'opened', stored }, stored.snapshot === undefined ? [] : [stored.snapshot.bytes.buffer]);
   }
@@ -163,7 +170,7 @@ export class DeviceStore {
 
   private async stored(storage: Status['storage']): Promise<StoredProject> {
     const { snapshot, who, pushes, others, rejected, openDrafts, commitMessages } = this.contents;
-    const steps = await this.readSteps();
+    const steps = this.files && (await readNewest<StoredSteps>(this.files, STEPS));
     const edits = {
       storage,
       pushes: [...pushes.values()],
@@ -173,6 +180,8 @@ export class DeviceStore {
       ...(who === undefined ? {} : { who }),
       ...(steps === undefined ? {} : { steps }),
     };
+    // Another window may have stored the project that has the same name now.
+    if (snapshot?.project !== this.identity?.project) return { ...edits, commits: [] };
     const bytes = snapshot && (await this.files?.read(snapshot.file).catch(() => undefined));
     if (snapshot === undefined || bytes === undefined || crc32(bytes) !== snapshot.crc)
       return { ...edits, commits: [] };
@@ -231,6 +240,7 @@ export class DeviceStore {
     bytes: Uint8Array<ArrayBuffer>,
   ): Promise<void> {
     if (this.files === undefined) return;
+    this.identity &&= { ...this.identity, project: metadata.project, epoch: metadata.epoch };
     try {
       const file = await this.newName(this.files, SNAPSHOT);
       (await this.create(this.files, file, bytes)).close();
@@ -248,22 +258,24 @@ export class DeviceStore {
     const { files } = this;
     if (files === undefined) return;
     try {
-      const newest = await this.newName(files, STEPS);
-      (await this.create(files, newest, encodeRecords([JSON.stringify(steps)]))).close();
-      for (const name of await files.names()) if (isSteps(name) && name < newest) await files.remove(name);
+      await this.replaceFile(files, STEPS, steps);
     } catch {
       // The next change tries again.
     }
   }
 
-  private async readSteps(): Promise<StoredSteps | undefined> {
-    const names = (await this.files?.names())?.filter(isSteps) ?? [];
-    for (const name of names.sort().reverse()) {
-      // The newest file is incomplete if its page ended meanwhile. Another window may just have replaced the others.
-      const [text] = decodeRecords((await this.files!.read(name).catch(() => undefined)) ?? new Uint8Array());
-      if (text !== undefined) return JSON.parse(text) as StoredSteps;
-    }
-    return undefined;
+  /** In a file of its own, so that a page finds its copy without reading the logs of all projects. */
+  private async storeIdentity(files: Files): Promise<void> {
+    const stored = await readNewest<CopyIdentity>(files, IDENTITY);
+    const identity = this.identity && withAddressesOf(this.identity, stored);
+    if (JSON.stringify(identity) !== JSON.stringify(stored)) await this.replaceFile(files, IDENTITY, identity);
+  }
+
+  /** Stores a value for `readNewest`. */
+  private async replaceFile(files: Files, kind: string, value: unknown): Promise<void> {
+    const newest = await this.newName(files, kind);
+    (await this.create(files, newest, encodeRecords([JSON.stringify(value)]))).close();
+    for (const name of await files.names()) if (kindOf(name) === kind && name < newest) await files.remove(name);
   }
 
   /** Begins a new log with the contents of all logs, then deletes the files that it replaces. */
@@ -273,6 +285,7 @@ export class DeviceStore {
     await this.readAll(this.files);
     // The other windows may have been frozen when the rights changed.
     this.contents.who = who ?? this.contents.who;
+    await this.storeIdentity(this.files);
     const name = await this.newName(this.files, LOG);
     const bytes = encodeRecords(this.contents.compact());
     const log = await this.create(this.files, name, bytes);
@@ -303,7 +316,7 @@ export class DeviceStore {
     const isReplaced = (name: string): boolean =>
       isLog(name)
         ? this.combined.has(name) || (windowOf(name) === this.window && name !== this.logName)
-        : !isSteps(name) && (snapshot === undefined || name < snapshot.file);
+        : kindOf(name) === SNAPSHOT && (snapshot === undefined || name < snapshot.file);
     for (const name of (await files.names()).filter(isReplaced).sort()) await files.remove(name);
   }
 
@@ -313,7 +326,7 @@ export class DeviceStore {
     if (files === undefined) return;
     this.contents.dropRows();
     try {
-      for (const name of await files.names()) if (!isLog(name)) await files.remove(name);
+      for (const name of await files.names()) if (!isLog(name) && kindOf(name) !== IDENTITY) await files.remove(name);
       await this.compact();
     } catch {
       this.stop();
@@ -358,41 +371,41 @@ export class DeviceStore {
     this.send(await act().catch((error: unknown) => ({ type: 'failed', message: String(error) })));
   }
 
-  private async find(folder: readonly string[]): Promise<StoredEdits[]> {
-    const found: StoredEdits[] = [];
+  private async list(user: string): Promise<CopyIdentity[]> {
+    const copies = new Map<string, CopyIdentity>();
     for (const { open } of this.host.backends) {
-      for (const path of await projectsIn(open, folder)) {
-        const reader = new DeviceStore(this.host, () => undefined);
-        await reader.readAll(await open(path));
-        const { project, pushes, others, rejected, openDrafts } = reader.contents;
-        if (project !== undefined)
-          found.push({
-            project,
-            pushes: [...pushes.values(), ...others.values()],
-            rejected: [...rejected.values()],
-            drafts: openDrafts,
-          });
-      }
+      const read = async (name: string): Promise<void> => {
+        const identity = await readNewest<CopyIdentity>(await open([...pathOf(user), name]), IDENTITY);
+        if (identity !== undefined && !copies.has(name)) copies.set(name, identity);
+      };
+      await Promise.all((await foldersOf(open, user)).map(read));
     }
-    return found;
+    return [...copies.values()];
+  }
+
+  private async find(user: string, folder: string): Promise<StoredEdits> {
+    const reader = new DeviceStore(this.host, () => undefined);
+    for (const { open } of this.host.backends)
+      if ((await foldersOf(open, user)).includes(nameOf(folder)))
+        await reader.readAll(await open(pathOf(user, folder)));
+    const { pushes, others, rejected, openDrafts } = reader.contents;
+    return { pushes: [...pushes.values(), ...others.values()], rejected: [...rejected.values()], drafts: openDrafts };
   }
 
   /** Open windows need a moment to close their files. Returns false if they do not. */
-  private async delete(folder: readonly string[]): Promise<boolean> {
-    const parent = pathOf(folder);
-    const name = parent.pop()!;
+  private async delete(user: string, folder: string): Promise<boolean> {
     for (let tries = 0; tries < DELETE_TRIES; tries++) {
       if (tries > 0) await new Promise<void>((resolve) => this.host.timers.after(DELETE_AGAIN_AFTER, resolve));
       let complete = true;
       for (const { open } of this.host.backends) {
-        // A folder cannot be removed while one of its files is open.
-        for (const path of await projectsIn(open, folder)) {
-          const files = await open(path);
-          for (const file of await files.names()) await files.remove(file);
-        }
-        const files = await open(parent).catch(() => undefined);
-        await files?.remove(name);
-        complete &&= !(await files?.names())?.includes(name);
+        if (!(await foldersOf(open, user)).includes(nameOf(folder))) continue;
+        // A folder cannot be removed while one of its files is open. What remains needs its identity to be found again.
+        const files = await open(pathOf(user, folder));
+        const contents = async (): Promise<string[]> =>
+          (await files.names()).filter((name) => kindOf(name) !== IDENTITY);
+        for (const file of await contents()) await files.remove(file);
+        if ((await contents()).length === 0) await (await open(pathOf(user))).remove(nameOf(folder));
+        complete &&= !(await foldersOf(open, user)).includes(nameOf(folder));
       }
       if (complete) return true;
     }
@@ -434,19 +447,27 @@ export class DeviceStore {
   }
 }
 
-/** Paths of the user's projects, or of one of them. None if the browser denies this place. */
-async function projectsIn(
-  open: DeviceStoreHost['backends'][number]['open'],
-  [user, project]: readonly string[],
-): Promise<string[][]> {
-  const path = pathOf([user!]);
-  const names = (await (await open(path).catch(() => undefined))?.names()) ?? [];
-  return names.filter((name) => project === undefined || name === nameOf(project)).map((name) => [...path, name]);
+/** The names of the folders of a user's copies. None if the browser denies this place. */
+async function foldersOf(open: DeviceStoreHost['backends'][number]['open'], user: string): Promise<string[]> {
+  return (await (await open(pathOf(user)).catch(() => undefined))?.names()) ?? [];
 }
 
-const pathOf = (folder: readonly string[]): string[] => [FORMAT, ...folder.map(nameOf)];
-const isLog = (name: string): boolean => name.startsWith(`${LOG}-`);
-const isSteps = (name: string): boolean => name.startsWith(`${STEPS}-`);
+/** The value that `replaceFile` has stored last. */
+async function readNewest<T>(files: Files, kind: string): Promise<T | undefined> {
+  const list = async (): Promise<string[]> => (await files.names()).filter((name) => kindOf(name) === kind).sort();
+  const names = await list();
+  for (const name of [...names].reverse()) {
+    // The newest file is incomplete if its page ended meanwhile.
+    const [text] = decodeRecords((await files.read(name).catch(() => undefined)) ?? new Uint8Array());
+    if (text !== undefined) return JSON.parse(text) as T;
+  }
+  // Another window may just have replaced the files.
+  return names.length === 0 || String(await list()) === String(names) ? undefined : readNewest(files, kind);
+}
+
+const pathOf = (...folders: string[]): string[] => [FORMAT, ...folders.map(nameOf)];
+const kindOf = (name: string): string => name.split('-')[0]!;
+const isLog = (name: string): boolean => kindOf(name) === LOG;
 const windowOf = (name: string): string => name.split('-')[2]!;
 
 /** File names may not contain every character, and not many. */

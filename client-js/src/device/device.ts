@@ -11,7 +11,9 @@ import type { Journal, StoredPush } from '../sync/outbox.js';
 import { within } from '../sync/timeouts.js';
 import { subjectOf } from '../sync/token.js';
 import type { LogRecord } from './contents.js';
+import { chooseCopy } from './copy-identity.js';
 import {
+  askWorker,
   FORMAT,
   recordMessage,
   type FromDeviceWorker,
@@ -21,47 +23,60 @@ import {
 import { Windows } from './windows.js';
 import type { Channel, DevicePlatform } from './device-platform.js';
 
+export { waitForCurrentContract } from './current-contract.js';
+
 /** Milliseconds after which the project is opened without the device. */
 const OPEN_TIMEOUT = 10_000;
 
 const MOVED = { code: 'not_found', message: 'this edit belongs to another project that had the same name', errors: [] };
+const OTHER_SERVER = {
+  code: 'not_found',
+  message: 'this edit was made for this project on another server',
+  errors: [],
+};
 
 /** The server's names for clients without a login. Their copy is open to all users of the browser. */
 const WITHOUT_LOGIN = ['local', 'anonymous'];
 
-/** Opens the copy that belongs to this user. Returns undefined if the browser offers no worker. */
+/**
+ * Opens this user's copy of the project. Returns undefined if the browser offers no worker. Rejects with StoreError if
+ * only the server can tell which copy that is, and fails to.
+ */
 export async function openDevice(
-  { device, project }: OpenOptions,
+  options: OpenOptions,
   http: Http,
   client: string,
   platform: DevicePlatform,
 ): Promise<Device | undefined> {
-  let copy: Device | undefined;
-  const server = http.servers.base;
   // If the user is not known, only data that needs no login can be shown.
-  const user = await userOf(device, http).catch(() => '');
+  const user = await userOf(options.device, http).catch(() => '');
+  const inTime = <T>(answer: Promise<T>): Promise<T> =>
+    within(OPEN_TIMEOUT, platform.timers, 'the worker for the device', answer);
+  let port: DeviceWorkerPort | undefined;
+  let copy: Device | undefined;
+  let isServerAsked = false;
   try {
-    const folder = [folderOf(server, user), project];
-    const port = (platform.deviceWorker ?? ownWorker)();
+    port = (platform.deviceWorker ?? ownWorker)();
+    const { copies } = await inTime(askWorker(port, { type: 'list', user }, 'listed'));
+    isServerAsked = true;
+    const { identity, relatives } = await chooseCopy(copies, options, http);
+    isServerAsked = false;
+    const foreign: StoredPush[] = [];
+    for (const { folder } of relatives)
+      foreign.push(...(await inTime(askWorker(port, { type: 'find', user, folder }, 'found'))).edits.pushes);
     // Connected before the files are read, so that nothing is missed in between.
-    const windows = new Windows(channelOf(folder, platform), platform);
-    copy = new Device(user, port, windows);
-    port.send({ type: 'open', folder });
-    [copy.stored] = await within(
-      OPEN_TIMEOUT,
-      platform.timers,
-      'the worker for the device',
-      Promise.all([copy.opened, windows.locks.hold(client)]),
-    );
+    const windows = new Windows(channelOf(user, identity.folder, platform), platform);
+    copy = new Device(user, port, windows, foreign);
+    port.send({ type: 'open', user, identity });
+    [copy.stored] = await inTime(Promise.all([copy.opened, windows.locks.hold(client)]));
     return copy;
-  } catch {
-    copy?.close();
+  } catch (error) {
+    if (copy !== undefined) copy.close();
+    else port?.send({ type: 'close' });
+    if (isServerAsked) throw error;
     return undefined;
   }
 }
-
-/** The folder with all projects of a user. */
-export const folderOf = (server: string, user: string): string => JSON.stringify([server, user]);
 
 /** Empty without a login. Pages cannot read cookies and API keys, so the server is asked about those. */
 export async function userOf(device: OpenOptions['device'], http: Http): Promise<string> {
@@ -83,6 +98,8 @@ export class Device implements Journal {
     private readonly user: string,
     private readonly port: DeviceWorkerPort,
     private readonly windows: Windows,
+    /** Unsent edits of `ChosenCopy.relatives`. They stay there, and the user decides whether they belong here too. */
+    private readonly foreign: readonly StoredPush[],
   ) {
     this.opened = new Promise((resolve, reject) => {
       port.onMessage = (message) => (message.type === 'opened' ? resolve(message.stored) : this.receive(message));
@@ -143,6 +160,7 @@ export class Device implements Journal {
       store.rejected.add(mutationOf(body), MOVED, idOf(id));
       this.record({ type: 'answered', id });
     }
+    for (const { id, body } of this.foreign) store.rejected.add(mutationOf(body), OTHER_SERVER, idOf(id));
     this.receive = (message) => {
       if (message.type === 'storage') store.setStorage(message.storage);
       if (message.type === 'long') refresh().catch(report);
@@ -202,10 +220,11 @@ export class Device implements Journal {
 
 /** Connects the windows in which a user has opened a project. */
 export function channelOf(
-  folder: readonly string[],
+  user: string,
+  folder: string,
   { channel = (name) => new BroadcastChannel(name) }: DevicePlatform,
 ): Channel {
-  return channel([FORMAT, ...folder].join(' '));
+  return channel(JSON.stringify([FORMAT, user, folder]));
 }
 
 export function ownWorker(): DeviceWorkerPort {

@@ -32,9 +32,8 @@ export async function openStoreOn(options: OpenOptions, overrides: Partial<Devic
   const engine = (): Promise<Engine> =>
     within(ENGINE_WITHIN, platform.timers, 'the URL of the database engine', starting);
   const client = platform.randomHex(32);
-  const device = options.device
-    ? await (await import('../device/device.js')).openDevice(options, http, client, platform)
-    : undefined;
+  const devices = options.device ? await import('../device/device.js') : undefined;
+  const device = await devices?.openDevice(options, http, client, platform);
   try {
     const download = async (id: string): Promise<OpenedProject> => {
       const { bytes, who } = await http.file(id);
@@ -55,7 +54,10 @@ export async function openStoreOn(options: OpenOptions, overrides: Partial<Devic
     store.link = new Link({ ...platform, socket }, place, token, http, outbox, hooks(store, reload, device));
     device?.follow(store, async () => (await download(project)).loaded.core.close());
     store.link.start();
-    if (stored) void checkProjectName(project, options, http, store);
+    if (stored) {
+      void checkProjectName(project, options, http, store);
+      await devices?.waitForCurrentContract(store, options, http, platform.timers);
+    }
     return store;
   } catch (error) {
     device?.close();

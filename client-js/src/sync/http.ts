@@ -32,6 +32,15 @@ export class Http {
     return this.create(name, contract);
   }
 
+  /** The identity of a project's log. */
+  async epoch(project: string): Promise<string> {
+    return (await this.request('GET', `/projects/${encodeURIComponent(project)}/snapshot`, json)).epoch as string;
+  }
+
+  async contractHash(project: string): Promise<string> {
+    return (await this.request('GET', `/projects/${encodeURIComponent(project)}/tables`, json)).contract as string;
+  }
+
   /** Loads the whole database. The file contains its version; the header only repeats it. */
   async file(project: string): Promise<{ bytes: Uint8Array<ArrayBuffer>; who: Identity }> {
     return this.request('GET', `/projects/${encodeURIComponent(project)}/db`, async (response) => {

@@ -2,7 +2,7 @@
 import { StoreError } from '../errors.js';
 
 export class Servers {
-  private readonly bases: readonly string[];
+  readonly bases: readonly string[];
   private at = 0;
 
   constructor(urls: string | readonly string[] | undefined) {
@@ -25,10 +25,10 @@ export class Servers {
   }
 }
 
-/** WebSockets need an absolute URL. */
+/** WebSockets need an absolute URL. Spellings that mean the same, such as a default port, give the same result. */
 function absolute(base: string): string {
   const page = globalThis.location?.href;
-  return base !== '' && page !== undefined && URL.canParse(base, page) ? new URL(base, page).href : base;
+  return base !== '' && URL.canParse(base, page) ? new URL(base, page).href : base;
 }
 
 /** The server from which this script was loaded, possibly below a path of a proxy; otherwise the page's origin. */

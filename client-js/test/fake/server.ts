@@ -30,7 +30,6 @@ export class FakeServer {
   readonly pushes: Message[] = [];
   readonly received: Message[] = [];
   readonly requests: string[] = [];
-  epoch = 'e'.repeat(32);
   /** The log digest at every version. Clients treat any other digest as a different log. */
   digest = '0'.repeat(16);
   /** The validation errors that rejections contain. */
@@ -56,6 +55,7 @@ export class FakeServer {
     readonly engine: Engine,
     readonly document: object,
     private readonly project = PROJECT,
+    public epoch = 'e'.repeat(32),
   ) {
     this.db = engine.open(initialFile(engine, document, this.project, this.epoch));
     this.core = new Core(this.db);
@@ -307,6 +307,9 @@ export class FakeServer {
     if (!this.reachable) throw new TypeError('fetch failed');
     if (path === `/v1/projects/${this.project}/db`)
       return new Response(this.core.exportConfirmed().slice().buffer, { headers: this.rights });
+    if (path === `/v1/projects/${this.project}/snapshot`) return Response.json({ epoch: this.epoch });
+    if (path === `/v1/projects/${this.project}/tables`)
+      return Response.json({ contract: this.db.get('SELECT contract_hash FROM _sharelite WHERE id=2')![0] });
     if (path === '/v1/me') return new Response(this.rights['sharelite-rights']);
     if (path === '/v1/projects' && init.method === 'GET')
       return Response.json({

@@ -28,11 +28,11 @@ export class DeviceScenario {
     this.server.commit([['i', 'annotation', ['a1'], { name: 'One', order: 'a0' }]]);
   }
 
-  async open(options: Partial<OpenOptions> = {}): Promise<Window> {
-    const { kill, freeze, resume, ...window } = this.device.window(this.server.platform.socket);
+  async open(options: Partial<OpenOptions> = {}, server = this.server): Promise<Window> {
+    const { kill, freeze, resume, ...window } = this.device.window(server.platform.socket);
     const store = await openStoreOn(
       { url: 'http://fake', project: PROJECT, device: { user: 'ben' }, ...options },
-      { ...this.server.platform, ...window },
+      { ...server.platform, ...window },
     );
     await this.settle();
     return {

@@ -10,6 +10,8 @@ import { FakeServer, PROJECT } from '../fake/server.js';
 import { DeviceScenario, type Window } from '../fake/windows.js';
 
 const X = 'annotation/a1/x';
+/** The files of a copy without rows. */
+const ONLY_EDITS = [expect.stringMatching(/^identity/), expect.stringMatching(/^log/)];
 
 describe('a project on the device', () => {
   it('opens without a download and fetches only missing commits (S370)', async () => {
@@ -217,7 +219,7 @@ describe('a project on the device', () => {
     env.device.capacity = env.device.used + 10;
     store.set(X, 5);
     await env.settle();
-    expect([store.status.storage, env.device.names]).toEqual(['device', [expect.stringMatching(/^log/)]]);
+    expect([store.status.storage, env.device.names]).toEqual(['device', ONLY_EDITS]);
     env.device.capacity = 0;
     store.set(X, 6);
     await env.settle();
@@ -242,7 +244,7 @@ describe('a project on the device', () => {
     expect([second.store.get(X), second.store.status.storage, env.device.names]).toEqual([5, 'memory', names]);
     second.store.set(X, 6);
     await env.settle();
-    expect([second.store.status.storage, env.device.names]).toEqual(['device', [expect.stringMatching(/^log/)]]);
+    expect([second.store.status.storage, env.device.names]).toEqual(['device', ONLY_EDITS]);
     await second.kill();
     await env.goOnline();
     await env.open();
@@ -284,7 +286,7 @@ describe('a project on the device', () => {
     await env.server.goodbye('forbidden', 'this project is not yours any more');
     await env.settle();
     const { names } = env.device;
-    expect([store.status.error?.code, names]).toEqual(['forbidden', [expect.stringMatching(/^log/)]]);
+    expect([store.status.error?.code, names]).toEqual(['forbidden', ONLY_EDITS]);
     store.set(X, 5);
     await env.settle();
     // The edit was added to the log, and nothing was deleted again.
@@ -385,7 +387,7 @@ describe('a project on the device', () => {
     );
     await env.settle();
     expect(store.status).toMatchObject({ connection: 'offline', error: { code: 'not_found' } });
-    expect(env.device.names).toEqual([expect.stringMatching(/^log/)]);
+    expect(env.device.names).toEqual(ONLY_EDITS);
   });
 
   it('returns edits of a project that has lost its name (S377)', async () => {
@@ -828,11 +830,13 @@ describe('the copy of a user', () => {
 
   it('can be deleted for one project (S390)', async () => {
     const env = new DeviceScenario();
-    for (const project of [PROJECT, 'name:my scene']) await (await env.open({ project })).kill();
+    const other = new FakeServer(ENGINES[0]!, SCENE, 'b'.repeat(32));
+    await (await env.open({ project: 'name:my scene' })).kill();
+    await (await env.open({ project: 'b'.repeat(32) }, other)).kill();
     await (await env.copy({ project: PROJECT })).delete();
     await env.goOffline();
-    await expect(env.open()).rejects.toMatchObject({ code: 'unreachable' });
-    expect((await env.open({ project: 'name:my scene' })).store.get('annotation/a1/name')).toBe('One');
+    await expect(env.open({ project: 'name:my scene' })).rejects.toMatchObject({ code: 'unreachable' });
+    expect((await env.open({ project: 'b'.repeat(32) })).store.project).toBe('b'.repeat(32));
   });
 
   it('can be deleted while windows are open, which continue in memory (S391)', async () => {
@@ -864,7 +868,7 @@ describe('the copy of a user', () => {
       code: 'unavailable',
       message: expect.stringContaining('close it'),
     });
-    expect(env.device.names).toEqual([expect.stringMatching(/^log/)]);
+    expect(env.device.names).toEqual(ONLY_EDITS);
   });
 });
 
