@@ -10,7 +10,7 @@ from alembic.ddl.sqlite import SQLiteImpl
 from alembic.migration import MigrationContext
 from alembic.operations import Operations
 from alembic.util import CommandError
-from sqlalchemy import Column, Table
+from sqlalchemy import Column, DefaultClause, Table, TextClause, literal_column
 from sqlalchemy.ext.compiler import compiles
 from sqlalchemy.schema import CreateTable
 from sqlalchemy.types import NullType, UserDefinedType
@@ -68,6 +68,9 @@ class ShareliteImpl(SQLiteImpl):
         for column in new.c:
             if isinstance(column.type, NullType):
                 column.type = Untyped()
+            default = column.server_default
+            if isinstance(default, DefaultClause) and isinstance(default.arg, TextClause):
+                default.arg = literal_column(default.arg.text)  # in a text, ':name' would become NULL
         new.name = table.name
         self._exec(RebuildTable(new))
 

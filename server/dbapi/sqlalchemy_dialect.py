@@ -16,7 +16,7 @@ from sqlalchemy.engine.characteristics import ConnectionCharacteristic
 from sqlalchemy.engine.default import DefaultDialect
 from sqlalchemy.engine.interfaces import DBAPIConnection, DBAPICursor, Dialect
 from sqlalchemy.engine.reflection import cache
-from sqlalchemy.types import NullType
+from sqlalchemy.types import NUMERIC, NullType
 
 from ..sql_syntax import first_word
 from .connection import LEVELS, Connection
@@ -132,7 +132,7 @@ class ShareliteDialect(_SQLite):  # type: ignore[misc]
             definition = items.get("properties", {}).get(column["name"], {})
             if declared := definition.get("x-sql", {}).get("declared"):
                 column["type"] = self._resolve_type_affinity(declared)
-            elif definition.get("x-sql", {}).get("any"):
+            elif isinstance(column["type"], NUMERIC):  # the type ANY, which SQLAlchemy does not know
                 column["type"] = NullType()
             if column["name"] in items.get("required", ()) and "default" not in definition:
                 column["nullable"] = False

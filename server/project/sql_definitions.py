@@ -307,6 +307,8 @@ class _ContractEditor:
             # The import has found values in this primary key that cannot identify a row.
             defined["x-sql"] |= {"key": options["key"], "primary": options["primary"]}
             defined["x-sql"]["unique"] = [options["primary"], *defined["x-sql"].get("unique", [])]
+            rows: list[Any] = self._scratch.execute(COLUMNS, (table.name,)).fetchall()
+            defined["items"]["required"] = [column for column, not_null, _ in rows if not_null]
         columns = defined["items"]["properties"]
         key = entries(defined["x-sql"], "key")
         for column, schema in columns.items():

@@ -18,6 +18,8 @@ from alembic.operations import Operations
 from alembic.util import CommandError
 from sqlalchemy import create_engine, exc, inspect, text
 
+from tests.support.foreign_databases import database_bytes
+from tests.support.import_export import import_file
 from tests.support.server_thread import NOTES, TIMEOUT, ServerThread
 
 ENV = """
@@ -294,6 +296,18 @@ def test_constraints_are_added_and_dropped_by_name_also_outside_a_batch(chats: C
     found = inspect(chats.connection)
     assert [each["column_names"] for each in found.get_unique_constraints("chat")] == [["mode"]]
     assert {each["name"] for each in found.get_foreign_keys("message")} == {None, "answer"}
+
+
+def test_a_rebuild_keeps_the_peculiarities_of_an_imported_table(server: ServerThread, tmp_path: Path) -> None:  # D700
+    table = "CREATE TABLE t(code TEXT PRIMARY KEY, size INTEGER, note TEXT DEFAULT '50% :a', free)"
+    file = database_bytes(tmp_path / "t.db", f"{table}; INSERT INTO t VALUES (NULL, 'large', '', '007')")
+    project = import_file(server.http, file, "peculiar")["project"]
+    before = server.http.get(f"/v1/projects/{project}/contract").json()["document"]
+    engine = create_engine(address(server, project))
+    with engine.connect() as connection:
+        Operations(MigrationContext.configure(connection)).alter_column("t", "note", nullable=True)
+    engine.dispose()
+    assert server.http.get(f"/v1/projects/{project}/contract").json()["document"] == before
 
 
 def test_a_new_integer_key_numbers_the_rows(chats: Chats) -> None:  # C700

@@ -53,9 +53,7 @@ def record_slow_tests(reports: Iterable[pytest.TestReport]) -> None:
     for report in reports:
         durations[name_of(report.nodeid)].append(report.duration)
     slow = sorted(name for name, seconds in durations.items() if mean(seconds) > SLOW_SECONDS)
-    heading = (
-        f"# Written by `make record-slow-tests`: tests that took more than {SLOW_SECONDS} s."
-    )
+    heading = f"# Written by `make record-slow-tests`: tests that took more than {SLOW_SECONDS} s."
     SLOW_TESTS.write_text("".join(f"{line}\n" for line in (heading, *slow)), "utf-8")
 
 
