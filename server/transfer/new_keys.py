@@ -38,7 +38,8 @@ def last_integer_sql(table: Table | None) -> str:
 
 def autoincrement_numbers(connection: apsw.Connection) -> dict[str, int]:
     """The largest key that each AUTOINCREMENT table has ever had."""
-    if not connection.table_exists("main", "sqlite_sequence"):
+    # Not `table_exists`, which answers from the schema as this connection last saw it.
+    if not connection.execute("SELECT 1 FROM main.sqlite_schema WHERE name='sqlite_sequence'").fetchall():
         return {}
     rows: list[Any] = connection.execute("SELECT name, seq FROM main.sqlite_sequence").fetchall()
     return dict(rows)
