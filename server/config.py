@@ -57,8 +57,7 @@ class Limits(Struct, frozen=True):
     sockets_per_user: int = 2_000
     #: Processes that run SQL from clients, with at most 640 MiB of memory each.
     sql_processes: int = 8
-    #: Memory for the bodies of requests and the rows of responses that are in transit. One client, or one project for
-    #: its rows, gets half of it.
+    #: Memory for request bodies, writes in progress and unread responses. One client or project gets half of it.
     transit_memory: int = 1024 * MIB
     #: Temporary files for rows that clients have not read yet. One project gets half of it.
     transit_disk: int = 8 * 1024 * MIB

@@ -159,6 +159,8 @@ class PreparedChanges(Struct, frozen=True):
     rejection: Rejection | None = None
     restored: int | None = None
     source: MergeSource | None = None
+    #: Approximate bytes of the changes as JSON.
+    size: int = 0
 
 
 #: What a mutation asks for.

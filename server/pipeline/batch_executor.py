@@ -10,6 +10,7 @@ from typing import Any
 
 import msgspec
 
+from ..budget import Reservation
 from ..errors import BatchTooLarge, Rejected
 from ..model import Commit, CommitKind, Edit, EncodedCommit, FunctionCall, Key, Mutation, Outcome, PreparedChanges, Sql
 from ..schema.contract import Contract
@@ -25,6 +26,8 @@ from ..sync.server_functions import ServerFunction
 from .isolated_dry_run import Touched
 from .steps import Steps, wait_for
 
+#: Copies of its changes that exist while a commit is encoded, logged and applied.
+COMMIT_COPIES = 7
 SCAN_COMMITS = 1000
 SCAN_BYTES = 8 << 20
 #: Number of older contracts whose edits can be translated without reading the contract again.
@@ -80,10 +83,11 @@ class BatchExecutor:
             self._dry_run = None
 
     def dry_run(
-        self, mutations: Sequence[Mutation], isolate: Isolate | None
+        self, mutations: Sequence[Mutation], isolate: Isolate | None, memory: Reservation | None
     ) -> Steps[tuple[PreparedEntry, list[Outcome]]]:
         """Run the mutations, roll them back, and build the log entry that holds their commits and outcomes. SQL and
-        stored triggers run through `isolate`; without it, on this thread. Raises BatchTooLarge."""
+        stored triggers run through `isolate`; without it, on this thread. Reserves `memory` for the entry. Raises
+        BatchTooLarge, Unavailable."""
         assert self.contract is not None, "set_contract() comes first"
         self.recent.trim()
         body = mutations[0].body
@@ -93,6 +97,8 @@ class BatchExecutor:
             results = yield from self._run_isolated(mutations, self.contract, isolate)
         else:
             results = self.dry_runner.run(mutations)
+        if memory is not None:
+            memory.add(COMMIT_COPIES * sum([result.size for result in results]))
         at = now()
         version = self.log.position.version
         commits: list[Commit] = []
@@ -153,7 +159,7 @@ class BatchExecutor:
         """Return the changes of a finished interactive transaction, or a conflict if another commit came first."""
         if prepared.rejection is None and prepared.base != self.log.position.version:
             return ExecutionResult(rejection=WriteConflict(prepared.base, self.log.position.version).rejection())
-        return ExecutionResult(prepared.changes, rejection=prepared.rejection)
+        return ExecutionResult(prepared.changes, rejection=prepared.rejection, size=prepared.size)
 
     def _translate(self, contract_hash: str, edit: Edit) -> Edit:
         """Translate an edit made under an older contract. If that contract is unknown, return the edit unchanged.

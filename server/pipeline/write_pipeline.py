@@ -12,6 +12,7 @@ from typing import Any
 import apsw
 from msgspec import Struct
 
+from ..budget import Reservation
 from ..cluster.single_node import ReplicationResult
 from ..errors import DiskFull, MutationOutcomeUnknown, NotLeading, NotProcessed, Rejected, Unavailable, is_damage
 from ..model import Base, Commit, EncodedCommit, MergeSource, Mutation, NamedVersion, Outcome
@@ -109,12 +110,15 @@ class WritePipeline:
         """Validate mutations against this contract from now on."""
         self._executor.set_contract(contract)
 
-    def run(self, batch: Sequence[Mutation]) -> BatchResult:
+    def run(self, batch: Sequence[Mutation], memory: Reservation | None = None) -> BatchResult:
         """Run `steps` to the end on this thread."""
-        return run_to_end(self.steps(batch))
+        return run_to_end(self.steps(batch, None, memory))
 
-    def steps(self, batch: Sequence[Mutation], isolate: Isolate | None = None) -> Steps[BatchResult]:
-        """Take a batch through the whole write path. `isolate` runs SQL from clients in another process.
+    def steps(
+        self, batch: Sequence[Mutation], isolate: Isolate | None = None, memory: Reservation | None = None
+    ) -> Steps[BatchResult]:
+        """Take a batch through the whole write path. `isolate` runs SQL from clients in another process. The caller
+        releases `memory`, which is reserved for the commits.
 
         Raises apsw errors if a file is broken; the caller must then close the project.
         """
@@ -129,7 +133,7 @@ class WritePipeline:
                     result = yield from self._confirm_leadership()  # confirm that the known answers are still valid
                 else:
                     self._files.update_data()
-                    prepared, outcomes = yield from self._dry_run(list(pending.values()), isolate)
+                    prepared, outcomes = yield from self._dry_run(list(pending.values()), isolate, memory)
                     result = yield from self._replicate(prepared)  # durable and ordered when this returns
                 if result == "committed":
                     if pending:
@@ -290,16 +294,16 @@ class WritePipeline:
         return answers, pending
 
     def _dry_run(
-        self, mutations: Sequence[Mutation], isolate: Isolate | None
+        self, mutations: Sequence[Mutation], isolate: Isolate | None, memory: Reservation | None
     ) -> Steps[tuple[PreparedEntry, list[Outcome]]]:
         """Dry-run the mutations. If data.db turns out to be damaged, rebuild it and try once more."""
         try:
-            return (yield from self._executor.dry_run(mutations, isolate))
+            return (yield from self._executor.dry_run(mutations, isolate, memory))
         except apsw.Error as problem:
             if not is_damage(problem):
                 raise
             self._files.rebuild(describe_file_error(problem))
-            return (yield from self._executor.dry_run(mutations, isolate))
+            return (yield from self._executor.dry_run(mutations, isolate, memory))
 
     def _commit(self, prepared: PreparedEntry, superseded: type[NotProcessed] = NotLeading) -> None:
         """Replicate a single entry outside a batch. Raises the reason if it was not committed."""

@@ -317,6 +317,7 @@ async def _run_separately(project: Project, request: SqlRequest, user: str) -> b
             seconds = sum(result.seconds for result in results)
             joined = Result(first.columns, first.types, rows, affected, results[-1].last_id, seconds)
             encoded_results += await encode_results([joined])
+            size += len(encoded_results[-1]) - approximate_size(rows)
         except ShareliteError as problem:
             encoded_results.append(sql_responses.error(problem))
     return sql_responses.response_body(version, encoded_results)

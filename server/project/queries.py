@@ -76,6 +76,7 @@ class _Turn(Struct, eq=False):
     alone: bool
     has_parts: bool = False
     was_displaced: bool = False
+    is_leaving: bool = False
     timeout: asyncio.Timeout | None = None
 
     @property
@@ -227,8 +228,10 @@ class QueryProcesses:
         """Give processes to waiting requests, first to the projects that have used them least."""
         loop = asyncio.get_running_loop()
         now = loop.time()
-        starved = set()
-        self._waiting.sort(key=lambda turn: (turn.was_displaced, self._used.get(turn.queue, 0.0)))
+        starved: dict[tuple[str, bool], _Turn] = {}
+        self._waiting.sort(
+            key=lambda turn: (self._running[turn.queue], turn.was_displaced, self._used.get(turn.queue, 0.0))
+        )
         for turn in self._waiting:
             if turn.granted.done():  # cancelled
                 continue
@@ -238,11 +241,11 @@ class QueryProcesses:
                 continue
             elif (process := self._choose(turn, now)) is not None:
                 self._grant(turn, process, now)
-            elif not (self._running[turn.queue] or turn.was_displaced or turn.alone):
-                starved.add(turn.queue)
+            elif not (self._running[turn.queue] or turn.was_displaced):
+                starved[turn.queue] = turn
         self._waiting = [turn for turn in self._waiting if not turn.granted.done()]
         if starved:
-            self._displace(len(starved), now)
+            self._displace(list(starved.values()), now)
         if not self._waiting:
             self._used.clear()
         if self._timer is None and (self._waiting or self._running):
@@ -259,7 +262,7 @@ class QueryProcesses:
             process = self._sessions[turn.session][0]
             return process if len(process.turns) < MAX_THREADS else None
         data = turn.source.data
-        free = [each for each in self._processes if each.is_free and not (turn.alone and each.other_sessions(data))]
+        free = [each for each in self._processes if each.is_free and self._suits(each, turn)]
         if started := [each for each in free if each.worker.pid is not None]:
             return min(started, key=lambda each: (each.other_sessions(data), data not in each.projects))
         may_start = now - turn.arrived >= GROW_SECONDS or not self._running
@@ -282,20 +285,30 @@ class QueryProcesses:
         self._running[turn.queue] += 1
         turn.granted.set_result(process)
 
-    def _displace(self, needed: int, now: float) -> None:
-        """Stop long requests, which start again later. Begins with those that lose the least."""
-        needed -= sum(not any(turn.timeout for turn in each.turns) for each in self._processes)  # soon free, or new
+    def _displace(self, starved: list[_Turn], now: float) -> None:
+        """Stop a long request for each starved one; it starts again later. Begins with those that lose the least."""
+        soon_free = [each for each in self._processes if all(turn.is_leaving for turn in each.turns)]
         slow = [each for each in self._processes if each.is_slow(now - SLICE_SECONDS)]
         slow.sort(key=lambda each: (any(turn.has_parts or turn.session for turn in each.turns), -each.busy_since))
-        for process in slow[: max(0, needed)]:
+        candidates = soon_free + slow
+        for waiting in starved[: len(self._processes)]:
+            if (process := next((each for each in candidates if self._suits(each, waiting)), None)) is None:
+                continue
+            candidates.remove(process)
             for turn in process.turns:
                 if turn.timeout is not None and not turn.timeout.expired():
                     turn.timeout.reschedule(now)
                     turn.timeout = None
-                    turn.was_displaced = True
+                    turn.was_displaced = turn.is_leaving = True
+
+    def _suits(self, process: _Process, turn: _Turn) -> bool:
+        if turn.session in self._sessions:
+            return process is self._sessions[turn.session][0]
+        return not (turn.alone and process.other_sessions(turn.source.data))
 
     def _leave(self, turn: _Turn) -> None:
         turn.timeout = None
+        turn.is_leaving = False
         turn.granted.cancel()
         for process in self._processes:
             if turn in process.turns:

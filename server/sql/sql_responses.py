@@ -49,13 +49,13 @@ class ResponsePieces:
         self._size = 0
 
     def take(self, chunk: Rows, size: int) -> None:
-        encoded = rows(chunk)
-        if self._size + len(encoded) > PIECE_BYTES and self._buffer:
-            self._put(b'"statement":%d,"rows":[%b]' % (self._index, b",".join(self._buffer)))
+        self._buffer.append(rows(chunk))
+        self._size += len(self._buffer[-1])
+        if self._size > PIECE_BYTES:  # sent at once, so that only one copy of a long value exists meanwhile
+            piece = b'"statement":%d,"rows":[%b]' % (self._index, self.rest())
             self._buffer = []
             self._size = 0
-        self._buffer.append(encoded)
-        self._size += len(encoded)
+            self._put(piece)
 
     def rest(self) -> bytes:
         return b",".join(self._buffer)

@@ -16,6 +16,7 @@ from ..constraint_codes import constraint_code
 from ..errors import Rejected
 from ..model import Params, Result, Statement, Value
 from ..sql_syntax import is_blank
+from . import sql_responses
 from .sql_functions import LastInserted, limit_slow_functions
 from .sql_guard import SqlGuard
 from .statement_kind import check_text
@@ -232,6 +233,7 @@ class StatementRunner:
                     for row in chunk:
                         take([row], approximate_size([row]))
                 count = max(1, min(MAX_ROWS, 8 * count, CHUNK_BYTES * len(chunk) // size))
+                chunk.clear()  # frees long values before the next ones are read
         except apsw.Error as problem:
             if isinstance(problem, FATAL_ERRORS):
                 raise
@@ -292,6 +294,8 @@ class _RowCollector:
         self._guard = guard
 
     def take(self, chunk: Rows, size: int) -> None:
+        if self._guard.row_bytes + size > MAX_BYTES // 8 and size <= MAX_BYTES:
+            size = max(size, len(sql_responses.rows(chunk)) // 2)  # a control character takes six bytes in JSON
         self._guard.row_bytes += size
         check_response_size(self._guard.row_bytes)
         self.rows += chunk

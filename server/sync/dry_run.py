@@ -68,6 +68,8 @@ class ExecutionResult(Struct, frozen=True):
     skipped: tuple[tuple[str, Key], ...] = ()
     rejection: Rejection | None = None
     results: tuple[Result, ...] | None = None
+    #: Approximate bytes of the changes as JSON.
+    size: int = 0
 
 
 class DryRun:
@@ -186,7 +188,7 @@ class DryRun:
     def checked_result(self) -> ExecutionResult:
         """Return the changes of the interactive transaction, or the reason for its rejection."""
         try:
-            return ExecutionResult(tuple(self._checked_changes(0)))
+            return ExecutionResult(tuple(self._checked_changes(0)), size=self._batch_bytes)
         except (Rejected, UnicodeDecodeError) as problem:
             return ExecutionResult(rejection=_as_rejected(problem).rejection())
 
@@ -264,6 +266,7 @@ class DryRun:
             self._runner.begin()
         self._connection.execute("SAVEPOINT mutation")
         start = self._seq
+        bytes_before = self._batch_bytes
         self._capture.size = 0
         self._changes = []
         body = mutation.body
@@ -288,7 +291,7 @@ class DryRun:
             return ExecutionResult(rejection=rejection if is_current else under_older_contract(rejection))
         self._connection.execute("RELEASE mutation")
         self._changed_in_batch |= {(change.table, change.key) for change in changes}
-        return ExecutionResult(tuple(changes), tuple(skipped), results=results)
+        return ExecutionResult(tuple(changes), tuple(skipped), results=results, size=self._batch_bytes - bytes_before)
 
     def _checked_changes(self, start: int, is_single_update: bool = False) -> list[Change]:
         """Check the mutation's result and return its changes. Raises Rejected or UnicodeDecodeError."""

@@ -61,4 +61,4 @@ class OpenTransaction:
             result = self.dry_run.checked_result()
         finally:
             self.dry_run.end()
-        return PreparedChanges(self.base, result.changes, result.rejection)
+        return PreparedChanges(self.base, result.changes, result.rejection, size=result.size)

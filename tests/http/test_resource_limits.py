@@ -131,6 +131,22 @@ def test_the_rows_of_all_statements_count_towards_one_response(sql: Sql) -> None
     assert sql.rows("SELECT count(*) FROM item") == [[0]]
 
 
+def test_a_response_is_measured_with_its_escapes(sql: Sql) -> None:  # Q645
+    assert sql.rejected(f"SELECT printf('%.*c', {6 * MIB}, char(1))")[:2] == (422, "over_budget")
+
+
+@pytest.mark.parametrize("in_transaction", [False, True])
+def test_a_large_commit_needs_a_share_of_the_memory(sql: Sql, in_transaction: bool) -> None:  # W647
+    with sql_socket(sql.server, sql.project) as ann, pytest.raises(Rejection) as failed:
+        if in_transaction:
+            ann.begin()
+        ann.run(f"INSERT INTO item(v) VALUES (zeroblob({5 * MIB}))")
+        ann.commit()
+
+    assert failed.value.code == "unavailable"
+    assert sql.rows(f"INSERT INTO item(v) VALUES (zeroblob({MIB})) RETURNING id") == [[1]]
+
+
 def test_a_body_with_too_many_values_is_not_decoded(sql: Sql) -> None:  # W646
     body = b'{"statements":[{"sql":"SELECT 1","many":[' + b"[]," * 5_000_000 + b"[]]}]}"
 

@@ -70,6 +70,23 @@ def test_a_long_request_gives_way_and_is_repeated(sources: list[Source], tmp_pat
     asyncio.run(scenario())
 
 
+def test_a_project_without_a_process_goes_first(sources: list[Source], tmp_path: Path) -> None:  # Q643
+    async def scenario() -> None:
+        async with QueryProcesses(1) as queries:
+            first = asyncio.create_task(queries.run(sources[0], "", 600, None, stuck_once, tmp_path / "first"))
+            second = asyncio.create_task(queries.run(sources[0], "", 600, None, stuck_once, tmp_path / "second"))
+            await wait_for_start(tmp_path / "first")
+
+            await queries.run(sources[1], "", 60, None, process_id)
+
+            assert not (tmp_path / "second").exists()
+            first.cancel()
+            second.cancel()
+            await asyncio.wait([first, second])
+
+    asyncio.run(scenario())
+
+
 def test_a_cancelled_read_that_outlasts_its_project_closes_its_connection(tmp_path: Path) -> None:  # X5
     """Otherwise it would answer later reads, even from a project that was restored in place."""
     new_pipeline(tmp_path).close()
