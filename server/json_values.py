@@ -11,7 +11,7 @@ import binascii
 import math
 from typing import Any
 
-from .model import Base, Change, Commit, MergeSource, MutationId, Row, Value
+from .model import Base, Change, Commit, MergeSource, MutationId, NameChanges, Row, Value
 
 SAFE_INTEGER = 2**53
 INT64 = 2**63
@@ -95,6 +95,7 @@ def commit_from_json(raw: dict[str, Any], cursor: str | None = None) -> Commit:
         contract=raw.get("contract"),
         contract_hash=raw.get("contract_hash"),
         steps=tuple(raw.get("steps", ())),
+        names=NameChanges(**raw.get("names", {})),
         base=_base(raw["base"]) if "base" in raw else None,
         restored=raw.get("restored"),
         source=MergeSource(**raw["source"]) if "source" in raw else None,

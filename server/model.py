@@ -250,12 +250,37 @@ class NamedVersion(Struct, frozen=True, gc=False):
     by: str
 
 
+class NameChanges(Struct, frozen=True, omit_defaults=True):
+    """What the tables and columns of one contract are called in a later one. Names that are not listed stay.
+
+    None: the later contract has nothing that had this name before; it was dropped, or the name is new. `columns` is by
+    earlier table name, and includes the paths of objects.
+    """
+
+    tables: dict[str, str | None] = {}
+    columns: dict[str, dict[str, str | None]] = {}
+
+    def table(self, name: str) -> str | None:
+        return self.tables.get(name, name)
+
+    def column(self, table: str, name: str) -> str | None:
+        return self.columns.get(table, {}).get(name, name)
+
+
+class ContractChange(Struct, frozen=True):
+    """A project replaced the contract with the hash `former` at `version`. 0: before it was forked."""
+
+    version: int
+    former: str
+    names: NameChanges
+
+
 class Commit(Struct, frozen=True):
     """The ordered changes of one accepted mutation.
 
     `skipped` lists missing rows that the mutation asked to skip. Some fields are set only for certain kinds: `contract`
-    and `contract_hash` for `schema` and `import`, `steps` for `schema`, `base` for `import`, `restored` (the version
-    that was restored) for `rollback`, `source` for `merge` and for the first commit of a fork.
+    and `contract_hash` for `schema` and `import`, `steps` and `names` for `schema`, `base` for `import`, `restored`
+    (the version that was restored) for `rollback`, `source` for `merge` and for the first commit of a fork.
     """
 
     version: int
@@ -269,6 +294,7 @@ class Commit(Struct, frozen=True):
     contract: dict[str, Any] | None = None
     contract_hash: str | None = None
     steps: tuple[str, ...] = ()
+    names: NameChanges = NameChanges()
     base: Base | None = None
     restored: int | None = None
     source: MergeSource | None = None

@@ -7,7 +7,7 @@ export const ROWS = 5000;
 export function wideProject(engine: Engine): Uint8Array {
   const db = engine.open();
   db.exec(
-    'CREATE TABLE "_sharelite"(id INTEGER PRIMARY KEY, project TEXT, epoch TEXT, seq BLOB, version BLOB, contract_hash TEXT, contract TEXT) STRICT',
+    'CREATE TABLE "_sharelite"(id INTEGER PRIMARY KEY, project TEXT, epoch TEXT, seq BLOB, version BLOB, contract_hash TEXT, contract TEXT, names TEXT) STRICT',
   );
   db.exec(`INSERT INTO "_sharelite"(id, epoch, version) VALUES(1, 'e', x'0000000000000001'), (2, NULL, NULL)`);
   const columns = Array.from({ length: WIDTH }, (_, i) => `"style.p${i}" REAL`).join(', ');

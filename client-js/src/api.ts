@@ -316,6 +316,7 @@ export interface RejectedEdit {
   changes: { change: 'inserted' | 'updated' | 'deleted'; path: string; values: { [property: string]: Tree } }[];
   /** The mutation as it was sent. `call` and `args` belong to a server function. */
   mutation: {
+    /** The contract that it was written for. */
     contract?: string;
     changes?: WireChange[];
     missing?: 'reject' | 'skip';

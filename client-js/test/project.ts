@@ -5,7 +5,7 @@ import type { Db, Engine } from '../src/engine/types.js';
 export const EPOCH = '0123456789abcdef0123456789abcdef';
 
 const METADATA_TABLE = `CREATE TABLE "_sharelite"(id INTEGER PRIMARY KEY, project TEXT, epoch TEXT, seq BLOB, version BLOB,
-  log_digest BLOB, row_digest BLOB, contract_hash TEXT, contract TEXT) STRICT`;
+  log_digest BLOB, row_digest BLOB, contract_hash TEXT, contract TEXT, names TEXT) STRICT`;
 
 /** Foreign keys as contracts create them: checked at the end of the transaction. */
 export const TABLES = [

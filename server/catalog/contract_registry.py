@@ -133,11 +133,22 @@ class ContractRegistry:
                 version = project.version
                 # A follower only reports. The leader upgrades the project when it has the new contract.
                 report = await project.upgrade(
-                    contract, by, lose_data=lose_data, dry_run=dry_run or not self._is_leader()
+                    contract,
+                    by,
+                    lose_data=lose_data,
+                    dry_run=dry_run or not self._is_leader(),
+                    versions=self._before(contract),
                 )
         except (ShareliteError, apsw.Error) as problem:
             report = UpgradeReport(version, problem=str(problem), errors=getattr(problem, "errors", ()))
         return ProjectUpgrade(record, report)
+
+    def _before(self, contract: Contract) -> list[tuple[str, dict[str, Any]]]:
+        """Hash and document of the versions that precede the newest or next version of a contract."""
+        versions = self._versions.get(contract.name, [])
+        if versions and versions[-1].hash == contract.hash:
+            versions = versions[:-1]
+        return [(record.hash, record.document) for record in versions]
 
     def _next_version(self, contract: Contract, by: str) -> ContractRecord:
         """The newest version of a contract if it is identical, otherwise the next one."""
@@ -157,7 +168,7 @@ class ContractRegistry:
             return
         contract = await asyncio.to_thread(Contract.parse, newest.document, newest.name)
         try:
-            await project.upgrade(contract, "contract")
+            await project.upgrade(contract, "contract", versions=self._before(contract))
         except (Rejected, NotProcessed) as problem:
             logger.warning(
                 "project %s keeps an older version of contract %s: %s. `sharelite contract push` shows the details.",

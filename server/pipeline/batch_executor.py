@@ -5,18 +5,31 @@ from __future__ import annotations
 import time
 from collections.abc import Callable, Mapping, Sequence
 from concurrent.futures import Future
-from contextlib import suppress
+from contextlib import closing, suppress
 from typing import Any
 
 import msgspec
 
 from ..budget import Reservation
 from ..errors import BatchTooLarge, Rejected
-from ..model import Commit, CommitKind, Edit, EncodedCommit, FunctionCall, Key, Mutation, Outcome, PreparedChanges, Sql
+from ..model import (
+    Commit,
+    CommitKind,
+    ContractChange,
+    Edit,
+    EncodedCommit,
+    FunctionCall,
+    Key,
+    Mutation,
+    Outcome,
+    PreparedChanges,
+    Sql,
+)
 from ..schema.contract import Contract
 from ..sql.statement_runner import StatementRunner
 from ..storage.project_databases import ProjectDatabases
 from ..sync import wire_format
+from ..sync.apply_changes import contract_changes
 from ..sync.dry_run import DryRun, ExecutionResult, under_older_contract
 from ..sync.log_entry import LogEntry, PreparedEntry, RecordedOutcome, encode
 from ..sync.open_transaction import WriteConflict
@@ -33,9 +46,9 @@ SCAN_BYTES = 8 << 20
 #: Number of older contracts whose edits can be translated without reading the contract again.
 MAX_CACHED_TRANSLATORS = 32
 
-#: Given an older contract document and the current one, returns a function that translates edits made under the older
-#: contract.
-Translations = Callable[[dict[str, Any], Contract], Callable[[Edit], Edit]]
+#: Given an older contract document, the current one and the changes in between, returns a function that translates
+#: edits made under the older contract.
+Translations = Callable[[dict[str, Any], Contract, Sequence[ContractChange]], Callable[[Edit], Edit]]
 #: Starts `IsolatedDryRun.run` in a query process. Any thread.
 Isolate = Callable[[Contract, Sequence[Mutation], set[Touched]], Future[list[ExecutionResult]]]
 
@@ -55,7 +68,8 @@ class BatchExecutor:
         self._functions = functions
         self._translations = translations
         self.recent = RecentChanges(self._read_commits)
-        self._translators: dict[str, Callable[[Edit], Edit] | None] = {}
+        self._translators: dict[int, Callable[[Edit], Edit] | None] = {}
+        self._contract_changes: list[ContractChange] | None = None
         self.contract: Contract | None = None
         self._types: wire_format.Types = {}
         self._dry_run: DryRun | None = None
@@ -66,6 +80,7 @@ class BatchExecutor:
         self.contract = contract
         self._types = _types(contract)
         self._translators.clear()
+        self._contract_changes = None
 
     @property
     def dry_runner(self) -> DryRun:
@@ -73,7 +88,7 @@ class BatchExecutor:
         if self._dry_run is None:
             assert self.contract is not None, "set_contract() comes first"
             runner = StatementRunner(self._databases.dry_run())
-            self._dry_run = DryRun(runner, self.contract, self._functions, self._touched_since, self._translate)
+            self._dry_run = DryRun(runner, self.contract, self._functions, self._touched_since)
         return self._dry_run
 
     def close(self) -> None:
@@ -90,6 +105,7 @@ class BatchExecutor:
         BatchTooLarge, Unavailable."""
         assert self.contract is not None, "set_contract() comes first"
         self.recent.trim()
+        mutations = [self._translated(mutation, self.contract) for mutation in mutations]
         body = mutations[0].body
         if isinstance(body, PreparedChanges):
             results = [self._prepared_result(body)]
@@ -132,7 +148,6 @@ class BatchExecutor:
     def _run_isolated(
         self, mutations: Sequence[Mutation], contract: Contract, isolate: Isolate
     ) -> Steps[list[ExecutionResult]]:
-        mutations = [self._translated(mutation, contract) for mutation in mutations]
         touched: set[Touched] = set()
         for expectation in (each for one in mutations if isinstance(one.body, Edit) for each in one.body.expect):
             if expectation.kind == "since" and (table := contract.tables.get(expectation.table)) is not None:
@@ -148,10 +163,26 @@ class BatchExecutor:
             return [ExecutionResult(rejection=rejected.rejection())]
 
     def _translated(self, mutation: Mutation, contract: Contract) -> Mutation:
-        if mutation.rejection or not isinstance(mutation.body, Edit) or mutation.contract in (None, contract.hash):
+        """Translate an edit made under an older contract, if that is known. Only then does `contract` stay set."""
+        if mutation.contract is None or mutation.rejection:
             return mutation
+        if self._contract_changes is None:
+            with closing(self._databases.data("read")) as reader:
+                self._contract_changes = contract_changes(reader)
+        changes = self._contract_changes
+        at = _first_change_after(mutation.contract, changes, contract.hash)
+        if at == len(changes):
+            return msgspec.structs.replace(mutation, contract=None)
+        if at is None or not isinstance(mutation.body, Edit):
+            return mutation
+        if at not in self._translators:
+            document = self.log.contract(changes[at].former)
+            if len(self._translators) >= MAX_CACHED_TRANSLATORS:
+                self._translators.clear()
+            self._translators[at] = None if document is None else self._translations(document, contract, changes[at:])
+        translate = self._translators[at]
         try:
-            return msgspec.structs.replace(mutation, body=self._translate(str(mutation.contract), mutation.body))
+            return mutation if translate is None else msgspec.structs.replace(mutation, body=translate(mutation.body))
         except Rejected as rejected:
             return msgspec.structs.replace(mutation, rejection=under_older_contract(rejected.rejection()))
 
@@ -160,20 +191,6 @@ class BatchExecutor:
         if prepared.rejection is None and prepared.base != self.log.position.version:
             return ExecutionResult(rejection=WriteConflict(prepared.base, self.log.position.version).rejection())
         return ExecutionResult(prepared.changes, rejection=prepared.rejection, size=prepared.size)
-
-    def _translate(self, contract_hash: str, edit: Edit) -> Edit:
-        """Translate an edit made under an older contract. If that contract is unknown, return the edit unchanged.
-
-        Raises Rejected.
-        """
-        if contract_hash not in self._translators:
-            document = self.log.contract(contract_hash)
-            assert self.contract is not None, "set_contract() comes first"
-            if len(self._translators) >= MAX_CACHED_TRANSLATORS:
-                self._translators.clear()
-            self._translators[contract_hash] = None if document is None else self._translations(document, self.contract)
-        translate = self._translators[contract_hash]
-        return edit if translate is None else translate(edit)
 
     def _touched_since(self, table: str, key: Key, version: int) -> bool:
         return self.recent.touched(table, key, version, self.log.position.version)
@@ -184,6 +201,19 @@ class BatchExecutor:
             return read_commits(connection, after, SCAN_COMMITS, SCAN_BYTES)
         finally:
             connection.close()
+
+
+def _first_change_after(stamp: str, changes: Sequence[ContractChange], current: str) -> int | None:
+    """Index of the change that replaced the contract of a push (SPEC M612): `len(changes)` for the current contract,
+    None for an unknown one."""
+    digest, _, since = stamp.partition("@")
+    found = None
+    for at in range(len(changes), -1, -1):
+        if digest == (changes[at].former if at < len(changes) else current):
+            if since in ("", str(changes[at - 1].version if at else 0)):
+                return at
+            found = at if found is None else found
+    return found
 
 
 def _types(contract: Contract) -> wire_format.Types:

@@ -31,7 +31,7 @@ class IsolatedDryRun:
         self._transaction: OpenTransaction | None = None
         contract = Contract.parse(read_contract(runner.connection))
         # The server has the log, so it has translated the edits and looked up their preconditions.
-        self._dry_run = DryRun(runner, contract, {}, lambda *row: row in self._touched, lambda _, edit: edit)
+        self._dry_run = DryRun(runner, contract, {}, lambda *row: row in self._touched)
 
     def run(self, seconds: float, mutations: Sequence[Mutation], touched: Collection[Touched]) -> list[ExecutionResult]:
         """Run a batch. Raises BatchTooLarge."""

@@ -8,7 +8,7 @@ import apsw
 from msgspec import Struct
 
 from ..errors import MAX_ERRORS, Rejected
-from ..model import ValidationError
+from ..model import NameChanges, ValidationError
 from ..schema.contract import Contract
 from ..schema.contract_table import Table
 from ..schema.table_ddl import create_index
@@ -27,12 +27,16 @@ class SchemaChange(Struct, frozen=True):
     document: dict[str, object]
     steps: tuple[str, ...]
     to_check: Mapping[str, Collection[str] | None]
+    names: NameChanges = NameChanges()
 
 
 def schema_change(
-    contract: Contract, steps: Sequence[str], to_check: Mapping[str, Collection[str] | None]
+    contract: Contract,
+    steps: Sequence[str],
+    to_check: Mapping[str, Collection[str] | None],
+    names: NameChanges | None = None,
 ) -> SchemaChange:
-    return SchemaChange(contract, contract.document, tuple(steps), to_check)
+    return SchemaChange(contract, contract.document, tuple(steps), to_check, names or NameChanges())
 
 
 def try_steps(databases: ProjectDatabases, change: SchemaChange) -> None:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
@@ -10,12 +10,14 @@ import apsw
 from msgspec import Struct, structs
 
 from ..errors import MAX_ERRORS, Rejected
-from ..model import ValidationError
+from ..model import NameChanges, ValidationError
 from ..pipeline.schema_change import schema_change
 from ..pipeline.write_pipeline import WritePipeline
 from ..schema.contract import Contract
 from ..schema.contract_column import describe_value
+from ..schema.contract_errors import Schema
 from ..schema.contract_upgrade import plan, summary
+from ..schema.renames import match_names
 from ..schema.upgrade_losses import Loss
 from ..sync.wire_format import encode_key
 from .sql_definitions import check_triggers, derive_contract
@@ -50,9 +52,10 @@ async def upgrade_contract(
     by: str,
     lose_data: bool,
     dry_run: bool = False,
+    versions: Sequence[tuple[str, Schema]] = (),
 ) -> UpgradeReport:
-    """Upgrade to `target`: a contract, or a statement that derives it from the current one. Raises
-    Rejected."""
+    """Upgrade to `target`: a contract, or a statement that derives it from the current one. `versions`: see
+    `Project.upgrade`. Raises Rejected."""
     async with project.exclusive():
         await project.catch_up()
         if isinstance(target, str):
@@ -61,11 +64,12 @@ async def upgrade_contract(
             contract = target
         if contract.hash == project.contract.hash:
             return UpgradeReport(project.version)
-        upgrade = plan(project.contract, contract)
+        names = await workers.run_on_pipeline_thread(_match_names, project.contract, versions, contract)
+        upgrade = plan(project.contract, contract, names)
         losses, lost = await project.read(lambda connection: lost_values(connection, upgrade.losses))
-        lines = tuple(summary(project.contract, contract)) or ("change only rules, options or descriptions",)
+        lines = tuple(summary(project.contract, contract, names)) or ("change only rules, options or descriptions",)
         report = UpgradeReport(project.version, lines, tuple(upgrade.steps), (*upgrade.reasons, *losses), tuple(lost))
-        change = schema_change(contract, upgrade.steps, upgrade.to_check)
+        change = schema_change(contract, upgrade.steps, upgrade.to_check, names)
         if dry_run:
             try:
                 await check_triggers(workers.queries, project.id, contract)
@@ -80,6 +84,12 @@ async def upgrade_contract(
         project.contract = contract
         project.announce(result)
         return structs.replace(report, version=project.version)
+
+
+def _match_names(old: Contract, versions: Sequence[tuple[str, Schema]], new: Contract) -> NameChanges:
+    """Follow the renames of the versions that the project skips."""
+    start = max((at + 1 for at, (digest, _) in enumerate(versions) if digest == old.hash), default=len(versions))
+    return match_names(old.tables, *(Contract.parse(document).tables for _, document in versions[start:]), new.tables)
 
 
 def lost_values(connection: apsw.Connection, losses: Iterable[Loss]) -> tuple[list[str], list[ValidationError]]:

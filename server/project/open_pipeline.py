@@ -5,12 +5,13 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from typing import Any
 
-from ..model import Change
+from ..model import Change, ContractChange
 from ..pipeline.interfaces import Inbox, Replicator
 from ..pipeline.schema_change import schema_change
 from ..pipeline.write_pipeline import WritePipeline
 from ..schema.contract import Contract
 from ..schema.edit_translation import Translation
+from ..schema.renames import follow_changes
 from ..schema.table_ddl import create_steps, singletons
 from ..storage.project_databases import ProjectDatabases
 from ..sync.server_functions import ServerFunction
@@ -32,10 +33,11 @@ def open_pipeline(
         raise
 
 
-def create_translation(former: dict[str, Any], current: Contract) -> Translation:
+def create_translation(former: dict[str, Any], current: Contract, changes: Sequence[ContractChange]) -> Translation:
     """Translate edits that were made under an older contract into the current one."""
     assert isinstance(current, Contract), "a project follows a contract"
-    return Translation(Contract.parse(former), current)
+    old = Contract.parse(former)
+    return Translation(old, current, follow_changes(old.tables, changes))
 
 
 def commit_first_version(pipeline: WritePipeline, contract: Contract, by: str) -> None:

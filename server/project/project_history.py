@@ -16,13 +16,27 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from ..errors import NotLeading, Rejected, Unavailable
-from ..model import Base, Change, Commit, Mutation, MutationId, NamedVersion, Outcome, PreparedChanges, ValidationError
+from ..model import (
+    Base,
+    Change,
+    Commit,
+    ContractChange,
+    Mutation,
+    MutationId,
+    NameChanges,
+    NamedVersion,
+    Outcome,
+    PreparedChanges,
+    ValidationError,
+)
 from ..names import folded
 from ..schema.contract import Contract
 from ..schema.contract_upgrade import earlier_tables, plan
+from ..schema.renames import follow_changes
 from ..sql.reads import VersionGone, consistent_read
 from ..sql.statement_runner import StatementRunner
 from ..storage.project_databases import read_contract
+from ..sync.apply_changes import contract_changes
 from ..sync.database_diff import changes_back_to
 from ..sync.log_entry import LogEntry
 from ..sync.named_versions import list_named_versions
@@ -170,6 +184,10 @@ class History:
         await self.snapshot(version)
         return await self._project.readers.run(self._contract_at, version)
 
+    async def contract_changes(self) -> list[ContractChange]:
+        """The changes that led to the current contract, oldest first."""
+        return await self._project.read(contract_changes)
+
     def _contract_at(self, version: int) -> Contract:
         with self._open_snapshot(version) as snapshot:
             return Contract.parse(read_contract(snapshot))
@@ -208,7 +226,7 @@ class History:
         def work() -> list[Change]:
             with self._open_snapshot(start) as before, self._open_snapshot(end) as after:
                 former, current = (Contract.parse(read_contract(each)) for each in (before, after))
-                earlier = earlier_tables(former, current)
+                earlier = earlier_tables(former, current, _names_since(start, former, current, after))
                 return [inverse(change) for change in changes_back_to(after, before, earlier)]
 
         return await self._project.readers.run(work)
@@ -341,11 +359,12 @@ class History:
             now = statements.connection
             with consistent_read(statements) as base, self._open_snapshot(snapshot.manifest.version) as then:
                 former = Contract.parse(read_contract(then))
-                earlier = earlier_tables(former, current)
+                names = _names_since(version, former, current, now)
+                earlier = earlier_tables(former, current, names)
                 errors = [
                     ValidationError(f"the key of {name} has changed", name) for name in earlier if not earlier[name]
                 ]
-                errors += lost_values(then, plan(former, current).losses)[1]
+                errors += lost_values(then, plan(former, current, names).losses)[1]
                 if errors and not skip_invalid:
                     why = f"the contract has changed since: {errors[0].message}. Use `partial` to restore the rest"
                     raise Rejected("contract_changed", why, tuple(errors))
@@ -384,6 +403,12 @@ class _Unchanged(Rejected):
     def __init__(self, named_version: NamedVersion) -> None:
         super().__init__("already_exists", f"a named version {named_version.name!r} already exists")
         self.named_version = named_version
+
+
+def _names_since(version: int, former: Contract, current: Contract, later: apsw.Connection) -> NameChanges:
+    """What the tables and columns of a version are called in a later database."""
+    changes = [change for change in contract_changes(later) if change.version > version]
+    return follow_changes(former.tables, changes, returning_to=current.hash)
 
 
 def _changes(plan: RollbackPlan | Rejected) -> list[Change]:

@@ -19,6 +19,7 @@ from ..sync.database_diff import StoredRows
 from ..sync.open_transaction import OpenTransaction
 from ..sync.row_history import find_merges
 from ..sync.row_merge import MergeConflict, MergeResult, Prefer, merge_changes
+from ..sync.schema_steps import rewrites_rows
 from ..sync.version_diff import VersionDiff, combine_changes, inverse
 from ..sync.wire_format import encode_key
 from .project_history import commit_at
@@ -135,6 +136,12 @@ async def _changes_since_base(project: Project, other: Project, end: int) -> lis
     start = _fork_point(project, other, ours.source, theirs.source)
     last_merge = _last_merge(await project.readers.log(partial(find_merges, start[0], project.version)), other)
     last_merge_back = _last_merge(await other.readers.log(partial(find_merges, start[1], end)), project)
+    common = max(start[0], last_merge[0], last_merge_back[1])
+    for change in await project.history.contract_changes():
+        if change.version > common:
+            commit = await project.readers.log(partial(commit_at, change.version))
+            if rewrites_rows(commit.steps):
+                raise _rewritten(change.version)
     if (
         not last_merge_back[0] or last_merge[0] > last_merge_back[1]
     ):  # the last merge from the other project is the newest common state
@@ -150,10 +157,14 @@ def _read_changes(start: int, end: int, before: Sequence[Change], log: apsw.Conn
     """The combined changes between two versions, appended to `before`. Reader thread."""
     diff = VersionDiff(start).read(log, end)
     if diff.rewritten:
-        why = f"a contract rewrote tables at version {diff.rewritten}, after the two had the same rows"
-        raise Rejected("contract_changed", f"{why}, so earlier changes cannot be merged")
+        raise _rewritten(diff.rewritten)
     changes = [change for change, _ in diff]
     return combine_changes(before, changes) if before else changes
+
+
+def _rewritten(version: int) -> Rejected:
+    why = f"a contract rewrote tables at version {version}, after the two had the same rows"
+    return Rejected("contract_changed", f"{why}, so earlier changes cannot be merged")
 
 
 def _last_merge(merges: Mapping[int, MergeSource], other: Project) -> tuple[int, int]:

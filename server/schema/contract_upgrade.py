@@ -10,11 +10,11 @@ from collections.abc import Collection, Iterator, Mapping
 from dataclasses import dataclass, field
 from typing import NamedTuple
 
-from ..model import Change
+from ..model import Change, NameChanges
 from ..sql_syntax import quoted
 from .contract import Contract
 from .contract_table import Table
-from .renames import Renames
+from .renames import Renames, match_names
 from .stored_triggers import trigger_changes
 from .table_changes import altered_objects, columns_to_check
 from .table_ddl import column_text, create_index, create_table, create_view, reference_text
@@ -37,18 +37,21 @@ class Upgrade:
     losses: tuple[Loss, ...] = ()
 
 
-def plan(old: Contract, new: Contract) -> Upgrade:
-    """Plan the upgrade between two contracts. The plan is empty if they are identical."""
-    if old.hash == new.hash:
-        return Upgrade()
-    renames = Renames(old.tables, new.tables)
+def plan(old: Contract, new: Contract, names: NameChanges | None = None) -> Upgrade:
+    """Plan the upgrade between two contracts. Without `names`, the new one directly follows the old one."""
+    if names is None:
+        if old.hash == new.hash:
+            return Upgrade()
+        names = match_names(old.tables, new.tables)
+    renames = Renames(old.tables, new.tables, names)
     earlier = renames.earlier
+    former = {after: before for before, after in renames.tables.items()}
     plans = [
-        _TablePlan(old.tables[renames.earlier_name(name)], earlier[name], table)
+        _TablePlan(old.tables[former[name]], earlier[name], table, renames.is_moved(former[name]))
         for name, table in new.tables.items()
         if name in earlier
     ]
-    dropped = [table for name, table in earlier.items() if name not in new.tables]
+    dropped = [table for name, table in old.tables.items() if name not in renames.tables]
     added = [table for name, table in new.tables.items() if name not in earlier]
     reasons = [reason for each in plans for reason in altered_objects(each.old, each.new)]
     to_check = {each.new.name: each.to_check for each in plans if each.to_check is None or each.to_check}
@@ -68,9 +71,9 @@ def plan(old: Contract, new: Contract) -> Upgrade:
     return Upgrade(steps, reasons, to_check, changes, tuple(lost))
 
 
-def summary(old: Contract, new: Contract) -> Iterator[str]:
+def summary(old: Contract, new: Contract, changes: NameChanges) -> Iterator[str]:
     """Describe, for people, which tables and properties are removed, renamed, converted and added."""
-    renames = Renames(old.tables, new.tables)
+    renames = Renames(old.tables, new.tables, changes)
     for name, table in old.tables.items():
         if name in old.shared_texts:
             continue
@@ -103,9 +106,9 @@ class EarlierTable(NamedTuple):
     values: Mapping[str, str]
 
 
-def earlier_tables(old: Contract, new: Contract) -> dict[str, EarlierTable | None]:
+def earlier_tables(old: Contract, new: Contract, changes: NameChanges) -> dict[str, EarlierTable | None]:
     """The tables of an earlier contract by their present names. None: its key has changed."""
-    renames = Renames(old.tables, new.tables)
+    renames = Renames(old.tables, new.tables, changes)
     found: dict[str, EarlierTable | None] = {}
     for before, name in renames.tables.items():
         stored = old.tables[before]
@@ -123,7 +126,7 @@ class _TablePlan:
     """How one existing table is upgraded: unchanged, altered, rebuilt, or dropped and recreated. `stored` is the old
     table; `old` is the same after renaming it and its columns."""
 
-    def __init__(self, stored: Table, old: Table, new: Table) -> None:
+    def __init__(self, stored: Table, old: Table, new: Table, is_moved: bool) -> None:
         self.stored = stored
         self.old = old
         self.new = new
@@ -140,7 +143,7 @@ class _TablePlan:
         self.created_indexes = [index for index in new.indexes if index not in kept_indexes]
         self.to_check = () if self.recreated else columns_to_check(old, new)
         shape = self.recreated or self.rebuilt or bool(self.added or self.removed)
-        self.recreates_view = shape or create_view(stored) != create_view(new)
+        self.recreates_view = shape or is_moved or create_view(stored) != create_view(new)
 
     def _must_rebuild(self) -> bool:
         old = self.old

@@ -15,7 +15,7 @@ import apsw
 from msgspec.structs import replace
 
 from ..errors import MAX_ERRORS, Rejected
-from ..model import Edit, Expectation, Operation, ValidationError
+from ..model import Edit, Expectation, NameChanges, Operation, ValidationError
 from .canonical_json import InvalidValue
 from .contract import Contract
 from .contract_column import Column, describe_value
@@ -33,10 +33,10 @@ class Translation:
     compatible form.
     """
 
-    def __init__(self, old: Contract, new: Contract) -> None:
+    def __init__(self, old: Contract, new: Contract, names: NameChanges) -> None:
         self._old = old
         self._new = new
-        self._renames = Renames(old.tables, new.tables)
+        self._renames = Renames(old.tables, new.tables, names)
         self._table = cache(self._compare_table)
 
     def __call__(self, edit: Edit) -> Edit:
@@ -67,18 +67,18 @@ class Translation:
             elif table.error is not None:
                 errors.append(table.error)
             else:
-                cells = {name: value for name, value in expectation.cells.items() if name not in table.dropped}
+                cells = {name: value for name, value in expectation.cells.items() if not table.is_dropped(name)}
                 yield replace(expectation, table=table.name, cells=table.values(expectation, cells, errors))
 
     def _compare_table(self, name: str) -> TableChanges | None:
         """Compare a table. Returns None if it has not changed or if the earlier contract does not have it either."""
         if name not in self._old.tables:
             return None
-        now = self._renames.tables.get(name, name)
-        names = self._renames.columns.get(name, {})
-        table = TableChanges(self._renames.earlier[now], self._new.tables.get(now), names)
-        is_same = now == name and all(before == after for before, after in names.items())
-        return None if is_same and not (table.error or table.dropped or table.retyped or table.defaults) else table
+        if (now := self._renames.tables.get(name)) is None:
+            return TableChanges(self._old.tables[name], None, {})
+        table = TableChanges(self._renames.earlier[now], self._new.tables[now], self._renames.stored[name])
+        differs = self._renames.is_moved(name) or table.error or table.dropped or table.retyped or table.defaults
+        return table if differs else None
 
 
 class TableChanges:
@@ -110,6 +110,9 @@ class TableChanges:
                 if not column.has_same_default(new.columns[name]):
                     self.defaults[name] = column
 
+    def is_dropped(self, former_name: str) -> bool:
+        return self._names.get(former_name, former_name) in self.dropped
+
     def values(self, source: Operation | Expectation, specified: Values, errors: list[ValidationError]) -> Values:
         """Translate the values of an operation or expectation."""
         specified = {self._names.get(name, name): value for name, value in specified.items()}
@@ -125,7 +128,9 @@ class TableChanges:
                 values[name] = self.defaults[name].default
         for name in self.dropped.keys() & specified.keys():
             if values.pop(name) is not None:
-                errors.append(self._error(source, self.dropped[name], f"{self.name} no longer has the property {name}"))
+                column = self.dropped[name]
+                removed = f"{self.name} no longer has the property {'.'.join(column.path) or name}"
+                errors.append(self._error(source, column, removed))
         for name in self.retyped.keys() & values.keys():
             old, new = self.retyped[name]
             value = values[name]

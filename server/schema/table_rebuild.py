@@ -104,7 +104,7 @@ def can_rebuild(old: Table, new: Table) -> bool:
 def rebuild(old: Table, new: Table) -> list[str]:
     target = quoted(_PREFIX + new.name)
     name = quoted(new.name)
-    values = upgraded_values(old, new, {})
+    values = upgraded_values(old, new, {name: name for name in old.columns})
     now = datetime.now(UTC)  # a literal, so that all nodes and browsers store the same time
     for column in new.columns.values():
         if column.name not in old.columns and isinstance(column.initial, dict):
@@ -124,10 +124,10 @@ def rebuild(old: Table, new: Table) -> list[str]:
 
 
 def upgraded_values(old: Table, new: Table, names: Mapping[str, str]) -> dict[str, str]:
-    """SQL expressions for the columns of a new row, given the old one. `names`: the old names of renamed columns."""
+    """SQL expressions for the columns of a new row, given the old one. `names`: the old names of the kept columns."""
     values = {}
     for column in new.columns.values():
-        before = old.columns.get(names.get(column.name, column.name))
+        before = old.columns.get(names.get(column.name, ""))
         if before is not None:
             value = conversion_sql(value_before_upgrade(old, before, column), before, column)
             same = before.has_same_default(column) or column.default is None

@@ -25,12 +25,12 @@ class Loss(NamedTuple):
 
 
 def losses(old: Table, new: Table | None, names: dict[str, str]) -> Iterator[Loss]:
-    """`new`: None if the rows are not kept. `names`: the new names of the old columns."""
+    """`new`: None if the rows are not kept. `names`: the new names of the kept columns."""
     if new is None and not old.singleton:
         yield Loss(old.name, None, "cannot be kept", _query(old, "NULL", "1"))
         return
     for column in old.columns.values():
-        after = None if new is None else new.columns.get(names.get(column.name, column.name))
+        after = None if new is None else new.columns.get(names.get(column.name, ""))
         value = quoted(column.name)
         if after is None and column.name not in ("_id", ROWID):
             yield Loss(old.name, column, "cannot be kept", _query(old, value, f"{value} IS NOT NULL"))

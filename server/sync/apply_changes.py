@@ -12,9 +12,10 @@ from contextlib import AbstractContextManager, contextmanager, nullcontext
 from typing import Any
 
 import apsw
+import msgspec
 
 from ..errors import Damaged, NotProcessed, is_damage
-from ..model import Base, Change, Commit, Key, Row, Value
+from ..model import Base, Change, Commit, ContractChange, Key, NameChanges, Row, Value
 from . import digests, row_sql
 from .log_entry import LogEntry
 from .project_log import LogPosition
@@ -24,15 +25,19 @@ from .stored_tables import StoredTable, read_tables
 
 CREATE_TABLE = """CREATE TABLE "_sharelite"(
   id INTEGER PRIMARY KEY, project TEXT, epoch TEXT, seq BLOB, version BLOB, log_digest BLOB, row_digest BLOB,
-  contract_hash TEXT, contract TEXT) STRICT"""
-INSERT_INITIAL_ROWS = (
-    'INSERT INTO "_sharelite" VALUES(1,?,?,?,?,?,?,NULL,NULL),(2,NULL,NULL,NULL,NULL,NULL,NULL,NULL,NULL)'
-)
+  contract_hash TEXT, contract TEXT, names TEXT) STRICT"""
+INSERT_INITIAL_ROWS = """INSERT INTO "_sharelite"(id, project, epoch, seq, version, log_digest, row_digest)
+  VALUES(1,?,?,?,?,?,?),(2,NULL,NULL,NULL,NULL,NULL,NULL)"""
 POSITION = 'SELECT seq, version, log_digest, row_digest FROM "_sharelite" WHERE id=1'
 ADOPT = 'UPDATE "_sharelite" SET project=?, epoch=? WHERE id=1 AND project IS NULL'
 DETACH = 'UPDATE "_sharelite" SET project=NULL, epoch=NULL, seq=?, version=?, log_digest=? WHERE id=1'
 SET_POSITION = 'UPDATE "_sharelite" SET seq=?, version=?, log_digest=?, row_digest=? WHERE id=1'
 SET_CONTRACT = 'UPDATE "_sharelite" SET contract_hash=?, contract=? WHERE id=2'
+#: Row 1 is the position and row 2 the contract. Each later row is a ContractChange.
+ADD_CONTRACT_CHANGE = """INSERT INTO "_sharelite"(version, contract_hash, names)
+  SELECT ?, contract_hash, ? FROM "_sharelite" WHERE id=2 AND contract_hash IS NOT NULL"""
+CONTRACT_CHANGES = 'SELECT version, contract_hash, names FROM main."_sharelite" WHERE id>2 ORDER BY id'
+DETACH_CONTRACT_CHANGES = 'UPDATE "_sharelite" SET version=? WHERE id>2'
 CONTRACT_HASH = 'SELECT contract_hash FROM "_sharelite" WHERE id=2'
 HAS_TABLE = "SELECT 1 FROM main.sqlite_schema WHERE name='_sharelite'"
 
@@ -93,8 +98,17 @@ def detach_base(connection: apsw.Connection) -> int:
     """Detach a database from its project, so that it can be the base of another one. Returns its row digest."""
     with transaction(connection):
         connection.execute(DETACH, (_u64(0), _u64(0), digests.START))
+        connection.execute(DETACH_CONTRACT_CHANGES, (_u64(0),))
     row: Any = connection.execute(POSITION).fetchone()
     return int.from_bytes(row[3], "big")
+
+
+def contract_changes(connection: apsw.Connection) -> list[ContractChange]:
+    """Return the changes that led to the contract of a database, oldest first."""
+    return [
+        ContractChange(int.from_bytes(version, "big"), former, msgspec.json.decode(names, type=NameChanges))
+        for version, former, names in connection.execute(CONTRACT_CHANGES)
+    ]
 
 
 class DatabaseWriter:
@@ -200,6 +214,8 @@ class DatabaseWriter:
         if commit.base is not None:
             self._adopt(commit, commit.base)
         if commit.kind == "schema":
+            names = msgspec.json.encode(commit.names).decode()
+            self._connection.execute(ADD_CONTRACT_CHANGE, (_u64(commit.version), names))
             self._connection.execute(SET_CONTRACT, (commit.contract_hash, json.dumps(commit.contract)))
             run_steps(self._connection, commit.steps)
             if rewrites_rows(commit.steps):

@@ -75,8 +75,8 @@ class ExecutionResult(Struct, frozen=True):
 class DryRun:
     """The dry-run connection of one project. One thread at a time; `run` leaves no changes behind.
 
-    `touched_since(table, key, version)` tells whether a later commit in the log changed the row. `translate(hash,
-    edit)` translates an edit made under an older contract and may raise Rejected.
+    `touched_since(table, key, version)` tells whether a later commit in the log changed the row. Edits must be
+    translated already; `Mutation.contract` is set only if it is not the current one.
     """
 
     def __init__(
@@ -85,7 +85,6 @@ class DryRun:
         contract: Contract,
         functions: Mapping[str, ServerFunction],
         touched_since: Callable[[str, Key, int], bool],
-        translate: Callable[[str, Edit], Edit],
     ) -> None:
         self._runner = runner
         self._connection = connection = runner.connection
@@ -100,7 +99,6 @@ class DryRun:
         numeric = {table.name: table.numeric_columns for table in contract.tables.values()}
         self._capture = ChangeCapture(connection, max_key_columns, numeric)
         self._logged_since = touched_since
-        self._translate = translate
         self._changed_in_batch: set[tuple[str, Key]] = set()
         self._operations = RowOperations(connection, contract, self._touched_since)
         self._checks = RowChecks(connection, contract, self._shapes)
@@ -246,12 +244,7 @@ class DryRun:
 
     def _watch(self, mutation: Mutation) -> None:
         """Create the capture triggers of all tables that the mutation may write to, before the transaction begins."""
-        # An edit for another contract may name tables that were renamed.
-        if (
-            isinstance(mutation.body, Edit)
-            and not self._has_triggers
-            and mutation.contract in (None, self._contract.hash)
-        ):
+        if isinstance(mutation.body, Edit) and not self._has_triggers:
             for operation in mutation.body.operations:
                 for table in self._affected.get(operation.table, ()):
                     self._capture.watch(self._shapes[table])
@@ -270,10 +263,8 @@ class DryRun:
         self._capture.size = 0
         self._changes = []
         body = mutation.body
-        is_current = mutation.contract in (None, self._contract.hash)
+        is_current = mutation.contract is None
         try:
-            if isinstance(body, Edit) and not is_current:
-                body = self._translate(str(mutation.contract), body)
             skipped, results = self._execute(body)
             # Most mutations are one update of one row. Its captured change is then complete.
             plain = type(body) is Edit and len(body.operations) == 1 and not self._has_triggers

@@ -52,7 +52,11 @@ class RecentChanges:
         size = 0
         while self._to < version and (found := self._read(self._to)):
             for commit in found:
-                for change in decode_commit(commit.json).changes:
+                decoded = decode_commit(commit.json)
+                if decoded.names.tables:
+                    moved = ((decoded.names.table(table), key, at) for (table, key), at in self._changed_at.items())
+                    self._changed_at = {(table, key): at for table, key, at in moved if table is not None}
+                for change in decoded.changes:
                     self._changed_at[change.table, change.key] = commit.version
             self._to = found[-1].version
             size += sum(len(commit.json) for commit in found)

@@ -4,14 +4,14 @@ from __future__ import annotations
 
 import time
 from collections import Counter
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import Any
 
 import apsw
 import msgspec
 from msgspec import Struct
 
-from ..model import EncodedCommit, Key, MergeSource
+from ..model import ContractChange, EncodedCommit, Key, MergeSource
 from .project_log import read_commits
 from .wire_format import encode_json, encode_key
 
@@ -78,24 +78,44 @@ def commit_page(log: apsw.Connection, before: int, limit: int) -> Page:
     return _scan_backwards(log, before, limit, describe)
 
 
-def row_commits(log: apsw.Connection, table: str, key: Key, before: int, limit: int, column: str | None = None) -> Page:
+def row_commits(
+    log: apsw.Connection,
+    table: str,
+    key: Key,
+    before: int,
+    limit: int,
+    column: str | None = None,
+    contracts: Sequence[ContractChange] = (),
+) -> Page:
     """Return up to `limit` commits before a version that changed a row, with the changes of that row only.
 
     `column` selects commits that changed this column. The time limit can end a page early, even without any commits;
-    continue with `next`.
+    continue with `next`. `contracts`: the changes that led to these names; earlier commits have the former ones.
     """
     encoded_key = encode_key(key)
-    mark = b"%b,%b" % (encode_json(table), encode_json(encoded_key))
+    key_text = encode_json(encoded_key)
+    later = list(contracts)
+    name: str | None = table
+    field = column
 
     def describe(commit: EncodedCommit) -> dict[str, Any] | None:
-        if mark not in commit.json:
+        nonlocal name, field
+        while later and later[-1].version > commit.version:
+            names = later.pop().names
+            name = name and _former_name(name, names.tables)
+            field = name and field and _former_name(field, names.columns.get(name, {}))
+        if name is None or b"%b,%b" % (encode_json(name), key_text) not in commit.json:
             return None
-        changes = [each for each in _decode(commit.json)["changes"] if each[1] == table and each[2] == encoded_key]
+        changes = [each for each in _decode(commit.json)["changes"] if each[1] == name and each[2] == encoded_key]
         if column is not None:
-            changes = [each for each in changes if each[0] != "u" or column in each[3]]
+            changes = [each for each in changes if each[0] != "u" or field in each[3]]
         return {**msgspec.to_builtins(_decode_summary(commit.json)), "changes": changes} if changes else None
 
     return _scan_backwards(log, before, limit, describe)
+
+
+def _former_name(name: str, names: Mapping[str, str | None]) -> str | None:
+    return next((former for former, now in names.items() if now == name), None if name in names else name)
 
 
 def commit_summaries(log: apsw.Connection, versions: Iterable[int]) -> dict[int, CommitSummary]:

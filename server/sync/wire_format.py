@@ -262,6 +262,8 @@ def encode_commit(commit: Commit, types: Types) -> EncodedCommit:
         out["skipped"] = [[table, encode_key(key)] for table, key in commit.skipped]
     if commit.kind == "schema":
         out |= {"contract": commit.contract, "contract_hash": commit.contract_hash, "steps": commit.steps}
+        if names := msgspec.to_builtins(commit.names):
+            out["names"] = names
     if commit.base is not None:
         of = commit.base
         base: dict[str, Any] = {"hash": of.hash, "size": of.size, "row_digest": f"{of.row_digest:032x}"}

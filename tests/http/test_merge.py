@@ -14,6 +14,7 @@ from click.testing import CliRunner
 from sharelite.__main__ import sharelite
 from tests.support.http_project import HttpProject, error
 from tests.support.server_thread import ServerThread
+from tests.unit.project.test_reused_names import SWAP
 
 ROWS = "SELECT id, text, CAST(size AS INTEGER) FROM note ORDER BY id"
 #: What two users did to the same three rows.
@@ -253,3 +254,12 @@ def test_merging_in_both_directions_gives_equal_rows(
         assert merge(there, here, prefer="theirs")["conflicting"] == 0, "the second merge must have no conflicts"
         assert here.rows(ROWS) == there.rows(ROWS)
     assert not merge(*pair)["changed"]
+
+
+def test_a_fork_cannot_be_merged_after_names_were_swapped(server: ServerThread) -> None:  # H24
+    plan = HttpProject(server, SWAP[0].document)
+    other = fork(server, plan)
+    other.do(["i", "item", ["1"], {"a": "there"}])
+    for contract in (*SWAP[1:], SWAP[0]):
+        plan.follow(contract.document)
+    assert error(request_merge(plan, other)) == (409, "contract_changed")

@@ -45,8 +45,8 @@ export interface Branch {
   prefix: string;
   schema: Record<string, unknown>;
   properties: Map<string, Node>;
-  /** Renamed properties by their former names. */
-  former: Map<string, Node>;
+  /** Properties by the former names that the page may use. undefined: that property was dropped. */
+  former: Map<string, Node | undefined>;
   /** Whether the object is missing while all its leaves are NULL, because defaults alone would not make it valid. */
   sparse: boolean;
   /** All leaves at or below it. */
@@ -93,12 +93,32 @@ export interface Table {
   text?: Leaf;
 }
 
+/**
+ * What the tables and columns of one contract are called in the next one; `columns` is by earlier table name. Names that
+ * are not listed stay. null: the next contract has nothing that had this name before.
+ */
+export interface NameChanges {
+  tables?: Record<string, string | null>;
+  columns?: Record<string, Record<string, string | null>>;
+}
+
+/** The project replaced the contract with the hash `former` at `version`. */
+export interface ContractChange {
+  version: number;
+  former: string;
+  names: NameChanges;
+}
+
 export interface Contract {
   hash: string;
+  /** The hash, `@` and the version since which the project has this contract. It may have had the same one before. */
+  stamp: string;
+  /** The changes that led to this contract, oldest first. */
+  changes: readonly ContractChange[];
   document: Record<string, unknown>;
   tables: Map<string, Table>;
-  /** Renamed tables by their former names. */
-  former: Map<string, Table>;
+  /** Like `Branch.former`. */
+  former: Map<string, Table | undefined>;
 }
 
 /** The key of a singleton's only row. */
@@ -106,5 +126,18 @@ export const SINGLETON: Value[] = [1];
 
 /** Finds a property by its present name or a former one. */
 export function propertyOf(branch: Branch, name: string): Node | undefined {
-  return branch.properties.get(name) ?? branch.former.get(name);
+  return branch.former.has(name) ? branch.former.get(name) : branch.properties.get(name);
+}
+
+/** Finds a top-level table by its present name or a former one. */
+export function topTableOf(contract: Contract, name: string): Table | undefined {
+  return contract.former.has(name) ? contract.former.get(name) : contract.tables.get(name);
+}
+
+/**
+ * The name under which a page sees a table or property: its own, unless a pinned page means something else by that.
+ * undefined if the page then has no name for it.
+ */
+export function shownName<T extends { name: string }>(former: Map<string, T | undefined>, part: T): string | undefined {
+  return former.has(part.name) ? [...former].findLast(([, one]) => one === part)?.[0] : part.name;
 }

@@ -1,6 +1,6 @@
 /** Creates the model of a contract from its JSON Schema document, which the server has bundled and validated. */
 import { isObject } from '../capture/wire.js';
-import type { Branch, Contract, List, Node, Table } from './model.js';
+import type { Branch, Contract, ContractChange, List, Node, Table } from './model.js';
 import { Document, join, leafOf, propertiesOf, sqlOf, type ResolvedSchema, type Schema } from './contract-schema.js';
 import { blankOf } from './rows-to-trees.js';
 
@@ -18,14 +18,14 @@ const TEXT_UPDATES: ResolvedSchema = {
   },
 };
 
-export function readContract(document: Schema, hash: string): Contract {
+export function readContract(document: Schema, hash: string, changes: readonly ContractChange[] = []): Contract {
   const reader = new Reader(new Document(document));
   const former = new Map(
     [...reader.tables.values()].flatMap((table) =>
       table.parent ? [] : table.formerNames.map((name) => [name, table] as const),
     ),
   );
-  return { hash, document, tables: reader.tables, former };
+  return { hash, stamp: `${hash}@${changes.at(-1)?.version ?? 0}`, changes, document, tables: reader.tables, former };
 }
 
 class Reader {

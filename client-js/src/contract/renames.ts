@@ -1,89 +1,31 @@
 /**
- * Finds tables and properties by their former names (`x-sql.renamedFrom`), so that paths, edits and undo steps from
- * before a contract change still work.
+ * Follows tables and properties through the changes of a contract, so that paths, edits and undo steps from before
+ * still mean the same thing. A name alone does not identify anything: a later contract may use it for something else.
  */
 import type { Value } from '../api.js';
 import { row } from '../capture/wire.js';
 import type { Operation, Row } from '../core/core-types.js';
 import { Real, type Cell } from '../engine/types.js';
-import { propertyOf, type Branch, type Contract, type Leaf, type Node, type Table } from './model.js';
+import {
+  propertyOf,
+  topTableOf,
+  type Branch,
+  type Contract,
+  type ContractChange,
+  type Leaf,
+  type Node,
+  type Table,
+} from './model.js';
 import { blankOf, storedValue } from './rows-to-trees.js';
 import { coerce, storeLeaf } from './trees-to-rows.js';
 
-export function tableOf({ tables, former }: Contract, name: string): Table | undefined {
+/** Finds a table by a name that a page uses. */
+export function tableOf(contract: Contract, name: string): Table | undefined {
   const [top, ...path] = name.split('.');
-  const table = tables.get(top!) ?? former.get(top!);
+  const table = topTableOf(contract, top!);
   if (table && path.at(-1) === '_updates') return (within(table.root, path.slice(0, -1)) as Leaf | undefined)?.updates;
   const node = table && within(table.root, path);
   return node?.kind === 'list' ? node.table : path.length === 0 ? table : undefined;
-}
-
-/**
- * Lets a page that was loaded with the contract `before` continue to write: properties accept values of their former type,
- * and if the contract returns to former names, its parts can also be found by the names that they had in between.
- */
-export function acceptFormer(now: Contract, before: Contract): void {
-  addRevertedNames(now.tables, now.former, before.tables, before.former);
-  for (const [name, { root }] of before.tables) {
-    const table = tableOf(now, name);
-    if (table) acceptFormerIn(table.root, root);
-  }
-}
-
-function acceptFormerIn(now: Branch, before: Branch): void {
-  addRevertedNames(now.properties, now.former, before.properties, before.former);
-  for (const [name, node] of before.properties) {
-    const inner = propertyOf(now, name);
-    if (inner?.kind === 'branch' && node.kind === 'branch') acceptFormerIn(inner, node);
-    if (inner?.kind === 'leaf' && node.kind === 'leaf') {
-      inner.retyped ||= node.retyped || !isSameType(inner, node);
-      inner.pinned ??= node.pinned;
-    }
-  }
-  now.blank = blankOf(now);
-}
-
-function addRevertedNames<T extends { name: string }>(
-  now: Map<string, T>,
-  former: Map<string, T>,
-  before: Map<string, T>,
-  earlier: Map<string, T>,
-): void {
-  for (const [name, { name: later }] of earlier) {
-    const part = now.get(name);
-    if (part && before.has(later) && !now.has(later)) former.set(later, part);
-  }
-}
-
-/**
- * An operation with the present names and types. Returns it unchanged if it has them, or if it names unknown parts.
- * `before`: the contract for which it was written, if that is known.
- */
-export function renamed<T extends Operation>(contract: Contract, operation: T, before?: Contract): T {
-  const table = tableOf(contract, operation[1]);
-  if (table === undefined) return operation;
-  const [op, , key, ...rows] = operation;
-  const former = before?.tables.get(operation[1]);
-  const now = [
-    op,
-    table.name,
-    key,
-    ...rows.map((cells) => cells && translateRow(table, cells as Row, former)),
-  ] as unknown as T;
-  return table.name === operation[1] && rows.every((cells, at) => cells === now[3 + at]) ? operation : now;
-}
-
-function translateRow(table: Table, cells: Row, former: Table | undefined): Row {
-  let same = true;
-  const entries = Object.entries(cells).map(([column, cell]): [string, Cell] => {
-    const path = column.split('.');
-    const leaf = within(table.root, path);
-    if (leaf?.kind !== 'leaf') return [column, cell];
-    const value = convertCell(leaf, former && (within(former.root, path) as Leaf | undefined), cell);
-    same &&= leaf.column === column && value === cell;
-    return [leaf.column, value];
-  });
-  return same ? cells : row(entries);
 }
 
 export function within(branch: Branch, path: readonly string[]): Node | undefined {
@@ -94,6 +36,147 @@ export function within(branch: Branch, path: readonly string[]): Node | undefine
     node = inner && propertyOf(inner, name);
   }
   return node;
+}
+
+/** The changes after the contract with this stamp or hash. undefined if the project never had it. */
+function changesSince({ hash, changes }: Contract, stamp: string): readonly ContractChange[] | undefined {
+  const [digest, since] = stamp.split('@');
+  const found = [...changes.map(({ former }) => former), hash].flatMap((each, at) => (each === digest ? [at] : []));
+  const at = found.findLast((each) => String(changes[each - 1]?.version ?? 0) === since) ?? found.at(-1);
+  return at === undefined ? undefined : changes.slice(at);
+}
+
+/** The last name of a table, or of its `column`. */
+function follow(changes: readonly ContractChange[], table: string, column?: string): { name: string; isKept: boolean } {
+  const own = <T>(names: Record<string, T> | undefined, name: string): T | undefined =>
+    names !== undefined && Object.hasOwn(names, name) ? names[name] : undefined;
+  for (const { names } of changes) {
+    const nextTable = own(names.tables, table);
+    const nextColumn = column === undefined ? undefined : own(own(names.columns, table), column);
+    if (nextTable === null || nextColumn === null) return { name: column ?? table, isKept: false };
+    table = nextTable ?? table;
+    column = nextColumn ?? column;
+  }
+  return { name: column ?? table, isKept: true };
+}
+
+/** What was dropped keeps its name, so that it can be reported, unless something else has that name now. */
+function presentName(
+  { name, isKept }: ReturnType<typeof follow>,
+  inUse: ReadonlyMap<string, unknown> | undefined,
+): string {
+  return isKept || !inUse?.has(name) ? name : `${name} (removed)`;
+}
+
+/** The present name of a table of an earlier version. */
+export function tableSince(contract: Contract, table: string, version: number): string {
+  const changes = contract.changes.filter((change) => change.version > version);
+  return presentName(follow(changes, table), contract.tables);
+}
+
+/**
+ * An operation with the present names and types. Returns the same object if nothing differs.
+ * `before`: the contract for which it was written, or its stamp.
+ */
+export function renamed<T extends Operation>(contract: Contract, operation: T, before: Contract | string): T {
+  const stamp = typeof before === 'string' ? before : before.stamp;
+  if (stamp === contract.stamp) return operation;
+  const changes = changesSince(contract, stamp) ?? [];
+  const [op, name, key, ...rows] = operation;
+  const present = presentName(follow(changes, name), contract.tables);
+  const table = contract.tables.get(present);
+  const former = typeof before === 'string' ? undefined : before.tables.get(name);
+  const translate = (cells: Row): Row => {
+    let isSame = true;
+    const entries = Object.entries(cells).map(([column, cell]): [string, Cell] => {
+      const now = presentName(follow(changes, name, column), table?.types);
+      const leaf = leafOf(table, now);
+      const value = leaf ? convertCell(leaf, leafOf(former, column), cell) : cell;
+      isSame &&= now === column && value === cell;
+      return [now, value];
+    });
+    return isSame ? cells : row(entries);
+  };
+  const now = [op, present, key, ...rows.map((cells) => cells && translate(cells as Row))] as unknown as T;
+  return present === name && rows.every((cells, at) => cells === now[3 + at]) ? operation : now;
+}
+
+function leafOf(table: Table | undefined, column: string): Leaf | undefined {
+  return table?.root.leaves.find((leaf) => leaf.column === column);
+}
+
+/**
+ * Lets a page that was written for the contract `before` continue to work: properties accept values of their former
+ * type, and can be found by their former names. If such a name has another meaning now, the former one counts only
+ * with `isPinned`.
+ */
+export function acceptFormer(now: Contract, before: Contract, isPinned = false): void {
+  const changes = changesSince(now, before.stamp);
+  const tops = (contract: Contract): Map<string, Table> =>
+    new Map([...contract.tables].filter(([, { parent }]) => parent === undefined));
+
+  /** Adds the former names of tables or properties. Returns the ones that both contracts have. */
+  function accept<T extends Table | Node>(
+    present: Names<T>,
+    earlier: Names<T>,
+    find: (part: T, since: readonly ContractChange[]) => T | undefined,
+  ): [now: T, before: T][] {
+    const pairs = [...earlier.properties].map(([name, part]) => ({
+      name,
+      part,
+      found: changes ? find(part, changes) : findByName(present, earlier, name),
+    }));
+    for (const { name, found } of pairs) {
+      const holder = present.properties.get(name);
+      const isFormer = holder === undefined ? changes || found : isPinned && holder !== found;
+      if (!isFormer) continue;
+      // The names of a pinned contract come last, where `shownName` looks first.
+      present.former.delete(name);
+      present.former.set(name, found);
+    }
+    return pairs.flatMap(({ part, found }) => (found ? [[found, part]] : []));
+  }
+
+  function acceptIn(branch: Branch, earlier: Branch, table: string): void {
+    const find = (node: Node, since: readonly ContractChange[]): Node | undefined => {
+      const { name, isKept } =
+        node.kind === 'list' ? follow(since, node.table.name) : follow(since, table, storedName(node));
+      return isKept ? [...branch.properties.values()].find((one) => storedName(one) === name) : undefined;
+    };
+    for (const [inner, node] of accept(branch, earlier, find)) {
+      if (inner.kind === 'list' && node.kind === 'list') acceptIn(inner.table.root, node.table.root, node.table.name);
+      if (inner.kind === 'branch' && node.kind === 'branch') acceptIn(inner, node, table);
+      if (inner.kind === 'leaf' && node.kind === 'leaf') {
+        inner.retyped ||= !isSameType(inner, node);
+        if (isPinned) inner.pinned = node.pinned;
+      }
+    }
+    branch.blank = blankOf(branch);
+  }
+
+  const findTable = (table: Table, since: readonly ContractChange[]): Table | undefined => {
+    const { name, isKept } = follow(since, table.name);
+    return isKept ? now.tables.get(name) : undefined;
+  };
+  const present = { properties: tops(now), former: now.former };
+  for (const [table, earlier] of accept(present, { properties: tops(before), former: before.former }, findTable))
+    acceptIn(table.root, earlier.root, earlier.name);
+}
+
+interface Names<T> {
+  properties: ReadonlyMap<string, T>;
+  former: Map<string, T | undefined>;
+}
+
+/** For a contract that the project never had, `renamedFrom` of either contract is all there is to follow. */
+function findByName<T>(present: Names<T>, other: Names<T>, name: string): T | undefined {
+  const part = other.properties.get(name);
+  const [former] = [...other.former].find(([each, one]) => one === part && present.properties.has(each)) ?? [];
+  return present.properties.get(name) ?? present.former.get(name) ?? present.properties.get(former ?? name);
+}
+
+function storedName(node: Node): string {
+  return node.kind === 'leaf' ? node.column : node.kind === 'branch' ? node.prefix : node.table.name;
 }
 
 function isSameType(one: Leaf, other: Leaf): boolean {

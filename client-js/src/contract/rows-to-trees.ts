@@ -4,7 +4,7 @@
  * Trees are frozen, because all subscribers get the same tree and unchanged parts are reused.
  */
 import type { Tree, Value } from '../api.js';
-import type { Branch, Leaf, List } from './model.js';
+import { shownName, type Branch, type Leaf, type List } from './model.js';
 import { toBase64 } from '../capture/base64.js';
 
 export type Fields = { [property: string]: Tree };
@@ -51,14 +51,15 @@ export function showBranch(branch: Branch, row: readonly Value[], listsOf: Lists
     if (branch.blank !== undefined) return branch.blank;
   }
   const fields: Fields = {};
-  for (const [name, node] of branch.properties) {
+  for (const node of branch.properties.values()) {
+    const name = shownName(branch.former, node);
     const value =
       node.kind === 'leaf'
         ? showLeaf(node, row[node.index])
         : node.kind === 'branch'
           ? showBranch(node, row, listsOf)
           : listsOf(node);
-    if (value !== undefined) put(fields, name, value);
+    if (name !== undefined && value !== undefined) put(fields, name, value);
   }
   return freezeBranch(branch, fields);
 }
@@ -68,7 +69,10 @@ export function showBranch(branch: Branch, row: readonly Value[], listsOf: Lists
  * these are not enumerable.
  */
 export function freezeBranch(branch: Branch, fields: Fields): Tree {
-  for (const [name, node] of branch.former) Object.defineProperty(fields, name, { value: fields[node.name] });
+  for (const [name, node] of branch.former) {
+    const shown = node && shownName(branch.former, node);
+    if (shown !== undefined && shown !== name) Object.defineProperty(fields, name, { value: fields[shown] });
+  }
   return Object.freeze(fields);
 }
 
@@ -76,10 +80,11 @@ export function freezeBranch(branch: Branch, fields: Fields): Tree {
 export function blankOf(branch: Branch): Tree | undefined {
   if (branch.lists.length > 0) return undefined;
   const fields: Fields = {};
-  for (const [name, node] of branch.properties) {
+  for (const node of branch.properties.values()) {
+    const name = shownName(branch.former, node);
     const value =
       node.kind === 'leaf' ? showLeaf(node, null) : node.kind === 'branch' && !node.sparse ? node.blank : undefined;
-    if (value !== undefined) put(fields, name, freeze(value));
+    if (name !== undefined && value !== undefined) put(fields, name, freeze(value));
   }
   return freezeBranch(branch, fields);
 }

@@ -6,7 +6,7 @@ import { fromBase64 } from '../capture/base64.js';
 import { memo } from '../memo.js';
 import { isWellFormed } from '../engine/sql-error.js';
 import { canonical } from './canonical.js';
-import { propertyOf, type Branch, type Leaf, type List } from './model.js';
+import { propertyOf, shownName, type Branch, type Leaf, type List } from './model.js';
 import { join } from './contract-schema.js';
 
 /** The changes of one row: values by column, and the nested lists to replace. */
@@ -40,7 +40,8 @@ export function spread(branch: Branch, value: Tree, mode: Mode, into: RowWrite, 
   );
   for (const [name, node] of branch.properties) {
     const provided = values.get(node);
-    if (provided === undefined && mode === 'merge') continue;
+    // A pinned page cannot have read a property that it has no name for.
+    if (provided === undefined && (mode === 'merge' || shownName(branch.former, node) === undefined)) continue;
     const inner = join(pointer, name);
     if (node.kind === 'leaf') into.cells.set(node.column, storeLeaf(node, provided ?? null, inner));
     else if (node.kind === 'branch') spread(node, provided ?? null, mode, into, inner);

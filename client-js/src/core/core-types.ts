@@ -1,6 +1,6 @@
 /** Types of the core: tables, changes, commits and touched rows. */
 import type { Key, MutationId, Value } from '../api.js';
-import type { ColumnType } from '../contract/model.js';
+import type { ColumnType, NameChanges } from '../contract/model.js';
 import type { Cell } from '../engine/types.js';
 
 export type { Cell } from '../engine/types.js';
@@ -35,7 +35,7 @@ export type Operation = Change | ['u', string, Key, Row] | ['d', string, Key] | 
 /** Translates an operation to the present names and types. Returns the same object if nothing differs. */
 export type Rename = <T extends Operation>(operation: T) => T;
 
-/** A decoded commit of the server. Only schema commits have `contract`, `contract_hash` and `steps`. */
+/** A decoded commit of the server. Only schema commits have `contract`, `contract_hash`, `steps` and `names`. */
 export interface ServerCommit {
   v: number;
   kind: 'edit' | 'sql' | 'call' | 'schema' | 'rollback' | 'merge' | 'import';
@@ -49,6 +49,7 @@ export interface ServerCommit {
   contract?: Record<string, unknown>;
   contract_hash?: string;
   steps?: string[];
+  names?: NameChanges;
 }
 
 /** A set of client ids. */

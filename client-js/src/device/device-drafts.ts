@@ -195,19 +195,22 @@ class WindowDrafts {
     return draft;
   }
 
-  private apply(draft: LocalDraft, { state, changes, scope, invalid, rejection, saved }: DraftMessage): void {
+  private apply(draft: LocalDraft, { state, changes, contract, scope, invalid, rejection, saved }: DraftMessage): void {
     const { open } = draft;
     this.sentStates.set(draft, state);
     draft.state = state;
     draft.invalid.clear();
     for (const [path, each] of invalid) draft.invalid.set(path, each);
-    Object.assign(draft, { rejection, lastState: { scope, changes: state === 'rejected' ? changes : [], saved } });
+    Object.assign(draft, {
+      rejection,
+      lastState: { scope, changes: state === 'rejected' ? changes : [], contract, saved },
+    });
     if (state !== 'open') {
       if (open) this.drafts.cancel(draft);
     } else if (open) {
-      this.drafts.restore(changes, draft.core);
+      this.drafts.restore({ changes, contract }, draft.core);
     } else {
-      draft.core = this.drafts.restore(changes);
+      draft.core = this.drafts.restore({ changes, contract });
       this.drafts.open.push(draft);
     }
     this.storeSoon(draft);

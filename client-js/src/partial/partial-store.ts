@@ -6,11 +6,12 @@ import type { Key, OpenOptions, Store } from '../api.js';
 import { decodeKey, decodeValue, keyText, type Json } from '../capture/wire.js';
 import { undoManagerOf } from '../bindings/source.js';
 import { quoted } from '../capture/quote-sql.js';
+import type { ContractChange } from '../contract/model.js';
 import { readContract } from '../contract/read-contract.js';
 import { applyConfirmed } from '../core/apply-commits.js';
 import type { Change, Operation, ServerCommit } from '../core/core-types.js';
 import { reversed } from '../core/net-changes.js';
-import { writeVersion } from '../core/position.js';
+import { addContractChange, writeVersion } from '../core/position.js';
 import { insertSql } from '../core/write-statements.js';
 import type { Engine } from '../engine/types.js';
 import { StoreError } from '../errors.js';
@@ -87,7 +88,7 @@ async function emptyFile(engine: Engine, project: string, server: Server): Promi
       sql: "SELECT tbl_name, sql FROM sqlite_schema WHERE type IN ('table', 'index') AND sql NOT NULL ORDER BY type DESC",
     },
   ]);
-  const contract = await server.get<Store['contract']>('contract');
+  const contract = await server.get<Store['contract'] & { changes: ContractChange[] }>('contract');
   const feed = await server.get<{ commits: Pick<ServerCommit, 'v' | 'kind'>[]; digest: string }>(
     `commits?after=${schema.version}&limit=1`,
   );
@@ -95,7 +96,7 @@ async function emptyFile(engine: Engine, project: string, server: Server): Promi
     commits: [next],
     digest,
   } = feed.body;
-  const { document, hash } = contract.body;
+  const { document, hash, changes } = contract.body;
   if (next?.kind === 'schema') return emptyFile(engine, project, server);
   const { tables } = readContract(document, hash);
   const db = engine.open();
@@ -111,6 +112,7 @@ async function emptyFile(engine: Engine, project: string, server: Server): Promi
       digest,
     ]);
     db.run('INSERT INTO _sharelite(id, contract_hash, contract) VALUES (2, ?, ?)', [hash, JSON.stringify(document)]);
+    for (const change of changes) addContractChange(db, change);
     writeVersion(db, next?.v ?? schema.version);
     return new Uint8Array(db.export());
   } finally {

@@ -1,6 +1,15 @@
 /** Parses paths (see api.ts): a path names a list, a row, an object in it or a property. */
 import type { Key } from '../api.js';
-import { SINGLETON, propertyOf, type Branch, type Contract, type Leaf, type Table } from '../contract/model.js';
+import {
+  SINGLETON,
+  propertyOf,
+  shownName,
+  topTableOf,
+  type Branch,
+  type Contract,
+  type Leaf,
+  type Table,
+} from '../contract/model.js';
 import { StoreError, invalid } from '../errors.js';
 import { keySegment, parseKey } from './key.js';
 
@@ -53,10 +62,10 @@ const MAX_CACHED = 20_000;
 
 export function parsePath(contract: Contract, path: string): Place {
   const segments = path.split('/');
-  const table = contract.tables.get(segments[0]!) ?? contract.former.get(segments[0]!);
+  const table = topTableOf(contract, segments[0]!);
   if (table === undefined || table.parent !== undefined)
     throw new StoreError('not_found', `${path}: the contract has no table ${segments[0]}`);
-  return inList(table, [], segments.slice(1), path, table.name);
+  return inList(table, [], segments.slice(1), path, shownName(contract.former, table)!);
 }
 
 function inList(table: Table, parent: Key, rest: string[], path: string, at: string): Place {
@@ -76,7 +85,7 @@ function inRow(table: Table, key: Key, rest: string[], path: string, at: string)
     const node = propertyOf(branch, name);
     if (node === undefined)
       throw new StoreError('not_found', `${path}: ${table.name} has no property ${columnName(branch, name)}`);
-    at += `/${encodeName(node.name)}`;
+    at += `/${encodeName(shownName(branch.former, node)!)}`;
     if (node.kind === 'list') return inList(node.table, key, segmentsAfterList(rest, names, position, path), path, at);
     if (node.kind === 'leaf') {
       if (position < names.length - 1)

@@ -1,6 +1,6 @@
 /** Compares the old and new tree of a place: lists the differences as paths and reuses unchanged parts. */
 import type { Tree, Value } from '../api.js';
-import type { Branch, Node, Table } from '../contract/model.js';
+import { propertyOf, type Branch, type Node, type Table } from '../contract/model.js';
 import { freezeBranch, put, type Fields } from '../contract/rows-to-trees.js';
 import { isObject } from '../contract/trees-to-rows.js';
 import { keySegment } from '../paths/key.js';
@@ -32,8 +32,7 @@ export function mergeBranch(branch: Branch, before: Fields, now: Fields, path: s
   for (const name in { ...now, ...before }) {
     const old = own(before, name);
     const next = own(now, name);
-    const value =
-      old === next ? old : merge(branch.properties.get(name), old, next, `${path}/${encodeName(name)}`, paths);
+    const value = old === next ? old : merge(propertyOf(branch, name), old, next, `${path}/${encodeName(name)}`, paths);
     same &&= value === old;
     if (value !== undefined) put(fields, name, value);
   }

@@ -28,16 +28,20 @@ export interface DraftState {
   scope: string[];
   /** The old values of updates and deletes are the ones that were below the draft when it first wrote there. */
   changes: WireChange[];
+  /** The stamp of the contract whose names the changes have. */
+  contract?: string | undefined;
   /** The mutation with which it was saved. */
   saved?: MutationId | undefined;
 }
+
+export type DraftContent = Pick<DraftState, 'changes' | 'contract'>;
 
 /** What a draft needs from `Drafts`. */
 export interface DraftInternals {
   readonly open: LocalDraft[];
   readonly changed: Callbacks<[]>;
   begin(scope: readonly string[], options: DraftOptions, parent?: LocalDraft): LocalDraft;
-  restore(changes: readonly WireChange[]): DraftId;
+  restore(content: DraftContent): DraftId;
   state(draft: LocalDraft): DraftState;
   /** Returns a function for the paths that changed. */
   edit(draft: LocalDraft, fn: (t: Transaction) => void): () => string[];
@@ -170,7 +174,7 @@ export class LocalDraft implements Draft {
 
   reopen(): void {
     if (this.state !== 'rejected') throw invalid('only a draft that was rejected can be opened again');
-    this.core = this.internals.restore(this.lastState.changes);
+    this.core = this.internals.restore(this.lastState);
     this.internals.open.push(this);
     this.internals.reopened(this.lastState.saved!);
     this.setState('open');

@@ -12,7 +12,6 @@ import type {
 } from '../api.js';
 import { decodeChange, encodeChange, encodeKey, type WireChange } from '../capture/wire.js';
 import type { Contract } from '../contract/model.js';
-import { renamed } from '../contract/renames.js';
 import { pointerOf, storeLeaf } from '../contract/trees-to-rows.js';
 import { CannotApply } from '../core/core-errors.js';
 import { toUnapplied } from '../core/core-draft.js';
@@ -23,7 +22,7 @@ import { StoreError, invalid } from '../errors.js';
 import { withPaths } from '../paths/error-paths.js';
 import { changedPaths } from '../paths/build-paths.js';
 import { Callbacks } from '../callbacks.js';
-import { LocalDraft, type DraftInternals, type DraftState } from './draft.js';
+import { LocalDraft, type DraftContent, type DraftInternals, type DraftState } from './draft.js';
 import type { LoadedProject } from './loaded.js';
 import { idOf, type Rejected } from './rejected.js';
 import type { Rights } from './rights.js';
@@ -64,9 +63,12 @@ export class Drafts implements DraftInternals {
   }
 
   /** Applies the content of a draft to the current rows. `into`: an open draft, whose content is replaced. */
-  restore(changes: readonly WireChange[], into?: DraftId): DraftId {
+  restore({ changes, contract }: DraftContent, into?: DraftId): DraftId {
     this.host.writing.mustBeWritable();
-    const edits = changes.map((change) => toUnapplied(renamed(this.contract, decodeChange(change))));
+    const edits = changes
+      .map(decodeChange)
+      .map(this.host.loaded.present(contract))
+      .map((change) => toUnapplied(change));
     let id = 0;
     this.host.step(() => {
       const restored = this.core.restoreDraft(edits, into);
@@ -77,8 +79,8 @@ export class Drafts implements DraftInternals {
   }
 
   /** Opens a draft with the changes of a rejected edit. */
-  reopen(changes: readonly WireChange[], options: DraftOptions): LocalDraft {
-    return this.added(new LocalDraft(this, this.restore(changes), [], options, undefined));
+  reopen(changes: WireChange[], contract: string | undefined, options: DraftOptions): LocalDraft {
+    return this.added(new LocalDraft(this, this.restore({ changes, contract }), [], options, undefined));
   }
 
   /** A rejected draft was reopened, so its edit leaves the list. */
@@ -97,7 +99,7 @@ export class Drafts implements DraftInternals {
       .draft(id)
       .contents()
       .map((change) => encodeChange(change, core.tables.get(change[1])?.types ?? new Map()));
-    return { ...defined({ name, shared }), scope: [...scope], changes };
+    return { ...defined({ name, shared }), scope: [...scope], changes, contract: this.contract.stamp };
   }
 
   edit(draft: LocalDraft, fn: (t: Transaction) => void): () => string[] {

@@ -2,6 +2,7 @@
 import type { Tree } from '../api.js';
 import { Core } from '../core/core.js';
 import type { ServerCommit, Rename } from '../core/core-types.js';
+import { readContractChanges } from '../core/position.js';
 import { readContract } from '../contract/read-contract.js';
 import { acceptFormer, renamed } from '../contract/renames.js';
 import type { Contract } from '../contract/model.js';
@@ -20,6 +21,9 @@ export class LoadedProject {
   contract!: Contract;
   paths!: Paths;
   rules!: EditRules;
+  /** The contracts that the page has seen before, newest first, and the one that it was written for. */
+  private earlier: readonly Contract[] = [];
+  private pinned: Contract | undefined;
 
   private constructor(
     readonly db: Db,
@@ -29,7 +33,8 @@ export class LoadedProject {
     this.core = new Core(db, () => {
       const before = this.contract;
       this.readContract();
-      acceptFormer(this.contract, before);
+      if (before.stamp !== this.contract.stamp) this.earlier = [before, ...this.earlier];
+      this.acceptFormer();
       return (operation) => renamed(this.contract, operation, before);
     });
   }
@@ -50,14 +55,36 @@ export class LoadedProject {
     }
   }
 
-  /** Translates an operation that was written for an earlier contract. */
-  readonly present: Rename = (operation) => renamed(this.contract, operation);
+  /** Translates operations that were written for the contract with this stamp. */
+  present(stamp = this.contract.stamp): Rename {
+    return (operation) => renamed(this.contract, operation, stamp);
+  }
+
+  /** Takes over the pending mutations, drafts and contracts of the page after a reload. */
+  adopt(before: LoadedProject): void {
+    // The core reads the contract again, and translates from this one.
+    this.contract = before.contract;
+    this.earlier = before.earlier;
+    this.pinned = before.pinned;
+    this.core.adopt(before.core);
+  }
+
+  pin(contract: Contract): void {
+    this.pinned = contract;
+    this.acceptFormer();
+    this.paths = new Paths(this.contract);
+  }
+
+  private acceptFormer(): void {
+    for (const contract of this.earlier) acceptFormer(this.contract, contract);
+    if (this.pinned) acceptFormer(this.contract, this.pinned, true);
+  }
 
   private readContract(): void {
     const [hash, text] = this.db.get(CONTRACT) ?? [];
     if (typeof hash !== 'string' || typeof text !== 'string')
       throw new StoreError('bad_file', 'the database has no contract');
-    this.contract = readContract(JSON.parse(text) as Record<string, unknown>, hash);
+    this.contract = readContract(JSON.parse(text) as Record<string, unknown>, hash, readContractChanges(this.db));
     this.paths = new Paths(this.contract);
     // Validation needs a model that `pinContract` does not change.
     this.rules = new EditRules(readContract(this.contract.document, hash));

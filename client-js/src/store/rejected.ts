@@ -16,7 +16,7 @@ import type {
 import { decodeChange, decodeKey, encodeChange, type Json, type WireChange } from '../capture/wire.js';
 import type { Contract } from '../contract/model.js';
 import type { UnappliedEdit } from '../core/core-draft.js';
-import type { Check, EditResult, Operation } from '../core/core-types.js';
+import type { Check, EditResult, Operation, Rename } from '../core/core-types.js';
 import { defined } from '../defined.js';
 import { StoreError, invalid } from '../errors.js';
 import { Callbacks } from '../callbacks.js';
@@ -32,7 +32,7 @@ export interface RejectedHost {
   readonly loaded: LoadedProject;
   readonly platform: Platform;
   readonly writing: WritePath;
-  readonly localDrafts: { reopen(changes: readonly WireChange[], options: DraftOptions): Draft };
+  readonly localDrafts: { reopen(changes: WireChange[], contract: string | undefined, options: DraftOptions): Draft };
 }
 
 const CHANGES = { i: 'inserted', u: 'updated', d: 'deleted' } as const;
@@ -45,11 +45,12 @@ export class Rejected implements RejectedEdits {
 
   retry(id: string): Sent {
     const { mutation, tag } = this.find(id);
-    const { changes = [], call, args = {}, missing, expect } = mutation;
-    const options: WriteOptions = defined({ tag, missing, expect: expect?.map(expectationOf) });
+    const { changes = [], call, args = {}, missing, expect, contract } = mutation;
     const { loaded, writing } = this.host;
+    const present = loaded.present(contract);
+    const options: WriteOptions = defined({ tag, missing, expect: expect?.map((one) => expectationOf(one, present)) });
     const edit = (check: Check): EditResult =>
-      loaded.core.edit((writer) => writer.applyAll(changes.map(operationOf).map(loaded.present)), check);
+      loaded.core.edit((writer) => writer.applyAll(changes.map(operationOf).map(present)), check);
     const sent =
       call === undefined ? (writing.write('local', options, edit)?.sent ?? writing.noOp()) : writing.call(call, args);
     this.drop(id);
@@ -58,11 +59,12 @@ export class Rejected implements RejectedEdits {
 
   edit(id: string, options: DraftOptions = {}): Draft {
     const {
-      mutation: { changes },
+      mutation: { changes, contract },
     } = this.find(id);
     if (changes === undefined) throw invalid('a call of a server function cannot be edited as a draft');
     const draft = this.host.localDrafts.reopen(
       changes.map(([op, table, key, now = null]) => [op, table, key, now, {}]),
+      contract,
       options,
     );
     this.drop(id);
@@ -90,22 +92,25 @@ export class Rejected implements RejectedEdits {
 
   add(mutation: Mutation, reason: Rejection, id: string = this.host.platform.randomHex(32)): void {
     const { contract } = this.host.loaded;
+    const present = this.host.loaded.present(mutation.contract);
     const edit: RejectedEdit = {
       id,
       at: this.host.platform.timers.now(),
       reason,
-      mutation,
-      changes: (mutation.changes ?? []).map((change) => changeOf(contract, operationOf(change))),
+      mutation: mutation.changes ? { contract: contract.stamp, ...mutation } : mutation,
+      changes: (mutation.changes ?? []).map((change) => changeOf(contract, present(operationOf(change)))),
       ...defined({ tag: mutation.tag }),
     };
     this.show([...this.list.filter((one) => one.id !== id), plain(edit)]);
   }
 
-  /** Records updates that were skipped because their rows had been deleted (`missing: 'skip'`). */
+  /** Records updates that were skipped because their rows had been deleted (`missing: 'skip'`). `isGone` gets present names. */
   skipped(mutation: Mutation, id: MutationId, isGone: (table: string, key: Key) => boolean): void {
-    const changes = (mutation.changes ?? []).filter(([op, table, key]) => op === 'u' && isGone(table, decodeKey(key)));
+    const present = this.host.loaded.present(mutation.contract);
+    const tableOf = ([, table]: WireChange): string => present(['d', table, []])[1];
+    const changes = (mutation.changes ?? []).filter((one) => one[0] === 'u' && isGone(tableOf(one), decodeKey(one[2])));
     if (changes.length === 0) return;
-    const errors = changes.map(([, table, key]) => ({ message: 'the row was deleted', table, key }));
+    const errors = changes.map((one) => ({ message: 'the row was deleted', table: tableOf(one), key: one[2] }));
     this.add(
       { ...mutation, changes },
       { code: 'not_found', message: 'the row was deleted before this edit arrived', errors },
@@ -120,7 +125,7 @@ export class Rejected implements RejectedEdits {
       ({ operation }) =>
         encodeChange(operation, core.tables.get(operation[1])?.types ?? new Map()).slice(0, 4) as WireChange,
     );
-    this.add({ contract: contract.hash, changes }, reason);
+    this.add({ contract: contract.stamp, changes }, reason);
   }
 
   private find(id: string): RejectedEdit {
@@ -150,15 +155,11 @@ export function operationOf([op, table, key, now = null]: WireChange): Operation
   return decodeChange([op, table, key, now, {}]);
 }
 
-function expectationOf([kind, table, key, more]: Json[]): Expectation {
-  const row = { table: table as string, key: decodeKey(key) };
-  if (kind === 'absent') return { kind, ...row };
-  if (kind === 'since') return { kind, ...row, version: more as number };
-  return {
-    kind: '=',
-    ...row,
-    cells: decodeChange(['i', table, key, more])[3] as Extract<Expectation, { kind: '=' }>['cells'],
-  };
+function expectationOf([kind, name, wireKey, more]: Json[], present: Rename): Expectation {
+  const [, table, key, cells] = present(decodeChange(['i', name, wireKey, kind === '=' ? more : {}]));
+  if (kind === 'absent') return { kind, table, key };
+  if (kind === 'since') return { kind, table, key, version: more as number };
+  return { kind: '=', table, key, cells: cells as Extract<Expectation, { kind: '=' }>['cells'] };
 }
 
 function changeOf(contract: Contract, [op, table, key, now]: Operation): RejectedEdit['changes'][number] {

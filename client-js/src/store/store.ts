@@ -22,6 +22,7 @@ import type {
 } from '../api.js';
 import { keyText } from '../capture/wire.js';
 import type { ServerCommit, RebaseResult, Clients } from '../core/core-types.js';
+import { tableSince } from '../contract/renames.js';
 import { defined } from '../defined.js';
 import { withPaths } from '../paths/error-paths.js';
 import { changedPaths } from '../paths/build-paths.js';
@@ -274,8 +275,8 @@ export class LiveStore implements Store {
   restore(pushes: readonly StoredPush[], elsewhere = false): StoredPush[] {
     const fresh = this.outbox.restore(pushes, elsewhere);
     const pending = fresh.map(({ id, order, body }) => {
-      const { changes = [], missing = 'reject' } = mutationOf(body);
-      return { id, order, missing, operations: changes.map(operationOf) };
+      const { changes = [], missing = 'reject', contract } = mutationOf(body);
+      return { id, order, missing, operations: changes.map(operationOf).map(this.loaded.present(contract)) };
     });
     if (fresh.length > 0) {
       this.rebased(this.loaded.core.restore(pending), () => ({ origin: elsewhere ? 'remote' : 'load' }));
@@ -332,7 +333,9 @@ export class LiveStore implements Store {
 
   private own(commit: ServerCommit, id: Sent['id']): void {
     this.onOwn.emit(commit);
-    const rows = commit.skipped ?? [];
+    const rows = (commit.skipped ?? []).map(
+      ([table, key]) => [tableSince(this.loaded.contract, table, commit.v), key] as const,
+    );
     const skipped = rows.flatMap(([table, key]) => changedPaths(this.loaded.contract, [['d', table, key, null, {}]]));
     const push = this.outbox.answer({
       kind: 'committed',
@@ -382,9 +385,7 @@ export class LiveStore implements Store {
    */
   replace(fresh: LoadedProject): void {
     const before = this.loaded;
-    // `adopt` reads the contract again, and translates from this one.
-    fresh.contract = before.contract;
-    fresh.core.adopt(before.core);
+    fresh.adopt(before);
     this.loaded = fresh;
     before.core.close();
     this.subscriptions.renew(() => ({ origin: 'load' }));
@@ -413,7 +414,7 @@ export class LiveStore implements Store {
     for (const { act } of due) act();
   }
 
-  /** A no-op may have been for deleted rows; the answer does not say so. */
+  /** An answer outside the changefeed does not say which rows were skipped. */
   private checkSkipped(push: string, id: Sent['id']): void {
     if (this.closed || !push.includes('"missing":"skip"')) return;
     this.rejected.skipped(mutationOf(push), id, (table, key) => this.loaded.core.row(table, key) === undefined);

@@ -61,7 +61,7 @@ export class WritePath {
         rights.check(changes);
         rules.check(db, touched);
         if (changes.length > 0 || options.expect?.length)
-          body = textOf(pushBody(contract.hash, changes, core.tables, options));
+          body = textOf(pushBody(contract.stamp, changes, core.tables, options));
       }),
     );
     const { changes } = edited;

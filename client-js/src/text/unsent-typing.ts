@@ -16,6 +16,8 @@ interface Update {
   /** The id of its mutation. */
   id: string;
   insert: Operation;
+  /** The stamp of the contract that it was written for. */
+  contract: string | undefined;
   /** Whether the mutation has nothing but updates. */
   isOnlyText: boolean;
   /** `unknown`: this page has not seen it in the text. */
@@ -116,18 +118,18 @@ export class UnsentTyping {
     }
   }
 
-  private add(id: string, { changes = [] }: Mutation): void {
+  private add(id: string, { changes = [], contract }: Mutation): void {
     const { loaded } = this.internals;
     const inserts = changes.filter(([op, table]) => op === 'i' && table.endsWith('._updates')).map(operationOf);
     for (const insert of inserts.filter(([, , , cells]) => !cells?.compacted)) {
-      const table = loaded.contract.tables.get(loaded.present(insert)[1]);
+      const table = loaded.contract.tables.get(loaded.present(contract)(insert)[1]);
       if (table === undefined) continue;
       const path = rowPath(table, insert[2]);
       const { updates } = memo(this.texts, path, (): Typing => {
         const { place, doc } = textUndoOf(this.store).replica(path);
         return { updates: [], place: place!, doc };
       });
-      updates.push({ id, insert, isOnlyText: inserts.length === changes.length, state: 'unknown' });
+      updates.push({ id, insert, contract, isOnlyText: inserts.length === changes.length, state: 'unknown' });
     }
   }
 
@@ -146,12 +148,13 @@ export class UnsentTyping {
 
   /** Of updates that were never seen in the text, only the inserted characters are known. They are appended. */
   private reportUnseen({ updates, place }: Typing, { value }: Replica, rejectedIds: ReadonlySet<string>): void {
-    const { core, present } = this.internals.loaded;
+    const { loaded } = this.internals;
+    const { core } = loaded;
     const isStored = ([, table, key]: Operation): boolean =>
       core.tables.has(table) && core.row(table, key) !== undefined;
     const lost = updates.filter(
-      ({ id, state, insert, isOnlyText }) =>
-        state === 'unknown' && (rejectedIds.has(id) ? isOnlyText : isStored(present(insert))),
+      ({ id, state, insert, contract, isOnlyText }) =>
+        state === 'unknown' && (rejectedIds.has(id) ? isOnlyText : isStored(loaded.present(contract)(insert))),
     );
     const letters = lost.map(({ insert }) => insertedText(insert[3]!.data as Uint8Array)).join('');
     if (letters === '') return;

@@ -16,8 +16,8 @@ export interface StepMutation {
   /** undefined if it was answered before the step was stored or sent to this window. */
   id: MutationId | undefined;
   changes: readonly Change[];
-  /** The contract that the changes were made for, if it is known. */
-  contract: Contract | undefined;
+  /** The contract that the changes were made for. Of a stored step, only its stamp is known. */
+  contract: Contract | string;
 }
 
 export interface Step {
@@ -27,6 +27,10 @@ export interface Step {
   writes: StepMutation[];
   /** The step that this one has undone or redone. */
   reverses?: Step;
+}
+
+export function isFor(write: StepMutation, { stamp }: Contract): boolean {
+  return (typeof write.contract === 'string' ? write.contract : write.contract.stamp) === stamp;
 }
 
 export function translateWrite(write: StepMutation, contract: Contract): Change[] {
@@ -81,7 +85,7 @@ export function confirm(steps: readonly Step[], id: MutationId, changes: readonl
   for (const { writes } of steps.toReversed()) {
     const write = writes.findLast((one) => isSameId(one.id, id));
     // If the contract has changed since the write, the commit may have been made for either one.
-    if (write?.contract?.hash === contract.hash) write.changes = netInOrder(changes);
+    if (write !== undefined && isFor(write, contract)) write.changes = netInOrder(changes);
     if (write !== undefined) return;
   }
 }

@@ -18,12 +18,12 @@ export interface Stacks {
 export function encode({ undos, redos }: Stacks, project: Project): string {
   const [undoTexts, size] = encodeNewest(undos, MAX_LENGTH, project);
   const [redoTexts] = encodeNewest(redos, MAX_LENGTH - size, project);
-  return `{"hash":"${project.contract.hash}","undos":[${undoTexts.join(',')}],"redos":[${redoTexts.join(',')}]}`;
+  return `{"stamp":"${project.contract.stamp}","undos":[${undoTexts.join(',')}],"redos":[${redoTexts.join(',')}]}`;
 }
 
 export function decode(text: string, contract: Contract): Stacks {
-  const { hash, undos, redos } = JSON.parse(text) as { hash: string; undos: StoredStep[]; redos: StoredStep[] };
-  const read = (step: StoredStep): Step => decodeStep(step, hash === contract.hash ? contract : undefined);
+  const { stamp, undos, redos } = JSON.parse(text) as { stamp: string; undos: StoredStep[]; redos: StoredStep[] };
+  const read = (step: StoredStep): Step => decodeStep(step, stamp === contract.stamp ? contract : stamp);
   return { undos: undos.map(read), redos: redos.map(read) };
 }
 
@@ -33,7 +33,7 @@ interface StoredStep {
   writes: { id?: MutationId; changes: unknown[] }[];
 }
 
-function decodeStep({ tag, at, writes }: StoredStep, contract: Contract | undefined): Step {
+function decodeStep({ tag, at, writes }: StoredStep, contract: Contract | string): Step {
   return {
     ...(tag === undefined ? {} : { tag }),
     at,

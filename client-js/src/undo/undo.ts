@@ -23,7 +23,7 @@ import {
 } from './plan.js';
 import { decode, encode } from './storage.js';
 import type { AddedMutation } from '../store/writing.js';
-import { confirm, netInOrder, removeWrite, reverse, type Step } from './steps.js';
+import { confirm, isFor, netInOrder, removeWrite, reverse, type Step } from './steps.js';
 
 const DEFAULT_DEPTH = 200;
 const CAPTURE_TIMEOUT = 1000;
@@ -189,7 +189,7 @@ class UndoHistory implements UndoManager {
    */
   private revertStep(step: Step, to: StackName, at = this[to].length): UndoResult {
     const { contract, core } = this.internals.loaded;
-    const isCurrent = step.writes.every((write) => write.contract?.hash === contract.hash);
+    const isCurrent = step.writes.every((write) => isFor(write, contract));
     const invalid: SkippedChange[] = [];
     const reversed = reverse(step, contract).map((change) =>
       isCurrent ? change : withoutInvalid(contract, withStoredLists(contract, core, change), invalid),

@@ -5,7 +5,7 @@ import { readContract } from '../../src/contract/read-contract.js';
 import type { Engine } from '../../src/engine/types.js';
 
 const METADATA_TABLE = `CREATE TABLE "_sharelite"(id INTEGER PRIMARY KEY, project TEXT, epoch TEXT, seq BLOB, version BLOB,
-  log_digest BLOB, row_digest BLOB, contract_hash TEXT, contract TEXT) STRICT`;
+  log_digest BLOB, row_digest BLOB, contract_hash TEXT, contract TEXT, names TEXT) STRICT`;
 
 export function initialFile(engine: Engine, document: object, project: string, epoch: string): Uint8Array {
   const contract = readContract(document as Record<string, unknown>, 'hash-1');

@@ -42,8 +42,29 @@ const STEPS = [
   'ALTER TABLE "annotation.points.marks" RENAME TO "marker.corners.marks"',
 ];
 
+const TABLES = {
+  annotation: 'marker',
+  'annotation.points': 'marker.corners',
+  'annotation.points.marks': 'marker.corners.marks',
+};
+const COLUMNS = {
+  x: 'left',
+  ...Object.fromEntries(
+    ['', '.content', '.font', '.font.size', '.font.family'].map((name) => [`text${name}`, `words${name}`]),
+  ),
+};
+const NAMES = { tables: TABLES, columns: { annotation: COLUMNS } };
+const inverted = (names: Record<string, string>): Record<string, string> =>
+  Object.fromEntries(Object.entries(names).map(([one, other]) => [other, one]));
+
 function rename(server: FakeServer): void {
-  server.append([], { kind: 'schema', contract: renamedScene() as never, contract_hash: 'hash-2', steps: STEPS });
+  server.append([], {
+    kind: 'schema',
+    contract: renamedScene() as never,
+    contract_hash: 'hash-2',
+    steps: STEPS,
+    names: NAMES,
+  });
 }
 
 it('keeps drafts and undo steps of the page before a reload (S98, U7, C302)', async () => {
@@ -59,6 +80,30 @@ it('keeps drafts and undo steps of the page before a reload (S98, U7, C302)', as
   const { store } = await env.open();
   expect(store.drafts[0]!.changes).toEqual(['marker/a1/words/content']);
   expect([createUndoManager(store).undo().paths, store.get('marker/a1/left')]).toEqual([['marker/a1/left'], 0]);
+});
+
+it('takes stored drafts and undo steps to the renamed property if its name was used again (C608)', async () => {
+  const env = new DeviceScenario();
+  const before = await env.open();
+  createUndoManager(before.store);
+  before.store.set(X, 5);
+  before.store.draft([], { name: 'panel' }).set(X, 6);
+  await env.server.clock.advance(1000);
+  await env.settle();
+  await before.kill();
+  const contract = structuredClone(SCENE);
+  const { properties } = contract.properties.annotation.items;
+  Object.assign(properties, { left: properties.x });
+  env.server.append([], {
+    kind: 'schema',
+    contract: contract as never,
+    contract_hash: 'hash-2',
+    steps: ['ALTER TABLE annotation RENAME COLUMN x TO "left"', 'ALTER TABLE annotation ADD COLUMN x REAL'],
+    names: { columns: { annotation: { x: 'left', left: null } } },
+  });
+  const { store } = await env.open();
+  expect(store.drafts[0]!.changes).toEqual(['annotation/a1/left']);
+  expect(createUndoManager(store).undo().paths).toEqual(['annotation/a1/left']);
 });
 
 describe.each(ENGINES)('renamed tables and properties on $name', (engine) => {
@@ -122,6 +167,7 @@ describe.each(ENGINES)('renamed tables and properties on $name', (engine) => {
       kind: 'schema',
       contract: SCENE as never,
       contract_hash: 'hash-1',
+      names: { tables: inverted(TABLES), columns: { marker: inverted(COLUMNS) } },
       steps: back.filter((step) => !/DROP|ADD/.test(step)),
     });
     await waitForIdle();

@@ -181,7 +181,7 @@ describe('the store', () => {
     expect(titles).toEqual([[{ title: 'A scene', colour: 'red', grid: { step: 15 } }, ['scene/colour']]]);
     await store.set('scene/colour', 'blue').confirmed;
     expect(server.pushes.at(-1)).toMatchObject({
-      contract: 'hash-2',
+      contract: 'hash-2@2',
       changes: [['u', 'scene', [1], { colour: 'blue' }]],
     });
     expect(titles).toHaveLength(2);

@@ -45,7 +45,7 @@ describe.each(ENGINES)('a store on $name', (engine) => {
     expect(store.status.pending).toBe(1);
     expect(await sent.confirmed).toEqual({ kind: 'committed', id: sent.id, version: 3 });
     expect(server.pushes).toMatchObject([
-      { id: sent.id, contract: 'hash-1', tag: 'slider', changes: [['u', 'annotation', ['a1'], { x: 5 }]] },
+      { id: sent.id, contract: 'hash-1@0', tag: 'slider', changes: [['u', 'annotation', ['a1'], { x: 5 }]] },
     ]);
     expect(store.status).toMatchObject({ pending: 0, version: 3, connection: 'online', user: 'ben', role: 'editor' });
   });

@@ -5,7 +5,7 @@ export { quoted } from '../../../client-js/dist/capture/quote-sql.js';
 export { decodeValue, encodeValue, keyText } from '../../../client-js/dist/capture/wire.js';
 export type { Branch, Contract, Leaf, List, Table } from '../../../client-js/dist/contract/model.js';
 export { readContract } from '../../../client-js/dist/contract/read-contract.js';
-export { renamed, tableOf } from '../../../client-js/dist/contract/renames.js';
+export { renamed, tableOf, tableSince } from '../../../client-js/dist/contract/renames.js';
 export { showLeaf } from '../../../client-js/dist/contract/rows-to-trees.js';
 export { pointerOf } from '../../../client-js/dist/contract/trees-to-rows.js';
 export type { Operation } from '../../../client-js/dist/core/core-types.js';

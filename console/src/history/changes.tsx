@@ -3,7 +3,7 @@ import { useInfiniteQuery, useMutation } from '@tanstack/react-query';
 import { useMemo } from 'react';
 import type { Commit, Key, RowDifference, Value } from 'sharelite';
 import { useProjects } from '../app/api';
-import { rowPath, showLeaf, tableOf, type Table } from '../app/clientInternals';
+import { rowPath, showLeaf, tableSince, type Table } from '../app/clientInternals';
 import { formatList, formatTime, t } from '../app/text';
 import { ValueText } from '../data/Cell';
 import { useEditableStore, useLoadedRows } from '../data/editing';
@@ -68,12 +68,13 @@ export function Diff({ from, to }: { from: number; to: number }) {
     ...PAGED,
     staleTime: 'static',
   });
+  const later = Math.max(from, to);
   const rows = query.data?.pages.flatMap(({ items }) => items);
   return (
     <>
       {rows?.length === 0 && <p className="soft">{t('No rows differ.')}</p>}
       {rows?.map((row, index) => {
-        const table = tableOf(schema, row.table);
+        const table = schema.tables.get(tableSince(schema, row.table, later));
         const name = `${row.table} / ${row.key.join(', ')}`;
         return (
           <section key={index} className="card change" aria-label={name}>
@@ -86,7 +87,9 @@ export function Diff({ from, to }: { from: number; to: number }) {
                   name
                 )}
               </code>
-              {row.change !== 'inserted' && <RestoreButton tableName={row.table} rowKey={row.key} version={from} />}
+              {row.change !== 'inserted' && (
+                <RestoreButton tableName={row.table} namedAt={later} rowKey={row.key} version={from} />
+              )}
             </header>
             <Properties table={table} row={row} authors={Math.abs(to - from) > 1 ? row.by : undefined} />
           </section>
@@ -97,33 +100,11 @@ export function Diff({ from, to }: { from: number; to: number }) {
   );
 }
 
-/** The names under which the history has the rows of a table. */
-function namesOf({ name, parent, formerNames }: Table): string[] {
-  if (!parent) return [name, ...formerNames];
-  const path = name.slice(parent.name.length);
-  return namesOf(parent).flatMap((parentName) =>
-    [path, ...formerNames.map((former) => path.replace(/[^.]+$/, former))].map((own) => parentName + own),
-  );
-}
-
 export function RowHistory({ table, rowKey }: { table: Table; rowKey: Key }) {
   const { project, schema, history } = useProject();
-  const names = namesOf(table).filter((name) => tableOf(schema, name) === table);
-  const queryFn = async ({ pageParam }: { pageParam: number | undefined }) => {
-    const pages = await Promise.all(names.map((name) => history.row(name, rowKey, { from: pageParam })));
-    // Versions before the newest end of a page are incomplete; the next page has them.
-    const next = Math.max(0, ...pages.map((page) => page.next ?? 0));
-    return {
-      items: pages
-        .flatMap(({ items }) => items)
-        .filter(({ version }) => version >= next)
-        .sort((a, b) => b.version - a.version),
-      next: next || undefined,
-    };
-  };
   const query = useInfiniteQuery({
-    queryKey: liveKey(project.id, 'row', rowPath(table, rowKey), names),
-    queryFn,
+    queryKey: liveKey(project.id, 'row', rowPath(table, rowKey)),
+    queryFn: ({ pageParam }) => history.row(table.name, rowKey, { from: pageParam }),
     ...PAGED,
   });
   const commits = query.data?.pages.flatMap(({ items }) => items);
@@ -140,7 +121,12 @@ export function RowHistory({ table, rowKey }: { table: Table; rowKey: Key }) {
             <CommitLine commit={commit} />
             <span className={`badge ${TONES[commit.change]}`}>{t(commit.change)}</span>
             {commit.change !== 'inserted' && (
-              <RestoreButton tableName={table.name} rowKey={rowKey} version={commit.version - 1} />
+              <RestoreButton
+                tableName={table.name}
+                namedAt={schema.changes.at(-1)?.version ?? 0}
+                rowKey={rowKey}
+                version={commit.version - 1}
+              />
             )}
           </header>
           <Properties table={table} row={commit} />
@@ -195,12 +181,23 @@ function Properties({
   );
 }
 
-/** `tableName`: a present or former name. */
-function RestoreButton({ tableName, rowKey, version }: { tableName: string; rowKey: Key; version: number }) {
+/** `tableName`: the name at the version `namedAt`. */
+function RestoreButton({
+  tableName,
+  namedAt,
+  rowKey,
+  version,
+}: {
+  tableName: string;
+  namedAt: number;
+  rowKey: Key;
+  version: number;
+}) {
   const { project } = useProject();
   const schema = useSchema(project.id).data;
-  const table = schema && tableOf(schema, tableName);
+  const table = schema?.tables.get(tableSince(schema, tableName, namedAt));
   return (
+    schema &&
     table &&
     !table.text &&
     table.key.length === rowKey.length &&

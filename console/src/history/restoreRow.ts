@@ -3,7 +3,7 @@ import { queries, runSql } from '../app/api';
 import {
   renamed,
   rowPath,
-  tableOf,
+  tableSince,
   type Branch,
   type Operation,
   type PartialStore,
@@ -30,9 +30,8 @@ export async function restoreRow(
     parent,
     ...parent.children.flatMap((list) => withDescendants(list.table)),
   ];
-  const tables = [...past.tables.values()].filter(({ name }) =>
-    withDescendants(table).includes(tableOf(schema, name)!),
-  );
+  const presentTable = (name: string): Table | undefined => schema.tables.get(tableSince(schema, name, version));
+  const tables = [...past.tables.values()].filter(({ name }) => withDescendants(table).includes(presentTable(name)!));
   const { results } = await runSql(
     project,
     tables.map((each) => ({ sql: `SELECT * ${fromTable(each)} ${whereKey(each, key)} ${orderBy(each)}`, params: key })),
@@ -41,7 +40,7 @@ export async function restoreRow(
   /** By their present table, with the present names and types. */
   const rows = new Map(
     tables.map((each, index) => {
-      const current = tableOf(schema, each.name)!;
+      const current = presentTable(each.name)!;
       return [
         current,
         byColumn(results[index]!).map((cells): Cells => {

@@ -51,9 +51,12 @@ export function schemaQuery(id: string, at?: number) {
     );
     const cached = queries.getQueryData<Schema>(queryKey);
     if (cached?.hash === contract) return cached;
-    const { document, hash } = await json<Store['contract']>('GET', `v1/projects/${id}/contract${version}`);
+    const { document, hash, changes } = await json<Store['contract'] & Pick<Contract, 'changes'>>(
+      'GET',
+      `v1/projects/${id}/contract${version}`,
+    );
     if (hash !== contract) return queryFn();
-    const model = readContract(document, hash);
+    const model = readContract(document, hash, changes);
     // A shared text is shown and edited as a string, not as its Yjs updates.
     return {
       ...model,

@@ -295,7 +295,10 @@ async def list_history(call: ProjectCall, query: HistoryQuery) -> Page:
                 key = project.contract.tables[query.table].rules.store_key(key)
         except (msgspec.DecodeError, Rejected, UnicodeError, RecursionError) as problem:
             raise BadRequest(f'key: expected the key of a row as JSON, like ["a1"]: {problem}') from None
-        return await project.readers.log(lambda log: row_commits(log, query.table, key, before, limit, query.property))
+        contracts = await project.history.contract_changes() if query.table in project.contract.tables else ()
+        return await project.readers.log(
+            lambda log: row_commits(log, query.table, key, before, limit, query.property, contracts)
+        )
 
 
 def _named_version_id(call: ProjectCall) -> int:

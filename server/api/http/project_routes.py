@@ -15,6 +15,7 @@ from starlette.responses import Response
 from ...auth import Identity, Role
 from ...catalog.catalog_records import ProjectRecord
 from ...errors import AlreadyExists, BadRequest, Forbidden, ShareliteError, Unauthenticated
+from ...model import ContractChange
 from ...schema.contract_inference import empty_contract
 from ...sync.edit_rights import authorize_mutation
 from ...sync.wire_format import decode_push
@@ -87,11 +88,13 @@ class ProjectList(Struct):
 
 
 class ProjectContract(Struct):
-    """`name`: None for a contract that belongs to the project alone."""
+    """`name`: None for a contract that belongs to the project alone. `changes`: the changes of the contract that led to
+    this one, with the tables and columns that they renamed, dropped and added."""
 
     name: str | None
     hash: str
     document: dict[str, Any]
+    changes: list[ContractChange]
 
 
 class TableReference(Struct):
@@ -233,7 +236,9 @@ async def get_contract(call: ProjectCall, query: VersionQuery) -> ProjectContrac
     """
     async with call.project() as project:
         contract = await project.history.contract(query.version)
-    return ProjectContract(call.record.contract, contract.hash, contract.document)
+        changes = await project.history.contract_changes()
+    earlier = [change for change in changes if query.version is None or change.version <= query.version]
+    return ProjectContract(call.record.contract, contract.hash, contract.document, earlier)
 
 
 async def list_tables(call: ProjectCall, query: VersionQuery) -> TableList:

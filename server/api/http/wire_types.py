@@ -28,7 +28,8 @@ class Push(Struct):
     """A mutation: row operations in `changes`, or a call of a server function with `args`.
 
     `acked`: you have received all answers up to this counter. `missing`: whether an update of a missing row rejects the
-    mutation. `triggers`: whether stored triggers run; only owners can disable them.
+    mutation. `triggers`: whether stored triggers run; only owners can disable them. `contract`: the hash of the
+    contract that you wrote it for, optionally with `@` and the `version` of the last of its `changes` (0 without any).
     """
 
     id: MutationId | None = None

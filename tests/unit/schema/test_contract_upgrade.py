@@ -184,7 +184,8 @@ STRICTER: dict[str, tuple[dict[str, Any], dict[str, Any]]] = {
 
 @pytest.mark.parametrize("case", STRICTER)
 def test_existing_rows_are_checked_if_they_may_be_invalid(case: str) -> None:  # C22, C52
-    planned = plan(*map(Contract.parse, STRICTER[case]))
+    old, new = map(Contract.parse, STRICTER[case])
+    planned = plan(old, new)
     assert "t" in planned.to_check or any(step.startswith("CREATE UNIQUE INDEX") for step in planned.steps)
 
 

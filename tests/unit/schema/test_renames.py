@@ -11,6 +11,7 @@ from sharelite.model import Edit, Expectation, Operation
 from sharelite.schema.contract import Contract
 from sharelite.schema.contract_upgrade import plan
 from sharelite.schema.edit_translation import Translation
+from sharelite.schema.renames import match_names
 from sharelite.sync.schema_steps import run_steps
 from tests.support.contract_files import database, insert, rows
 
@@ -156,7 +157,7 @@ def test_an_edit_for_the_former_contract_writes_the_renamed_properties() -> None
         ),
         expect=(Expectation("=", "todo", ("t",), {"title": "Milk"}),),
     )
-    translated = Translation(BEFORE, AFTER)(edit)
+    translated = Translation(BEFORE, AFTER, match_names(BEFORE.tables, AFTER.tables))(edit)
     assert [(each.table, each.values) for each in translated.operations] == [
         ("task", {"heading": "Tea", "look.points": 4.0}),
         ("task.parts", {"what": "x"}),
@@ -169,7 +170,13 @@ def test_an_edit_for_the_former_type_is_converted() -> None:  # C302, M23
     new = contract(t=table({**ID, "size": was(NUM, "a")}))
 
     def translated(value: str) -> Any:
-        return Translation(old, new)(Edit((Operation("u", "t", ("1",), {"a": value}),))).operations[0].values
+        return (
+            Translation(old, new, match_names(old.tables, new.tables))(
+                Edit((Operation("u", "t", ("1",), {"a": value}),))
+            )
+            .operations[0]
+            .values
+        )
 
     assert translated("3.2") == {"size": 3.2}
     with pytest.raises(Rejected, match="'high'"):

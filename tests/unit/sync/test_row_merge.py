@@ -9,6 +9,7 @@ from typing import Any
 import apsw
 import pytest
 
+from sharelite.model import NameChanges
 from sharelite.schema.contract import Contract
 from sharelite.schema.contract_upgrade import earlier_tables
 from sharelite.sync.apply_changes import ChangeWriter
@@ -78,7 +79,7 @@ def state(connection: apsw.Connection) -> dict[str, list[Any]]:
 
 
 def merge(ours: apsw.Connection, theirs: apsw.Connection, prefer: Prefer | None) -> MergeResult:
-    changes = list(changes_back_to(project(), theirs, earlier_tables(CONTRACT, CONTRACT)))
+    changes = list(changes_back_to(project(), theirs, earlier_tables(CONTRACT, CONTRACT, NameChanges())))
     result = merge_changes(CONTRACT.tables, changes, StoredRows(ours), StoredRows(theirs), prefer)
     ours.pragma("foreign_keys", False)
     writer = ChangeWriter(ours)
